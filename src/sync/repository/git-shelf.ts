@@ -75,7 +75,7 @@ export function namesOfGitChange({ repository, keys }: GitChange): string[] {
  * `carryOut` returns the change as it really was applied or undone, or null if git was busy or
  * failed.
  */
-type PreparedGitChange = { carryOut(): Promise<GitChange | null> };
+export type PreparedGitChange = { carryOut(): Promise<GitChange | null> };
 
 /**
  * Plans how to apply or undo a shelved change in the repository as it is now, or says why not. It

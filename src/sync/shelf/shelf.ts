@@ -1,10 +1,13 @@
-import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
-import { fileOf, hasSameContent, sizeOf } from '../rules/round/path-states.ts';
-import type { HoldReason } from '../rules/round/held-changes.ts';
-import type { Rename } from '../rules/round/renames.ts';
+// The list of a project's shelved changes. They are kept in sets, each for one round and one
+// reason.
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { StoredMap } from '../files/stored-map.ts';
+import { withStoredNames } from '../files/stored-names.ts';
 import type { GitChange } from '../repository/git-shelf.ts';
+import type { HoldReason } from '../rules/round/held-changes.ts';
+import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
+import { fileOf, hasSameContent, type MaybeEntry, sizeOf } from '../rules/round/path-states.ts';
+import type { Rename } from '../rules/round/renames.ts';
 
 /** Beyond this many sets, the oldest are dropped. A live job may add one a second. */
 export const SETS_MAX = 10_000;
@@ -35,6 +38,12 @@ export interface ShelfFile {
   readonly unit?: { readonly name: string; readonly kind: 'build' | 'database' } | undefined;
 }
 
+export interface ShelvedGitChange {
+  readonly change: GitChange;
+  /** Whether the repository here has the change. */
+  readonly isApplied: boolean;
+}
+
 /** Changes of one round that belong together. Their contents are in the `ContentStore`. */
 export interface ShelfSet {
   /** The jobs that ran in the tree. If there were several, nobody knows which of them made what. */
@@ -45,10 +54,13 @@ export interface ShelfSet {
    */
   readonly batch?: string | undefined;
   readonly nodeName: string;
+  /**
+   * What came home is kept for `undo`. Losers of conflicts and held changes are kept for `apply`.
+   */
   readonly why: 'came home' | 'conflict' | HoldReason;
   readonly atMs: number;
   readonly files: readonly ShelfFile[];
-  readonly git: readonly { readonly change: GitChange; readonly isApplied: boolean }[];
+  readonly git: readonly ShelvedGitChange[];
   /**
    * The folders that were renamed here, in that order. `files` has each as deletions and new files,
    * too.
@@ -60,8 +72,12 @@ export interface ShelfSet {
    */
   readonly isGone?: true;
   /** When the user was warned that the shelf may have to drop the set, and in which batch. */
-  readonly named?: { readonly atMs: number; readonly batch?: string | undefined } | undefined;
+  readonly evictionWarning?:
+    | { readonly atMs: number; readonly batch?: string | undefined }
+    | undefined;
 }
+
+const SET_FORMAT = withStoredNames<ShelfSet>({ evictionWarning: 'named' });
 
 /**
  * A project's sets of changes: those held back, losers of conflicts, and what rounds replaced or
@@ -74,13 +90,17 @@ export class Shelf {
   #hasChanged = true;
 
   constructor(path: string) {
-    this.#sets = new StoredMap(path);
+    this.#sets = new StoredMap(path, SET_FORMAT);
     for (const id of this.#sets.all.keys()) this.#lastId = Math.max(this.#lastId, Number(id));
   }
 
   /** Lists all sets with their ids, the oldest first. */
   get all(): (readonly [string, ShelfSet])[] {
     return [...this.#sets.all];
+  }
+
+  get(id: string): ShelfSet | undefined {
+    return this.#sets.get(id);
   }
 
   /** Lists the sets of a job or a batch, with their ids. */
@@ -112,22 +132,23 @@ export class Shelf {
   }
 
   /**
-   * Updates a set after `apply` or `undo`: `turned` replaces its records by path. New paths are
+   * Updates a set after `apply` or `undo`: `newRecords` replaces its records by path. New paths are
    * added.
    */
   updateFiles(
     id: string,
-    turned: readonly ShelfFile[],
-    doubted: ReadonlySet<string> = new Set(),
+    newRecords: readonly ShelfFile[],
+    pathsInDoubt: ReadonlySet<string> = new Set(),
   ): void {
     const set = this.#sets.get(id);
-    if (set === undefined || set.isGone === true || turned.length + doubted.size === 0) return;
-    const byPath = new Map(turned.map((file) => [file.path, file]));
+    if (set === undefined || set.isGone === true || newRecords.length + pathsInDoubt.size === 0)
+      return;
+    const byPath = new Map(newRecords.map((file) => [file.path, file]));
     const known = new Set(set.files.map(({ path }) => path));
     const own = set.files.map((file): ShelfFile =>
-      doubted.has(file.path) ? { ...file, isInDoubt: true } : (byPath.get(file.path) ?? file),
+      pathsInDoubt.has(file.path) ? { ...file, isInDoubt: true } : (byPath.get(file.path) ?? file),
     );
-    this.put({ ...set, files: [...own, ...turned.filter(({ path }) => !known.has(path))] }, id);
+    this.put({ ...set, files: [...own, ...newRecords.filter(({ path }) => !known.has(path))] }, id);
   }
 
   /**
@@ -137,35 +158,20 @@ export class Shelf {
   joinWithEarlier(id: string): void {
     const later = this.#sets.get(id);
     const [earlierId, earlier] = this.all.findLast(([other]) => other !== id) ?? [];
-    if (
-      later === undefined ||
-      earlier?.why !== later.why ||
-      earlier.jobs.join() !== later.jobs.join()
-    )
-      return;
-    if (
-      earlier.git.length + later.git.length > 0 ||
-      earlier.files.length > JOINED_FILES_MAX ||
-      earlier.isGone
-    )
-      return;
-    const files = new Map(earlier.files.map((file) => [file.path, file]));
-    for (const file of later.files) {
-      const first = files.get(file.path);
-      if (first !== undefined && (!first.isApplied || !hasSameContent(first.after, file.before)))
-        return;
-      files.set(file.path, first === undefined ? file : { ...file, before: first.before });
-    }
+    if (later === undefined || earlier === undefined || !mayJoin(earlier, later)) return;
+    const files = joinedFiles(earlier, later);
+    if (files === null) return;
+
     this.#sets.set(id, null);
     const renames = [...(earlier.renames ?? []), ...(later.renames ?? [])];
-    this.put({ ...earlier, atMs: later.atMs, files: [...files.values()], renames }, earlierId);
+    this.put({ ...earlier, atMs: later.atMs, files, renames }, earlierId);
   }
 
   /** Whether a set may have changed since the last call. */
   takeChanged(): boolean {
-    const hadNews = this.#hasChanged;
+    const hasChanged = this.#hasChanged;
     this.#hasChanged = false;
-    return hadNews;
+    return hasChanged;
   }
 
   hashes(): Set<string> {
@@ -196,20 +202,53 @@ export class Shelf {
   }
 }
 
+function mayJoin(earlier: ShelfSet, later: ShelfSet): boolean {
+  if (earlier.why !== later.why || earlier.jobs.join() !== later.jobs.join()) return false;
+  if (earlier.git.length > 0 || later.git.length > 0) return false;
+  return earlier.files.length <= JOINED_FILES_MAX && earlier.isGone !== true;
+}
+
+/** @returns null if a file was undone or changed between the two sets */
+function joinedFiles(earlier: ShelfSet, later: ShelfSet): ShelfFile[] | null {
+  const files = new Map(earlier.files.map((file) => [file.path, file]));
+  for (const file of later.files) {
+    const first = files.get(file.path);
+    if (first !== undefined && (!first.isApplied || !hasSameContent(first.after, file.before)))
+      return null;
+    files.set(file.path, first === undefined ? file : { ...file, before: first.before });
+  }
+  return [...files.values()];
+}
+
 const tombstoneOf = (set: ShelfSet): ShelfSet => ({ ...set, files: [], git: [], isGone: true });
 
 /** Whether all of the set is applied here, so that only `undo` needs it. */
 export const isUndoOnly = ({ files, git }: ShelfSet): boolean =>
   [...files, ...git].every(({ isApplied }) => isApplied);
 
+/** The name of the build folder or database that a file belongs to, or else its own path. */
+export const unitOrPath = ({ path, unit }: ShelfFile): string => unit?.name ?? path;
+
+/** The topmost ignored path at or above a file when it was shelved. A source has none. */
+export const shelvedIgnoredRoot = ({ before, after }: ShelfFile): string | undefined =>
+  before?.top ?? after?.top;
+
+export const versionInProject = (file: ShelfFile): MaybeEntry =>
+  file.isApplied ? file.after : file.before;
+
+export const versionOnShelf = (file: ShelfFile): MaybeEntry =>
+  file.isApplied ? file.before : file.after;
+
 /**
  * The contents that a set needs: each file's version that is not in the project, and for merges the
  * other if small.
  */
 export function hashesOf({ files }: ShelfSet): Set<string> {
-  const needed = files.flatMap(({ before, after, isApplied }) => {
-    const [absent, present] = isApplied ? [before, after] : [after, before];
-    return sizeOf(present) > TEXT_BYTES_MAX ? [absent] : [absent, present];
+  const needed = files.flatMap((file) => {
+    const inProject = versionInProject(file);
+    return sizeOf(inProject) > TEXT_BYTES_MAX
+      ? [versionOnShelf(file)]
+      : [versionOnShelf(file), inProject];
   });
   return new Set(needed.flatMap((entry) => fileOf(entry)?.hash ?? []));
 }

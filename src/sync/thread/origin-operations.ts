@@ -37,7 +37,6 @@ import {
 import { quotedCommand } from '../round/notices/report.ts';
 import { runRound } from '../round/round.ts';
 import { keepWithinLimit } from '../round/shelving/shelf-limit.ts';
-import { removeConflictCopies } from '../round/shelving/shelf-writer.ts';
 import { survey } from '../round/survey.ts';
 import { undoOrApply } from '../round/shelving/undo-and-apply.ts';
 import { isUndoOnly, Shelf, type ShelfSet } from '../shelf/shelf.ts';
@@ -45,6 +44,7 @@ import { latestFirst, type LoadedProject } from './projects-in-use.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { folderBytes } from '../trees/tree-quota.ts';
 import { sentSecrets } from '../trees/sent-secrets.ts';
+import { removeConflictCopies } from '../round/shelving/conflict-copies.ts';
 
 /** At most this many idle projects stay in memory and keep their file watchers. */
 const IDLE_STORES_MAX = 8;

@@ -1,23 +1,22 @@
-// Shows a job's changes as patches, for `meshwork diff`. They are read from the shelf, which has a
-// "set" of files, each with its version before and after, for every round and reason (came home,
-// conflict, held). An entry with a `top` is ignored by git. A change `isApplied` while the project
-// has it, and a set `isGone` once the shelf has dropped it.
-import { KIB, textOfBytes } from '../../../util/index.ts';
-import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
-import {
-  type MaybeEntry,
-  fileOf,
-  isFileOrLink,
-  isNewFolderMode,
-  isEquivalent,
-} from '../../rules/round/path-states.ts';
+// Shows a job's changes as patches, for `meshwork diff`. They are read from the job's sets on the
+// shelf, which have each file's version before and after.
 import type { DiffFile, DiffReport } from '../../../protocol/control-socket.ts';
+import { ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
+import { KIB, textOfBytes } from '../../../util/index.ts';
+import { NO_BYTES } from '../../endpoint/call-frame.ts';
 import { unifiedDiff, type Version } from '../../files/unified-diff.ts';
 import { describeGitChange } from '../../repository/git-shelf.ts';
-import type { ShelfFile, ShelfSet } from '../../shelf/shelf.ts';
-import { NO_BYTES } from '../../endpoint/call-frame.ts';
-import type { ProjectStore } from '../state/project-store.ts';
+import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
+import {
+  isEquivalent,
+  isFileOrLink,
+  isNewFolderMode,
+  type MaybeEntry,
+  sizeOf,
+} from '../../rules/round/path-states.ts';
+import { type ShelfFile, type ShelfSet, shelvedIgnoredRoot } from '../../shelf/shelf.ts';
 import { Report } from '../notices/report.ts';
+import type { ProjectStore } from '../state/project-store.ts';
 
 /**
  * The patches are returned in pages of about this size, so that each fits into a frame of the
@@ -25,6 +24,8 @@ import { Report } from '../notices/report.ts';
  */
 const PAGE_BYTES = 64 * KIB;
 const GIT_LINES_MAX = 100;
+
+type ShownFile = ShelfFile & Pick<DiffFile, 'state'>;
 
 /**
  * Builds the output of `meshwork diff` from a job's sets on the shelf, starting with the file at
@@ -36,106 +37,155 @@ export async function diffOf(
   offset: number,
 ): Promise<DiffReport> {
   const sets = store.shelf.of(job).map(([, set]) => set);
-  const versionOf = (entry: MaybeEntry): Version | null => {
-    if (entry?.kind === 'file')
-      return { kind: 'file', mode: entry.mode, content: store.contents.read(entry.hash ?? '') };
-    return entry?.kind === 'link' ? { kind: 'link', target: entry.target } : null;
-  };
-  const all = shownFiles(sets);
-  const files: DiffFile[] = [];
+  const remaining = shownFiles(sets).slice(offset);
+  const files = await pageOfPatches(store, remaining);
+  const git = offset > 0 ? [] : await gitLinesOf(store, sets);
+
+  const more = remaining.length - files.length;
+  return { job, root: store.project.root, notices: noticesOf(job, sets), git, files, more };
+}
+
+/** The patches of as many of these files as fit into a page, but of at least one. */
+async function pageOfPatches(
+  store: ProjectStore,
+  files: readonly ShownFile[],
+): Promise<DiffFile[]> {
+  const page: DiffFile[] = [];
   let bytes = 0;
-  for (const { path, before, after, state } of all.slice(offset)) {
-    const kept = versionOf(before);
-    const isUnkept = kept?.kind === 'file' && kept.content === null && state !== 'applied';
-    const old = isUnkept ? { ...kept, content: await textHere(store, path) } : kept;
-    const file = {
-      path: textOfBytes(path),
-      state,
-      patch: unifiedDiff(path, old, versionOf(after)),
-    };
-    bytes += Buffer.byteLength(JSON.stringify(file));
-    if (bytes > PAGE_BYTES && files.length > 0) break;
-    files.push(file);
+  for (const file of files) {
+    const patch = await patchOf(store, file);
+    bytes += Buffer.byteLength(JSON.stringify(patch));
+    if (bytes > PAGE_BYTES && page.length > 0) break;
+    page.push(patch);
   }
-  const git: string[] = [];
-  for (const { change, isApplied } of offset > 0 ? [] : sets.flatMap((set) => set.git)) {
-    const lines = (await describeGitChange(store.git, change))
-      .split('\n')
-      .filter((line) => line !== '');
-    git.push(...lines.map((line) => (isApplied ? line : `not in effect here: ${line}`)));
-  }
-  const more = Math.max(0, all.length - offset - files.length);
-  const notices = noticesOf(job, sets);
-  return { job, root: store.project.root, notices, git: git.slice(0, GIT_LINES_MAX), files, more };
+  return page;
 }
 
-/**
- * Reads the file here. A held change to an ignored file is compared with that, since its old
- * content is not stored.
- */
+async function patchOf(
+  store: ProjectStore,
+  { path, before, after, state }: ShownFile,
+): Promise<DiffFile> {
+  let old = storedVersion(store, before);
+  // The old content of an ignored file is not stored while its change is held: it is the file here.
+  if (old?.kind === 'file' && old.content === null && state !== 'applied')
+    old = { ...old, content: await textHere(store, path) };
+
+  const patch = unifiedDiff(path, old, storedVersion(store, after));
+  return { path: textOfBytes(path), state, patch };
+}
+
+function storedVersion({ contents }: ProjectStore, entry: MaybeEntry): Version | null {
+  if (entry?.kind === 'link') return { kind: 'link', target: entry.target };
+  if (entry?.kind !== 'file') return null;
+  return { kind: 'file', mode: entry.mode, content: contents.read(entry.hash ?? '') };
+}
+
+/** The content of a file here. A missing one counts as empty, and a large one gives null. */
 async function textHere({ endpoint }: ProjectStore, path: string): Promise<Uint8Array | null> {
-  const size = fileOf((await endpoint.entriesAt([path])).get(path))?.size ?? 0;
+  const onDisk = await endpoint.entriesAt([path]);
+  const size = sizeOf(onDisk.get(path));
   if (size === 0) return NO_BYTES;
-  return size > TEXT_BYTES_MAX
-    ? null
-    : ((await endpoint.read([{ path, offset: 0, size }]))[0] ?? null);
+  if (size > TEXT_BYTES_MAX) return null;
+
+  const [text = null] = await endpoint.read([{ path, offset: 0, size }]);
+  return text;
 }
 
+async function gitLinesOf(store: ProjectStore, sets: readonly ShelfSet[]): Promise<string[]> {
+  const lines: string[] = [];
+  for (const { change, isApplied } of sets.flatMap(({ git }) => git)) {
+    const prefix = isApplied ? '' : 'not in effect here: ';
+    const description = await describeGitChange(store.git, change);
+    for (const line of description.split('\n')) if (line !== '') lines.push(prefix + line);
+  }
+  return lines.slice(0, GIT_LINES_MAX);
+}
+
+/** Says what the patches do not show. */
 function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
   const report = new Report();
-  const cameHome = sets.flatMap(({ why, files }) => (why === 'came home' ? files : []));
-  const ignored = cameHome.flatMap(({ path, before }) =>
-    isFileOrLink(before) && before?.top !== undefined ? [path] : [],
-  );
   report.notifyOf(
-    ignored,
+    replacedIgnoredFiles(sets),
     (names) => `it also replaced or deleted ignored files, which \`undo\` puts back: ${names}`,
   );
-  const folders = sets.flatMap(({ files }) =>
-    files.filter(({ before, after }) => isNewFolderMode(before, after)),
+  report.notifyOf(
+    foldersWithNewMode(sets),
+    (names) => `it changed the permissions of folders: ${names}`,
   );
-  const withNewMode = [...new Set(folders.map(({ path }) => path))];
-  report.notifyOf(withNewMode, (names) => `it changed the permissions of folders: ${names}`);
   if (sets.some(({ isGone }) => isGone))
     report.notify('the shelf has let go of some of its changes, for their age or its size');
-  const others = new Set(sets.flatMap(({ jobs }) => jobs)).size - 1;
-  if (others > 0 && sets[0]?.batch === job)
-    report.notify(`these are the changes of a whole batch, in which ${others + 1} commands ran`);
-  else if (others > 0)
+
+  const jobCount = new Set(sets.flatMap(({ jobs }) => jobs)).size;
+  if (jobCount > 1) {
     report.notify(
-      `${others} more ran in the project on that node meanwhile, and their changes are among these`,
+      sets[0]?.batch === job
+        ? `these are the changes of a whole batch, in which ${jobCount} commands ran`
+        : `${jobCount - 1} more ran in the project on that node meanwhile, ` +
+            'and their changes are among these',
     );
+  }
   return [...report.notices];
 }
 
-type Shown = ShelfFile & Pick<DiffFile, 'state'>;
+function replacedIgnoredFiles(sets: readonly ShelfSet[]): string[] {
+  return sets
+    .filter(({ why }) => why === 'came home')
+    .flatMap(({ files }) => files)
+    .filter(({ before }) => isFileOrLink(before) && ignoredRootOfEntry(before) !== null)
+    .map(({ path }) => path);
+}
 
-/**
- * Successive changes of one file are shown as one. Of ignored files, only held or conflicting ones
- * are shown.
- */
-function shownFiles(sets: readonly ShelfSet[]): Shown[] {
-  const shown: Shown[] = [];
-  const last = new Map<string, number>();
-  for (const { why, files } of sets) {
-    for (const file of files) {
-      const { path, before, after, isApplied, unit } = file;
-      const isIgnored = (before?.top ?? after?.top) !== undefined;
-      if ((isIgnored && why === 'came home') || unit?.kind === 'build') continue;
-      const waits = why === 'came home' ? 'undone' : why === 'conflict' ? 'conflict' : 'held';
-      const state = isApplied ? 'applied' : waits;
-      const at = last.get(`${state} ${path}`) ?? shown.length;
-      const earlier = shown[at];
-      if (earlier !== undefined && isEquivalent(earlier.after, before))
-        shown[at] = { ...earlier, after };
-      else last.set(`${state} ${path}`, shown.push({ ...file, state }) - 1);
+function foldersWithNewMode(sets: readonly ShelfSet[]): string[] {
+  const folders = sets
+    .flatMap(({ files }) => files)
+    .filter(({ before, after }) => isNewFolderMode(before, after));
+  return [...new Set(folders.map(({ path }) => path))];
+}
+
+/** The changes that get a patch, sorted by path. */
+function shownFiles(sets: readonly ShelfSet[]): ShownFile[] {
+  const changes = sets.flatMap(({ why, files }) =>
+    files
+      .filter((file) => isShown(file, why))
+      .map((file) => ({ ...file, state: stateOf(file, why) })),
+  );
+  return joinSuccessive(changes)
+    .filter(({ before, after }) => isFileOrLink(before) || isFileOrLink(after))
+    .filter(({ before, after }) => !isEquivalent(before, after))
+    .sort(byPath);
+}
+
+/** Of ignored files, only held or conflicting ones are shown, and none in a build folder. */
+function isShown(file: ShelfFile, why: ShelfSet['why']): boolean {
+  if (file.unit?.kind === 'build') return false;
+  return why !== 'came home' || shelvedIgnoredRoot(file) === undefined;
+}
+
+function stateOf({ isApplied }: ShelfFile, why: ShelfSet['why']): DiffFile['state'] {
+  if (isApplied) return 'applied';
+  if (why === 'came home') return 'undone';
+  return why === 'conflict' ? 'conflict' : 'held';
+}
+
+/** Joins changes of one file in one state, if the later begins where the earlier has ended. */
+function joinSuccessive(changes: readonly ShownFile[]): ShownFile[] {
+  const joined: ShownFile[] = [];
+  const lastIndexes = new Map<string, number>();
+  for (const change of changes) {
+    const key = `${change.state} ${change.path}`;
+    const index = lastIndexes.get(key) ?? joined.length;
+    const earlier = joined[index];
+    if (earlier !== undefined && isEquivalent(earlier.after, change.before)) {
+      joined[index] = { ...earlier, after: change.after };
+    } else {
+      lastIndexes.set(key, joined.length);
+      joined.push(change);
     }
   }
-  const differing = shown.filter(
-    ({ before, after }) =>
-      (isFileOrLink(before) || isFileOrLink(after)) && !isEquivalent(before, after),
-  );
-  return differing.sort((one, other) =>
-    one.path === other.path ? 0 : one.path < other.path ? -1 : 1,
-  );
+  return joined;
+}
+
+function byPath(one: ShownFile, other: ShownFile): number {
+  if (one.path === other.path) return 0;
+  return one.path < other.path ? -1 : 1;
 }

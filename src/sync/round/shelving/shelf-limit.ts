@@ -1,17 +1,24 @@
-// Keeps a project's stored contents within `workspaces.shelf_bytes_max`. The shelf holds "sets":
-// the changes of one round, for one reason. They are kept in this order: the newest round's sets,
-// held sets, base texts for merges, then sets that only serve `undo` (`isUndoOnly`), newer ones
-// first. A held set has the only copy of its files. So once held sets fill half of the shelf, the
-// user is warned (the set is then `named`), and only a later command evicts it.
+// Keeps a project's stored contents within `workspaces.shelf_bytes_max`, by evicting sets of
+// changes from the shelf. A held set has the only copy of its files. So the user is warned first,
+// once held sets fill half of the shelf, and only a later command evicts it.
 import { formatSize, messageOf, systemCodeOf } from '../../../util/index.ts';
 import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
-import { fileOf } from '../../rules/round/path-states.ts';
+import { fileOf, sizeOf } from '../../rules/round/path-states.ts';
+import {
+  hashesOf,
+  isUndoOnly,
+  SETS_MAX,
+  type ShelfFile,
+  type ShelfSet,
+  versionInProject,
+  versionOnShelf,
+} from '../../shelf/shelf.ts';
 import type { RoundRequest, ShelfTerms } from '../../thread/origin-interface.ts';
-import { hashesOf, isUndoOnly, SETS_MAX, type ShelfSet } from '../../shelf/shelf.ts';
-import type { ProjectStore } from '../state/project-store.ts';
-import { quotedCommand, Report } from '../notices/report.ts';
-import { removeConflictCopies, shownPaths } from './shelf-writer.ts';
 import { fillInHashes } from '../contents/agreed-texts.ts';
+import { quotedCommand, Report } from '../notices/report.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+import { removeConflictCopies } from './conflict-copies.ts';
+import { shownPaths } from './shelf-writer.ts';
 
 /**
  * A full store is brought down to this share of the limit, so that not every round has to rewrite
@@ -20,8 +27,10 @@ import { fillInHashes } from '../contents/agreed-texts.ts';
 const SHARE_AFTER_TIDYING = 7 / 8;
 const SHARE_OF_TEXTS_MAX = 1 / 2;
 const SHARE_BEFORE_WARNING = 1 / 2;
+const NAMES_SHOWN_MAX = 3;
 
 type Terms = ShelfTerms & Partial<Pick<RoundRequest, 'jobs' | 'batch'>>;
+type SetWithId = readonly [id: string, set: ShelfSet];
 
 /**
  * Runs after each round, `undo` and `apply`.
@@ -39,114 +48,218 @@ export async function keepWithinLimit<Outcome extends { readonly notices: readon
   return { ...outcome, notices: [...outcome.notices, ...notices] };
 }
 
+/** Tries the harmless ways first. It returns notices for the user. */
 async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   const { shelf, contents } = store;
   const { shelfBytesMax: bytesMax, jobs = [] } = terms;
   // An open intention may be the only reference to the content that its placing replaced.
   if (store.intentions.all.size > 0) return [];
-  const hasChanged = shelf.takeChanged();
-  const hasEnded = jobs.some(({ stage }) => stage !== 'running');
-  if (!hasChanged && !(hasEnded && contents.bytes > bytesMax)) return [];
+
+  const hasJobEnded = jobs.some(({ stage }) => stage !== 'running');
+  const isDue = shelf.takeChanged() || (hasJobEnded && contents.bytes > bytesMax);
+  if (!isDue) return [];
+
+  dropUnshelvedLargeFiles(store);
+  if (contents.bytes > bytesMax) await storeAsDifferences(store);
+
+  const newestFirst = shelf.all.filter(([, { isGone }]) => isGone !== true).toReversed();
+  if (contents.bytes <= bytesMax * SHARE_BEFORE_WARNING && newestFirst.length <= SETS_MAX)
+    return [];
+  return noticesOf(new Eviction(store, terms, newestFirst).run(), bytesMax);
+}
+
+function dropUnshelvedLargeFiles({ shelf, contents }: ProjectStore): void {
+  // Most stores have no large file, and then the shelf need not be read.
   let shelved: ReadonlySet<string> | undefined;
-  contents.dropLarge((hash) => (shelved ??= shelf.hashes()).has(hash));
-  if (contents.bytes > bytesMax) await keepDifferences(store);
-  const sets = shelf.all.filter(([, { isGone }]) => isGone !== true).toReversed();
-  if (contents.bytes <= bytesMax * SHARE_BEFORE_WARNING && sets.length <= SETS_MAX) return [];
-  const isFull = contents.bytes > bytesMax;
-  const report = new Report();
-  const kept = new Set<string>();
-  let keptBytes = 0;
-  const costOf = (hashes: Iterable<string>): number =>
-    [...hashes].reduce((sum, hash) => sum + (kept.has(hash) ? 0 : contents.bytesOf(hash)), 0);
-  const keep = (hashes: Iterable<string>, counts = true): void => {
-    if (counts) keptBytes += costOf(hashes);
-    for (const hash of hashes) kept.add(hash);
-  };
-  const roomBytes = isFull ? bytesMax * SHARE_AFTER_TIDYING : bytesMax;
-  const isNewest = ({ atMs }: ShelfSet): boolean => atMs === sets[0]?.[1].atMs;
-  const wasWarnedOf = ({ named }: ShelfSet): boolean =>
-    named !== undefined &&
-    (named.batch === undefined || named.batch !== terms.batch) &&
-    jobs.some(({ sinceMs }) => sinceMs > named.atMs);
-  const mayEvict = (set: ShelfSet): boolean =>
-    (isUndoOnly(set) && !isNewest(set)) || wasWarnedOf(set);
-  const isValued = ([, set]: (typeof sets)[number]): boolean => isNewest(set) || !isUndoOnly(set);
-  const evicted: ShelfSet[] = [];
-  const named: ShelfSet[] = [];
-  let count = 0;
-  const decideOn = ([id, set]: (typeof sets)[number], bytesAllowed: number): void => {
+  contents.dropLarge((hash) => {
+    shelved ??= shelf.hashes();
+    return shelved.has(hash);
+  });
+}
+
+interface EvictionResult {
+  readonly evicted: readonly ShelfSet[];
+  /** The sets of which the user is now to be warned that a later command may evict them. */
+  readonly atRisk: readonly ShelfSet[];
+}
+
+/** Hands out the shelf's room to what is most valuable, and evicts sets that find none. */
+class Eviction {
+  readonly #store: ProjectStore;
+  readonly #terms: Terms;
+  readonly #newestFirst: readonly SetWithId[];
+  readonly #isOverLimit: boolean;
+  readonly #evicted: ShelfSet[] = [];
+  readonly #atRisk: ShelfSet[] = [];
+  readonly #keptHashes = new Set<string>();
+  #keptBytes = 0;
+  #keptSets = 0;
+
+  constructor(store: ProjectStore, terms: Terms, newestFirst: readonly SetWithId[]) {
+    this.#store = store;
+    this.#terms = terms;
+    this.#newestFirst = newestFirst;
+    this.#isOverLimit = store.contents.bytes > terms.shelfBytesMax;
+  }
+
+  run(): EvictionResult {
+    const { shelf, contents } = this.#store;
+    const { shelfBytesMax } = this.#terms;
+    const targetBytes = this.#isOverLimit ? shelfBytesMax * SHARE_AFTER_TIDYING : shelfBytesMax;
+    const valuable = this.#newestFirst.filter(([, set]) => this.#isValuable(set));
+    const others = this.#newestFirst.filter(([, set]) => !this.#isValuable(set));
+
+    for (const [id, set] of valuable) this.#keepOrEvict(id, set, shelfBytesMax);
+    if (this.#isOverLimit) this.#keepMergeBases(targetBytes);
+    for (const [id, set] of others) this.#keepOrEvict(id, set, targetBytes);
+
+    // These changes of the shelf are no reason to run again after the next round.
+    shelf.takeChanged();
+    if (this.#isOverLimit) contents.keepOnly((hash) => this.#keptHashes.has(hash), targetBytes);
+    return { evicted: this.#evicted, atRisk: this.#atRisk };
+  }
+
+  /** The newest round's sets, and those with unapplied changes, never go without a warning. */
+  #isValuable(set: ShelfSet): boolean {
+    const [, newest] = this.#newestFirst[0] ?? [];
+    return set.atMs === newest?.atMs || !isUndoOnly(set);
+  }
+
+  #keepOrEvict(id: string, set: ShelfSet, allowedBytes: number): void {
+    const { shelfBytesMax } = this.#terms;
     const hashes = hashesOf(set);
-    const fits = keptBytes + costOf(hashes) <= bytesAllowed;
-    if (((isFull && !fits) || count >= SETS_MAX) && mayEvict(set)) {
-      shelf.evict(id);
-      removeConflictCopies(shelf, set, terms.conflicts);
-      return void evicted.push(set);
+    const bytes = this.#addedBytes(hashes);
+    const fits = this.#keptBytes + bytes <= allowedBytes;
+
+    const lacksRoom = (this.#isOverLimit && !fits) || this.#keptSets >= SETS_MAX;
+    if (lacksRoom && (!this.#isValuable(set) || wasWarnedInTime(set, this.#terms))) {
+      this.#evict(id, set);
+      return;
     }
-    count += 1;
+
     // A set that alone exceeds the limit is evicted by the next command. Until then it does not
     // count against others.
-    keep(hashes, costOf(hashes) <= bytesMax);
-    const isAtRisk =
-      !fits ||
-      count > SETS_MAX ||
-      (!isUndoOnly(set) && keptBytes > bytesMax * SHARE_BEFORE_WARNING);
-    if (!isAtRisk || set.named !== undefined || (isUndoOnly(set) && !isNewest(set))) return;
-    shelf.put({ ...set, named: { atMs: Date.now(), batch: terms.batch } }, id);
-    named.push(set);
-  };
-  for (const one of sets.filter(isValued)) decideOn(one, bytesMax);
-  const textBytesMax = Math.min(roomBytes, keptBytes + bytesMax * SHARE_OF_TEXTS_MAX);
-  for (const hash of isFull ? store.agreedHashes() : [])
-    if (contents.hasText(hash) && keptBytes + costOf([hash]) <= textBytesMax) keep([hash]);
-  for (const one of sets.filter((each) => !isValued(each))) decideOn(one, roomBytes);
-  shelf.takeChanged();
-  if (isFull) contents.keepOnly((hash) => kept.has(hash), roomBytes);
+    this.#keep(hashes, bytes > shelfBytesMax ? 0 : bytes);
+    this.#keptSets += 1;
+
+    const isFillingUp = !isUndoOnly(set) && this.#keptBytes > shelfBytesMax * SHARE_BEFORE_WARNING;
+    const isAtRisk = !fits || this.#keptSets > SETS_MAX || isFillingUp;
+    if (isAtRisk && this.#isValuable(set)) this.#warnOnce(id, set);
+  }
+
+  /** Keeps as many texts of the agreed states as fit into their share. */
+  #keepMergeBases(targetBytes: number): void {
+    const shareBytes = this.#terms.shelfBytesMax * SHARE_OF_TEXTS_MAX;
+    const allowedBytes = Math.min(targetBytes, this.#keptBytes + shareBytes);
+    for (const hash of this.#store.agreedHashes()) {
+      if (!this.#store.contents.hasText(hash)) continue;
+      const bytes = this.#addedBytes([hash]);
+      if (this.#keptBytes + bytes <= allowedBytes) this.#keep([hash], bytes);
+    }
+  }
+
+  /** The size of those of these contents that are not kept already. */
+  #addedBytes(hashes: Iterable<string>): number {
+    let bytes = 0;
+    for (const hash of hashes)
+      if (!this.#keptHashes.has(hash)) bytes += this.#store.contents.bytesOf(hash);
+    return bytes;
+  }
+
+  #keep(hashes: Iterable<string>, countedBytes: number): void {
+    for (const hash of hashes) this.#keptHashes.add(hash);
+    this.#keptBytes += countedBytes;
+  }
+
+  #evict(id: string, set: ShelfSet): void {
+    const { shelf } = this.#store;
+    shelf.evict(id);
+    removeConflictCopies(shelf, set, this.#terms.conflicts);
+    this.#evicted.push(set);
+  }
+
+  #warnOnce(id: string, set: ShelfSet): void {
+    if (set.evictionWarning !== undefined) return;
+    const evictionWarning = { atMs: Date.now(), batch: this.#terms.batch };
+    this.#store.shelf.put({ ...set, evictionWarning }, id);
+    this.#atRisk.push(set);
+  }
+}
+
+/**
+ * Whether the user could have acted: a job has begun since the warning, and not in the same batch.
+ */
+function wasWarnedInTime(
+  { evictionWarning: warning }: ShelfSet,
+  { batch, jobs = [] }: Terms,
+): boolean {
+  if (warning === undefined) return false;
+  if (warning.batch !== undefined && warning.batch === batch) return false;
+  return jobs.some(({ sinceMs }) => sinceMs > warning.atMs);
+}
+
+function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): string[] {
+  const report = new Report();
   const limit = `${formatSize(bytesMax)} (workspaces.shelf_bytes_max)`;
-  const what = `to stay within ${limit}, the shelf let go of what it kept for \`undo\` and \`apply\``;
   report.notifyOf(
-    [...new Set(evicted.flatMap((set) => set.jobs))],
-    (names) => `${what} of ${names}`,
-    3,
+    [...new Set(evicted.flatMap(({ jobs }) => jobs))],
+    (jobs) =>
+      `to stay within ${limit}, ` +
+      `the shelf let go of what it kept for \`undo\` and \`apply\` of ${jobs}`,
+    NAMES_SHOWN_MAX,
   );
-  for (const set of named) {
+
+  for (const set of atRisk) {
     const command = quotedCommand(`${isUndoOnly(set) ? 'undo' : 'apply'} ${set.jobs[0] ?? ''}`);
-    const risk = `a later command may push them out: run ${command} before that if you need them, or raise the limit`;
-    const text = (names: string): string =>
-      `the shelf, with ${limit}, is short of room for versions of ${names}; ${risk}`;
-    report.notifyOf(shownPaths(set.files), text, 3);
+    report.notifyOf(
+      shownPaths(set.files),
+      (names) =>
+        `the shelf, with ${limit}, is short of room for versions of ${names}; ` +
+        'a later command may push them out: ' +
+        `run ${command} before that if you need them, or raise the limit`,
+      NAMES_SHOWN_MAX,
+    );
   }
   return [...report.notices];
 }
 
 /**
- * Stores a large version as its difference to the file here, which `undo` and `apply` need
- * unchanged anyway.
+ * Stores large versions as their difference to the file here, which `undo` and `apply` need
+ * unchanged anyway. A content that several records need stays whole.
  */
-async function keepDifferences({ shelf, contents, endpoint }: ProjectStore): Promise<void> {
-  const users = new Map<string, number>();
+async function storeAsDifferences(store: ProjectStore): Promise<void> {
+  const { shelf, contents } = store;
+  const setsPerHash = new Map<string, number>();
   for (const [, set] of shelf.all)
-    for (const hash of hashesOf(set)) users.set(hash, (users.get(hash) ?? 0) + 1);
-  for (const [, { why, files, named }] of shelf.all) {
-    const hashes = files.map(
-      ({ before, after, isApplied }) => fileOf(isApplied ? before : after)?.hash,
-    );
-    for (const { path, before, after, isApplied } of why === 'came home' && named === undefined
-      ? files
-      : []) {
-      const [stored, base] = (isApplied ? [before, after] : [after, before]).map(fileOf);
-      const hash = stored?.hash ?? '';
-      if (
-        stored === undefined ||
-        stored.size <= TEXT_BYTES_MAX ||
-        base === undefined ||
-        !contents.has(hash)
-      )
-        continue;
-      if (users.get(hash) !== 1 || hashes.indexOf(hash) !== hashes.lastIndexOf(hash)) continue;
-      const here = await endpoint.entriesAt([path]);
-      await fillInHashes(endpoint, here, [path]);
-      if (fileOf(here.get(path))?.hash === base.hash)
-        await contents.keepAsDifference(hash, await endpoint.chunks(path));
+    for (const hash of hashesOf(set)) setsPerHash.set(hash, (setsPerHash.get(hash) ?? 0) + 1);
+
+  for (const [, { why, files, evictionWarning }] of shelf.all) {
+    if (why !== 'came home' || evictionWarning !== undefined) continue;
+    const hashes = files.map((file) => fileOf(versionOnShelf(file))?.hash);
+    const isNeededOnce = (hash: string): boolean =>
+      setsPerHash.get(hash) === 1 && hashes.indexOf(hash) === hashes.lastIndexOf(hash);
+
+    for (const file of files) {
+      const shelved = fileOf(versionOnShelf(file));
+      const hash = shelved?.hash ?? '';
+      if (sizeOf(shelved) > TEXT_BYTES_MAX && contents.has(hash) && isNeededOnce(hash))
+        await storeAsDifference(store, file, hash);
     }
   }
+}
+
+/** It does nothing if the file here is not the version that the record expects. */
+async function storeAsDifference(
+  { contents, endpoint }: ProjectStore,
+  file: ShelfFile,
+  hash: string,
+): Promise<void> {
+  const { path } = file;
+  const expected = fileOf(versionInProject(file));
+  if (expected === undefined) return;
+
+  const here = await endpoint.entriesAt([path]);
+  await fillInHashes(endpoint, here, [path]);
+  if (fileOf(here.get(path))?.hash === expected.hash)
+    await contents.keepAsDifference(hash, await endpoint.chunks(path));
 }

@@ -1,26 +1,23 @@
-// A round files its changes on the shelf in "sets", one for each reason: `came home` (kept for
-// `undo`), `conflict` (the versions that lost), or a reason to hold them (kept for `apply`). A
-// "unit" is a build folder or a database.
-import { chmodSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
+// Puts the changes of one round on the shelf, in one set for each reason, and tells the user at the
+// round's end what is held and what lost a conflict.
 import { join } from 'node:path';
+import { folderOf, isProtected } from '../../../protocol/sync/tree-path.ts';
+import { type GitChange, namesOfGitChange } from '../../repository/git-shelf.ts';
+import { type HoldReason, needsWarning } from '../../rules/round/held-changes.ts';
 import {
   type EndpointName,
   hasSameContent,
+  isEquivalent,
   isFileOrLink,
   isNewFolderMode,
-  isEquivalent,
+  type MaybeEntry,
 } from '../../rules/round/path-states.ts';
-import { needsWarning, type HoldReason } from '../../rules/round/held-changes.ts';
 import type { Rename } from '../../rules/round/renames.ts';
-import { folderOf, isProtected, nameOf } from '../../../protocol/sync/tree-path.ts';
-import { bufferOf } from '../../files/byte-files.ts';
-import { copyWithHoles } from '../../files/sparse-files.ts';
-import { pathIn, TreeFolders } from '../../files/tree-folders.ts';
-import { type GitChange, namesOfGitChange } from '../../repository/git-shelf.ts';
-import type { Shelf, ShelfFile, ShelfSet } from '../../shelf/shelf.ts';
+import { type ShelfFile, type ShelfSet, unitOrPath } from '../../shelf/shelf.ts';
+import { applyCommand, namesOfPaths } from '../notices/report.ts';
 import type { RoundParts } from '../situation.ts';
-import { applyCommand, namesOfPaths, quotedCommand, pluralize } from '../notices/report.ts';
-import { closing } from '../../../platform/descriptors.ts';
+import { writeConflictCopies } from './conflict-copies.ts';
+import { describeHeldChanges } from './held-notice.ts';
 
 /**
  * At most this many losing versions of a round are also copied to `conflicts/JOB`, where people can
@@ -36,7 +33,7 @@ export class ShelfWriter {
   readonly losses = new Map<string, EndpointName | 'first copy'>();
   readonly #parts: RoundParts;
   readonly #atMs: number;
-  readonly #sets = new Map<ShelfSet['why'], { readonly id: string; readonly set: ShelfSet }>();
+  readonly #openSets = new Map<ShelfSet['why'], { readonly id: string; readonly set: ShelfSet }>();
 
   constructor(parts: RoundParts, atMs: number) {
     this.#parts = parts;
@@ -48,27 +45,17 @@ export class ShelfWriter {
    * them in the tree.
    */
   notYetShelved(why: HoldReason, files: readonly ShelfFile[]): ShelfFile[] {
-    const jobs = this.#jobsOf(why).join();
-    const sets = this.#parts.store.shelf.all.filter(
-      ([, set]) => why === 'no job' || set.jobs.join() === jobs,
-    );
-    const held = new Map(
-      sets.flatMap(([, set]) =>
-        set.files.flatMap((one) => (one.isApplied ? [] : [[one.path, one] as const])),
-      ),
-    );
+    const held = this.#heldEarlier(why);
     return files.filter(({ path, after }) => {
-      const known = held.get(path);
-      return (
-        known === undefined ||
-        (why === 'no job' && after === undefined) ||
-        !isEquivalent(known.after, after)
-      );
+      const isDeletionByHand = why === 'no job' && after === undefined;
+      const isShelved = held.has(path) && isEquivalent(held.get(path), after);
+      return isDeletionByHand || !isShelved;
     });
   }
 
   add(why: ShelfSet['why'], files: readonly ShelfFile[]): void {
-    if (files.length > 0) this.#change(why, (set) => ({ ...set, files: [...set.files, ...files] }));
+    if (files.length > 0)
+      this.#updateSet(why, (set) => ({ ...set, files: [...set.files, ...files] }));
   }
 
   /**
@@ -76,13 +63,13 @@ export class ShelfWriter {
    * a new set.
    */
   closeUndoSet(): void {
-    const id = this.#sets.get('came home')?.id;
+    const id = this.#openSets.get('came home')?.id;
     if (id !== undefined) this.#parts.store.shelf.joinWithEarlier(id);
-    this.#sets.delete('came home');
+    this.#openSets.delete('came home');
   }
 
   addGit(why: ShelfSet['why'], change: GitChange): void {
-    this.#change(why, (set) => ({
+    this.#updateSet(why, (set) => ({
       ...set,
       git: [...set.git, { change, isApplied: why === 'came home' }],
     }));
@@ -90,14 +77,17 @@ export class ShelfWriter {
 
   /** Notes folders that were renamed here, so that `undo` moves what no round sees in them, too. */
   addRenames(renames: readonly Rename[]): void {
-    if (renames.length === 0 || !this.#sets.has('came home')) return;
-    this.#change('came home', (set) => ({ ...set, renames: [...(set.renames ?? []), ...renames] }));
+    if (renames.length === 0 || !this.#openSets.has('came home')) return;
+    this.#updateSet('came home', (set) => ({
+      ...set,
+      renames: [...(set.renames ?? []), ...renames],
+    }));
   }
 
   /** Takes paths out of the set `came home`, because their changes could not be made after all. */
   removeFromUndoSet(paths: ReadonlySet<string>): void {
-    if (paths.size === 0 || !this.#sets.has('came home')) return;
-    this.#change('came home', (set) => ({
+    if (paths.size === 0 || !this.#openSets.has('came home')) return;
+    this.#updateSet('came home', (set) => ({
       ...set,
       files: set.files.filter(({ path }) => !paths.has(path)),
     }));
@@ -106,10 +96,21 @@ export class ShelfWriter {
   /** Reports all conflicts and held changes. */
   close(): void {
     this.closeUndoSet();
-    for (const { set } of this.#sets.values()) {
+    for (const { set } of this.#openSets.values()) {
       if (set.why === 'conflict') this.#reportConflicts(set);
       else if (set.why !== 'came home') this.#reportHeld(set, set.why);
     }
+  }
+
+  /** By path, the newest unapplied version of the same jobs; for manual edits, that of any job. */
+  #heldEarlier(why: HoldReason): Map<string, MaybeEntry> {
+    const jobs = this.#jobsOf(why).join();
+    const held = new Map<string, MaybeEntry>();
+    for (const [, set] of this.#parts.store.shelf.all) {
+      if (why !== 'no job' && set.jobs.join() !== jobs) continue;
+      for (const { path, after, isApplied } of set.files) if (!isApplied) held.set(path, after);
+    }
+    return held;
   }
 
   /**
@@ -117,70 +118,49 @@ export class ShelfWriter {
    * tree's last jobs.
    */
   #jobsOf(why: ShelfSet['why']): readonly string[] {
-    const { request, syncState } = this.#parts;
-    const ended = request.jobs.filter(({ stage }) => stage !== 'running');
+    const { jobs, starting } = this.#parts.request;
+    const { lastJobs } = this.#parts.syncState.facts;
+    const ended = jobs.filter(({ stage }) => stage !== 'running');
     // Notices name the first job for `undo`. Of running jobs, the newest leads: it covers the
     // fewest changes of others.
-    const running = request.jobs.filter(({ stage }) => stage === 'running').toReversed();
-    const lists = [
-      [...ended, ...running].map(({ job }) => job),
-      syncState.facts.lastJobs,
-      request.starting,
-    ];
-    return (why === 'no job' ? lists.toReversed() : lists).find(({ length }) => length > 0) ?? [];
+    const running = jobs.filter(({ stage }) => stage === 'running').toReversed();
+    const current = [...ended, ...running].map(({ job }) => job);
+
+    const byPreference =
+      why === 'no job' ? [starting, lastJobs, current] : [current, lastJobs, starting];
+    return byPreference.find((candidates) => candidates.length > 0) ?? [];
   }
 
-  #change(why: ShelfSet['why'], change: (set: ShelfSet) => ShelfSet): void {
-    const { store, request } = this.#parts;
-    const { batch, nodeName } = request;
-    const empty = {
-      jobs: this.#jobsOf(why),
-      batch,
-      nodeName,
-      why,
-      atMs: this.#atMs,
-      files: [],
-      git: [],
-    };
-    const known = this.#sets.get(why);
-    const set = change(known?.set ?? empty);
-    this.#sets.set(why, { id: store.shelf.put(set, known?.id), set });
+  /** Changes this round's set for a reason, or begins it, and writes it to the disk. */
+  #updateSet(why: ShelfSet['why'], update: (set: ShelfSet) => ShelfSet): void {
+    const open = this.#openSets.get(why);
+    const set = update(open?.set ?? this.#emptySet(why));
+    const id = this.#parts.store.shelf.put(set, open?.id);
+    this.#openSets.set(why, { id, set });
+  }
+
+  #emptySet(why: ShelfSet['why']): ShelfSet {
+    const { batch, nodeName } = this.#parts.request;
+    return { jobs: this.#jobsOf(why), batch, nodeName, why, atMs: this.#atMs, files: [], git: [] };
   }
 
   #reportHeld(set: ShelfSet, why: HoldReason): void {
-    const { report, request } = this.#parts;
-    const node = request.nodeName;
-    const paths = shownPaths(set.files).sort(
+    const { report, request, syncState } = this.#parts;
+    const protectedFirst = shownPaths(set.files).sort(
       (one, other) => Number(isProtected(other)) - Number(isProtected(one)),
     );
-    const names = [...paths, ...set.git.flatMap(({ change }) => namesOfGitChange(change))];
-    for (const name of names) report.held.add(name);
+    const names = [...protectedFirst, ...set.git.flatMap(({ change }) => namesOfGitChange(change))];
     if (names.length === 0) return;
-    const apply = quotedCommand(`apply ${set.jobs[0] ?? ''}`);
-    const named = namesOfPaths(names, why === 'cut off' ? 3 : 8);
-    const count = pluralize(names, '1 change is', `${names.length} changes are`);
-    const applies = `${apply} applies ${pluralize(names, 'it', 'them')}`;
-    const whyInterrupted = request.jobs[0]?.whyInterrupted ?? 'how it ended is not known';
-    const texts: Record<HoldReason, string> = {
-      'cut off': `what it changed on ${node} (${named}) is held, since ${whyInterrupted}: ${apply} applies it here`,
-      'no job': `the project's tree on ${node} was changed while no command ran in it for this folder (${named}); it is like here again, and ${apply} brings those changes here`,
-      restored: `this machine and ${node} count their rounds differently, as after one of them was restored from a backup, so nothing was merged or changed here; what differed there (${named}) is held, and ${apply} puts it in the place of what is here`,
-      'in doubt': `an earlier round with ${node} was cut off, and it is not known whether ${named} changed there or only here; the version here stayed, the other is held, and ${apply} takes that instead`,
-      'another branch': `what it changed on ${node} and did not commit (${named}) is held, since you are on another branch now: go back to that branch, and ${apply} applies it`,
-      rebase: `what it changed on ${node} (${named}) is held, since a rebase or the like is under way here: when that has ended, ${apply} applies it`,
-      'runs things': `${count} held back and not applied here, since programs obey such files or they lead out of the project: ${named}; ${applies}`,
-      'sends more': `${count} held back and not applied here, since later commands would get files that stay here now: ${named}; ${applies}`,
-      lfs: `${count} held back and not applied here, since files of git-lfs are gone on ${node} or mere pointers, as git leaves them without .git/lfs of this machine: ${named}; run the command here, or if you meant that, ${applies}`,
-      'mass deletion': `${count} held back and not applied here, since most of the project's files were deleted: ${named}; ${applies}`,
-    };
-    report.notify(texts[why]);
-    if (why === 'restored' && request.jobs.length > 0)
-      this.#parts.syncState.update({ restoreNotice: texts[why] });
-    if (!needsWarning(why)) report.advice.push(texts[why]);
+    for (const name of names) report.held.add(name);
+
+    const notice = describeHeldChanges(why, names, set.jobs[0] ?? '', request);
+    report.notify(notice);
+    if (why === 'restored' && request.jobs.length > 0) syncState.update({ restoreNotice: notice });
+    if (!needsWarning(why)) report.advice.push(notice);
   }
 
   #reportConflicts(set: ShelfSet): void {
-    const { report, request } = this.#parts;
+    const { store, report, request } = this.#parts;
     const [job = ''] = set.jobs;
     const lost = set.files.filter(
       ({ path, before, after }) =>
@@ -188,57 +168,28 @@ export class ShelfWriter {
         !hasSameContent(before, after) &&
         this.losses.get(path) !== 'first copy',
     );
-    const names = [...new Set(lost.map(({ path, unit }) => unit?.name ?? path))];
+    if (lost.length === 0) return;
+    const names = [...new Set(lost.map(unitOrPath))];
     for (const name of names) report.conflicts.add(name);
+
     const copied = lost.filter(({ unit }) => unit?.kind !== 'build').slice(0, CONFLICT_COPIES_MAX);
     const folder = join(request.conflicts, job);
-    if (copied.length > 0) this.#writeCopies(folder, copied);
-    if (names.length === 0) return;
-    const what = `${namesOfPaths(names)} changed both here and on ${request.nodeName}, and could not be merged`;
-    const other = copied.length === 0 ? 'the other is on the shelf' : `the other is in ${folder}`;
-    const sides = new Set(lost.map(({ path }) => this.losses.get(path)));
-    const stayed =
-      sides.size > 1
-        ? 'one version'
-        : `the version ${sides.has('here') ? `of ${request.nodeName}` : 'that was here'}`;
+    if (copied.length > 0) writeConflictCopies(store, folder, copied);
+
+    const where = copied.length === 0 ? 'on the shelf' : `in ${folder}`;
     report.notify(
-      `${what}: ${stayed} stayed, ${other}, and ${applyCommand(job, names)} takes that instead`,
+      `${namesOfPaths(names)} changed both here and on ${request.nodeName}, ` +
+        `and could not be merged: ${this.#describeWinner(lost)} stayed, the other is ${where}, ` +
+        `and ${applyCommand(job, names)} takes that instead`,
     );
   }
 
-  #writeCopies(folder: string, files: readonly ShelfFile[]): void {
-    const { contents, endpoint } = this.#parts.store;
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
-    const folders = new TreeFolders(folder, null);
-    const remove = (prefix: string, name: string): void =>
-      rmSync(pathIn(prefix, name), { recursive: true, force: true });
-    closing(folders, () => {
-      for (const { path, after } of files) {
-        const prefix = folders.make(folderOf(path), remove);
-        const where = pathIn(prefix, nameOf(path));
-        const staged = endpoint.stagedPath();
-        remove(prefix, nameOf(path));
-        if (after?.kind === 'link') symlinkSync(bufferOf(after.target), where);
-        if (after?.kind !== 'file' || !contents.copyTo(after.hash ?? '', staged)) continue;
-        copyWithHoles(staged, where);
-        chmodSync(where, after.mode | 0o400);
-      }
-    });
+  #describeWinner(lost: readonly ShelfFile[]): string {
+    const losingSides = new Set(lost.map(({ path }) => this.losses.get(path)));
+    if (losingSides.size > 1) return 'one version';
+    if (losingSides.has('here')) return `the version of ${this.#parts.request.nodeName}`;
+    return 'the version that was here';
   }
-}
-
-/**
- * Removes `conflicts/JOB` once the job's last conflict set is gone. Copies from old releases have
- * no set, and stay.
- */
-export function removeConflictCopies(
-  shelf: Shelf,
-  { why, jobs: [job] }: ShelfSet,
-  conflicts: string,
-): void {
-  if (why !== 'conflict' || job === undefined) return;
-  if (shelf.of(job).every(([, set]) => set.why !== why || set.isGone))
-    rmSync(join(conflicts, job), { recursive: true, force: true });
 }
 
 /**
@@ -247,11 +198,14 @@ export function removeConflictCopies(
  */
 export function shownPaths(files: readonly ShelfFile[]): string[] {
   const differing = files.filter(({ before, after }) => !isEquivalent(before, after));
-  const filled = new Set(differing.map(({ path }) => folderOf(path)));
+  const withDifferingChild = new Set(differing.map(({ path }) => folderOf(path)));
   const isShown = ({ path, before, after }: ShelfFile): boolean =>
     isFileOrLink(before) ||
     isFileOrLink(after) ||
     isNewFolderMode(before, after) ||
-    !filled.has(path);
-  return differing.flatMap((file) => (isShown(file) ? file.path : [])).sort();
+    !withDifferingChild.has(path);
+  return differing
+    .filter(isShown)
+    .map(({ path }) => path)
+    .sort();
 }

@@ -1,6 +1,11 @@
 // `undo` and `apply` place the files that a set on the shelf records. A folder that the job renamed
 // holds others, too, such as `.env`, which never travelled. This file moves those after the
 // recorded ones, or names them if they stay.
+import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
+import { childPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
+import { removeIfEmpty } from '../../endpoint/only-copy.ts';
+import { renameAll } from '../../endpoint/renamer.ts';
+import { fileOf, foldersAboveAll, pathsWhere } from '../../rules/round/path-states.ts';
 import {
   composed,
   isRespelling,
@@ -10,109 +15,152 @@ import {
   respelledFolders,
   reversed,
 } from '../../rules/round/renames.ts';
-import { fileOf, foldersAboveAll, pathsWhere } from '../../rules/round/path-states.ts';
-import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
-import { childPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
-import type { UndoRequest } from '../../thread/origin-interface.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { ShelfFile, ShelfSet } from '../../shelf/shelf.ts';
-import { removeIfEmpty } from '../../endpoint/only-copy.ts';
-import { renameAll } from '../../endpoint/renamer.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import { staysExcluded } from '../steps/renaming.ts';
-import type { Report } from '../notices/report.ts';
+import type { Unshelving } from './unshelve-plan.ts';
 
-interface Taking extends Pick<UndoRequest, 'scan' | 'paths'> {
-  readonly store: ProjectStore;
-  readonly report: Report;
-  readonly isUndo: boolean;
-}
-
-interface TakenSet {
+interface UnshelvedSet {
   readonly set: ShelfSet;
-  /**
-   * The files of the set that were to be undone or applied, and those of them that could not be.
-   */
-  readonly taken: readonly ShelfFile[];
-  readonly left: readonly ShelfFile[];
+  /** The files of the set that were to be undone or applied. */
+  readonly due: readonly ShelfFile[];
+  /** Those of them that could not be. */
+  readonly stillDue: readonly ShelfFile[];
 }
 
-/** What the set's paths held before they were taken, and what they were to hold afterwards. */
-interface Halves {
+/**
+ * What the set's paths held before this `undo` or `apply`, and what they were to hold afterwards.
+ */
+interface RecordedVersions {
   readonly old: Entries;
   readonly wanted: Entries;
 }
 
+/** What becomes of the unrecorded files in renamed folders. */
+interface MovePlan {
+  /** The moves by which all of them would follow their folders. */
+  readonly needed: readonly Rename[];
+  /** Those of the moves that may be made. */
+  readonly allowed: readonly Rename[];
+  /** The folders that hold a file which must not move. */
+  readonly pinnedFolders: ReadonlySet<string>;
+}
+
 /** @param here the scan from before the recorded files were placed */
 export async function moveUnrecordedFiles(
-  taking: Taking,
+  unshelving: Unshelving,
   here: ScanHere,
-  takenSet: TakenSet,
+  unshelved: UnshelvedSet,
 ): Promise<void> {
-  const { store, scan, report } = taking;
-  const halves = halvesOf(taking, takenSet);
-  const { old, wanted } = halves;
-  const renames = renamesOf(taking, takenSet.set, halves);
-  const isUnrecorded = (path: string): boolean =>
-    !old.has(path) && !wanted.has(path) && old.has(folderOf(path));
-  const unseen = movedBy(renames, here.excluded).filter(({ from }) => isUnrecorded(from));
-  const rest = [
-    ...movedBy(renames, here.entries).filter(({ from }) => isUnrecorded(from)),
-    ...unseen,
-  ];
-  const exposed = unseen.filter((one) => !staysExcluded(here, scan, one)).map(({ from }) => from);
-  // A file that conflicts keeps its folder where it is, and so all else in it.
-  const stuck = foldersAboveAll(
-    takenSet.left.map(({ path }) => path).filter((path) => old.has(path)),
-  );
-  const isOneFolder = (rename: Rename): boolean => here.foldsNames && isRespelling(rename);
-  const moving = rest.filter(
-    (one) => !isOneFolder(one) && !exposed.includes(one.from) && !stuck.has(one.by.from),
-  );
-  const done =
-    moving.length === 0 ? [] : renameAll(store.project.root, null, 'theirs', store.scanner, moving);
-  const moved = new Set(moving.filter((_, at) => done[at]));
-  const gone = new Set(pathsWhere(old, ({ kind }, path) => kind === 'folder' && !wanted.has(path)));
-  if (moved.size > 0) await removeIfEmpty(store.endpoint, [...gone]);
+  const { store, report } = unshelving;
+  const recorded = recordedVersionsOf(unshelving, unshelved);
+  const renames = renamesOf(unshelving, unshelved.set, recorded);
+  const moves = planMoves(unshelving, here, recorded, renames, unshelved.stillDue);
 
-  const respelled = here.foldsNames ? respelledFolders(old, wanted) : [];
-  const unrespelled = respell(store, respelled, new Set([...stuck, ...foldersAboveAll(exposed)]));
-  const staying = rest
-    .filter((one) => !moved.has(one) && !isOneFolder(one))
-    .map(({ from }) => from);
-  for (const path of [...staying, ...unrespelled]) report.conflicts.add(path);
+  const moved = renameHere(store, moves.allowed);
+  if (moved.size > 0) await removeIfEmpty(store.endpoint, foldersToRemove(recorded));
+  const unmoved = moves.needed.filter((move) => !moved.has(move)).map(({ from }) => from);
+
+  const respellings = here.foldsNames ? respelledFolders(recorded.old, recorded.wanted) : [];
+  const unrespelled = respell(store, respellings, moves.pinnedFolders);
+
+  for (const path of [...unmoved, ...unrespelled]) report.conflicts.add(path);
   report.notifyOf(
-    staying,
+    unmoved,
     (names) => `a folder was renamed, but this stays at its old place: ${names}`,
   );
   report.notifyOf(
     unrespelled,
     (names) => `${names} keeps its spelling, since not all in it may move`,
   );
-
-  const renamed = new Set([...renames, ...respelled].map(({ from }) => from));
-  const orphans = pathsWhere(
-    here.excluded,
-    (why, path) =>
-      why !== 'cache' && gone.has(folderOf(path)) && isUnrecorded(path) && !isWithin(path, renamed),
-  );
   report.notifyOf(
-    orphans,
+    leftInRemovedFolders(here, recorded, [...renames, ...respellings]),
     (names) => `a folder was to go, but what never travelled is still in it: ${names}`,
   );
+}
+
+function planMoves(
+  { scan }: Unshelving,
+  here: ScanHere,
+  recorded: RecordedVersions,
+  renames: readonly Rename[],
+  stillDue: readonly ShelfFile[],
+): MovePlan {
+  const listed = movedBy(renames, here.entries).filter(({ from }) => isUnrecorded(recorded, from));
+  const excluded = movedBy(renames, here.excluded).filter(({ from }) =>
+    isUnrecorded(recorded, from),
+  );
+  // On a disk that ignores case, both spellings of a folder are the same place.
+  const needed = [...listed, ...excluded].filter(
+    (move) => !(here.foldsNames && isRespelling(move)),
+  );
+
+  const wouldTravel = excluded
+    .filter((move) => !staysExcluded(here, scan, move))
+    .map(({ from }) => from);
+  // A file that conflicts keeps its folder where it is, and so all else in it.
+  const withConflicts = foldersAboveAll(
+    stillDue.map(({ path }) => path).filter((path) => recorded.old.has(path)),
+  );
+
+  return {
+    needed,
+    allowed: needed.filter(
+      ({ from, by }) => !wouldTravel.includes(from) && !withConflicts.has(by.from),
+    ),
+    pinnedFolders: new Set([...withConflicts, ...foldersAboveAll(wouldTravel)]),
+  };
+}
+
+/** Whether the set records the folder that a path lies in, but not the path itself. */
+function isUnrecorded({ old, wanted }: RecordedVersions, path: string): boolean {
+  return !old.has(path) && !wanted.has(path) && old.has(folderOf(path));
+}
+
+function foldersToRemove({ old, wanted }: RecordedVersions): string[] {
+  return pathsWhere(old, ({ kind }, path) => kind === 'folder' && !wanted.has(path));
+}
+
+/** The excluded paths, other than caches, in folders that were to be removed and not renamed. */
+function leftInRemovedFolders(
+  here: ScanHere,
+  recorded: RecordedVersions,
+  renames: readonly Rename[],
+): string[] {
+  const removed = new Set(foldersToRemove(recorded));
+  const renamed = new Set(renames.map(({ from }) => from));
+  return pathsWhere(
+    here.excluded,
+    (why, path) =>
+      why !== 'cache' &&
+      removed.has(folderOf(path)) &&
+      isUnrecorded(recorded, path) &&
+      !isWithin(path, renamed),
+  );
+}
+
+/** @returns the renames that were made */
+function renameHere({ project, scanner }: ProjectStore, renames: readonly Rename[]): Set<Rename> {
+  if (renames.length === 0) return new Set();
+  const wasMade = renameAll(project.root, null, 'theirs', scanner, renames);
+  return new Set(renames.filter((_, at) => wasMade[at]));
 }
 
 /**
  * Folders count even if an earlier try has taken them, since a file that conflicted then may have
  * kept them in being.
  */
-function halvesOf({ isUndo, paths }: Taking, { set, taken }: TakenSet): Halves {
+function recordedVersionsOf(
+  { isUndo, paths }: Unshelving,
+  { set, due }: UnshelvedSet,
+): RecordedVersions {
   const folders = set.files.filter(
     ({ before, after }) => paths === null && (before ?? after)?.kind === 'folder',
   );
   const before = new Map<string, Entry>();
   const after = new Map<string, Entry>();
-  for (const file of [...folders, ...taken]) {
+  for (const file of [...folders, ...due]) {
     if (file.before !== undefined) before.set(file.path, file.before);
     if (file.after !== undefined) after.set(file.path, file.after);
   }
@@ -123,7 +171,11 @@ function halvesOf({ isUndo, paths }: Taking, { set, taken }: TakenSet): Halves {
  * The renames that the round noted in the set. A held set has none, nor has one of an earlier
  * release: its files tell.
  */
-function renamesOf({ isUndo }: Taking, set: ShelfSet, { old, wanted }: Halves): Rename[] {
+function renamesOf(
+  { isUndo }: Unshelving,
+  set: ShelfSet,
+  { old, wanted }: RecordedVersions,
+): Rename[] {
   const noted = composed(set.renames ?? []);
   if (noted.length > 0)
     return (isUndo ? noted.map(reversed) : noted).filter(({ from }) => old.has(from));
@@ -139,16 +191,16 @@ function renamesOf({ isUndo }: Taking, set: ShelfSet, { old, wanted }: Halves): 
 /**
  * Gives folders their new spelling on a disk that ignores case. One that held unrecorded files
  * still has the old one.
- * @returns those that keep it, since they are `blocked`
+ * @returns those that keep it, since they are `pinned`
  */
 function respell(
-  { project, scanner }: ProjectStore,
+  store: ProjectStore,
   all: readonly Rename[],
-  blocked: ReadonlySet<string>,
+  pinned: ReadonlySet<string>,
 ): string[] {
-  const free = all.filter(({ from }) => !blocked.has(from));
+  const free = all.filter(({ from }) => !pinned.has(from));
   // The folders above come first, and so have their new spelling by then.
   const renames = free.map(({ from, to }) => ({ from: childPath(folderOf(to), nameOf(from)), to }));
-  if (renames.length > 0) renameAll(project.root, null, 'theirs', scanner, renames);
-  return all.filter(({ from }) => blocked.has(from)).map(({ from }) => from);
+  renameHere(store, renames);
+  return all.filter(({ from }) => pinned.has(from)).map(({ from }) => from);
 }

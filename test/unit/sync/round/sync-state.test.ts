@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { SyncState } from '../../../../src/sync/round/state/sync-state.ts';
+import { Shelf } from '../../../../src/sync/shelf/shelf.ts';
 
 let folder: string;
 beforeEach(() => {
@@ -80,4 +81,14 @@ test('A sync state keeps its lists of paths in the files of release 1.0.0', () =
     renewed: [['c', true]],
     arrived: [['d', 1]],
   });
+});
+
+test('The warning about a shelved set is written and read with the name of release 1.0.0', () => {
+  const file = join(folder, 'shelf');
+  const files = [{ path: 'a', isApplied: false }];
+  const set = { jobs: ['job'], nodeName: 'b', why: 'conflict', atMs: 1, files, git: [] } as const;
+  const id = new Shelf(file).put({ ...set, evictionWarning: { atMs: 2 } });
+
+  expect(storedIn('shelf')).toEqual([[id, { ...set, named: { atMs: 2 } }]]);
+  expect(new Shelf(file).get(id)?.evictionWarning).toEqual({ atMs: 2 });
 });
