@@ -32,9 +32,11 @@ export function timeUsOf(path: string | Buffer, { mtimeMs }: Pick<Stats, 'mtimeM
   const wholeMs = Math.floor(mtimeMs);
   const restUs = (mtimeMs - wholeMs) * 1000;
   const timeUs = Math.min(wholeMs * 1000 + Math.floor(restUs), Number.MAX_SAFE_INTEGER);
+
   // `mtimeMs` was rounded to a double, perhaps across a whole microsecond.
   const errorUs = 501 * 2 ** (Math.floor(Math.log2(mtimeMs)) - MANTISSA_BITS);
   if (restUs === 0 || Math.abs(restUs - Math.round(restUs)) > errorUs) return timeUs;
+
   const exactUs = Number((exactStat(path)?.mtimeNs ?? 0n) / 1000n);
   // If it differs by more, the file has changed since `stat`.
   return Math.abs(exactUs - timeUs) <= 1 ? Math.min(exactUs, Number.MAX_SAFE_INTEGER) : timeUs;
@@ -77,6 +79,7 @@ export function ignoresCaseIn(folder: string): boolean {
   const file = nativePath(`${folder}/${probe}`);
   // A killed process may have left the probe behind.
   if (names.includes(probe)) ifThere(() => rmSync(file), [...UNREADABLE, 'EROFS']);
+
   const has = (name: string): boolean => lstatOrNull(`${folder}/${name}`) !== null;
   for (const name of names) {
     const other = otherSpelling(name);
@@ -84,6 +87,7 @@ export function ignoresCaseIn(folder: string): boolean {
     const isFound = has(other);
     if (has(name)) return isFound && !names.includes(other);
   }
+
   const made = ifThere(
     () => writeFileSync(file, '', { flag: 'wx' }),
     [...UNREADABLE, 'EROFS', 'ENOSPC', 'EDQUOT'],

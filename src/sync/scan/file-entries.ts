@@ -1,12 +1,10 @@
-// Turns `stat` results into a scan's entries without reading the files. A cached hash holds while
-// the file's "stamp" (inode, size, times) is the same. A round that reads or writes a file passes
-// its hash to `note`, for later scans. A hash is cached only if it is proved (`hash-proofs.ts`). An
-// entry's `top` is its topmost ignored folder, and its `twin` the first path of the same
-// hard-linked file.
+// Turns `stat` results into a scan's entries without hashing the files. Hashes come from the rounds
+// that read or write them, and hold while a file's inode, size and times stay the same. Only proved
+// hashes are kept: `hash-proofs.ts` says why.
 import { fstatSync, openSync, readSync, type Stats } from 'node:fs';
 import { HEAD_BYTES, isUnportableContent, isBuildState } from '../rules/machine-code.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import type { Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
+import { type Entry, type FileEntry, ignoredRootOfEntry } from '../../protocol/sync/file-entry.ts';
 import { bufferOf, nativePath } from '../files/byte-files.ts';
 import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
@@ -49,11 +47,14 @@ export interface HashedFile {
   readonly before?: Stamp;
 }
 
-/**
- * `isBuilt`: the file is machine code or a build tool's state. `isRewritten`: its last change was
- * made in place.
- */
 type EntryFlags = Pick<FileEntry, 'twin' | 'top' | 'isBuilt' | 'isRewritten'>;
+
+/** The files below one topmost ignored folder that may show it to be built for this machine. */
+interface BuildCandidates {
+  readonly files: Set<ScannedPath>;
+  /** The one whose entry is marked as machine code or a build tool's state. */
+  built: ScannedPath | undefined;
+}
 
 export class FileEntries {
   readonly entries = new SnapshotMap<Entry>();
@@ -61,26 +62,25 @@ export class FileEntries {
    * This scan has found a new hard link. The file watcher does not report that for the file's first
    * path.
    */
-  hasNewLink = false;
+  hasNewHardLink = false;
   readonly #root: string;
-  readonly #all: ReadonlyMap<string, ScannedPath>;
+  readonly #scannedPaths: ReadonlyMap<string, ScannedPath>;
   readonly #hashCache: HashCache;
   readonly #proofs: HashProofs;
   /** The inodes of the files that have several hard links. */
-  readonly #linked = new Map<ScannedPath, string>();
-  readonly #ignoredRoots = new Map<
-    string,
-    { readonly files: Set<ScannedPath>; built: ScannedPath | undefined }
-  >();
+  readonly #hardLinked = new Map<ScannedPath, string>();
+  readonly #candidatesByRoot = new Map<string, BuildCandidates>();
+  /** The ignored roots whose candidates have changed in this scan. */
   readonly #changedRoots = new Set<string>();
   /** The files whose last change was written in place. */
   readonly #rewritten = new Set<string>();
+  /** The paths that rounds have read or written since the last scan began. */
   #noted: string[] = [];
   /**
    * Hashes that are unproved, or were read in the clock tick of the file's last change. A scan
    * drops them.
    */
-  readonly #racyHashes = new Map<string, string>();
+  readonly #doubtedHashes = new Map<string, string>();
   #scanMs = Date.now();
   /**
    * Files that were written in one tick share their time, so its microseconds are found out once.
@@ -88,10 +88,10 @@ export class FileEntries {
   #lastTime = { mtimeMs: 0, timeUs: 0 };
 
   /** @param all what the walker has found, by path */
-  constructor(root: string, memory: string, all: ReadonlyMap<string, ScannedPath>) {
+  constructor(root: string, hashFile: string, all: ReadonlyMap<string, ScannedPath>) {
     this.#root = root;
-    this.#all = all;
-    this.#hashCache = new HashCache(memory);
+    this.#scannedPaths = all;
+    this.#hashCache = new HashCache(hashFile);
     this.#proofs = new HashProofs(root, (path) => this.#fileAt(path));
   }
 
@@ -102,59 +102,74 @@ export class FileEntries {
   begin(scanMs: number): string[] {
     const noted = this.#noted;
     this.#noted = [];
-    this.#racyHashes.clear();
+    this.#doubtedHashes.clear();
     this.#scanMs = scanMs;
     this.#lastTime = { mtimeMs: 0, timeUs: 0 };
-    this.hasNewLink = false;
-    const outdated = noted.filter((path) => {
-      const seen = this.#all.get(path);
-      if (seen?.entry?.kind !== 'file') return true;
-      const known = this.#cached(path, seen);
-      if (known !== null)
-        this.set(seen, entryOf(seen.size, seen.entry.mode, known.timeUs, known.hash, seen.entry));
-      return known === null;
-    });
+    this.hasNewHardLink = false;
+
+    const outdated = noted.filter((path) => !this.#tryApplyCachedHash(path));
     // The file watcher reports no write through a mapping.
     return [...outdated, ...this.#proofs.unproved];
   }
 
-  /**
-   * Makes a file's entry.
-   * @param isInstalled it is a dependency, whose hard links only save room and are ignored
-   */
-  update(seen: ScannedPath, stat: Stats, top: string | undefined, isInstalled: boolean): void {
+  #tryApplyCachedHash(path: string): boolean {
+    const seen = this.#scannedPaths.get(path);
+    if (seen?.entry?.kind !== 'file') return false;
+    const cached = this.#cached(path, seen);
+    if (cached === null) return false;
+
+    this.set(seen, entryOf(seen.size, seen.entry.mode, cached.timeUs, cached.hash, seen.entry));
+    return true;
+  }
+
+  setFile(seen: ScannedPath, stat: Stats, ignoredRoot: string | null, isDependency: boolean): void {
     const { path } = seen;
-    const known = this.#hashCache.get(path);
+    const cached = this.#hashCache.get(path);
     // The cached time stays valid after chmod or a new hard link, which change only the ctime.
-    const timeUs =
-      known?.mtimeMs === stat.mtimeMs && known.ino === stat.ino
-        ? known.timeUs
-        : this.#timeOf(path, stat);
-    const hash = known !== null && isSameStamp(known, stat) ? known.hash : null;
-    const inode =
-      stat.nlink > 1 && !isInstalled ? inodeOf(`${this.#root}/${path}`, stat) : undefined;
-    if (inode !== undefined && inode !== this.#linked.get(seen)) this.hasNewLink = true;
+    const hasSameTime = cached?.mtimeMs === stat.mtimeMs && cached.ino === stat.ino;
+    const timeUs = hasSameTime ? cached.timeUs : this.#timeOf(path, stat);
+    const hash = cached !== null && isSameStamp(cached, stat) ? cached.hash : null;
+
+    // The hard links of dependencies only save room, so they are ignored.
+    const inode = stat.nlink > 1 && !isDependency ? inodeOf(`${this.#root}/${path}`, stat) : null;
+    if (inode !== null && inode !== this.#hardLinked.get(seen)) this.hasNewHardLink = true;
+
     if (seen.entry !== null) this.drop(seen);
-    const isRewritten = this.#trackRewrite(path, stat, known);
-    this.set(seen, entryOf(stat.size, stat.mode & MODE_MASK, timeUs, hash, { top, isRewritten }));
-    if (inode !== undefined) this.#linked.set(seen, inode);
-    if (top === undefined || (isInstalled && (stat.mode & EXECUTABLE) === 0 && !LIBRARY.test(path)))
-      return;
-    const group = this.#ignoredRoots.get(top) ?? { files: new Set(), built: undefined };
-    this.#ignoredRoots.set(top, group);
-    group.files.add(seen);
-    this.#changedRoots.add(top);
+    const isRewritten = this.#trackRewrite(path, stat, cached);
+    const flags = { top: ignoredRoot ?? undefined, isRewritten };
+    this.set(seen, entryOf(stat.size, stat.mode & MODE_MASK, timeUs, hash, flags));
+    if (inode !== null) this.#hardLinked.set(seen, inode);
+
+    const mayBeBuilt = !isDependency || (stat.mode & EXECUTABLE) !== 0 || LIBRARY.test(path);
+    if (ignoredRoot !== null && mayBeBuilt) this.#addBuildCandidate(ignoredRoot, seen);
+  }
+
+  #addBuildCandidate(ignoredRoot: string, seen: ScannedPath): void {
+    const candidates = this.#candidatesByRoot.get(ignoredRoot) ?? {
+      files: new Set(),
+      built: undefined,
+    };
+    this.#candidatesByRoot.set(ignoredRoot, candidates);
+    candidates.files.add(seen);
+    this.#changedRoots.add(ignoredRoot);
+  }
+
+  setLink(seen: ScannedPath, target: string, ignoredRoot: string | null): void {
+    this.set(seen, { kind: 'link', target, ...(ignoredRoot !== null && { top: ignoredRoot }) });
   }
 
   set(seen: ScannedPath, entry: Entry | null): void {
     seen.entry = this.entries.set(seen.path, entry);
   }
 
+  /** Forgets what was derived from a path's entry. The snapshot changes only by `set`. */
   drop(seen: ScannedPath): void {
-    const top = seen.entry?.top;
-    if (top !== undefined && this.#ignoredRoots.get(top)?.files.delete(seen) === true)
-      this.#changedRoots.add(top);
-    this.#linked.delete(seen);
+    const ignoredRoot = ignoredRootOfEntry(seen.entry);
+    if (ignoredRoot !== null) {
+      const wasCandidate = this.#candidatesByRoot.get(ignoredRoot)?.files.delete(seen) === true;
+      if (wasCandidate) this.#changedRoots.add(ignoredRoot);
+    }
+    this.#hardLinked.delete(seen);
     seen.entry = null;
   }
 
@@ -163,18 +178,25 @@ export class FileEntries {
    * unproved hashes.
    */
   async finish(slice: TimeSlice): Promise<void> {
-    const firsts = new Map<string, string>();
-    for (const [{ path }, inode] of this.#linked)
-      if (path <= (firsts.get(inode) ?? path)) firsts.set(inode, path);
-    for (const [seen, inode] of this.#linked) {
-      const first = firsts.get(inode);
-      this.#setFlag(seen, 'twin', first === seen.path ? undefined : first);
-    }
-    for (const top of this.#changedRoots) await this.#findBuilt(top, slice);
+    this.#markHardLinks();
+    for (const ignoredRoot of this.#changedRoots) await this.#markBuiltFile(ignoredRoot, slice);
     this.#changedRoots.clear();
     this.#renewUnproved();
-    if (this.#noted.length === 0) this.#hashCache.forgetOthers(this.#all);
-    for (const path of this.#rewritten) if (!this.#all.has(path)) this.#rewritten.delete(path);
+
+    if (this.#noted.length === 0) this.#hashCache.forgetOthers(this.#scannedPaths);
+    for (const path of this.#rewritten)
+      if (!this.#scannedPaths.has(path)) this.#rewritten.delete(path);
+  }
+
+  /** Lets each further name of a hard-linked file point to its first one, in byte order. */
+  #markHardLinks(): void {
+    const firstByInode = new Map<string, string>();
+    for (const [{ path }, inode] of this.#hardLinked)
+      if (path <= (firstByInode.get(inode) ?? path)) firstByInode.set(inode, path);
+    for (const [seen, inode] of this.#hardLinked) {
+      const first = firstByInode.get(inode);
+      this.#setFlag(seen, 'twin', first === seen.path ? undefined : first);
+    }
   }
 
   expectReads(paths: readonly string[]): void {
@@ -193,40 +215,34 @@ export class FileEntries {
     const isKept = isProved || (stat.mode & OWNER_READS) === 0;
     if (isKept) this.#proofs.forget(path);
     else this.#proofs.markUnproved(path);
-    const { mtimeMs, ctimeMs } = stat;
-    // If the file's time is older than its reading, any write gives it a new one; only on a disk
-    // that stores whole seconds is there time to write and to set that old time again.
-    const isRacy =
-      mayHaveChangedSince(ctimeMs, readMs) &&
-      (mayHaveChangedSince(mtimeMs, readMs) || ctimeMs % 1000 === 0);
-    const isDoubted = isRacy || !isKept;
-    if (isDoubted) this.#racyHashes.set(path, hash);
+
+    const isDoubted = mayHideLaterWrite(stat, readMs) || !isKept;
+    if (isDoubted) this.#doubtedHashes.set(path, hash);
+
     this.#trackRewrite(path, stat, this.#hashCache.get(path));
-    this.#hashCache.set(
-      path,
-      stat,
-      timeUs,
-      isDoubted ? null : hash,
-      this.#cached(path, stat)?.isCode ?? null,
-    );
+    const isCode = this.#cached(path, stat)?.isCode ?? null;
+    this.#hashCache.set(path, stat, timeUs, isDoubted ? null : hash, isCode);
     this.#noted.push(path);
   }
 
   /**
-   * `Scanner.known`, which also answers during a scan.
+   * The entry of the last scan or note, if `stat` shows no change since. It also answers during a
+   * scan.
    * @param ignoredRootOf is asked about a file that is new
    */
   known(path: string, stat: Stats, ignoredRootOf: (path: string) => string | null): Entry | null {
-    const seen = this.#all.get(path);
+    const seen = this.#scannedPaths.get(path);
     const entry = seen?.entry ?? null;
     if (stat.isDirectory()) return entry?.kind === 'folder' ? entry : null;
     if (!stat.isFile()) return entry?.kind === 'link' && isSameStamp(seen, stat) ? entry : null;
+
     const file = entry?.kind === 'file' ? entry : null;
     const mode = stat.mode & MODE_MASK;
     const known = this.#cached(path, stat);
-    const hash = known?.hash ?? this.#racyHashes.get(path);
+    const hash = known?.hash ?? this.#doubtedHashes.get(path);
     if (known === null || hash === undefined)
       return file?.mode === mode && isSameStamp(seen, stat) ? file : null;
+
     const noted = entryOf(
       stat.size,
       mode,
@@ -245,14 +261,16 @@ export class FileEntries {
   #renewUnproved(): void {
     const toRead = new Set(this.#proofs.toReadAgain().map(({ path }) => path));
     for (const path of this.#proofs.unproved) {
-      const seen = this.#all.get(path);
+      const seen = this.#scannedPaths.get(path);
       const known = seen === undefined ? null : this.#cached(path, seen);
       if (seen?.entry?.kind !== 'file' || known === null) {
         this.#proofs.forget(path);
         continue;
       }
+
       const hash = toRead.has(path) ? hashAtStamp(`${this.#root}/${path}`, seen) : null;
       this.set(seen, entryOf(seen.size, seen.entry.mode, known.timeUs, hash, seen.entry));
+
       if (hash === null || !this.#proofs.wasClosed(path, seen)) continue;
       this.#hashCache.set(path, seen, known.timeUs, hash, known.isCode);
       this.#proofs.forget(path);
@@ -260,10 +278,10 @@ export class FileEntries {
   }
 
   #fileAt(path: string): ScannedFile | null {
-    const seen = this.#all.get(path);
+    const seen = this.#scannedPaths.get(path);
     if (seen?.entry?.kind !== 'file') return null;
     const { ino, size, mtimeMs, ctimeMs } = seen;
-    return { path, ino, size, mtimeMs, ctimeMs, hasOtherNames: this.#linked.has(seen) };
+    return { path, ino, size, mtimeMs, ctimeMs, hasOtherNames: this.#hardLinked.has(seen) };
   }
 
   /**
@@ -272,7 +290,8 @@ export class FileEntries {
    * it would crash a process that uses it.
    */
   #trackRewrite(path: string, stat: Stats, known: Stamp | null): true | undefined {
-    if (known?.ino !== stat.ino || stat.birthtimeMs > known.ctimeMs) this.#rewritten.delete(path);
+    const isNewFile = known?.ino !== stat.ino || stat.birthtimeMs > known.ctimeMs;
+    if (isNewFile) this.#rewritten.delete(path);
     else if (known.mtimeMs !== stat.mtimeMs || known.size !== stat.size) {
       if (isUnportableContent(headOf(`${this.#root}/${path}`))) this.#rewritten.delete(path);
       else this.#rewritten.add(path);
@@ -305,42 +324,64 @@ export class FileEntries {
     );
   }
 
-  async #findBuilt(top: string, slice: TimeSlice): Promise<void> {
-    const group = this.#ignoredRoots.get(top);
-    if (group === undefined) return;
-    const { files, built } = group;
-    if (files.size === 0) this.#ignoredRoots.delete(top);
-    if (
-      built === undefined ||
-      !files.has(built) ||
-      !(isBuildState(built.path) || this.#isCode(built))
-    ) {
-      if (built?.entry?.top === top) this.#setFlag(built, 'isBuilt', undefined);
-      // The checks that need no open file come first.
-      group.built = [...files].find(
-        (one) => this.#cached(one.path, one)?.isCode || isBuildState(one.path),
-      );
-      for (const file of files) {
-        if (group.built !== undefined) break;
-        if (this.#cached(file.path, file)?.isCode === false) continue;
-        if (slice.isOver()) await slice.pause();
-        if (this.#isCode(file)) group.built = file;
-      }
+  /** One marked file suffices for an ignored root. It keeps the mark for as long as it is built. */
+  async #markBuiltFile(ignoredRoot: string, slice: TimeSlice): Promise<void> {
+    const candidates = this.#candidatesByRoot.get(ignoredRoot);
+    if (candidates === undefined) return;
+    const { files, built } = candidates;
+    if (files.size === 0) this.#candidatesByRoot.delete(ignoredRoot);
+
+    const isStillBuilt =
+      built !== undefined &&
+      files.has(built) &&
+      (isBuildState(built.path) || this.#isMachineCode(built));
+    if (!isStillBuilt) {
+      if (ignoredRootOfEntry(built?.entry) === ignoredRoot)
+        this.#setFlag(built, 'isBuilt', undefined);
+      candidates.built = await this.#findBuiltFile(files, slice);
     }
-    this.#setFlag(group.built, 'isBuilt', true);
+    this.#setFlag(candidates.built, 'isBuilt', true);
   }
 
-  #isCode(seen: ScannedPath): boolean {
+  async #findBuiltFile(
+    files: ReadonlySet<ScannedPath>,
+    slice: TimeSlice,
+  ): Promise<ScannedPath | undefined> {
+    // The checks that need no open file come first.
+    for (const file of files) {
+      if (this.#cached(file.path, file)?.isCode === true || isBuildState(file.path)) return file;
+    }
+
+    for (const file of files) {
+      if (this.#cached(file.path, file)?.isCode === false) continue;
+      if (slice.isOver()) await slice.pause();
+      if (this.#isMachineCode(file)) return file;
+    }
+    return undefined;
+  }
+
+  #isMachineCode(seen: ScannedPath): boolean {
     const { path, entry } = seen;
     if (entry?.kind !== 'file' || entry.size === 0) return false;
     const known = this.#cached(path, seen);
     if (known !== null && known.isCode !== null) return known.isCode;
+
     const isCode = isUnportableContent(headOf(`${this.#root}/${path}`));
     const { timeUs, hash } = known ?? { timeUs: entry.timeUs, hash: null };
     if (!mayHaveChangedSince(seen.ctimeMs, this.#scanMs))
       this.#hashCache.set(path, seen, timeUs, hash, isCode);
     return isCode;
   }
+}
+
+/**
+ * Whether a write after the reading could have left the stamp as it is. If the file's time is older
+ * than its reading, any write gives it a new one; only on a disk that stores whole seconds is there
+ * time to write and to set that old time again.
+ */
+function mayHideLaterWrite({ mtimeMs, ctimeMs }: Stamp, readMs: number): boolean {
+  if (!mayHaveChangedSince(ctimeMs, readMs)) return false;
+  return mayHaveChangedSince(mtimeMs, readMs) || ctimeMs % 1000 === 0;
 }
 
 /**

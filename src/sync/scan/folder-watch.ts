@@ -45,23 +45,15 @@ export class FolderWatch {
 
   /**
    * Watches a folder. Call it before the folder is listed.
-   * @param isNew the folder may have been replaced, so its watch is renewed
+   * @param mayBeReplaced the folder may have been replaced, so its watch is renewed
    * @returns true if a new watch began
    */
-  add(folder: string, isNew: boolean): boolean {
-    const recursive = system.watchesRecursively;
-    const before = this.#watchers.get(folder);
-    if (this.#isStopped || (recursive && folder !== '') || (before !== undefined && !isNew))
-      return false;
+  add(folder: string, mayBeReplaced: boolean): boolean {
+    if (this.#isStopped || (system.watchesRecursively && folder !== '')) return false;
+    if (this.#watchers.has(folder) && !mayBeReplaced) return false;
+
     try {
-      const options = { persistent: false, recursive, encoding: 'latin1' } as const;
-      const watcher = watch(nativePath(`${this.#root}/${folder}`), options, (_, name) =>
-        this.#report(folder, name),
-      );
-      watcher.on('error', () => this.stop());
-      this.#watchers.set(folder, watcher);
-      before?.close();
-      if (before === undefined && ++watchesOfThread > WATCHES_MAX) this.stop();
+      this.#startWatcher(folder);
     } catch (error) {
       if (systemCodeOf(error) === '') throw error;
       // If a missing or unreadable folder comes back, the watch of its parent reports that.
@@ -69,6 +61,22 @@ export class FolderWatch {
       else this.stop();
     }
     return true;
+  }
+
+  #startWatcher(folder: string): void {
+    const recursive = system.watchesRecursively;
+    const options = { persistent: false, recursive, encoding: 'latin1' } as const;
+    const watcher = watch(nativePath(`${this.#root}/${folder}`), options, (_, name) =>
+      this.#report(folder, name),
+    );
+    watcher.on('error', () => this.stop());
+
+    const previous = this.#watchers.get(folder);
+    this.#watchers.set(folder, watcher);
+    if (previous !== undefined) return previous.close();
+
+    watchesOfThread += 1;
+    if (watchesOfThread > WATCHES_MAX) this.stop();
   }
 
   remove(folder: string): void {
@@ -88,6 +96,7 @@ export class FolderWatch {
     // events.
     await setImmediate();
     await setImmediate();
+
     const reported = this.#reported;
     if (this.#isStopped || reportsOfThread - this.#reportsBefore > REPORTS_MAX) reported.add('');
     this.#reported = new Set();
@@ -114,6 +123,7 @@ export class FolderWatch {
     // Further reports would tell nothing, and a program that writes for hours must not keep an idle
     // daemon busy.
     if (this.#ownReports > REPORTS_MAX) return this.#removeAll();
+
     // An event for the watched folder itself has its own name, or none. Only the root has no parent
     // watch to report it.
     const isFolderItself =

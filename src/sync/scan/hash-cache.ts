@@ -46,20 +46,30 @@ export class HashCache {
     this.#file = file;
     let rest = ifThere(() => readFileSync(file)) ?? Buffer.alloc(0);
     while (rest.length > HEADER_BYTES) {
-      const rows = rest.readUInt32LE(0);
-      const textAt = HEADER_BYTES + rows * ROW_BYTES;
-      const end = textAt + rest.readUInt32LE(4);
-      const texts = end > rest.length ? [''] : rest.toString('latin1', textAt, end).split('\0');
-      if (texts.length !== 2 * rows) break;
-      for (let row = 0; row < rows; row++)
-        this.#rowByPath.set(texts[2 * row] ?? '', this.#rowsInFile++);
-      this.#texts.push(...texts);
-      this.#numbers.push(
-        ...new Float64Array(new Uint8Array(rest.subarray(HEADER_BYTES, textAt)).buffer),
-      );
-      rest = rest.subarray(end);
+      const blockBytes = this.#loadBlock(rest);
+      if (blockBytes === null) break;
+      rest = rest.subarray(blockBytes);
     }
     this.#isTorn = rest.length > 0;
+  }
+
+  /** Loads the block at the start of these bytes. Returns its length, or null if it is torn. */
+  #loadBlock(bytes: Buffer): number | null {
+    const rows = bytes.readUInt32LE(0);
+    const textAt = HEADER_BYTES + rows * ROW_BYTES;
+    const end = textAt + bytes.readUInt32LE(4);
+    if (end > bytes.length) return null;
+    const texts = bytes.toString('latin1', textAt, end).split('\0');
+    if (texts.length !== 2 * rows) return null;
+
+    for (let row = 0; row < rows; row++)
+      this.#rowByPath.set(texts[2 * row] ?? '', this.#rowsInFile + row);
+    this.#rowsInFile += rows;
+    this.#texts.push(...texts);
+
+    const alignedCopy = new Uint8Array(bytes.subarray(HEADER_BYTES, textAt));
+    this.#numbers.push(...new Float64Array(alignedCopy.buffer));
+    return end;
   }
 
   get(path: string): CachedFile | null {
@@ -113,11 +123,14 @@ export class HashCache {
     const rows = this.#texts.length / 2;
     if (rows === this.#rowsInFile) return;
     if (this.#rowsInFile === 0) mkdirSync(dirname(this.#file), { recursive: true, mode: 0o700 });
+
     const mustRewrite = this.#isTorn || rows > 2 * this.#rowByPath.size + OUTDATED_MIN;
     if (mustRewrite) this.#dropOutdated();
+
+    // If the write throws, the file may end with half a block.
     this.#isTorn = true;
-    if (mustRewrite) replaceFile(this.#file, this.#unwritten());
-    else appendFileSync(this.#file, this.#unwritten(), { mode: 0o600 });
+    if (mustRewrite) replaceFile(this.#file, this.#unwrittenBlocks());
+    else appendFileSync(this.#file, this.#unwrittenBlocks(), { mode: 0o600 });
     this.#isTorn = false;
     this.#rowsInFile = this.#texts.length / 2;
   }
@@ -131,7 +144,7 @@ export class HashCache {
       if (one !== null) this.set(path, one, one.timeUs, one.hash, one.isCode);
   }
 
-  #unwritten(): Buffer {
+  #unwrittenBlocks(): Buffer {
     const parts: Uint8Array[] = [];
     for (let row = this.#rowsInFile; 2 * row < this.#texts.length; row += ROWS_PER_BLOCK_MAX) {
       const end = row + ROWS_PER_BLOCK_MAX;

@@ -28,7 +28,7 @@ export class HashProofs {
   /** The files that a round has read, and whose hashes were not kept. */
   readonly #unproved = new Set<string>();
   /** The ctime of each file that no program was writing when the system was last asked. */
-  readonly #closed = new Map<string, number>();
+  readonly #ctimesWhenClosed = new Map<string, number>();
 
   constructor(root: string, fileAt: (path: string) => ScannedFile | null) {
     this.#root = root;
@@ -47,17 +47,18 @@ export class HashProofs {
     if (paths.length === 0) return;
     const files = this.#filesAt(new Set([...paths, ...this.toReadAgain().map(({ path }) => path)]));
     if (withinLimits(files).length === files.length) return;
+
     const askedMs = Date.now();
     const written = this.#possiblyWritten(files);
-    this.#closed.clear();
+    this.#ctimesWhenClosed.clear();
     for (const { path, ctimeMs } of files)
       if (!written.has(path) && !mayHaveChangedSince(ctimeMs, askedMs))
-        this.#closed.set(path, ctimeMs);
+        this.#ctimesWhenClosed.set(path, ctimeMs);
   }
 
   /** Whether the system has said, since the file got this stamp, that no program writes to it. */
   wasClosed(path: string, { ctimeMs }: Stamp): boolean {
-    return this.#closed.get(path) === ctimeMs;
+    return this.#ctimesWhenClosed.get(path) === ctimeMs;
   }
 
   markUnproved(path: string): void {
@@ -66,7 +67,7 @@ export class HashProofs {
 
   forget(path: string): void {
     this.#unproved.delete(path);
-    this.#closed.delete(path);
+    this.#ctimesWhenClosed.delete(path);
   }
 
   /**

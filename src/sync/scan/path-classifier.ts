@@ -1,36 +1,35 @@
-// Gives each path one of three verdicts: a source (`src/a.c`), ignored by git but listed
-// (`build/a.o`, whose `top` is `build`), or excluded with a reason (a cache, or a match of
-// `.meshworkignore`). A `Scope` has the rules of one folder; `enter` makes the scope of a
-// subfolder. The "parts" of a project are its root, or the folders that `--sync` joins.
-// Dependencies are "installed" if their files are listed, and "prepared" if the node installs them
-// itself. Among the rules, `asIs` is `[ship] ignored`, which sends ignored files as sources. For a
-// node of another platform, it is `ofThisPlatform` and keeps them here. `sent` has the paths that
-// the user decided to send, and `typedExclude` is `--exclude`. Without `sendsCaches`, as before
-// protocol 4, no cache travels.
-import { isUtf8, normalisedText } from '../../util/index.ts';
+// Applies the options, settings and ignore files of a project to single paths.
 import {
-  excludesBeside,
   isBuildFolder,
   isDependencyFolder,
   isInstalledFile,
-  MADE_FOLDER_MARKS,
-  PLAIN_EXCLUDES,
-  PLAIN_IGNORED,
-  RECIPES,
   identifyingLockfiles,
 } from '../rules/dependency-recipes.ts';
 import { isMachineSpecific } from '../rules/sent-dependencies.ts';
 import { isCacheName, isSelfChecking } from '../rules/tool-caches.ts';
 import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
-import { childPath, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
+import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 import { OutputGlobs } from '../patterns/output-globs.ts';
 import { isShallowEqual } from './snapshot-map.ts';
-import { isTracked, PathSet, type Repository, type Scope, tracksBelow } from './path-set.ts';
+import {
+  kindByContents,
+  type KindByContents,
+  NO_CONTENTS,
+  withIgnoreFiles,
+} from './folder-contents.ts';
+import { PathSet } from './path-set.ts';
+import { gitIgnoredRootOf, isTracked, outermostScope, type Scope, tracksBelow } from './scope.ts';
+import {
+  type FolderTreatment,
+  OUTSIDE_OF_PARTS,
+  SOURCE,
+  SOURCE_FOLDER,
+  type Treatment,
+} from './treatment.ts';
 
-export const IGNORE_FILE = '.meshworkignore';
 /**
  * Files that macOS writes into folders that the Finder shows, and beside files on disks of other
  * systems.
@@ -41,55 +40,6 @@ const FINDER_FILE = /(?:^|\/)(?:\.DS_Store|\._[^/]*)$/;
  * don't list it.
  */
 const PNPM_STORE = '.pnpm-store';
-const LOCKS_WITH_EXCLUDES = [...new Set(RECIPES.flatMap(({ locks }) => locks))].filter(
-  excludesBeside,
-);
-const NO_RULES: OwnRules = {
-  names: [],
-  gitignore: '',
-  meshworkignore: '',
-  repository: null,
-  fault: null,
-};
-
-export interface Verdict {
-  readonly excluded: ExclusionReason | null;
-  /**
-   * The topmost ignored folder above the path, or the path itself if only that is ignored. Null for
-   * a source.
-   */
-  readonly top: string | null;
-  /**
-   * This is like `top`, but it is also set for what travels as a source although git ignores it.
-   */
-  readonly ignored: string | null;
-  /** The path holds dependencies, which a node installs itself if they are not sent. */
-  readonly isDependency: boolean;
-}
-
-export interface FolderVerdict extends Verdict {
-  /** Something in the folder may be listed, even if the folder is `excluded`. */
-  readonly isEntered: boolean;
-  /**
-   * Include patterns may match in it; the user decided to send it; it is or lies in listed
-   * dependencies.
-   */
-  readonly mayInclude: boolean;
-  readonly isSent: boolean;
-  readonly isInstalled: boolean;
-  /** A decision to send the folder overrules the ignore file that leaves it out. */
-  readonly overrules: boolean;
-}
-
-/** The contents of a folder that affect the rules within it. */
-export interface OwnRules {
-  readonly names: readonly string[];
-  readonly gitignore: string;
-  readonly meshworkignore: string;
-  readonly repository: Repository | null;
-  /** Why this ignored folder is left out as a whole; null if it can be listed. */
-  readonly fault: ExclusionReason | null;
-}
 
 type ClassifierRules = Omit<TreeRules, 'repositories' | 'tracked'>;
 
@@ -106,16 +56,24 @@ export interface TreeScanOptions {
   readonly installed?: readonly string[] | undefined;
 }
 
-const SOURCE: Verdict = { excluded: null, top: null, ignored: null, isDependency: false };
-const ENTERED: FolderVerdict = {
-  ...SOURCE,
-  isEntered: true,
-  mayInclude: true,
-  isSent: false,
-  isInstalled: false,
-  overrules: false,
-};
-const NO_PART: FolderVerdict = { ...ENTERED, excluded: 'ignore_file', isEntered: false };
+/** Which rules match a path, before they are weighed against each other. */
+interface Matches {
+  readonly isFolder: boolean;
+  /** Git's index has the path. A folder is then a submodule. */
+  readonly isInIndex: boolean;
+  readonly gitIgnoredRoot: string | null;
+  /** The reason to give if `--exclude` or `[ship] exclude` matches. */
+  readonly byExclude: ExclusionReason | null;
+  readonly isIncluded: boolean;
+  /** `.meshworkignore` or a tool's marker file leaves the path out, and nothing includes it. */
+  readonly isLeftOut: boolean;
+}
+
+interface FolderMatches extends Matches {
+  readonly isInIgnoreFile: boolean;
+  /** The reason to give if a tool's marker file lies in the folder. */
+  readonly byMarker: ExclusionReason | null;
+}
 
 export const patternsOf = (lines: readonly string[]): Patterns | null =>
   lines.length === 0 ? null : new Patterns().add('', lines.join('\n'));
@@ -126,36 +84,23 @@ export const patternsOf = (lines: readonly string[]): Patterns | null =>
  * git's ignore files.
  */
 export class PathClassifier {
-  /** The initial scope, outside the root folder, in which no ignore file applies yet. */
-  readonly outermost: Scope = {
-    request: Symbol('request'),
-    isAboveParts: true,
-    repository: null,
-    outer: null,
-    gitignore: null,
-    meshworkignore: null,
-    unclear: null,
-    ignored: null,
-    excluded: null,
-    mayInclude: true,
-    isSent: false,
-    isInDependency: false,
-    isInstalled: false,
-  };
+  readonly outermost = outermostScope();
   readonly rules: ClassifierRules;
   readonly #root: string;
   readonly #exclude: Patterns | null;
   readonly #typedExclude: Patterns | null;
+  /** What `[ship] ignored` names, if the node has another platform and so does not get it. */
   readonly #ofThisPlatform: Patterns | null;
+  readonly #includeLines: readonly string[];
   readonly #includes: readonly Patterns[];
-  readonly #sent: PathSet;
+  readonly #sentByDecision: PathSet;
   readonly #outputs: OutputGlobs;
-  readonly #prepared: ReadonlySet<string>;
+  readonly #installedByNode: ReadonlySet<string>;
   /**
    * The names of the dependency folders whose files are listed. Null, as at the origin, means all
    * of them.
    */
-  readonly #installed: readonly string[] | null;
+  readonly #listedDependencyNames: readonly string[] | null;
 
   /** @param asked is given for a tree on an executor, and absent for the user's own folder */
   constructor(root: string, rules: ClassifierRules, asked?: TreeScanOptions) {
@@ -164,15 +109,18 @@ export class PathClassifier {
     this.#exclude = patternsOf(rules.exclude);
     this.#typedExclude = patternsOf(rules.typedExclude);
     this.#ofThisPlatform = patternsOf(rules.ofThisPlatform ?? []);
-    this.#includes = [patternsOf(rules.include), patternsOf(rules.asIs)].filter(
+    const { include, asIs: shippedIgnored } = rules;
+    this.#includeLines = [...include, ...shippedIgnored];
+    this.#includes = [patternsOf(include), patternsOf(shippedIgnored)].filter(
       (patterns) => patterns !== null,
     );
-    this.#sent = new PathSet(rules.sent);
+    this.#sentByDecision = new PathSet(rules.sent);
     this.#outputs = new OutputGlobs(asked?.outputs ?? []);
-    this.#prepared = new Set(asked?.prepared);
-    this.#installed = asked === undefined ? null : (asked.installed ?? []);
+    this.#installedByNode = new Set(asked?.prepared);
+    this.#listedDependencyNames = asked === undefined ? null : (asked.installed ?? []);
   }
 
+  /** Undefined unless the folder is the project's own, or one of those that `--sync` joins. */
   kindOfPart(folder: string): 'git' | 'plain' | undefined {
     return this.rules.parts.find((part) => part.folder === folder)?.kind;
   }
@@ -193,154 +141,203 @@ export class PathClassifier {
    * `.git`.
    */
   leavesOutGit(scope: Scope, dotGit: string): boolean {
-    if (this.#whyExcluded(scope, dotGit, true) !== null) return true;
+    if (this.#matchExclude(scope, dotGit, true) !== null) return true;
     return (
       scope.meshworkignore?.match(dotGit, true) === true && !this.#isIncluded(scope, dotGit, true)
     );
   }
 
   /** Classifies anything but a folder. */
-  file(scope: Scope, path: string, isLink: boolean): Verdict {
-    if (scope.isAboveParts) return NO_PART;
-    const tracked = isTracked(scope, path, false);
-    const ignored = tracked ? null : ignoredRoot(scope, path, false);
-    const byExclude = this.#whyExcluded(scope, path, false);
+  file(scope: Scope, path: string, isLink: boolean): Treatment {
+    if (scope.isAboveParts) return OUTSIDE_OF_PARTS;
+
+    const isInIndex = isTracked(scope, path, false);
+    const gitIgnoredRoot = isInIndex ? null : gitIgnoredRootOf(scope, path, false);
+    const byExclude = this.#matchExclude(scope, path, false);
     const isIncluded = this.#isIncluded(scope, path, false);
     const isLeftOut = !isIncluded && leavesOut(scope.meshworkignore, scope, path, false);
-    const isJunk = !tracked && FINDER_FILE.test(path);
+
     // Nearly all files end here, without a new object.
-    const isOrdinary =
-      ignored === null &&
-      scope.excluded === null &&
-      !isLink &&
-      !isJunk &&
-      !this.#prepared.has(path);
-    if ((tracked || isOrdinary) && byExclude === null && !isLeftOut) return SOURCE;
-    const isMade = (ignored !== null || isLeftOut) && isInstalledFile(path);
-    const isMadeThere =
-      !tracked && !isIncluded && (isMade || (isLink && this.#leadsToDependencies(path)));
-    const isDependency = isMadeThere && scope.ignored === null && scope.excluded === null;
-    const verdict = (excluded: ExclusionReason | null, top = ignored): Verdict => ({
-      excluded,
-      top,
-      ignored,
-      isDependency,
-    });
-    if (byExclude !== null) return verdict(byExclude);
-    if (!tracked && this.#sent.has(path, false)) return { ...SOURCE, ignored };
-    if (isJunk) return verdict('cache');
-    if (isIncluded || (scope.isSent && !isLeftOut)) return verdict(null, null);
-    const excluded =
-      scope.excluded ??
-      this.#whyExcludedByRules(scope, path, false, isDependency, ignored !== null, isLeftOut);
-    const isOutput = mayBeOutput(excluded) && !this.#outputs.isEmpty && this.#outputs.matches(path);
-    return isOutput || isRemade(excluded)
-      ? verdict(isOutput ? null : excluded, ignored ?? path)
-      : verdict(excluded);
+    if (byExclude === null && !isLeftOut) {
+      if (isInIndex) return SOURCE;
+      const isOrdinary = gitIgnoredRoot === null && scope.excluded === null && !isLink;
+      if (isOrdinary && !FINDER_FILE.test(path) && !this.#installedByNode.has(path)) return SOURCE;
+    }
+
+    const matches = {
+      isFolder: false,
+      isInIndex,
+      gitIgnoredRoot,
+      byExclude,
+      isIncluded,
+      isLeftOut,
+    };
+    return this.#weighFileRules(scope, path, isLink, matches);
   }
 
-  /**
-   * Classifies a folder by its path and, once it has been listed, by what `#byContents` found in
-   * it.
-   */
-  folder(
-    scope: Scope,
-    path: string,
-    shown: 'ignored' | ExclusionReason | null = null,
-  ): FolderVerdict {
-    if (scope.isAboveParts) {
-      return path === '' ||
-        this.rules.parts.some(({ folder }) => `${folder}/`.startsWith(`${path}/`))
-        ? ENTERED
-        : NO_PART;
-    }
-    const isSubmodule = isTracked(scope, path, true);
-    const byGit = isSubmodule
-      ? null
-      : (ignoredRoot(scope, path, true) ?? (shown === 'ignored' ? path : null));
-    const marked = shown === 'ignored' ? null : shown;
-    const byExclude = this.#whyExcluded(scope, path, true);
-    const isIncluded = byExclude === null && this.#isIncluded(scope, path, true);
-    const isNamed = leavesOut(scope.meshworkignore, scope, path, true);
-    const isLeftOut = !isIncluded && (marked !== null || isNamed);
-    // Only a folder that git or the project's rules set apart from the sources can hold
-    // dependencies, or be decided on.
-    const isApart =
-      byGit !== null || (scope.repository === null && (isLeftOut || byExclude !== null));
-    const isTopmost = scope.ignored === null && scope.excluded === null;
-    const isDependency =
-      isApart &&
-      isTopmost &&
-      !isIncluded &&
-      (isDependencyFolder(path) || this.#hasLockBeside(path));
-    const isDecided = isApart && !scope.isInDependency && this.#sent.has(path, true);
-    const isSent = (isDecided || (scope.isSent && !isLeftOut)) && !isDependencyFolder(path);
-    const isSource = isIncluded || isSent || (isSubmodule && !isLeftOut);
-    const isMadeThere = isDependency && (isLeftOut || !isBuildFolder(path));
-    const isListed =
-      isDependency && !isSource && !isNamed && !isBuildFolder(path) && this.#listsFilesOf(path);
-    const whyExcludedByRules = (): ExclusionReason | null =>
-      this.#whyExcludedByRules(scope, path, true, isMadeThere, byGit !== null, isLeftOut);
+  #weighFileRules(scope: Scope, path: string, isLink: boolean, matches: Matches): Treatment {
+    const { isInIndex, gitIgnoredRoot, byExclude, isIncluded, isLeftOut } = matches;
+    const isDependency = this.#isMadeByInstall(path, isLink, matches) && isAmongSources(scope);
+    const treated = (excluded: ExclusionReason | null, ignoredRoot: string | null): Treatment => ({
+      excluded,
+      ignoredRoot,
+      gitIgnoredRoot,
+      isDependency,
+    });
+
+    if (byExclude !== null) return treated(byExclude, gitIgnoredRoot);
+    if (!isInIndex && this.#sentByDecision.has(path, false)) return { ...SOURCE, gitIgnoredRoot };
+    if (!isInIndex && FINDER_FILE.test(path)) return treated('cache', gitIgnoredRoot);
+    if (isIncluded || (scope.isSentByDecision && !isLeftOut)) return treated(null, null);
+
+    const excluded =
+      scope.excluded ??
+      (isDependency ? 'dependency' : this.#whyExcludedByRules(scope, path, matches));
+    const isOutput = mayBeOutput(excluded) && !this.#outputs.isEmpty && this.#outputs.matches(path);
+    if (isOutput) return treated(null, gitIgnoredRoot ?? path);
+    if (isRemadeByTools(excluded)) return treated(excluded, gitIgnoredRoot ?? path);
+    return treated(excluded, gitIgnoredRoot);
+  }
+
+  #isMadeByInstall(path: string, isLink: boolean, matches: Matches): boolean {
+    if (matches.isInIndex || matches.isIncluded) return false;
+    const isApart = matches.gitIgnoredRoot !== null || matches.isLeftOut;
+    return (isApart && isInstalledFile(path)) || (isLink && this.#leadsToDependencies(path));
+  }
+
+  /** Classifies a folder by its path and, once its names have been read, by what they show. */
+  folder(scope: Scope, path: string, kind: KindByContents = 'ordinary'): FolderTreatment {
+    if (scope.isAboveParts) return this.#leadsToPart(path) ? SOURCE_FOLDER : OUTSIDE_OF_PARTS;
+
+    const matches = this.#matchFolder(scope, path, kind);
+    const { byExclude, isIncluded, isInIndex, isLeftOut } = matches;
+    const isDependency = this.#holdsDependencies(scope, path, matches);
+    const isSentByDecision = this.#isFolderSentByDecision(scope, path, matches);
+    const isSource = isIncluded || isSentByDecision || (isInIndex && !isLeftOut);
+    const isListedDependency = isDependency && !isSource && this.#listsFilesOf(path, matches);
+
+    const isWanted = isSource || isListedDependency;
     const excluded =
       byExclude ??
-      (isSource || isListed ? null : (scope.excluded ?? marked ?? whyExcludedByRules()));
-    const ignored = byGit ?? (isListed || isRemade(excluded) ? path : null);
-    const isInstalled = isListed || scope.isInstalled;
+      (isWanted ? null : this.#whyFolderIsExcluded(scope, path, matches, isDependency));
+    const gitIgnoredRoot =
+      matches.gitIgnoredRoot ?? (isListedDependency || isRemadeByTools(excluded) ? path : null);
+
+    const listsDependencies = isListedDependency || scope.listsDependencies;
+    const holdsSources = scope.repository !== null && gitIgnoredRoot === null;
     const mayInclude =
-      (excluded === null && !isInstalled) ||
-      (scope.mayInclude &&
-        this.#mayIncludeBelow(path, scope.repository !== null && ignored === null));
-    const hasExceptions = (): boolean =>
-      this.#sent.hasBelow(path) ||
-      (!isLeftOut && tracksBelow(scope, path)) ||
-      (mayBeOutput(excluded) && this.#outputs.mayMatchBelow(path));
-    const isEntered = byExclude === null && (excluded === null || mayInclude || hasExceptions());
-    const top = isSource ? null : ignored;
-    const overrules = isSent && isLeftOut;
+      (excluded === null && !listsDependencies) ||
+      (scope.mayInclude && this.#mayIncludeBelow(path, holdsSources));
+    const isEntered =
+      byExclude === null &&
+      (excluded === null || mayInclude || this.#hasExceptionsBelow(scope, path, matches, excluded));
+
     return {
       excluded,
-      top,
-      ignored,
+      ignoredRoot: isSource ? null : gitIgnoredRoot,
+      gitIgnoredRoot,
       isDependency,
       isEntered,
       mayInclude,
-      isSent,
-      isInstalled,
-      overrules,
+      isSentByDecision,
+      listsDependencies,
+      overrulesIgnoreFile: isSentByDecision && isLeftOut,
     };
   }
 
+  #leadsToPart(path: string): boolean {
+    return (
+      path === '' || this.rules.parts.some(({ folder }) => `${folder}/`.startsWith(`${path}/`))
+    );
+  }
+
+  #matchFolder(scope: Scope, path: string, kind: KindByContents): FolderMatches {
+    const isInIndex = isTracked(scope, path, true);
+    const rootByContents = kind === 'all ignored' ? path : null;
+    const byMarker = kind === 'cache' || kind === 'dependency' ? kind : null;
+    const byExclude = this.#matchExclude(scope, path, true);
+    const isIncluded = byExclude === null && this.#isIncluded(scope, path, true);
+    const isInIgnoreFile = leavesOut(scope.meshworkignore, scope, path, true);
+    return {
+      isFolder: true,
+      isInIndex,
+      gitIgnoredRoot: isInIndex ? null : (gitIgnoredRootOf(scope, path, true) ?? rootByContents),
+      byExclude,
+      isIncluded,
+      isLeftOut: !isIncluded && (byMarker !== null || isInIgnoreFile),
+      isInIgnoreFile,
+      byMarker,
+    };
+  }
+
+  #holdsDependencies(scope: Scope, folder: string, matches: Matches): boolean {
+    if (!isSetApart(scope, matches) || !isAmongSources(scope) || matches.isIncluded) return false;
+    return isDependencyFolder(folder) || this.#hasLockBeside(folder);
+  }
+
+  #isFolderSentByDecision(scope: Scope, folder: string, matches: Matches): boolean {
+    const hasOwnDecision =
+      isSetApart(scope, matches) && !scope.isInDependency && this.#sentByDecision.has(folder, true);
+    const inheritsDecision = scope.isSentByDecision && !matches.isLeftOut;
+    return (hasOwnDecision || inheritsDecision) && !isDependencyFolder(folder);
+  }
+
+  #whyFolderIsExcluded(
+    scope: Scope,
+    folder: string,
+    matches: FolderMatches,
+    isDependency: boolean,
+  ): ExclusionReason | null {
+    if (scope.excluded !== null) return scope.excluded;
+    if (matches.byMarker !== null) return matches.byMarker;
+    if (isDependency && (matches.isLeftOut || !isBuildFolder(folder))) return 'dependency';
+    return this.#whyExcludedByRules(scope, folder, matches);
+  }
+
+  /** Whether an excluded folder may hold a file that travels all the same. */
+  #hasExceptionsBelow(
+    scope: Scope,
+    folder: string,
+    { isLeftOut }: Matches,
+    excluded: ExclusionReason,
+  ): boolean {
+    return (
+      this.#sentByDecision.hasBelow(folder) ||
+      (!isLeftOut && tracksBelow(scope, folder)) ||
+      (mayBeOutput(excluded) && this.#outputs.mayMatchBelow(folder))
+    );
+  }
+
   /**
-   * Reclassifies a folder by its contents, and makes its inner scope.
-   * @param before its scope in the last scan
+   * Classifies a folder again, by its contents, and makes the scope within it.
+   * @param previous its scope in the last scan, which is returned again if it is equal
    */
   enter(
     scope: Scope,
     path: string,
-    first: FolderVerdict,
-    own = NO_RULES,
-    before: Scope | null = null,
-  ): { readonly verdict: FolderVerdict; readonly inner: Scope } {
+    byPath: FolderTreatment,
+    contents = NO_CONTENTS,
+    previous: Scope | null = null,
+  ): { readonly treatment: FolderTreatment; readonly inner: Scope } {
     const part = scope.isAboveParts ? this.kindOfPart(path) : undefined;
-    if (scope.isAboveParts && part === undefined) return { verdict: first, inner: scope };
+    if (scope.isAboveParts && part === undefined) return { treatment: byPath, inner: scope };
+
     // Ignore files within packages don't count.
-    const ruled = first.isInstalled ? scope : withRules(scope, path, own, part === 'plain', before);
-    const shown =
-      part === undefined && first.ignored === null ? this.#byContents(ruled, path, own) : null;
-    const classified = shown === null ? first : this.folder(scope, path, shown);
-    const verdict = own.fault === null ? classified : { ...classified, excluded: own.fault };
-    const inner: Scope = {
-      ...ruled,
-      meshworkignore: verdict.overrules ? null : ruled.meshworkignore,
-      ignored: own.repository === null ? verdict.ignored : null,
-      excluded: verdict.excluded,
-      mayInclude: verdict.mayInclude,
-      isSent: verdict.isSent,
-      isInDependency:
-        scope.isInDependency || (verdict.ignored !== null && isDependencyFolder(path)),
-      isInstalled: verdict.isInstalled && verdict.excluded === null,
-    };
-    return { verdict, inner: [scope, before].find((one) => isShallowEqual(one, inner)) ?? inner };
+    const extended = byPath.listsDependencies
+      ? scope
+      : withIgnoreFiles(scope, path, contents, part === 'plain', previous);
+
+    const dependsOnContents = part === undefined && byPath.gitIgnoredRoot === null;
+    const kind = dependsOnContents
+      ? kindByContents(this.#root, extended, path, contents)
+      : 'ordinary';
+    let treatment = kind === 'ordinary' ? byPath : this.folder(scope, path, kind);
+    if (contents.whyUnlistable !== null)
+      treatment = { ...treatment, excluded: contents.whyUnlistable };
+
+    const inner = scopeWithin(extended, path, treatment, contents.repository !== null);
+    const reused = [scope, previous].find((known) => isShallowEqual(known, inner));
+    return { treatment, inner: reused ?? inner };
   }
 
   /**
@@ -360,48 +357,15 @@ export class PathClassifier {
     return find;
   }
 
-  /**
-   * Detects from a folder's contents that git ignores all of it, or that a tool's marker file lies
-   * in it.
-   */
-  #byContents(
-    inner: Scope,
-    path: string,
-    { names, gitignore, repository }: OwnRules,
-  ): 'ignored' | ExclusionReason | null {
-    if (inner.repository === null) {
-      const mark = MADE_FOLDER_MARKS.find((name) => names.includes(name));
-      return mark === undefined
-        ? null
-        : mark === 'CACHEDIR.TAG' && !isDependencyFolder(path)
-          ? 'cache'
-          : 'dependency';
-    }
-    if (
-      repository !== null ||
-      names.length === 0 ||
-      (gitignore === '' && !isDependencyFolder(path))
-    )
-      return null;
-    for (const name of names) {
-      const child = childPath(path, name);
-      if (isTracked(inner, child, false) || ignoredRoot(inner, child, true) === null) return null;
-      if (
-        ignoredRoot(inner, child, false) === null &&
-        lstatOrNull(`${this.#root}/${child}`)?.isDirectory() !== true
-      )
-        return null;
-    }
-    return tracksBelow(inner, path) ? null : 'ignored';
-  }
-
-  #listsFilesOf(dependencies: string): boolean {
+  #listsFilesOf(dependencies: string, { isInIgnoreFile }: FolderMatches): boolean {
+    if (isInIgnoreFile || isBuildFolder(dependencies)) return false;
     return (
-      !this.#prepared.has(dependencies) && this.#installed?.includes(nameOf(dependencies)) !== false
+      !this.#installedByNode.has(dependencies) &&
+      this.#listedDependencyNames?.includes(nameOf(dependencies)) !== false
     );
   }
 
-  #whyExcluded(scope: Scope, path: string, isFolder: boolean): ExclusionReason | null {
+  #matchExclude(scope: Scope, path: string, isFolder: boolean): ExclusionReason | null {
     if (!leavesOut(this.#exclude, scope, path, isFolder)) return null;
     return this.#typedExclude?.match(path, isFolder) === true ? 'option' : 'ignore_file';
   }
@@ -409,22 +373,26 @@ export class PathClassifier {
   #whyExcludedByRules(
     scope: Scope,
     path: string,
-    isFolder: boolean,
-    isDependency: boolean,
-    isIgnored: boolean,
-    isLeftOut: boolean,
+    { isFolder, gitIgnoredRoot, isLeftOut }: Matches,
   ): ExclusionReason | null {
-    if (isDependency || this.#prepared.has(path)) return 'dependency';
-    if (nameOf(path) === PNPM_STORE || (scope.isInstalled && isMachineSpecific(path)))
-      return 'cache';
-    // Tools keep their caches at the top of dependencies. Further down, such a name is part of a
-    // package.
-    const mayBeCache =
-      !scope.isInstalled || folderOf(path) === scope.ignored || path.endsWith('/__pycache__');
-    const isCache = this.rules.sendsCaches === true ? isSelfChecking : isCacheName;
-    if ((isIgnored || isLeftOut) && mayBeCache && isCache(path)) return 'cache';
+    if (this.#installedByNode.has(path)) return 'dependency';
+    if (nameOf(path) === PNPM_STORE) return 'cache';
+    if (scope.listsDependencies && isMachineSpecific(path)) return 'cache';
+
+    const isIgnored = gitIgnoredRoot !== null;
+    if ((isIgnored || isLeftOut) && this.#isCacheThatStays(scope, path)) return 'cache';
     if (isIgnored && this.#ofThisPlatform?.match(path, isFolder) === true) return 'dependency';
     return isLeftOut ? 'ignore_file' : null;
+  }
+
+  #isCacheThatStays(scope: Scope, path: string): boolean {
+    // Tools keep their caches at the top of dependencies. Further down, such a name is part of a
+    // package.
+    const isInPackage = scope.listsDependencies && folderOf(path) !== scope.gitIgnoredRoot;
+    if (isInPackage && !path.endsWith('/__pycache__')) return false;
+
+    // Before protocol 4, no cache travels.
+    return this.rules.sendsCaches === true ? isSelfChecking(path) : isCacheName(path);
   }
 
   #isIncluded(scope: Scope, path: string, isFolder: boolean): boolean {
@@ -436,10 +404,11 @@ export class PathClassifier {
    * name finds sources.
    */
   #mayIncludeBelow(folder: string, holdsSources: boolean): boolean {
-    return [...this.rules.include, ...this.rules.asIs].some((pattern) => {
+    return this.#includeLines.some((pattern) => {
       const plain = pattern.replace(/^\//, '');
       if (holdsSources && !pattern.slice(0, -1).includes('/')) return true;
       if (!plain.includes('/')) return false;
+
       const literal = plain.slice(0, plain.search(/[*?[\\]|$/));
       return (
         literal.startsWith(`${folder}/`) ||
@@ -465,10 +434,20 @@ export class PathClassifier {
   }
 }
 
-const isRemade = (excluded: ExclusionReason | null): boolean =>
+const isAmongSources = (scope: Scope): boolean =>
+  scope.gitIgnoredRoot === null && scope.excluded === null;
+
+/**
+ * Whether git or the project's rules set a folder apart from the sources. Only such a folder can
+ * hold dependencies, or be sent by a decision.
+ */
+const isSetApart = (scope: Scope, { gitIgnoredRoot, isLeftOut, byExclude }: Matches): boolean =>
+  gitIgnoredRoot !== null || (scope.repository === null && (isLeftOut || byExclude !== null));
+
+const isRemadeByTools = (excluded: ExclusionReason | null): boolean =>
   excluded === 'dependency' || excluded === 'cache';
 const mayBeOutput = (excluded: ExclusionReason | null): boolean =>
-  isRemade(excluded) || excluded === 'ignore_file';
+  isRemadeByTools(excluded) || excluded === 'ignore_file';
 
 /**
  * Whether the patterns exclude a path. In dependencies they must name that folder: `dist/` would
@@ -480,70 +459,40 @@ function leavesOut(
   path: string,
   isFolder: boolean,
 ): boolean {
-  const { isInstalled, ignored } = scope;
+  const { listsDependencies, gitIgnoredRoot } = scope;
   if (patterns?.match(path, isFolder) !== true) return false;
-  return (
-    !isInstalled ||
-    ignored === null ||
-    !patterns.match(`${ignored}\0${path.slice(ignored.length)}`, isFolder)
-  );
-}
+  if (!listsDependencies || gitIgnoredRoot === null) return true;
 
-const ignoredRoot = (scope: Scope, path: string, isFolder: boolean): string | null =>
-  scope.ignored ?? (scope.gitignore?.match(path, isFolder) === true ? path : null);
+  // A pattern that names the folder no longer matches once the folder has another name.
+  const inRenamedFolder = `${gitIgnoredRoot}\0${path.slice(gitIgnoredRoot.length)}`;
+  return !patterns.match(inRenamedFolder, isFolder);
+}
 
 /**
  * Whether a tracked path must be sent in `TreeRules.tracked`, since the executor would not take it
  * for a source.
  */
 export const mustListAsTracked = (scope: Scope, path: string, isFolder: boolean): boolean =>
-  ignoredRoot(scope, path, isFolder) !== null || FINDER_FILE.test(path) || isDependencyFolder(path);
+  gitIgnoredRootOf(scope, path, isFolder) !== null ||
+  FINDER_FILE.test(path) ||
+  isDependencyFolder(path);
 
-/** Adds a folder's ignore files to the scope around it. */
-function withRules(
+/** Hands a folder's treatment down to what lies in it. */
+function scopeWithin(
   scope: Scope,
   folder: string,
-  own: OwnRules,
-  isPlainTop: boolean,
-  before: Scope | null,
+  treatment: FolderTreatment,
+  beginsRepository: boolean,
 ): Scope {
-  const repository = own.repository ?? scope.repository;
-  const hasFiles = own.gitignore !== '' || own.meshworkignore !== '';
-  const beside =
-    repository === null ? LOCKS_WITH_EXCLUDES.filter((name) => own.names.includes(name)) : [];
-  if (own.repository === null && !hasFiles && beside.length === 0 && !scope.isAboveParts)
-    return scope;
-  const text = normalisedText(own.meshworkignore);
-  const takenBack = text.replaceAll(/^[^!\n].*\n?/gm, '');
-  const ofGit =
-    repository === null
-      ? [isPlainTop ? PLAIN_IGNORED : '', takenBack]
-      : [own.repository?.excludes ?? '', own.gitignore];
-  const ofProject = [
-    isPlainTop ? PLAIN_EXCLUDES : '',
-    ...beside.map((name) => excludesBeside(name) ?? ''),
-    text,
-  ];
-  const isUnclear = (line: string): boolean =>
-    !line.startsWith('#') && (line.includes('\0') || !isUtf8(line));
-  const line = text.split('\n').findIndex(isUnclear) + 1;
-  const outerGitignore = own.repository === null ? scope.gitignore : null;
+  const { gitIgnoredRoot, excluded } = treatment;
   return {
     ...scope,
-    isAboveParts: false,
-    repository,
-    outer: own.repository === null ? scope.outer : scope,
-    gitignore: Patterns.below(
-      outerGitignore,
-      folder,
-      ofGit,
-      before?.gitignore,
-      repository?.foldsCase,
-    ),
-    meshworkignore: Patterns.below(scope.meshworkignore, folder, ofProject, before?.meshworkignore),
-    unclear:
-      line === 0
-        ? scope.unclear
-        : `${shownPath(childPath(folder, IGNORE_FILE))}, line ${line}, is not saved as UTF-8`,
+    meshworkignore: treatment.overrulesIgnoreFile ? null : scope.meshworkignore,
+    gitIgnoredRoot: beginsRepository ? null : gitIgnoredRoot,
+    excluded,
+    mayInclude: treatment.mayInclude,
+    isSentByDecision: treatment.isSentByDecision,
+    isInDependency: scope.isInDependency || (gitIgnoredRoot !== null && isDependencyFolder(folder)),
+    listsDependencies: treatment.listsDependencies && excluded === null,
   };
 }

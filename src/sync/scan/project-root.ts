@@ -24,22 +24,25 @@ const NO_LOGIN = /\/(nologin|false|sync)$/;
  * repository there.
  */
 export function homeFolders(more: readonly string[]): ReadonlySet<string> {
-  // passwd(5): name:password:uid:gid:gecos:home:shell. An empty shell means /bin/sh.
-  const accounts = textOfBytes(readByteText('/etc/passwd') ?? '')
-    .split('\n')
-    .map((line) => line.split(':'));
-  const ofPeople = accounts
-    .filter(
-      ([, , uid, , , , shell]) =>
-        (uid === '0' || Number(uid) >= FIRST_PERSON_UID) && !NO_LOGIN.test(shell ?? ''),
-    )
-    .map((fields) => fields[5]);
-  const homes = [...more, process.env['HOME'], homedir(), ...ofPeople].flatMap((folder) =>
+  const homes = [...more, process.env['HOME'], homedir(), ...homesOfPeople()].flatMap((folder) =>
     folder?.startsWith('/') === true
       ? [folder.replace(/(?!^)\/+$/, ''), realpathOrNull(folder) ?? '/']
       : [],
   );
   return new Set(['/', ...homes]);
+}
+
+function homesOfPeople(): (string | undefined)[] {
+  // passwd(5): name:password:uid:gid:gecos:home:shell. An empty shell means /bin/sh.
+  const accounts = textOfBytes(readByteText('/etc/passwd') ?? '')
+    .split('\n')
+    .map((line) => line.split(':'));
+  return accounts
+    .filter(
+      ([, , uid, , , , shell]) =>
+        (uid === '0' || Number(uid) >= FIRST_PERSON_UID) && !NO_LOGIN.test(shell ?? ''),
+    )
+    .map((fields) => fields[5]);
 }
 
 /**
@@ -54,17 +57,26 @@ export function findProject(
   named: string | null,
   homes: ReadonlySet<string>,
 ): Result<Project | null, ScanRefusal> {
-  const real = realpathOrNull(named ?? cwd);
-  if (named === null) {
-    const root = real === null ? null : projectRootAbove(real, homes);
-    return ok(root === null ? null : projectAt(root, homes));
-  }
+  if (named !== null) return projectWithSyncFolder(cwd, named, homes);
+
+  const real = realpathOrNull(cwd);
+  const root = real === null ? null : projectRootAbove(real, homes);
+  return ok(root === null ? null : projectAt(root, homes));
+}
+
+function projectWithSyncFolder(
+  cwd: string,
+  named: string,
+  homes: ReadonlySet<string>,
+): Result<Project, ScanRefusal> {
+  const real = realpathOrNull(named);
   if (real === null || lstatOrNull(bytesOfText(real))?.isDirectory() !== true)
     return refuse(`--sync ${named} is not a directory here`);
   const reason = whyForbidden(real, homes);
   if (reason !== null) return refuse(`--sync ${named} can't be a project: it is ${reason}`);
   if (insideGitFolder(real))
     return refuse(`--sync ${named} can't be a project: it is part of a .git folder`);
+
   const from = realpathOrNull(cwd);
   const own = from === null || isAtOrBelow(real, from) ? null : projectRootAbove(from, homes);
   if (own === null) return ok(projectAt(real, homes));
@@ -82,6 +94,7 @@ function joinProjects(
   let above = dirname(roots[0]);
   while (!isAtOrBelow(above, roots[1])) above = dirname(above);
   if (above === '/') return refuse(`${roots[0]} and --sync ${roots[1]} lie in no folder together`);
+
   const parts = roots.map((root) => ({
     folder: relative(above, root),
     kind: projectAt(root, homes).kind,
@@ -107,11 +120,11 @@ function whyForbidden(folder: string, homes: ReadonlySet<string>): string | null
 function projectRootAbove(start: string, homes: ReadonlySet<string>): string | null {
   if (insideGitFolder(start)) return null;
   const folders = withAncestors(start, homes);
-  const isInGit = folders.some(isGitTop);
+  const isInGit = folders.some(isWorkTreeRoot);
   const marks = isInGit ? ['.meshwork.toml'] : ['.meshwork.toml', '.meshworkignore'];
   const isMarked = (folder: string): boolean =>
     marks.some((name) => lstatOrNull(bytesOfText(join(folder, name))) !== null);
-  return folders.find((folder) => isGitTop(folder) || isMarked(folder)) ?? null;
+  return folders.find((folder) => isWorkTreeRoot(folder) || isMarked(folder)) ?? null;
 }
 
 /** The folder and those above it, up to the first that can't be a project. */
@@ -122,7 +135,7 @@ function projectAt(root: string, homes: ReadonlySet<string>): Project {
   return {
     root,
     key: keyOf(root),
-    kind: withAncestors(root, homes).some(isGitTop) ? 'git' : 'plain',
+    kind: withAncestors(root, homes).some(isWorkTreeRoot) ? 'git' : 'plain',
   };
 }
 
@@ -135,7 +148,7 @@ const insideGitFolder = (path: string): boolean => path.split('/').includes('.gi
  * `.git` is a folder with a HEAD, or, in linked work trees and submodules, a file that names such a
  * folder.
  */
-function isGitTop(folder: string): boolean {
+function isWorkTreeRoot(folder: string): boolean {
   const dotGit = bytesOfText(join(folder, '.git'));
   if (statOrNull(dotGit)?.isDirectory() === true) return lstatOrNull(`${dotGit}/HEAD`) !== null;
   return readByteText(dotGit)?.startsWith('gitdir:') === true;

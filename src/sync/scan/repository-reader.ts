@@ -1,8 +1,7 @@
 // A scan needs to know from git which files are tracked, and which ignore patterns hold besides the
 // `.gitignore` files in the project. This file reads both for one repository, and caches the result
 // until one of the files behind it changes. The project may be only a subfolder of a work tree:
-// then git's rules hold in it, but `.git` is not synced. `places.own` is the work tree's git
-// folder, and `places.shared` the one that all work trees share.
+// then git's rules hold in it, but `.git` is not synced.
 import { dirname, isAbsolute } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -27,13 +26,15 @@ import { Patterns, patternsBelow } from '../patterns/ignore-matcher.ts';
 import { GitFiles } from '../repository/git-files.ts';
 import { SettingsFiles } from '../repository/state-reader.ts';
 import { isSameStamp, type Stamp } from './disk-facts.ts';
-import { NO_GIT, PathSet, type Repository } from './path-set.ts';
+import { PathSet } from './path-set.ts';
+import { NO_GIT, type Repository } from './scope.ts';
 
 /**
  * If running git failed, it is retried only after this time, since a git that hangs costs a minute
  * each time.
  */
 const RETRY_MS = 300_000;
+const PARTIAL_CLONE_KEY = /^(?:extensions\.partialclone|remote\..*\.promisor)$/i;
 const TRUE = /^(?:true|yes|on|1)$/i;
 
 /**
@@ -75,15 +76,16 @@ class InputStamps {
   }
 }
 
-/** The work tree in which a folder lies. `names` lead from its top down to that folder. */
+/** The work tree in which a folder lies. */
 interface WorkTree {
-  readonly top: string;
-  readonly places: GitDirs;
+  readonly root: string;
+  readonly gitDirs: GitDirs;
+  /** The names that lead from the work tree's root down to the folder. */
   readonly names: readonly string[];
 }
 
 interface Settings {
-  readonly tree: WorkTree;
+  readonly workTree: WorkTree;
   readonly git: Git;
   readonly all: readonly GitSetting[];
   /** The file with the user's own ignore patterns. */
@@ -116,20 +118,22 @@ export class RepositoryReader {
 
   /** The git folder that all work trees of the repository share, as of the last `read`. */
   get sharedGit(): string | undefined {
-    return this.#settings?.tree.places.shared;
+    return this.#settings?.workTree.gitDirs.shared;
   }
 
-  /** Returns null if the folder is neither the top of a work tree nor the project's own folder. */
+  /** Returns null if the folder is neither the root of a work tree nor the project's own folder. */
   async read(isProjectFolder: boolean): Promise<Repository | null> {
-    const tree = workTreeOf(this.#absolute, isProjectFolder);
-    if (tree === null) return isProjectFolder ? this.#reuseIfSame({}) : null;
+    const workTree = workTreeOf(this.#absolute, isProjectFolder);
+    if (workTree === null) return isProjectFolder ? this.#reuseIfSame({}) : null;
+
     if (
-      !isDeepStrictEqual(tree, this.#settings?.tree) ||
+      !isDeepStrictEqual(workTree, this.#settings?.workTree) ||
       this.#settings?.inputs.areSame() !== true
     ) {
       this.#inputs = null;
-      this.#settings = await settingsOf(tree, this.#env);
+      this.#settings = await settingsOf(workTree, this.#env);
     }
+
     if (this.#inputs?.areSame() === true) return this.#last;
     const inputs = new InputStamps();
     const repository = await this.#readAnew(this.#settings, inputs);
@@ -138,46 +142,71 @@ export class RepositoryReader {
   }
 
   async #readAnew(settings: Settings, inputs: InputStamps): Promise<Repository> {
-    const name = this.#folder === '' ? 'the repository' : shownPath(this.#folder);
-    const without = (why: string): string => `${name}: ${why}; its files were listed without git`;
-    const { tree, all, failure } = settings;
-    const rules = outerIgnoreFiles(settings, inputs);
-    const excludes = rules
-      .flatMap(([depth, text]) => patternsBelow(text, tree.names.slice(depth)))
+    const { workTree, all } = settings;
+    const ignoreFiles = outerIgnoreFiles(settings, inputs);
+    const excludes = ignoreFiles
+      .flatMap(([depth, text]) => patternsBelow(text, workTree.names.slice(depth)))
       .join('\n');
-    if (hasWorkTreeElsewhere(tree, all)) {
+    if (hasWorkTreeElsewhere(workTree, all)) {
       const why = 'the work tree of its repository is another folder (core.worktree)';
-      return this.#reuseIfSame({ excludes, notices: [`${without(why)}, and .git stays here`] });
+      return this.#unusableRepository(why, excludes);
     }
+
     const tracked = await trackedIn(settings, inputs);
     const paths = tracked.ok ? tracked.value : [];
-    if (paths.length === 0 && isIgnoredByOuterFiles(tree, rules)) {
-      const why = 'its folder is ignored by the repository around it';
-      return this.#reuseIfSame({ notices: [`${without(why)}, and .git stays here`] });
-    }
-    const isPartial = all.some(({ key }) =>
-      /^(?:extensions\.partialclone|remote\..*\.promisor)$/i.test(key),
-    );
-    const isTop = tree.names.length === 0;
-    const syncsGit = isTop && tracked.ok;
-    const notices = [
-      failure !== null && without(failure),
-      !tracked.ok && `${name}: ${tracked.error}; .git stays here`,
-      syncsGit &&
-        isPartial &&
-        `${name} is a partial clone: objects that are missing here are missing there`,
-    ].filter((notice) => notice !== false);
-    const filters = syncsGit ? filtersInUse(all, this.#absolute, paths) : [];
-    if (syncsGit) inputs.add(childPath(this.#absolute, '.gitattributes'));
-    const recurring = isTop
-      ? filters.length === 0
-        ? []
-        : [filterNotice(filters)]
-      : [noticeOfSubfolder(tree.top)];
-    const foldsCase = TRUE.test(valueOf(all, 'core.ignorecase') ?? '');
+    if (paths.length === 0 && isIgnoredByOuterFiles(workTree, ignoreFiles))
+      return this.#unusableRepository('its folder is ignored by the repository around it', '');
+
+    const isSubfolder = workTree.names.length > 0;
+    const syncsGit = !isSubfolder && tracked.ok;
+    const filterNotices = syncsGit ? this.#filterNotices(all, paths, inputs) : [];
+    const found = {
+      excludes,
+      foldsCase: TRUE.test(valueOf(all, 'core.ignorecase') ?? ''),
+      syncsGit,
+      notices: this.#notices(settings, tracked, syncsGit),
+      recurringNotices: isSubfolder ? [noticeOfSubfolder(workTree.root)] : filterNotices,
+    };
     const fromRoot =
       this.#folder === '' ? paths : paths.map((path) => childPath(this.#folder, path));
-    return this.#reuseIfSame({ excludes, foldsCase, syncsGit, notices, recurring }, fromRoot);
+    return this.#reuseIfSame(found, fromRoot);
+  }
+
+  #unusableRepository(why: string, excludes: string): Repository {
+    const notice = `${this.#listedWithoutGit(why)}, and .git stays here`;
+    return this.#reuseIfSame({ excludes, notices: [notice] });
+  }
+
+  #notices(
+    { all, failure }: Settings,
+    tracked: Result<unknown, string>,
+    syncsGit: boolean,
+  ): string[] {
+    const name = this.#shownName;
+    const notices: string[] = [];
+    if (failure !== null) notices.push(this.#listedWithoutGit(failure));
+    if (!tracked.ok) notices.push(`${name}: ${tracked.error}; .git stays here`);
+    if (syncsGit && all.some(({ key }) => PARTIAL_CLONE_KEY.test(key)))
+      notices.push(`${name} is a partial clone: objects that are missing here are missing there`);
+    return notices;
+  }
+
+  #filterNotices(
+    settings: readonly GitSetting[],
+    tracked: readonly string[],
+    inputs: InputStamps,
+  ): string[] {
+    const filters = filtersInUse(settings, this.#absolute, tracked);
+    inputs.add(childPath(this.#absolute, '.gitattributes'));
+    return filters.length === 0 ? [] : [filterNotice(filters)];
+  }
+
+  #listedWithoutGit(why: string): string {
+    return `${this.#shownName}: ${why}; its files were listed without git`;
+  }
+
+  get #shownName(): string {
+    return this.#folder === '' ? 'the repository' : shownPath(this.#folder);
   }
 
   /**
@@ -198,11 +227,11 @@ export class RepositoryReader {
 }
 
 function workTreeOf(folder: string, mayLieAbove: boolean): WorkTree | null {
-  for (let top = folder; ; top = dirname(top)) {
-    const places = gitDirsOf(top);
-    if (places !== null)
-      return { top, places, names: folder.slice(top.length).match(/[^/]+/g) ?? [] };
-    if (!mayLieAbove || top === dirname(top)) return null;
+  for (let root = folder; ; root = dirname(root)) {
+    const gitDirs = gitDirsOf(root);
+    if (gitDirs !== null)
+      return { root, gitDirs, names: folder.slice(root.length).match(/[^/]+/g) ?? [] };
+    if (!mayLieAbove || root === dirname(root)) return null;
   }
 }
 
@@ -213,24 +242,35 @@ const valueOf = (settings: readonly GitSetting[], wanted: string): string | unde
  * Runs `git config`, since only git knows which conditional includes apply. It runs again when its
  * files change.
  */
-async function settingsOf(tree: WorkTree, env: Variables): Promise<Settings> {
-  const { top, places } = tree;
-  const why = isUtf8(top) ? 'its folder is gone' : 'the name of its folder is not UTF-8';
-  const made = isUtf8(top) ? ifThere(() => createGit(textOfBytes(top), env), NO_ACCESS) : null;
-  const git: Git = made ?? { env, run: () => Promise.resolve(err(why)) };
+async function settingsOf(workTree: WorkTree, env: Variables): Promise<Settings> {
+  const { root, gitDirs } = workTree;
+  const git = gitIn(root, env);
   const inputs = new InputStamps();
-  const reader = new SettingsFiles(top, places, new GitFiles(null, true), env);
-  const written = reader.all().files.flatMap((file) => reader.of(inputs.add(file))?.value ?? []);
-  if (written.some(({ key }) => key.startsWith('includeif.onbranch:')))
-    for (const name of ['HEAD', TABLES_LIST]) inputs.add(`${places.own}/${name}`);
+
+  const reader = new SettingsFiles(root, gitDirs, new GitFiles(null, true), env);
+  const parsedFromFiles = reader
+    .all()
+    .files.flatMap((file) => reader.of(inputs.add(file))?.value ?? []);
+  if (parsedFromFiles.some(({ key }) => key.startsWith('includeif.onbranch:')))
+    for (const name of ['HEAD', TABLES_LIST]) inputs.add(`${gitDirs.own}/${name}`);
+
   const listed = await git.run(['config', '--list', '-z', '--includes']);
   if (!listed.ok) inputs.expireLater();
-  const all = listed.ok ? parseGitConfigList(listed.value.stdout.toString('latin1')) : written;
+  const all = listed.ok
+    ? parseGitConfigList(listed.value.stdout.toString('latin1'))
+    : parsedFromFiles;
   const excludesFile = reader.excludesFiles(all).at(-1) ?? '';
-  return { tree, git, all, excludesFile, failure: listed.ok ? null : listed.error, inputs };
+  return { workTree, git, all, excludesFile, failure: listed.ok ? null : listed.error, inputs };
 }
 
-/** An ignore file that holds from the folder `depth` names below the top of the work tree. */
+/** Where git cannot be started, every call of the result fails with the reason. */
+function gitIn(root: string, env: Variables): Git {
+  const why = isUtf8(root) ? 'its folder is gone' : 'the name of its folder is not UTF-8';
+  const made = isUtf8(root) ? ifThere(() => createGit(textOfBytes(root), env), NO_ACCESS) : null;
+  return made ?? { env, run: () => Promise.resolve(err(why)) };
+}
+
+/** An ignore file that holds from the folder `depth` names below the root of the work tree. */
 type OuterIgnoreFile = readonly [depth: number, text: string];
 
 /**
@@ -238,14 +278,14 @@ type OuterIgnoreFile = readonly [depth: number, text: string];
  * the folder.
  */
 function outerIgnoreFiles(
-  { tree, excludesFile }: Settings,
+  { workTree, excludesFile }: Settings,
   inputs: InputStamps,
 ): OuterIgnoreFile[] {
-  const { top, places, names } = tree;
-  const atTop = [excludesFile, `${places.shared}/info/exclude`];
-  const above = names.map((_, depth) => [top, ...names.slice(0, depth), '.gitignore'].join('/'));
+  const { root, gitDirs, names } = workTree;
+  const atRoot = [excludesFile, `${gitDirs.shared}/info/exclude`];
+  const above = names.map((_, depth) => [root, ...names.slice(0, depth), '.gitignore'].join('/'));
   return [
-    ...atTop.map((file) => [0, readByteText(inputs.add(file)) ?? ''] as const),
+    ...atRoot.map((file) => [0, readByteText(inputs.add(file)) ?? ''] as const),
     ...above.map((file, depth) => [depth, readIgnoreFile(inputs.add(file))] as const),
   ];
 }
@@ -257,13 +297,13 @@ function isIgnoredByOuterFiles({ names }: WorkTree, rules: readonly OuterIgnoreF
 }
 
 function hasWorkTreeElsewhere(
-  { top, places: { own, shared } }: WorkTree,
+  { root, gitDirs: { own, shared } }: WorkTree,
   settings: readonly GitSetting[],
 ): boolean {
   const named = valueOf(settings, 'core.worktree');
   // git-config(1): core.worktree is about the main work tree only.
   if (named === undefined || own !== shared) return false;
-  return resolveLinks(isAbsolute(named) ? named : childPath(own, named)) !== resolveLinks(top);
+  return resolveLinks(isAbsolute(named) ? named : childPath(own, named)) !== resolveLinks(root);
 }
 
 /**
@@ -271,19 +311,20 @@ function hasWorkTreeElsewhere(
  * end with a slash.
  */
 async function trackedIn(
-  { tree, all, git }: Settings,
+  { workTree, all, git }: Settings,
   inputs: InputStamps,
 ): Promise<Result<string[], string>> {
-  const { top, places, names } = tree;
+  const { root, gitDirs, names } = workTree;
   const format =
     valueOf(all, 'extensions.objectformat')?.toLowerCase() === 'sha256' ? 'sha256' : 'sha1';
-  inputs.add(`${places.own}/index`);
-  const index = await readGitIndex(places.own, git, format);
+  inputs.add(`${gitDirs.own}/index`);
+  const index = await readGitIndex(gitDirs.own, git, format);
   if (!index.ok) {
     inputs.expireLater();
     return index;
   }
-  const paths = trustedTrackedPaths(index.value, top, places, (file) => inputs.add(file));
+
+  const paths = trustedTrackedPaths(index.value, root, gitDirs, (file) => inputs.add(file));
   if (names.length === 0) return ok(paths);
   const prefix = `${names.join('/')}/`;
   const within = paths.filter((path) => path.startsWith(prefix) && path !== prefix);
@@ -294,8 +335,8 @@ async function trackedIn(
  * Warns that the project is only a folder of a repository, so that git finds none on the other
  * node.
  */
-function noticeOfSubfolder(topBytes: string): string {
-  const top = escapeControls(textOfBytes(topBytes));
-  const remedy = `\`--sync ${top}\` sends all of it; \`[ship] git = false\` in .meshwork.toml says that nothing needs it`;
-  return `the project is a folder of the repository ${top}, so its .git stays here and git there finds none: ${remedy}`;
+function noticeOfSubfolder(rootBytes: string): string {
+  const root = escapeControls(textOfBytes(rootBytes));
+  const remedy = `\`--sync ${root}\` sends all of it; \`[ship] git = false\` in .meshwork.toml says that nothing needs it`;
+  return `the project is a folder of the repository ${root}, so its .git stays here and git there finds none: ${remedy}`;
 }

@@ -3,13 +3,16 @@ import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 
 /**
- * How far a scan trusts the file watcher. `thorough` checks every file. `watched` checks only what
- * the watcher has reported since the last scan, on systems that report at once; elsewhere it is
- * thorough. `hinted` also trusts reports that may come late, as on macOS. Installed dependencies
- * are many and seldom change, so they are scanned one level less strictly: `thorough` acts like
- * `watched` for them, and `watched` like `hinted`.
+ * How far a scan trusts the file watcher. Installed dependencies are many and seldom change, so
+ * they are scanned one level less strictly than the rest.
  */
-export type ScanDepth = 'thorough' | 'watched' | 'hinted';
+export type ScanDepth =
+  /** Checks every file. */
+  | 'thorough'
+  /** Checks only what the watcher has reported, if the system reports at once; else every file. */
+  | 'watched'
+  /** Also trusts reports that may come late, as on macOS. */
+  | 'hinted';
 
 /** When a folder was scanned, by the monotonic clock, and how many paths the scan listed. */
 export interface ScanMark {
@@ -74,5 +77,5 @@ export interface ScanHere extends Scan {
    * Whether this ignored root, which need not exist here, is a folder of dependencies whose files
    * are listed.
    */
-  isInstalled(top: string): boolean;
+  isInstalled(ignoredRoot: string): boolean;
 }

@@ -1,7 +1,5 @@
 // The last check of a scan here. An untracked file that looks like a secret, such as `.env`, is
-// excluded until the user decides to `send` or `skip` it, and a symbolic link that leads out of the
-// project is excluded, too. `verdict` is what the ignore rules said of the path; its `top` is the
-// topmost ignored folder, or null for a source.
+// excluded until the user decides to send it. So is a symbolic link that leads out of the project.
 import { posix } from 'node:path';
 import { bytesOfText } from '../../util/index.ts';
 import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-recipes.ts';
@@ -18,8 +16,9 @@ import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { folderOf, isPortableLink, shownPath } from '../../protocol/sync/tree-path.ts';
 import { statOrNull, readByteText } from '../files/byte-files.ts';
 import type { Patterns } from '../patterns/ignore-matcher.ts';
-import { patternsOf, type Verdict } from './path-classifier.ts';
-import { isTracked, type Scope } from './path-set.ts';
+import { patternsOf } from './path-classifier.ts';
+import { isTracked, type Scope } from './scope.ts';
+import { excludedAs, type Listing, type Treatment } from './treatment.ts';
 
 /** A file that might be a secret and is larger than this counts as one without being read. */
 const SECRET_BYTES_MAX = 1024 * 1024;
@@ -30,19 +29,6 @@ const SECRET_BYTES_MAX = 1024 * 1024;
 const INTERPRETER = /(?:^\/bin|\/node_gyp_bins)\/(?:python|pypy|graalpy)[^/]*$/;
 /** The files by which Python finds code that is installed as editable. */
 const LEADS_TO_CODE = /\/site-packages\/(?:[^/]+\.pth|[^/]+\.dist-info\/direct_url\.json)$/;
-
-/**
- * Why a path may need a notice. A secret is `sent` or `withheld` by the user's decision, or else
- * `undecided`. Nobody is asked about one in an ignored folder (`withheld_inside`). `decided`: it is
- * tracked, so git's copy travels anyway.
- */
-export type Remark =
-  | ('dependency' | 'sent' | 'withheld' | 'undecided' | 'withheld_inside' | 'decided')
-  | { readonly notice: string; readonly isOutward?: true };
-
-export interface FilterResult extends Pick<Verdict, 'excluded' | 'top'> {
-  readonly remark?: Remark;
-}
 
 export class SecretFilter {
   readonly #decided: DecidedSecrets;
@@ -72,20 +58,28 @@ export class SecretFilter {
    * Decides whether a file or link that the ignore rules classified is sent.
    * @param target is null unless a link
    */
-  check(scope: Scope, path: string, verdict: Verdict, target: string | null): FilterResult {
-    const outcome = this.#checkSecret(scope, path, verdict);
-    if (outcome.excluded !== null) return outcome;
-    if (target === null)
-      return scope.isInstalled && LEADS_TO_CODE.test(path)
-        ? this.#checkEditable(path, outcome)
-        : outcome;
-    // A package that is a link to elsewhere on this machine would lead to other files on a node.
-    const works = scope.isInstalled
-      ? !this.#leadsOut(path, target) || INTERPRETER.test(path.slice(scope.ignored?.length))
-      : isPortableLink(path as TreePath, target) || isPortableTarget(target, this.#root);
-    if (works) return outcome;
+  check(scope: Scope, path: string, treatment: Treatment, target: string | null): Listing {
+    const listing = this.#checkSecret(scope, path, treatment);
+    if (listing.excluded !== null) return listing;
+
+    if (target === null) {
+      const mayBeEditable = scope.listsDependencies && LEADS_TO_CODE.test(path);
+      return mayBeEditable ? this.#checkEditable(path, listing) : listing;
+    }
+
+    if (this.#linkWorksThere(scope, path, target)) return listing;
     const notice = `The link ${shownPath(path)} is not sent: it leads out of the project, to ${shownPath(target)}.`;
-    return { excluded: 'outward', top: null, remark: { notice, isOutward: true } };
+    return excludedAs('outward', { notice, leadsOutOfProject: true });
+  }
+
+  #linkWorksThere(scope: Scope, path: string, target: string): boolean {
+    if (!scope.listsDependencies)
+      return isPortableLink(path as TreePath, target) || isPortableTarget(target, this.#root);
+
+    // A package that is a link to elsewhere on this machine would lead to other files on a node.
+    return (
+      !this.#leadsOut(path, target) || INTERPRETER.test(path.slice(scope.gitIgnoredRoot?.length))
+    );
   }
 
   #leadsOut(path: string, target: string): boolean {
@@ -93,43 +87,56 @@ export class SecretFilter {
     return !this.#parts.some((part) => end.startsWith(part));
   }
 
-  #checkEditable(path: string, outcome: FilterResult): FilterResult {
+  #checkEditable(path: string, listing: Listing): Listing {
     const text = readByteText(`${this.#root}/${path}`) ?? '';
     const target = codeFoldersIn(path, text).find((folder) => this.#leadsOut(path, folder));
-    if (target === undefined) return outcome;
+    if (target === undefined) return listing;
     const notice = `${shownPath(target)} is not sent, although ${shownPath(path)} has Python import from it: it lies outside of the project.`;
-    return { ...outcome, remark: { notice, isOutward: true } };
+    return { ...listing, remark: { notice, leadsOutOfProject: true } };
   }
 
-  #checkSecret(scope: Scope, path: string, verdict: Verdict): FilterResult {
-    if (verdict.excluded !== null) {
-      const isSecret =
-        verdict.excluded === 'ignore_file' &&
-        !scope.isAboveParts &&
-        classifySecret(path, true) === 'secret';
-      return isSecret ? { excluded: 'secret', top: null } : verdict;
+  #checkSecret(scope: Scope, path: string, treatment: Treatment): Listing {
+    if (treatment.excluded !== null) {
+      const isInIgnoreFile = treatment.excluded === 'ignore_file' && !scope.isAboveParts;
+      const isSecret = isInIgnoreFile && classifySecret(path, true) === 'secret';
+      return isSecret ? excludedAs('secret') : treatment;
     }
+
+    return isTracked(scope, path, false)
+      ? this.#checkTracked(path, treatment)
+      : this.#checkUntracked(scope, path, treatment);
+  }
+
+  /** A tracked file travels, unless the user skips it, or it is a secret in a skipped folder. */
+  #checkTracked(path: string, treatment: Treatment): Listing {
+    const byName = this.#decided.ofName(path);
+    if (byName === 'send') return { ...treatment, remark: 'tracked secret' };
+
+    const isSkipped =
+      byName === 'skip' || (this.#decided.ofFolders(path) === 'skip' && this.#isSecret(path, true));
+    return isSkipped ? excludedAs('secret', 'tracked secret') : treatment;
+  }
+
+  #checkUntracked(scope: Scope, path: string, treatment: Treatment): Listing {
     const byName = this.#decided.ofName(path);
     const decision = byName ?? this.#decided.ofFolders(path);
-    if (isTracked(scope, path, false)) {
-      const isDecided = byName !== null || (decision === 'skip' && this.#isSecret(path, true));
-      if (!isDecided) return verdict;
-      return decision === 'skip'
-        ? { excluded: 'secret', top: null, remark: 'decided' }
-        : { ...verdict, remark: 'decided' };
+    if (byName === null) {
+      if (decision !== 'skip' && belongsToPackage(scope, path)) return treatment;
+      if (!this.#isSecret(path, treatment.gitIgnoredRoot !== null)) return treatment;
     }
-    // Packages ship test keys and certificates, which are no secrets. A user's settings
-    // (`pip.conf`) lie at the top.
-    const isOfPackage =
-      scope.isInstalled && folderOf(path) !== scope.ignored && !mayHoldLogin(path);
-    if (byName === null && decision !== 'skip' && isOfPackage) return verdict;
-    if (byName === null && !this.#isSecret(path, verdict.ignored !== null)) return verdict;
-    if (decision === 'send' || (decision === null && this.#typedIncludes.has(path)))
-      return { excluded: null, top: null, remark: 'sent' };
-    const withheld = { excluded: 'secret', top: null } as const;
-    const isInside = verdict.top === null ? this.#isInSentDependencies(path) : verdict.top !== path;
-    if (isInside) return decision === null ? { ...withheld, remark: 'withheld_inside' } : withheld;
-    return { ...withheld, remark: decision === null ? 'undecided' : 'withheld' };
+
+    const isSent = decision === 'send' || (decision === null && this.#typedIncludes.has(path));
+    if (isSent) return { excluded: null, ignoredRoot: null, remark: 'sent secret' };
+
+    const { ignoredRoot } = treatment;
+    const isInIgnoredFolder =
+      ignoredRoot === null ? this.#isInSentDependencies(path) : ignoredRoot !== path;
+    if (decision === 'skip')
+      return excludedAs('secret', isInIgnoredFolder ? undefined : 'skipped secret');
+    return excludedAs(
+      'secret',
+      isInIgnoredFolder ? 'secret in ignored folder' : 'undecided secret',
+    );
   }
 
   #isInSentDependencies(path: string): boolean {
@@ -140,8 +147,9 @@ export class SecretFilter {
   }
 
   #isSecret(path: string, isIgnored: boolean): boolean {
-    const verdict = classifySecret(path, isIgnored);
-    if (verdict !== 'content') return verdict === 'secret';
+    const byName = classifySecret(path, isIgnored);
+    if (byName !== 'content') return byName === 'secret';
+
     const stat = statOrNull(`${this.#root}/${path}`);
     if (stat?.isFile() !== true) return false;
     return (
@@ -149,6 +157,13 @@ export class SecretFilter {
     );
   }
 }
+
+/**
+ * Packages ship test keys and certificates, which are no secrets. A user's settings (`pip.conf`)
+ * lie at the top of the dependencies.
+ */
+const belongsToPackage = (scope: Scope, path: string): boolean =>
+  scope.listsDependencies && folderOf(path) !== scope.gitIgnoredRoot && !mayHoldLogin(path);
 
 /**
  * The folders that a `.pth` file adds to Python's path, or that a `direct_url.json` names as

@@ -22,21 +22,32 @@ export class SnapshotMap<V> {
   set<Value extends V | null>(path: string, value: Value): Value {
     const last = this.#last.get(path) ?? null;
     const isSame = isShallowEqual<V | null>(last, value);
+
     if (value === null && !isSame) this.#deleted.add(path);
     else if (this.#deleted.size > 0) this.#deleted.delete(path);
+
     if (value !== null && !isSame) this.#changed.set(path, value);
     else if (this.#changed.size > 0) this.#changed.delete(path);
+
     return isSame ? (last as Value) : value;
   }
 
   snapshot(): ReadonlyMap<string, V> {
     if (this.#changed.size + this.#deleted.size === 0) return this.#last;
-    const next = this.#last.size === 0 ? this.#changed : new Map<string, V>();
-    this.#last.forEach((value, path) => this.#deleted.has(path) || next.set(path, value));
-    if (next !== this.#changed) this.#changed.forEach((value, path) => next.set(path, value));
+
+    const next = this.#last.size === 0 ? this.#changed : this.#lastWithChanges();
     this.#changed = new Map();
     this.#deleted.clear();
     this.#last = next;
+    return next;
+  }
+
+  #lastWithChanges(): Map<string, V> {
+    const next = new Map<string, V>();
+    this.#last.forEach((value, path) => {
+      if (!this.#deleted.has(path)) next.set(path, value);
+    });
+    this.#changed.forEach((value, path) => next.set(path, value));
     return next;
   }
 }

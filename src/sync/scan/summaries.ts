@@ -1,15 +1,16 @@
 // Derives from a finished walk what others need: the refusal of a project that is too large, facts
-// and notices for the user, and the rules by which an executor scans its tree (`TreeRules`).
-// `scopes` has the rules of each folder, and `remarks` what is to be said about single paths, such
-// as withheld secrets. An entry without a `top` is a source. A secret is `withheld_inside` if it
-// lies in an ignored folder, and `decided` if git tracks it and the user chose to send or skip it.
-// `outward` paths lead out of the project, and `recurring` notices are the same for every job.
+// and notices for the user, and the rules by which an executor scans its tree.
 import { escapeControls, textOfBytes } from '../../util/index.ts';
 import { isDependencyFile } from '../rules/dependency-recipes.ts';
 import { whyTooLarge } from '../rules/largest-folders.ts';
 import { needsOwnPath } from '../rules/own-path.ts';
 import type { ProjectFacts, ScanRefusal } from '../thread/executor-interface.ts';
-import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
+import {
+  type Entries,
+  type Entry,
+  ignoredRootOfEntry,
+  isProductEntry,
+} from '../../protocol/sync/file-entry.ts';
 import { childPath, folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import {
   type TreeRules,
@@ -18,10 +19,10 @@ import {
   RULE_REPOSITORIES_MAX,
 } from '../../protocol/sync/tree-rules.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
-import type { Remark } from './secret-filter.ts';
+import type { Remark } from './treatment.ts';
 import { type PathClassifier, mustListAsTracked } from './path-classifier.ts';
-import type { Repository, Scope } from './path-set.ts';
-import type { WalkResult } from './walker.ts';
+import type { Repository, Scope } from './scope.ts';
+import type { WalkResult } from './walk-memory.ts';
 import { pathsWhere, sizeOf } from '../rules/round/path-states.ts';
 
 const NOTICES_MAX = 16;
@@ -59,12 +60,12 @@ export function clonesAmong(
   if (!classifier.rules.git) return [];
   return foldersWithGit.filter((folder) => {
     const scope = scopeIn(folder);
-    const isListedProduct = scope.ignored !== null && scope.excluded === null;
+    const isListedProduct = scope.gitIgnoredRoot !== null && scope.excluded === null;
     return isListedProduct && !classifier.leavesOutGit(scope, childPath(folder, '.git'));
   });
 }
 
-const isSource = ({ kind, top }: Entry): boolean => top === undefined && kind !== 'folder';
+const isSource = (entry: Entry): boolean => !isProductEntry(entry) && entry.kind !== 'folder';
 
 export function refusalOfSize(
   entries: Entries,
@@ -75,6 +76,7 @@ export function refusalOfSize(
   const hasTooMany = sources.length > filesMax;
   if (!hasTooMany && sources.reduce((bytes, entry) => bytes + sizeOf(entry), 0) <= bytesMax)
     return null;
+
   const paths = pathsWhere(entries, isSource);
   const files = paths.map((path) => ({ path, weight: hasTooMany ? 1 : sizeOf(entries.get(path)) }));
   if (hasTooMany) return { code: 'too_large', message: whyTooLarge(files, 'files_max', filesMax) };
@@ -85,29 +87,31 @@ type EntryFacts = Pick<ProjectFacts, 'lockfiles' | 'buildTree'>;
 
 export function factsOfEntries(entries: Entries, root: string, scopes: Scopes): EntryFacts {
   const lockfiles: string[] = [];
-  const bound: string[] = [];
+  const needingOwnPath: string[] = [];
   entries.forEach((entry, path) => {
-    if (
-      entry.kind === 'folder' ||
-      (entry.top !== undefined && scopes.get(entry.top)?.isInstalled === true)
-    )
-      return;
+    if (entry.kind === 'folder') return;
+    const ignoredRoot = ignoredRootOfEntry(entry);
+    if (ignoredRoot !== null && scopes.get(ignoredRoot)?.listsDependencies === true) return;
+
     if (needsOwnPath(path, entry.kind === 'link' ? entry.target : null, root))
-      bound.push(textOfBytes(path));
-    if (entry.top === undefined && isDependencyFile(path)) lockfiles.push(textOfBytes(path));
+      needingOwnPath.push(textOfBytes(path));
+    if (ignoredRoot === null && isDependencyFile(path)) lockfiles.push(textOfBytes(path));
   });
-  return { lockfiles: lockfiles.toSorted(), buildTree: bound.toSorted()[0] ?? null };
+  return { lockfiles: lockfiles.toSorted(), buildTree: needingOwnPath.toSorted()[0] ?? null };
 }
 
-/**
- * Lists the tracked paths that the executor would not take for sources, and the git notices for
- * every job.
- */
+interface TrackedPaths {
+  /** Those that the executor would not take for sources unless it is told. */
+  readonly tracked: readonly string[];
+  /** How many tracked files the rules exclude. */
+  readonly leftOut: number;
+}
+
 function trackedIn(
   classifier: PathClassifier,
   repositories: readonly Repository[],
   scopes: Scopes,
-) {
+): TrackedPaths {
   const scopeIn = classifier.scopeFinder(scopes);
   const tracked: string[] = [];
   let leftOut = 0;
@@ -118,18 +122,30 @@ function trackedIn(
     if (!isSubmodule && classifier.leavesOutTracked(scope, path)) leftOut += 1;
     else if (mustListAsTracked(scope, path, isSubmodule)) tracked.push(named);
   }
+  return { tracked, leftOut };
+}
+
+/** The notices about git that hold for every job. */
+function recurringNotices(
+  classifier: PathClassifier,
+  repositories: readonly Repository[],
+  leftOut: number,
+): string[] {
   const recurring = classifier.rules.git
-    ? repositories.flatMap((repository) => repository.recurring)
+    ? repositories.flatMap((repository) => repository.recurringNotices)
     : [];
   const files = leftOut === 1 ? '1 tracked file' : `${leftOut} tracked files`;
   if (leftOut > 0)
     recurring.push(`git there misses ${files} that .meshworkignore or --exclude leaves out`);
-  return { tracked, recurring: [...new Set(recurring)].slice(0, NOTICES_MAX) };
+  return [...new Set(recurring)].slice(0, NOTICES_MAX);
 }
 
-function cutToFit<T>(items: readonly T[], charsMax: number, textOf: (item: T) => string): T[] {
+function firstThatFit<T>(items: readonly T[], charsMax: number, textOf: (item: T) => string): T[] {
   let chars = 0;
-  return items.filter((item) => (chars += charsOf([textOf(item)])) <= charsMax);
+  return items.filter((item) => {
+    chars += charsOf([textOf(item)]);
+    return chars <= charsMax;
+  });
 }
 
 interface Summary {
@@ -147,51 +163,66 @@ export function summaryOf(
   scopes: Scopes,
   remarks: WalkResult['remarks'],
 ): Summary {
-  const found = repositoriesIn(scopes);
-  const { tracked, recurring } = trackedIn(classifier, found, scopes);
+  const repositories = repositoriesIn(scopes);
+  const { tracked, leftOut } = trackedIn(classifier, repositories, scopes);
   const sorted = [...remarks].toSorted(([one], [other]) => (one < other ? -1 : 1));
-  const pathsOf = (...kinds: readonly Remark[]): string[] =>
-    sorted.filter(([, remark]) => kinds.includes(remark)).map(([path]) => path);
-  const shown = (...kinds: readonly Remark[]): string[] =>
-    pathsOf(...kinds).map((path) => escapeControls(textOfBytes(path)));
-  const noticed = sorted.flatMap(([path, remark]) =>
-    typeof remark === 'string' ? [] : [{ path, ...remark }],
-  );
-  const outward = noticed.filter(({ isOutward }) => isOutward).map(({ path }) => shownPath(path));
-  const secrets = new Set(pathsOf('sent'));
+  const secrets = new Set(pathsWith(sorted, ['sent secret']));
   const sent = [...new Set([...classifier.rules.sent, ...secrets])];
-  const repositories = found.map(({ folder, excludes, foldsCase }) => ({
-    folder,
-    excludes,
-    foldsCase,
-  }));
-  const treeRules: TreeRules = {
-    ...classifier.rules,
-    repositories: cutToFit(repositories, RULES_CHARS_MAX, ({ excludes }) => excludes).slice(
-      0,
-      RULE_REPOSITORIES_MAX,
-    ),
-    tracked: cutToFit(tracked, RULE_PATHS_CHARS_MAX, String),
-    sent: cutToFit(sent, RULE_PATHS_CHARS_MAX, String),
-  };
-  const isCut =
-    treeRules.repositories.length < found.length ||
+
+  const treeRules = treeRulesWithinLimits(classifier, repositories, tracked, sent);
+  const areRulesIncomplete =
+    treeRules.repositories.length < repositories.length ||
     treeRules.tracked.length < tracked.length ||
     treeRules.sent.length < sent.length;
+
   const notices = [
-    ...found.flatMap((repository) => repository.notices),
-    ...(isCut ? ['there are too many ignore rules: some ignored files may come back'] : []),
-    ...noticed.map(({ notice }) => notice),
+    ...repositories.flatMap((repository) => repository.notices),
+    ...(areRulesIncomplete
+      ? ['there are too many ignore rules: some ignored files may come back']
+      : []),
+    ...sorted.flatMap(([, remark]) => (typeof remark === 'string' ? [] : remark.notice)),
   ];
   const facts = {
-    withheld: shown('withheld', 'undecided'),
-    undecided: shown('undecided'),
-    withheldInside: pathsOf('withheld_inside').slice(0, WITHHELD_INSIDE_MAX),
-    tracked: shown('decided'),
-    outward: outward.slice(0, OUTWARD_MAX),
-    dependencies: pathsOf('dependency').map((path) => ({ folder: textOfBytes(path) })),
+    ...factsOfRemarks(sorted),
     notices: notices.slice(0, NOTICES_MAX),
-    recurring,
+    recurring: recurringNotices(classifier, repositories, leftOut),
   };
   return { facts, treeRules, secrets };
+}
+
+function treeRulesWithinLimits(
+  classifier: PathClassifier,
+  repositories: readonly Repository[],
+  tracked: readonly string[],
+  sent: readonly string[],
+): TreeRules {
+  return {
+    ...classifier.rules,
+    repositories: firstThatFit(repositories, RULES_CHARS_MAX, ({ excludes }) => excludes)
+      .slice(0, RULE_REPOSITORIES_MAX)
+      .map(({ folder, excludes, foldsCase }) => ({ folder, excludes, foldsCase })),
+    tracked: firstThatFit(tracked, RULE_PATHS_CHARS_MAX, String),
+    sent: firstThatFit(sent, RULE_PATHS_CHARS_MAX, String),
+  };
+}
+
+type RemarkList = readonly (readonly [path: string, remark: Remark])[];
+
+const pathsWith = (remarks: RemarkList, kinds: readonly Remark[]): string[] =>
+  remarks.filter(([, remark]) => kinds.includes(remark)).map(([path]) => path);
+
+function factsOfRemarks(remarks: RemarkList): Omit<Summary['facts'], 'notices' | 'recurring'> {
+  const shown = (...kinds: readonly Remark[]): string[] =>
+    pathsWith(remarks, kinds).map((path) => escapeControls(textOfBytes(path)));
+  const leadingOut = remarks.filter(
+    ([, remark]) => typeof remark !== 'string' && remark.leadsOutOfProject,
+  );
+  return {
+    withheld: shown('skipped secret', 'undecided secret'),
+    undecided: shown('undecided secret'),
+    withheldInside: pathsWith(remarks, ['secret in ignored folder']).slice(0, WITHHELD_INSIDE_MAX),
+    tracked: shown('tracked secret'),
+    outward: leadingOut.slice(0, OUTWARD_MAX).map(([path]) => shownPath(path)),
+    dependencies: pathsWith(remarks, ['dependency']).map((path) => ({ folder: textOfBytes(path) })),
+  };
 }

@@ -43,7 +43,7 @@ import {
 import { Chunker } from '../../../sync/files/chunker.ts';
 import { hashSteps, openRegular } from '../../../sync/files/file-content.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
-import { IGNORE_FILE } from '../../../sync/scan/path-classifier.ts';
+import { IGNORE_FILE } from '../../../sync/scan/folder-contents.ts';
 import type { Scan, ScanHere } from '../../../sync/scan/scan-types.ts';
 import type { ProjectStore } from '../../../sync/round/state/project-store.ts';
 import { GIT_FILE_MODE, isGitState, type Mirror, type SentStore } from './mirror.ts';

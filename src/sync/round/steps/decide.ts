@@ -62,7 +62,7 @@ import {
 import { blockedWhileOpen, notOutward, postponedPaths } from '../../rules/round/postponed.ts';
 import { type Loser, reconcile, type Reconciled } from '../../rules/round/reconcile.ts';
 import { classifyToolConfig, readsLikeSettings } from '../../rules/tool-config-files.ts';
-import { IGNORE_FILE } from '../../scan/path-classifier.ts';
+import { IGNORE_FILE } from '../../scan/folder-contents.ts';
 import type { RoundJob } from '../../thread/origin-interface.ts';
 import { Fetcher, type Wanted } from '../contents/fetcher.ts';
 import { mergeFile } from '../contents/merge-texts.ts';

@@ -1,0 +1,31 @@
+import type { Stats } from 'node:fs';
+import { isLocked, isUnlockedForNow, OWNER_READS } from '../files/folder-modes.ts';
+import { StoredMap } from '../files/stored-map.ts';
+
+/**
+ * The folders here to which a round has given a mode that keeps their owner from reading them. A
+ * scan unlocks those for a moment. A folder that the user has locked is never entered.
+ */
+export class FoldersLockedByRounds {
+  readonly #paths: StoredMap<true>;
+
+  constructor(file: string) {
+    this.#paths = new StoredMap(file);
+  }
+
+  has(path: string): boolean {
+    return this.#paths.all.has(path);
+  }
+
+  noteMode(path: string, mode: number): void {
+    const locks = (mode & OWNER_READS) !== OWNER_READS;
+    if (locks === this.has(path)) return;
+    this.#paths.set(path, locks ? true : null);
+    this.#paths.flush();
+  }
+
+  /** Once the user has unlocked a folder, a later lock is the user's own. */
+  forgetIfUnlocked(path: string, stat: Stats): void {
+    if (!isLocked(stat, OWNER_READS) && !isUnlockedForNow(stat)) this.noteMode(path, OWNER_READS);
+  }
+}

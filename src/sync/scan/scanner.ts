@@ -1,0 +1,242 @@
+// What the scans of a project and of a tree have in common. `scanners.ts` makes one of each.
+import type { Stats } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
+import { bytesOfText, err, KeyedQueue, type Result, textOfBytes } from '../../util/index.ts';
+import { system } from '../../platform/system/this-system.ts';
+import type { ScanRefusal } from '../thread/executor-interface.ts';
+import type { Entry } from '../../protocol/sync/file-entry.ts';
+import { folderOf } from '../../protocol/sync/tree-path.ts';
+import { lstatOrNull } from '../files/byte-files.ts';
+import { ignoresCaseIn, identityOf } from './disk-facts.ts';
+import type { HashedFile } from './file-entries.ts';
+import { FolderWatch } from './folder-watch.ts';
+import { memoizeLast } from './memoize-last.ts';
+import type { PathClassifier } from './path-classifier.ts';
+import type { Scan, ScanDepth, ScanMark } from './scan-types.ts';
+import type { Scope } from './scope.ts';
+import { clonesAmong, syncedRepositories, refusalOfSize } from './summaries.ts';
+import type { WalkResult } from './walk-memory.ts';
+import type { ScanRules, WatcherTrust } from './walk.ts';
+import { Walker } from './walker.ts';
+
+/**
+ * File watchers miss some changes. So a thorough scan is repeated after this many times its own
+ * duration.
+ */
+const TRUSTED_FOR_DURATIONS = 100;
+const TRUSTED_MS_MIN = 5000;
+/**
+ * Installed dependencies are checked in full again after this time, whatever the file watcher
+ * reports.
+ */
+const INSTALLED_TRUSTED_MS = 10 * 60_000;
+
+export interface ScannerOptions {
+  /** The folder's absolute path, without links, as text. */
+  readonly root: string;
+  /** The file in which hashes are remembered. */
+  readonly memory: string;
+}
+
+/** For which files a scan may rely on the file watcher. */
+interface Trusted {
+  readonly dependencies: boolean;
+  readonly otherFiles: boolean;
+}
+
+const NO_TRUST: Trusted = { dependencies: false, otherFiles: false };
+
+function trustOfWalk({ dependencies, otherFiles }: Trusted): WatcherTrust {
+  if (!dependencies) return 'nowhere';
+  return otherFiles ? 'everywhere' : 'in dependencies';
+}
+
+/** Lets the origin add its facts to a scan, or refuse it. */
+type FinishScan<Seen> = (
+  scan: Scan,
+  classifier: PathClassifier,
+  walked: WalkResult,
+  scopeIn: ScopeIn,
+) => Scanned<Seen>;
+export type ScopeIn = (folder: string) => Scope;
+type Scanned<Seen> = Result<Seen, ScanRefusal>;
+
+/**
+ * Scans one folder repeatedly, a project or a tree, and caches the hashes of its files across
+ * restarts of the daemon. It decides how far to trust the file watcher, and lets the `Walker` list
+ * the folder.
+ */
+export class Scanner<Rules, Seen extends Scan> {
+  readonly #root: string;
+  readonly #scanRulesOf: (rules: Rules) => ScanRules;
+  readonly #finishScan: FinishScan<Seen>;
+  readonly #walker: Walker;
+  readonly #foldsNames = memoizeLast((_identity: string) => ignoresCaseIn(this.#root));
+  readonly #refusalOfSize = memoizeLast(refusalOfSize);
+  readonly #syncedRepositories = memoizeLast(syncedRepositories);
+  readonly #scopeFinder = memoizeLast((classifier: PathClassifier, scopes: WalkResult['scopes']) =>
+    classifier.scopeFinder(scopes),
+  );
+  #ignoredRootOf: (path: string) => string | null = () => null;
+  readonly #queue = new KeyedQueue();
+  #watch: FolderWatch | null = null;
+  #identity = '';
+  #trustedUntilMs = 0;
+  #installedTrustedUntilMs = 0;
+  #lastScan: ScanMark | null = null;
+
+  constructor(
+    { root, memory }: ScannerOptions,
+    scanRulesOf: (rules: Rules) => ScanRules,
+    finishScan: FinishScan<Seen>,
+  ) {
+    this.#root = bytesOfText(root);
+    // While the rules are equal, the classifier and its scopes stay the same objects, so nothing is
+    // classified again.
+    this.#scanRulesOf = memoizeLast(scanRulesOf, isDeepStrictEqual);
+    this.#finishScan = finishScan;
+    this.#walker = new Walker(this.#root, memory);
+  }
+
+  /**
+   * One scan at a time; others wait.
+   * @returns `no_project` if the root is missing or can't be read
+   */
+  scan(rules: Rules, depth: ScanDepth): Promise<Scanned<Seen>> {
+    return this.#queue.run('', () => this.#scanNow(rules, depth));
+  }
+
+  get lastScan(): ScanMark | null {
+    return this.#lastScan;
+  }
+
+  /**
+   * Whether the next `watched` scan has to check files that one soon after it would leave to the
+   * file watcher.
+   */
+  get isOutdated(): boolean {
+    const nowMs = performance.now();
+    return (
+      nowMs >= this.#installedTrustedUntilMs ||
+      (!system.watchesRecursively && nowMs >= this.#trustedUntilMs)
+    );
+  }
+
+  /**
+   * The entry of the last scan or note, if `stat` shows that the file has not changed since; else
+   * null.
+   */
+  known(path: string, stat: Stats): Entry | null {
+    return this.#walker.files.known(path, stat, this.#ignoredRootOf);
+  }
+
+  /**
+   * Call this before reading files whose hashes are to be noted, so that those can be proved
+   * (`hash-proofs.ts`).
+   */
+  expectReads(paths: readonly string[]): void {
+    this.#walker.files.expectReads(paths);
+  }
+
+  /**
+   * Notes the content of a file that a round has just read or placed. As long as `stat` stays the
+   * same, later scans give this time, even if the disk stores a coarser one, and this hash if it is
+   * proved.
+   */
+  note(path: string, file: HashedFile, stat: Stats): void {
+    this.#walker.files.note(path, file, stat);
+  }
+
+  /**
+   * Notes the mode that a round gives a folder here. Later scans enter it even if that mode locks
+   * the owner out.
+   */
+  noteFolder(path: string, mode: number): void {
+    this.#walker.lockedByRounds.noteMode(path, mode);
+  }
+
+  flush(): void {
+    this.#walker.files.flush();
+  }
+
+  /** After this call, the next scan checks every file. */
+  stopWatching(): void {
+    this.#watch?.stop();
+    this.#watch = null;
+  }
+
+  async #scanNow(rules: Rules, depth: ScanDepth): Promise<Scanned<Seen>> {
+    const scanRules = this.#scanRulesOf(rules);
+    if (depth !== 'thorough') this.#watch ??= new FolderWatch(this.#root);
+    const watch = this.#watch;
+    const changes = (await watch?.takeChanges()) ?? new Set<string>();
+
+    const beganMs = performance.now();
+    const root = lstatOrNull(this.#root);
+    if (root?.isDirectory() !== true) {
+      this.stopWatching();
+      return err(missingFolder(this.#root));
+    }
+
+    const identity = identityOf(root);
+    // The root's own path, '', stands for "anything may have changed".
+    const reported = identity === this.#identity ? changes : new Set(['']);
+    this.#identity = identity;
+
+    const trusted = watch === null || reported.has('') ? NO_TRUST : this.#trustAt(beganMs, depth);
+    const request = { ...scanRules, watch, reported, trust: trustOfWalk(trusted) };
+    const walked = await this.#walker.walk(root, request);
+    if ('code' in walked) return err(walked);
+    const endMs = performance.now();
+    this.#renewTrust(trusted, beganMs, endMs);
+
+    // A root that was moved away during the walk would look as if its files were deleted.
+    if (lstatOrNull(this.#root)?.ino !== root.ino) return err(missingFolder(this.#root));
+    this.#lastScan = { atMs: endMs, paths: walked.entries.size };
+    return this.#scanOf(walked, scanRules, identity);
+  }
+
+  /**
+   * Linux watches each folder and reports changes at once. The recursive watch of macOS reports
+   * late, so there it serves only scans that may miss the newest changes.
+   */
+  #trustAt(nowMs: number, depth: ScanDepth): Trusted {
+    const reportsLate = system.watchesRecursively;
+    const servesOtherFiles = reportsLate ? depth === 'hinted' : depth !== 'thorough';
+    const servesDependencies = !reportsLate || depth !== 'thorough';
+    return {
+      dependencies: servesDependencies && nowMs < this.#installedTrustedUntilMs,
+      otherFiles: servesOtherFiles && nowMs < this.#trustedUntilMs,
+    };
+  }
+
+  /** What a walk has checked in full may be left to the file watcher for a while. */
+  #renewTrust(trusted: Trusted, beganMs: number, endMs: number): void {
+    const trustedMs = Math.max(TRUSTED_MS_MIN, TRUSTED_FOR_DURATIONS * (endMs - beganMs));
+    if (!trusted.otherFiles) this.#trustedUntilMs = endMs + trustedMs;
+    if (!trusted.dependencies) this.#installedTrustedUntilMs = endMs + INSTALLED_TRUSTED_MS;
+  }
+
+  #scanOf(walked: WalkResult, scanRules: ScanRules, identity: string): Scanned<Seen> {
+    const { entries, excluded, scopes } = walked;
+    const refusal = this.#refusalOfSize(entries, scanRules.filesMax, scanRules.bytesMax);
+    if (refusal !== null) return err(refusal);
+
+    const { classifier } = scanRules;
+    const scopeIn = this.#scopeFinder(classifier, scopes);
+    this.#ignoredRootOf = (path) =>
+      classifier.file(scopeIn(folderOf(path)), path, false).ignoredRoot;
+
+    const repositories = this.#syncedRepositories(classifier, scopes);
+    const foldersWithGit = [...walked.withDotGit.keys()].toSorted();
+    const clones = clonesAmong(classifier, foldersWithGit, scopeIn);
+    const foldsNames = this.#foldsNames(identity);
+    const scan = { identity, entries, excluded, repositories, clones, foldersWithGit, foldsNames };
+    return this.#finishScan(scan, classifier, walked, scopeIn);
+  }
+}
+
+export const missingFolder = (folder: string): ScanRefusal => ({
+  code: 'no_project',
+  message: `${textOfBytes(folder)} is not there any more; nothing was sent.`,
+});

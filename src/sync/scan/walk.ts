@@ -1,0 +1,519 @@
+// One walk through a project or a tree. It asks the disk about every path that may have changed,
+// and records each as an entry or as excluded.
+import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
+import { systemCodeOf } from '../../util/index.ts';
+import { isDependencyFolder, RECIPES } from '../rules/dependency-recipes.ts';
+import { classifySecret } from '../../commands/rules/secret-files.ts';
+import { syncThreadPosition } from '../../platform/thread-position.ts';
+import type { ScanRefusal } from '../thread/executor-interface.ts';
+import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
+import { childPath, nameOf, shownPath, filePathProblem } from '../../protocol/sync/tree-path.ts';
+import { isTemporary, nativePath, readIgnoreFile } from '../files/byte-files.ts';
+import { isSettled, mayHaveChangedSince } from '../../platform/disk-clock.ts';
+import { isLocked, OWNER_READS, unlock } from '../files/folder-modes.ts';
+import { freshStat, isOnLocalDisk } from '../files/fresh-stat.ts';
+import type { TimeSlice } from '../files/time-slice.ts';
+import { isSameStamp } from './disk-facts.ts';
+import { type FolderContents, IGNORE_FILE } from './folder-contents.ts';
+import type { FolderWatch } from './folder-watch.ts';
+import type { FoldersLockedByRounds } from './locked-folders.ts';
+import type { PathClassifier } from './path-classifier.ts';
+import { type Repository, type Scope, tracksBelow } from './scope.ts';
+import type { SecretFilter } from './secret-filter.ts';
+import { isShallowEqual } from './snapshot-map.ts';
+import { excludedAs, type FolderTreatment, type Listing, type Treatment } from './treatment.ts';
+import {
+  emptyFolder,
+  type Folder,
+  ignoredFilesOf,
+  isSource,
+  type Item,
+  NO_NAMES,
+  type Obstacle,
+  setStamp,
+  type WalkMemory,
+} from './walk-memory.ts';
+
+/** An ignored folder with more files is left out as a whole. */
+const IGNORED_FILES_MAX = 200_000;
+/**
+ * A folder that was left out as a whole is tried again after this many times the walk's duration.
+ */
+const RETRY_DURATIONS = 100;
+const RETRY_MS_MIN = 30_000;
+/**
+ * The walk goes on to this multiple of the limit for sources, so that the refusal can name the
+ * largest folders.
+ */
+const OVERSHOOT_FACTOR = 4;
+/**
+ * File watchers miss writes through mmap(2), so a file is checked by every scan for this long after
+ * each change.
+ */
+const RECHECKED_MS = 5000;
+/** Checking the time slice costs as much as an `lstat`, so it is done once for this many names. */
+const NAMES_PER_SLICE_CHECK = 64;
+const MISSING_CODES: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP']);
+/** Whether a folder of such a name holds dependencies depends on the files beside it. */
+const KNOWN_BY_LOCK_FILE = new Set(
+  RECIPES.flatMap(({ onlyBesideLock, makes }) => (onlyBesideLock ? makes.map(nameOf) : [])),
+);
+
+/** What differs between the user's folder and a tree on an executor. */
+export interface ScanRules {
+  readonly classifier: PathClassifier;
+  /** An unreadable source is refused here, and made readable there. */
+  readonly side: 'here' | 'there';
+  /** Null for a tree. */
+  readonly secretFilter: SecretFilter | null;
+  readonly filesMax: number;
+  readonly bytesMax: number;
+  /** The repository that begins at this folder, if any. It is not called for ignored folders. */
+  repositoryAt(folder: string, hasDotGit: boolean): Promise<Repository | null> | Repository | null;
+  /**
+   * Whether a folder with a `.git` is a linked work tree of the project's repository. Trees have
+   * none.
+   */
+  readonly isOtherWorkTree?: (folder: string) => boolean;
+}
+
+/** Where the file watcher is trusted to have reported every change. */
+export type WatcherTrust = 'everywhere' | 'in dependencies' | 'nowhere';
+
+export interface WalkRequest extends ScanRules {
+  readonly watch: FolderWatch | null;
+  readonly trust: WatcherTrust;
+  /** The paths at or below which the file watcher saw changes. */
+  readonly reported: ReadonlySet<string>;
+}
+
+interface WalkOptions extends WalkRequest {
+  readonly root: string;
+  readonly lockedByRounds: FoldersLockedByRounds;
+  /** When the walk began, by the wall clock. */
+  readonly scanMs: number;
+  readonly slice: TimeSlice;
+  /** Paths that are checked in any case, with the folders above them. */
+  readonly suspects: ReadonlySet<string>;
+}
+
+/** What a folder hands down to the paths in it. */
+interface Parent {
+  readonly scope: Scope;
+  /** Paths that the file watcher did not report count as unchanged. */
+  readonly trustsWatcher: boolean;
+  /** The watcher reported this folder or one above it, so those below need new watches. */
+  readonly isReported: boolean;
+  /** Null outside of ignored folders. */
+  readonly tally: IgnoredTally | null;
+}
+
+/** What the walk has met so far in one topmost ignored folder. */
+interface IgnoredTally {
+  files: number;
+  obstacle: Obstacle | null;
+}
+
+/** A folder whose names are up to date, and whose children are visited next. */
+interface OpenFolder {
+  readonly item: Item;
+  readonly folder: Folder;
+  readonly stat: Stats;
+  readonly parent: Parent;
+  /** Its treatment before its contents were known. */
+  readonly byPath: FolderTreatment;
+  readonly isReported: boolean;
+  readonly isWatchNew: boolean;
+}
+
+interface FailedRead {
+  readonly call: 'lstat' | 'readdir';
+  readonly code: string;
+  readonly treatment: Treatment;
+}
+
+export class Walk {
+  refusal: ScanRefusal | null = null;
+  readonly #memory: WalkMemory;
+  readonly #options: WalkOptions;
+  #checkedNames = 0;
+  #checkedSources = 0;
+
+  constructor(memory: WalkMemory, options: WalkOptions) {
+    this.#memory = memory;
+    this.#options = options;
+  }
+
+  get mustStop(): boolean {
+    return (
+      this.refusal !== null || this.#checkedSources > this.#options.filesMax * OVERSHOOT_FACTOR
+    );
+  }
+
+  visitRoot(
+    item: Item,
+    stat: Stats,
+    { trustsWatcher }: Pick<Parent, 'trustsWatcher'>,
+  ): Promise<void> {
+    const scope = this.#options.classifier.outermost;
+    return this.#visitFolder(item, stat, { scope, trustsWatcher, isReported: false, tally: null });
+  }
+
+  async #visitFolder(item: Item, stat: Stats, parent: Parent): Promise<void> {
+    const lockAgain = this.#unlockIfAllowed(item, stat);
+    try {
+      const open = this.#openFolder(item, stat, parent);
+      if (open === null) return;
+      const contents = await this.#readContents(open);
+      await this.#listFolder(open, contents);
+    } finally {
+      lockAgain?.();
+    }
+  }
+
+  /** Makes a folder readable whose mode locks its owner out, unless the user has set that mode. */
+  #unlockIfAllowed(item: Item, stat: Stats): (() => void) | null {
+    const { lockedByRounds, side } = this.#options;
+    const wasLockedByRound = lockedByRounds.has(item.path);
+    if (wasLockedByRound) lockedByRounds.forgetIfUnlocked(item.path, stat);
+
+    const mustUnlock = (side === 'there' || wasLockedByRound) && isLocked(stat, OWNER_READS);
+    return mustUnlock ? unlock(nativePath(this.#absolute(item)), stat, OWNER_READS) : null;
+  }
+
+  /** Watches a folder and reads its names. If it is not entered, records why and returns null. */
+  #openFolder(item: Item, stat: Stats, parent: Parent): OpenFolder | null {
+    const { watch, reported } = this.#options;
+    const byPath = this.#classifyFolder(item, parent.scope);
+    if (!byPath.isEntered || this.#excludeIfBadName(item)) return null;
+
+    // On network disks and FUSE, neither the file watcher nor a folder's time shows that its names
+    // have changed.
+    const areTimesReliable = this.#traced(item, (native) => isOnLocalDisk(native, stat));
+    if (!areTimesReliable) watch?.stop();
+    const isReported = parent.isReported || reported.has(item.path);
+    const isWatchNew = this.#traced(item, () => watch?.add(item.path, isReported)) === true;
+
+    item.folder ??= emptyFolder();
+    const open = { item, folder: item.folder, stat, parent, byPath, isReported, isWatchNew };
+    const mayHaveNewNames = isWatchNew || !areTimesReliable || !isSameStamp(item, stat);
+    if (mayHaveNewNames && !this.#tryReadNames(open)) return null;
+
+    const hasDotGit = open.folder.names.includes('.git');
+    if (hasDotGit && this.#excludeIfOtherWorkTree(item)) return null;
+    this.#memory.withDotGit.set(item.path, hasDotGit ? true : null);
+    return open;
+  }
+
+  #classifyFolder(item: Item, scope: Scope): FolderTreatment {
+    const { classifier, watch } = this.#options;
+    const treatment = classifier.folder(scope, item.path);
+    if (item.folder === null || !treatment.isEntered) this.#memory.clear(item, watch);
+
+    item.scope = scope;
+    if (KNOWN_BY_LOCK_FILE.has(nameOf(item.path))) this.#memory.recheckInNextWalk(item.path);
+    if (!treatment.isEntered) this.#memory.record(item, treatment, treatment.isDependency);
+    return treatment;
+  }
+
+  #tryReadNames({ item, folder, stat, parent, byPath }: OpenFolder): boolean {
+    // The names are read without their types, since some file systems have none in their listings.
+    const names = orErrorCode(() => this.#traced(item, (native) => readdirSync(native, 'latin1')));
+    if (typeof names === 'string') {
+      this.#onFailedRead(item, parent, { call: 'readdir', code: names, treatment: byPath });
+      return false;
+    }
+
+    folder.names = names.filter((name) => !isTemporary(name));
+    setStamp(item, stat);
+    // NaN equals no later stamp, so the names of a folder that has just changed are read again.
+    if (!isSettled(stat, this.#options.scanMs)) item.ctimeMs = NaN;
+    return true;
+  }
+
+  async #readContents({ item, folder, parent, byPath }: OpenFolder): Promise<FolderContents> {
+    const { classifier, root } = this.#options;
+    const { path } = item;
+    const { names } = folder;
+    const isInProject = !parent.scope.isAboveParts || classifier.kindOfPart(path) !== undefined;
+    const isReadByGit = isInProject && byPath.gitIgnoredRoot === null;
+
+    const hasDotGit = names.includes('.git');
+    const repository = isReadByGit ? await this.#options.repositoryAt(path, hasDotGit) : null;
+    // Nothing in `.git` is watched.
+    if (repository !== null || hasDotGit) this.#memory.recheckInNextWalk(path);
+
+    const textOf = (name: string): string =>
+      names.includes(name) ? readIgnoreFile(`${root}/${childPath(path, name)}`) : '';
+    const gitignore = isReadByGit ? textOf('.gitignore') : '';
+    const meshworkignore = isInProject ? textOf(IGNORE_FILE) : '';
+    return { names, gitignore, meshworkignore, repository, whyUnlistable: null };
+  }
+
+  /**
+   * Lists what a folder holds. An ignored folder in which that meets an obstacle is walked again as
+   * an excluded one, to find the files that still travel. Later walks exclude it at once.
+   */
+  async #listFolder(open: OpenFolder, contents: FolderContents): Promise<void> {
+    const { scanMs } = this.#options;
+    const { folder, parent, stat } = open;
+    const circumstances = {
+      scope: parent.scope,
+      ino: stat.ino,
+      names: contents.names.length,
+      rules: contents.meshworkignore,
+    };
+    forgetOutdatedObstacle(folder, circumstances, scanMs);
+
+    if (folder.obstacle === null) {
+      const obstacle = await this.#enterFolder(open, contents);
+      if (obstacle === null) return;
+      const waitMs = Math.max(RETRY_MS_MIN, RETRY_DURATIONS * (Date.now() - scanMs));
+      folder.obstacle = { ...obstacle, circumstances, retryAtMs: scanMs + waitMs };
+    }
+
+    await this.#enterFolder(open, { ...contents, whyUnlistable: folder.obstacle.reason });
+    this.#memory.recheckInNextWalk(open.item.path);
+  }
+
+  /**
+   * Visits the children, and records the folder.
+   * @returns the obstacle instead, if this is a topmost ignored folder and one was met in it
+   */
+  async #enterFolder(open: OpenFolder, contents: FolderContents): Promise<Obstacle | null> {
+    const { classifier, watch } = this.#options;
+    const { item, folder, parent, byPath, isReported } = open;
+    const { path } = item;
+    const { treatment, inner } = classifier.enter(
+      parent.scope,
+      path,
+      byPath,
+      contents,
+      folder.innerScope,
+    );
+    folder.innerScope = inner;
+    this.#memory.scopes.set(path, inner === parent.scope ? null : inner);
+    this.#memory.setChildren(path, folder, treatment.isEntered ? folder.names : NO_NAMES, watch);
+
+    const beginsTally = treatment.gitIgnoredRoot === path && contents.whyUnlistable === null;
+    const ownTally: IgnoredTally | null = beginsTally ? { files: 0, obstacle: null } : null;
+    await this.#visitChildren(folder, {
+      scope: inner,
+      trustsWatcher: this.#trustsWatcherIn(open, inner),
+      isReported,
+      tally: ownTally ?? parent.tally,
+    });
+
+    const obstacle = ownTally?.obstacle ?? null;
+    if (obstacle === null) this.#memory.recordFolder(item, folder, treatment, open.stat.mode);
+    return obstacle;
+  }
+
+  #trustsWatcherIn({ parent, isReported, isWatchNew }: OpenFolder, inner: Scope): boolean {
+    if (isReported || isWatchNew) return false;
+    const beginsDependencies = inner.listsDependencies && !parent.scope.listsDependencies;
+    return parent.trustsWatcher || (beginsDependencies && this.#options.trust !== 'nowhere');
+  }
+
+  async #visitChildren(folder: Folder, parent: Parent): Promise<void> {
+    const { suspects, slice } = this.#options;
+    const { scope, trustsWatcher, tally } = parent;
+    for (const item of folder.children) {
+      const filesBefore = tally?.files ?? 0;
+      const mayHaveChanged = !trustsWatcher || item.scope !== scope || suspects.has(item.path);
+      if (mayHaveChanged) {
+        this.#checkedNames += 1;
+        if (this.#checkedNames % NAMES_PER_SLICE_CHECK === 0 && slice.isOver()) await slice.pause();
+        const folderStat = this.#visitUnlessFolder(item, parent);
+        if (folderStat !== null) await this.#visitFolder(item, folderStat, parent);
+      }
+      if (this.mustStop) return;
+      if (tally === null) continue;
+
+      tally.files = filesBefore + ignoredFilesOf(item);
+      if (tally.files > IGNORED_FILES_MAX)
+        tally.obstacle ??= { reason: 'too_many', stillApplies: () => true };
+      if (tally.obstacle !== null) return;
+    }
+  }
+
+  /** Checks an item and updates its entry. For a folder it only returns the stat. */
+  #visitUnlessFolder(item: Item, parent: Parent): Stats | null {
+    const { scope } = parent;
+    try {
+      const stat = this.#traced(item, freshStat);
+      if (stat?.isDirectory() === true) return stat;
+
+      if (stat === undefined) this.#memory.clear(item, this.#options.watch);
+      else if (item.scope !== scope || !isSameStamp(item, stat)) this.#visitFile(item, stat, scope);
+      if (isSource(item)) this.#checkedSources += 1;
+    } catch (error) {
+      const code = systemCodeOf(error);
+      if (code === '') throw error;
+      const treatment = this.#options.classifier.file(scope, item.path, false);
+      this.#onFailedRead(item, parent, { call: 'lstat', code, treatment });
+    }
+    return null;
+  }
+
+  /** Classifies and records anything but a folder. */
+  #visitFile(item: Item, stat: Stats, scope: Scope): void {
+    const { classifier, secretFilter, watch } = this.#options;
+    const { path } = item;
+    const isFile = stat.isFile();
+    const isLink = !isFile && stat.isSymbolicLink();
+    const target = isLink ? readlinkSync(nativePath(this.#absolute(item)), 'latin1') : null;
+    const isSpecial = target === null ? !isFile : target.length > TREE_PATH_BYTES_MAX;
+
+    const treatment = classifier.file(scope, path, isLink);
+    const listing = isSpecial
+      ? listingOfSpecialFile(path, scope, treatment)
+      : (secretFilter?.check(scope, path, treatment, target) ?? treatment);
+
+    const isExcluded = listing.excluded !== null;
+    if (item.folder !== null || !isFile || isExcluded) this.#memory.clear(item, watch);
+    if (isExcluded || !this.#excludeIfBadName(item))
+      this.#memory.record(item, listing, treatment.isDependency);
+
+    if (item.excluded === null) {
+      const { files } = this.#memory;
+      if (target === null) files.setFile(item, stat, listing.ignoredRoot, scope.listsDependencies);
+      else files.setLink(item, target, listing.ignoredRoot);
+    }
+
+    setStamp(item, stat);
+    this.#planNextCheck(item, stat, scope, isLink);
+  }
+
+  #planNextCheck(item: Item, stat: Stats, scope: Scope, isLink: boolean): void {
+    const { scanMs } = this.#options;
+    const { recheckedUntilMs } = this.#memory;
+    // The stamp shows neither a change at a link's target, nor a second one in this clock tick.
+    const mustClassifyAgain =
+      (isLink && dependsOnTarget(item.path)) || mayHaveChangedSince(stat.ctimeMs, scanMs);
+    item.scope = mustClassifyAgain ? null : scope;
+
+    const mayChangeByOtherName = stat.nlink > 1 && !scope.listsDependencies;
+    const untilMs = mayChangeByOtherName
+      ? Infinity
+      : Math.min(stat.mtimeMs, stat.ctimeMs) + RECHECKED_MS;
+    if (mustClassifyAgain || untilMs > scanMs) recheckedUntilMs.set(item.path, untilMs);
+    else recheckedUntilMs.delete(item.path);
+  }
+
+  #excludeIfBadName(item: Item): boolean {
+    const problem = item.path === '' ? null : filePathProblem(item.path);
+    if (problem === null) return false;
+
+    const notice = `left out: ${shownPath(item.path)} ${problem}`;
+    this.#memory.record(item, excludedAs('special', { notice }));
+    return true;
+  }
+
+  #excludeIfOtherWorkTree(item: Item): boolean {
+    if (this.#options.isOtherWorkTree?.(item.path) !== true) return false;
+
+    this.#memory.clear(item, this.#options.watch);
+    this.#memory.recheckInNextWalk(item.path);
+    this.#memory.record(item, excludedAs('work_tree'));
+    return true;
+  }
+
+  /** Refuses the scan if the project or one of its sources can't be read. Excludes other paths. */
+  #onFailedRead(item: Item, { scope, tally }: Parent, failure: FailedRead): void {
+    const { root, side, watch } = this.#options;
+    const { path } = item;
+    const { call, code } = failure;
+    this.#memory.clear(item, watch);
+    this.#memory.recheckInNextWalk(path);
+
+    const isProjectItself = path === '' || (call === 'readdir' && scope.isAboveParts);
+    if (isProjectItself) {
+      const message = `${shownPath(childPath(root, path))} cannot be read (${code}); nothing was sent.`;
+      this.refusal = { code: 'no_project', message };
+      return;
+    }
+
+    if (MISSING_CODES.has(code)) return;
+    if (side === 'here' && hidesSources(path, scope, failure))
+      this.refusal = unreadable(path, code);
+    else this.#excludeUnreadable(item, tally, failure);
+  }
+
+  #excludeUnreadable(item: Item, tally: IgnoredTally | null, failure: FailedRead): void {
+    const { call, code, treatment } = failure;
+    const { excluded, ignoredRoot, isDependency } = treatment;
+    if (excluded !== null) return this.#memory.record(item, treatment, isDependency);
+    if (ignoredRoot === null) {
+      const notice = `${shownPath(item.path)} can't be read: what it holds is left out`;
+      return this.#memory.record(item, excludedAs('unreadable', { notice }));
+    }
+
+    this.#memory.record(item, excludedAs('unreadable'), isDependency);
+    const native = nativePath(this.#absolute(item));
+    const stillApplies = (): boolean =>
+      orErrorCode(() => (call === 'readdir' ? readdirSync(native) : lstatSync(native))) === code;
+    if (tally !== null) tally.obstacle ??= { reason: 'unreadable', stillApplies };
+  }
+
+  #absolute({ path }: Item): string {
+    const { root } = this.#options;
+    return path === '' ? root : `${root}/${path}`;
+  }
+
+  /**
+   * Makes a file system call, and notes the path first, so that the daemon can name it if a dead
+   * mount hangs.
+   */
+  #traced<T>(item: Item, call: (native: string | Buffer) => T): T {
+    const absolute = this.#absolute(item);
+    return syncThreadPosition.touching(absolute, () => call(nativePath(absolute)));
+  }
+}
+
+function forgetOutdatedObstacle(folder: Folder, circumstances: object, scanMs: number): void {
+  const { obstacle } = folder;
+  if (obstacle === null) return;
+  const isCurrent =
+    scanMs < obstacle.retryAtMs &&
+    isShallowEqual(obstacle.circumstances, circumstances) &&
+    obstacle.stillApplies();
+  if (!isCurrent) folder.obstacle = null;
+}
+
+function hidesSources(path: string, scope: Scope, { call, code, treatment }: FailedRead): boolean {
+  if (code === 'ENAMETOOLONG') return false;
+  if (call === 'readdir') return tracksBelow(scope, path);
+  return treatment.excluded === null && treatment.ignoredRoot === null;
+}
+
+/**
+ * Runs a system call.
+ * @returns the code of its error if it fails
+ */
+function orErrorCode<T extends object>(call: () => T): T | string {
+  try {
+    return call();
+  } catch (error) {
+    if (systemCodeOf(error) === '') throw error;
+    return systemCodeOf(error);
+  }
+}
+
+const dependsOnTarget = (link: string): boolean =>
+  isDependencyFolder(link) || classifySecret(link, true) === 'content';
+
+/** Excludes a FIFO, a socket, a device, or a link whose target is too long to travel. */
+function listingOfSpecialFile(path: string, { repository }: Scope, treatment: Treatment): Listing {
+  if (treatment.excluded !== null) return treatment;
+  if (nameOf(path) !== '.gitignore' || repository === null) return excludedAs('special');
+
+  const name = repository.folder === '' ? 'the repository' : shownPath(repository.folder);
+  const notice = `${name}: ${shownPath(path)} is no regular file, and git would wait for it: remove it`;
+  return excludedAs('special', { notice });
+}
+
+const unreadable = (path: string, code: string): ScanRefusal => ({
+  code: 'unreadable_file',
+  message: `${shownPath(path)} cannot be read here (${code}); nothing was sent. Make it readable, or leave it out (.meshworkignore, --exclude).`,
+});
