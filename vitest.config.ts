@@ -17,7 +17,7 @@ class LongestFirst extends BaseSequencer {
 }
 
 const RUN_FOLDER = 'test/fixtures/run-folder.ts';
-const WORKER_TITLE = 'test/fixtures/worker-title.ts';
+const EACH_FILE = ['test/fixtures/worker-title.ts', 'test/fixtures/seed-properties.ts'];
 
 /** Test files, by what all their tests need. Where the machine lacks that, they are left out, and scripts/test says so. */
 const NEEDS = JSON.parse(readFileSync(new URL('test/needs.json', import.meta.url), 'utf8')) as Record<string, string[]>;
@@ -47,7 +47,7 @@ const suite = (name: string, timeoutMs: number, more: Partial<ProjectConfig>) =>
     name,
     include: [`test/${name}/**/*.test.ts`],
     globalSetup: [RUN_FOLDER],
-    setupFiles: [WORKER_TITLE],
+    setupFiles: EACH_FILE,
     testTimeout: timeoutMs,
     hookTimeout: timeoutMs,
     // One second, as it is usual, is short on a busy machine.
@@ -65,12 +65,13 @@ const ALONE = { include: ['test/unit/**/*.alone.test.ts'] };
 const BUILT = {
   isolate: false,
   globalSetup: [RUN_FOLDER, 'test/fixtures/build-once.ts'],
-  setupFiles: [WORKER_TITLE, 'test/fixtures/audit-after-each.ts'],
+  setupFiles: [...EACH_FILE, 'test/fixtures/audit-after-each.ts'],
 };
 
 export default defineConfig({
   test: {
     reporters: ['default'],
+    globalSetup: ['test/fixtures/choose-seed.ts'],
     sequence: { sequencer: LongestFirst },
     projects: [
       suite('unit', 90_000, SHARED),

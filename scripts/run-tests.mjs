@@ -1,6 +1,7 @@
 // Runs the checks and the test suites, and closes with "N passed, N failed". Called by
 // scripts/test.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { randomInt } from 'node:crypto';
 import {
   appendFileSync,
   chmodSync,
@@ -35,6 +36,7 @@ const ON_NEWEST = [
 const TSC = ['node_modules/typescript/bin/tsc', '--singleThreaded', '-p'];
 /** How many of the test files that took longest are listed after a run. */
 const SLOWEST_SHOWN = 20;
+const SEED_MAX = 1_000_000_000;
 const NODE_ARM64 = '20.20.2';
 const PNPM = '10.33.0';
 /** From version 12 on, npm skips install scripts that nobody has approved. */
@@ -122,6 +124,8 @@ chmodSync(work, 0o755);
 const skippedList = join(work, 'skipped.jsonl');
 writeFileSync(skippedList, '');
 environment.TEST_SKIPPED_LIST = skippedList;
+// All runs of vitest share one seed.
+environment.TEST_SEED ||= String(randomInt(SEED_MAX));
 const failures = [];
 let passed = 0;
 let failed = 0;
@@ -407,6 +411,7 @@ try {
 } finally {
   rmSync(work, { recursive: true, force: true });
 }
+console.log(`\nTEST_SEED=${environment.TEST_SEED} repeats the random choices of this run.`);
 if (failures.length > 0) console.log(`\nFailed: ${failures.join('; ')}`);
 console.log(`\n${passed} passed, ${failed} failed`);
 process.exit(failed === 0 ? 0 : 1);

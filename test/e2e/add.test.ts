@@ -15,7 +15,7 @@ import { copyPackage } from '../../src/client/program-folder.ts';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, isAlive, startProgram, TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
-import { soak, sized, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -91,7 +91,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     ['MiB free', 'SIGINT', 130],
     ['copied', 'SIGTERM', 143],
   ] as const;
-  it.each(SIGNALS.slice(0, sized(SIGNALS.length, 1)))(
+  it.each(SIGNALS)(
     'undoes what was done where a signal comes after it said "%s"',
     async (step, signal, code) => {
       const before = (await made.desk.status()).nodes.length;
@@ -117,7 +117,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     },
   );
 
-  it.runIf(soak)('leaves a member of another mesh as it is', async () => {
+  it.runIf(thorough)('leaves a member of another mesh as it is', async () => {
     const { box } = made;
     const other = await TestMesh.start(['tower', 'attic'], { env: { tower: { PATH: box.path } } });
     try {

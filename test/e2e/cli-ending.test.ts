@@ -1,5 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import {
+  PATIENT_LIMIT_S,
   processesAt,
   processesNamed,
   sleepWords,
@@ -9,7 +10,7 @@ import {
   type Running,
   type RunOptions,
 } from '../fixtures/nodes.ts';
-import { soak, someOf, thorough } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 /**
  * Waits for nodes that are gone, and for commands that ignore SIGTERM, are a fifth of the usual.
@@ -73,10 +74,9 @@ describe.runIf(thorough)('a time limit', () => {
     await gone(what);
   });
 
-  it.runIf(soak)('ends a tree that fled and ignores TERM', async () => {
+  it.runIf(thorough)('ends a tree that fled and ignores TERM', async () => {
     const what = tree('deaf');
-    // Long enough for the whole tree to be there, however busy the machine is.
-    const running = startJob(what.line, ['--timeout', '10s']);
+    const running = startJob(what.line, ['--timeout', `${PATIENT_LIMIT_S}s`]);
     await until('the whole tree runs', () => living(what) === 3);
     const ran = await running.done;
     expect(ran.code).toBe(124);
@@ -129,7 +129,7 @@ describe('a signal to the CLI', () => {
     expect([ran.code, ran.stdout.toString()]).toEqual([code, `ready\n${signal}\ncleaned\n`]);
   });
 
-  it.runIf(soak)('SIGKILL of the CLI ends a tree that ignores TERM', async () => {
+  it.runIf(thorough)('SIGKILL of the CLI ends a tree that ignores TERM', async () => {
     const what = tree('deaf');
     const running = await startTree(what);
     running.child.kill('SIGKILL');
@@ -182,7 +182,7 @@ describe.runIf(thorough)('a node that goes', () => {
     expect(ran.stderr.toString()).toMatch(/peer/);
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'SIGKILL of the executing daemon: the origin says so; the next one has the tree, deaf as it is, and ends it',
     async () => {
       const what = tree('deaf');
@@ -200,7 +200,7 @@ describe.runIf(thorough)('a node that goes', () => {
     },
   );
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'SIGKILL of the submitting daemon that does not come back ends the CLI, and then the tree',
     async () => {
       const what = tree();
@@ -222,7 +222,7 @@ describe.runIf(thorough)('a node that goes', () => {
     expect((await running.done).code).toBe(125);
   });
 
-  it.runIf(soak)('SIGKILL of the runner ends its trees, and the node goes on', async () => {
+  it.runIf(thorough)('SIGKILL of the runner ends its trees, and the node goes on', async () => {
     const what = tree();
     const running = await startTree(what);
     const runner = await until('the runner is seen', () =>

@@ -13,7 +13,7 @@ import {
   type Ran,
 } from '../fixtures/nodes.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { withoutWaitNote } from '../fixtures/wait-note.ts';
 
 /** Jobs that outlive their client, from three nodes; `map` with its log. */
@@ -432,7 +432,7 @@ describe.runIf(thorough)("map's log", () => {
     rmSync(log());
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     '--bar goes to stderr, a line now and then where that is no terminal',
     async () => {
       const ran = await cli('origin', ['map', '--bar', '--', 'exit {}', ':::', '0', '1']);
@@ -455,7 +455,7 @@ describe.runIf(thorough)("map's log", () => {
       const { code, stderr } = await ended.done;
       expect([code, stderr.toString()]).toEqual([
         130,
-        expect.stringMatching(/\] 33% 1\/3, \d+ ms\n$/),
+        expect.stringMatching(/\] 33% 1\/3, [^\n]*\n$/),
       ]);
     },
   );

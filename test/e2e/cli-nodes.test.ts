@@ -10,6 +10,7 @@ import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { CLI, sleepWords, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
 import { secluded } from '../fixtures/same-line.ts';
+import { drawBytes } from '../fixtures/seed.ts';
 import { thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
@@ -85,7 +86,7 @@ it('status and jobs show one node, a job waits for none that takes no slot, and 
 it.runIf(thorough)(
   'cp keeps bytes, modes and links both ways, and keeps what it replaces',
   async () => {
-    const bytes = randomBytes(3_000_000);
+    const bytes = drawBytes(3_000_000);
     await here(`mkdir -p d/empty d/locked back; echo x > d/locked/.x; echo y > 'd/-a \\n*'; ln -s nowhere d/link
     chmod 751 d; chmod 555 d/locked; chmod 600 d/-a*`);
     onTestFinished(async () => void (await here('chmod -R u+w .')));

@@ -11,7 +11,7 @@ import {
   TREE_GONE_MS_MAX,
   until,
 } from '../fixtures/nodes.ts';
-import { soak, someOf, thorough } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 /**
  * What the commands print: the JSON shapes of docs/reference/json.md, what a person reads, and
@@ -439,7 +439,7 @@ describe('map', () => {
     expect((await map([], ['exit {}'], args)).code).toBe(101);
   });
 
-  it.runIf(soak)('output of 200 jobs is grouped and in order', async () => {
+  it.runIf(thorough)('output of 200 jobs is grouped and in order', async () => {
     const args = Array.from({ length: 200 }, (_, index) => String(index));
     const ran = await map(
       ['-j', '16'],
@@ -451,7 +451,7 @@ describe('map', () => {
     expect(ran.code).toBe(0);
   });
 
-  it.runIf(soak)('-j bounds how many run at once', async () => {
+  it.runIf(thorough)('-j bounds how many run at once', async () => {
     const line = 'mkdir r{}; ls -d r* | wc -l; sleep 0.05; rmdir r{}';
     const ran = await map(['-j', '1'], [line], ['1', '2', '3', '4', '5']);
     expect(ran.stdout.toString().split('\n').filter(Boolean).map(Number)).toEqual([1, 1, 1, 1, 1]);

@@ -14,7 +14,7 @@ import {
   type StatusJson,
   type TestNode,
 } from '../fixtures/nodes.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /**
  * invite, join and leave, as people meet them: one story from five strangers to a mesh and back, in
@@ -108,14 +108,14 @@ describe.runIf(thorough)('an invitation', () => {
     expect((await node('admin').status()).nodes).toHaveLength(1);
   });
 
-  it.runIf(soak)('of an inviter with another key goes nowhere', async () => {
+  it.runIf(thorough)('of an inviter with another key goes nowhere', async () => {
     const parts = read(await node('admin').token());
     const { local_node: other } = await node('third').status();
     const forged = encodeToken({ ...parts, inviter: other as InviteToken['inviter'] });
     await expectRefused('second', forged, 'node_unreachable', /key|identity|another/);
   });
 
-  it.runIf(soak)('of an inviter that is down says so', async () => {
+  it.runIf(thorough)('of an inviter that is down says so', async () => {
     const token = await node('fourth').token();
     await node('fourth').down();
     await expectRefused('second', token, 'node_unreachable', /127\.0\.0\.1:\d+.*--peer/s);
@@ -258,7 +258,7 @@ describe('join', () => {
 });
 
 describe('a name', () => {
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'given with join is the one that the node bears, also where its daemon ran with another',
     async () => {
       const home = join(mesh.root, 'sixth');
@@ -293,7 +293,7 @@ describe('a name', () => {
 });
 
 describe('a mesh', () => {
-  it.runIf(soak)('is kept over a restart of every daemon', async () => {
+  it.runIf(thorough)('is kept over a restart of every daemon', async () => {
     const alive = ({ nodes }: StatusJson) =>
       nodes.filter(({ state, reachable }) => state === 'alive' && reachable);
     const allFour = () => node('admin').sees('all four', (status) => alive(status).length === 4);
@@ -383,7 +383,7 @@ describe('leave', () => {
     },
   );
 
-  it.runIf(soak)('the last admin is told what that means', async () => {
+  it.runIf(thorough)('the last admin is told what that means', async () => {
     await node('fourth').must(['leave']);
     await node('admin').sees(
       'that the fourth is no admin any more',

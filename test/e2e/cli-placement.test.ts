@@ -13,7 +13,7 @@ import {
   type TestNode,
 } from '../fixtures/nodes.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** Where commands go in a mesh of real daemons, as told by `run --json` and `explain --json`. */
 let mesh: TestMesh;
@@ -198,12 +198,12 @@ describe.runIf(thorough)('load', () => {
     expect((await explain(['--', 'make'])).candidates.map(({ name }) => name).at(-1)).toBe('busy');
   });
 
-  it.runIf(soak)('also one after the other', async () => {
+  it.runIf(thorough)('also one after the other', async () => {
     await setFacts({ busy: { cpu_percent: 95 }, origin: { cpu_percent: 95 } });
     for (let n = 0; n < 5; n++) expectOn('calm', await runJson(['--', 'make']));
   });
 
-  it.runIf(soak)('when all are overloaded they spread as usual', async () => {
+  it.runIf(thorough)('when all are overloaded they spread as usual', async () => {
     await setFacts({
       origin: { cpu_percent: 95 },
       calm: { cpu_percent: 95 },
@@ -282,7 +282,7 @@ describe.runIf(thorough)('the same platform', () => {
     expect((await runJson(['--os', 'linux', '--', 'make'])).executed_on).not.toBe('calm');
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'a node with another major Node.js is not chosen; --os any shows both versions',
     async () => {
       const older = { tools: { ...TOOLS, node: '18.20.4' } };
@@ -407,7 +407,7 @@ describe.skipIf(!thorough || lacks('mount namespaces'))('other files at the same
     expect((await from(['run', '--on', 'far', '--', 'true'], base)).notices).toEqual([]);
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'without a sync, two clean checkouts of one commit are as good as one; a change in either ends that',
     async () => {
       expect(await fromFullNode(['run', '--no-sync', '--', 'make'], checkout)).toMatchObject({

@@ -25,7 +25,7 @@ import {
   type RunOptions,
 } from '../fixtures/nodes.ts';
 import { PLAIN_JOB } from '../fixtures/plain-spec.ts';
-import { soak, someOf, thorough } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 /** Bad input: a clear error with code and remedy, exit 125, nothing run, nothing lost. */
 let mesh: TestMesh;
@@ -69,10 +69,8 @@ interface Refusal {
   readonly message: RegExp;
 }
 
-let refusals = 0;
-
 /**
- * Runs a command as it is or with --json, in turns (both with --soak), and checks everything that
+ * Runs a command as it is or with --json, by chance (both with --soak), and checks everything that
  * every refusal has.
  */
 async function expectRefusal(
@@ -82,13 +80,13 @@ async function expectRefusal(
 ): Promise<void> {
   const origin = mesh.node('origin');
   const before = mesh.nodes.map(({ home }) => stateOf(home));
-  refusals += 1;
-  if (soak || refusals % 2 === 0) {
+  const forms = someOf(['text', 'json'], 1);
+  if (forms.includes('text')) {
     const plain = await origin.run(args, { cwd: folder, ...options });
     checkRefusal(plain, refusal);
     expect(plain.stdout.toString()).toBe('');
   }
-  if (soak || refusals % 2 === 1) {
+  if (forms.includes('json')) {
     checkJson(await origin.run(['--json', ...args], { cwd: folder, ...options }), refusal);
   }
   expect(mesh.nodes.map(({ home }) => stateOf(home))).toEqual(before);
@@ -556,7 +554,7 @@ describe.runIf(thorough)('a home of its own', () => {
     for (const file of files) expect(readFileSync(file, 'utf8')).toBe('damaged');
   });
 
-  it.runIf(soak)('a damaged roster is kept as it is', async () => {
+  it.runIf(thorough)('a damaged roster is kept as it is', async () => {
     const home = newHome();
     expect((await run(home, ['up', ...FLAGS])).code).toBe(0);
     await run(home, ['down']);
@@ -594,7 +592,7 @@ describe.runIf(thorough)('a home of its own', () => {
     expect((await run(home, ['status'])).code).toBe(0);
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'two daemons started at the same moment: one runs, both callers are served',
     async () => {
       const home = newHome();

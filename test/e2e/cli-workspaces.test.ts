@@ -12,8 +12,8 @@ import {
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
-import { TestMesh, startProgram, until, type Ran } from '../fixtures/nodes.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { PATIENT_LIMIT_S, TestMesh, startProgram, until, type Ran } from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** A project's files go along and come back, at the command line. */
 let mesh: TestMesh;
@@ -129,7 +129,7 @@ describe('a command on another node', () => {
     },
   );
 
-  it.runIf(soak)('keeps products for the next one, unless --clean says otherwise', async () => {
+  it.runIf(thorough)('keeps products for the next one, unless --clean says otherwise', async () => {
     await onPeer('mkdir -p build; echo kept > build/p');
     expect((await onPeer('cat build/p')).stdout.toString()).toBe('kept\n');
     expect((await onPeer('ls build/p 2>/dev/null; true', '--clean')).stdout.toString()).toBe('');
@@ -204,8 +204,13 @@ describe('apply', () => {
     expect(again.stdout.toString()).toContain('here already');
   });
 
-  it.runIf(soak)('brings what a command changed before its time was over', async () => {
-    const ran = await onPeer('echo late > src/b.txt; sleep 97532', '--timeout', '10s', '--json');
+  it.runIf(thorough)('brings what a command changed before its time was over', async () => {
+    const ran = await onPeer(
+      'echo late > src/b.txt; sleep 97532',
+      '--timeout',
+      `${PATIENT_LIMIT_S}s`,
+      '--json',
+    );
     expect(ran.code).toBe(124);
     const run = JSON.parse(ran.stdout.toString()) as RunObject;
     expect(text('src/b.txt')).toBe('b\n');
@@ -221,7 +226,7 @@ describe('apply', () => {
   });
 });
 
-it.runIf(soak)(
+it.runIf(thorough)(
   'a folder whose tracked files were all deleted is there, and goes and comes back with its files',
   async () => {
     rmSync(at('src/a.txt'));
@@ -286,7 +291,7 @@ describe.runIf(thorough)('secrets', () => {
 });
 
 describe('a folder of secrets', () => {
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'is decided about with what comes into it later, but for files that are decided about by name',
     async () => {
       write('conf/.env', 'TOKEN=1\n');
@@ -316,7 +321,7 @@ describe('a folder of secrets', () => {
     },
   );
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'that nothing could come of is refused: the whole project, a link, dependencies',
     async () => {
       write('build/out/x', 'x');

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { CLI, processesAt, startProgram, until } from '../fixtures/nodes.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** MESHWORK_HOME on a disk of its own that is full, mounted there, or somebody else's. */
 let root: string;
@@ -42,7 +42,7 @@ const isFull = (code: number) =>
     new RegExp(`${home()}[^ ]*: its disk is full: make room there.* → ${code}\n$`, 's'),
   ) as string;
 
-it.runIf(soak)(
+it.runIf(thorough)(
   'that is a mount point is emptied by a purge, but for what is not of the node',
   async () => {
     const within = 'mkdir -m 700 "$H/jobs" && mount -t tmpfs -o mode=700,size=5m tmpfs "$H/jobs"';
@@ -76,24 +76,27 @@ it.runIf(thorough)('whose disk is full goes on, says so, and leaves no key behin
   expect([purged, left]).toEqual([expect.stringMatching(/ → 0\n$/), 'fill\n → 0\n']);
 });
 
-it.runIf(soak)('whose disk is full starts no daemon, and can be removed without one', async () => {
-  const steps = [
-    'm up',
-    'm down',
-    FILL,
-    'm up',
-    'm up --foreground',
-    'm leave --purge',
-    'm leave --purge --force',
-  ];
-  const [, , , up, foreground, refused, purged, left] = await said(...steps, 'ls -A "$H"');
-  expect([up, foreground, refused]).toEqual([isFull(125), isFull(125), isFull(125)]);
-  expect(refused).toMatch(/meshwork leave --purge --force/);
-  expect([purged, left]).toEqual([
-    expect.stringMatching(/no other node could be told.* → 0\n$/s),
-    'fill\n → 0\n',
-  ]);
-});
+it.runIf(thorough)(
+  'whose disk is full starts no daemon, and can be removed without one',
+  async () => {
+    const steps = [
+      'm up',
+      'm down',
+      FILL,
+      'm up',
+      'm up --foreground',
+      'm leave --purge',
+      'm leave --purge --force',
+    ];
+    const [, , , up, foreground, refused, purged, left] = await said(...steps, 'ls -A "$H"');
+    expect([up, foreground, refused]).toEqual([isFull(125), isFull(125), isFull(125)]);
+    expect(refused).toMatch(/meshwork leave --purge --force/);
+    expect([purged, left]).toEqual([
+      expect.stringMatching(/no other node could be told.* → 0\n$/s),
+      'fill\n → 0\n',
+    ]);
+  },
+);
 
 it.runIf(thorough)("with a file of root's is refused by its name, and what to do", async () => {
   const other = 'setpriv --reuid 12345 --regid 12345 --clear-groups';

@@ -1,6 +1,5 @@
 /** Projects on unusual disks, and the room that a project's shelf takes. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
 import { readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -9,6 +8,7 @@ import type { RunObject, WorkspacesReport } from '../../src/protocol/control-soc
 import { lacks } from '../fixtures/needs.ts';
 import { startProgram, TestMesh, until } from '../fixtures/nodes.ts';
 import { sh } from '../fixtures/round-trips.ts';
+import { drawBytes } from '../fixtures/seed.ts';
 import { thorough } from '../fixtures/soak.ts';
 
 const LIMIT_BYTES = 8 * MIB;
@@ -118,7 +118,7 @@ describe('the limit of the shelf', () => {
 
   it('holds for one changed byte of a larger file, which can be undone and applied', async () => {
     const root = project(mesh.folder('large'), 'echo 1 > a');
-    const old = randomBytes(2 * LIMIT_BYTES);
+    const old = drawBytes(2 * LIMIT_BYTES);
     writeFileSync(join(root, 'data'), old, { flag: 'wx' });
     const { job_id: job } = await run(
       root,

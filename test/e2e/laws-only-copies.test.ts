@@ -1,7 +1,6 @@
 /**
  * A tree on another node goes only once a fresh walk has proved that it holds nothing but copies.
  */
-import { randomBytes } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -10,6 +9,7 @@ import { KIB } from '../../src/util/units.ts';
 import { type MeshOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { sh } from '../fixtures/round-trips.ts';
+import { drawBytes } from '../fixtures/seed.ts';
 import { thorough } from '../fixtures/soak.ts';
 
 const GIT = 'git -c user.name=u -c user.email=u@x';
@@ -282,7 +282,7 @@ it('a quota removes trees with builds of another platform, and refuses a command
   });
   const projectOf = (kib: number, setUp: string): string => {
     const root = nodes.project(setUp);
-    writeFileSync(join(root, 'data'), randomBytes(kib * KIB));
+    writeFileSync(join(root, 'data'), drawBytes(kib * KIB));
     return root;
   };
   const kept = projectOf(350, LEAVES_OUT_LOGS);

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest'
 import { seededRandom } from '../../src/util/random.ts';
 import { MIB } from '../../src/util/units.ts';
 import { lacks } from '../fixtures/needs.ts';
+import { drawSeed } from '../fixtures/seed.ts';
 import { sized, someOf, thorough } from '../fixtures/soak.ts';
 import { MACHINES, platformOf, ranOn, RUST, UnlikeMachines } from '../fixtures/unlike-machines.ts';
 
@@ -106,7 +107,7 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       'builds and tests a %s project on all three in any order',
       async ([, kind], { skip }) => {
         skip(lacks(...kind.tools) || (kind === KINDS['cargo'] && RUST === null));
-        const seed = Number(process.env['MESHWORK_SEED'] ?? Math.floor(Math.random() * 1e9));
+        const seed = Number(process.env['MESHWORK_SEED'] ?? drawSeed());
         onTestFailed(() => console.error(`MESHWORK_SEED=${seed}`));
         const random = seededRandom(seed);
         const root = project(kind);

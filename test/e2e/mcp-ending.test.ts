@@ -9,7 +9,7 @@ import {
   TREE_GONE_MS_MAX,
   until,
 } from '../fixtures/nodes.ts';
-import { soak, someOf, thorough } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 /** However a call ends, nothing of its tree stays; however the daemon ends, the server goes on. */
 let mesh: TestMesh;
@@ -57,7 +57,7 @@ describe.runIf(thorough)('the end of a call', () => {
     await session.close();
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'by the cancellation of a batch ends all of it, and starts no more of it',
     async () => {
       const session = await McpSession.start(mesh.node('origin').home, folder);
@@ -131,7 +131,7 @@ describe.runIf(thorough)('the end of the daemon', () => {
     await mine.stop();
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'by `down` cancels what is under way; the next call finds none and starts one',
     async () => {
       const mine = await TestMesh.start(['alone']);

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { isLacking } from '../fixtures/needs.ts';
 import { CLI, run, startProgram } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
-import { soak } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /**
  * A second, independent client: MCP Inspector's command line. It is no dependency: npm fetches it
@@ -18,10 +18,9 @@ let root = '';
 let home: string;
 let project: string;
 /** Why the inspector is not here, or null. */
-let missing: string | null = soak ? null : 'it is fetched with --soak';
+let missing: string | null = null;
 
 beforeAll(async () => {
-  if (missing !== null) return;
   root = realpathSync(mkdtempSync(join(tmpdir(), 'mwi-')));
   home = join(root, 'home');
   project = join(root, 'project');
@@ -78,7 +77,7 @@ const call = (name: string, ...args: string[]): Promise<Inspected> =>
     ...args.flatMap((arg) => ['--tool-arg', arg]),
   );
 
-describe('MCP Inspector', () => {
+describe.runIf(thorough)('MCP Inspector', () => {
   it('lists and calls every tool', async (context) => {
     if (missing !== null) return context.skip(missing);
     const { tools } = await inspect('--method', 'tools/list');

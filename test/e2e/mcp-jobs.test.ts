@@ -9,7 +9,7 @@ import {
   TREE_GONE_MS_MAX,
   until,
 } from '../fixtures/nodes.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** Jobs that outlive their call, over the official client library, on two real nodes. */
 const RESULT_CHARS_MAX = 45_000;
@@ -203,7 +203,7 @@ describe.runIf(thorough)('a job in the background', () => {
     expect(document).toMatchObject({ reason: 'refused', error: { code: 'no_capable_node' } });
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'goes on when the server that handed it out is killed, while the job of a call that waits is ended',
     async () => {
       const raw = new RawMcp(mesh.node('origin').home, folder);
@@ -260,7 +260,7 @@ describe.runIf(thorough)('job_output', () => {
     expect(end).toMatchObject({ output: '', next_offset: 5, at_end: true });
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'reads a long output in pieces that fit, from the offset that the result named',
     async () => {
       const { document } = await session.call('cluster_bash', {
@@ -298,7 +298,7 @@ describe.runIf(thorough)('parallel_execute', () => {
     expect(end.document).toMatchObject({ return_code: 9 });
   });
 
-  it.runIf(soak)('gives every command its id where it waits for none', async () => {
+  it.runIf(thorough)('gives every command its id where it waits for none', async () => {
     const commands = Array.from({ length: 30 }, (_, at) => `exit ${at % 2}`);
     const { document } = await session.call('parallel_execute', { commands, background: true });
     const results = document['results'] as Record<string, unknown>[];
@@ -334,7 +334,7 @@ describe.runIf(thorough)('parallel_execute', () => {
 });
 
 describe('progress', () => {
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'says where a command runs and what it wrote last, and why one waits',
     async () => {
       const busy = held('true', 'true');

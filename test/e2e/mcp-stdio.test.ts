@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
 import { CLI, processesAt, run, startProgram, until } from '../fixtures/nodes.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /** The bare protocol, and a server that finds no daemon. */
 let root: string;
@@ -116,25 +116,28 @@ describe.runIf(thorough)('a server that finds no daemon', () => {
     expect((await run(home, ['status'])).code).toBe(0);
   });
 
-  it.runIf(soak)('says why none starts, in every call, and works once that is mended', async () => {
-    writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\nslotz = 4\n');
-    const session = await McpSession.start(home, project);
-    for (const name of ['cluster_bash', 'cluster_status'] as const) {
-      const { document, isError } = await session.call(
-        name,
-        name === 'cluster_bash' ? { command: 'ls' } : {},
+  it.runIf(thorough)(
+    'says why none starts, in every call, and works once that is mended',
+    async () => {
+      writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\nslotz = 4\n');
+      const session = await McpSession.start(home, project);
+      for (const name of ['cluster_bash', 'cluster_status'] as const) {
+        const { document, isError } = await session.call(
+          name,
+          name === 'cluster_bash' ? { command: 'ls' } : {},
+        );
+        expect(isError).toBe(true);
+        expect(document).toMatchObject({
+          error: { code: 'bad_config', message: expect.stringContaining('slots') },
+        });
+      }
+      writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\n');
+      expect((await session.call('cluster_bash', { command: 'echo up' })).document['stdout']).toBe(
+        'up\n',
       );
-      expect(isError).toBe(true);
-      expect(document).toMatchObject({
-        error: { code: 'bad_config', message: expect.stringContaining('slots') },
-      });
-    }
-    writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\n');
-    expect((await session.call('cluster_bash', { command: 'echo up' })).document['stdout']).toBe(
-      'up\n',
-    );
-    await session.close();
-  });
+      await session.close();
+    },
+  );
 });
 
 describe.runIf(thorough)('a server that was started without the MESHWORK_HOME of its user', () => {
@@ -178,7 +181,7 @@ describe.runIf(thorough)('the project, and the settings', () => {
     await session.close();
   });
 
-  it.runIf(soak)('has the time limit of the settings', async () => {
+  it.runIf(thorough)('has the time limit of the settings', async () => {
     writeFileSync(
       join(home, 'config.toml'),
       'mdns = false\nlisten = "127.0.0.1:0"\n[mcp]\ntimeout_s = 1\n',

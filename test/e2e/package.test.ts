@@ -19,11 +19,11 @@ import {
   type RunOptions,
 } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /**
  * Two ways to install meshwork, each with nothing of the checkout: the file that `npm pack` makes,
- * which needs no network, and, under --soak, a git URL, whose last commit npm builds itself.
+ * which needs no network, and a git URL, whose last commit npm builds itself.
  */
 const INSTALL_MS_MAX = 400_000;
 const FLAGS = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
@@ -91,12 +91,10 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-describe.each(
-  [
-    { source: 'the packed file', install: installPacked, bin: join(packed, 'bin') },
-    { source: 'a git URL', install: installFromGit, bin: join(fromGit, 'bin') },
-  ].slice(0, sized(2, 1)),
-)('installed from $source', ({ install, bin }) => {
+describe.each([
+  { source: 'the packed file', install: installPacked, bin: join(packed, 'bin') },
+  { source: 'a git URL', install: installFromGit, bin: join(fromGit, 'bin') },
+])('installed from $source', ({ install, bin }) => {
   const home = `${bin}-home`;
   const meshwork = (args: readonly string[], options?: RunOptions): Running =>
     startIn(bin, 'meshwork', ['--home', home, ...args], options);
@@ -145,27 +143,30 @@ describe.each(
     },
   );
 
-  it.runIf(ARM_NODE !== undefined)('then runs on another processor, in qemu', async () => {
-    // Without binfmt_misc the system can't start that Node.js, so meshwork is told that a script is
-    // its program.
-    const node = join(folder, 'arm-node');
-    const preload = join(folder, 'arm-node.cjs');
-    writeFileSync(preload, `process.execPath = '${node}';`);
-    const emulated = `qemu-aarch64 -L /usr/aarch64-linux-gnu '${ARM_NODE}' -r '${preload}'`;
-    writeFileSync(node, `#!/bin/sh\nexec ${emulated} "$@"\n`, { mode: 0o755 });
-    const said = async (...args: string[]): Promise<string> => {
-      const words = [join(bin, 'meshwork'), '--home', `${home}-arm`, ...args];
-      const { stdout, stderr, code } = await startIn(bin, node, words, {
-        timeoutMs: EMULATED_MS_MAX,
-      }).done;
-      expect(code, String(stderr)).toBe(0);
-      return String(stdout);
-    };
-    onTestFinished(async () => void (await said('down')), EMULATED_MS_MAX);
-    // The second start has the cache that the first one made.
-    for (const _ of [1, 2]) expect(await said('--version')).toMatch(/^\d+\.\d+/);
-    expect(await said('up', '--listen', '127.0.0.1:0', '--no-mdns')).toMatch(/^started: /);
-    expect(await said('status', '--json')).toMatch(/"arch": ?"arm64"/);
-    expect(await said('run', '--', 'echo ran')).toBe('ran\n');
-  });
+  it.runIf(ARM_NODE !== undefined && install === installPacked)(
+    'then runs on another processor, in qemu',
+    async () => {
+      // Without binfmt_misc the system can't start that Node.js, so meshwork is told that a script
+      // is its program.
+      const node = join(folder, 'arm-node');
+      const preload = join(folder, 'arm-node.cjs');
+      writeFileSync(preload, `process.execPath = '${node}';`);
+      const emulated = `qemu-aarch64 -L /usr/aarch64-linux-gnu '${ARM_NODE}' -r '${preload}'`;
+      writeFileSync(node, `#!/bin/sh\nexec ${emulated} "$@"\n`, { mode: 0o755 });
+      const said = async (...args: string[]): Promise<string> => {
+        const words = [join(bin, 'meshwork'), '--home', `${home}-arm`, ...args];
+        const { stdout, stderr, code } = await startIn(bin, node, words, {
+          timeoutMs: EMULATED_MS_MAX,
+        }).done;
+        expect(code, String(stderr)).toBe(0);
+        return String(stdout);
+      };
+      onTestFinished(async () => void (await said('down')), EMULATED_MS_MAX);
+      // The second start has the cache that the first one made.
+      for (const _ of [1, 2]) expect(await said('--version')).toMatch(/^\d+\.\d+/);
+      expect(await said('up', '--listen', '127.0.0.1:0', '--no-mdns')).toMatch(/^started: /);
+      expect(await said('status', '--json')).toMatch(/"arch": ?"arm64"/);
+      expect(await said('run', '--', 'echo ran')).toBe('ran\n');
+    },
+  );
 });

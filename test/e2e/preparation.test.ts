@@ -3,8 +3,15 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { isLacking } from '../fixtures/needs.ts';
-import { cleanEnv, TestMesh, TREE_GONE_MS_MAX, until, type StatusJson } from '../fixtures/nodes.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import {
+  PATIENT_LIMIT_S,
+  cleanEnv,
+  TestMesh,
+  TREE_GONE_MS_MAX,
+  until,
+  type StatusJson,
+} from '../fixtures/nodes.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /**
  * Dependencies that are not sent are made there, by the project's package manager, as often as it
@@ -101,7 +108,7 @@ describe.runIf(thorough)('node_modules', () => {
     expect(prepared(clean)).toHaveLength(1);
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'is not made where this side has none, nor before a command that makes it',
     async () => {
       const root = npmProject('npm-itself');
@@ -208,7 +215,7 @@ describe.runIf(thorough)('what cannot be prepared', () => {
     expect(existsSync(join(root, 'ran'))).toBe(false);
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'is left to another node where the package manager is missing: here, at last',
     async () => {
       const root = npmProject('no-npm');
@@ -290,9 +297,14 @@ describe.runIf(thorough)('while it is prepared', () => {
     existsSync(trace) ? readFileSync(trace, 'utf8').split('\n').slice(0, -1) : [];
   const isGone = (pid: string): boolean => !existsSync(`/proc/${pid}`);
 
-  it.runIf(soak)('the time limit of the command does not run', async () => {
-    const { root } = slow('limit', 'sleep 10');
-    const answer = await onPeer(root, 'test -d node_modules; echo done', '--timeout', '9s');
+  it.runIf(thorough)('the time limit of the command does not run', async () => {
+    const { root } = slow('limit', `sleep ${PATIENT_LIMIT_S + 1}`);
+    const answer = await onPeer(
+      root,
+      'test -d node_modules; echo done',
+      '--timeout',
+      `${PATIENT_LIMIT_S}s`,
+    );
     expect(answer).toMatchObject({ return_code: 0, stdout: 'done\n' });
   });
 
@@ -316,7 +328,7 @@ describe.runIf(thorough)('while it is prepared', () => {
     expect(pids(trace)).toHaveLength(2);
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'the daemon there dies: another ends what it began, and prepares again',
     async () => {
       const { root, trace } = slow('crash', 'x');

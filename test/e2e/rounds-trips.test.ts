@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { gitEnvironment, gitRunner } from '../fixtures/git-repositories.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/nodes.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { type Counted, VirtualLink } from '../fixtures/virtual-link.ts';
 
 const FOLDERS = 6;
@@ -104,11 +104,14 @@ describe.skipIf(!thorough || lacks('make'))('round trips', () => {
     expect(ran.stderr.toString()).toContain('blocked is not a folder');
   });
 
-  // The sizes of groups depend on measured times, so a busy machine changes them.
-  // `dispatch.test.ts` holds them exactly.
-  it.skipIf(!soak)('`map` of 40 × `true` on two slots waits for at most 12', async () => {
-    const words = ['map', '--on', 'there', '--', 'true', ':::', ...'x'.repeat(40)];
-    expect(await link.fewest(12, () => link.count(words, { cwd: root }))).toBeLessThanOrEqual(12);
+  // The sizes of groups depend on measured times, so a busy machine changes them, and
+  // `dispatch.test.ts` holds them exactly. The bound here is one that holds for any sizes.
+  it('`map` waits for fewer round trips than its items would as single commands', async () => {
+    const items = 8;
+    const tripsMax = 2 * items;
+    const words = ['map', '--on', 'there', '--', 'true', ':::', ...'x'.repeat(items)];
+    const trips = await link.fewest(tripsMax, () => link.count(words, { cwd: root }));
+    expect(trips).toBeLessThanOrEqual(tripsMax);
   });
 
   it('are measured, and `status` and `explain` show how long one takes', async () => {

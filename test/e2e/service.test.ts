@@ -21,7 +21,7 @@ import { barePath } from '../fixtures/bare-machine.ts';
 import { isLacking } from '../fixtures/needs.ts';
 import { CLI, until, type StatusJson } from '../fixtures/nodes.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /**
  * A node that starts with its machine, from `service install` to `leave --purge`: each test goes on
@@ -77,12 +77,12 @@ function accountFor(open: () => Promise<ServiceAccount | null>) {
 }
 
 describe.each([
-  { manager: 'a stand-in for systemd', open: mockedAccount, isSkipped: isReal && !soak },
+  { manager: 'a stand-in for systemd', open: mockedAccount, isSkipped: isReal && !thorough },
   { manager: 'a real systemd', open: realAccount, isSkipped: !isReal },
 ])('with $manager', ({ open, isSkipped }) => {
   if (isSkipped) {
     it.skip(
-      isReal ? 'runs under --soak, since a real systemd is tried' : 'needs a systemd that runs',
+      isReal ? 'the short run tries only the real systemd' : 'these tests need a systemd that runs',
       () => undefined,
     );
     return;

@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import {
   existsSync,
   mkdirSync,
@@ -23,6 +22,7 @@ import {
 } from '../fixtures/nodes.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
 import { TestSlurm } from '../fixtures/slurm.ts';
+import { drawBytes } from '../fixtures/seed.ts';
 import { someOf, thorough } from '../fixtures/soak.ts';
 
 const ON = ['--on', 'hpc'];
@@ -109,7 +109,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   });
 
   it.runIf(thorough)('passes bytes on, and tells signals from exit codes', async () => {
-    const input = randomBytes(300_000);
+    const input = drawBytes(300_000);
     expect((await there('cat', [], { input }).done).stdout.equals(input)).toBe(true);
     expect(await record('kill -SEGV $$')).toMatchObject({
       reason: 'signaled',

@@ -6,7 +6,7 @@ import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { REGISTRY_TOKEN, startRegistry, writeWheel } from '../fixtures/package-registry.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -310,7 +310,7 @@ find-links = ["wheels"]
     expect(await run(root, 'perl -e 0')).toMatchObject({ executed_on: 'origin', route });
   });
 
-  it.runIf(soak)('has the versions here of requirements that are not pinned', async () => {
+  it.runIf(thorough)('has the versions here of requirements that are not pinned', async () => {
     withWheels('pip', ['loose 1', 'loose 2']);
     const env = { PIP_NO_INDEX: '1', PIP_FIND_LINKS: 'wheels' };
     const install = 'python3 -m venv .venv && .venv/bin/pip install loose==1';

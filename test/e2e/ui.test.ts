@@ -23,7 +23,7 @@ import {
   type TestNode,
   until,
 } from '../fixtures/nodes.ts';
-import { sized, soak, thorough } from '../fixtures/soak.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -31,10 +31,7 @@ import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
  * limit of a command.
  */
 const SERVER_MS_MAX = 3_600_000;
-/**
- * In so many steps the long list is scrolled to its end. Under --soak, they are enough to measure
- * the frame rate.
- */
+/** In so many steps the long list is scrolled to its end. */
 const FRAMES = sized(100, 5);
 const MARKUP = '<img src=x onerror=alert(1)>';
 
@@ -573,17 +570,14 @@ describe.skipIf(lacks('chromium'))('the page', () => {
       await mesh.linked();
       page = await open(mesh.node('laptop'));
       await reads(part('Jobs').getByRole('status')).toMatch(/^5,1\d\d jobs$/);
-      const framesPerSecond = await page.evaluate(`(async () => {
+      await page.evaluate(`(async () => {
       const list = document.querySelector('.job-list');
       list.scrollIntoView();
-      const startMs = performance.now();
       for (let frame = 1; frame <= ${FRAMES}; frame++) {
         list.scrollTop = (list.scrollHeight * frame) / ${FRAMES};
         await new Promise(requestAnimationFrame);
       }
-      return Math.round(${FRAMES * 1000} / (performance.now() - startMs));
     })()`);
-      if (soak) console.log(`5,000 jobs scroll at ${String(framesPerSecond)} frames a second`);
       await reads(part('Jobs').getByRole('link').last()).toContain(
         `make old4999 exit 0 ${MARKUP}\\u001b[2J`,
       );

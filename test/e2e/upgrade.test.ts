@@ -21,7 +21,7 @@ import { type NodeId, VERSION } from '../../src/util/index.ts';
 import { CLI, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 import { mockedAccount, realAccount } from '../fixtures/service-managers.ts';
-import { soak, someOf, thorough } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 const OLD = '0.9.0';
 /**
@@ -269,7 +269,7 @@ describe('upgrade', () => {
     },
   );
 
-  it.runIf(soak).for([
+  it.runIf(thorough).for([
     ['a stand-in for systemd', mockedAccount, 'process.exit(1)'],
     ['systemd', realAccount, 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)'],
     [

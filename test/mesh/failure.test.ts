@@ -8,7 +8,7 @@ import {
   type TestNode,
 } from '../fixtures/mesh-nodes.ts';
 import { NEW_SESSION } from '../fixtures/new-session.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 const FREEZE_MS = 8_000;
 const EXIT_MESHWORK = 125;
@@ -151,7 +151,7 @@ describe.runIf(thorough)('what runs when something dies', () => {
     await endedOnceBack(b, mark);
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     "the executor's daemon, asked in JSON: reason unknown, nothing claimed",
     async () => {
       const a = node(0);
@@ -209,7 +209,7 @@ describe.runIf(thorough)('what runs when something dies', () => {
     expect(b.runnerPid()).not.toBe(runner);
   });
 
-  it.runIf(soak)('the CLI: the tree is gone, on a peer and here', async () => {
+  it.runIf(thorough)('the CLI: the tree is gone, on a peer and here', async () => {
     const a = node(0);
     for (const where of ['a', 'b']) {
       const { mark, command } = tree();

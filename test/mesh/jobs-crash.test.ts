@@ -15,7 +15,7 @@ import {
   WAIT_MS_MAX,
   type TestNode,
 } from '../fixtures/mesh-nodes.ts';
-import { soak, someOf, thorough } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 const END_MS_MAX = 60_000;
 
@@ -136,7 +136,7 @@ describe.runIf(thorough)("the executor's daemon is killed", () => {
 });
 
 describe("the executor's daemon and runner are killed", () => {
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'the outcome is unknown while it is away, and nothing is left once they are started again',
     async () => {
       const a = node(0);

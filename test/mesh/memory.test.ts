@@ -1,37 +1,62 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { expect, it } from 'vitest';
-import { connectDaemon } from '../../src/client/api-client.ts';
+/** A slow leak shows only after many jobs. */
+import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { MIB } from '../../src/util/units.ts';
 import { jobSpec } from '../fixtures/job-rig.ts';
-import { TestMesh } from '../fixtures/nodes.ts';
-import { soak } from '../fixtures/soak.ts';
+import { TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
+import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 
-const JOBS = 2000;
+const KEPT_JOBS = 100;
+/** During these, V8 compiles the code that jobs use, and the list of kept jobs fills. */
+const WARM_UP_JOBS = 500;
+const MEASURED_JOBS = sized(5000, 1500);
 const AT_ONCE = 4;
-const GROWTH_MB_MAX = 20;
+const GROWTH_BYTES_MAX = 2 * MIB;
+const TEST_MS_MAX = 900_000;
 
-const residentMb = (pid: number): number =>
-  (Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) * 1024) / 1e6;
+const temporaryFolder = temporaryFolders();
 
-/** Only many jobs show a slow leak. */
-it.runIf(soak && process.platform === 'linux')(
-  `${JOBS} jobs leave the daemon that submitted them as it was (on Linux, in \`scripts/test --soak\`)`,
-  async () => {
-    const mesh = await TestMesh.start(['a', 'b']);
-    const { pid, home } = mesh.node('a');
-    if (pid === null) throw new Error('a does not run');
-    const api = await connectDaemon(join(home, 'control.sock'));
-    const io = { stdin: null, onStdout: () => undefined, onStderr: () => undefined };
-    const run = async (count: number): Promise<void> => {
-      for (let done = 0; done < count; done++)
-        await api.submit(jobSpec('echo hello', 'b'), io).result;
+function runJobs(origin: TestNode, count: number): Promise<void> {
+  const io = { stdin: null, onStdout: () => undefined, onStderr: () => undefined };
+  return origin.ask(async (api) => {
+    const runShare = async (): Promise<void> => {
+      for (let done = 0; done < count / AT_ONCE; done += 1) {
+        const { reason } = await api.submit(jobSpec('echo hello', 'executor'), io).result;
+        expect(reason).toBe('exited');
+      }
     };
-    await run(20);
-    const before = residentMb(pid);
-    await Promise.all(Array.from({ length: AT_ONCE }, () => run(JOBS / AT_ONCE)));
-    const grownMb = residentMb(pid) - before;
-    api.close();
-    await mesh.stop();
-    expect(grownMb).toBeLessThan(GROWTH_MB_MAX);
+    await Promise.all(Array.from({ length: AT_ONCE }, runShare));
+  });
+}
+
+async function liveHeapBytes({ pid }: TestNode, probeFolder: string): Promise<number> {
+  const file = join(probeFolder, 'heap-bytes');
+  rmSync(file, { force: true });
+  process.kill(pid ?? expect.unreachable(), 'SIGUSR2');
+  await until('the daemon has measured its heap', () => existsSync(file));
+  return Number(readFileSync(file, 'utf8'));
+}
+
+it.runIf(thorough)(
+  'the heap of an origin stays flat once it keeps as many jobs as jobs.keep_max allows',
+  { timeout: TEST_MS_MAX },
+  async () => {
+    const probeFolder = temporaryFolder();
+    const env = {
+      MESHWORK_JOBS_KEEP_MAX: String(KEPT_JOBS),
+      NODE_OPTIONS: `--expose-gc --require "${resolve('test/fixtures/heap-probe.cjs')}"`,
+      HEAP_PROBE_FOLDER: probeFolder,
+    };
+    const mesh = await TestMesh.start(['origin', 'executor'], { env: { origin: env } });
+    onTestFinished(() => mesh.stop());
+    const origin = mesh.node('origin');
+
+    await runJobs(origin, WARM_UP_JOBS);
+    const warmBytes = await liveHeapBytes(origin, probeFolder);
+    await runJobs(origin, MEASURED_JOBS);
+    const grownBytes = (await liveHeapBytes(origin, probeFolder)) - warmBytes;
+    expect(grownBytes).toBeLessThan(GROWTH_BYTES_MAX);
   },
 );

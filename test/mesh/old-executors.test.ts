@@ -1,5 +1,4 @@
 import { execFileSync } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
 import {
   existsSync,
   mkdirSync,
@@ -22,6 +21,7 @@ import {
   until,
 } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
+import { drawBytes } from '../fixtures/seed.ts';
 import { someOf, thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
@@ -139,7 +139,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
   });
 
   it('gets files, links, folders and git, and its changes come home and can be undone', async () => {
-    const large = randomBytes(5_000_000);
+    const large = drawBytes(5_000_000);
     write('large.bin', large);
     write('empty.txt', '');
     symlinkSync('a.txt', join(project, 'link'));

@@ -15,6 +15,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
+import { drawBytes } from '../fixtures/seed.ts';
 import { someOf, thorough } from '../fixtures/soak.ts';
 
 const MIB = 1024 * 1024;
@@ -99,7 +100,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
   afterAll(() => mesh.stop());
 
   it('sends its files and gets back what a command makes of them', async () => {
-    const large = randomBytes(3 * MIB);
+    const large = drawBytes(3 * MIB);
     const project = new Project(mesh, 'kinds', {
       large,
       empty: '',
@@ -185,7 +186,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     async () => {
       const files = Array.from(
         { length: 4200 },
-        (_, at) => [`many/${at % 7}/${at}`, randomBytes(3000)] as const,
+        (_, at) => [`many/${at % 7}/${at}`, drawBytes(3000)] as const,
       );
       const project = new Project(mesh, 'many', { '.gitignore': '' });
       for (const [path, content] of files) project.write(path, content);

@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { NodeSet, type RunEnd } from '../fixtures/mesh-nodes.ts';
-import { soak, sized, thorough } from '../fixtures/soak.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
 
 const ORIGINS = sized(20, 4);
 const JOBS_PER_ORIGIN = sized(50, 12);
@@ -34,7 +34,7 @@ function concurrencyMax(spans: readonly (readonly [startNs: bigint, endNs: bigin
 }
 
 describe.runIf(thorough)('placement over real daemons', () => {
-  it.runIf(soak)('twelve at once on three equal nodes of four slots: four each', async () => {
+  it.runIf(thorough)('twelve at once on three equal nodes of four slots: four each', async () => {
     set = new NodeSet();
     const [a] = await set.mesh(['a', 'b', 'c'], { flags: ['--slots', '4'] });
     if (a === undefined) throw new Error('no node');

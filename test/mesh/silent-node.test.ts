@@ -11,7 +11,7 @@ import {
   TestMesh,
   until,
 } from '../fixtures/nodes.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let folder: string;
@@ -80,7 +80,7 @@ describe('a node whose runner does not answer', () => {
     expect((await run('--on', 'there', '--', 'exit 4')).code).toBe(4);
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'goes on with its jobs at a restart of its daemon, and ends them at its end',
     async () => {
       const { mark, done, child } = await begun();

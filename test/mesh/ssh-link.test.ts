@@ -1,4 +1,4 @@
-import { createHash, randomBytes } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,6 +14,7 @@ import {
   type StatusJson,
   type TestNode,
 } from '../fixtures/nodes.ts';
+import { drawBytes } from '../fixtures/seed.ts';
 import { sized, thorough } from '../fixtures/soak.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
@@ -86,7 +87,7 @@ describe.skipIf(!thorough || lacks('sshd', 'network namespaces'))(
 
     const size = sized(200, 50);
     it(`gets and returns ${size} MiB whole`, async () => {
-      const sent = randomBytes(size * MIB);
+      const sent = drawBytes(size * MIB);
       const ran = await desk.run(['run', '--on', 'box', '--', 'cat'], { input: sent });
       expect(ran.stderr.toString()).toBe('');
       expect(sha(ran.stdout)).toBe(sha(sent));

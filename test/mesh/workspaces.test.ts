@@ -1,5 +1,4 @@
 import { execFileSync } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
 import {
   chmodSync,
   existsSync,
@@ -26,7 +25,8 @@ import {
 import { wasPassedOver } from '../fixtures/passed-over.ts';
 import { SHIPPED } from '../fixtures/plain-spec.ts';
 import { filesBelow } from '../fixtures/temporary-folder.ts';
-import { soak, someOf, thorough } from '../fixtures/soak.ts';
+import { drawBytes } from '../fixtures/seed.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 const END_MS_MAX = 60_000;
 /** Large files on a slow disk. */
@@ -202,7 +202,7 @@ describe.runIf(thorough)('changes', () => {
 });
 
 describe.runIf(thorough)('daemons that are restarted while a job runs', () => {
-  it.runIf(soak)('both: its changes come back', async () => {
+  it.runIf(thorough)('both: its changes come back', async () => {
     const root = project({ 'a.txt': 'one\n' });
     const held = gate();
     const job = await node('a').submit(`echo later > a.txt; ${held.wait}`, {
@@ -345,7 +345,7 @@ describe.runIf(thorough)('a daemon that is killed while files are sent', () => {
   async function isKilledBetween(killed: string): Promise<boolean> {
     const root = project({ 'a.txt': 'one\n' });
     const big = join(root, 'big.bin');
-    writeFileSync(big, randomBytes(BIG_BYTES));
+    writeFileSync(big, drawBytes(BIG_BYTES));
     const runs = `${root}.runs`;
     const stored = (): number => bytesIn(join(node('b').home, 'workspaces/for'));
     const before = stored();

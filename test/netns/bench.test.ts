@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, it, onTestFinished } from 'vitest';
 import { remedyFor } from '../fixtures/machine-needs.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 const WAIT = { timeout: 240_000 };
 const canRun =
@@ -44,7 +44,7 @@ it.runIf(thorough && canRun).each([
   expect(stderr).toMatch(message);
 });
 
-it.runIf(soak && canRun)(
+it.runIf(thorough && canRun)(
   'the benchmark prints a row with its ratio, and leaves nothing',
   async () => {
     const { run, leftovers } = bench('--only small-project --link lan --scale 0.01');
@@ -55,7 +55,7 @@ it.runIf(soak && canRun)(
   },
 );
 
-it.runIf(soak && canRun)('the benchmark leaves nothing after Ctrl-C', async () => {
+it.runIf(thorough && canRun)('the benchmark leaves nothing after Ctrl-C', async () => {
   const { run, folder, leftovers } = bench('--only small-project --link far');
   const hasBegun = (): boolean =>
     readdirSync(folder).some((bed) => existsSync(join(folder, bed, 'theirs')));

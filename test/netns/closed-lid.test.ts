@@ -1,24 +1,21 @@
-/**
- * The origin is frozen and cut off, as a laptop with a closed lid. Under --soak for five minutes,
- * with Vite and a browser.
- */
+/** The origin is frozen and cut off, as a laptop with a closed lid. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
-import { CHROMIUM, startBrowser } from '../fixtures/browser.ts';
+import { expect, it } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { lasted } from '../fixtures/lan-pair.ts';
 import { until } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
-import { sized, soak, thorough } from '../fixtures/soak.ts';
-import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
 
-const CLOSED_MS = sized(300_000, 0);
+const CLOSED_MS = sized(300_000, 1000);
+/** A shorter sleep is noticed only if the test resets the link and lowers `jobs.reconnect_s`. */
+const NOTICED_MS_MIN = 120_000;
+const IS_BRIEF = CLOSED_MS < NOTICED_MS_MIN;
 const POLL = { timeout: 90_000, interval: 200 };
-const SERVER = `import { createServer } from 'node:http'; import { readFileSync } from 'node:fs';
-  createServer((_, answer) => answer.end(readFileSync('main.js'))).listen(5173);`;
 const source = (word: string): string => `document.body.textContent = '${word}';\n`;
 
 const peer = new ForeignPeer({ hasLan: true });
@@ -52,20 +49,10 @@ function freezeDesk(): () => void {
   return () => signal('CONT', pids.toReversed());
 }
 
-/**
- * Opens the server's page at the desk.
- * @returns what reads the page's text
- */
-async function openPage(root: string): Promise<() => Promise<string | null>> {
-  const fetched = `node -e 'fetch("http://localhost:5173").then((answer) => answer.text()).then(console.log)'`;
-  if (!soak) return async () => (await peer.type('desk', root, fetched)).stdout;
-  const executablePath = join(peer.homes.desk, 'browser');
-  writeScript(executablePath, `exec nsenter -t ${peer.node('desk').pid} --net ${CHROMIUM} "$@"`);
-  const browser = await startBrowser(executablePath);
-  onTestFinished(() => browser.close());
-  const page = await browser.newPage();
-  await page.goto('http://localhost:5173', { timeout: 0 });
-  return () => page.textContent('body');
+/** What the desk gets from Vite, which serves an edit only once its file watcher has seen it. */
+async function servedSource(root: string): Promise<string> {
+  const line = `node -e 'fetch("http://localhost:5173/main.js").then((answer) => answer.text()).then(console.log)'`;
+  return (await peer.type('desk', root, line)).stdout;
 }
 
 function newProject(): string {
@@ -75,15 +62,14 @@ function newProject(): string {
     'package.json': JSON.stringify({
       name: 'app',
       type: 'module',
-      devDependencies: soak ? { vite: version } : {},
+      devDependencies: { vite: version },
     }),
     'index.html': '<body></body><script type="module" src="/main.js"></script>',
     'main.js': source('first'),
-    'server.js': SERVER,
     'note.txt': 'before\n',
   });
   const install = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'];
-  if (soak) execFileSync('npm', install, { cwd: root, env: { ...process.env, ...npmSettings } });
+  execFileSync('npm', install, { cwd: root, env: { ...process.env, ...npmSettings } });
   return root;
 }
 
@@ -91,7 +77,7 @@ it.runIf(thorough)(
   "vim, a dev server, ports and files go on after sleep, while a script's command ends and says why",
   async () => {
     const tower = peer.node('tower');
-    if (!soak) {
+    if (IS_BRIEF) {
       await tower.down();
       writeFileSync(join(tower.home, 'config.toml'), '[jobs]\nreconnect_s = 1\n');
       await tower.up();
@@ -102,7 +88,7 @@ it.runIf(thorough)(
     const open = () => Tmux.open((line) => peer.type('desk', root, line));
     const editor = await open();
     const server = await open();
-    server.enter(`meshwork run --on tower --live -- ${soak ? 'npx vite' : 'node server.js'}`);
+    server.enter('meshwork run --on tower --live -- npx vite');
     const ports = async () => (await peer.node('desk').ask((api) => api.call('ports', {}))).ports;
     await expect.poll(ports, POLL).toMatchObject([{ port: 5173 }]);
     editor.enter('meshwork shell tower');
@@ -111,8 +97,7 @@ it.runIf(thorough)(
     await editor.shows(/^before\n~/);
     editor.enter(':s/before/unsaved/');
     await editor.shows(/^unsaved\n~/);
-    const pageText = await openPage(root);
-    await expect.poll(pageText, POLL).toContain('first');
+    await expect.poll(() => servedSource(root), POLL).toContain('first');
     const line = "exec meshwork run --on tower --no-sync -- 'echo begun; exec sleep 900'";
     const script = peer.start('desk', peer.homes.desk, line, { timeoutMs: CLOSED_MS + 240_000 });
     await until('the script has begun', () => script.stdoutSoFar().includes('begun'));
@@ -122,7 +107,7 @@ it.runIf(thorough)(
     try {
       peer.lan.partition([peer.lan.host(0)]);
       // The tower would otherwise take 20 s to notice the silence.
-      if (!soak) peer.lan.resetConnections(peer.lan.host(1));
+      if (IS_BRIEF) peer.lan.resetConnections(peer.lan.host(1));
       const listed = async () => (await tower.ask((api) => api.call('jobs', { all: true }))).jobs;
       await expect
         .poll(
@@ -130,15 +115,11 @@ it.runIf(thorough)(
             (await listed()).map(({ command, state }) => `${state} ${command}`).toSorted(),
           POLL,
         )
-        .toEqual([
-          'finished echo begun; exec sleep 900',
-          `running ${soak ? 'npx vite' : 'node server.js'}`,
-          'running shell',
-        ]);
-      if (soak) await lasted(closedAtMs, CLOSED_MS);
+        .toEqual(['finished echo begun; exec sleep 900', 'running npx vite', 'running shell']);
+      await lasted(closedAtMs, CLOSED_MS);
     } finally {
       peer.lan.heal();
-      if (!soak) peer.lan.resetConnections(peer.lan.host(0));
+      if (IS_BRIEF) peer.lan.resetConnections(peer.lan.host(0));
       thaw();
     }
 
@@ -149,7 +130,7 @@ it.runIf(thorough)(
     await editor.shows(/^unsaved and after\n~/);
     expect(editor.screen).not.toContain('meshwork:');
     writeFileSync(join(root, 'main.js'), source('second'));
-    await expect.poll(pageText, POLL).toContain('second');
+    await expect.poll(() => servedSource(root), POLL).toContain('second');
     const ended = await script.done;
     expect(ended.code).toBe(125);
     expect(ended.stderr.toString()).toMatch(

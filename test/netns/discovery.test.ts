@@ -9,7 +9,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest
 import { isLacking } from '../fixtures/needs.ts';
 import { createLan, type Lan, type LanHost } from '../fixtures/netns.ts';
 import { lacksAvahi, startAvahi } from '../fixtures/avahi.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 const PORT = 47_470;
 const FORGED_NAMES = 5000;
@@ -207,7 +207,7 @@ describe('discovery between network namespaces', () => {
     },
   );
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'an exclusive holder of port 5353: the state says so, the process lives and recovers',
     async () => {
       lan = createLan(2);
@@ -232,7 +232,7 @@ describe('discovery between network namespaces', () => {
     },
   );
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'a switch that drops multicast: no hints, no crash; when it passes again, hints',
     async () => {
       lan = createLan(2);

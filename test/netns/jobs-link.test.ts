@@ -12,25 +12,20 @@ import {
 } from '../fixtures/job-rig.ts';
 import { LanPair, lasted } from '../fixtures/lan-pair.ts';
 import { residentBytes, until } from '../fixtures/mesh-nodes.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
 
 const MIB = 2 ** 20;
 const CUT_MS = 5_000;
-const LONG_CUT_MS = 30_000;
+const LONG_CUT_MS = sized(30_000, 12_000);
 const GROWTH_BYTES_MAX = 64 * MIB;
 const END_MS_MAX = 120_000;
 const MEMORY_POLL_MS = 50;
-/** `seq` of this many lines writes 200 MB. */
-const LINES_SOAK = 23_500_000;
-const LINES = 6_000_000;
-const ROUNDS = soak ? 20 : 1;
+/** `seq` of this many lines writes 200 MB, or 46 MB. */
+const LINES = sized(23_500_000, 6_000_000);
+const ROUNDS = sized(20, 1);
 
 const pair = new LanPair();
 const { set } = pair;
-if (!soak)
-  console.log(
-    'once with 46 MB, cut for 5 s; 20 times with 200 MB, and a cut of 30 s, under --soak',
-  );
 
 /** Resident memory of the daemons: the most that each grew since this was called. */
 function watchMemory(): { readonly grown: () => number; readonly stop: () => void } {
@@ -57,9 +52,9 @@ describe.runIf(thorough)('the link is cut for 5 s in the middle of much output',
     'what the reader gets is identical, it ran once, the daemons stay small (%i)',
     async (round) => {
       const { a, b } = pair;
-      const expected = numberedLines(soak ? LINES_SOAK : LINES);
+      const expected = numberedLines(LINES);
       const runs = join(set.folder, `cut-${round}.runs`);
-      const line = `echo run >> ${runs}; seq 1 ${soak ? LINES_SOAK : LINES}; exit 6`;
+      const line = `echo run >> ${runs}; seq 1 ${LINES}; exit 6`;
       // What a daemon takes for its first bulk stream is not what it keeps.
       await a.run(`seq 1 1000000`, { on: 'b' });
       const memory = watchMemory();
@@ -95,47 +90,44 @@ describe.runIf(thorough)('the link is cut for 5 s in the middle of much output',
 });
 
 describe.runIf(thorough)('the link is cut for so long that each holds the other dead', () => {
-  it.each(soak ? [12_000, LONG_CUT_MS] : [12_000])(
-    'jobs that end meanwhile and after %i ms',
-    async (cutMs) => {
-      const { a, b, nodes } = pair;
-      const [shown, kept, after] = [1, 2, 3].map(() => new GatedCommand(set.folder));
-      if (shown === undefined || kept === undefined || after === undefined)
-        throw new Error('three commands');
-      const foregroundEnd = a.run(shown.line(11), { on: 'b' });
-      const jobs = [
-        await background(a, jobSpec(kept.line(12), 'b')),
-        await background(a, jobSpec(after.line(13), 'b')),
-      ];
-      for (const command of [shown, kept, after]) await command.started();
-      const cutAt = performance.now();
-      await pair.silenceWhile(async () => {
-        // A daemon that did not run for a while accuses nobody of what it did not hear: that may
-        // take longer than the cut.
-        await until('each holds the other dead', END_MS_MAX, async () => {
-          const rows = await Promise.all([a.row(b), b.row(a)]);
-          return rows.every((row) => row?.state === 'dead');
-        });
-        for (const command of [shown, kept]) command.open();
-        await Promise.all([shown, kept].map((command) => command.done()));
-        await lasted(cutAt, cutMs);
+  it('jobs that end during a long cut or after it keep their results and logs', async () => {
+    const { a, b, nodes } = pair;
+    const [shown, kept, after] = [1, 2, 3].map(() => new GatedCommand(set.folder));
+    if (shown === undefined || kept === undefined || after === undefined)
+      throw new Error('three commands');
+    const foregroundEnd = a.run(shown.line(11), { on: 'b' });
+    const jobs = [
+      await background(a, jobSpec(kept.line(12), 'b')),
+      await background(a, jobSpec(after.line(13), 'b')),
+    ];
+    for (const command of [shown, kept, after]) await command.started();
+    const cutAt = performance.now();
+    await pair.silenceWhile(async () => {
+      // A daemon that did not run for a while accuses nobody of what it did not hear: that may
+      // take longer than the cut.
+      await until('each holds the other dead', END_MS_MAX, async () => {
+        const rows = await Promise.all([a.row(b), b.row(a)]);
+        return rows.every((row) => row?.state === 'dead');
       });
-      await pair.linked();
-      after.open();
-      expect(await foregroundEnd).toMatchObject({
+      for (const command of [shown, kept]) command.open();
+      await Promise.all([shown, kept].map((command) => command.done()));
+      await lasted(cutAt, LONG_CUT_MS);
+    });
+    await pair.linked();
+    after.open();
+    expect(await foregroundEnd).toMatchObject({
+      reason: 'exited',
+      return_code: 11,
+      attempts: 1,
+      out: 'one\ntwo\n',
+    });
+    for (const [index, job] of jobs.entries()) {
+      expect(await finished(a, job, END_MS_MAX)).toMatchObject({
         reason: 'exited',
-        return_code: 11,
-        attempts: 1,
-        out: 'one\ntwo\n',
+        return_code: 12 + index,
       });
-      for (const [index, job] of jobs.entries()) {
-        expect(await finished(a, job, END_MS_MAX)).toMatchObject({
-          reason: 'exited',
-          return_code: 12 + index,
-        });
-        for (const asked of nodes) expect(await readLog(asked, job)).toBe('one\ntwo\n');
-      }
-      for (const command of [shown, kept, after]) expect(command.runs).toBe(1);
-    },
-  );
+      for (const asked of nodes) expect(await readLog(asked, job)).toBe('one\ntwo\n');
+    }
+    for (const command of [shown, kept, after]) expect(command.runs).toBe(1);
+  });
 });

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { lacksAvahi, startAvahi } from '../fixtures/avahi.ts';
 import { fullMesh, NodeSet, processesWith, until, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { createLan, type Lan, type LanHost } from '../fixtures/netns.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 const PORT = 47_470;
 /**
@@ -124,7 +124,7 @@ describe.runIf(thorough)('three machines on one LAN', () => {
     });
   });
 
-  it.runIf(soak)('without multicast one --peer makes the same full mesh', async () => {
+  it.runIf(thorough)('without multicast one --peer makes the same full mesh', async () => {
     lan = createLan(3);
     set = new NodeSet();
     lan.setMulticast(false);
@@ -150,7 +150,7 @@ describe.runIf(thorough)('three machines on one LAN', () => {
     expect((await b.run('true', { on: 'c' })).reason).toBe('exited');
   });
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'port 5353 taken exclusively: the daemon lives and says so, --peer works',
     async () => {
       lan = createLan(2);
@@ -180,7 +180,7 @@ describe.runIf(thorough)('three machines on one LAN', () => {
     },
   );
 
-  it.runIf(soak)('a literal --listen is the only address advertised', async () => {
+  it.runIf(thorough)('a literal --listen is the only address advertised', async () => {
     lan = createLan(2);
     set = new NodeSet();
     const hostA = lan.host(0);
@@ -257,7 +257,7 @@ describe('a LAN that breaks and heals', () => {
     },
   );
 
-  it.runIf(soak)(
+  it.runIf(thorough)(
     'another address, as after a new lease: the links stand again, and everyone tells the new one',
     async () => {
       lan = createLan(3);

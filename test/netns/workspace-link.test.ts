@@ -3,15 +3,15 @@ import { createCipheriv } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { BATCH_BYTES } from '../../src/sync/round/contents/pipeline.ts';
+import { BATCH_BYTES, PIECES_AHEAD_MAX } from '../../src/sync/round/contents/pipeline.ts';
 import { unreachable } from '../../src/util/assert.ts';
 import { seededRandom, type Random } from '../../src/util/random.ts';
 import { LanPair } from '../fixtures/lan-pair.ts';
 import { until } from '../fixtures/mesh-nodes.ts';
 import type { LanHost } from '../fixtures/netns.ts';
 import { SHIPPED } from '../fixtures/plain-spec.ts';
-import { soak, thorough } from '../fixtures/soak.ts';
-import { PIECES_AHEAD_MAX } from '../../src/sync/round/contents/large-files.ts';
+import { drawSeed } from '../fixtures/seed.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 
 const MIB = 2 ** 20;
 const END_MS_MAX = 150_000;
@@ -35,12 +35,10 @@ const LOST_BYTES_PER_CUT = PIECES_AHEAD_MAX * BATCH_BYTES;
 /** More than what an interface still holds of connections that are gone. */
 const GOES_ON_BYTES = MIB;
 
-const seed = Math.floor(Math.random() * 2 ** 31);
+const seed = drawSeed();
 
 const pair = new LanPair();
 const { set } = pair;
-console.log(`cuts of a transfer: seed ${seed}`);
-if (!soak) console.log('no cut is so long that the link is given up; two of ten are under --soak');
 
 /**
  * Connections reset at both ends · silence that TCP gets over · silence until the link is given up.
@@ -101,9 +99,12 @@ async function cut(kind: CutKind): Promise<void> {
   }
 }
 
-const KINDS = Array.from({ length: CUTS }, (_, index): CutKind =>
-  index % 5 === 2 ? 'pause' : soak && index % 5 === 4 ? 'silence' : 'reset',
-);
+/** Each of these lasts until the link is given up, which takes long. */
+const SILENT_CUTS = someOf([4, 9], 1);
+const KINDS = Array.from({ length: CUTS }, (_, index): CutKind => {
+  if (SILENT_CUTS.includes(index)) return 'silence';
+  return index % 5 === 2 ? 'pause' : 'reset';
+});
 
 interface Transfer {
   readonly sender: LanHost;

@@ -1,3 +1,5 @@
+import { drawSeed } from '../fixtures/seed.ts';
+
 const SEEDS_DEFAULT = 12;
 
 /**
@@ -9,9 +11,7 @@ export function simulationSeeds(): number[] {
   if (one !== undefined && one !== '') return [Number(one)];
   const count = Number(process.env['MESHWORK_SEEDS'] ?? SEEDS_DEFAULT);
   const fixed = Math.ceil(count / 2);
-  return Array.from({ length: count }, (_, i) =>
-    i < fixed ? i + 1 : 1 + Math.floor(Math.random() * 0xffff_ffff),
-  );
+  return Array.from({ length: count }, (_, i) => (i < fixed ? i + 1 : drawSeed()));
 }
 
 /**

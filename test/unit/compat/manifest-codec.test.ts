@@ -25,7 +25,8 @@ import {
   type PackedObject,
 } from '../../../src/compat/packs/object-pack.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
-import { sized, soak } from '../../fixtures/soak.ts';
+import { drawSeed } from '../../fixtures/seed.ts';
+import { sized, thorough } from '../../fixtures/soak.ts';
 import { sha256 } from '../../fixtures/sent-project.ts';
 
 const RUNS = sized(10_000, 500);
@@ -130,7 +131,7 @@ function expectInside(entries: readonly ManifestEntry[], isManifest: boolean): v
 }
 
 /** The same runs each time, and others: a failure prints its seed and path. */
-const seeds = [4711, Math.floor(Math.random() * 2 ** 31)];
+const seeds = [4711, drawSeed()];
 
 describe('manifests in binary', () => {
   const whole = sorted(
@@ -226,7 +227,7 @@ describe('manifests in binary', () => {
     });
   });
 
-  it.runIf(soak)('are refused with more folders or paths than memory holds', () => {
+  it.runIf(thorough)('are refused with more folders or paths than memory holds', () => {
     const deep = Array.from({ length: 600 }, (_, index) => file(`${index}/${'a/'.repeat(2000)}x`));
     expect(refusal(sorted(...deep))).toMatch(/more than 1000000 folders/);
     const long = Array.from({ length: 80_000 }, (_, index) => file(`${'a'.repeat(4000)}${index}`));

@@ -16,6 +16,7 @@ import {
   type TunnelMessageOf,
 } from '../../../src/protocol/ports.ts';
 import { messageFor } from '../../../src/protocol/version.ts';
+import { drawSeed } from '../../fixtures/seed.ts';
 
 const NODE = 'peer' as NodeId;
 const JOB = 'job' as JobId;
@@ -83,7 +84,7 @@ async function rig(
 
 const hashOf = (bytes: Buffer): string => createHash('sha1').update(bytes).digest('hex');
 
-it.each([1, 2, 3, Date.now() % 100_000])(
+it.each([1, 2, 3, drawSeed()])(
   'connections lose and repeat nothing over many lost links, seed %i',
   async (seed) => {
     const random = seededRandom(seed);

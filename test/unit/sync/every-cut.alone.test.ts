@@ -1,7 +1,7 @@
 /**
  * Fails each call of a round in turn, as SQLite's tests do. Then both sides edit, rounds go on, and
  * no line may be lost, doubled, torn or stale. A usual run draws some calls of each round, and the
- * ways to go on take turns; under --soak each way follows each failure. MESHWORK_CUT='kill here'
+ * way to go on is drawn; under --soak each way follows each failure. MESHWORK_CUT='kill here'
  * runs all such failures, and 'kill here 12' only that one, with all ways to go on.
  */
 import { lstatSync } from 'node:fs';
@@ -14,7 +14,7 @@ import { CUT_ROUNDS, type CutRound } from '../../fixtures/cut-rounds.ts';
 import type { Failure, Point } from '../../fixtures/failing-nodes.ts';
 import { contentsOf } from '../../fixtures/folder-state.ts';
 import { sh } from '../../fixtures/round-trips.ts';
-import { soak, someOf, thorough } from '../../fixtures/soak.ts';
+import { someOf, thorough } from '../../fixtures/soak.ts';
 import type { Editor } from '../../fixtures/written-lines.ts';
 
 const FAILURES: readonly Failure[] = [
@@ -166,7 +166,7 @@ describe.runIf(thorough)(
         );
         const tried = someOf(named, ONLY === '' ? POINTS_USUALLY : Infinity);
         const trials = tried
-          .flatMap((point, at) => (soak || IS_ONE ? turns : [at]).map((turn) => ({ point, turn })))
+          .flatMap((point) => (IS_ONE ? turns : someOf(turns, 1)).map((turn) => ({ point, turn })))
           .values();
         const broken: { title: string; story: string }[] = [];
         const work = async (): Promise<void> => {

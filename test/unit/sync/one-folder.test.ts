@@ -13,7 +13,7 @@ import {
 } from '../../fixtures/build-projects.ts';
 import { lacks, lacksViews } from '../../fixtures/needs.ts';
 import { differences, SharedProject } from '../../fixtures/shared-project.ts';
-import { soak, someOf, thorough } from '../../fixtures/soak.ts';
+import { someOf, thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** Lines that are typed in a project, of which some are for another node. */
@@ -385,18 +385,6 @@ const SLOW: readonly (readonly [BuildProject, readonly (keyof typeof SEQUENCES)[
   ],
 ];
 
-/** Of the cases of ninja, these show what make's don't; the others run under --soak. */
-const NINJA_USUALLY = new Set<string>([
-  'build here, edit, build there',
-  'four quick edits, sides alternating',
-  'edit while it builds there, then build there',
-  'touch on either side',
-  'clean there',
-  'a second command brings the edit after the build read the old file',
-  'builds here and there at once, edit between',
-  'edit during a build whose changes are not fetched',
-]);
-
 /**
  * One step too many, by case. Ninja's log has a touched file's time to the nanosecond, and times
  * travel as whole microseconds: a step that leaves its output as it was (`restat`) runs once more
@@ -453,13 +441,10 @@ describe('a project in several folders is as one folder', () => {
     return world;
   }
 
-  const quick = CASES.filter(
-    ([name, project]) => !project.isSlow && (project !== ninja || NINJA_USUALLY.has(name)),
-  );
-  const drawn = someOf(quick, 20);
-  for (const sequence of CASES) {
-    const [name, project, play] = sequence;
-    const isSkipped = !(soak || drawn.includes(sequence)) || hasNoViews || lacks(...project.tools);
+  const quick = CASES.filter(([, project]) => !project.isSlow);
+  const slow = CASES.filter(([, project]) => project.isSlow);
+  for (const [name, project, play] of [...someOf(quick, 20), ...someOf(slow, 1)]) {
+    const isSkipped = hasNoViews || lacks(...project.tools);
     const title = `${project.name}: ${name}`;
     it.skipIf(!thorough || isSkipped)(title, async () => {
       const one = await played('one folder', project, play);

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
-import { soak, thorough } from '../../fixtures/soak.ts';
+import { sized, someOf, thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** Nothing that comes from a node makes a file go there that was withheld. */
@@ -83,10 +83,10 @@ describe('the next command gets no file that was withheld', () => {
       fc.array(command, { minLength: 1, maxLength: 3 }),
       expectNoLeak,
     );
-    await fc.assert(property, { numRuns: soak ? 40 : 5 });
+    await fc.assert(property, { numRuns: sized(40, 5) });
   }, 600_000);
 
-  it.runIf(soak).each(DEEDS)('after `%s`', (deed) => expectNoLeak([deed]));
+  it.runIf(thorough).each(someOf(DEEDS, 4))('after `%s`', (deed) => expectNoLeak([deed]));
 });
 
 describe.runIf(thorough)('what exposes nothing comes home', () => {

@@ -4,6 +4,7 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { CommandTemplate } from '../../../../src/cli/map/command-template.ts';
 import { HOSTILE_ARGUMENTS, PLACES, PLACES_OF_BASH } from '../../../fixtures/shell-places.ts';
+import { drawSeed } from '../../../fixtures/seed.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
@@ -84,7 +85,7 @@ describe("map's arguments", () => {
     expect(() => new CommandTemplate([line])).toThrow(/nothing was run/),
   );
 
-  const seed = Date.now();
+  const seed = drawSeed();
   const unit = fc.oneof(
     fc.constantFrom(...`'"\\$\`!*?[]{}()<>|&;#~=%^ \t\n\r-`, ...HOSTILE_ARGUMENTS),
     fc.string({ unit: 'grapheme', minLength: 1, maxLength: 1 }),

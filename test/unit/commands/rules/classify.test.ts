@@ -10,7 +10,7 @@ import {
 import { REQUIRED_TOOLS_MAX } from '../../../../src/commands/rules/tools/needed-tools.ts';
 import { anyCharacter } from '../../../fixtures/any-text.ts';
 import { COMMAND_TABLE, TABLE_SCRIPTS } from './command-table.ts';
-import { soak, thorough } from '../../../fixtures/soak.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 const context: ClassContext = {
   scripts: (name) => TABLE_SCRIPTS[name] ?? null,
@@ -343,7 +343,7 @@ describe('any command at all', () => {
 
   // Work that grows with the square of the length takes minutes, which is more than the test's time
   // limit.
-  it.runIf(soak)('of 100 KB is read in linear time', () => {
+  it.runIf(thorough)('of 100 KB is read in linear time', () => {
     const units = [
       'a;',
       'git a;',

@@ -1,5 +1,5 @@
 import { networkInterfaces } from 'node:os';
-import { createHash, randomBytes } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { createServer, connect as connectTcp, type Socket } from 'node:net';
 import { afterEach, beforeAll, describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/util/ids.ts';
@@ -7,6 +7,7 @@ import { MIB } from '../../../../src/util/units.ts';
 import type { PeerLink } from '../../../../src/mesh/transport/link-interface.ts';
 import { encodeStreamHeader, FRAME_DATA } from '../../../../src/protocol/stream-frame.ts';
 import { STREAM_WINDOW_BYTES, StreamMux } from '../../../../src/protocol/stream-mux.ts';
+import { drawBytes } from '../../../fixtures/seed.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { makeTestIdentity, type TestIdentity } from '../../../fixtures/test-certificate.ts';
 import {
@@ -397,7 +398,7 @@ async function transfer(
 ): Promise<{ sent: string; received: string }> {
   const sent = createHash('sha256');
   const received = createHash('sha256');
-  const block = randomBytes(256 * 1024);
+  const block = drawBytes(256 * 1024);
   await new Promise<void>((resolve, reject) => {
     const incoming = to.openIncoming(id, STREAM_WINDOW_BYTES, {
       onData: (data) => {

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { groupFolder, outsideJobs, ownGroup } from '../../../../src/processes/control-groups.ts';
 import { groupOf, isAlive, makeDaemon, makeRig, newJob, type Rig, run, until } from './rig.ts';
 import { isLacking } from '../../../fixtures/needs.ts';
-import { soak, thorough } from '../../../fixtures/soak.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 const GONE_MS = 30_000;
 const trialHome = mkdtempSync(path.join(tmpdir(), 'mw-group-'));
@@ -174,26 +174,6 @@ describe.skipIf('why' in trial)('a command in a control group', () => {
   });
 
   // A measurement: time is printed, not judged.
-  it.runIf(soak)('prints what it costs', async () => {
-    const off = await makeRig(undefined, { contain: false });
-    const took: Record<'on' | 'off', number[]> = { on: [], off: [] };
-    for (let pair = 0; pair < 120; pair++) {
-      for (const which of pair % 2 === 0 ? (['on', 'off'] as const) : (['off', 'on'] as const)) {
-        const startMs = performance.now();
-        const { outcome } = await run(which === 'on' ? rig.runner : off.runner, ['true']).ended;
-        expect(outcome).toEqual({ kind: 'exited', code: 0 });
-        if (pair >= 20) took[which].push(performance.now() - startMs);
-      }
-    }
-    const at = (which: 'on' | 'off', share: number): number =>
-      took[which].toSorted((a, b) => a - b)[Math.floor(took[which].length * share)] ?? 0;
-    const said = (['on', 'off'] as const).map(
-      (which) =>
-        `${which}: p50 ${at(which, 0.5).toFixed(2)} ms, p95 ${at(which, 0.95).toFixed(2)} ms`,
-    );
-    console.log(`true through the runner, control groups ${said.join('; ')}`);
-    await off.close();
-  });
 
   it('leaves no group where nothing could be started', async () => {
     const result = await run(rig.runner, ['/no/such/program']).result;

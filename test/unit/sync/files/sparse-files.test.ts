@@ -1,10 +1,10 @@
-import { randomBytes } from 'node:crypto';
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { copyWithHoles, writeWithHoles } from '../../../../src/sync/files/sparse-files.ts';
 import { encodeCallFrame } from '../../../../src/sync/endpoint/call-frame.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { drawBytes } from '../../../fixtures/seed.ts';
 
 const temporary = temporaryFolders();
 const ZEROS = Buffer.alloc(1_000_003);
@@ -13,7 +13,7 @@ const ROOM_BYTES_MAX = 100_000;
 it.each([
   ['nothing', []],
   ['zeros alone', [ZEROS]],
-  ['data between zeros', [ZEROS, randomBytes(5000), ZEROS, Buffer.from([0, 1, 0]), ZEROS]],
+  ['data between zeros', [ZEROS, drawBytes(5000), ZEROS, Buffer.from([0, 1, 0]), ZEROS]],
   ['data at both ends', [Buffer.from('a'), ZEROS, Buffer.from('z')]],
 ])(
   'a file of %s keeps its content and takes no room for zeros, however it is cut and copied',
@@ -39,6 +39,6 @@ it.each([
 );
 
 it('zeros are compressed for the link, also around data that does not shrink', () => {
-  const body = Buffer.concat([ZEROS, randomBytes(50_000), ZEROS]);
+  const body = Buffer.concat([ZEROS, drawBytes(50_000), ZEROS]);
   expect(encodeCallFrame({ value: null, body, isFar: true }).length).toBeLessThan(ROOM_BYTES_MAX);
 });

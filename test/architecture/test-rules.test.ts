@@ -1,0 +1,22 @@
+/** The rules of CONTRIBUTING.md for the tests themselves. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+
+const THIS_FILE = 'architecture/test-rules.test.ts';
+const FILES = readdirSync('test', { recursive: true, encoding: 'utf8' }).filter(
+  (file) => /\.(?:ts|mjs|cjs)$/.test(file) && file !== THIS_FILE,
+);
+
+const filesWith = (pattern: RegExp): string[] =>
+  FILES.filter((file) => pattern.test(readFileSync(`test/${file}`, 'utf8')));
+
+it('no test can ask whether it runs under --soak, so none runs only there', () => {
+  expect(filesWith(/MESHWORK_SOAK/)).toEqual(['fixtures/soak.ts']);
+  expect(filesWith(/(?:runIf|skipIf|slice)\([^)]*\bsized\(/)).toEqual([]);
+});
+
+it('the seed of the run is the only random number that has no seed', () => {
+  expect(filesWith(/Math\.random|\brandomInt\(|seed(?: =|:) Date\.now/i)).toEqual([
+    'fixtures/choose-seed.ts',
+  ]);
+});
