@@ -40,7 +40,8 @@ describe.each([
     const { rows, bytesOf } = await system.processes();
     expect(rows).toContainEqual(row);
     expect([bytesOf(process.pid) > 2 ** 20, bytesOf(2 ** 30)]).toEqual([true, 0]);
-    expect(system.commandLineOf(pid).trim()).toBe('sleep 98764');
+    // Linux shows no command line until it has loaded the program.
+    await expect.poll(() => system.commandLineOf(pid).trim()).toBe('sleep 98764');
     expect(system.ownCommandLines()).toContainEqual({
       pid,
       line: expect.stringMatching(/^sleep 98764/),
