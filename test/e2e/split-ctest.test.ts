@@ -1,4 +1,5 @@
 /** `run --split` with the real ctest. */
+import { spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
 import { MIB } from '../../src/util/units.ts';
@@ -16,6 +17,12 @@ const hooked = (name: string, properties = ''): string => test(name, `../hook ${
 
 const projectOf = (...tests: readonly string[]): SplitProject =>
   mesh.project({ 'checks/CTestTestfile.cmake': tests.join('') });
+
+/** The logs of ctest in all trees of the other node. */
+function logsThere(): string[] {
+  const words = [mesh.node('there').home, '-name', 'LastTest.log'];
+  return spawnSync('find', words, { encoding: 'utf8' }).stdout.split('\n').toSorted();
+}
 
 describe.skipIf(lacks('ctest'))('a suite of ctest', { timeout: SPLIT_MS_MAX }, () => {
   it('ends as the plain run does, with one report and one log, and says how to run a failure', async () => {
@@ -83,17 +90,19 @@ describe.skipIf(lacks('ctest'))('a suite of ctest', { timeout: SPLIT_MS_MAX }, (
   });
 
   it.runIf(thorough)(
-    'says nothing of the logs that a large project sends while its tests are listed',
+    'the logs of ctest do not travel with a large project that is sent while its tests are listed',
     async () => {
       const project = projectOf(...['a', 'b', 'c', 'd'].map((name) => hooked(name)));
       project.write({ 'large.txt': 'x'.repeat(3 * MIB) });
       expect((await project.plain('ctest --test-dir checks')).code).toBe(0);
+      const logsBefore = logsThere();
       const split = await project.split('ctest --test-dir checks');
       expect(split).toMatchObject({
         executed_on: 'here, there',
         notices: [],
         changes: { conflicts: [], left_there: [] },
       });
+      expect(logsThere()).toEqual(logsBefore);
     },
   );
 

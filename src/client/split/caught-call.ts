@@ -107,10 +107,13 @@ export class CaughtCall {
   }
 
   async #reachVerdict(): Promise<Verdict> {
+    const { runner, call, here } = this.#options;
     const jobs = this.#newJobs();
-    this.#sendFilesEarly(jobs);
+    let ownFiles: readonly string[];
     let prepared: Prepared;
     try {
+      ownFiles = (await runner.ownFiles?.(call, here)) ?? [];
+      this.#sendFilesEarly(jobs, ownFiles);
       prepared = await this.#prepareSuite();
     } catch (error) {
       return this.#runWhole(whyOf(error));
@@ -119,9 +122,8 @@ export class CaughtCall {
     if (single !== null)
       this.#notices.add(`the suite ran whole on ${single.node.name}: ${single.why}`);
     const runsInPlace = single?.node.isHere === true && this.#nodes.mayRunInPlace;
-    if (runsInPlace && this.#options.runner.runWhole !== undefined)
-      return this.#runPlannedHere(prepared);
-    return this.#runParts(prepared, jobs);
+    if (runsInPlace && runner.runWhole !== undefined) return this.#runPlannedHere(prepared);
+    return this.#runParts(prepared, jobs, ownFiles);
   }
 
   #newJobs(): PartJobs {
@@ -136,7 +138,11 @@ export class CaughtCall {
     return jobs;
   }
 
-  #sendFilesEarly(jobs: PartJobs): void {
+  /**
+   * Such a job may end while a part runs in the same tree. It leaves out `ownFiles` as parts do, or
+   * it would bring home files whose removal no part brings after them.
+   */
+  #sendFilesEarly(jobs: PartJobs, ownFiles: readonly string[]): void {
     if (this.#options.spec.locks !== undefined) return;
     for (const { id, sync_bytes: bytes } of this.#nodes.explained.candidates) {
       if ((bytes ?? 0) <= EARLY_SYNC_BYTES_MIN) continue;
@@ -144,7 +150,7 @@ export class CaughtCall {
         what: 'sending files',
         text: 'true',
         live: null,
-        spec: this.#nodes.specOn(id),
+        spec: this.#nodes.specOn(id, ownFiles),
       });
       void ended.then((run) => this.#runs.push(run));
     }
@@ -186,11 +192,14 @@ export class CaughtCall {
     };
   }
 
-  async #runParts(prepared: Prepared, jobs: PartJobs): Promise<Verdict> {
+  async #runParts(
+    prepared: Prepared,
+    jobs: PartJobs,
+    ownFiles: readonly string[],
+  ): Promise<Verdict> {
     if (this.#stoppedBy !== null) return this.#cancelled();
     const { api, streams } = this.#options;
-    const specOn = ({ id }: { readonly id: string }) =>
-      this.#nodes.specOn(id, prepared.suite.ownFiles);
+    const specOn = ({ id }: { readonly id: string }) => this.#nodes.specOn(id, ownFiles);
     const parts = new Parts({ ...prepared, api, jobs, streams, specOn });
     this.#parts = parts;
     const end = await parts.run();

@@ -185,8 +185,6 @@ export interface Suite {
    * call's folder.
    */
   readonly junit?: string | undefined;
-  /** Globs of files that each part writes for itself, so that they must not travel. */
-  readonly ownFiles?: readonly string[];
 }
 
 export interface WholeRun {
@@ -213,6 +211,11 @@ export interface Runner {
   readonly lineForRouting?: string;
   /** The words that run one test here, or its unit if it has no name. */
   wordsToRunAlone(call: RunnerCall, test: TestCase): readonly string[];
+  /**
+   * Globs of files that each part writes for itself, so that they must not travel.
+   * @throws CannotSplit
+   */
+  ownFiles?(call: RunnerCall, here: ThisMachine): Promise<readonly string[]>;
   /**
    * Asks the runner for the call's settings and units. It runs no test, and changes no file.
    * @throws CannotSplit

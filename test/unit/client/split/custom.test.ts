@@ -100,18 +100,26 @@ class Project {
     writeTree(this.root, files);
   }
 
-  async resolve(): Promise<Suite> {
+  #caughtCall() {
     const call = { program: ['typed'], args: [], cwd: this.root, env: process.env };
     const silent = {
       write: () => undefined,
       announce: () => undefined,
       showProgress: () => undefined,
     };
-    const suite = await customRunner(this.#settings)?.resolve(
-      call,
-      new ChildPrograms(call, newFolder(), silent),
-    );
-    return suite ?? expect.unreachable('the settings describe a runner');
+    const runner =
+      customRunner(this.#settings) ?? expect.unreachable('the settings describe a runner');
+    return { runner, call, here: new ChildPrograms(call, newFolder(), silent) };
+  }
+
+  async resolve(): Promise<Suite> {
+    const { runner, call, here } = this.#caughtCall();
+    return runner.resolve(call, here);
+  }
+
+  async ownFiles(): Promise<readonly string[] | undefined> {
+    const { runner, call, here } = this.#caughtCall();
+    return runner.ownFiles?.(call, here);
   }
 
   /** Runs all units as one part. */
@@ -256,7 +264,7 @@ describe('the reports of [split]', () => {
       ...others,
     });
     const { suite, files, ids, read } = await project.runPart();
-    expect([[...read().ran.keys()], suite.ownFiles]).toEqual([['a', 'b'], ['old.xml']]);
+    expect([[...read().ran.keys()], await project.ownFiles()]).toEqual([['a', 'b'], ['old.xml']]);
     await suite.merge?.run([{ files, counted: ids, superseded: [] }], 0);
     const text = (name: string): string => readFileSync(join(project.root, name), 'utf8');
     expect(Object.keys(others).map(text)).toEqual(Object.values(others));

@@ -35,6 +35,7 @@ export const ctest: Runner = {
         valued: ['-R', '--tests-regex', '-I', '--tests-information', '-L', '--label-regex', JUNIT],
       })
       .with('-R', `^${literalPattern(unit)}$`, '--output-on-failure'),
+  ownFiles: () => Promise.resolve(LOG_GLOBS),
   resolve: resolveSuite,
   runWhole,
 };
@@ -73,7 +74,6 @@ async function resolveSuite(call: RunnerCall, here: ThisMachine): Promise<Suite>
       existsSync(join(folder, 'CMakeCache.txt')),
     ),
     junit: junit === undefined ? undefined : resolve(buildFolder, junit),
-    ownFiles: LOG_GLOBS,
   };
 }
 

@@ -24,7 +24,7 @@ export const CUSTOM_RUNNER = 'custom';
 /** run-units.sh puts the unit into this variable. */
 const UNIT_VARIABLE = 'mw_unit';
 
-type Parts = Pick<Suite, 'partLine' | 'read' | 'merge' | 'junit' | 'ownFiles'>;
+type Parts = Pick<Suite, 'partLine' | 'read' | 'merge' | 'junit'>;
 
 /** The line comes from the repository, and the user has not typed it. */
 export const listingNoticeOf = ({ list }: SplitSettings): string =>
@@ -47,6 +47,8 @@ export function customRunner(settings: SplitSettings): (Runner & ProjectLines) |
     runsTests: () => true,
     typedAs: ({ program, args }) => [...program, ...args],
     wordsToRunAlone: ({ env }, { unit }) => wordsOfLine(new RunLine(run).forUnit(unit), env),
+    ownFiles: async ({ cwd }, here) =>
+      junit === null ? [] : new ReportPattern(cwd, junit).ownFiles(here),
     async resolve({ cwd, env }, here) {
       const line = new RunLine(run);
       const ids = await listUnits(list, here, env);
@@ -56,9 +58,7 @@ export function customRunner(settings: SplitSettings): (Runner & ProjectLines) |
           `a second shell in \`run\` of [split] would take the unit ${quoted(changed)} apart. Pass it as an argument, as in bash -c 'cd "$1" && make' _ {}`,
         );
       const parts =
-        junit === null
-          ? byExitCodes(line)
-          : await byReports(line, new ReportPattern(cwd, junit), here);
+        junit === null ? byExitCodes(line) : byReports(line, new ReportPattern(cwd, junit));
       const units = ids.map((id) => ({ id }));
       return {
         ...parts,
@@ -91,7 +91,7 @@ function byExitCodes(line: RunLine): Parts {
  * Units run together if the line has room for several. Each has to be in a report, so none is
  * passed over unnoticed.
  */
-async function byReports(line: RunLine, pattern: ReportPattern, here: ThisMachine): Promise<Parts> {
+function byReports(line: RunLine, pattern: ReportPattern): Parts {
   const forSeveral = line.forArguments();
   const script = scriptOf(forSeveral ?? line.forVariable(UNIT_VARIABLE), pattern);
   const gathering: Merge = {
@@ -104,7 +104,6 @@ async function byReports(line: RunLine, pattern: ReportPattern, here: ThisMachin
   return {
     partLine: (ids) => (forSeveral === null ? oneByOne(script, ids) : allAtOnce(script, ids)),
     read: (files) => reportOfCases(junitFilesOf(files).flatMap(({ cases }) => cases)),
-    ownFiles: await pattern.ownFiles(here),
     ...(pattern.onlyFile === null ? { merge: gathering } : { junit: pattern.onlyFile }),
   };
 }
