@@ -199,7 +199,7 @@ it.each([
 );
 
 it.each(['bypassPermissions', 'auto'])(
-  'so it does in the mode %s, without a rule or a person',
+  'a line runs on the idle node in the mode %s, without a rule or a person',
   (mode) => expectAllOnTower({ mode }),
 );
 

@@ -156,25 +156,25 @@ const importsWhere = (isWrong: (from: string, target: string) => boolean): strin
   );
 
 describe('the subjects', () => {
-  it('are the folders of src', () => {
+  it('the subjects of the source are the folders of src', () => {
     expect(readdirSync(ROOT).toSorted()).toEqual(
       [...SUBJECTS, ...INTERFACES, 'cli.ts', 'main.ts'].toSorted(),
     );
   });
 
-  it('import only downwards, types too', () => {
+  it('the subjects of the source import only downwards, types too', () => {
     expect(importsWhere((from, target) => !mayImport(from, target))).toEqual([]);
   });
 
-  it('use each other through index.ts', () => {
+  it('the subjects of the source use each other through index.ts', () => {
     expect(importsWhere(bypassesIndex)).toEqual([]);
   });
 
-  it('have rules that import only pure code', () => {
+  it('the subjects of the source have rules that import only pure code', () => {
     expect(importsWhere((from, target) => isPure(from) && !isPure(target))).toEqual([]);
   });
 
-  it('keep the folders of the sync thread in their order', () => {
+  it('the subjects of the source keep the folders of the sync thread in their order', () => {
     const levelOf = (path: string): number =>
       under(path, 'sync') ? SYNC_THREAD.indexOf(path.split('/')[1] ?? '') : -1;
     const isWrong = (from: string, target: string): boolean =>
@@ -182,7 +182,7 @@ describe('the subjects', () => {
     expect(importsWhere(isWrong)).toEqual([]);
   });
 
-  it('use only their own packages', () => {
+  it('the subjects of the source use only their own packages', () => {
     const wrong = sources.flatMap(({ path, imports }) =>
       imports
         .filter(
@@ -195,7 +195,7 @@ describe('the subjects', () => {
     expect(wrong).toEqual([]);
   });
 
-  it("load little on the CLI's way to the daemon", () => {
+  it("the subjects of the source load little on the CLI's way to the daemon", () => {
     const loaded = new Set(['main.ts', 'cli/program.ts']);
     for (const path of loaded) {
       const source = sources.find((one) => one.path === path);
@@ -209,7 +209,7 @@ describe('the subjects', () => {
     expect(packages).toEqual(['commander', 'env-paths']);
   });
 
-  it('have no import cycles, not even of types', () => {
+  it('the subjects of the source have no import cycles, not even of types', () => {
     const graph = new Map(
       sources.map((source) => [
         source.path,
@@ -229,7 +229,7 @@ describe('the subjects', () => {
 });
 
 describe('the house rules', () => {
-  it('keeps clocks, randomness and I/O out of pure code', () => {
+  it('the source keeps clocks, randomness and I/O out of pure code', () => {
     const wrong = sources
       .filter((source) => isPure(source.path))
       .flatMap((source) =>
@@ -238,14 +238,14 @@ describe('the house rules', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('gives no file a catch-all name', () => {
+  it('the source gives no file a catch-all name', () => {
     const wrong = sources
       .map((source) => source.path.split('/').at(-1) ?? '')
       .filter((name) => BANNED_NAMES.test(name) || !/^[a-z0-9-]+(\.d)?\.tsx?$/.test(name));
     expect(wrong).toEqual([]);
   });
 
-  it('has no any, no enum, no swallowed error, nothing left for later', () => {
+  it('the source has no any, no enum, no swallowed error, nothing left for later', () => {
     const banned =
       /:\s*any\b|\bas any\b|<any>|\benum\s+[A-Z]|catch\s*(\([^)]*\))?\s*\{\s*\}|\.catch\(\(\)\s*=>\s*(\{\s*\}|undefined|null)\)|@ts-(ignore|expect-error|nocheck)/;
     const later = /\b(TODO|FIXME|XXX|HACK)\b/;
@@ -256,12 +256,12 @@ describe('the house rules', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('has shell scripts in files that shellcheck reads, not in strings', () => {
+  it('the source has shell scripts in files that shellcheck reads, not in strings', () => {
     const script = /^\s*(fi|esac|done)\b[`; ]*$|; (then|do)$/m;
     expect(sources.filter(({ code }) => script.test(code)).map(({ path }) => path)).toEqual([]);
   });
 
-  it('asks for the platform only to choose the adapter of the system, and to name it to peers', () => {
+  it('the source asks for the platform only to choose the adapter of the system, and to name it to peers', () => {
     const asking = sources.flatMap(({ path, code }) =>
       [
         ...code.matchAll(
@@ -282,12 +282,12 @@ describe('the package', () => {
     Record<string, string>
   >;
 
-  it('pins every dependency exactly', () => {
+  it('the package pins every dependency exactly', () => {
     const all = Object.entries({ ...manifest['dependencies'], ...manifest['devDependencies'] });
     expect(all.filter(([, version]) => !/^\d+\.\d+\.\d+(-beta\.\d+)?$/.test(version))).toEqual([]);
   });
 
-  it('justifies every dependency by a line in CONTRIBUTING.md', () => {
+  it('the package justifies every dependency by a line in CONTRIBUTING.md', () => {
     const text = readFileSync(join(ROOT, '../CONTRIBUTING.md'), 'utf8');
     const names = Object.keys({ ...manifest['dependencies'], ...manifest['devDependencies'] });
     expect(names.filter((name) => !text.includes(`\`${name}\``))).toEqual([]);

@@ -60,11 +60,11 @@ const filesWith = (pattern: RegExp, except: string): string[] =>
           .some((name) => new RegExp(`^src/${name.replace('*', '.*')}\\.ts$`).test(file)),
     );
 
-it('lets the daemon and the runner touch only their own files directly', () => {
+it('the source lets the daemon and the runner touch only their own files directly', () => {
   const usesFiles = /^import (?!type |\{ constants \})[^;]*'node:fs(\/promises)?';/m;
   expect(filesWith(usesFiles, Object.values(MAY_TOUCH).join(' '))).toEqual([]);
 });
 
-it.each(Object.entries(LENT))('lets few files call %s', (names, callers) => {
+it.each(Object.entries(LENT))('the source lets few files call %s', (names, callers) => {
   expect(filesWith(new RegExp(`import \\{[^}]*\\b(${names})\\b`), callers)).toEqual([]);
 });

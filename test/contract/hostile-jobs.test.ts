@@ -81,7 +81,7 @@ async function unharmed(): Promise<void> {
 }
 
 describe.runIf(thorough)("another node's attempt", () => {
-  it('is neither attached, detached, acknowledged, resized nor cancelled', async () => {
+  it("another node's attempt is neither attached, detached, acknowledged, resized nor cancelled", async () => {
     const job = await innocent();
     const link = await open();
     const key = { job: job.id, attempt: 1 };
@@ -106,7 +106,7 @@ describe.runIf(thorough)("another node's attempt", () => {
     await unharmed();
   });
 
-  it('is not shown, read or ended for a member without the role submit', async () => {
+  it("another node's attempt is not shown, read or ended for a member without the role submit", async () => {
     const job = await innocent();
     const made = await makeTestIdentity();
     const admin = await identityOf(target.home);
@@ -150,7 +150,7 @@ describe.runIf(thorough)("another node's attempt", () => {
 });
 
 describe.runIf(thorough)('its own attempts', () => {
-  it('attached at offsets beyond all bounds, on streams in use, again and again: answered, and the slot comes back', async () => {
+  it('a member that attaches at impossible offsets or on streams in use is answered, and its slot comes back', async () => {
     const link = await open();
     const job = newJob();
     const mark = `77${process.pid}21`;
@@ -185,7 +185,7 @@ describe.runIf(thorough)('its own attempts', () => {
     await unharmed();
   });
 
-  it('that are nested in each other without end hold no more than they may', async () => {
+  it('attempts that are nested in each other without end hold no more than they may', async () => {
     const link = await open();
     const mark = `77${process.pid}22`;
     const command = line(`sleep ${mark}`);
@@ -220,7 +220,7 @@ describe.runIf(thorough)('its own attempts', () => {
 });
 
 describe.runIf(thorough)('questions', () => {
-  it(`${FLOOD} of each kind, dropped or never read: the daemon answers others meanwhile, and stays small`, async () => {
+  it(`the daemon stays small and answers others under ${FLOOD} questions of each kind, dropped or never read`, async () => {
     const job = await innocent([target, 'friend']);
     await staysSmall(target, GROWTH_BYTES_MAX, async () => {
       const link = await open();
@@ -251,7 +251,7 @@ describe.runIf(thorough)('questions', () => {
     await unharmed();
   });
 
-  it('with offsets, attempts and streams that are none end in an error, or end the link', async () => {
+  it('questions with invalid offsets, attempts or streams end in an error, or end the link', async () => {
     const job = await innocent();
     const link = await open();
     const read = {
@@ -299,7 +299,7 @@ async function waitedHere(
 }
 
 describe.runIf(thorough)('answers', () => {
-  it('about jobs of others, painted, or of no date are worth nothing', async () => {
+  it('answers about jobs of others, with escape sequences or without a valid date count for nothing', async () => {
     const job = await innocent();
     const link = await open();
     const forged = (): JobRecord =>
@@ -371,7 +371,7 @@ const bytesOf = (path: string): Buffer => unlessGone(() => readFileSync(path), B
 const namesIn = (folder: string): string[] => unlessGone(() => readdirSync(folder), []);
 
 describe.runIf(thorough)('the disk', () => {
-  it('keeps what others must not see to the owner, and no name from the outside', async () => {
+  it("what others must not see on the disk is the owner's alone, and no file has a name from outside", async () => {
     const ran = await target.cli(
       'run',
       '--local',

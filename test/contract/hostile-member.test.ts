@@ -117,7 +117,7 @@ describe('what is not a message ends the link, and nothing else', () => {
     ['a NUL in a command', JSON.stringify(reserve(newJob(), line('true\0')))],
     ['a job id that is a path', JSON.stringify(reserve('../../etc/passwd', line('true')))],
     ['a lease that is none', JSON.stringify(start(newJob(), '$(touch x)', line('true')))],
-  ])('%s', async (_, text) => {
+  ])('what is no message ends only the link: %s', async (_, text) => {
     const link = await open();
     link.sendText(text);
     await link.gone();
@@ -131,14 +131,14 @@ describe('what is not a message ends the link, and nothing else', () => {
     ['a bulk frame of an unknown kind', (link) => link.bulk.send(Buffer.from([9, 0, 0, 0, 1]))],
     ['a bulk frame too short', (link) => link.bulk.send(Buffer.from([1, 0]))],
     ['two MiB on control', (link) => link.control.send('x'.repeat(2 * MIB))],
-  ])('%s', async (_, attack) => {
+  ])('what is no message ends only the link: %s', async (_, attack) => {
     const link = await open();
     attack(link);
     await link.gone();
     await unharmed();
   });
 
-  it('frames of 2 GiB and without end', async () => {
+  it('frames of 2 GiB and frames without end close only the link', async () => {
     for (const bytes of [
       frame(0x81, Buffer.alloc(1024), 2 ** 31),
       Buffer.concat([
@@ -155,7 +155,7 @@ describe('what is not a message ends the link, and nothing else', () => {
 });
 
 describe('jobs', () => {
-  it('start without a lease, twice, with another command or cwd, with streams in use: never more than was granted', async () => {
+  it('a start without a lease, twice, with another command or cwd, or on streams in use gets no more than was granted', async () => {
     const link = await open();
     const noLease = newJob();
     const twice = newJob();
@@ -354,7 +354,7 @@ describe('jobs', () => {
   });
 
   it.runIf(thorough)(
-    `${FLOOD} reservations: slots stay free, memory and log stay small`,
+    `${FLOOD} reservations leave slots free, and memory and log small`,
     async () => {
       const link = await open();
       const flood = async (count: number): Promise<void> => {
@@ -418,7 +418,7 @@ describe.runIf(thorough)('a hostile executor', () => {
     );
   };
 
-  it('refuses in words that would paint the screen: they are shown escaped', async () => {
+  it('escape sequences in the refusal of an executor are shown escaped', async () => {
     const link = await offer();
     const text = '\u001B[2J\u001B]0;owned\u0007 fine\u202E';
     const terms = { reasons: [{ code: 'denied', text }], full: false, load: idle };
@@ -433,7 +433,7 @@ describe.runIf(thorough)('a hostile executor', () => {
     await unharmed();
   });
 
-  it('sends more than it was allowed, or ends in nonsense: the outcome is unknown, and the job ends', async () => {
+  it('a job ends with an unknown outcome if its executor sends more than it may, or ends in nonsense', async () => {
     const link = await offer();
     grantAll(link);
     const job = await target.submit('true', { on: 'hostile' });
@@ -450,7 +450,7 @@ describe.runIf(thorough)('a hostile executor', () => {
     await unharmed();
   });
 
-  it('answers nothing after the start: a cancel ends the wait', async () => {
+  it('a cancel ends the wait for an executor that answers nothing after the start', async () => {
     const link = await offer();
     grantAll(link);
     const job = await target.submit('true', { on: 'hostile' });
@@ -463,7 +463,7 @@ describe.runIf(thorough)('a hostile executor', () => {
 });
 
 describe('membership and trust', () => {
-  it('forged records, absurd heartbeats, slander: nobody else changes', async () => {
+  it('forged records, absurd heartbeats and false accusations change no other member', async () => {
     const link = await open();
     const victim = (await target.row(friend))?.addresses;
     const { record } = ownRecord;
@@ -665,7 +665,7 @@ describe('membership and trust', () => {
   });
 
   it.runIf(thorough)(
-    'links that come and go, each with a message that is none: few log lines',
+    'many short links, each with an invalid message, cost few log lines',
     async () => {
       const linesBefore = target.log.split('\n').length;
       for (let links = 0; links < LINKS; links += 1) {
@@ -756,7 +756,7 @@ describe('roles', () => {
 });
 
 describe('what runs in a job', () => {
-  it('is ended where its origin asks for another attempt of that job, which waits for that', async () => {
+  it('what runs in a job is ended where its origin asks for another attempt of that job, which waits for that', async () => {
     const link = await open();
     const job = newJob();
     const mark = `77${process.pid}09`;
@@ -777,7 +777,7 @@ describe('what runs in a job', () => {
     await link.next('job.ended');
   });
 
-  it.runIf(thorough)('may look at the mesh, and steers nothing', async () => {
+  it.runIf(thorough)('what runs in a job may look at the mesh, and steers nothing', async () => {
     const cli = `${process.execPath} ${CLI} --home ${target.home}`;
     const run = async (words: string) =>
       friend.run(`${cli} ${words}`, { on: 'target', cwd: process.cwd() });
@@ -818,7 +818,7 @@ describe('crafted names of nodes', () => {
     expect(existsSync(marker('name'))).toBe(false);
   });
 
-  it('the mesh is whole after all this', async () => {
+  it('the mesh is whole after all that a hostile member has sent', async () => {
     await until('each sees the others', WAIT_MS_MAX, async () => {
       const rows = await Promise.all([target.row(friend), friend.row(target), target.row(target)]);
       return rows.every((row) => row?.state === 'alive' && row.reachable);

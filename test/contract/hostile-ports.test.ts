@@ -19,7 +19,7 @@ async function runningJob(link: HostileLink): Promise<string> {
   return job;
 }
 
-it('reaches no other server of the node, and is told of no job of another', async () => {
+it('a hostile member reaches no other server of the node, and is told of no job of another', async () => {
   let connections = 0;
   const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
   server.on('connection', () => (connections += 1));
@@ -57,7 +57,7 @@ it('reaches no other server of the node, and is told of no job of another', asyn
   expect(connections).toBe(0);
 });
 
-it('gets an answer to every way of steering, whatever the job', async () => {
+it('a hostile member gets an answer to every way of steering, whatever the job', async () => {
   const link = await hostile.open(3);
   const own = await runningJob(link);
   const steerings = [

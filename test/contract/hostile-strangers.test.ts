@@ -83,25 +83,25 @@ describe('who has no place in the mesh is refused before any method', () => {
     ['no subprotocol', 400, () => without('Sec-WebSocket-Protocol')],
     ['no WebSocket', 426, () => 'GET /meshwork HTTP/1.1\r\nHost: x\r\n\r\n'],
     ['a POST', 404, () => 'POST /api/run HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{}'],
-  ])('%s: HTTP %i', async (_, status, text) => {
+  ])('a stranger (%s) is refused with HTTP %i', async (_, status, text) => {
     expect(await statusOf(stranger, text())).toBe(status);
     await unharmed();
   });
 
-  it('no certificate: HTTP 401; TLS 1.2: no handshake; plain HTTP: no answer', async () => {
+  it('a client without a certificate gets HTTP 401, TLS 1.2 gets no handshake, and plain HTTP no answer', async () => {
     expect(await statusOf(null, upgradeText())).toBe(401);
     await expect(openTls(port, stranger, { maxVersion: 'TLSv1.2' })).rejects.toThrow();
     await unharmed();
   });
 
-  it("the target's own key, copied: HTTP 403", async () => {
+  it("a copy of the node's own key is refused with HTTP 403", async () => {
     expect(await statusOf(keysOf(target.home), upgradeText())).toBe(403);
   });
 });
 
 describe('tokens', () => {
   it.runIf(thorough)(
-    'work once, for one key, which may repeat itself; nobody else may use them',
+    'tokens work once, for one key, which may repeat itself; nobody else may use them',
     async () => {
       const node = await set.start({ name: 'inviter' });
       const [address = ''] = (await node.row(node))?.addresses ?? [];
@@ -122,7 +122,7 @@ describe('tokens', () => {
   );
 
   it.runIf(thorough)(
-    'five wrong guesses use one up: the sixth is refused, right as it is',
+    'five wrong guesses use a token up, so that the sixth is refused although it is right',
     async () => {
       const token = await tokenOf();
       for (let guess = 1; guess <= 5; guess++) {
@@ -137,7 +137,7 @@ describe('tokens', () => {
     },
   );
 
-  it('are refused when expired, unknown, for another inviter, replayed, or under another id', async () => {
+  it('tokens are refused when expired, unknown, for another inviter, replayed, or under another id', async () => {
     const short = await tokenOf(1000);
     const expiresAt = performance.now() + 1100;
     const good = await tokenOf();
@@ -202,12 +202,12 @@ describe.runIf(thorough)('malformed and huge', () => {
     ['5 KiB of JSON', () => frame(0x81, Buffer.from(JSON.stringify({ t: 'x'.repeat(5000) })))],
     ['binary', () => frame(0x82, Buffer.from('{}'))],
     ['deep nesting', () => frame(0x81, Buffer.from('['.repeat(4000)))],
-  ])('%s: closed at once', async (_, bytes) => {
+  ])('a connection that sends malformed or huge data is closed at once: %s', async (_, bytes) => {
     await afterUpgrade(bytes());
     await unharmed();
   });
 
-  it('a flood of all this costs little memory and few log lines, and honest ones still come through', async () => {
+  it('a flood of malformed connections costs little memory and few log lines, and honest ones still come through', async () => {
     const bomb = Buffer.concat(Array.from({ length: 200 }, () => frame(0x01, Buffer.from('x'))));
     const attack = async (index: number): Promise<void> => {
       try {
@@ -243,7 +243,7 @@ describe.runIf(thorough)('malformed and huge', () => {
 });
 
 describe('what lies on the disk', () => {
-  it('is for its owner alone', async () => {
+  it('what a node keeps on the disk is for its owner alone', async () => {
     const modeOf = (...path: string[]): string =>
       (statSync(join(target.home, ...path)).mode & 0o777).toString(8);
     expect(modeOf('control.sock')).toBe('600');

@@ -53,7 +53,7 @@ const treesOf = (): string[] => {
 };
 
 describe('sessions that nobody granted', () => {
-  it('without a lease, with one of another job, or of a job without files, are refused', async () => {
+  it('sessions without a lease, with one of another job, or of a job without files, are refused', async () => {
     const sent = sentOf(FILES);
     const session = await leased();
     const lease = String(session.lease);
@@ -77,20 +77,23 @@ describe('sessions that nobody granted', () => {
     await unharmed();
   });
 
-  it.runIf(thorough)('a second one of an attempt is refused, and the first goes on', async () => {
-    const session = await leased();
-    const sent = sentOf(FILES);
-    session.open(sent);
-    session.open(sent, { up: session.up + 1001 });
-    expect(await session.next('ws.failed')).toMatchObject({ code: 'busy' });
-    await session.next('ws.base');
-    await session.credit();
-    session.manifest(sent);
-    await session.next('ws.want');
-    session.packs(sent);
-    await session.next('ws.ready');
-    await unharmed();
-  });
+  it.runIf(thorough)(
+    'a second session of an attempt is refused, and the first goes on',
+    async () => {
+      const session = await leased();
+      const sent = sentOf(FILES);
+      session.open(sent);
+      session.open(sent, { up: session.up + 1001 });
+      expect(await session.next('ws.failed')).toMatchObject({ code: 'busy' });
+      await session.next('ws.base');
+      await session.credit();
+      session.manifest(sent);
+      await session.next('ws.want');
+      session.packs(sent);
+      await session.next('ws.ready');
+      await unharmed();
+    },
+  );
 
   it('nothing of other origins is fetched or dropped, nor at offsets that are none', async () => {
     const key = { job: newJob(), attempt: 1 };
@@ -138,7 +141,7 @@ describe('projects of any name', () => {
       '\u{e4}'.repeat(255),
       '.git',
       '../../../../canary',
-    ])('labelled %j stay in their folder', async (label) => {
+    ])('projects labelled %j stay in their folder', async (label) => {
     const session = await leased();
     const project = sha256(label).slice(0, 32);
     expect(await session.whole(FILES, { label, project })).toMatchObject({ t: 'ws.ready' });
@@ -161,7 +164,7 @@ describe('projects of any name', () => {
     'link/x',
     'a\0b',
     '.GIT/hooks',
-  ])('with a directory %j in it are refused', async (folder) => {
+  ])('projects with a directory %j in it are refused', async (folder) => {
     const session = await leased();
     const failed = await session.whole({ ...FILES, link: { link: 'sub' } }, { folder });
     expect(failed).toMatchObject({ t: 'ws.failed', code: 'refused' });
@@ -169,7 +172,7 @@ describe('projects of any name', () => {
   });
 
   it.each([{ folder: '../..' }, { inputs: ['/no-such-folder/file'] }, { makes: ['../../.venv'] }])(
-    'with a preparation of %j are refused',
+    'projects with a preparation of %j are refused',
     async (over) => {
       const session = await leased();
       const step = { folder: '', run: 'touch ran', tool: '', inputs: [], makes: [], ...over };
@@ -194,7 +197,7 @@ describe('manifests', () => {
       { '.git/config': '[core]\n\tfsmonitor = ./program\n' },
       { up: { link: '../..' } },
       { link: { link: 'sub' }, 'link/x': 'x' },
-    ])('with %j are refused', async (files) => {
+    ])('manifests with %j are refused', async (files) => {
     const project = sha256(JSON.stringify(files)).slice(0, 32);
     expect(await (await leased()).whole(files, { project })).toMatchObject({
       t: 'ws.failed',
@@ -203,7 +206,7 @@ describe('manifests', () => {
     await unharmed();
   });
 
-  it('write nothing through a link that an earlier one placed', async () => {
+  it('manifests write nothing through a link that an earlier one placed', async () => {
     const project = 'b'.repeat(32);
     const first = await leased();
     expect(await first.whole({ way: { link: outside() } }, { project })).toMatchObject({
@@ -220,7 +223,7 @@ describe('manifests', () => {
   });
 
   it.runIf(thorough)(
-    'beyond the quota are refused, also if one small object makes all their files',
+    'manifests beyond the quota are refused, also if one small object makes all their files',
     async () => {
       const { manifest, objects } = sentOf({
         large: { text: Buffer.alloc(4 * MIB), chunkBytes: 2 * MIB },
@@ -241,7 +244,7 @@ describe('manifests', () => {
     },
   );
 
-  it('get ignored folders back as far as their budget goes, each whole or not at all', async () => {
+  it('manifests get ignored folders back as far as their budget goes, each whole or not at all', async () => {
     const command = {
       kind: 'line',
       line: 'mkdir small large; touch small/a large/a; seq 1000 > large/b',
@@ -289,7 +292,7 @@ describe('calls of a round', () => {
     };
   }
 
-  it('with paths that leave the tree or enter .git are refused', async () => {
+  it('calls of a round with paths that leave the tree or enter .git are refused', async () => {
     const { call, root } = await taken('paths');
     const canary = join(set.folder, 'canary');
     for (const path of [
@@ -317,7 +320,7 @@ describe('calls of a round', () => {
     await unharmed();
   });
 
-  it('read, write and remove nothing through links', async () => {
+  it('calls of a round read, write and remove nothing through links', async () => {
     const { call } = await taken('links');
     const canary = join(set.folder, 'canary');
     const { mode } = statSync(canary);
@@ -347,7 +350,7 @@ describe('calls of a round', () => {
     await unharmed();
   });
 
-  it('reach no tree of another origin', async () => {
+  it('calls of a round reach no tree of another origin', async () => {
     const { channel } = await taken('others');
     const project = 'f'.repeat(32);
     const theirs = join(target.home, 'workspaces/for', friend.id, project);
@@ -374,7 +377,7 @@ describe('calls of a round', () => {
     expect(readFileSync(join(theirs, '1/app/own'), 'utf8')).toBe('of friend');
   });
 
-  it('with sizes beyond the quota or a limit, or of no known form, are answered with a fault', async () => {
+  it('calls of a round with sizes beyond the quota or a limit, or of no known form, are answered with a fault', async () => {
     const { call, channel, root } = await taken('sizes');
     expect((await call(place({ path: 'a', entry: file('x'), content: 1 }), 'x')).value).toEqual([
       true,
@@ -398,7 +401,7 @@ describe('calls of a round', () => {
 });
 
 describe('streams of files', () => {
-  it('of rubbish, out of order, after their end, or of more than was asked for end the session alone', async () => {
+  it('streams of files of rubbish, out of order, after their end, or of more than was asked for end the session alone', async () => {
     type Act = (session: HostileSession, sent: Sent) => void;
     const rubbish: readonly Act[] = [
       (session) => session.raw(Buffer.from([9, 0, 0, 0, 1, 0])),
@@ -434,27 +437,30 @@ describe('streams of files', () => {
     await unharmed();
   });
 
-  it.runIf(thorough)('beyond their credit end the link or the session alone', async () => {
-    const session = await leased();
-    session.open(sentOf(FILES), { project: 'a'.repeat(32) });
-    // The stream is open then: what comes for one that isn't is dropped.
-    await session.next('ws.base');
-    await session.credit();
-    session.raw(Buffer.alloc(8 * STREAM_CREDIT_BYTES_MAX, 1));
-    // Which comes first, more than the credit or the end of a manifest that is none, is up to how
-    // it is read.
-    const hasFailed = (): boolean => session.said().some(({ t }) => t === 'ws.failed');
-    await until(
-      'the link or the session has ended',
-      WAIT_MS_MAX,
-      () => link.closed !== null || hasFailed(),
-    );
-    await unharmed();
-  });
+  it.runIf(thorough)(
+    'streams of files beyond their credit end the link or the session alone',
+    async () => {
+      const session = await leased();
+      session.open(sentOf(FILES), { project: 'a'.repeat(32) });
+      // The stream is open then: what comes for one that isn't is dropped.
+      await session.next('ws.base');
+      await session.credit();
+      session.raw(Buffer.alloc(8 * STREAM_CREDIT_BYTES_MAX, 1));
+      // Which comes first, more than the credit or the end of a manifest that is none, is up to how
+      // it is read.
+      const hasFailed = (): boolean => session.said().some(({ t }) => t === 'ws.failed');
+      await until(
+        'the link or the session has ended',
+        WAIT_MS_MAX,
+        () => link.closed !== null || hasFailed(),
+      );
+      await unharmed();
+    },
+  );
 });
 
 describe.runIf(thorough)('expressions without end', () => {
-  it('in rules, ignore files and outputs keep nobody waiting', async () => {
+  it('endless expressions in rules, ignore files and outputs keep nobody waiting', async () => {
     const evil = `${'*a'.repeat(40)}b`;
     const files: Record<string, string> = { '.gitignore': `${evil}\n`, ['a'.repeat(250)]: 'x' };
     const session = await leased();
@@ -473,7 +479,7 @@ describe.runIf(thorough)('expressions without end', () => {
 });
 
 describe.runIf(thorough)('very many', () => {
-  it('sessions, projects and packs that are half sent leave the executor small and answering', async () => {
+  it('very many sessions, projects and packs that are half sent leave the executor small and answering', async () => {
     let rounds = 0;
     await staysSmall(target, GROWTH_BYTES_MAX, async () => {
       for (let i = 0; i < sized(150, 50); i++) {

@@ -68,7 +68,7 @@ afterAll(async () => {
 });
 
 describe('the MCP server', () => {
-  it('says who it is and how to use it', () => {
+  it('the MCP server says who it is and how to use it', () => {
     expect(session.client.getServerVersion()).toMatchObject({ name: 'meshwork' });
     const instructions = session.client.getInstructions() ?? '';
     expect(instructions.length).toBeLessThan(2048);
@@ -85,12 +85,12 @@ describe('the MCP server', () => {
     }
   });
 
-  it.runIf(thorough)('has the tools of this release and no others', async () => {
+  it.runIf(thorough)('the MCP server has the tools of this release and no others', async () => {
     const { tools } = await session.client.listTools();
     expect(tools.map(({ name }) => name).sort()).toEqual(Object.keys(ARGUMENTS).sort());
   });
 
-  it.runIf(thorough)('describes every tool within what clients show', async () => {
+  it.runIf(thorough)('the MCP server describes every tool within what clients show', async () => {
     for (const tool of (await session.client.listTools()).tools) {
       expect(tool.title, tool.name).toMatch(/\w/);
       expect(tool.description?.length, tool.name).toBeGreaterThan(100);
@@ -100,7 +100,7 @@ describe('the MCP server', () => {
     }
   });
 
-  it('takes the arguments of docs/reference/mcp.md, and no unknown ones', async () => {
+  it('the MCP server takes the arguments of docs/reference/mcp.md, and no unknown ones', async () => {
     for (const tool of (await session.client.listTools()).tools) {
       const { all, required } = ARGUMENTS[tool.name] ?? { all: [], required: [] };
       expect(Object.keys(tool.inputSchema.properties ?? {}).sort(), tool.name).toEqual(
@@ -113,7 +113,7 @@ describe('the MCP server', () => {
     }
   });
 
-  it('names no node in a schema, and shows cluster_bash from the start', async () => {
+  it('the MCP server names no node in a schema, and shows cluster_bash from the start', async () => {
     await session.call('cluster_status', {});
     const { tools } = await session.client.listTools();
     expect(JSON.stringify(tools)).not.toContain('not-in-a-schema');
@@ -121,7 +121,7 @@ describe('the MCP server', () => {
     expect(bash).toMatchObject({ _meta: { 'anthropic/alwaysLoad': true } });
   });
 
-  it('answers with the run object in the order of docs/reference/json.md, and in short as text', async () => {
+  it('the MCP server answers with the run object in the order of docs/reference/json.md, and in short as text', async () => {
     const { document, text, isError } = await session.call('cluster_bash', {
       command: 'echo out; echo err >&2; exit 3',
     });
@@ -157,13 +157,13 @@ describe('the MCP server', () => {
     });
   });
 
-  it('knows no tools but its own', async () => {
+  it('the MCP server knows no tools but its own', async () => {
     await expect(session.client.callTool({ name: 'apply', arguments: {} })).rejects.toThrow(
       'Unknown tool: apply',
     );
   });
 
-  it('has jobs as resources', async () => {
+  it('the MCP server has jobs as resources', async () => {
     const { resourceTemplates } = await session.client.listResourceTemplates();
     expect(resourceTemplates.map(({ uriTemplate }) => uriTemplate)).toEqual([
       'meshwork://jobs/{job_id}',

@@ -19,7 +19,7 @@ async function tokenOf(node: TestNode): Promise<InviteToken> {
 }
 
 describe('a token in hostile hands', () => {
-  it('never makes the inviter sign what no node would read again: it starts after it, and so do its peers', async () => {
+  it('a token in hostile hands never makes the inviter sign what no node would read again: it starts after it, and so do its peers', async () => {
     const [inviter, friend] = await set.mesh(['inviter', 'friend']);
     if (inviter === undefined || friend === undefined) throw new Error('two nodes');
     const port = await portOf(inviter);
@@ -43,21 +43,24 @@ describe('a token in hostile hands', () => {
     );
   });
 
-  it.runIf(thorough)('of the mesh that its inviter was in before opens no other mesh', async () => {
-    const [first, second] = await Promise.all([
-      set.start({ name: 'first' }),
-      set.start({ name: 'second' }),
-    ]);
-    const old = await tokenOf(second);
-    await second.join(await first.invite(true));
-    const thief = await makeTestIdentity();
-    expect((await pairRaw(await portOf(second), thief, thief, old)).reply).toMatchObject({
-      t: 'pair.refused',
-    });
-    await until(
-      'it knows both',
-      WAIT_MS_MAX,
-      async () => (await second.status()).nodes.length === 2,
-    );
-  });
+  it.runIf(thorough)(
+    'a token of the mesh that its inviter was in before opens no other mesh',
+    async () => {
+      const [first, second] = await Promise.all([
+        set.start({ name: 'first' }),
+        set.start({ name: 'second' }),
+      ]);
+      const old = await tokenOf(second);
+      await second.join(await first.invite(true));
+      const thief = await makeTestIdentity();
+      expect((await pairRaw(await portOf(second), thief, thief, old)).reply).toMatchObject({
+        t: 'pair.refused',
+      });
+      await until(
+        'it knows both',
+        WAIT_MS_MAX,
+        async () => (await second.status()).nodes.length === 2,
+      );
+    },
+  );
 });

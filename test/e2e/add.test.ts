@@ -49,7 +49,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
   const made = machineAndNode(false);
 
   it.runIf(thorough).each(['-oProxyCommand=touch /tmp/x', 'a b', 'ada@-l', '\u001B[2J'])(
-    'refuses %j as a host',
+    '`add` refuses %j as a host',
     async (host) => {
       const ran = await made.desk.run(['add', '--', host]);
       expect(ran.stderr.toString()).toMatch(
@@ -59,13 +59,13 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     },
   );
 
-  it('refuses a name that the mesh has, before anything is done', async () => {
+  it('`add` refuses a name that the mesh has, before anything is done', async () => {
     const ran = await made.desk.run(['add', 'box', '--name', 'desk']);
     expect(ran.stderr.toString()).toMatch(/has a node of the name desk already.*--name/);
     expect(readdirSync(made.box.home)).toEqual([]);
   });
 
-  it('refuses a name that no node can have, before anything is done', async () => {
+  it('`add` refuses a name that no node can have, before anything is done', async () => {
     const ran = await made.desk.run(['add', 'box', '--name', 'Bad Name']);
     expect(ran.stderr.toString()).toMatch(
       /--name Bad Name: give 1 to 63 of .*nothing was changed \[bad_argument\]/,
@@ -73,7 +73,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     expect(readdirSync(made.box.home)).toEqual([]);
   });
 
-  it('leaves no connection behind where it is ended from outside', async () => {
+  it('`add` leaves no connection behind where it is ended from outside', async () => {
     const bin = join(made.box.folder, 'waiting');
     const pid = join(bin, 'pid');
     writeScript(join(bin, 'ssh'), `echo $$ > '${pid}'`, 'exec sleep 60');
@@ -92,7 +92,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     ['copied', 'SIGTERM', 143],
   ] as const;
   it.each(SIGNALS)(
-    'undoes what was done where a signal comes after it said "%s"',
+    '`add` undoes what was done where a signal comes after it said "%s"',
     async (step, signal, code) => {
       const before = (await made.desk.status()).nodes.length;
       const adding = made.desk.start(['add', 'box', '--name', 'box'], { ownGroup: true });
@@ -117,7 +117,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     },
   );
 
-  it.runIf(thorough)('leaves a member of another mesh as it is', async () => {
+  it.runIf(thorough)('`add` leaves a member of another mesh as it is', async () => {
     const { box } = made;
     const other = await TestMesh.start(['tower', 'attic'], { env: { tower: { PATH: box.path } } });
     try {
@@ -140,7 +140,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     }
   });
 
-  it('says why ssh does not let it in', async () => {
+  it('`add` says why ssh does not let it in', async () => {
     made.box.configure(['PubkeyAuthentication no']);
     const ran = await made.desk.run(['add', 'box']);
     made.box.configure();
@@ -150,7 +150,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
   });
 
   it.runIf(thorough)(
-    'takes everything back where a step fails, and leaves what was there',
+    '`add` takes everything back where a step fails, and leaves what was there',
     async () => {
       writeTree(made.box.home, {
         '.local/share/meshwork/config.toml': 'nonsense = 1\n',
@@ -166,7 +166,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
   );
 
   it.runIf(thorough)(
-    'makes the machine a node that runs commands, linked at its port, also from another platform',
+    '`add` makes the machine a node that runs commands, linked at its port, also from another platform',
     async () => {
       const installed = join(made.mesh.root, 'installed');
       copyPackage('.', installed);
@@ -196,14 +196,17 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     },
   );
 
-  it.runIf(thorough && process.platform === 'linux')('has given that node terminals', async () => {
-    const line = `'${process.execPath}' '${CLI}' --home '${made.desk.home}' run --on box -- tty`;
-    const ran = await startProgram('script', ['-qec', line, '/dev/null'], { input: 'pipe' }).done;
-    expect(ran.stdout.toString()).toContain('/dev/pts/');
-  });
+  it.runIf(thorough && process.platform === 'linux')(
+    'a node that `add` has made can give terminals',
+    async () => {
+      const line = `'${process.execPath}' '${CLI}' --home '${made.desk.home}' run --on box -- tty`;
+      const ran = await startProgram('script', ['-qec', line, '/dev/null'], { input: 'pipe' }).done;
+      expect(ran.stdout.toString()).toContain('/dev/pts/');
+    },
+  );
 
   it.runIf(thorough)(
-    'brings its own build to a machine that is a node already, whose jobs run on',
+    '`add` brings its own build to a machine that is a node already, whose jobs run on',
     async () => {
       const { box, desk } = made;
       const program = join(box.home, '.local/lib/meshwork/dist/cli.js');
@@ -230,7 +233,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
   );
 
   it.runIf(thorough)(
-    'leaves the build of a node in place if the new one cannot run a job with files',
+    '`add` leaves the build of a node in place if the new one cannot run a job with files',
     async () => {
       const { box, desk, mesh } = made;
       const broken = join(mesh.root, 'broken');
@@ -250,7 +253,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
   );
 
   it.runIf(thorough)(
-    'has told that node which folders it made, so that `uninstall` there removes them',
+    '`add` tells a node which folders it made, so that `uninstall` there removes them',
     async () => {
       const { home } = made.box;
       const ran = await startProgram(join(home, '.local/bin/meshwork'), ['uninstall', '--yes'], {
@@ -284,7 +287,7 @@ describe.skipIf(!thorough || lacks('sshd', 'network namespaces'))(
       box.configure([`IdentityAgent ${socket}`]);
     }
 
-    it('says each step, links through ssh, and tells that this needs the agent', async () => {
+    it('`add` of a machine that only ssh reaches says each step, links through ssh, and tells that this needs the agent', async () => {
       await giveKeyToAgent(made.box);
       const ran = await made.desk.run(['add', 'box', '--name', 'box']);
       expect(ran.stderr.toString()).toMatch(
@@ -298,7 +301,7 @@ describe.skipIf(!thorough || lacks('sshd', 'network namespaces'))(
       expect((await made.desk.run(['run', '--on', 'box', '--', 'exit 7'])).code).toBe(7);
     });
 
-    it('needs no agent with a key of its own, which may only link', async () => {
+    it('`add` of a machine that only ssh reaches needs no agent with a key of its own, which may only link', async () => {
       const { box, desk } = made;
       await desk.must(['revoke', 'box']);
       await startProgram('ssh', ['box', '~/.local/bin/meshwork leave'], { env: { PATH: box.path } })

@@ -55,7 +55,7 @@ const isListedAs = (state: string): Promise<void> =>
     .toMatch(new RegExp(` ${state} .*echo begun`));
 
 describe('attach', () => {
-  it.runIf(thorough)('says so if there is no such job', async () => {
+  it.runIf(thorough)('`attach` says so if there is no such job', async () => {
     expect((await mesh.node('sofa').run(['attach'])).stderr.toString()).toContain('no job runs');
     expect((await mesh.node('sofa').run(['attach', 'ZZZZ'])).stderr.toString()).toContain(
       'knows a job ZZZZ',
@@ -63,7 +63,7 @@ describe('attach', () => {
   });
 
   it.runIf(thorough).each(['attach', 'cancel', 'wait', 'logs', 'diff', 'apply'])(
-    'says that the id is empty in `%s ""`',
+    '`attach` says that the id is empty in `%s ""`',
     async (command) => {
       expect((await mesh.node('sofa').run([command, ''])).stderr.toString()).toContain(
         'the id of the job is empty',
@@ -72,7 +72,7 @@ describe('attach', () => {
   );
 
   it.runIf(thorough)(
-    'is named at a terminal when a job goes to the background, and `run` when `shell` gets a command',
+    '`attach` is named at a terminal when a job goes to the background, and `run` when `shell` gets a command',
     async () => {
       const tmux = await terminalAt('desk');
       tmux.enter('./mw shell tower ls; ./mw run --background -- true');
@@ -83,7 +83,7 @@ describe('attach', () => {
   );
 
   it.runIf(thorough)(
-    'joins an editor from a third node, leaves it, and comes back from its executor',
+    '`attach` joins an editor from a third node, leaves it, and comes back from its executor',
     async () => {
       writeFileSync(join(cwd, 'note.txt'), 'first line\n');
       const job = await inBackground(['--tty'], `exec ${VIM} note.txt`);
@@ -115,7 +115,7 @@ describe('attach', () => {
   );
 
   it.runIf(thorough)(
-    'shows output from now on or from the start, types a piped stdin, and outlasts a restart of the executor',
+    '`attach` shows output from now on or from the start, types a piped stdin, and outlasts a restart of the executor',
     async () => {
       const job = await inBackground(
         ['--tty'],
@@ -141,7 +141,7 @@ describe('attach', () => {
     },
   );
 
-  it('shares a job in the foreground, whose terminal gets its own size again', async () => {
+  it('`attach` shares a job in the foreground, whose terminal gets its own size again', async () => {
     const desk = await terminalAt('desk');
     desk.enter(`./mw run --on tower -- 'echo ready; while read a; do echo $a $(stty size); done'`);
     await desk.shows(/\nready/);
@@ -161,7 +161,7 @@ describe('attach', () => {
   });
 
   it.runIf(thorough)(
-    'gives no keys to a node that may not run commands there, nor to a job',
+    '`attach` gives no keys to a node that may not run commands there, nor to a job',
     async () => {
       const job = await inBackground(['--tty'], 'echo ready; read a; echo got $a', 'desk');
       await hasWritten(job, 'ready');
@@ -181,7 +181,7 @@ describe('attach', () => {
   );
 
   it.runIf(thorough)(
-    'comes back to a shell that was left, where Ctrl-Z belongs to that shell',
+    '`attach` comes back to a shell that was left, where Ctrl-Z belongs to that shell',
     async () => {
       const tmux = await terminalAt('desk');
       tmux.enter('./mw shell tower');
@@ -209,7 +209,7 @@ describe('Ctrl-Z', () => {
     ['a terminal', `./mw run --on tower -- ${COUNT}`],
     ['a terminal of a Mac', `./mw run --on sofa -- ${COUNT}`],
     ['pipes', `./mw run --on tower -- ${COUNT} | cat`],
-  ])('stops a command with %s, and bg and fg go on', async (_kind, line) => {
+  ])('Ctrl-Z stops a command with %s, and bg and fg go on', async (_kind, line) => {
     const tmux = await terminalAt('desk');
     tmux.enter(`set -o pipefail; ${line}`);
     await tmux.shows(/\nbegun/);
@@ -234,22 +234,25 @@ describe('Ctrl-Z', () => {
   it.each([
     ['an editor', `${VIM} note.txt`, /^first line *\n~/, [':q', 'Enter']],
     ['top', 'top', /PID +USER/, ['q']],
-  ])('gives the screen of %s back, and fg shows it again', async (_kind, line, screen, quit) => {
-    writeFileSync(join(cwd, 'note.txt'), 'first line\n');
-    const tmux = await terminalAt('desk');
-    tmux.enter(`./mw run --on tower -- ${line}`);
-    await tmux.shows(screen);
-    tmux.press('C-z');
-    await tmux.shows(/Stopped[^]*here\$$/);
-    expect(tmux.isFullScreen).toBe(false);
-    tmux.enter('clear; fg; echo code $?');
-    await tmux.shows(/^(?![^]*Stopped)/);
-    await tmux.shows(screen);
-    tmux.press(...quit);
-    await tmux.shows(/code 0/);
-  });
+  ])(
+    'Ctrl-Z gives the screen of %s back, and fg shows it again',
+    async (_kind, line, screen, quit) => {
+      writeFileSync(join(cwd, 'note.txt'), 'first line\n');
+      const tmux = await terminalAt('desk');
+      tmux.enter(`./mw run --on tower -- ${line}`);
+      await tmux.shows(screen);
+      tmux.press('C-z');
+      await tmux.shows(/Stopped[^]*here\$$/);
+      expect(tmux.isFullScreen).toBe(false);
+      tmux.enter('clear; fg; echo code $?');
+      await tmux.shows(/^(?![^]*Stopped)/);
+      await tmux.shows(screen);
+      tmux.press(...quit);
+      await tmux.shows(/code 0/);
+    },
+  );
 
-  it('leaves a stopped job to `cancel`', async () => {
+  it('Ctrl-Z leaves a stopped job to `cancel`', async () => {
     const tmux = await terminalAt('desk');
     tmux.enter(
       `./mw run --no-tty --on tower -- 'echo $$ > pid; echo job $MESHWORK_JOB_ID; exec sleep 600'`,
@@ -264,7 +267,7 @@ describe('Ctrl-Z', () => {
   });
 
   it.runIf(thorough)(
-    'lets `cancel` end a job whose last output waits for its stopped client',
+    'Ctrl-Z lets `cancel` end a job whose last output waits for its stopped client',
     async () => {
       // This is more than the daemon here takes for its client, and little enough to have left the
       // runner.

@@ -63,7 +63,7 @@ test.runIf(thorough)(
   },
 );
 
-test('where there is no log, the exit code is 125', async () => {
+test('`audit verify` exits with 125 where there is no log', async () => {
   const ran = await run(mesh.folder('empty'), ['audit', 'verify']);
   expect([ran.code, ran.stderr.toString()]).toEqual([
     125,

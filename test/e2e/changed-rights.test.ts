@@ -53,7 +53,7 @@ const answerAt = (port: number): Promise<string> =>
   text(connect(port, '127.0.0.1')).catch((error: NodeJS.ErrnoException) => error.code ?? '');
 
 describe('the audit log', () => {
-  it('has the words and whole paths of cp in both directions', async () => {
+  it('the audit log has the words and whole paths of cp in both directions', async () => {
     const folder = join(cwd, ...Array.from({ length: 4 }, () => 'long'.repeat(40)));
     mkdirSync(folder, { recursive: true });
     writeFileSync(join(cwd, 'notes'), 'mine');
@@ -70,7 +70,7 @@ describe('the audit log', () => {
     });
   });
 
-  it('names a shell', async () => {
+  it('the audit log names a shell', async () => {
     await desk.must(['shell', 'tower', '--no-sync'], { cwd, input: 'exit\n' });
     expect(lastStart()).toMatchObject({
       asked: 'shell',
@@ -84,7 +84,7 @@ describe('the audit log', () => {
     ['another script', { command: argv('sh', '-c', `${COPY_ARGV[2]}\necho really`, 'sh', 'true') }],
     ['the script of cp with other words', { command: argv(...COPY_ARGV, 'echo', 'really') }],
     ['a group', { group: { commands: [argv('echo', 'really')], halts: false } }],
-  ])('shows what really ran if a job that says it is cp runs %s', async (_, more) => {
+  ])('the audit log shows what really ran if a job that says it is cp runs %s', async (_, more) => {
     const spec = lineSpec('cp a tower:', {
       cwd,
       target: { kind: 'node', node: 'tower' },
@@ -102,7 +102,7 @@ describe('the audit log', () => {
 describe('a node that stops taking jobs', () => {
   let byHand: number;
 
-  it('has logged ports open by its words, and the port that it has opened', async () => {
+  it('the audit log has `ports open` by its words, and the port that it has opened', async () => {
     const { opened } = (await desk.json(['ports', 'open', `tower:${serverPort}`])) as {
       opened: [{ port: number }];
     };
@@ -115,7 +115,7 @@ describe('a node that stops taking jobs', () => {
     expect(audited().at(-1)).toMatchObject({ event: 'port', port: serverPort, outcome: 'opened' });
   });
 
-  it('closes that port and those of running jobs, ends a shell, and lets other jobs go on', async () => {
+  it('a node that stops taking jobs closes open ports and those of running jobs, ends a shell, and lets other jobs go on', async () => {
     const program = `require('net').createServer((client) => client.end('job')).listen(0, '127.0.0.1')`;
     const words = ['run', '--on', 'tower', '--background', '--', process.execPath, '-e', program];
     const job = (await desk.must(words, { cwd })).trim();
@@ -156,7 +156,7 @@ describe('a node that stops taking jobs', () => {
   }
 
   it.each(['deny = ["psql"]', 'mode = "off"'])(
-    'closes a port of ports open with %s',
+    'a node that stops taking jobs closes a port of ports open with %s',
     async (settings) => {
       const port = await reopened();
       await restartWith(settings);
@@ -165,7 +165,7 @@ describe('a node that stops taking jobs', () => {
     },
   );
 
-  it('closes a port of ports open when the other node is revoked', async () => {
+  it('a node that stops taking jobs closes a port of ports open when the other node is revoked', async () => {
     const port = await reopened();
     await desk.must(['promote', 'tower']);
     await until('tower may revoke', async () => (await tower.run(['revoke', 'desk'])).code === 0);

@@ -66,7 +66,7 @@ async function startTree(what: Tree, flags: readonly string[] = []): Promise<Run
 }
 
 describe.runIf(thorough)('a time limit', () => {
-  it('ends `sleep & wait` with 124, says so, and leaves nothing', async () => {
+  it('a time limit ends `sleep & wait` with 124, says so, and leaves nothing', async () => {
     const what = tree();
     const ran = await startJob(`${what.words} & wait`, ['--timeout', '2s']).done;
     expect(ran.code).toBe(124);
@@ -74,7 +74,7 @@ describe.runIf(thorough)('a time limit', () => {
     await gone(what);
   });
 
-  it.runIf(thorough)('ends a tree that fled and ignores TERM', async () => {
+  it.runIf(thorough)('a time limit ends a tree that fled and ignores TERM', async () => {
     const what = tree('deaf');
     const running = startJob(what.line, ['--timeout', `${PATIENT_LIMIT_S}s`]);
     await until('the whole tree runs', () => living(what) === 3);
@@ -84,7 +84,7 @@ describe.runIf(thorough)('a time limit', () => {
     await gone(what);
   });
 
-  it('is not reached by a command that ends before it', async () => {
+  it('a time limit is not reached by a command that ends before it', async () => {
     expect((await startJob('exit 4', ['--timeout', '30s']).done).code).toBe(4);
   });
 });
@@ -99,7 +99,7 @@ describe('a signal to the CLI', () => {
       ] as const,
       1,
     ),
-  )('%s ends with %i after the tree is gone', async (signal, code) => {
+  )('the signal %s ends the CLI with %i after the tree is gone', async (signal, code) => {
     const what = tree(signal === 'SIGINT' ? 'deaf' : 'dies');
     const running = await startTree(what);
     running.child.kill(signal);
@@ -137,23 +137,26 @@ describe('a signal to the CLI', () => {
     await gone(what);
   });
 
-  it.runIf(thorough)('with --json prints the run object all the same', async () => {
-    const what = tree();
-    const running = await startTree(what, ['--json']);
-    running.child.kill('SIGINT');
-    const ran = await running.done;
-    expect(ran.code).toBe(130);
-    expect(JSON.parse(ran.stdout.toString())).toMatchObject({
-      reason: 'cancelled',
-      return_code: 130,
-      stdout: 'up\n',
-    });
-    await gone(what);
-  });
+  it.runIf(thorough)(
+    'a run with --json prints the run object although a signal ends it',
+    async () => {
+      const what = tree();
+      const running = await startTree(what, ['--json']);
+      running.child.kill('SIGINT');
+      const ran = await running.done;
+      expect(ran.code).toBe(130);
+      expect(JSON.parse(ran.stdout.toString())).toMatchObject({
+        reason: 'cancelled',
+        return_code: 130,
+        stdout: 'up\n',
+      });
+      await gone(what);
+    },
+  );
 });
 
 describe.runIf(thorough)('what a command leaves running', () => {
-  it('is ended when the command exits, and counted', async () => {
+  it('what a command leaves running is ended when the command exits, and counted', async () => {
     const what = tree();
     const running = startJob(
       `setsid ${what.words} >/dev/null 2>&1 & ${what.words} & echo out; exit 3`,
@@ -183,7 +186,7 @@ describe.runIf(thorough)('a node that goes', () => {
   });
 
   it.runIf(thorough)(
-    'SIGKILL of the executing daemon: the origin says so; the next one has the tree, deaf as it is, and ends it',
+    'the origin reports a killed executor, whose next daemon ends a tree that ignores TERM',
     async () => {
       const what = tree('deaf');
       const running = await startTree(what);

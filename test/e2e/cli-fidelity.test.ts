@@ -105,26 +105,32 @@ const LINES: Readonly<Record<string, string>> = {
 };
 
 describe.runIf(thorough)('a shell line on a peer is as it is here', () => {
-  it.each(someOf(Object.entries(LINES), 8))('%s', async (_, line) => {
-    // One after the other: some write the same files.
-    const local = await here(line);
-    expect(seen(await onPeer([line]))).toEqual(seen(local));
-  });
+  it.each(someOf(Object.entries(LINES), 8))(
+    'a shell line does on a peer what it does here: %s',
+    async (_, line) => {
+      // One after the other: some write the same files.
+      const local = await here(line);
+      expect(seen(await onPeer([line]))).toEqual(seen(local));
+    },
+  );
 
   it('128 + n is reported for the signal and nothing is added to stderr', async () => {
     const ran = await onPeer(['kill -TERM $$']);
     expect(seen(ran)).toEqual({ code: 143, stdout: '', stderr: '' });
   });
 
-  it.each(someOf(['0', '022', '027', '077', '0777'], 2))('umask %s', async (umask) => {
-    const ask = 'umask; f=$(mktemp -u sub/u.XXXXXX); : > "$f"; stat -c %a "$f"; rm -f "$f"';
-    const command = ['bash', '-c', `umask ${umask}; exec "$@"`, 'bash', process.execPath, CLI];
-    const words = ['--home', mesh.node('origin').home, 'run', '--on', 'peer', '--', ask];
-    const remote = await startProgram(command[0] ?? '', [...command.slice(1), ...words], {
-      cwd: folder,
-    }).done;
-    expect(seen(remote)).toEqual(seen(await here(`umask ${umask}; ${ask}`)));
-  });
+  it.each(someOf(['0', '022', '027', '077', '0777'], 2))(
+    'a command on a peer gets the umask %s',
+    async (umask) => {
+      const ask = 'umask; f=$(mktemp -u sub/u.XXXXXX); : > "$f"; stat -c %a "$f"; rm -f "$f"';
+      const command = ['bash', '-c', `umask ${umask}; exec "$@"`, 'bash', process.execPath, CLI];
+      const words = ['--home', mesh.node('origin').home, 'run', '--on', 'peer', '--', ask];
+      const remote = await startProgram(command[0] ?? '', [...command.slice(1), ...words], {
+        cwd: folder,
+      }).done;
+      expect(seen(remote)).toEqual(seen(await here(`umask ${umask}; ${ask}`)));
+    },
+  );
 });
 
 const ARGVS: Readonly<Record<string, readonly string[]>> = {
@@ -185,7 +191,7 @@ describe.runIf(thorough)('arguments are bytes', () => {
       ],
       3,
     ),
-  )('%s', async (_, words, local) => {
+  )('arguments reach a command on a peer as the same bytes: %s', async (_, words, local) => {
     const remote = await here(`${own()} ${words}`);
     expect(remote.stderr.toString()).toBe('');
     expect(seen(remote)).toEqual(seen(await here(local)));
@@ -193,16 +199,19 @@ describe.runIf(thorough)('arguments are bytes', () => {
 });
 
 describe.runIf(thorough)('an argv on a peer is seen by no shell', () => {
-  it.each(someOf(Object.entries(ARGVS), 4))('%s', async (_, words) => {
-    const remote = await onPeer(['./args.sh', ...words]);
-    const local = await startProgram('./args.sh', words, { cwd: folder }).done;
-    expect(seen(remote)).toEqual(seen(local));
-    expect(remote.stdout.toString()).toBe(
-      `${words.map((word) => `[${word}]`).join('')}${words.length}\n`,
-    );
-  });
+  it.each(someOf(Object.entries(ARGVS), 4))(
+    'no shell sees an argv on a peer: %s',
+    async (_, words) => {
+      const remote = await onPeer(['./args.sh', ...words]);
+      const local = await startProgram('./args.sh', words, { cwd: folder }).done;
+      expect(seen(remote)).toEqual(seen(local));
+      expect(remote.stdout.toString()).toBe(
+        `${words.map((word) => `[${word}]`).join('')}${words.length}\n`,
+      );
+    },
+  );
 
-  it('gives 127 for a program that is not there and 126 for one that cannot be run', async () => {
+  it('an argv on a peer gives 127 for a program that is not there and 126 for one that cannot be run', async () => {
     const missing = await onPeer(['./no-such-program', 'x']);
     expect(missing.code).toBe(127);
     expect(missing.stderr.toString()).toContain('no-such-program');
@@ -211,7 +220,7 @@ describe.runIf(thorough)('an argv on a peer is seen by no shell', () => {
     expect(plain.stderr.toString()).toContain('not-executable');
   });
 
-  it('passes thousands of arguments', async () => {
+  it('an argv on a peer passes thousands of arguments', async () => {
     const words = Array.from({ length: 6000 }, (_, index) => `argument ${index}`);
     const ran = await onPeer(['./args.sh', ...words]);
     expect(ran.stdout.toString().endsWith(`[argument 5999]6000\n`)).toBe(true);
@@ -231,14 +240,14 @@ describe.runIf(thorough)('the environment and the directory', () => {
     NODE_ENV: 'production',
   };
 
-  it('passes on LANG, LC_*, TZ, TERM, CI and NODE_ENV, also in an argv', async () => {
+  it('`run` passes on LANG, LC_*, TZ, TERM, CI and NODE_ENV, also in an argv', async () => {
     expect(seen(await onPeer([ENV_LINE], { env: ENV }))).toEqual(
       seen(await here(ENV_LINE, { env: ENV })),
     );
     expect((await onPeer(['printenv', 'TZ'], { env: ENV })).stdout.toString()).toBe('Asia/Tokyo\n');
   });
 
-  it('passes on what its shell has, but secrets only where --env names them', async () => {
+  it('`run` passes on what its shell has, but secrets only where --env names them', async () => {
     const env = { SECRET_OF_MINE: 'x y', NAMED: 'from here', MESHWORK_DEBUG: '0' };
     const plain = await onPeer(['echo "[$SECRET_OF_MINE][$NAMED][$GIVEN]"'], { env });
     expect(plain.stdout.toString()).toBe('[][from here][]\n');
@@ -255,19 +264,19 @@ describe.runIf(thorough)('the environment and the directory', () => {
     expect(named.stdout.toString()).toBe("[][from here][a 'b' = $c][]\n");
   });
 
-  it("sets the job's id, where its node is at home, and no other variable of its own", async () => {
+  it("`run` sets the job's id, where its node is at home, and no other variable of its own", async () => {
     const ran = await onPeer(['env | grep ^MESHWORK_ | cut -d= -f1 | sort']);
     expect(ran.stdout.toString()).toBe('MESHWORK_HOME\nMESHWORK_JOB_ID\n');
   });
 
-  it('runs in --cwd, relative to here', async () => {
+  it('`run` runs in --cwd, relative to here', async () => {
     expect((await onPeer(['pwd'], { flags: ['--cwd', 'sub'] })).stdout.toString()).toBe(
       `${join(folder, 'sub')}\n`,
     );
     expect((await onPeer(['pwd'], { flags: ['--cwd', '/'] })).stdout.toString()).toBe('/\n');
   });
 
-  it('refuses a directory that is not there, before anything runs', async () => {
+  it('`run` refuses a directory that is not there, before anything runs', async () => {
     const ran = await onPeer(['touch ran'], { flags: ['--cwd', 'gone'] });
     expect(ran.code).toBe(125);
     expect(ran.stderr.toString()).toMatch(/cwd_missing/);
@@ -284,20 +293,20 @@ describe.runIf(thorough)('stdin', () => {
     return whole;
   };
 
-  it('arrives whole: 50 MB with equal hashes', async () => {
+  it('stdin arrives whole: 50 MB with equal hashes', async () => {
     const input = bulk();
     const ran = await onPeer(['sha256sum'], { input });
     expect(ran.stderr.toString()).toBe('');
     expect(ran.stdout.toString()).toBe(`${createHash('sha256').update(input).digest('hex')}  -\n`);
   });
 
-  it('is echoed whole, in and out at once', async () => {
+  it('stdin is echoed whole, in and out at once', async () => {
     const input = bulk().subarray(0, 8_000_000);
     const ran = await onPeer(['cat'], { input });
     expect(ran.stdout.equals(input)).toBe(true);
   });
 
-  it('goes to whoever reads first, line by line, while it is open', async () => {
+  it('stdin goes to whoever reads first, line by line, while it is open', async () => {
     const running = mesh
       .node('origin')
       .start(['run', '--on', 'peer', '--', 'while read -r l; do echo "<$l>"; done'], {
@@ -310,7 +319,7 @@ describe.runIf(thorough)('stdin', () => {
     expect((await running.done).stdout.toString()).toBe('<one>\n<two>\n');
   });
 
-  it('is /dev/null if it is that here, and a pipe if it is an empty pipe here', async () => {
+  it('stdin is /dev/null if it is that here, and a pipe if it is an empty pipe here', async () => {
     const kind = [
       'if [ /dev/stdin -ef /dev/null ]; then echo null; elif [ ! -c /dev/stdin ]; then echo pipe; fi; cat',
     ];
@@ -323,21 +332,21 @@ describe.runIf(thorough)('stdin', () => {
     });
   });
 
-  it('may be left unread: the command ends all the same', async () => {
+  it('stdin may be left unread: the command ends all the same', async () => {
     expect((await onPeer(['exit 6'], { input: bulk().subarray(0, 5_000_000) })).code).toBe(6);
     expect(
       (await onPeer(['head -c 3'], { input: bulk().subarray(0, 5_000_000) })).stdout.length,
     ).toBe(3);
   });
 
-  it('may be left open by the caller: a command that reads none ends', async () => {
+  it('stdin may be left open by the caller: a command that reads none ends', async () => {
     const running = mesh
       .node('origin')
       .start(['run', '--on', 'peer', '--', 'echo done'], { input: 'pipe' });
     expect(seen(await running.done)).toEqual({ code: 0, stdout: 'done\n', stderr: '' });
   });
 
-  it('may be a file, or a directory that cannot be read', async () => {
+  it('stdin may be a file, or a directory that cannot be read', async () => {
     const words = [
       process.execPath,
       CLI,
@@ -361,7 +370,7 @@ describe.runIf(thorough)('stdin', () => {
     expect(none.stdout.toString().trim()).toBe('0');
   });
 
-  it('that is closed is an empty one', async () => {
+  it('stdin that is closed is an empty one', async () => {
     const line = `"$@" <&-`;
     const words = [
       process.execPath,
@@ -386,7 +395,7 @@ describe.runIf(thorough)('much output', () => {
   const DAEMON_GROWTH_BYTES_MAX = 100 * MB;
   const LINE = "yes 'The quick brown fox jumps over the lazy dog 0123456789' | head -c 200000000";
 
-  it('200 MB arrive whole while the CLI and both daemons stay small', async () => {
+  it('200 MB of output arrive whole while the CLI and both daemons stay small', async () => {
     const daemons = mesh.nodes.flatMap(({ pid }) => (pid === null ? [] : [pid]));
     const before = daemons.map((pid) => memoryBytes(pid, 'VmRSS'));
     const running = spawn(
@@ -511,13 +520,13 @@ describe.runIf(thorough)('much output', () => {
 });
 
 describe.runIf(thorough)('a long command', () => {
-  it('of 100 KB runs as it is', async () => {
+  it('a command of 100 KB runs as it is', async () => {
     const text = 'x'.repeat(100_000);
     const ran = await onPeer([`printf %s '${text}' | wc -c`]);
     expect(seen(ran)).toEqual({ code: 0, stdout: '100000\n', stderr: '' });
   });
 
-  it('too long for any shell is refused with its reason', async () => {
+  it('a command too long for any shell is refused with its reason', async () => {
     const home = mesh.node('origin').home;
     // More than execve takes in one word comes from a file, as no caller could pass it either.
     const script = `const c = 'echo ' + 'x'.repeat(125000); const r = require('child_process').spawnSync(process.execPath, [${JSON.stringify(CLI)}, '--home', ${JSON.stringify(home)}, 'run', '--on', 'peer', '--', c]); console.log(r.status, String(r.stderr))`;

@@ -50,7 +50,7 @@ const waitFile = (name: string): string =>
 const allow = (name: string): Promise<Ran> => startProgram('touch', [join(folder, name)]).done;
 
 describe.runIf(thorough)('a background job', () => {
-  it('prints its id alone, goes on without its client, and is known to every node', async () => {
+  it('a background job prints its id alone, goes on without its client, and is known to every node', async () => {
     const id = await background(
       `echo begun; echo odd >&2; ${waitFile('go-on')}; echo done; exit 7`,
       '--on',
@@ -94,7 +94,7 @@ describe.runIf(thorough)('a background job', () => {
     expect((await Promise.all(waited)).map(({ code }) => code)).toEqual([7, 7, 7]);
   });
 
-  it('that the named node refuses is refused at once: no id, the reason, and 125', async () => {
+  it('a background job that the named node refuses is refused at once: no id, the reason, and 125', async () => {
     const flags = ['--background', '--on', 'peer', '--need', 'tool:no-such-tool'];
     const ran = await cli('origin', ['run', ...flags, '--', 'true']);
     expect({ code: ran.code, out: ran.stdout.toString() }).toEqual({ code: 125, out: '' });
@@ -108,7 +108,7 @@ describe.runIf(thorough)('a background job', () => {
     expect(json.code).toBe(125);
   });
 
-  it('with --json is the unfinished run object, and says what to call', async () => {
+  it('a background job with --json is the unfinished run object, and says what to call', async () => {
     const line = `echo out; echo err >&2; ${waitFile('was-told')}; exit 4`;
     const text = await must('origin', ['run', '--background', '--json', '--', line]);
     const begun = JSON.parse(text) as { job_id: string };
@@ -127,7 +127,7 @@ describe.runIf(thorough)('a background job', () => {
     });
   });
 
-  it('has an empty stdin', async () => {
+  it('a background job has an empty stdin', async () => {
     const ran = await cli('origin', ['run', '--background', '--', 'cat; echo end'], 'not for it\n');
     const id = ran.stdout.toString().trim();
     expect((await cli('origin', ['wait', id])).code).toBe(0);
@@ -136,7 +136,7 @@ describe.runIf(thorough)('a background job', () => {
 });
 
 describe.runIf(thorough)('logs', () => {
-  it('from an offset are the tail from that byte, on every node', async () => {
+  it('logs from an offset are the tail from that byte, on every node', async () => {
     const id = await background('seq 100000', '--on', 'peer');
     await cli('origin', ['wait', id]);
     const whole = Buffer.from(
@@ -154,7 +154,7 @@ describe.runIf(thorough)('logs', () => {
     }
   });
 
-  it('--json are lines whose texts and offsets make up the output', async () => {
+  it('`logs --json` prints lines whose texts and offsets make up the output', async () => {
     const id = await background(`printf 'aü€😀%.0s' $(seq 5000)`, '--on', 'peer');
     const ran = await cli('third', ['logs', '-f', '--json', '--stream', 'stdout', id]);
     const all = lines(ran) as {
@@ -182,7 +182,7 @@ describe.runIf(thorough)('logs', () => {
     [['logs', '--stream', 'stdin', 'ZZZZ'], 'bad_argument', /--stream stdin/],
     [['logs', '--since-offset', '-1', 'ZZZZ'], 'offset_out_of_range', /count from 0/],
     [['logs', '--since-offset', 'x', 'ZZZZ'], 'bad_argument', /--since-offset x/],
-  ])('%j is refused', async (args, code, message) => {
+  ])('`logs` with %j is refused', async (args, code, message) => {
     for (const json of [[], ['--json']]) {
       const ran = await cli('third', [...json, ...args]);
       expect(ran.code).toBe(125);
@@ -204,7 +204,7 @@ describe.runIf(thorough)('logs', () => {
     expect(both.stderr.toString()).toContain(second.slice(0, 8));
   });
 
-  it('Ctrl-C leaves the job alone', async () => {
+  it('Ctrl-C of `logs` leaves the job alone', async () => {
     const id = await background(`echo up; ${waitFile('after-ctrl-c')}; exit 6`, '--on', 'peer');
     const following = mesh.node('third').start(['logs', '-f', id]);
     const waiting = mesh.node('third').start(['wait', id]);
@@ -217,7 +217,7 @@ describe.runIf(thorough)('logs', () => {
 });
 
 describe.runIf(thorough)('cancel', () => {
-  it('from a third node returns once no process is left; then the job has ended', async () => {
+  it('`cancel` from a third node returns once no process is left; then the job has ended', async () => {
     const words = sleepWords();
     const id = await background(
       `trap '' TERM; (${NEW_SESSION} ${words} &); ${words} & ${words}`,
@@ -260,7 +260,7 @@ describe.runIf(thorough)('run', () => {
 });
 
 describe.runIf(thorough)('restart', () => {
-  it('lets jobs run on, keeps the flags, and an attached client sees every byte once', async () => {
+  it('`restart` lets jobs run on, keeps the flags, and an attached client sees every byte once', async () => {
     const line = `for i in $(seq 40); do echo $i; sleep 0.05; done; exit 5`;
     const attached = mesh.node('third').start(['run', '--on', 'peer', '--', line], { cwd: folder });
     const id = await background(line, '--on', 'third');
@@ -286,7 +286,7 @@ describe.runIf(thorough)('restart', () => {
     expect(await must('origin', ['logs', id])).toBe(numbers);
   });
 
-  it('has new commands wait for the next daemon', async () => {
+  it('`restart` has new commands wait for the next daemon', async () => {
     const restart = mesh.node('third').start(['restart'], { cwd: folder });
     const ends = new Set<string>();
     const state = { isOver: false };
@@ -299,7 +299,7 @@ describe.runIf(thorough)('restart', () => {
     expect([...ends]).toEqual(['ran']);
   });
 
-  it('runs each command once that reaches the daemon right before, right after or long after it', async () => {
+  it('`restart` runs each command once that reaches the daemon right before, right after or long after it', async () => {
     const node = mesh.node('third');
     const api = await connectDaemon(resolveHome(node.home, {}).controlSocket);
     const ignore = (): void => undefined;
@@ -331,7 +331,7 @@ describe.runIf(thorough)('restart', () => {
     ]);
   });
 
-  it('with settings that the next daemon would refuse leaves the one that runs', async () => {
+  it('`restart` with settings that the next daemon would refuse leaves the one that runs', async () => {
     const before = await mesh.node('third').status();
     const file = join(mesh.node('third').home, 'config.toml');
     writeFileSync(file, '[jobs]\nkeep_mx = 10\n');
@@ -349,7 +349,7 @@ describe.runIf(thorough)('restart', () => {
 });
 
 describe.runIf(thorough)('a job that waits for a slot', () => {
-  it('goes on with its stdin when the daemon of its node is restarted, and again once it runs', async () => {
+  it('a job that waits for a slot goes on with its stdin when the daemon of its node is restarted, and again once it runs', async () => {
     const { nodes } = JSON.parse(await must('origin', ['status', '--json'])) as {
       nodes: { cores: number }[];
     };

@@ -83,7 +83,7 @@ describe('status', () => {
     facts: 'string',
   };
 
-  it('--json has every key of docs/reference/json.md, for both nodes', async () => {
+  it('status --json has every key of docs/reference/json.md, for both nodes', async () => {
     const status = await peerIsAlive();
     expect(Object.keys(status).slice(0, 6)).toEqual([
       'mesh_id',
@@ -126,7 +126,7 @@ describe('status', () => {
     });
   });
 
-  it('the same mesh is seen from the other side', async () => {
+  it('`status` shows the same mesh from the other side', async () => {
     const [here, there] = await Promise.all(mesh.nodes.map((node) => node.status()));
     expect(there?.mesh_id).toBe(here?.mesh_id);
     expect(there?.local_node).not.toBe(here?.local_node);
@@ -135,7 +135,7 @@ describe('status', () => {
     );
   });
 
-  it('is a table that a person reads, this node first, in no colour', async () => {
+  it('the output of `status` is a table that a person reads, this node first, in no colour', async () => {
     await peerIsAlive();
     const ran = await origin(['status']);
     expect(ran.code).toBe(0);
@@ -149,17 +149,21 @@ describe('status', () => {
     expect(ran.stderr.toString()).toBe('');
   });
 
-  it.runIf(thorough)('is coloured on a terminal, and not where NO_COLOR is set', async () => {
-    const words = `${process.execPath} ${CLI} --home ${mesh.node('origin').home} status`;
-    const onTerminal = (env: Record<string, string>) =>
-      startProgram('script', ['-qec', words, '/dev/null'], { env: { TERM: 'xterm', ...env } }).done;
-    expect((await onTerminal({})).stdout.toString()).toMatch(ESCAPE);
-    const plain = (await onTerminal({ NO_COLOR: '1' })).stdout.toString();
-    expect(plain).toMatch(/origin +alive/);
-    expect(plain).not.toMatch(ESCAPE);
-  });
+  it.runIf(thorough)(
+    'the output of `status` is coloured on a terminal, and not where NO_COLOR is set',
+    async () => {
+      const words = `${process.execPath} ${CLI} --home ${mesh.node('origin').home} status`;
+      const onTerminal = (env: Record<string, string>) =>
+        startProgram('script', ['-qec', words, '/dev/null'], { env: { TERM: 'xterm', ...env } })
+          .done;
+      expect((await onTerminal({})).stdout.toString()).toMatch(ESCAPE);
+      const plain = (await onTerminal({ NO_COLOR: '1' })).stdout.toString();
+      expect(plain).toMatch(/origin +alive/);
+      expect(plain).not.toMatch(ESCAPE);
+    },
+  );
 
-  it('--watch prints again every second until it is stopped', async () => {
+  it('status --watch prints again every second until it is stopped', async () => {
     const watching = mesh.node('origin').start(['--json', 'status', '--watch']);
     // Whole ones: behind the last line's end is nothing yet.
     const lines = (): string[] => watching.stdoutSoFar().toString().split('\n').slice(0, -1);
@@ -176,7 +180,7 @@ describe('run --json', () => {
   const CHANGES = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
 
   it.runIf(thorough)(
-    'is the run object, its keys in the order of docs/reference/json.md',
+    '`run --json` prints the run object, its keys in the order of docs/reference/json.md',
     async () => {
       const ran = await origin([
         'run',
@@ -246,11 +250,14 @@ describe('run --json', () => {
       0,
       { stdout: 'a\uFFFDb', stdout_bytes: 3 },
     ],
-  ] as const)('%s', async (_, line, flags, code, expected) => {
-    const ran = await origin(['run', '--json', '--on', 'peer', ...flags, '--', line]);
-    expect(ran.code).toBe(code);
-    expect(JSON.parse(ran.stdout.toString())).toMatchObject(expected);
-  });
+  ] as const)(
+    '`run --json` reports how a command ended: %s',
+    async (_, line, flags, code, expected) => {
+      const ran = await origin(['run', '--json', '--on', 'peer', ...flags, '--', line]);
+      expect(ran.code).toBe(code);
+      expect(JSON.parse(ran.stdout.toString())).toMatchObject(expected);
+    },
+  );
 
   it('a job that never ran has error and no exit code', async () => {
     const ran = await origin(['run', '--json', '--on', 'nobody', '--', 'true']);
@@ -267,7 +274,7 @@ describe('run --json', () => {
     });
   });
 
-  it.runIf(thorough)('keeps head and tail of much output and says so', async () => {
+  it.runIf(thorough)('run --json keeps head and tail of much output and says so', async () => {
     const ran = await origin([
       'run',
       '--json',
@@ -289,7 +296,7 @@ describe('run --json', () => {
 });
 
 describe.runIf(thorough)('explain', () => {
-  it('--json gives class, candidates with terms, and every reason against the others', async () => {
+  it('explain --json gives class, candidates with terms, and every reason against the others', async () => {
     await peerIsAlive();
     const text = await mesh
       .node('origin')
@@ -309,7 +316,7 @@ describe.runIf(thorough)('explain', () => {
     ]);
   });
 
-  it('tells a person the same, and runs nothing', async () => {
+  it('`explain` tells a person the class, the candidates and the reasons, and runs nothing', async () => {
     const text = await mesh
       .node('origin')
       .must(['explain', '--', 'make -j8 > made'], { cwd: folder });
@@ -389,18 +396,21 @@ describe('map', () => {
   ) =>
     origin(['map', ...flags, '--', ...command, ...(args === null ? [] : [':::', ...args])], input);
 
-  it.runIf(thorough)('prints in the order of the arguments, whatever ends first', async () => {
-    // Each job waits for the next one's file: they end in the reverse order.
-    const command =
-      'until [ {} = 4 ] || [ -e f$(({}+1)) ]; do sleep 0.02; done; echo job {}; touch f{}';
-    const ran = await map([], [command], ['1', '2', '3', '4']);
-    expect(ran.stdout.toString()).toBe('job 1\njob 2\njob 3\njob 4\n');
-    expect(ran.code).toBe(0);
-    await startProgram('bash', ['-c', 'rm -f f?'], { cwd: folder }).done;
-  });
+  it.runIf(thorough)(
+    '`map` prints in the order of the arguments, whatever ends first',
+    async () => {
+      // Each job waits for the next one's file: they end in the reverse order.
+      const command =
+        'until [ {} = 4 ] || [ -e f$(({}+1)) ]; do sleep 0.02; done; echo job {}; touch f{}';
+      const ran = await map([], [command], ['1', '2', '3', '4']);
+      expect(ran.stdout.toString()).toBe('job 1\njob 2\njob 3\njob 4\n');
+      expect(ran.code).toBe(0);
+      await startProgram('bash', ['-c', 'rm -f f?'], { cwd: folder }).done;
+    },
+  );
 
   it.runIf(thorough)(
-    'replaces {} by one quoted word in a line, by the word itself in an argv, and appends it without {}',
+    '`map` replaces {} by one quoted word in a line, by the word itself in an argv, and appends it without {}',
     async () => {
       const odd = ['a b', "it's", '$(touch x)', '*', '', ';rm', 'ü', '{}', '-n'];
       const line = await map([], ['printf "[%s]" {} x{}; echo'], odd);
@@ -414,7 +424,7 @@ describe('map', () => {
     },
   );
 
-  it.runIf(thorough)('takes lines of stdin without :::', async () => {
+  it.runIf(thorough)('`map` takes lines of stdin without :::', async () => {
     const ran = await map([], ['echo', 'got'], null, 'one\ntwo words\r\n\nlast');
     expect(ran.stdout.toString()).toBe('got one\ngot two words\ngot last\n');
     expect((await map([], ['echo', 'got'], null, '')).stdout.toString()).toBe('');
@@ -434,7 +444,7 @@ describe('map', () => {
     expect((await map([], ['exit {}'], args)).code).toBe(code);
   });
 
-  it('exit code 101 for more than 100 failed jobs', async () => {
+  it('`map` exits with 101 for more than 100 failed jobs', async () => {
     const args = Array.from({ length: 103 }, () => '1');
     expect((await map([], ['exit {}'], args)).code).toBe(101);
   });
@@ -477,7 +487,7 @@ describe('map', () => {
     expect(ran.stderr.toString()).toMatch(/a: no node can take.*peer: has no label no/s);
   });
 
-  it.runIf(thorough)('Ctrl-C ends all jobs', async () => {
+  it.runIf(thorough)('Ctrl-C ends all jobs of a `map`', async () => {
     const words = sleepWords();
     const running = mesh
       .node('origin')
@@ -510,7 +520,7 @@ describe('where the reader goes away', () => {
   };
 
   it.each(someOf([['--help'], ['--version'], ['run', '--help'], ['status']], 2))(
-    '%s %s ends without a trace',
+    '%s %s ends without a trace when its reader goes away',
     async (...args) => {
       const ran = await bash('"$@" | true; echo "${PIPESTATUS[0]}"', args.filter(Boolean));
       expect({ out: ran.stdout.toString(), err: ran.stderr.toString() }).toEqual({
@@ -520,7 +530,7 @@ describe('where the reader goes away', () => {
     },
   );
 
-  it('status --watch ends', async () => {
+  it('status --watch ends when its reader goes away', async () => {
     const ran = await bash('"$@" | head -1; echo "${PIPESTATUS[0]}"', ['status', '--watch']);
     expect(ran.stdout.toString()).toMatch(/^ {2}NODE .*\n0\n$/);
   });

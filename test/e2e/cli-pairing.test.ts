@@ -71,7 +71,7 @@ async function expectRefused(
 }
 
 describe.runIf(thorough)('strangers', () => {
-  it('see nobody and run nothing elsewhere', async () => {
+  it('strangers see nobody and run nothing elsewhere', async () => {
     const status = await node('second').status();
     expect(status.nodes).toHaveLength(1);
     expect((await node('second').run(['run', '--on', 'admin', '--', 'true'])).code).toBe(125);
@@ -79,7 +79,7 @@ describe.runIf(thorough)('strangers', () => {
 });
 
 describe.runIf(thorough)('an invitation', () => {
-  it('is alone on stdout, and --json gives it with its time', async () => {
+  it('an invitation is alone on stdout, and --json gives it with its time', async () => {
     const plain = await node('admin').run(['invite']);
     expect(plain.stdout.toString()).toMatch(/^mw1[A-Za-z0-9_-]+\n$/);
     expect(plain.stderr.toString()).toMatch(/meshwork join/);
@@ -90,14 +90,14 @@ describe.runIf(thorough)('an invitation', () => {
     ]);
   });
 
-  it('that has expired is refused', async () => {
+  it('an invitation that has expired is refused', async () => {
     const token = await node('admin').token(['--ttl', '1s']);
     const madeMs = performance.now();
     await until('the second has passed', () => performance.now() - madeMs > 1100);
     await expectRefused('second', token, 'token_expired', /expired.*meshwork invite|invite/s);
   });
 
-  it('with a wrong secret is refused, and after five guesses also with the right one', async () => {
+  it('an invitation with a wrong secret is refused, and after five guesses also with the right one', async () => {
     const token = await node('admin').token();
     for (const fill of [1, 2, 3, 4, 5])
       await expectRefused('second', withSecret(token, fill), 'bad_token', /token/);
@@ -108,14 +108,14 @@ describe.runIf(thorough)('an invitation', () => {
     expect((await node('admin').status()).nodes).toHaveLength(1);
   });
 
-  it.runIf(thorough)('of an inviter with another key goes nowhere', async () => {
+  it.runIf(thorough)('an invitation of an inviter with another key goes nowhere', async () => {
     const parts = read(await node('admin').token());
     const { local_node: other } = await node('third').status();
     const forged = encodeToken({ ...parts, inviter: other as InviteToken['inviter'] });
     await expectRefused('second', forged, 'node_unreachable', /key|identity|another/);
   });
 
-  it.runIf(thorough)('of an inviter that is down says so', async () => {
+  it.runIf(thorough)('an invitation of an inviter that is down says so', async () => {
     const token = await node('fourth').token();
     await node('fourth').down();
     await expectRefused('second', token, 'node_unreachable', /127\.0\.0\.1:\d+.*--peer/s);
@@ -131,7 +131,7 @@ describe.runIf(thorough)('an invitation', () => {
 });
 
 describe('join', () => {
-  it('links at once and says who may now run what here, as whom', async () => {
+  it('`join` links at once and says who may now run what here, as whom', async () => {
     // As `meshwork invite | ssh second meshwork join`: the token is in no list of processes.
     const token = await node('admin').token();
     const ran = await node('second').run(['join'], { input: `${token}\n` });
@@ -159,40 +159,43 @@ describe('join', () => {
     });
   });
 
-  it('in a larger mesh it refuses and names leave', async () => {
+  it('`join` refuses on a member of a larger mesh, and names `leave`', async () => {
     await expectRefused('second', await node('third').token(), 'already_in_mesh', /meshwork leave/);
   });
 
-  it.runIf(thorough)('--submit-only: it runs for nobody, and may submit', async () => {
-    const ran = await node('third').run([
-      'join',
-      '--submit-only',
-      await node('admin').token(['--for', '90d']),
-    ]);
-    expect(ran.code).toBe(0);
-    // Both are on its disk: its own decision, and the end of its grant.
-    const { submit_only: submitOnly, statements } = JSON.parse(trustOf('third')) as Roster;
-    const days = statements.map(({ at, expires }) =>
-      expires === undefined ? null : (expires - at) / 86_400_000,
-    );
-    expect([submitOnly, days]).toEqual([true, expect.arrayContaining([null, 90])]);
-    expect(ran.stdout.toString()).toMatch(/nobody may run commands here/);
-    await node('admin').sees('the third', isLinkedTo('third'));
-    const refused = await node('admin').run(['run', '--on', 'third', '--', 'touch ran'], {
-      cwd: folder,
-    });
-    expect(refused.code).toBe(125);
-    expect(refused.stderr.toString()).toMatch(/third: takes no jobs/);
-    expect(existsSync(join(folder, 'ran'))).toBe(false);
-    expect(
-      (await node('third').run(['run', '--on', 'admin', '--', 'exit 6'], { cwd: folder })).code,
-    ).toBe(6);
-    const { nodes } = await node('admin').status();
-    expect(nodes.find(({ name }) => name === 'third')).toMatchObject({ roles: ['submit'] });
-  });
+  it.runIf(thorough)(
+    'a node that joins with --submit-only runs for nobody, and may submit',
+    async () => {
+      const ran = await node('third').run([
+        'join',
+        '--submit-only',
+        await node('admin').token(['--for', '90d']),
+      ]);
+      expect(ran.code).toBe(0);
+      // Both are on its disk: its own decision, and the end of its grant.
+      const { submit_only: submitOnly, statements } = JSON.parse(trustOf('third')) as Roster;
+      const days = statements.map(({ at, expires }) =>
+        expires === undefined ? null : (expires - at) / 86_400_000,
+      );
+      expect([submitOnly, days]).toEqual([true, expect.arrayContaining([null, 90])]);
+      expect(ran.stdout.toString()).toMatch(/nobody may run commands here/);
+      await node('admin').sees('the third', isLinkedTo('third'));
+      const refused = await node('admin').run(['run', '--on', 'third', '--', 'touch ran'], {
+        cwd: folder,
+      });
+      expect(refused.code).toBe(125);
+      expect(refused.stderr.toString()).toMatch(/third: takes no jobs/);
+      expect(existsSync(join(folder, 'ran'))).toBe(false);
+      expect(
+        (await node('third').run(['run', '--on', 'admin', '--', 'exit 6'], { cwd: folder })).code,
+      ).toBe(6);
+      const { nodes } = await node('admin').status();
+      expect(nodes.find(({ name }) => name === 'third')).toMatchObject({ roles: ['submit'] });
+    },
+  );
 
   it.runIf(thorough)(
-    '--admin: the newcomer may invite, and the warning that there is a single admin goes',
+    'a node that is invited with --admin may invite, and the warning of a single admin goes',
     async () => {
       expect((await node('admin').run(['invite'])).stderr.toString()).toMatch(/the only admin/);
       expect((await node('admin').status()).notices).toEqual([]);
@@ -203,7 +206,7 @@ describe('join', () => {
     },
   );
 
-  it.runIf(thorough)('starts the daemon where none runs', async () => {
+  it.runIf(thorough)('`join` starts the daemon where none runs', async () => {
     const home = join(mesh.root, 'fifth');
     mkdirSync(home, { mode: 0o700 });
     writeFileSync(
@@ -259,7 +262,7 @@ describe('join', () => {
 
 describe('a name', () => {
   it.runIf(thorough)(
-    'given with join is the one that the node bears, also where its daemon ran with another',
+    'a name given with join is the one that the node bears, also where its daemon ran with another',
     async () => {
       const home = join(mesh.root, 'sixth');
       mkdirSync(home, { mode: 0o700 });
@@ -293,7 +296,7 @@ describe('a name', () => {
 });
 
 describe('a mesh', () => {
-  it.runIf(thorough)('is kept over a restart of every daemon', async () => {
+  it.runIf(thorough)('a mesh is kept over a restart of every daemon', async () => {
     const alive = ({ nodes }: StatusJson) =>
       nodes.filter(({ state, reachable }) => state === 'alive' && reachable);
     const allFour = () => node('admin').sees('all four', (status) => alive(status).length === 4);
@@ -315,7 +318,7 @@ describe('a mesh', () => {
 });
 
 describe('leave', () => {
-  it('makes a mesh of one with a new key; the others see it gone and run nothing there', async () => {
+  it('`leave` makes a mesh of one with a new key; the others see it gone and run nothing there', async () => {
     const before = await node('second').status();
     const ran = await node('second').run(['leave']);
     expect(ran.code).toBe(0);
@@ -338,13 +341,16 @@ describe('leave', () => {
     ).toBe(125);
   });
 
-  it.runIf(thorough)('it may come back with a new token, under its new key', async () => {
-    await node('second').must(['join', await node('fourth').token()]);
-    await mesh.linked();
-    expect(
-      (await node('admin').run(['run', '--on', 'second', '--', 'exit 4'], { cwd: folder })).code,
-    ).toBe(4);
-  });
+  it.runIf(thorough)(
+    'a node that has left may come back with a new token, under its new key',
+    async () => {
+      await node('second').must(['join', await node('fourth').token()]);
+      await mesh.linked();
+      expect(
+        (await node('admin').run(['run', '--on', 'second', '--', 'exit 4'], { cwd: folder })).code,
+      ).toBe(4);
+    },
+  );
 
   it.runIf(thorough)(
     'revoke takes a node out for good: what it runs elsewhere ends, and nobody takes more of it',
@@ -383,7 +389,7 @@ describe('leave', () => {
     },
   );
 
-  it.runIf(thorough)('the last admin is told what that means', async () => {
+  it.runIf(thorough)('the last admin is told what it means to leave', async () => {
     await node('fourth').must(['leave']);
     await node('admin').sees(
       'that the fourth is no admin any more',

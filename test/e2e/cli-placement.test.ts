@@ -198,12 +198,15 @@ describe.runIf(thorough)('load', () => {
     expect((await explain(['--', 'make'])).candidates.map(({ name }) => name).at(-1)).toBe('busy');
   });
 
-  it.runIf(thorough)('also one after the other', async () => {
-    await setFacts({ busy: { cpu_percent: 95 }, origin: { cpu_percent: 95 } });
-    for (let n = 0; n < 5; n++) expectOn('calm', await runJson(['--', 'make']));
-  });
+  it.runIf(thorough)(
+    'heavy commands that come one after the other avoid overloaded nodes',
+    async () => {
+      await setFacts({ busy: { cpu_percent: 95 }, origin: { cpu_percent: 95 } });
+      for (let n = 0; n < 5; n++) expectOn('calm', await runJson(['--', 'make']));
+    },
+  );
 
-  it.runIf(thorough)('when all are overloaded they spread as usual', async () => {
+  it.runIf(thorough)('jobs spread as usual when all nodes are overloaded', async () => {
     await setFacts({
       origin: { cpu_percent: 95 },
       calm: { cpu_percent: 95 },
@@ -233,7 +236,7 @@ describe.runIf(thorough)('a calm mesh', () => {
     ['FOO=1 npm test', 'heavy'],
     ['ls -la', 'light'],
     ['some-program --x', 'other'],
-  ])('%s is %s', async (line, expected) => {
+  ])('in a calm mesh, the command %s is %s', async (line, expected) => {
     const report = await explain(['--', line]);
     expect(report.class).toBe(expected);
     if (expected === 'bound') {
@@ -316,7 +319,7 @@ describe.runIf(thorough)('the same platform', () => {
     expect((await runJson(['--need', 'tool:make', '--', 'true'])).executed_on).not.toBe('calm');
   });
 
-  it('a label decides', async () => {
+  it('a required label decides where a command runs', async () => {
     await setFacts({
       calm: { labels: { room: 'cellar' } },
       busy: { cpu_percent: 95, labels: { room: 'attic' } },

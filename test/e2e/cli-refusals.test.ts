@@ -116,7 +116,7 @@ const RUN = ['run', '--'];
 const MARK = 'touch ran-all-the-same';
 
 describe('a run that never was', () => {
-  it('has a run object all the same', async () => {
+  it('a refused run has a run object all the same', async () => {
     const ran = await mesh.node('origin').run(['run', '--json', '--', ' '], { cwd: folder });
     const document = JSON.parse(ran.stdout.toString()) as Record<string, unknown>;
     expect(document).toMatchObject({
@@ -149,7 +149,7 @@ describe('a run that never was', () => {
     }
   });
 
-  it.runIf(thorough)('is not one whose options the command only seems to have', async () => {
+  it.runIf(thorough)('`run` does not take options of its command for its own', async () => {
     const ran = await mesh
       .node('origin')
       .run(['run', '--local', 'printf', '%s|', '--json', '--', '-n'], { cwd: folder });
@@ -237,7 +237,7 @@ describe('requirements that nothing meets', () => {
       ],
       3,
     ),
-  )('%s: every node is named with its reasons', (_, flags, message) =>
+  )('a requirement that no node meets names every node with its reasons: %s', (_, flags, message) =>
     expectRefusal(['run', ...flags, '--', MARK], { code: 'no_capable_node', message }),
   );
 
@@ -247,7 +247,7 @@ describe('requirements that nothing meets', () => {
       message: /peer: has label room=b, room=a is required/,
     }));
 
-  it.runIf(thorough)('explain says the same with exit 125', async () => {
+  it.runIf(thorough)('`explain` exits with 125 for a requirement that no node meets', async () => {
     const ran = await mesh
       .node('origin')
       .run(['explain', '--need', 'label:room=nowhere', '--', MARK]);
@@ -269,14 +269,14 @@ describe('commands that are none', () => {
       ],
       3,
     ),
-  )('%s', (_, words, message) =>
+  )('an invalid command is refused: %s', (_, words, message) =>
     expectRefusal([...RUN, ...words], { code: 'bad_command', message }),
   );
 
-  it('a command behind -v, which would else end well without having run', () =>
+  it('a command behind -v is refused, since it would otherwise succeed without having run', () =>
     expectRefusal(['run', '-v', '--', MARK], { code: 'bad_argument', message: /-v .*version/ }));
 
-  it('a NUL, which only a program can send: no word of a command line holds one', async () => {
+  it('a command with a NUL, which only a program can send, is refused', async () => {
     const api = await connectDaemon(join(mesh.node('origin').home, 'control.sock'));
     const requires = { os: null, arch: null, capabilities: [], cpus: null, memory_bytes: null };
     const rest = {
@@ -301,7 +301,7 @@ describe('commands that are none', () => {
     expect(readdirSync(folder)).toEqual([]);
   });
 
-  it.runIf(thorough).each(['map', 'explain'])('%s refuses them, too', (command) =>
+  it.runIf(thorough).each(['map', 'explain'])('%s refuses invalid commands, too', (command) =>
     expectRefusal(
       [command, '--', ' '],
       { code: 'bad_command', message: /empty/ },
@@ -320,11 +320,11 @@ it.each(
     ],
     2,
   ),
-)('what people type from habit: %j', (args, message) =>
+)('what people type from habit gets a helpful refusal: %j', (args, message) =>
   expectRefusal(args, { code: 'bad_argument', message }),
 );
 
-it('a variable before a program that no shell starts', () =>
+it('a variable before a program that no shell starts is refused', () =>
   expectRefusal(['run', '--', 'MODE=fast', 'make'], {
     code: 'bad_command',
     message: /MODE=fast .*--env/,
@@ -366,7 +366,7 @@ describe('options', () => {
       ],
       10,
     ),
-  )('%j', (args, message) =>
+  )('the options %j are refused', (args, message) =>
     expectRefusal([...args, '--', MARK, ...(args[0] === 'map' ? [':::', 'x'] : [])], {
       code: 'bad_argument',
       message,
@@ -384,7 +384,7 @@ describe('options', () => {
       ],
       2,
     ),
-  )('from a directory that was removed: %s %s', async (...args) => {
+  )('a command in a directory that was removed is refused: %s %s', async (...args) => {
     const gone = join(mesh.folder('gone'), 'here');
     mkdirSync(gone);
     const line = 'cd "$1" && rmdir "$1" && shift && exec "$@"';
@@ -418,7 +418,7 @@ describe('options', () => {
       ],
       6,
     ),
-  )('outside of run: %j', async (args, message) => {
+  )('other commands than `run` refuse bad options: %j', async (args, message) => {
     const ran = await mesh.node('origin').run(args);
     expect(ran.code).toBe(125);
     expect(ran.stderr.toString()).toMatch(message);
@@ -441,7 +441,7 @@ describe.runIf(thorough)('tokens', () => {
       ],
       3,
     ),
-  )('%s', async (_, text) => {
+  )('a bad token is refused: %s', async (_, text) => {
     const real = await mesh.node('peer').run(['invite']);
     expect(real.code).toBe(125);
     const good = await mesh.node('origin').token();
@@ -497,7 +497,7 @@ describe.runIf(thorough)('a home of its own', () => {
       ],
       2,
     ),
-  )('config.toml with %s', async (_, text, message) => {
+  )('a config.toml with %s is refused', async (_, text, message) => {
     const home = newHome();
     writeFileSync(join(home, 'config.toml'), text);
     await refuses(home, { code: 'bad_config', message });
@@ -514,7 +514,7 @@ describe.runIf(thorough)('a home of its own', () => {
     );
   });
 
-  it('a port that is taken', async () => {
+  it('a port that is taken is refused', async () => {
     const home = newHome();
     const holder = createServer();
     await new Promise<void>((resolve) => holder.listen(0, '127.0.0.1', resolve));
@@ -527,7 +527,7 @@ describe.runIf(thorough)('a home of its own', () => {
     await new Promise((resolve) => holder.close(resolve));
   });
 
-  it('a file where the home should be, or above it', async () => {
+  it('a file in the place of the home, or above it, is refused', async () => {
     const folder2 = newHome();
     const file = join(folder2, 'file');
     writeFileSync(file, 'mine');
@@ -537,7 +537,7 @@ describe.runIf(thorough)('a home of its own', () => {
     expect(readFileSync(file, 'utf8')).toBe('mine');
   });
 
-  it('a home that everybody may write in', async () => {
+  it('a home that everybody may write in is refused', async () => {
     const home = newHome();
     chmodSync(home, 0o777);
     await refuses(home, { code: 'home_not_writable', message: /everybody/ });
@@ -568,7 +568,7 @@ describe.runIf(thorough)('a home of its own', () => {
     }
   });
 
-  it('a second daemon on one home, and `up` with the same or with other flags', async () => {
+  it('a home gets no second daemon, whether `up` has the same flags or others', async () => {
     const home = newHome();
     expect((await run(home, ['up', ...FLAGS, '--name', 'one', '--slots', '3'])).code).toBe(0);
     const again = await run(home, ['up', '--name', 'one', '--slots', '3']);
@@ -593,7 +593,7 @@ describe.runIf(thorough)('a home of its own', () => {
   });
 
   it.runIf(thorough)(
-    'two daemons started at the same moment: one runs, both callers are served',
+    'of two daemons that start at the same moment one runs, and both callers are served',
     async () => {
       const home = newHome();
       const both = await Promise.all([
@@ -606,7 +606,7 @@ describe.runIf(thorough)('a home of its own', () => {
     },
   );
 
-  it('no daemon: run, status and explain say how to start one', async () => {
+  it('without a daemon, run, status and explain say how to start one', async () => {
     const home = newHome();
     for (const args of [
       ['status'],

@@ -73,7 +73,7 @@ const TERMINALS = /0 terminal\r\n1 terminal\r\n2 terminal\r\n/;
 
 describe.runIf(thorough)('a command that is typed at a terminal', () => {
   it.each(['origin', 'peer'])(
-    'has one on %s, of its size, and leaves it as it was',
+    "a typed command has a terminal of the same size on %s, and leaves the user's as it was",
     async (node) => {
       const command = `${KINDS}; stty size; echo $TERM; tty < /dev/tty; exit 5`;
       const ran = await ranAtTerminal(watched(meshwork('run', '--on', node, '--', command)));
@@ -84,7 +84,7 @@ describe.runIf(thorough)('a command that is typed at a terminal', () => {
     },
   );
 
-  it('gets every key as it is, Ctrl-C too, and its own exit code counts', async () => {
+  it('a command at a terminal gets every key as it is, Ctrl-C too, and its own exit code counts', async () => {
     const command = 'trap "echo caught; exit 7" INT; echo ready; while :; do sleep 0.05; done';
     const running = atTerminal(watched(meshwork('run', '--on', 'peer', '--', command)));
     await shown(running, 'ready');
@@ -92,7 +92,7 @@ describe.runIf(thorough)('a command that is typed at a terminal', () => {
     expect((await running.done).stdout.toString()).toMatch(/caught\r\n[^]*code 7, as before/);
   });
 
-  it('is ended by three Ctrl-C within a second, whatever it makes of them', async () => {
+  it('a command at a terminal is ended by three Ctrl-C within a second, whatever it makes of them', async () => {
     const running = atTerminal(
       watched(meshwork('run', '--on', 'peer', '--', 'stty raw; echo ready; exec sleep 98765')),
     );
@@ -103,7 +103,7 @@ describe.runIf(thorough)('a command that is typed at a terminal', () => {
     expect(text).not.toContain('the job was cancelled');
   });
 
-  it('ends with its terminal, and so does run, without a fault of its own', async () => {
+  it('a command at a terminal ends with its terminal, and so does run, without a fault of its own', async () => {
     const args = [
       '--home',
       mesh.node('origin').home,
@@ -122,7 +122,7 @@ describe.runIf(thorough)('a command that is typed at a terminal', () => {
     expect(await ended).toMatchObject({ signal: 0 });
   });
 
-  it('is told of another size of the window', async () => {
+  it('a command at a terminal is told of another size of the window', async () => {
     // stty sets rows and columns one after the other, so the command may be told of a size in
     // between.
     const isReported = '[ -n "$told" ] && [ "$(stty size)" = "44 99" ]';
@@ -132,14 +132,14 @@ describe.runIf(thorough)('a command that is typed at a terminal', () => {
     expect(ran.stdout.toString()).toContain('44 99\r\n');
   });
 
-  it('says what it wants to the terminal: no LF becomes CR LF on the way', async () => {
+  it('a command at a terminal says what it wants to the terminal: no LF becomes CR LF on the way', async () => {
     const ran = await ranAtTerminal(
       meshwork('run', '--on', 'peer', '--', 'stty -opost; printf "a\\nb"; sleep 0.1'),
     );
     expect(ran.stdout.toString()).toContain('a\nb');
   });
 
-  it('goes on, and reads what is typed, while the daemon here starts again', async () => {
+  it('a command at a terminal goes on, and reads what is typed, while the daemon here starts again', async () => {
     const command = 'echo ready; read -r line; echo "got $line"; exit 4';
     const running = atTerminal(watched(meshwork('run', '--on', 'peer', '--', command)));
     await shown(running, 'ready');
@@ -157,7 +157,7 @@ describe.runIf(thorough)('a command that is typed at a terminal', () => {
     expect((await running.done).stdout.toString()).toMatch(/got hello\r\n[^]*code 4, as before/);
   });
 
-  it('gives the terminal back where the daemon is gone for good', async () => {
+  it('a command at a terminal gives the terminal back where the daemon is gone for good', async () => {
     const running = atTerminal(
       watched(meshwork('run', '--on', 'peer', '--', 'stty raw; echo ready; sleep 98765')),
     );
@@ -179,13 +179,13 @@ describe.runIf(thorough)('pipes are what a command gets', () => {
     ['--no-tty says so', 'run --no-tty', ''],
     ['-n says that it reads nothing', 'run -n', ''],
     ['map runs it', 'map', '::: x'],
-  ])('where %s', async (_, words, after) => {
+  ])('a command gets pipes where %s', async (_, words, after) => {
     const command = meshwork(...words.split(' '), '--', `: {}; ${KINDS}`);
     const ran = await ranAtTerminal(`set -m; ${command} ${after}`);
     expect(ran.stdout.toString()).toMatch(PIPES);
   });
 
-  it('where its node has no terminals to give, which only --tty makes a word of', async () => {
+  it('a command gets pipes if its node has no terminals, which is said only with --tty', async () => {
     const ran = await ranAtTerminal(meshwork('run', '--on', 'bare', '--', KINDS));
     expect(ran.stdout.toString()).toMatch(PIPES);
     expect(ran.stdout.toString()).not.toContain('meshwork:');
@@ -194,7 +194,7 @@ describe.runIf(thorough)('pipes are what a command gets', () => {
     expect(asked.stdout.toString()).toMatch(PIPES);
   });
 
-  it('and --tty without a terminal is refused', async () => {
+  it('--tty without a terminal is refused', async () => {
     const origin = mesh.node('origin');
     const ran = await origin.run(['run', '--tty', '--', 'true']);
     expect(ran.code).toBe(125);

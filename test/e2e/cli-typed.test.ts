@@ -33,7 +33,7 @@ describe('the name of a node in the place of the command', () => {
     );
   });
 
-  it('gets no hint if it is a program, too, and neither does a program that is merely missing', async () => {
+  it('the name of a node in the place of the command gets no hint if it is a program, too, and neither does a program that is merely missing', async () => {
     const root = emptyProject();
     writeScript(join(root, 'bin/tower'), 'echo "$@"; exit 3');
     const ran = await type(root, 'PATH=$PWD/bin:$PATH meshwork run tower -- make');
@@ -56,7 +56,7 @@ describe('the name of a node in the place of the command', () => {
 });
 
 describe('what a command has changed', () => {
-  it('is summed up by diff --stat as git does it, also as JSON and after undo', async () => {
+  it('what a command has changed is summed up by diff --stat as git does it, also as JSON and after undo', async () => {
     const root = peer.project({ 'a.txt': '1\n-- x\n3\n', 'old.txt': 'gone\n', 'run.sh': ':\n' });
     await peer.run(
       root,
@@ -94,11 +94,14 @@ describe('what a command has changed', () => {
       /sub is no id of a job.* diff takes no paths: `meshwork diff --stat.*` shows all/,
     ],
     ['apply src/a.c', /The job comes first: `meshwork apply JOB src\/a\.c.*\[job_unknown\]/],
-  ])('is not found by a path alone, so `%s` says what to type', async (typed, said) => {
-    expect((await type(emptyProject(), `meshwork ${typed}`)).stderr).toMatch(said);
-  });
+  ])(
+    'what a command has changed is not found by a path alone, so `%s` says what to type',
+    async (typed, said) => {
+      expect((await type(emptyProject(), `meshwork ${typed}`)).stderr).toMatch(said);
+    },
+  );
 
-  it('keeps the bars of diff --stat within a line, and counts no lines of a binary file', async () => {
+  it('diff --stat keeps its bars within a line, and counts no lines of a binary file', async () => {
     const root = emptyProject();
     await peer.run(root, String.raw`seq 5000 > long; echo 1 > one; printf '\0' > zero`);
     expect((await type(root, 'meshwork diff --stat')).stdout.split('\n')).toEqual([
@@ -117,14 +120,17 @@ describe('what a command has changed', () => {
       '5 files came back (a, b, c and 2 more); README deleted',
     ],
     ["map --on tower -j 1 -- 'echo {} | tee {} > last' ::: a b", '3 files came back (a, last, b)'],
-  ])('is named at a terminal: `%s` ends with "%s"', async (typed, line) => {
-    const { stdout } = await type(emptyProject(), `script -qec "meshwork ${typed}" /dev/null`);
-    expect(stdout).toContain(line);
-  });
+  ])(
+    'what a command has changed is named at a terminal: `%s` ends with "%s"',
+    async (typed, line) => {
+      const { stdout } = await type(emptyProject(), `script -qec "meshwork ${typed}" /dev/null`);
+      expect(stdout).toContain(line);
+    },
+  );
 });
 
 describe('cp', () => {
-  it("takes from the project on that node what the node's home lacks, and sends nothing there", async () => {
+  it("cp takes from the project on that node what the node's home lacks, and sends nothing there", async () => {
     const root = peer.project({ '.meshworkignore': 'build/\n', 'src/main.c': 'old\n' });
     expect((await type(root, 'meshwork cp tower:src/main.c .')).stderr).toContain(
       'no such file or folder [io]',
@@ -161,7 +167,7 @@ describe('cp', () => {
       );
   });
 
-  it('finds a file of the project by its absolute path, also through a link, and says that patterns are none', async () => {
+  it('cp finds a file of the project by its absolute path, also through a link, and says that patterns are none', async () => {
     const root = peer.project({ '.meshworkignore': 'build/\n' });
     await peer.run(root, 'mkdir build; echo built > build/app');
     const direct = await type(root, 'meshwork cp tower:$PWD/build/app one; cat one');
@@ -179,7 +185,7 @@ describe('cp', () => {
     expect((await type(root, "touch 'a*'; meshwork cp 'a*' tower:")).code).toBe(0);
   });
 
-  it('makes a missing folder the copy of a folder, in both directions, but not of a file or of several', async () => {
+  it('cp makes a missing folder the copy of a folder, in both directions, but not of a file or of several', async () => {
     const root = emptyProject();
     await atTower('mkdir -p out/sub; echo 1 > out/sub/a');
     const copies =
@@ -198,7 +204,7 @@ describe('cp', () => {
     expect(existsSync(join(root, 'missing'))).toBe(false);
   });
 
-  it("is no failure for the page's banner if a path is mistyped, but is one if the transfer fails", async () => {
+  it("cp is no failure for the page's banner if a path is mistyped, but is one if the transfer fails", async () => {
     const root = emptyProject();
     const inBanner = async (word: string): Promise<string[]> => {
       const { records } = await peer.node('desk').ask(async (api) => {
@@ -226,7 +232,7 @@ describe('cp', () => {
   });
 
   it.skipIf(lacks('bsdtar', 'python3'))(
-    "prints no warnings if one end has a Mac's tar",
+    "cp prints no warnings if one end has a Mac's tar",
     async () => {
       const root = emptyProject();
       const longName = 'n'.repeat(120);

@@ -57,7 +57,7 @@ async function atTerminal(words: string, answer?: string): Promise<string> {
   return (await running.done).stdout.toString();
 }
 
-it('has ps, ls and stop, also in the help, the completion and the manual page', async () => {
+it('the CLI has ps, ls and stop, also in the help, the completion and the manual page', async () => {
   const job = (
     await said(desk, 'run', '--on', 'LAPTOP', '--background', '--', sleepWords())
   ).out.trim();
@@ -76,30 +76,33 @@ it('has ps, ls and stop, also in the help, the completion and the manual page', 
   }
 });
 
-it.runIf(thorough)('suggests nothing that destroys, and keeps the other hints', async () => {
-  const typos = [
-    'revok',
-    'leav',
-    'dwn',
-    'cancl',
-    'stp',
-    'und',
-    'leave --purg',
-    'leave --forc',
-    'workspaces rn',
-  ];
-  for (const typo of typos) {
-    const { code, err } = await said(desk, ...typo.split(' '));
-    expect([typo, code, /Did you mean|\brm\b/.test(err)]).toEqual([typo, 125, false]);
-  }
-  expect((await said(desk, 'stauts')).err).toContain('(Did you mean status?)');
-  expect((await said(desk, 'run', 'false', '--on', 'laptop')).err).toContain(
-    '--on stands behind `false`',
-  );
-});
+it.runIf(thorough)(
+  'the CLI suggests nothing that destroys, and keeps the other hints',
+  async () => {
+    const typos = [
+      'revok',
+      'leav',
+      'dwn',
+      'cancl',
+      'stp',
+      'und',
+      'leave --purg',
+      'leave --forc',
+      'workspaces rn',
+    ];
+    for (const typo of typos) {
+      const { code, err } = await said(desk, ...typo.split(' '));
+      expect([typo, code, /Did you mean|\brm\b/.test(err)]).toEqual([typo, 125, false]);
+    }
+    expect((await said(desk, 'stauts')).err).toContain('(Did you mean status?)');
+    expect((await said(desk, 'run', 'false', '--on', 'laptop')).err).toContain(
+      '--on stands behind `false`',
+    );
+  },
+);
 
 describe('logs', () => {
-  it('without an id is of the last job that was submitted here', async () => {
+  it('`logs` without an id shows the last job that was submitted here', async () => {
     expect((await said(tower, 'logs')).err).toContain('no job that was submitted on this node');
     await said(desk, 'run', '--on', 'laptop', '--', 'printf "a\\nb\\nc"');
     await said(laptop, 'run', '--on', 'desk', '--', 'echo later');
@@ -135,7 +138,7 @@ describe('logs', () => {
 describe('run --on all', () => {
   const LINE = `printf "on ${NODE}"; case ${NODE} in laptop) exit 7;; tower) exit 3;; esac`;
 
-  it('groups the output by node, and exits with the worst code', async () => {
+  it('run --on all groups the output by node, and exits with the worst code', async () => {
     expect(await said(desk, 'run', '--on', 'all', '--', LINE)).toEqual({
       code: 7,
       out: '== desk ==\non desk\n== laptop ==\non laptop\n== tower ==\non tower\n',
@@ -153,13 +156,13 @@ describe('run --on all', () => {
     });
   });
 
-  it('is refused with --split, in any case of letters', async () => {
+  it('run --on all is refused with --split, in any case of letters', async () => {
     expect((await said(desk, 'run', '--split', '--on', 'ALL', '--', 'npm test')).err).toMatch(
       /--split.*--on all/,
     );
   });
 
-  it.runIf(thorough)('names a time limit, and is known to `run` alone', async () => {
+  it.runIf(thorough)('run --on all names a time limit, and is known to `run` alone', async () => {
     const { err } = await said(desk, 'run', '--on', 'all', '--timeout', '0.1s', '--', sleepWords());
     expect(err).toContain('desk (timed out), laptop (timed out), tower (timed out)');
     expect((await said(desk, 'drain', 'all')).err).toContain(
@@ -167,7 +170,7 @@ describe('run --on all', () => {
     );
   });
 
-  it.runIf(thorough)('ends on all nodes with Ctrl-C', async () => {
+  it.runIf(thorough)('run --on all ends on all nodes with Ctrl-C', async () => {
     const marks = mesh.folder('marks');
     const sleep = sleepWords();
     const running = desk.start(['run', '--on', 'all', '--', `touch ${NODE}; ${sleep}`], {
@@ -180,7 +183,7 @@ describe('run --on all', () => {
   });
 
   it.runIf(thorough)(
-    'leaves out a drained node, and counts one that is unreachable as failed',
+    'run --on all leaves out a drained node, and counts one that is unreachable as failed',
     async () => {
       await laptop.must(['drain']);
       await tower.down();

@@ -62,50 +62,59 @@ async function object(line: string, ...flags: readonly string[]): Promise<RunObj
 }
 
 describe('a command on another node', () => {
-  it.runIf(thorough)('works on the files as they are now, at their own path', async () => {
-    const ran = await onPeer(
-      'pwd; cat src/a.txt src/b.txt new.txt; git status --short; git log --format=%s',
-    );
-    expect(ran.stderr.toString()).toBe('');
-    const [where, ...lines] = ran.stdout.toString().trimEnd().split('\n');
-    expect(where).toBe(at('.').replace(/\/\.?$/, ''));
-    expect(lines).toEqual(['edited', 'b', 'new', ' M src/a.txt', '?? new.txt', 'first']);
-    expect(ran.code).toBe(0);
-  });
+  it.runIf(thorough)(
+    'a command on another node works on the files as they are now, at their own path',
+    async () => {
+      const ran = await onPeer(
+        'pwd; cat src/a.txt src/b.txt new.txt; git status --short; git log --format=%s',
+      );
+      expect(ran.stderr.toString()).toBe('');
+      const [where, ...lines] = ran.stdout.toString().trimEnd().split('\n');
+      expect(where).toBe(at('.').replace(/\/\.?$/, ''));
+      expect(lines).toEqual(['edited', 'b', 'new', ' M src/a.txt', '?? new.txt', 'first']);
+      expect(ran.code).toBe(0);
+    },
+  );
 
-  it.runIf(thorough)('runs in the same folder of the project', async () => {
-    const ran = await mesh
-      .node('origin')
-      .run(['run', '--on', 'peer', '--', 'cat a.txt; basename "$PWD"'], {
-        cwd: at('src'),
-      });
-    expect(ran.stdout.toString()).toBe('edited\nsrc\n');
-  });
+  it.runIf(thorough)(
+    'a command on another node runs in the same folder of the project',
+    async () => {
+      const ran = await mesh
+        .node('origin')
+        .run(['run', '--on', 'peer', '--', 'cat a.txt; basename "$PWD"'], {
+          cwd: at('src'),
+        });
+      expect(ran.stdout.toString()).toBe('edited\nsrc\n');
+    },
+  );
 
-  it.runIf(thorough)('brings back what it changes, also where it fails', async () => {
-    chmodSync(at('src/b.txt'), 0o644);
-    symlinkSync('src/b.txt', at('link'));
-    const run = await object(
-      "echo more >> src/a.txt; rm new.txt; chmod +x src/b.txt; printf x > $'odd\\nname'; mkdir -p build; echo o > build/o; exit 3",
-    );
-    expect(run).toMatchObject({ return_code: 3, executed_on: 'peer', reason: 'exited' });
-    expect(text('src/a.txt')).toBe('edited\nmore\n');
-    expect(existsSync(at('new.txt'))).toBe(false);
-    expect(statSync(at('src/b.txt')).mode & 0o111).toBe(0o111);
-    expect(text('odd\nname')).toBe('x');
-    expect(text('build/o')).toBe('o\n');
-    expect([...run.changes.returned].sort()).toEqual([
-      'build/o',
-      'odd\nname',
-      'src/a.txt',
-      'src/b.txt',
-    ]);
-    expect(run.changes).toMatchObject({ deleted: ['new.txt'], conflicts: [], held_back: [] });
-    expect(run.changes.left_there).toEqual([]);
-    expect(run.sync_ms).toBeGreaterThan(0);
-  });
+  it.runIf(thorough)(
+    'a command on another node brings back what it changes, also where it fails',
+    async () => {
+      chmodSync(at('src/b.txt'), 0o644);
+      symlinkSync('src/b.txt', at('link'));
+      const run = await object(
+        "echo more >> src/a.txt; rm new.txt; chmod +x src/b.txt; printf x > $'odd\\nname'; mkdir -p build; echo o > build/o; exit 3",
+      );
+      expect(run).toMatchObject({ return_code: 3, executed_on: 'peer', reason: 'exited' });
+      expect(text('src/a.txt')).toBe('edited\nmore\n');
+      expect(existsSync(at('new.txt'))).toBe(false);
+      expect(statSync(at('src/b.txt')).mode & 0o111).toBe(0o111);
+      expect(text('odd\nname')).toBe('x');
+      expect(text('build/o')).toBe('o\n');
+      expect([...run.changes.returned].sort()).toEqual([
+        'build/o',
+        'odd\nname',
+        'src/a.txt',
+        'src/b.txt',
+      ]);
+      expect(run.changes).toMatchObject({ deleted: ['new.txt'], conflicts: [], held_back: [] });
+      expect(run.changes.left_there).toEqual([]);
+      expect(run.sync_ms).toBeGreaterThan(0);
+    },
+  );
 
-  it('says with --trace where the time went, after all that the command wrote', async () => {
+  it('a command on another node says with --trace where the time went, after all that the command wrote', async () => {
     writeFileSync(at('src/a.txt'), 'traced\n');
     const ran = await onPeer('cat src/a.txt; echo said >&2; echo x > traced; exit 3', '--trace');
     expect([ran.code, ran.stdout.toString()]).toEqual([3, 'traced\n']);
@@ -116,7 +125,7 @@ describe('a command on another node', () => {
   });
 
   it.runIf(thorough)(
-    'brings what git ignores, named by --out or not, but for caches of tools',
+    'a command on another node brings what git ignores, named by --out or not, but for caches of tools',
     async () => {
       const made = await onPeer(
         'mkdir -p build/deep build/.turbo; echo o | tee build/deep/o build/.turbo/x > build/p',
@@ -129,14 +138,17 @@ describe('a command on another node', () => {
     },
   );
 
-  it.runIf(thorough)('keeps products for the next one, unless --clean says otherwise', async () => {
-    await onPeer('mkdir -p build; echo kept > build/p');
-    expect((await onPeer('cat build/p')).stdout.toString()).toBe('kept\n');
-    expect((await onPeer('ls build/p 2>/dev/null; true', '--clean')).stdout.toString()).toBe('');
-  });
+  it.runIf(thorough)(
+    'a command on another node keeps products for the next one, unless --clean says otherwise',
+    async () => {
+      await onPeer('mkdir -p build; echo kept > build/p');
+      expect((await onPeer('cat build/p')).stdout.toString()).toBe('kept\n');
+      expect((await onPeer('ls build/p 2>/dev/null; true', '--clean')).stdout.toString()).toBe('');
+    },
+  );
 
   it.runIf(thorough)(
-    'leaves all there with --no-return, and sends nothing with --no-sync',
+    'a command on another node leaves all there with --no-return, and sends nothing with --no-sync',
     async () => {
       expect(await object('echo x > src/a.txt', '--no-return')).toMatchObject({
         changes: { returned: [] },
@@ -147,40 +159,52 @@ describe('a command on another node', () => {
     },
   );
 
-  it.runIf(thorough)('leaves out and takes along what it is told to', async () => {
-    write('build/o', 'o\n');
-    const ran = await onPeer('ls; ls src build', '--exclude', 'src/b.txt', '--include', 'build/o');
-    expect(ran.stdout.toString()).toBe('build\nnew.txt\nsrc\nbuild:\no\n\nsrc:\na.txt\n');
-  });
-
-  it.runIf(thorough)('keeps what changed here meanwhile, and the other version aside', async () => {
-    const gate = join(mesh.root, `gate-${projects}`);
-    const line = `touch begun; until [ -e ${gate} ]; do sleep 0.05; done; echo theirs > src/a.txt`;
-    const job = cli(['run', '--on', 'peer', '--json', '--', line]);
-    await until('it is running', async () => {
-      const { jobs } = JSON.parse((await cli(['jobs', '--json'])).stdout.toString()) as {
-        jobs: { state: string; cwd: string | null }[];
-      };
-      return jobs.some(
-        (one) => one.state === 'running' && one.cwd?.includes(`project-${projects}`),
+  it.runIf(thorough)(
+    'a command on another node leaves out and takes along what it is told to',
+    async () => {
+      write('build/o', 'o\n');
+      const ran = await onPeer(
+        'ls; ls src build',
+        '--exclude',
+        'src/b.txt',
+        '--include',
+        'build/o',
       );
-    });
-    write('src/a.txt', 'mine\n');
-    writeFileSync(gate, '');
-    const run = JSON.parse((await job).stdout.toString()) as RunObject;
-    expect(run).toMatchObject({
-      return_code: 0,
-      changes: { conflicts: ['src/a.txt'], returned: ['begun'] },
-    });
-    expect(text('src/a.txt')).toBe('mine\n');
-    expect(run.notices.join('\n')).toContain('src/a.txt');
-    const aside = join(mesh.node('origin').home, 'conflicts', run.job_id, 'src/a.txt');
-    expect(readFileSync(aside, 'utf8')).toBe('theirs\n');
-  });
+      expect(ran.stdout.toString()).toBe('build\nnew.txt\nsrc\nbuild:\no\n\nsrc:\na.txt\n');
+    },
+  );
+
+  it.runIf(thorough)(
+    'a command on another node keeps what changed here meanwhile, and the other version aside',
+    async () => {
+      const gate = join(mesh.root, `gate-${projects}`);
+      const line = `touch begun; until [ -e ${gate} ]; do sleep 0.05; done; echo theirs > src/a.txt`;
+      const job = cli(['run', '--on', 'peer', '--json', '--', line]);
+      await until('it is running', async () => {
+        const { jobs } = JSON.parse((await cli(['jobs', '--json'])).stdout.toString()) as {
+          jobs: { state: string; cwd: string | null }[];
+        };
+        return jobs.some(
+          (one) => one.state === 'running' && one.cwd?.includes(`project-${projects}`),
+        );
+      });
+      write('src/a.txt', 'mine\n');
+      writeFileSync(gate, '');
+      const run = JSON.parse((await job).stdout.toString()) as RunObject;
+      expect(run).toMatchObject({
+        return_code: 0,
+        changes: { conflicts: ['src/a.txt'], returned: ['begun'] },
+      });
+      expect(text('src/a.txt')).toBe('mine\n');
+      expect(run.notices.join('\n')).toContain('src/a.txt');
+      const aside = join(mesh.node('origin').home, 'conflicts', run.job_id, 'src/a.txt');
+      expect(readFileSync(aside, 'utf8')).toBe('theirs\n');
+    },
+  );
 });
 
 describe('apply', () => {
-  it('brings what other programs obey, which waits for it', async () => {
+  it('`apply` brings what other programs obey, which waits for it', async () => {
     const run = await object(
       'echo "{}" > .mcp.json; mkdir .vscode; echo 1 > .vscode/tasks.json; echo x > src/b.txt',
     );
@@ -204,7 +228,7 @@ describe('apply', () => {
     expect(again.stdout.toString()).toContain('here already');
   });
 
-  it.runIf(thorough)('brings what a command changed before its time was over', async () => {
+  it.runIf(thorough)('`apply` brings what a command changed before its time was over', async () => {
     const ran = await onPeer(
       'echo late > src/b.txt; sleep 97532',
       '--timeout',
@@ -219,7 +243,7 @@ describe('apply', () => {
     expect(text('src/b.txt')).toBe('late\n');
   });
 
-  it('knows no job of another name', async () => {
+  it('`apply` knows no job of another name', async () => {
     const ran = await cli(['apply', '01ARZ3NDEKZZZZZZZZZZZZZZZZ']);
     expect(ran.code).toBe(125);
     expect(ran.stderr.toString()).toMatch(/\[(job_unknown|nothing_to_apply)\]/);
@@ -242,7 +266,7 @@ it.runIf(thorough)(
 );
 
 describe.runIf(thorough)('secrets', () => {
-  it('that nobody decided about keep a command here, until they are sent or left out', async () => {
+  it('secrets that nobody decided about keep a command here, until they are sent or left out', async () => {
     write('.env', 'TOKEN=1\n');
     const listed = await cli(['secrets', '--json']);
     expect(JSON.parse(listed.stdout.toString())).toMatchObject({
@@ -276,7 +300,7 @@ describe.runIf(thorough)('secrets', () => {
     );
   });
 
-  it('in an ignored folder are named to a command that misses them', async () => {
+  it('secrets in an ignored folder are named to a command that misses them', async () => {
     write('build/.env', 'TOKEN=1\n');
     const { notices } = await object('cat build/.env');
     expect(notices).toEqual([
@@ -292,7 +316,7 @@ describe.runIf(thorough)('secrets', () => {
 
 describe('a folder of secrets', () => {
   it.runIf(thorough)(
-    'is decided about with what comes into it later, but for files that are decided about by name',
+    'a folder of secrets is decided about with what comes into it later, but for files that are decided about by name',
     async () => {
       write('conf/.env', 'TOKEN=1\n');
       write('conf/own/.env', 'TOKEN=2\n');
@@ -322,7 +346,7 @@ describe('a folder of secrets', () => {
   );
 
   it.runIf(thorough)(
-    'that nothing could come of is refused: the whole project, a link, dependencies',
+    'a decision about secrets is refused for the whole project, a link and dependencies',
     async () => {
       write('build/out/x', 'x');
       write('.gitignore', 'build/\nnode_modules/\n');
@@ -348,7 +372,7 @@ describe('a folder of secrets', () => {
 });
 
 describe('a secret that is tracked', () => {
-  it('goes along, so that nobody can decide to skip it', async () => {
+  it('a secret that is tracked goes along, so that nobody can decide to skip it', async () => {
     write('conf/.env', 'TOKEN=1\n');
     await git('add', '-f', 'conf/.env');
     const skipped = await cli(['secrets', 'skip', 'conf/.env']);
@@ -415,7 +439,7 @@ it.runIf(thorough)(
 );
 
 describe.runIf(thorough)('workspaces', () => {
-  it('are listed and removed where they are kept', async () => {
+  it('workspaces are listed and removed where they are kept', async () => {
     await onPeer('true');
     const peer = mesh.node('peer');
     const listed = (await peer.json(['workspaces'])) as {

@@ -54,7 +54,7 @@ describe
   .each(Object.entries(ASK).map(([shell, wordsFor]) => ({ shell, wordsFor })))(
   '$shell',
   ({ shell, wordsFor }) => {
-    it.skipIf(lacks(shell)).each(LINES)('completes %j', async (line, found, not) => {
+    it.skipIf(lacks(shell)).each(LINES)('the shell completes %j', async (line, found, not) => {
       const ran = await startProgram(shell, wordsFor(line.split(' ')), { cwd: folder, env }).done;
       const offered = ran.stdout
         .toString()

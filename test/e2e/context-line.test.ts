@@ -35,7 +35,7 @@ it.runIf(thorough).each([
 });
 
 it.runIf(thorough)(
-  'removes the folders of this machine, also where nobody can know their paths before',
+  'meshwork removes the folders of this machine, also where nobody can know their paths before',
   async () => {
     const root = machines.project(FILES);
     for (const machine of ['desk', 'tower'] as const)
@@ -69,22 +69,25 @@ it.runIf(thorough).each([
   expect(stdout).toContain(decisive);
 });
 
-it.runIf(thorough)('tells whose files a command changes on a node that was named', async () => {
-  const root = machines.project(FILES);
-  const whose = 'on tower it changes the files of tower, not those of this machine';
-  const copied = await machines.run(root, 'cp -t /srv app', '--on tower');
-  expect(copied.notices).toContain(`it writes /srv, outside the project: ${whose}`);
-  expect([await exists('desk', '/srv/app'), await exists('tower', '/srv/app')]).toEqual([
-    false,
-    true,
-  ]);
-  for (const line of ['make install', 'chgrp "$(id -g)" app'])
-    expect((await machines.run(root, line, '--on tower')).notices.join()).toContain(whose);
-  expect((await machines.run(root, 'touch /srv/own', '--on desk')).notices).toEqual([]);
-});
+it.runIf(thorough)(
+  'meshwork tells whose files a command changes on a node that was named',
+  async () => {
+    const root = machines.project(FILES);
+    const whose = 'on tower it changes the files of tower, not those of this machine';
+    const copied = await machines.run(root, 'cp -t /srv app', '--on tower');
+    expect(copied.notices).toContain(`it writes /srv, outside the project: ${whose}`);
+    expect([await exists('desk', '/srv/app'), await exists('tower', '/srv/app')]).toEqual([
+      false,
+      true,
+    ]);
+    for (const line of ['make install', 'chgrp "$(id -g)" app'])
+      expect((await machines.run(root, line, '--on tower')).notices.join()).toContain(whose);
+    expect((await machines.run(root, 'touch /srv/own', '--on desk')).notices).toEqual([]);
+  },
+);
 
 it.runIf(thorough)(
-  'sends a command away that reads the system and writes only its project and temporary files',
+  'meshwork sends a command away that reads the system and writes only its project and temporary files',
   async () => {
     const line =
       't=$(mktemp -d); for f in *.txt; do cat /etc/timezone > "${f%.txt}.zone"; done; chmod 600 app; rm -r "$t"';

@@ -35,7 +35,7 @@ describe.runIf(thorough)('a place of output outside the project', () => {
     }
   });
 
-  it('keeps only the commands here whose tool reads the variable', async () => {
+  it('a place of output outside the project keeps only the commands here whose tool reads the variable', async () => {
     const root = machines.project({ Makefile: 'tools:\n\tgo install .\ntest:\n\tgo test\n' });
     const env = { GOBIN: '/opt/go-bin' };
     expect((await machines.run(root, 'make test', '', { env })).executed_on).toBe('tower');
@@ -44,7 +44,7 @@ describe.runIf(thorough)('a place of output outside the project', () => {
     expect(await readerFor('/opt/go-bin/app')).toEqual(HERE_AND_NOT_THERE);
   });
 
-  it("keeps a command here by the tool's settings, and a named node says whose files they are", async () => {
+  it("a place of output outside the project keeps a command here by the tool's settings, and a named node says whose files they are", async () => {
     const root = machines.project({
       'tsconfig.json': '{"extends": "./base"}',
       'base.json': '{"compilerOptions": {"outDir": "/srv/site"}}',
@@ -57,7 +57,7 @@ describe.runIf(thorough)('a place of output outside the project', () => {
     );
   });
 
-  it('keeps a goal of make and a script here that write to it', async () => {
+  it('a place of output outside the project keeps a goal of make and a script here that write to it', async () => {
     const root = machines.project({
       Makefile:
         'PREFIX ?= /usr/local\ntest:\n\techo $(PREFIX)\nplace: README\n\tinstall $< $(DESTDIR)$(PREFIX)/bin/one\n',
@@ -76,7 +76,7 @@ describe.runIf(thorough)('a wrapper of the compiler that only this machine has',
   const files = { Makefile: 'app:\n\t$(CC) a.c\ntest:\n\ttrue\n' };
   beforeAll(() => writeScript(join(machines.homes.desk, 'bin/desk-cache'), 'exec "$@"'));
 
-  it('keeps the commands here that would run it', async () => {
+  it('a wrapper of the compiler that only this machine has keeps the commands here that would run it', async () => {
     const root = machines.project(files);
     expect(await machines.run(root, 'make', '', { env })).toMatchObject({
       executed_on: 'desk',
@@ -92,7 +92,7 @@ describe.runIf(thorough)('a wrapper of the compiler that only this machine has',
     });
   });
 
-  it('is why a named node refuses', async () => {
+  it('a wrapper of the compiler that only this machine has is why a named node refuses', async () => {
     const { error } = await machines.run(machines.project(files), 'make', '--on tower', { env });
     expect(error?.message).toContain('has no desk-cache');
   });
@@ -127,11 +127,11 @@ describe.runIf(thorough)('a hook of git that calls meshwork', () => {
     [`run -- '${CHECK}'`, 'git commit -m x a.txt'],
     [`run --local -- '${CHECK}'`, 'git commit -am x'],
     [`map '${CHECK} # {}' ::: one`, 'git commit -am x'],
-  ])('`%s` sees here what `%s` commits', async (call, line) => {
+  ])('in a hook of git, `%s` sees here what `%s` commits', async (call, line) => {
     expect(await commit(hooked(call), line)).toEqual(stoppedAt(HERE));
   });
 
-  it('is refused by a named node, with the variable that decided', async () => {
+  it('a hook of git that calls meshwork is refused by a named node, with the variable that decided', async () => {
     const { code, said } = await commit(hooked(`run --on tower -- '${CHECK}'`), 'git commit -am x');
     expect(code).toBe(1);
     expect(said).toMatch(/nothing ran:\s+tower: GIT_INDEX_FILE names \S+\/index\.lock/);
@@ -143,13 +143,16 @@ describe.runIf(thorough)('a hook of git that calls meshwork', () => {
   it.each([
     'git commit -m x',
     'git reset -q --hard; git worktree add -q ../linked; cd ../linked; echo BAD >> a.txt; git add .; git commit -m x',
-  ])('goes to the idle node with the usual index: %s', async (line) => {
-    expect(await commit(hooked(`run -- '${CHECK}'`), `git add .; ${line}`)).toEqual(
-      stoppedAt(THERE),
-    );
-  });
+  ])(
+    'a hook of git that calls meshwork goes to the idle node with the usual index: %s',
+    async (line) => {
+      expect(await commit(hooked(`run -- '${CHECK}'`), `git add .; ${line}`)).toEqual(
+        stoppedAt(THERE),
+      );
+    },
+  );
 
-  it('sees there the commits of a push and of a rebase, with the author and the settings that git tells', async () => {
+  it('a hook of git that calls meshwork sees there the commits of a push and of a rebase, with the author and the settings that git tells', async () => {
     const last = `run -- 'cat /etc/timezone; git config --get my.mood; ! git show | grep BAD'`;
     const push =
       'git commit -qam x; git init -q --bare ../bare; git -c my.mood=calm push ../bare HEAD';
@@ -161,7 +164,7 @@ describe.runIf(thorough)('a hook of git that calls meshwork', () => {
     expect(said).toContain(`${THERE}\nBo <bo@b>`);
   });
 
-  it('reads the message of the commit here', async () => {
+  it('a hook of git that calls meshwork reads the message of the commit here', async () => {
     const root = hooked(`run -- "cat /etc/timezone; ! grep BAD $1"`, 'commit-msg');
     expect(await commit(root, 'git add .; git commit -m +BAD')).toEqual(stoppedAt(HERE));
   });

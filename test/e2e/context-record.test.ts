@@ -18,7 +18,7 @@ const atTower = async (line: string) => machines.type('tower', '/', line);
 describe.runIf(thorough)('exported functions', () => {
   const DEFINED = `g() { echo "<$1>"; }; f() { g "$1" | tr a-z A-Z; }; export -f f g\n`;
 
-  it('are called by a line, by several words, by a batch and by an inner shell', async () => {
+  it('exported functions are called by a line, by several words, by a batch and by an inner shell', async () => {
     const calls = [
       `meshwork run --on tower -- 'f a'`,
       `meshwork run --on tower -- f 'b c'`,
@@ -32,14 +32,14 @@ describe.runIf(thorough)('exported functions', () => {
     );
   });
 
-  it('are no missing tool, and count like the words of the line', async () => {
+  it('exported functions are no missing tool, and count like the words of the line', async () => {
     const run = (body: string) =>
       routed(`f() { ${body}; }; export -f f; meshwork --json run -- 'echo a | xargs bash -c f; f'`);
     expect(await run('cat /etc/timezone')).toMatchObject({ executed_on: 'tower', return_code: 0 });
     expect(await run('git push')).toMatchObject({ executed_on: 'desk' });
   });
 
-  it('go along beside one that is too long, whose own call is refused', async () => {
+  it('exported functions go along beside one that is too long, whose own call is refused', async () => {
     const root = machines.project({ 'calls.sh': 'größe; a; z' });
     const defined = `eval "big() { : $(printf %0125000d 0); }"; a() { echo a; }; z() { echo z; }; größe() { echo 1; }
       export -f a big z größe\n`;
@@ -54,7 +54,7 @@ describe.runIf(thorough)('exported functions', () => {
     });
   });
 
-  it('mean the program if they only hand it to meshwork', async () => {
+  it('exported functions mean the program if they only hand it to meshwork', async () => {
     const root = machines.project({ Makefile: 'all:\n\t@cat /etc/timezone\n' });
     const line = `make() { meshwork run $place -- make "$@"; }; export -f make; place='--on tower'; make; make all; place=--local make
       MESHWORK=off place=--auto make`;
@@ -67,22 +67,25 @@ describe.runIf(thorough)('exported functions', () => {
 });
 
 describe('limits', () => {
-  it.runIf(thorough).each(PLACES)('bind the command with %s, and not its output', async (place) => {
-    const show =
-      'for o in s f n t u v; do ulimit -S -$o; done; ulimit -H -t; seq 9000 | tee /dev/stderr | wc -l';
-    const set =
-      'ulimit -s 65536 -f 1 -t 900 -u 9000 -v 64000000; ulimit -S -n 200; ulimit -S -t 800';
-    const { stdout, stderr } = await typed(`${set}; meshwork run ${place} -- '${show}'; exit`);
-    expect(stdout).toBe('65536\n1\n200\n800\n9000\n64000000\n900\n9000\n');
-    expect(stderr).toContain('\n9000\n');
-  });
+  it.runIf(thorough).each(PLACES)(
+    "the caller's limits bind the command with %s, and not its output",
+    async (place) => {
+      const show =
+        'for o in s f n t u v; do ulimit -S -$o; done; ulimit -H -t; seq 9000 | tee /dev/stderr | wc -l';
+      const set =
+        'ulimit -s 65536 -f 1 -t 900 -u 9000 -v 64000000; ulimit -S -n 200; ulimit -S -t 800';
+      const { stdout, stderr } = await typed(`${set}; meshwork run ${place} -- '${show}'; exit`);
+      expect(stdout).toBe('65536\n1\n200\n800\n9000\n64000000\n900\n9000\n');
+      expect(stderr).toContain('\n9000\n');
+    },
+  );
 
-  it.runIf(thorough)('bind a command that runs without a job', async () => {
+  it.runIf(thorough)("the caller's limits bind a command that runs without a job", async () => {
     const line = `ulimit -S -n 200; MESHWORK=off meshwork run --auto -- 'ulimit -n'; exit`;
     expect((await typed(line)).stdout).toBe('200\n');
   });
 
-  it('bind a command with a terminal, and one in the background', async () => {
+  it("the caller's limits bind a command with a terminal, and one in the background", async () => {
     const { stdout } = await typed(`ulimit -s 2048
       script -qec "meshwork run --on tower -- 'test -t 1 && ulimit -s'" /dev/null
       meshwork logs -f "$(meshwork run --on tower --background -- 'ulimit -s')"`);
@@ -93,7 +96,7 @@ describe('limits', () => {
 describe.runIf(thorough)('the time zone', () => {
   const SUMMER = `date -d @1720000000 +%H%Z`;
 
-  it('is that of the caller', async () => {
+  it('the time zone of a command is that of the caller', async () => {
     const root = machines.project({});
     expect(await machines.run(root, SUMMER, '--on tower')).toMatchObject({
       stdout: '11CEST\n',
@@ -105,7 +108,7 @@ describe.runIf(thorough)('the time zone', () => {
     expect((await machines.run(root, 'echo ${TZ-none}', '--local')).stdout).toBe('none\n');
   });
 
-  it('goes as a rule to a node without its data', async () => {
+  it('the time zone of a command goes as a rule to a node without its data', async () => {
     await atTower('mount -t tmpfs tmpfs /usr/share/zoneinfo/Europe');
     const ran = await machines.run(machines.project({}), SUMMER, '--on tower');
     await atTower('umount /usr/share/zoneinfo/Europe');
@@ -154,7 +157,7 @@ describe.runIf(thorough)("git's name and address", () => {
   it.each([
     ['none', ''],
     ['its own', '[user]\nname=Builder\nemail=b@tower\n'],
-  ])('rank as a global setting at an account with %s', async (_, own) => {
+  ])("git's name and address rank as a global setting at an account with %s", async (_, own) => {
     writeTree(machines.homes.desk, {
       '.gitconfig': '[user]\nname="Adä \\"A\\" L"\nemail=a@desk\n',
     });
@@ -167,7 +170,7 @@ describe.runIf(thorough)("git's name and address", () => {
     expect(stdout).toBe(`${AUTHORS}status\n`);
   });
 
-  it('follow includeIf, and a change of the file that it names', async () => {
+  it("git's name and address follow includeIf, and a change of the file that it names", async () => {
     const root = machines.project({});
     const include = `[includeIf "gitdir:${root}/"]\npath=work\n[includeIf "gitdir:/nowhere/"]\npath=other\n`;
     const files = {
@@ -189,7 +192,7 @@ describe('the whole record', () => {
     git config --global user.name Ada; ulimit -s 4096; umask 027\n`;
   const SHOWN = '4096\n0027\nCEST\nAda\n';
 
-  it('goes along with the commands of the MCP server', async () => {
+  it('what a command inherits goes along with the commands of the MCP server', async () => {
     const clientInfo = { name: 'test', version: '1' };
     const messages = [
       {
@@ -211,13 +214,16 @@ describe('the whole record', () => {
   });
 
   // This comes last, since the fixture enters the desk through the process of its first daemon.
-  it.runIf(thorough)('stays with a job that waits while its daemon starts again', async () => {
-    const root = machines.project({});
-    const line = `full=$(meshwork run --on tower --cpus 1 --background -- sleep 600)
+  it.runIf(thorough)(
+    'what a command inherits stays with a job that waits while its daemon starts again',
+    async () => {
+      const root = machines.project({});
+      const line = `full=$(meshwork run --on tower --cpus 1 --background -- sleep 600)
       until meshwork --json jobs | grep -q '"running"'; do sleep 0.1; done
       job=$(${SET} meshwork run --on tower --cpus 1 --background -- f)
       meshwork --json jobs | grep -c '"queued"'
       meshwork restart >/dev/null; meshwork cancel $full >/dev/null; meshwork wait $job >/dev/null; meshwork logs $job`;
-    expect((await typed(line, root)).stdout).toBe(`1\n${SHOWN}`);
-  });
+      expect((await typed(line, root)).stdout).toBe(`1\n${SHOWN}`);
+    },
+  );
 });

@@ -25,7 +25,7 @@ describe.runIf(thorough)('jobs without a slot', () => {
 });
 
 describe.runIf(thorough)('the preparation of a project', () => {
-  it('is left out for a light command, and announced before its first run', async () => {
+  it('the preparation of a project is left out for a light command, and announced before its first run', async () => {
     const root = peer.project({
       '.meshwork.toml': '[prepare]\nrun = "touch /opt/prepared"\n',
       'build.sh': 'echo built >&2',
@@ -58,7 +58,7 @@ describe('open files of the calling shell', () => {
       /^$/,
     ],
     ["explain -- cat <(echo one) | grep -c '^This command runs on .*/dev/fd/63'", '1\n', /^$/],
-  ])('work: %s', async (words, stdout, stderr) => {
+  ])('open files of the calling shell work: %s', async (words, stdout, stderr) => {
     const ran = await type(peer.project({}), `meshwork ${words}`);
     expect(ran).toEqual({ code: 0, stdout, stderr: expect.stringMatching(stderr) });
   });
@@ -68,7 +68,7 @@ describe('open files of the calling shell', () => {
     'run --background -- cat',
     'run --json -- cat',
     'map -- cat {} :::',
-  ])('are refused with a reason: %s', async (words) => {
+  ])('open files of the calling shell are refused with a reason: %s', async (words) => {
     const { code, stderr } = await type(peer.project({}), `meshwork ${words} <(echo one)`);
     expect([code, stderr]).toEqual([125, expect.stringMatching(/\/dev\/fd\/63.*nothing was run/)]);
   });
@@ -102,23 +102,26 @@ describe('descriptors that the client shares', () => {
     ['pipes', PIPES, false],
     ['non-blocking sockets', UNBLOCK, true],
     ['non-blocking pipes', PIPES + UNBLOCK, true],
-  ])('keep their flags, and pass all bytes: %s', async (_kind, before, flag) => {
-    const child = start(before, 'echo a >&2; cat');
-    let bytes = 0;
-    child.stdout.on('data', (chunk: Buffer) => (bytes += chunk.length));
-    child.stdin.write(Buffer.alloc(5_000_000));
-    await Promise.all([once(child.stderr, 'data'), once(child.stdout, 'data')]);
-    const flags = areNonBlocking(child.pid ?? 0);
-    child.stdin.end();
-    const [code] = await once(child, 'close');
-    expect({ flags, code, bytes }).toEqual({
-      flags: [flag, flag, flag],
-      code: 0,
-      bytes: 5_000_000,
-    });
-  });
+  ])(
+    'descriptors that the client shares keep their flags, and pass all bytes: %s',
+    async (_kind, before, flag) => {
+      const child = start(before, 'echo a >&2; cat');
+      let bytes = 0;
+      child.stdout.on('data', (chunk: Buffer) => (bytes += chunk.length));
+      child.stdin.write(Buffer.alloc(5_000_000));
+      await Promise.all([once(child.stderr, 'data'), once(child.stdout, 'data')]);
+      const flags = areNonBlocking(child.pid ?? 0);
+      child.stdin.end();
+      const [code] = await once(child, 'close');
+      expect({ flags, code, bytes }).toEqual({
+        flags: [flag, flag, flag],
+        code: 0,
+        bytes: 5_000_000,
+      });
+    },
+  );
 
-  it('do not keep the client alive, nor Ctrl-C from working, while nobody writes or reads', async () => {
+  it('descriptors that the client shares do not keep the client alive, nor Ctrl-C from working, while nobody writes or reads', async () => {
     expect(await once(start('', 'true'), 'exit')).toEqual([0, null]);
     const child = start('', 'yes');
     await once(child.stdout, 'readable');
@@ -130,14 +133,17 @@ describe('descriptors that the client shares', () => {
   it.runIf(thorough).each([
     ['yes', '141'],
     ['yes; exit 3', '3'],
-  ])('end `%s` with its own code and no complaint when the reader goes', async (line, code) => {
-    const typed = `meshwork run --on tower -- '${line}' | head -1; echo "\${PIPESTATUS[0]}"`;
-    expect(await type(peer.project({}), typed)).toEqual({
-      code: 0,
-      stdout: `y\n${code}\n`,
-      stderr: '',
-    });
-  });
+  ])(
+    'descriptors that the client shares end `%s` with its own code and no complaint when the reader goes',
+    async (line, code) => {
+      const typed = `meshwork run --on tower -- '${line}' | head -1; echo "\${PIPESTATUS[0]}"`;
+      expect(await type(peer.project({}), typed)).toEqual({
+        code: 0,
+        stdout: `y\n${code}\n`,
+        stderr: '',
+      });
+    },
+  );
 
   it.runIf(thorough).each([
     ['the writing end of its output', 'exec > >(exec cat) 0>&1;'],
@@ -145,13 +151,16 @@ describe('descriptors that the client shares', () => {
       'a socket of datagrams',
       `set -- perl -MSocket -e 'socketpair A, B, AF_UNIX, SOCK_DGRAM, 0; open STDIN, "<&A"; exec @ARGV' "$@";`,
     ],
-  ])('count as an empty stdin if that is %s', async (_kind, before) => {
-    const child = start(before, 'echo a; cat');
-    expect(await Promise.all([text(child.stdout), once(child, 'exit')])).toEqual([
-      'a\n',
-      [0, null],
-    ]);
-  });
+  ])(
+    'descriptors that the client shares count as an empty stdin if that is %s',
+    async (_kind, before) => {
+      const child = start(before, 'echo a; cat');
+      expect(await Promise.all([text(child.stdout), once(child, 'exit')])).toEqual([
+        'a\n',
+        [0, null],
+      ]);
+    },
+  );
 
   it.runIf(thorough)('changes come home although the reader has gone', async () => {
     const line = `meshwork run --on tower -- 'touch made; echo done' | true; echo "\${PIPESTATUS[0]}"; ls made`;

@@ -177,30 +177,33 @@ test.runIf(thorough).each([
     NO_GIT,
     /^desk: git: is not on the PATH of a login shell \(\/nowhere\)/,
   ],
-])('%s is the one fault', async (name, profile, env, fault) => {
+])('%s is the one fault that `doctor` finds', async (name, profile, env, fault) => {
   expect(await faults(desk, { env: { HOME: homeWith(name, profile), ...env } })).toEqual([
     like(fault),
   ]);
 });
 
-test.runIf(thorough)('an MCP server that Claude Code cannot start is the one fault', async () => {
-  const home = mesh.folder('claude');
-  const settle = (command: string): void =>
-    writeFileSync(
-      join(home, '.claude.json'),
-      JSON.stringify({ mcpServers: { meshwork: { command, args: ['mcp'] } } }),
+test.runIf(thorough)(
+  'an MCP server that Claude Code cannot start is the one fault that `doctor` finds',
+  async () => {
+    const home = mesh.folder('claude');
+    const settle = (command: string): void =>
+      writeFileSync(
+        join(home, '.claude.json'),
+        JSON.stringify({ mcpServers: { meshwork: { command, args: ['mcp'] } } }),
+      );
+    settle('/nowhere/meshwork');
+    const wrong = like(
+      /^desk: Claude Code: .*there is no program \/nowhere\/meshwork → claude mcp remove meshwork; claude mcp add /,
     );
-  settle('/nowhere/meshwork');
-  const wrong = like(
-    /^desk: Claude Code: .*there is no program \/nowhere\/meshwork → claude mcp remove meshwork; claude mcp add /,
-  );
-  expect(await faults(desk, { env: { HOME: home } })).toEqual([wrong]);
-  settle(process.execPath);
-  expect(await faults(desk, { env: { HOME: home } })).toEqual([]);
-});
+    expect(await faults(desk, { env: { HOME: home } })).toEqual([wrong]);
+    settle(process.execPath);
+    expect(await faults(desk, { env: { HOME: home } })).toEqual([]);
+  },
+);
 
 test.runIf(thorough)(
-  'a wrong setting is the one fault, while the daemon goes on with what it had',
+  '`doctor` finds a wrong setting as the one fault, while the daemon goes on with what it had',
   async () => {
     const file = join(desk.home, 'config.toml');
     writeFileSync(file, 'slotts = 4\n');
@@ -211,23 +214,26 @@ test.runIf(thorough)(
   },
 );
 
-test.runIf(thorough)('a daemon from before the program was replaced is the one fault', async () => {
-  appendFileSync(installed, '\n// a new release\n');
-  expect(await faults(laptop)).toEqual([
-    like(/^laptop: daemon: runs another build than this program.* → meshwork restart --home /),
-  ]);
-  await laptop.must(['restart']);
-  await mesh
-    .node('laptop')
-    .sees(
-      'the other admin',
-      ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2,
-    );
-  expect(await faults(laptop)).toEqual([]);
-});
+test.runIf(thorough)(
+  'a daemon from before the program was replaced is the one fault that `doctor` finds',
+  async () => {
+    appendFileSync(installed, '\n// a new release\n');
+    expect(await faults(laptop)).toEqual([
+      like(/^laptop: daemon: runs another build than this program.* → meshwork restart --home /),
+    ]);
+    await laptop.must(['restart']);
+    await mesh
+      .node('laptop')
+      .sees(
+        'the other admin',
+        ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2,
+      );
+    expect(await faults(laptop)).toEqual([]);
+  },
+);
 
 test.runIf(thorough)(
-  'a peer that is down is the one fault, with what its address answered',
+  '`doctor` finds a peer that is down as the one fault, with what its address answered',
   async () => {
     await laptop.down();
     const gone = like(
@@ -242,7 +248,7 @@ test.runIf(thorough)(
 );
 
 test.runIf(thorough)(
-  'without a daemon that is the fault, and what can be looked at is looked at',
+  '`doctor` names a missing daemon as the fault, and checks what it can without one',
   async () => {
     await attic.down();
     const log = join(attic.home, 'audit.log');

@@ -21,7 +21,7 @@ const isDraining = (name: string, at: string, draining: true | undefined) =>
   });
 
 describe.runIf(thorough)('drain', () => {
-  it('of another node is for admins, and refuses names that nobody has', async () => {
+  it('`drain` of another node is for admins, and refuses names that nobody has', async () => {
     const refused = await node('third').run(['drain', 'desk']);
     expect([refused.code, refused.stderr.toString()]).toEqual([
       125,
@@ -35,7 +35,7 @@ describe.runIf(thorough)('drain', () => {
     expect((await node('desk').status()).nodes.every((row) => !('draining' in row))).toBe(true);
   });
 
-  it('lets run what runs, keeps what waits, and lasts over a restart until undrain', async () => {
+  it('`drain` lets run what runs, keeps what waits, and lasts over a restart until undrain', async () => {
     const gate = join(folder, 'gate');
     const running = node('admin').start(
       ['run', '--on', 'desk', '--', `echo on; while [ ! -e ${gate} ]; do sleep 0.05; done; exit 3`],
@@ -90,7 +90,7 @@ describe.runIf(thorough)('drain', () => {
 });
 
 describe.runIf(thorough)('a node that is down, and was not heard of since this one started', () => {
-  it('is known by its name: it cannot be drained, and can be revoked', async () => {
+  it('a node that has been down since this one started is known by its name: it cannot be drained, and can be revoked', async () => {
     for (const name of ['desk', 'third', 'admin']) await node(name).down();
     await node('admin').up();
     const refused = await node('admin').run(['drain', 'third']);

@@ -47,17 +47,20 @@ const withoutMeshwork = (ran: Ran): string[] => {
 };
 
 describe('a command that stays here', () => {
-  it.runIf(thorough)('gets the whole environment of its shell', async () => {
-    const line =
-      'export API_TOKEN=t FOO="a b" TMPDIR=/tmp; f() { echo f; }; export -f f; unset LOGNAME';
-    const local = await after(line, ['env']);
-    const ran = await after(line, meshwork('run', '--local', '--', 'env', '--'));
-    expect(ran.stderr.toString()).toBe('');
-    expect(withoutMeshwork(ran)).toEqual(withoutMeshwork(local));
-  });
+  it.runIf(thorough)(
+    'a command that stays here gets the whole environment of its shell',
+    async () => {
+      const line =
+        'export API_TOKEN=t FOO="a b" TMPDIR=/tmp; f() { echo f; }; export -f f; unset LOGNAME';
+      const local = await after(line, ['env']);
+      const ran = await after(line, meshwork('run', '--local', '--', 'env', '--'));
+      expect(ran.stderr.toString()).toBe('');
+      expect(withoutMeshwork(ran)).toEqual(withoutMeshwork(local));
+    },
+  );
 
   it.runIf(thorough)(
-    'finds the tools that its shell finds, by shell line and by argv',
+    'a command that stays here finds the tools that its shell finds, by shell line and by argv',
     async () => {
       const line = 'export PATH="$PWD/bin:$PATH" MODE=fast';
       for (const words of [['own-tool'], ['own-tool', '--']]) {
@@ -67,13 +70,13 @@ describe('a command that stays here', () => {
     },
   );
 
-  it('is where its shell is, also behind a link', async () => {
+  it('a command that stays here is where its shell is, also behind a link', async () => {
     symlinkSync(folder, `${folder}-link`);
     const ran = await after(`cd '${folder}-link'`, meshwork('run', '--local', '--', 'pwd'));
     expect(ran.stdout.toString()).toBe(`${folder}-link\n`);
   });
 
-  it('finds the daemon of its node', async () => {
+  it('a command that stays here finds the daemon of its node', async () => {
     const inner = meshwork('run', '--local', '--', 'echo inner').filter(
       (word) => word !== '--home',
     );
@@ -84,17 +87,24 @@ describe('a command that stays here', () => {
     expect(ran.stdout.toString()).toBe('inner\n');
   });
 
-  it.runIf(thorough)("gets the MCP server's environment, and over it the call's", async () => {
-    const env = { GIVEN: 'by the server', SET: 'no' };
-    const session = await McpSession.start(mesh.node('origin').home, folder, env);
-    try {
-      const args = { command: 'echo "$GIVEN|$SET|$HOME"', auto_route: false, env: { SET: 'x y' } };
-      const { document } = await session.call('cluster_bash', args);
-      expect(document['stdout']).toBe(`by the server|x y|${cleanEnv()['HOME']}\n`);
-    } finally {
-      await session.close();
-    }
-  });
+  it.runIf(thorough)(
+    "a command that stays here gets the MCP server's environment, and over it the call's",
+    async () => {
+      const env = { GIVEN: 'by the server', SET: 'no' };
+      const session = await McpSession.start(mesh.node('origin').home, folder, env);
+      try {
+        const args = {
+          command: 'echo "$GIVEN|$SET|$HOME"',
+          auto_route: false,
+          env: { SET: 'x y' },
+        };
+        const { document } = await session.call('cluster_bash', args);
+        expect(document['stdout']).toBe(`by the server|x y|${cleanEnv()['HOME']}\n`);
+      } finally {
+        await session.close();
+      }
+    },
+  );
 });
 
 describe('a command that goes to another node', () => {
@@ -103,15 +113,20 @@ describe('a command that goes to another node', () => {
   const documentOf = (ran: Ran) =>
     JSON.parse(ran.stdout.toString()) as { stdout: string; notices: string[]; return_code: number };
 
-  it.runIf(thorough)('finds the tools of its project and the variables of its shell', async () => {
-    const line = 'export PATH="$PWD/bin:$PATH" MODE=fast OWN_BIN="$PWD/bin" CC=/usr/bin/cc';
-    const { stdout, notices } = documentOf(await there(line, 'own-tool; ls "$OWN_BIN"; echo $CC'));
-    expect(stdout).toBe('own tool, fast\nown-tool\n/usr/bin/cc\n');
-    expect(notices).toEqual([]);
-  });
+  it.runIf(thorough)(
+    'a command that goes to another node finds the tools of its project and the variables of its shell',
+    async () => {
+      const line = 'export PATH="$PWD/bin:$PATH" MODE=fast OWN_BIN="$PWD/bin" CC=/usr/bin/cc';
+      const { stdout, notices } = documentOf(
+        await there(line, 'own-tool; ls "$OWN_BIN"; echo $CC'),
+      );
+      expect(stdout).toBe('own tool, fast\nown-tool\n/usr/bin/cc\n');
+      expect(notices).toEqual([]);
+    },
+  );
 
   it.runIf(thorough)(
-    'gets variables whose names no shell can assign to, but for secrets',
+    'a command that goes to another node gets variables whose names no shell can assign to, but for secrets',
     async () => {
       const sent = ['app.mode=slow', 'log-level=a b', '2FAST=1', 'größe=3'];
       const run = (...command: string[]): Promise<Ran> =>
@@ -135,7 +150,7 @@ describe('a command that goes to another node', () => {
   );
 
   it.runIf(thorough)(
-    "gets the user's choices for sudo, a browser and a proxy, and is told of those that it does not get",
+    "a command that goes to another node gets the user's choices for sudo, a browser and a proxy, and is told of those that it does not get",
     async () => {
       const line = `export SUDO_ASKPASS="$PWD/bin/own-tool" SUDO_PROMPT=p SUDO_USER=u BROWSER=none XDG_CONFIG_HOME="$PWD/bin"
       export http_proxy=http://proxy.invalid:3128 no_proxy=localhost,127.0.0.1:3000 ftp_proxy=http://localhost:1`;
@@ -151,25 +166,33 @@ describe('a command that goes to another node', () => {
     },
   );
 
-  it.runIf(thorough)('has the home and the PATH of its own login', async () => {
-    const line = 'export HOME=/tmp TMPDIR=/srv DISPLAY=:9';
-    const { stdout } = documentOf(
-      await there(line, 'echo "$HOME|$TMPDIR|$DISPLAY"; command -v node'),
-    );
-    expect(stdout).toContain(`${cleanEnv()['HOME']}||\n`);
-    expect(stdout).toContain(`/node\n`);
-  });
+  it.runIf(thorough)(
+    'a command that goes to another node has the home and the PATH of its own login',
+    async () => {
+      const line = 'export HOME=/tmp TMPDIR=/srv DISPLAY=:9';
+      const { stdout } = documentOf(
+        await there(line, 'echo "$HOME|$TMPDIR|$DISPLAY"; command -v node'),
+      );
+      expect(stdout).toContain(`${cleanEnv()['HOME']}||\n`);
+      expect(stdout).toContain(`/node\n`);
+    },
+  );
 
-  it.runIf(thorough)('is told of places that are here only', async () => {
-    const { stdout, notices } = documentOf(await there('export DATA=/tmp/data', 'echo "[$DATA]"'));
-    expect(stdout).toBe('[]\n');
-    expect(notices).toEqual([expect.stringContaining('DATA (/tmp/data)')]);
-    expect(
-      documentOf(await there('export DATA=/tmp/data', 'echo "$DATA"', '--env', 'DATA')).stdout,
-    ).toBe('/tmp/data\n');
-  });
+  it.runIf(thorough)(
+    'a command that goes to another node is told of places that are here only',
+    async () => {
+      const { stdout, notices } = documentOf(
+        await there('export DATA=/tmp/data', 'echo "[$DATA]"'),
+      );
+      expect(stdout).toBe('[]\n');
+      expect(notices).toEqual([expect.stringContaining('DATA (/tmp/data)')]);
+      expect(
+        documentOf(await there('export DATA=/tmp/data', 'echo "$DATA"', '--env', 'DATA')).stdout,
+      ).toBe('/tmp/data\n');
+    },
+  );
 
-  it('gets a secret once that is let go, and is told of one that it names and does not get', async () => {
+  it('a command that goes to another node gets a secret once that is let go, and is told of one that it names and does not get', async () => {
     const line = 'export API_TOKEN=hush';
     expect(documentOf(await there(line, 'echo "[$API_TOKEN]"'))).toMatchObject({
       stdout: '[]\n',
@@ -218,7 +241,7 @@ describe('automatic routing', () => {
       .sees('its own load', ({ nodes }) => nodes.some(({ status }) => status === 'overloaded'));
   });
 
-  it('keeps a command here whose variables name a server of this machine', async () => {
+  it('automatic routing keeps a command here whose variables name a server of this machine', async () => {
     const server = createServer();
     const port = await new Promise<number>((settle) => {
       server.listen(0, '127.0.0.1', () => settle((server.address() as { port: number }).port));
@@ -241,7 +264,7 @@ describe('automatic routing', () => {
   });
 
   it.skipIf(!thorough || lacks('flock'))(
-    'keeps a command here that takes a lock, and says so where a node is named',
+    'automatic routing keeps a command here that takes a lock, and says so where a node is named',
     async () => {
       writeFileSync(
         join(folder, 'Makefile'),
@@ -268,7 +291,7 @@ describe('automatic routing', () => {
   );
 
   it.runIf(thorough)(
-    "compares versions of the tools that the caller's PATH finds, and runs those",
+    "automatic routing compares versions of the tools that the caller's PATH finds, and runs those",
     async () => {
       const other = join(folder, '..', 'other-node');
       mkdirSync(other);
@@ -286,7 +309,7 @@ describe('automatic routing', () => {
     },
   );
 
-  it('takes what the project brings along for no requirement', async () => {
+  it('automatic routing takes what the project brings along for no requirement', async () => {
     const chosen = await explained('export PATH="$PWD/bin:$PATH"', 'make; own-tool');
     expect(reasons(chosen)).not.toContain('has no own-tool');
     expect(chosen.would_run_on).toBe('peer');

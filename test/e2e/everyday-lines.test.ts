@@ -118,7 +118,9 @@ until [ app.c -nt target/debug/app ]; do cp next.c app.c; done; mw make; ./targe
 describe.runIf(thorough).each(someOf(Object.entries(CASES), 2))(
   '%s',
   (name, { files, prepare, mayLack, line, stdout }) => {
-    it('is the same in a shell, through meshwork, and elsewhere', async ({ skip }) => {
+    it('an everyday line is the same in a shell, through meshwork, and elsewhere', async ({
+      skip,
+    }) => {
       const typed = (() => {
         try {
           return new TypedLine(mesh, name.replaceAll(/\W+/g, '-').slice(0, 10), files, prepare);
@@ -181,7 +183,7 @@ test-%:
     };
   }
 
-  it('builds there, and three tests at once see each new build', async () => {
+  it('after each build on another node, three tests at once see it', async () => {
     for (const text of ['one', 'two']) {
       writeFileSync(join(project.root, 'in.txt'), `${text}\n`);
       await mesh.node('here').must(['run', '--on', 'there', '--', 'make'], { cwd: project.root });
@@ -190,14 +192,14 @@ test-%:
     }
   });
 
-  it('spreads the tests over the nodes after one build', async () => {
+  it('tests spread over the nodes after one build', async () => {
     // More than either node has slots for.
     const { stdout, nodes } = await testAll(6, []);
     expect(stdout).toBe('TWO\n'.repeat(6));
     expect(new Set(nodes)).toEqual(new Set(['here', 'there']));
   });
 
-  it("is found by cluster_bash at the project's own path", async () => {
+  it("a build is found by cluster_bash at the project's own path", async () => {
     const session = await McpSession.start(mesh.node('here').home, project.root);
     try {
       writeFileSync(join(project.root, 'in.txt'), 'three\n');

@@ -67,7 +67,7 @@ describe('idle connections at the page', () => {
     [600, ''],
     [300, 'GET / HTTP/1.1\r\n'],
     [300, 'GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'],
-  ])('%i that have sent %j keep nobody out', async (count, sent) => {
+  ])('%i idle connections to the page that have sent %j keep nobody out', async (count, sent) => {
     const server = desk.start(['ui', '--print']);
     const idle: Socket[] = [];
     onTestFinished(async () => {
@@ -89,7 +89,7 @@ describe('idle connections at the page', () => {
   });
 });
 
-it('answers every request to steer a job when the runner dies, and `attach` ends', async () => {
+it('a node answers every request to steer a job when the runner dies, and `attach` ends', async () => {
   const cwd = project({ a: '' });
   const words = [
     'run',
@@ -136,7 +136,7 @@ describe.runIf(thorough)('exec.deny', () => {
     ['run', '--on', 'tower', '--', 'env A=1 bash -s x'],
     ['run', '--on', 'tower', '--', '. /dev/stdin'],
     ['run', '--on', 'tower', '--', 'echo uname | sh'],
-  ])('refuses commands from a pipe: %s %s %s %s %s', async (...words) => {
+  ])('exec.deny refuses commands from a pipe: %s %s %s %s %s', async (...words) => {
     const ran = await typed(words, { cwd, input: 'uname\n' });
     expect(ran).toEqual({ code: 125, stdout: '', stderr: expect.stringContaining('exec.deny') });
     expect(audited().at(-1)).toMatchObject({
@@ -145,7 +145,7 @@ describe.runIf(thorough)('exec.deny', () => {
     });
   });
 
-  it('lets data through, and the audit log says which commands had input', async () => {
+  it('exec.deny lets data through, and the audit log says which commands had input', async () => {
     expect(await there('sh steps.sh', { cwd, input: 'uname\n' })).toMatchObject({
       code: 0,
       stdout: 'uname\n',
@@ -168,7 +168,7 @@ describe('exec.timeout_max_s', () => {
     ['', ['run', '--timeout', '1h']],
     ['setsid ', ['run']],
     ['', ['map']],
-  ])('ends a preparation by `%ssleep` for %j', async (before, words) => {
+  ])('exec.timeout_max_s ends a preparation by `%ssleep` for %j', async (before, words) => {
     const sleep = sleepWords();
     const cwd = project({
       '.meshwork.toml': `[prepare]\nrun = "${before}${sleep}; true"\n`,
@@ -184,7 +184,7 @@ describe('exec.timeout_max_s', () => {
 });
 
 it.skipIf(!thorough || lacks('root'))(
-  'gives trees to the account of `exec.user` when it is set, changed or removed',
+  'a node gives trees to the account of `exec.user` when it is set, changed or removed',
   async () => {
     await harden('');
     chmodSync(mesh.root, 0o711);

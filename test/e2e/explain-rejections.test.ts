@@ -39,7 +39,7 @@ async function reasonsAgainstOther(...words: string[]): Promise<readonly Reason[
 }
 
 describe.runIf(thorough)('explain', () => {
-  it('tells of a node of another platform what else speaks against it', async () => {
+  it('`explain` tells of a node of another platform what else speaks against it', async () => {
     const reasons = await reasonsAgainstOther('--need', 'tool:no-such-tool', '--', 'make');
     expect(reasons.map(({ text }) => text).toSorted()).toEqual([
       'has no no-such-tool (tool:no-such-tool is required)',
@@ -47,7 +47,7 @@ describe.runIf(thorough)('explain', () => {
     ]);
   });
 
-  it('tells a required program from one that the command runs', async () => {
+  it('`explain` tells a required program from one that the command runs', async () => {
     const reasons = await reasonsAgainstOther(
       '--os',
       'any',

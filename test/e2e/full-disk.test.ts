@@ -56,7 +56,7 @@ describe.runIf(thorough)('a node whose disk is full', () => {
       },
     );
 
-  it('passes every byte of output on to who waits for it', async () => {
+  it('a node whose disk is full passes every byte of output on to who waits for it', async () => {
     const large = await there('head -c 30000000 /dev/zero');
     expect([large.code, large.stdout.byteLength, large.stderr.toString()]).toEqual([
       0,
@@ -78,7 +78,7 @@ describe.runIf(thorough)('a node whose disk is full', () => {
     expect([many.code, said]).toEqual([0, words.map((word) => `${word}\n`).join('')]);
   });
 
-  it('yields to other nodes as an overloaded one does', async () => {
+  it('a node whose disk is full yields to other nodes as an overloaded one does', async () => {
     const { pid, home } = mesh.node('there');
     execFileSync('nsenter', [
       `--target=${pid}`,
@@ -99,7 +99,7 @@ describe.runIf(thorough)('a node whose disk is full', () => {
     execFileSync('nsenter', [`--target=${pid}`, '--mount', 'rm', `${home}/jobs/large`]);
   });
 
-  it('says with exit code 125 that changes did not arrive, and brings them with the next command', async () => {
+  it('a node whose disk is full says with exit code 125 that changes did not arrive, and brings them with the next command', async () => {
     const full = await there(`head -c ${BIG_BYTES} /dev/urandom > big.bin; echo done`, tight);
     expect([full.code, full.stdout.toString()]).toEqual([125, 'done\n']);
     expect(full.stderr.toString()).toMatch(
@@ -113,7 +113,7 @@ describe.runIf(thorough)('a node whose disk is full', () => {
     expect(here('wc -c < big.bin')).toBe(`${BIG_BYTES}\n`);
   });
 
-  it('brings a commit with its files as soon as there is room, and names the disk that `undo` finds full', async () => {
+  it('a node whose disk is full brings a commit with its files as soon as there is room, and names the disk that `undo` finds full', async () => {
     const commit = 'git add -A; git -c user.name=n -c user.email=e commit -qm';
     const fill = 'cat /dev/zero > fill 2>&- || true';
     here(
@@ -133,7 +133,7 @@ describe.runIf(thorough)('a node whose disk is full', () => {
     expect(here('rm fill; head -1 f')).toBe('2\n');
   });
 
-  it('refuses a project that does not fit, and says why', async () => {
+  it('a node whose disk is full refuses a project that does not fit, and says why', async () => {
     const large = mesh.folder('large');
     writeFileSync(join(large, '.meshworkignore'), '');
     writeFileSync(join(large, 'big.bin'), Buffer.alloc(4 * BIG_BYTES, 1));
@@ -160,14 +160,16 @@ describe.runIf(thorough)('a submitter whose MESHWORK_HOME is on a full disk', ()
       ],
       1,
     ),
-  )('is told the folder and what to do, with %s', async (what, change, words, code) => {
-    const [home = '', project = ''] = ['home', 'project'].map((name) =>
-      mesh.folder(name + what.replaceAll(' ', '').slice(0, 4)),
-    );
-    writeFileSync(join(project, '.meshworkignore'), '');
-    // The control socket lies on that disk, so the daemon and its clients share one mount
-    // namespace.
-    const script = `set -e; ${small(home, '4m,mode=700')}
+  )(
+    'a submitter whose MESHWORK_HOME is on a full disk is told the folder and what to do, with %s',
+    async (what, change, words, code) => {
+      const [home = '', project = ''] = ['home', 'project'].map((name) =>
+        mesh.folder(name + what.replaceAll(' ', '').slice(0, 4)),
+      );
+      writeFileSync(join(project, '.meshworkignore'), '');
+      // The control socket lies on that disk, so the daemon and its clients share one mount
+      // namespace.
+      const script = `set -e; ${small(home, '4m,mode=700')}
       mw() { '${process.execPath}' '${CLI}' --home ${home} "$@"; }
       mw up --name here$$ --listen 127.0.0.1:0 --no-mdns >&2
       trap 'rm -f ${home}/large; mw down >&2' EXIT
@@ -175,14 +177,15 @@ describe.runIf(thorough)('a submitter whose MESHWORK_HOME is on a full disk', ()
       until mw run --on there -- true; do sleep 0.1; done
       cat /dev/zero > ${home}/large || true; ${change}
       mw ${words} 2>&1`;
-    const shell = ['--mount', '--propagation', 'private', 'sh', '-c', script];
-    const ran = await startProgram('unshare', shell, {
-      cwd: project,
-      input: await mesh.node('there').token(),
-    }).done;
-    expect([ran.code, ran.stdout.toString()], ran.stderr.toString()).toEqual([
-      code,
-      expect.stringMatching(new RegExp(`${home}\\S*: its disk is full: make room there`)),
-    ]);
-  });
+      const shell = ['--mount', '--propagation', 'private', 'sh', '-c', script];
+      const ran = await startProgram('unshare', shell, {
+        cwd: project,
+        input: await mesh.node('there').token(),
+      }).done;
+      expect([ran.code, ran.stdout.toString()], ran.stderr.toString()).toEqual([
+        code,
+        expect.stringMatching(new RegExp(`${home}\\S*: its disk is full: make room there`)),
+      ]);
+    },
+  );
 });

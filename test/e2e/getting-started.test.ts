@@ -68,12 +68,12 @@ async function follow(leftOut: string): Promise<void> {
 }
 
 it.skipIf(!thorough || lacks('make', 'cc', 'sshd'))(
-  'works with a machine that ssh reaches',
+  'the guide to getting started works with a machine that ssh reaches',
   () => follow(ON_THIS_MACHINE),
   PAGE_MS_MAX,
 );
 it.skipIf(lacks('make', 'cc'))(
-  'works with a second node on this machine',
+  'the guide to getting started works with a second node on this machine',
   () => follow(BY_SSH),
   PAGE_MS_MAX,
 );

@@ -224,14 +224,14 @@ describe.runIf(thorough)('with a node of another platform', () => {
 describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('with an executor of 1.0.0', () => {
   useMesh(() => ({ builds: { n1: buildAt(FOURTH_RELEASE).cli } }));
   it(
-    '`git reset --hard` in an ignored clone resets that clone, and its commit comes home',
+    '`git reset --hard` in an ignored clone resets that clone, and its commit comes home from an executor of 1.0.0',
     expectResetToHitTheClone,
   );
 });
 
 describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('with an origin of 1.0.0', () => {
   useMesh(() => ({ builds: { desk: buildAt(FOURTH_RELEASE).cli } }));
-  it("a command's clone stays a repository there, and its files come home", async () => {
+  it("with an origin of 1.0.0, a command's clone stays a repository there, and its files come home", async () => {
     await run(fetchContent('v1'));
     expect(here('ls -A build/_deps/lib-src')).toBe('f\n');
     expect((await run(FETCHED)).stdout).toBe('\nv1\n');

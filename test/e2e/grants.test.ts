@@ -62,7 +62,7 @@ async function afterDays(days: number): Promise<void> {
   for (const each of mesh.nodes) await each.up();
 }
 
-it.runIf(thorough)('are renewed while an admin is linked', async () => {
+it.runIf(thorough)('grants are renewed while an admin is linked', async () => {
   await afterDays(60);
   await mesh.linked();
   await node('laptop').sees(
@@ -72,7 +72,7 @@ it.runIf(thorough)('are renewed while an admin is linked', async () => {
 });
 
 it.runIf(thorough)(
-  'end where no admin was met for so long, and a new token brings the node back with its key',
+  'grants end where no admin was met for so long, and a new token brings the node back with its key',
   async () => {
     await afterDays(92);
     const isGone = ({ nodes }: StatusJson): boolean => nodes.every(({ name }) => name !== 'laptop');

@@ -63,7 +63,7 @@ describe.runIf(thorough)('short items of a batch go in groups', () => {
     return { running, idOfSlow, ran, open: () => writeFileSync(gate, '') };
   }
 
-  it('each with its own end, output, files, record, log and lines in the joblog and the audit log', async () => {
+  it('each item of a group has its own end, output, files, record, log and lines in the joblog and the audit log', async () => {
     const joblog = join(mesh.folder('logs'), 'joblog');
     const line =
       'n={}; echo out $n; echo $MESHWORK_JOB_ID >&2; pwd > $n.made; exit $((n % 7 == 0))';
@@ -97,7 +97,7 @@ describe.runIf(thorough)('short items of a batch go in groups', () => {
     );
   });
 
-  it('and a slow one holds up no other, and can be read and cancelled by its id', async () => {
+  it('a slow item of a group holds up no other, and can be read and cancelled by its id', async () => {
     const { running, idOfSlow, ran } = mapWithSlow();
     const job = await idOfSlow();
     await until(
@@ -119,7 +119,7 @@ describe.runIf(thorough)('short items of a batch go in groups', () => {
   });
 
   it.each(['desk', 'peer'])(
-    'and each runs once although the daemon of %s crashes',
+    'each item of a group runs once although the daemon of %s crashes',
     async (name) => {
       const { running, idOfSlow, ran, open } = mapWithSlow();
       await idOfSlow();
@@ -146,7 +146,7 @@ describe.runIf(thorough)('short items of a batch go in groups', () => {
     },
   );
 
-  it('one after the other with -j 1, and none after a failure with --halt', async () => {
+  it('items of a group run one after the other with -j 1, and none after a failure with --halt', async () => {
     const log = join(mesh.folder('order'), 'log');
     const { code } = await map(`echo {} >> ${log}; [ {} != ${ODD} ]`, [
       '-j',
@@ -162,7 +162,7 @@ describe.runIf(thorough)('short items of a batch go in groups', () => {
 
   // On a busy machine `map` finds no item short. This group is sent whatever the machine does, and
   // begins at least one.
-  it('and one that a client sends is run item by item, each with a record, log and line in the audit log', async () => {
+  it('a group that a client sends is run item by item, each with a record, log and line in the audit log', async () => {
     const commands = ['a', 'b', 'c'].map(
       (word) => ({ kind: 'line', line: `echo sent-${word}` }) as const,
     );
@@ -192,7 +192,7 @@ describe.runIf(thorough)('short items of a batch go in groups', () => {
     );
   });
 
-  it('and only that one is refused which the node denies', async () => {
+  it('of a group, only the item that the node denies is refused', async () => {
     const input = NUMBERS.map((n) => (Number(n) === ODD ? 'rmdir' : 'true')).join('\n');
     const lines = linesOf((await map('{} x', [], { input }).done).stdout);
     expect(lines.flatMap(({ success }, at) => (success === true ? [] : at + 1))).toEqual([ODD]);

@@ -38,7 +38,7 @@ const explain = async (command: string): Promise<Explained> =>
   (await session.call('explain_route', { command })).document as unknown as Explained;
 
 describe.runIf(thorough)('a heavy command', () => {
-  it('goes to the best node until it is known to be short, and then stays, which explain and route say', async () => {
+  it('a heavy command goes to the best node until it is known to be short, and then stays, which explain and route say', async () => {
     const first = await session.call('cluster_bash', { command: 'make quick' });
     expect(first.document).toMatchObject({
       executed_on: wasPassedOver(first.document) ? 'origin' : 'peer',
@@ -61,14 +61,14 @@ describe.runIf(thorough)('a heavy command', () => {
     );
   });
 
-  it('is as new where it only failed, with other words, or in another directory', async () => {
+  it('a heavy command is as new where it only failed, with other words, or in another directory', async () => {
     await session.call('cluster_bash', { command: 'make fails' });
     for (const command of ['make fails', 'make quick other', 'cd sub && make quick']) {
       expect((await explain(command)).expected.source).toBe('class');
     }
   });
 
-  it('is still known after a restart of the daemon, from a file without its words', async () => {
+  it('a heavy command is still known after a restart of the daemon, from a file without its words', async () => {
     await origin().down();
     const path = join(origin().home, 'jobs', 'history.json');
     expect(existsSync(path)).toBe(true);

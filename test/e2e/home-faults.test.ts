@@ -43,7 +43,7 @@ const isFull = (code: number) =>
   ) as string;
 
 it.runIf(thorough)(
-  'that is a mount point is emptied by a purge, but for what is not of the node',
+  "a purge empties a home that is a mount point, and leaves the files that are not the node's",
   async () => {
     const within = 'mkdir -m 700 "$H/jobs" && mount -t tmpfs -o mode=700,size=5m tmpfs "$H/jobs"';
     const steps = [
@@ -59,25 +59,28 @@ it.runIf(thorough)(
   },
 );
 
-it.runIf(thorough)('whose disk is full goes on, says so, and leaves no key behind', async () => {
-  const steps = [
-    'm up',
-    FILL,
-    'm run --background -- true',
-    'm restart',
-    'm leave',
-    'm status',
-    'm leave --purge',
-  ];
-  const [, , run, restart, leave, status, purged, left] = await said(...steps, 'ls -A "$H"');
-  expect([run, restart, leave]).toEqual([isFull(125), isFull(125), isFull(125)]);
-  expect(restart).toMatch(/was not restarted and goes on/);
-  expect(status).toMatch(/ → 0\n$/);
-  expect([purged, left]).toEqual([expect.stringMatching(/ → 0\n$/), 'fill\n → 0\n']);
-});
+it.runIf(thorough)(
+  'a node whose disk is full goes on, says so, and leaves no key behind',
+  async () => {
+    const steps = [
+      'm up',
+      FILL,
+      'm run --background -- true',
+      'm restart',
+      'm leave',
+      'm status',
+      'm leave --purge',
+    ];
+    const [, , run, restart, leave, status, purged, left] = await said(...steps, 'ls -A "$H"');
+    expect([run, restart, leave]).toEqual([isFull(125), isFull(125), isFull(125)]);
+    expect(restart).toMatch(/was not restarted and goes on/);
+    expect(status).toMatch(/ → 0\n$/);
+    expect([purged, left]).toEqual([expect.stringMatching(/ → 0\n$/), 'fill\n → 0\n']);
+  },
+);
 
 it.runIf(thorough)(
-  'whose disk is full starts no daemon, and can be removed without one',
+  'a node whose disk is full starts no daemon, and can be removed without one',
   async () => {
     const steps = [
       'm up',
@@ -98,23 +101,26 @@ it.runIf(thorough)(
   },
 );
 
-it.runIf(thorough)("with a file of root's is refused by its name, and what to do", async () => {
-  const other = 'setpriv --reuid 12345 --regid 12345 --clear-groups';
-  const as = `${other} env HOME="$H" ${process.execPath} ${CLI} --home "$H" up`;
-  const steps = [
-    'm up',
-    'm down',
-    'chown -R 12345 "$H"; chown root "$H/jobs"; chmod 711 "$H/.."',
-    as,
-    'm leave --purge',
-  ];
-  const refused = (await said(...steps))[3];
-  expect(refused).toMatch(
-    new RegExp(`${home()}/jobs: this account may not use it.*chown.* → 125`, 's'),
-  );
-});
+it.runIf(thorough)(
+  "a file of root's in the home is refused by its name, with a remedy",
+  async () => {
+    const other = 'setpriv --reuid 12345 --regid 12345 --clear-groups';
+    const as = `${other} env HOME="$H" ${process.execPath} ${CLI} --home "$H" up`;
+    const steps = [
+      'm up',
+      'm down',
+      'chown -R 12345 "$H"; chown root "$H/jobs"; chmod 711 "$H/.."',
+      as,
+      'm leave --purge',
+    ];
+    const refused = (await said(...steps))[3];
+    expect(refused).toMatch(
+      new RegExp(`${home()}/jobs: this account may not use it.*chown.* → 125`, 's'),
+    );
+  },
+);
 
-it('whose disk is full costs entries of the audit log, which `status`, `doctor` and `audit verify` tell', async () => {
+it('a full disk costs entries of the audit log, which `status`, `doctor` and `audit verify` tell', async () => {
   const steps = [
     'm up',
     FILL,
@@ -135,7 +141,7 @@ it('whose disk is full costs entries of the audit log, which `status`, `doctor` 
 });
 
 it.each(['500', '0'])(
-  "with mode %s is found by `doctor`, which goes on; chmod is the account's remedy",
+  "a home with mode %s is found by `doctor`, which goes on; chmod is the account's remedy",
   async (mode) => {
     const other = 'setpriv --reuid 12345 --regid 12345 --clear-groups';
     const as = `${other} env HOME="$H" ${process.execPath} ${CLI} --home "$H" doctor`;

@@ -48,12 +48,15 @@ it('a node stays awake while it runs the job of another, and no longer', async (
   await own.done;
 });
 
-it.runIf(thorough)('what keeps it awake ends with a daemon that is killed', async () => {
-  const job = mesh.node('asker').start(['run', '--on', 'helper', '--', sleepWords()]);
-  await until('the machine is kept awake', keeper);
-  await mesh.node('helper').crash();
-  await until('nothing keeps it awake', () => keeper() === null);
-  await mesh.node('helper').up();
-  job.child.kill('SIGINT');
-  await job.done;
-});
+it.runIf(thorough)(
+  'the program that keeps a node awake ends with a daemon that is killed',
+  async () => {
+    const job = mesh.node('asker').start(['run', '--on', 'helper', '--', sleepWords()]);
+    await until('the machine is kept awake', keeper);
+    await mesh.node('helper').crash();
+    await until('nothing keeps it awake', () => keeper() === null);
+    await mesh.node('helper').up();
+    job.child.kill('SIGINT');
+    await job.done;
+  },
+);

@@ -61,21 +61,24 @@ describe.runIf(thorough)('the daemon here is killed straight after it placed a f
       user: 'echo 1 > f.txt',
       result: '1',
     },
-  ])('$what', async ({ old, job: line, user, result }) => {
-    const p = await mesh.project(old === undefined ? {} : { 'f.txt': old });
-    const job = await p.start('n1', LIVE);
-    await diesAt('here', join(p.root, 'f.txt'), '1\n2\n3\n4\n5\n', () => job.only(line));
-    await p.here.only(user);
-    await mesh.start('here');
-    await job.round();
-    expect([wordsOf(p.text('f.txt')), wordsOf(job.text('f.txt'))]).toEqual([result, result]);
-    await p.must('cancel', job.id);
-    await nextCommand(p);
-    expect((await p.cli('apply', job.id)).stderr).not.toContain('conflict');
-    expect(wordsOf(p.text('f.txt'))).toBe(result);
-  });
+  ])(
+    'nothing is lost or doubled if the daemon here is killed straight after it placed a file: $what',
+    async ({ old, job: line, user, result }) => {
+      const p = await mesh.project(old === undefined ? {} : { 'f.txt': old });
+      const job = await p.start('n1', LIVE);
+      await diesAt('here', join(p.root, 'f.txt'), '1\n2\n3\n4\n5\n', () => job.only(line));
+      await p.here.only(user);
+      await mesh.start('here');
+      await job.round();
+      expect([wordsOf(p.text('f.txt')), wordsOf(job.text('f.txt'))]).toEqual([result, result]);
+      await p.must('cancel', job.id);
+      await nextCommand(p);
+      expect((await p.cli('apply', job.id)).stderr).not.toContain('conflict');
+      expect(wordsOf(p.text('f.txt'))).toBe(result);
+    },
+  );
 
-  it('does not double a merged line if `apply` is typed again', async () => {
+  it('a second `apply` doubles no merged line after the daemon was killed during the first', async () => {
     const p = await mesh.project({ f: 'one\n' });
     const { job_id: job } = await p.runCancelled('n1', 'echo there >> f');
     await p.here.only('echo here >> f');
@@ -91,7 +94,7 @@ describe.runIf(thorough)('the daemon here is killed straight after it placed a f
 describe.runIf(thorough)(
   'the peer is killed straight after it placed a line that was appended here',
   () => {
-    it('keeps the line once, below one that the job inserts', async () => {
+    it('an appended line stays once, below one that the job inserts, if the peer is killed straight after placing it', async () => {
       const p = await mesh.project({ f: 'one\n' });
       const job = await p.start('n1', LIVE);
       await diesAt('n1', join(job.folder, 'f'), 'one\nhere\n', () => p.here.only('echo here >> f'));
@@ -120,7 +123,7 @@ describe('MESHWORK_HOME is restored from a backup that was made during a live jo
   }
 
   it.runIf(thorough)(
-    'here: no line doubles, nothing returns, and the differences are named and wait',
+    'after the home here is restored from a backup, no line doubles, nothing returns, and the differences are named and wait',
     async () => {
       const p = await mesh.project({ list: 'one\n', edited: 'old\n' });
       const job = await p.start('n1', LIVE);
@@ -149,7 +152,7 @@ describe('MESHWORK_HOME is restored from a backup that was made during a live jo
     },
   );
 
-  it('on the peer: a deleted file does not return', async () => {
+  it("a deleted file does not return after the peer's home is restored from a backup", async () => {
     const p = await mesh.project({ edited: 'old\n' });
     const job = await p.start('n1', LIVE);
     await job.only('echo made > made');

@@ -36,7 +36,7 @@ async function run(cwd: string, line: string, ...flags: string[]): Promise<RunOb
 
 describe('other disks', () => {
   it.skipIf(!thorough || lacks('FUSE', 'bindfs'))(
-    'see what another machine wrote, although lstat is stale',
+    'rounds see what another machine wrote, although lstat is stale',
     async () => {
       const server = mesh.folder('server');
       const disk = mesh.folder('disk');
@@ -64,7 +64,7 @@ describe('other disks', () => {
   );
 
   it.skipIf(lacks('a loop device', 'mkfs.ext2'))(
-    'serve a project whose listings have no file types',
+    'rounds serve a project whose listings have no file types',
     async () => {
       const image = join(mesh.folder('image'), 'ext2');
       const disk = mesh.folder('untyped');
@@ -95,7 +95,7 @@ describe('the limit of the shelf', () => {
   }
 
   it.runIf(thorough)(
-    'holds after each round with small files, and `workspaces` shows and frees the room',
+    'the limit of the shelf holds after each round with small files, and `workspaces` shows and frees the room',
     async () => {
       const root = project(mesh.folder('small'), 'echo 1 > a');
       const notices = [];
@@ -116,7 +116,7 @@ describe('the limit of the shelf', () => {
     },
   );
 
-  it('holds for one changed byte of a larger file, which can be undone and applied', async () => {
+  it('the limit of the shelf holds for one changed byte of a larger file, which can be undone and applied', async () => {
     const root = project(mesh.folder('large'), 'echo 1 > a');
     const old = drawBytes(2 * LIMIT_BYTES);
     writeFileSync(join(root, 'data'), old, { flag: 'wx' });
@@ -139,7 +139,7 @@ describe('the limit of the shelf', () => {
     }
   });
 
-  it('names an only copy before a later command pushes it out, and `workspaces rm` keeps it unless named', async () => {
+  it('the shelf names an only copy before a later command pushes it out, and `workspaces rm` keeps it unless named', async () => {
     const root = project(mesh.folder('held'), 'echo 1 > a');
     const hold = (name: string): Promise<RunObject> =>
       run(root, `mkdir -p .husky; head -c 5000000 /dev/urandom > .husky/${name}`);

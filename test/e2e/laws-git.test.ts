@@ -108,7 +108,7 @@ describe.runIf(thorough)('a job that commits and ends during a rebase here', () 
     ['abort', 'before'],
     ['continue', 'after'],
   ] as const)(
-    'brings commit and files after --%s, if it committed %s the rebase began',
+    'a job that commits and ends during a rebase here brings commit and files after --%s, if it committed %s the rebase began',
     async (how, when) => {
       newProject();
       here(CLASH);
@@ -127,7 +127,7 @@ describe.runIf(thorough)('a job that commits and ends during a rebase here', () 
     },
   );
 
-  it('leaves the tree to the next command, and waits on the shelf', async () => {
+  it('a job that commits and ends during a rebase here leaves the tree to the next command, and waits on the shelf', async () => {
     newProject();
     here(CLASH);
     const { job, end } = await begin(COMMIT);
@@ -161,7 +161,7 @@ it.runIf(thorough)(
 describe.runIf(thorough)('`git gc`', () => {
   const GC = `git reflog expire --expire=now HEAD main; ${usualGit} gc -q --prune=now; git gc -q --prune=now; git fsck --no-dangling`;
 
-  it('has no complaint after a commit came home, and keeps what the shelf needs', async () => {
+  it('`git gc` has no complaint after a commit came home, and keeps what the shelf needs', async () => {
     newProject();
     const { job_id: job } = await run(COMMIT);
     await desk.must(['undo', job]);
@@ -173,7 +173,7 @@ describe.runIf(thorough)('`git gc`', () => {
   });
 
   it.each(['true', 'git pack-refs --all'])(
-    'has none after `%s` with the ref of an earlier release',
+    '`git gc` has no complaint after `%s` with the ref of an earlier release',
     async (line) => {
       newProject();
       const kept = here('git commit-tree -m kept HEAD^{tree}').trim();
@@ -208,7 +208,7 @@ describe.runIf(thorough)('a daemon that is killed while it moves git', () => {
       .filter((name) => /\.lock$|meshwork-[0-9a-f]{8}-/.test(name))
       .toSorted();
 
-  it('removes its locks at the next start, and the commit comes', async () => {
+  it('a daemon that is killed while it moves git removes its locks at the next start, and the commit comes', async () => {
     newProject();
     writeFileSync(join(home, 'stop'), project);
     const { job, open } = await begin(COMMIT);
@@ -220,7 +220,7 @@ describe.runIf(thorough)('a daemon that is killed while it moves git', () => {
     expect(here(COMMITTED)).toBe('job\njob\nnew\n');
   });
 
-  it('leaves the locks that somebody else has taken since', async () => {
+  it('a daemon that is killed while it moves git leaves the locks that somebody else has taken since', async () => {
     newProject();
     writeFileSync(join(home, 'stop'), project);
     const { job, open } = await begin(COMMIT);
@@ -233,7 +233,7 @@ describe.runIf(thorough)('a daemon that is killed while it moves git', () => {
     await desk.run(['wait', job]);
   });
 
-  it("removes them in a node's tree, while a job runs in it", async () => {
+  it("a daemon that is killed while it moves git removes its locks in a node's tree, while a job runs in it", async () => {
     newProject();
     const { end } = await begin(`touch only-${projects}`, 'git add -A');
     const trees = join(mesh.node('n1').home, 'workspaces');
@@ -256,7 +256,7 @@ describe.runIf(thorough)('a daemon that is killed while it moves git', () => {
 describe.skipIf(!thorough || recentGit === null).each(['here', 'there', 'on both sides'])(
   'reftables %s',
   (where) => {
-    it('carry commits, branches, tags, stashes and a cherry-pick under way in both directions', async () => {
+    it('repositories with reftables carry commits, branches, tags, stashes and a cherry-pick under way in both directions', async () => {
       newProject(where === 'there' ? '' : '--ref-format=reftable');
       here(
         `${CLASH}; git tag -a v1 -m v1; for n in 1 2; do echo s$n > d; git stash -q -m s$n; done`,

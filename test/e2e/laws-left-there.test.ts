@@ -34,18 +34,21 @@ describe('what a command wrote and did not bring home', () => {
   it.each([
     ['that leads out', {}],
     ['that .meshworkignore names', { '.meshworkignore': 'results\n' }],
-  ])('is named if it lies below a link %s, and comes as the notice says', async (_, files) => {
-    const p = await mesh.project(files);
-    await p.here.only(LINK_OUT);
-    const ran = await p.play('n1', WRITE_RESULT);
-    expect(ran.changes.left_there).toEqual([{ path: 'results', files: 1, bytes: 3 }]);
-    expect(ran.notices.join('\n')).toContain('results stays on n1, since it is a link here');
-    await followAdvice(p, ran, 'results');
-    expect([p.text('n1-results/run2/score'), isLink(p, 'results')]).toEqual(['42\n', true]);
-    expect(leftPaths(await p.play('n1', 'true'))).toEqual([]);
-  });
+  ])(
+    'a file that did not come home is named if it lies below a link %s, and comes as the notice says',
+    async (_, files) => {
+      const p = await mesh.project(files);
+      await p.here.only(LINK_OUT);
+      const ran = await p.play('n1', WRITE_RESULT);
+      expect(ran.changes.left_there).toEqual([{ path: 'results', files: 1, bytes: 3 }]);
+      expect(ran.notices.join('\n')).toContain('results stays on n1, since it is a link here');
+      await followAdvice(p, ran, 'results');
+      expect([p.text('n1-results/run2/score'), isLink(p, 'results')]).toEqual(['42\n', true]);
+      expect(leftPaths(await p.play('n1', 'true'))).toEqual([]);
+    },
+  );
 
-  it('is named if it is a new key beside its certificate, and replaces the key here only by its name', async () => {
+  it('a file that did not come home is named if it is a new key beside its certificate, and replaces the key here only by its name', async () => {
     const p = await mesh.project({});
     await p.here.only(`${writeKey('old')}; chmod 600 server.key; echo old > server.crt`);
     const ran = await p.play('n1', `${writeKey('new')}; echo new > server.crt`, {
@@ -60,7 +63,7 @@ describe('what a command wrote and did not bring home', () => {
     expect(p.text('server.key')).toContain('old');
   });
 
-  it('is named if --exclude left it out, and comes with the next command that does not', async () => {
+  it('a file that did not come home is named if --exclude left it out, and comes with the next command that does not', async () => {
     const p = await mesh.project({});
     const options = { sync: { exclude: ['results'] } };
     const ran = await p.play('n1', WRITE_RESULT, options);
@@ -70,7 +73,7 @@ describe('what a command wrote and did not bring home', () => {
     expect(p.text('results/run2/score')).toBe('42\n');
   });
 
-  it('is named if it lies where a work tree is here, or is a FIFO, but not if it is a cache', async () => {
+  it('a file that did not come home is named if it lies where a work tree is here, or is a FIFO, but not if it is a cache', async () => {
     const p = await mesh.project({ '.gitignore': '__pycache__\n' });
     await p.here.only('git worktree add -q side');
     const ran = await p.play(
@@ -83,7 +86,7 @@ describe('what a command wrote and did not bring home', () => {
     expect(leftPaths(await p.play('n1', 'true'))).toEqual([]);
   });
 
-  it('is named although it was unpacked or moved there with old times', async () => {
+  it('a file that did not come home is named although it was unpacked or moved there with old times', async () => {
     const p = await mesh.project({
       '.gitignore': 'out\n',
       '.meshworkignore': 'kept\n',
@@ -98,7 +101,7 @@ describe('what a command wrote and did not bring home', () => {
   });
 
   it.runIf(thorough)(
-    'is named if it renews a key that an earlier command made, which then is alike again',
+    'a file that did not come home is named if it renews a key that an earlier command made, which then is alike again',
     async () => {
       const p = await mesh.project({});
       await p.play('n1', writeKey('first'));
@@ -110,7 +113,7 @@ describe('what a command wrote and did not bring home', () => {
   );
 
   it.runIf(thorough)(
-    'is named if it lies in a folder that is too large to be searched whole',
+    'a file that did not come home is named if it lies in a folder that is too large to be searched whole',
     async () => {
       const p = await mesh.project({ '.meshworkignore': 'data\nruns\n' });
       const onNode = async (line: string): Promise<RunObject> => (await p.submit('n1', line)).ended;
@@ -126,29 +129,35 @@ describe('what a command wrote and did not bring home', () => {
     },
   );
 
-  it.runIf(thorough)('is named if a program there still writes to it', async () => {
-    const p = await mesh.project({ '.gitignore': 'state\n' });
-    const job = await p.start('n1');
-    await job.only('echo half > state');
-    const writer = openSync(join(job.folder, 'state'), 'a');
-    const ran = await job.end().finally(() => closeSync(writer));
-    expect([leftPaths(ran), p.text('state')]).toEqual([['state'], null]);
-    expect(ran.notices.join('\n')).toContain('state stays on n1 for now');
-    await p.play('n1', 'true');
-    expect(p.text('state')).toBe('half\n');
-  });
+  it.runIf(thorough)(
+    'a file that did not come home is named if a program there still writes to it',
+    async () => {
+      const p = await mesh.project({ '.gitignore': 'state\n' });
+      const job = await p.start('n1');
+      await job.only('echo half > state');
+      const writer = openSync(join(job.folder, 'state'), 'a');
+      const ran = await job.end().finally(() => closeSync(writer));
+      expect([leftPaths(ran), p.text('state')]).toEqual([['state'], null]);
+      expect(ran.notices.join('\n')).toContain('state stays on n1 for now');
+      await p.play('n1', 'true');
+      expect(p.text('state')).toBe('half\n');
+    },
+  );
 
-  it.runIf(thorough)('is not advised to come by --out where that would not work', async () => {
-    const p = await mesh.project({});
-    await p.here.only(LINK_OUT);
-    const { stderr } = await p.cli('run', '--on', 'n1', '--', WRITE_RESULT);
-    expect(stderr).toContain('results stays on n1');
-    expect(stderr).not.toContain('--out');
-  });
+  it.runIf(thorough)(
+    'a file that did not come home is not advised to come by --out where that would not work',
+    async () => {
+      const p = await mesh.project({});
+      await p.here.only(LINK_OUT);
+      const { stderr } = await p.cli('run', '--on', 'n1', '--', WRITE_RESULT);
+      expect(stderr).toContain('results stays on n1');
+      expect(stderr).not.toContain('--out');
+    },
+  );
 });
 
 describe('--out', () => {
-  it('is refused before anything runs if it names a path below a link that leads out', async () => {
+  it('--out is refused before anything runs if it names a path below a link that leads out', async () => {
     const p = await mesh.project({});
     await p.here.only(LINK_OUT);
     const ran = await p.cli(
@@ -164,7 +173,7 @@ describe('--out', () => {
     expect(ran.stderr).toMatch(/nothing ran:\n.*results is a link that leads out/);
   });
 
-  it('leaves a link alone that only a wildcard leads to, and names what is below it', async () => {
+  it('--out leaves a link alone that only a wildcard leads to, and names what is below it', async () => {
     const p = await mesh.project({});
     await p.here.only(LINK_OUT);
     await p.play('n1', WRITE_RESULT);
@@ -173,7 +182,7 @@ describe('--out', () => {
     expect(existsSync(join(p.root, '../bigdisk/run2'))).toBe(false);
   });
 
-  it('brings a changed file of equal size and time', async () => {
+  it('--out brings a changed file of equal size and time', async () => {
     const p = await mesh.project({ '.meshworkignore': 'dist\n' });
     const write = (word: string): string =>
       `mkdir -p dist; echo ${word} > dist/a; touch -t 200101010000 dist/a`;
@@ -183,7 +192,7 @@ describe('--out', () => {
     }
   });
 
-  it('brings a file that the command unpacked with an older time than the one here', async () => {
+  it('--out brings a file that the command unpacked with an older time than the one here', async () => {
     const p = await mesh.project({ '.meshworkignore': 'dist\n', 'dist/a': 'mine\n' });
     await p.play('n1', 'mkdir dist; echo theirs > dist/a; touch -t 200101010000 dist/a', {
       sync: { outputs: ['dist'] },
@@ -191,7 +200,7 @@ describe('--out', () => {
     expect(p.text('dist/a')).toBe('theirs\n');
   });
 
-  it('keeps a way back to a file that had come from a node', async () => {
+  it('--out keeps a way back to a file that had come from a node', async () => {
     const p = await mesh.project({ '.gitignore': 'out\n' });
     await p.play('n1', `${BUILD}; echo first > out/result`);
     const { job_id: job } = await p.play('mac', `${BUILD}; echo second > out/result`, {
@@ -204,7 +213,7 @@ describe('--out', () => {
 });
 
 describe('a link here in the place of a folder there', () => {
-  it('is back after `undo` if the command itself replaced it, although git ignores both', async () => {
+  it('a link here in the place of a folder there is back after `undo` if the command itself replaced it, although git ignores both', async () => {
     const p = await mesh.project({ '.gitignore': 'results\n', 'first/a': '' });
     await p.here.only('ln -s first results');
     const { job_id: job } = await p.play('n1', `rm results; ${WRITE_RESULT}`);
@@ -213,22 +222,25 @@ describe('a link here in the place of a folder there', () => {
     expect(isLink(p, 'results')).toBe(true);
   });
 
-  it.runIf(thorough)('is neither replaced nor written through by `apply`', async () => {
-    const p = await mesh.project({});
-    const { job_id: job } = await p.runCancelled('n1', WRITE_RESULT);
-    await p.here.only(LINK_OUT);
-    expect((await p.cli('apply', job)).code).not.toBe(0);
-    expect([isLink(p, 'results'), existsSync(join(p.root, '../bigdisk/run2'))]).toEqual([
-      true,
-      false,
-    ]);
-  });
+  it.runIf(thorough)(
+    'a link here in the place of a folder there is neither replaced nor written through by `apply`',
+    async () => {
+      const p = await mesh.project({});
+      const { job_id: job } = await p.runCancelled('n1', WRITE_RESULT);
+      await p.here.only(LINK_OUT);
+      expect((await p.cli('apply', job)).code).not.toBe(0);
+      expect([isLink(p, 'results'), existsSync(join(p.root, '../bigdisk/run2'))]).toEqual([
+        true,
+        false,
+      ]);
+    },
+  );
 });
 
 describe('a file that was sent before it was left out', () => {
   const OUTDATED = /data\/set.* changed here/;
 
-  it('is named to each command that finds its old version, until that is gone or sent anew', async () => {
+  it('a file that was sent before it was left out is named to each command that finds its old version, until that is gone or sent anew', async () => {
     const p = await mesh.project({});
     await p.here.only('mkdir data; echo old > data/set');
     await p.play('n1', 'true');
@@ -252,7 +264,7 @@ describe('a file that was sent before it was left out', () => {
   });
 
   it.runIf(thorough)(
-    'is not called old once --out has brought what a command made of it',
+    'a file that was sent before it was left out is not called old once --out has brought what a command made of it',
     async () => {
       const p = await mesh.project({});
       await p.here.only('mkdir data; echo old > data/set');

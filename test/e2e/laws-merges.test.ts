@@ -14,7 +14,7 @@ const LIST = '1\n2\n3\n4\n5\n6\n';
 const EDITED = LIST.replace('2', 'two');
 
 describe('a list that is new at its path on both sides', () => {
-  it('gets the edit of one side if both have moved it there', async () => {
+  it('a list that is new at its path on both sides gets the edit of one side if both have moved it there', async () => {
     const p = await mesh.project({ 'list.txt': LIST, a: 'a\n', b: 'b\n' });
     const job = await p.start('n1');
     await job.only('mv list.txt done.txt; sed -i s/2/two/ done.txt');
@@ -23,18 +23,21 @@ describe('a list that is new at its path on both sides', () => {
     expect([(await job.end()).changes.conflicts, p.text('done.txt')]).toEqual([[], EDITED]);
   });
 
-  it.runIf(thorough)('gets the edits of both sides if both have renamed its folder', async () => {
-    const p = await mesh.project({ 'old/list.txt': LIST, a: 'a\n', b: 'b\n' });
-    const job = await p.start('n1');
-    await job.only('mv old new; sed -i s/2/two/ new/list.txt');
-    await p.here.only('mv old new; sed -i s/6/six/ new/list.txt');
-    expect([(await job.end()).changes.conflicts, p.text('new/list.txt')]).toEqual([
-      [],
-      EDITED.replace('6', 'six'),
-    ]);
-  });
+  it.runIf(thorough)(
+    'a list that is new at its path on both sides gets the edits of both sides if both have renamed its folder',
+    async () => {
+      const p = await mesh.project({ 'old/list.txt': LIST, a: 'a\n', b: 'b\n' });
+      const job = await p.start('n1');
+      await job.only('mv old new; sed -i s/2/two/ new/list.txt');
+      await p.here.only('mv old new; sed -i s/6/six/ new/list.txt');
+      expect([(await job.end()).changes.conflicts, p.text('new/list.txt')]).toEqual([
+        [],
+        EDITED.replace('6', 'six'),
+      ]);
+    },
+  );
 
-  it('is a conflict if both sides have made it from a text that no round knows', async () => {
+  it('a list that is new at its path on both sides is a conflict if both sides have made it from a text that no round knows', async () => {
     const p = await mesh.project({ a: 'a\n' });
     const job = await p.start('n1');
     await job.only('seq 6 | sed s/2/two/ > done.txt');
@@ -46,7 +49,7 @@ describe('a list that is new at its path on both sides', () => {
 });
 
 describe('the same line from two nodes', () => {
-  it('counts twice if both append it, and no later round adds a third', async () => {
+  it('the same line from two nodes counts twice if both append it, and no later round adds a third', async () => {
     const p = await mesh.project({ 'results.txt': 'start\n' });
     const jobs = [await p.start('n1'), await p.start('n2')];
     for (const job of jobs) await job.line('echo ok >> results.txt');
@@ -55,7 +58,7 @@ describe('the same line from two nodes', () => {
     expect(p.text('results.txt')).toBe('start\nok\nok\n');
   });
 
-  it('counts once if git has put it there on both sides', async () => {
+  it('the same line from two nodes counts once if git has put it there on both sides', async () => {
     const p = await mesh.project({ 'list.txt': LIST });
     await p.here.only(
       'git checkout -qb more; echo 7 >> list.txt; git commit -qam more; git checkout -q main',
@@ -66,7 +69,7 @@ describe('the same line from two nodes', () => {
     expect(p.text('list.txt')).toBe(`${LIST}7\n`);
   });
 
-  it('is named if it is all of a new file, and nothing tells how it was written', async () => {
+  it('the same line from two nodes is named if it is all of a new file, and nothing tells how it was written', async () => {
     const p = await mesh.project({ a: 'a\n' });
     const jobs = [await p.start('n1'), await p.start('n2')];
     for (const job of jobs) await job.only('echo ok >> results.txt');
@@ -82,16 +85,19 @@ describe('the words of a command tell whether lines that were also written here'
   it.each([
     ['count twice in a new file', 'echo ok >> new', 'new', 'ok\nok\n'],
     ['count once in a file that is written anew', 'seq 7 > list.txt', 'list.txt', `${LIST}7\n`],
-  ])('%s', async (_, line, path, expected) => {
-    const p = await mesh.project({ 'list.txt': LIST, '.gitignore': '*.log\n' });
-    const { ended } = await p.submit(
-      'n1',
-      `${line}; echo > wrote.log; until [ -e go ]; do sleep 0.05; done`,
-    );
-    await until('the command has written', () => p.text('wrote.log') !== null);
-    await p.here.only(`${line}; touch go`);
-    expect([(await ended).notices, p.text(path)]).toEqual([[], expected]);
-  });
+  ])(
+    'the words of a command tell whether lines that were also written here %s',
+    async (_, line, path, expected) => {
+      const p = await mesh.project({ 'list.txt': LIST, '.gitignore': '*.log\n' });
+      const { ended } = await p.submit(
+        'n1',
+        `${line}; echo > wrote.log; until [ -e go ]; do sleep 0.05; done`,
+      );
+      await until('the command has written', () => p.text('wrote.log') !== null);
+      await p.here.only(`${line}; touch go`);
+      expect([(await ended).notices, p.text(path)]).toEqual([[], expected]);
+    },
+  );
 });
 
 describe.skipIf(lacks('python3'))(
@@ -102,7 +108,7 @@ describe.skipIf(lacks('python3'))(
     /** Edits the module, and leaves its time in the same second. */
     const EDIT = 't=$(stat -c %Y m.py); sed -i s/old/new/ m.py; touch -d @$t.999 m.py';
 
-    it('after the edit of a cancelled command was withdrawn', async () => {
+    it('Python runs the current source, not one of the same size and second, after the edit of a cancelled command was withdrawn', async () => {
       const p = await mesh.project(MODULE);
       const job = await p.start('n1');
       expect(await job.only(`${EDIT}; ${RUN}`)).toBe('new\n');
@@ -110,7 +116,7 @@ describe.skipIf(lacks('python3'))(
       expect((await p.play('n1', RUN)).stdout).toBe('old\n');
     });
 
-    it('after a quick edit on the other side, in both directions', async () => {
+    it('Python runs the current source, not one of the same size and second, after a quick edit on the other side, in both directions', async () => {
       const p = await mesh.project(MODULE);
       expect((await p.play('n1', RUN)).stdout).toBe('old\n');
       await p.here.only(EDIT);
@@ -122,7 +128,7 @@ describe.skipIf(lacks('python3'))(
       expect(await p.here.only(RUN)).toBe('end\n');
     });
 
-    it('after `undo` and `apply`, on both sides', async () => {
+    it('Python runs the current source, not one of the same size and second, after `undo` and `apply`, on both sides', async () => {
       const p = await mesh.project(MODULE);
       const { job_id: job } = await p.play('n1', 'sed -i s/old/new/ m.py');
       const seconds = [];

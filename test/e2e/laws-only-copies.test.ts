@@ -95,7 +95,7 @@ describe('a tree on a node of the same kind', () => {
   });
   afterAll(() => nodes.mesh.stop());
 
-  it('goes if it holds only what was sent, what came home, dependencies and caches', async () => {
+  it('a tree goes if it holds only what was sent, what came home, dependencies and caches', async () => {
     const ignores = 'printf "dist\\nnode_modules\\n__pycache__\\n" > .gitignore';
     const root = nodes.project(`${ignores}; ln -s source link; mkdir old; echo 1 > old/file`);
     shell(root, `echo stashed >> source; ${GIT} stash -q; echo staged > new; git add new`);
@@ -112,7 +112,7 @@ describe('a tree on a node of the same kind', () => {
     expect(await nodes.cleanUp(root)).toBe('gone');
   });
 
-  it('goes with a left-out target/ beside a Cargo.toml', async () => {
+  it('a tree goes with a left-out target/ beside a Cargo.toml', async () => {
     const root = nodes.project(
       'echo target | tee .gitignore > .meshworkignore; mkdir crate; touch crate/Cargo.toml',
     );
@@ -159,7 +159,7 @@ describe('a tree on a node of the same kind', () => {
       ['.git'],
     ],
     ['a hook', 'true', 'echo true > .git/hooks/pre-push', ['.git/hooks']],
-  ])('stays with %s, which it names', async (_what, setUp, line, paths) => {
+  ])('a tree stays with %s, which it names', async (_what, setUp, line, paths) => {
     const root = nodes.project(setUp);
     await nodes.run(root, line);
     expect(await nodes.cleanUp(root)).toEqual(paths);
@@ -174,7 +174,7 @@ describe('a tree on a node of the same kind', () => {
     ['a file beside its root', 'echo 1 > ../beside', '../beside'],
     ['a stash', `echo two > source; ${GIT} stash -q`, '.git'],
     ['a staged version', 'echo two > source; git add source; echo one > source', '.git'],
-  ])('stays with %s that was made by hand', async (_what, line, path) => {
+  ])('a tree stays with %s that was made by hand', async (_what, line, path) => {
     const root = nodes.project();
     await nodes.run(root, 'true');
     shell(nodes.treeOf(root), line);
@@ -182,7 +182,7 @@ describe('a tree on a node of the same kind', () => {
     takeBackEdit(nodes.treeOf(root));
   });
 
-  it('stays with new results in a folder that once travelled, until --out has fetched them', async () => {
+  it('a tree stays with new results in a folder that once travelled, until --out has fetched them', async () => {
     const root = nodes.project('echo out > .gitignore');
     await nodes.run(root, 'mkdir out; echo 1 > out/first; echo 1 > out/second');
     shell(root, 'echo out > .meshworkignore');
@@ -193,7 +193,7 @@ describe('a tree on a node of the same kind', () => {
     expect(await nodes.cleanUp(root)).toBe('gone');
   });
 
-  it('outlives its git work tree, says how to fetch its results, and goes when it is named', async () => {
+  it('a tree outlives its git work tree, says how to fetch its results, and goes when it is named', async () => {
     const root = nodes.project(LEAVES_OUT_LOGS);
     const kept = `${root}-kept`;
     const spare = `${root}-spare`;
@@ -214,7 +214,7 @@ describe('a tree on a node of the same kind', () => {
     expect(nodes.treeOf(kept)).toBeNull();
   });
 
-  it('is not overwritten for the next --clean while it has results, unlike one of --no-return', async () => {
+  it('a tree is not overwritten for the next --clean while it has results, unlike one of --no-return', async () => {
     const wanted = nodes.project(LEAVES_OUT_LOGS);
     const unwanted = nodes.project(LEAVES_OUT_LOGS);
     await nodes.run(wanted, WRITES_LOG, '--clean');
@@ -230,7 +230,7 @@ describe('a tree on a node of the same kind', () => {
     expect(await nodes.cleanUp(unwanted)).toBe('gone');
   });
 
-  it('is used again by the next --clean if only git-ignored products stayed in it', async () => {
+  it('a tree is used again by the next --clean if only git-ignored products stayed in it', async () => {
     const root = nodes.project('printf "dist\\n*.o\\n" > .gitignore');
     for (const line of ['mkdir dist; echo 1 > dist/a; echo 1 > a.o', 'mkdir dist; echo 2 > dist/a'])
       await nodes.run(root, line, '--clean');
@@ -238,13 +238,13 @@ describe('a tree on a node of the same kind', () => {
     expect(await nodes.cleanUp(root)).toBe('gone');
   });
 
-  it('stays after --clean if a git-ignored folder holds left-out results', async () => {
+  it('a tree stays after --clean if a git-ignored folder holds left-out results', async () => {
     const root = nodes.project(`${LEAVES_OUT_LOGS}; echo dist > .gitignore`);
     await nodes.run(root, `mkdir dist; cd dist; echo 1 > a; ${WRITES_LOG}`, '--clean');
     expect(await nodes.cleanUp(root)).toEqual(['dist']);
   });
 
-  it('is judged with its origin switched off, after a restart, and with a damaged record', async () => {
+  it('a tree is judged with its origin switched off, after a restart, and with a damaged record', async () => {
     const kept = nodes.project(LEAVES_OUT_LOGS);
     const spare = nodes.project();
     await nodes.run(kept, WRITES_LOG);
@@ -259,7 +259,7 @@ describe('a tree on a node of the same kind', () => {
     await nodes.mesh.linked();
   });
 
-  it('keeps its results when the origin has lost the agreed state and lets their folder travel again', async () => {
+  it('a tree keeps its results when the origin has lost the agreed state and lets their folder travel again', async () => {
     const root = nodes.project(`${LEAVES_OUT_LOGS}; echo logs > .gitignore`);
     await nodes.run(root, WRITES_LOG);
     await nodes.run(root, 'true');
@@ -370,7 +370,7 @@ describe.runIf(thorough && hasCommit(FOURTH_RELEASE))(
     });
 
     it.each(['here', 'there'])(
-      'stays only for its only copies, if it was made while %s ran 1.0.0',
+      'a tree without a record of what was agreed stays only for its only copies, if it was made while %s ran 1.0.0',
       async (old) => {
         const nodes = await TwoNodes.forThisTest({
           builds: { [old]: release.cli },

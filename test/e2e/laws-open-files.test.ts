@@ -29,7 +29,7 @@ describe('a file that is open in a build folder', () => {
   };
 
   it.skipIf(lacks('cmake', 'cc', 'make'))(
-    'keeps no build from going there or coming home while ctest runs',
+    'a file that is open in a build folder keeps no build from going there or coming home while ctest runs',
     async () => {
       const p = await mesh.project(CMAKE_PROJECT);
       await p.here.only('cmake -S . -B build && cmake --build build');
@@ -55,25 +55,30 @@ describe('a file that is open in a build folder', () => {
   it.each([
     ['was changed on both sides', 'build/report', 'echo here > build/report'],
     ['is the state of a build tool', 'build/.ninja_log', 'true'],
-  ])('keeps the build here if it %s, and the command is told', async (_, open, alsoHere) => {
-    const p = await mesh.project({ '.gitignore': 'build/\n' });
-    await p.here.only(build('old'));
-    const job = await p.start('n1');
-    await job.hold(open, 'there\n');
-    await p.here.only(`${build('new')}; ${alsoHere}`);
-    const { stdout, notices } = await runThere(p, 'tail -c 3 build/app');
-    expect(stdout).toBe('old');
-    expect(notices.join('\n')).toMatch(
-      new RegExp(`build/app.* missing or older on n1, since a program there is writing to ${open}`),
-    );
-    await job.close(open);
-    await job.end();
-    expect((await runThere(p, 'tail -c 3 build/app')).stdout).toBe('new');
-  });
+  ])(
+    'a file that is open in a build folder keeps the build here if it %s, and the command is told',
+    async (_, open, alsoHere) => {
+      const p = await mesh.project({ '.gitignore': 'build/\n' });
+      await p.here.only(build('old'));
+      const job = await p.start('n1');
+      await job.hold(open, 'there\n');
+      await p.here.only(`${build('new')}; ${alsoHere}`);
+      const { stdout, notices } = await runThere(p, 'tail -c 3 build/app');
+      expect(stdout).toBe('old');
+      expect(notices.join('\n')).toMatch(
+        new RegExp(
+          `build/app.* missing or older on n1, since a program there is writing to ${open}`,
+        ),
+      );
+      await job.close(open);
+      await job.end();
+      expect((await runThere(p, 'tail -c 3 build/app')).stdout).toBe('new');
+    },
+  );
 });
 
 describe('a starting command', () => {
-  it('is told of a file that it does not get since something else is in its place there', async () => {
+  it('a starting command is told of a file that it does not get since something else is in its place there', async () => {
     const p = await mesh.project({ a: 'a\n' });
     await runThere(p, 'mkfifo data');
     await p.here.only('echo new > data');
@@ -82,7 +87,7 @@ describe('a starting command', () => {
     );
   });
 
-  it('is told of a deletion that has to wait for a writer there', async () => {
+  it('a starting command is told of a deletion that has to wait for a writer there', async () => {
     const p = await mesh.project({ a: 'a\n' });
     const job = await p.start('n1');
     await job.hold('a', '');
@@ -122,7 +127,7 @@ describe.skipIf(lacks('python3'))(
       (await runThere(p, 'head -c 4 result')).stdout;
 
     it.each(SIZES)(
-      'goes there as it is now, while it is mapped and afterwards (%s)',
+      'a file that is written through a mapping, whose descriptor is closed goes there as it is now, while it is mapped and afterwards (%s)',
       async (_, bytes) => {
         const p = await projectWith(bytes);
         const mapped = await mapResult(p.here);
@@ -136,21 +141,24 @@ describe.skipIf(lacks('python3'))(
       },
     );
 
-    it.each(SIZES)('comes home as the program left it (%s)', async (_, bytes) => {
-      const p = await projectWith(bytes);
-      const job = await p.start('n1', LIVE);
-      const mapped = await mapResult(job);
-      await mapped.write('half');
-      await job.round();
-      expect(p.text('result')?.slice(0, 4)).toBe('....');
-      await mapped.write('full');
-      await mapped.end();
-      await job.end();
-      expect(p.text('result')?.slice(0, 4)).toBe('full');
-    });
+    it.each(SIZES)(
+      'a file that is written through a mapping, whose descriptor is closed comes home as the program left it (%s)',
+      async (_, bytes) => {
+        const p = await projectWith(bytes);
+        const job = await p.start('n1', LIVE);
+        const mapped = await mapResult(job);
+        await mapped.write('half');
+        await job.round();
+        expect(p.text('result')?.slice(0, 4)).toBe('....');
+        await mapped.write('full');
+        await mapped.end();
+        await job.end();
+        expect(p.text('result')?.slice(0, 4)).toBe('full');
+      },
+    );
 
     it.runIf(thorough).each(SIZES)(
-      'is read again after a restart of the daemon (%s)',
+      'a file that is written through a mapping, whose descriptor is closed is read again after a restart of the daemon (%s)',
       async (_, bytes) => {
         const p = await projectWith(bytes);
         const mapped = await mapResult(p.here);
@@ -189,16 +197,19 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
   it.each([
     ['a source', ''],
     ['an ignored file', 'store\n'],
-  ])('comes home whole, and a reader here keeps its version (%s)', async (_, ignored) => {
-    const p = await mesh.project({ '.gitignore': ignored });
-    await p.here.only(`sqlite3 store '${FILL}'`);
-    await runThere(p, 'true');
-    const read = await beginReading(p.here, 'store');
-    await runThere(p, CHANGE);
-    expect([await read(), await rowsOf(p.here)]).toEqual(['3000|ok', '100\n']);
-  });
+  ])(
+    'a database that was written in place comes home whole, and a reader here keeps its version (%s)',
+    async (_, ignored) => {
+      const p = await mesh.project({ '.gitignore': ignored });
+      await p.here.only(`sqlite3 store '${FILL}'`);
+      await runThere(p, 'true');
+      const read = await beginReading(p.here, 'store');
+      await runThere(p, CHANGE);
+      expect([await read(), await rowsOf(p.here)]).toEqual(['3000|ok', '100\n']);
+    },
+  );
 
-  it('goes there whole, and a reader there keeps its version', async () => {
+  it('a database that was written in place goes there whole, and a reader there keeps its version', async () => {
     const p = await mesh.project({});
     await p.here.only(`sqlite3 store '${FILL}'`);
     const job = await p.start('n1');
@@ -208,7 +219,7 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
     expect([await read(), await rowsOf(job)]).toEqual(['3000|ok', '100\n']);
   });
 
-  it('waits for a reader that shares its -shm, also in a build folder', async () => {
+  it('a database that was written in place waits for a reader that shares its -shm, also in a build folder', async () => {
     const p = await mesh.project({ '.gitignore': 'build/\n' });
     await p.here.only(
       `mkdir build; cd build; printf "$MAGIC" > app; sqlite3 store 'pragma journal_mode=wal; ${FILL}'`,
@@ -220,7 +231,7 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
     expect(changes.held_back).toContain('build/store');
   });
 
-  it('is replaced whole in a format that meshwork does not know', async () => {
+  it('a database that was written in place is replaced whole in a format that meshwork does not know', async () => {
     const p = await mesh.project({ table: 'HEAD\0\0\0\0old' });
     await runThere(p, 'true');
     const reader = openSync(join(p.root, 'table'), 'r');

@@ -25,7 +25,7 @@ const projectOnOtherDisk = (files: ProjectFiles): Promise<PlayedProject> =>
   mesh.project(files, join(folderOnOtherDisk(), 'project'));
 
 describe.runIf(thorough)('a project on another file system than MESHWORK_HOME', () => {
-  it('gets every kind of change back, and `undo` takes them back', async () => {
+  it('a project on another file system than MESHWORK_HOME gets every kind of change back, and `undo` takes them back', async () => {
     const p = await projectOnOtherDisk({
       '.gitignore': 'out/\n',
       a: 'a\n',
@@ -50,7 +50,7 @@ describe.runIf(thorough)('a project on another file system than MESHWORK_HOME', 
     expect(await p.here.only('find . -name ".meshwork-*"')).toBe('');
   });
 
-  it('loses the folders that a command removes or replaces', async () => {
+  it('a project on another file system than MESHWORK_HOME loses the folders that a command removes or replaces', async () => {
     const p = await projectOnOtherDisk({ 'gone/below/a': 'a\n', 'replaced/b': 'b\n' });
     await p.run('n1', 'rm -r gone replaced; echo file > replaced');
     expect([existsSync(join(p.root, 'gone')), p.text('replaced')]).toEqual([false, 'file\n']);
@@ -59,7 +59,7 @@ describe.runIf(thorough)('a project on another file system than MESHWORK_HOME', 
 });
 
 describe('the only copy of a file', () => {
-  it('is on the shelf before `--out` replaces it in a build folder', async () => {
+  it('the only copy of a file is on the shelf before `--out` replaces it in a build folder', async () => {
     const p = await mesh.project({ '.gitignore': 'out/\n' });
     const build = (result: string): string =>
       `mkdir -p out; printf "$MAGIC" > out/sim; echo ${result} > out/result`;
@@ -113,15 +113,18 @@ describe('a change arrives as the kind of change that it was', () => {
     return () => PATHS.filter((path) => inodeOf(folder, path) === before.get(path));
   }
 
-  it.runIf(thorough)('from here, on every node', async () => {
-    const p = await project();
-    const watched = [watchInodes(p.treeOn('n1')), watchInodes(p.treeOn('n2'))];
-    await p.here.line(LINE);
-    await p.expectAlike();
-    for (const kept of watched) expect(kept()).toEqual(Object.keys(IN_PLACE));
-  });
+  it.runIf(thorough)(
+    'a change made here arrives on every node as the kind of change that it was',
+    async () => {
+      const p = await project();
+      const watched = [watchInodes(p.treeOn('n1')), watchInodes(p.treeOn('n2'))];
+      await p.here.line(LINE);
+      await p.expectAlike();
+      for (const kept of watched) expect(kept()).toEqual(Object.keys(IN_PLACE));
+    },
+  );
 
-  it('from a node, here and on the next node, and `undo` has the old contents', async () => {
+  it("a node's change arrives here and on the next node as the kind that it was, and `undo` has the old contents", async () => {
     const p = await project();
     const old = await p.stateOf(p.root, (path) => !path.startsWith('out'));
     const watched = [watchInodes(p.root), watchInodes(p.treeOn('n2'))];
@@ -134,7 +137,7 @@ describe('a change arrives as the kind of change that it was', () => {
   });
 
   it.runIf(thorough)(
-    'but not through a hard link from outside, nor into a program that runs',
+    'no change is written through a hard link from outside, or into a program that runs',
     async () => {
       const p = await mesh.project({ linked: 'old\n' });
       await p.here.only('ln linked ../outside; cp "$(command -v sleep)" sleep');
@@ -163,7 +166,7 @@ describe('a change arrives as the kind of change that it was', () => {
     return (text) => expect.poll(printed).toContain(text);
   }
 
-  it.runIf(thorough)('so `node --watch` there sees every save', async () => {
+  it.runIf(thorough)('`node --watch` there sees every save made here', async () => {
     const p = await mesh.project({ 'main.js': 'console.log("save 0")\n' });
     const printed = await follow(await p.start('n1'), `${process.execPath} --watch main.js`);
     for (const save of [1, 2, 3]) {
@@ -173,7 +176,7 @@ describe('a change arrives as the kind of change that it was', () => {
     await printed('save 3');
   });
 
-  it.runIf(thorough)('so `tail -f` goes on, in both directions', async () => {
+  it.runIf(thorough)('`tail -f` goes on through rounds, in both directions', async () => {
     const p = await mesh.project({ 'events.jsonl': '0\n' });
     const places = [p.here, await p.start('n1', LIVE)];
     const tails = await Promise.all(places.map((place) => follow(place, 'tail -f events.jsonl')));
@@ -192,31 +195,34 @@ describe.runIf(thorough)('a write in place that is cut off is taken back', () =>
     ['run.log', 'n1'],
     ['data', 'here'],
     ['data', 'n1'],
-  ] as const)('in %s, when the daemon %s is killed', async (path, victim) => {
-    const p = await mesh.project({ '.gitignore': '*.log\n', [path]: 'first\n' });
-    await p.run('n1', 'true');
-    const written = join(victim === 'here' ? p.root : p.treeOn('n1'), path);
-    const line = `${path === 'data' ? 'echo FIRST > data; ' : ''}seq 4000000 >> ${path}`;
-    if (victim === 'n1') await p.here.only(line);
-    const { ended } = await p.submit('n1', victim === 'here' ? line : 'true');
-    const over = Promise.allSettled([ended]);
-    for (
-      const untilMs = Date.now() + STEP_MS_MAX;
-      statSync(written).size === 6 && Date.now() < untilMs;
-    )
-      await setImmediate();
-    await mesh.restart(victim, 'killed');
-    await over;
-    await p.settle();
-    const sum = `(echo ${path === 'data' ? 'FIRST' : 'first'}; seq 4000000) | cksum`;
-    for (const folder of [p.root, p.treeOn('n1')])
-      expect((await p.inFolder(folder, `cksum < ${path}`)).stdout).toBe(await p.here.only(sum));
-    expect(
-      p.results.flatMap(({ changes }) => [...changes.conflicts, ...changes.held_back]),
-    ).toEqual([]);
-  });
+  ] as const)(
+    'a write in place is taken back in %s, when the daemon %s is killed',
+    async (path, victim) => {
+      const p = await mesh.project({ '.gitignore': '*.log\n', [path]: 'first\n' });
+      await p.run('n1', 'true');
+      const written = join(victim === 'here' ? p.root : p.treeOn('n1'), path);
+      const line = `${path === 'data' ? 'echo FIRST > data; ' : ''}seq 4000000 >> ${path}`;
+      if (victim === 'n1') await p.here.only(line);
+      const { ended } = await p.submit('n1', victim === 'here' ? line : 'true');
+      const over = Promise.allSettled([ended]);
+      for (
+        const untilMs = Date.now() + STEP_MS_MAX;
+        statSync(written).size === 6 && Date.now() < untilMs;
+      )
+        await setImmediate();
+      await mesh.restart(victim, 'killed');
+      await over;
+      await p.settle();
+      const sum = `(echo ${path === 'data' ? 'FIRST' : 'first'}; seq 4000000) | cksum`;
+      for (const folder of [p.root, p.treeOn('n1')])
+        expect((await p.inFolder(folder, `cksum < ${path}`)).stdout).toBe(await p.here.only(sum));
+      expect(
+        p.results.flatMap(({ changes }) => [...changes.conflicts, ...changes.held_back]),
+      ).toEqual([]);
+    },
+  );
 
-  it('when the disk fills', async () => {
+  it('a write in place is taken back when the disk fills', async () => {
     const small = (folder: string): string =>
       `mkdir -p ${folder} && mount -t tmpfs -o size=8m tmpfs ${folder}`;
     const trees = (root: string): string => join(root, 'there/workspaces/for');

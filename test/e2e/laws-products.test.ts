@@ -17,7 +17,7 @@ const WRITE_LARGE = `head -c ${LARGE_BYTES} /dev/zero > out/result.dat`;
 const WITH_PROGRAM = 'mkdir out; printf "$MAGIC" > out/program';
 
 describe.runIf(thorough)('a folder that holds a program', () => {
-  it('gets the results of all items of a map over two nodes', async () => {
+  it('a folder that holds a program gets the results of all items of a map over two nodes', async () => {
     const p = await mesh.project({ '.gitignore': 'build\n' });
     await p.here.only('mkdir build; cp /bin/echo build/sim');
     const items = Array.from({ length: 12 }, (_, at) => String(at + 1));
@@ -35,7 +35,7 @@ describe.runIf(thorough)('a folder that holds a program', () => {
     );
   });
 
-  it('gets what two nodes wrote into it at once', async () => {
+  it('a folder that holds a program gets what two nodes wrote into it at once', async () => {
     const p = await mesh.project({ '.gitignore': 'out\n' });
     await p.here.line(WITH_PROGRAM);
     const jobs = [await p.start('n1'), await p.start('n2')];
@@ -44,7 +44,7 @@ describe.runIf(thorough)('a folder that holds a program', () => {
     await p.expectOneFolder();
   });
 
-  it('gets a large result while notes are saved in it here', async () => {
+  it('a folder that holds a program gets a large result while notes are saved in it here', async () => {
     const p = await mesh.project({ '.gitignore': 'out\n' });
     await p.here.only(WITH_PROGRAM);
     const job = await p.start('n1');
@@ -57,7 +57,7 @@ describe.runIf(thorough)('a folder that holds a program', () => {
     ]);
   });
 
-  it('stays whole if both sides built the program, and `apply` brings the other with its large result', async () => {
+  it('a folder that holds a program stays whole if both sides built the program, and `apply` brings the other with its large result', async () => {
     const p = await mesh.project({ '.gitignore': 'out\n' });
     await p.here.only(WITH_PROGRAM);
     const job = await p.start('n1');
@@ -88,7 +88,7 @@ describe.runIf(thorough)("a tool's record", () => {
     ['a.tsbuildinfo', 'mac', NATIVE],
     ['a.tsbuildinfo', 'mac', { 'dist/addon': '\x7fELF' }],
     ['a.tsbuildinfo', 'n1', { '.meshworkignore': 'dist\n' }],
-  ])('in %s keeps no reverted edit on %s (%#)', async (record, node, more) => {
+  ])("a tool's record in %s keeps no reverted edit on %s (%#)", async (record, node, more) => {
     const p = await mesh.project({ ...SOURCES, ...more });
     const build = buildWith(record);
     const there = async (): Promise<string> => (await p.run(node, build)).stdout;
@@ -100,7 +100,7 @@ describe.runIf(thorough)("a tool's record", () => {
     expect(await there()).toBe('second\n');
   });
 
-  it('is dropped on both sides if both wrote it, and what else its folder holds stays', async () => {
+  it("a tool's record is dropped on both sides if both wrote it, and what else its folder holds stays", async () => {
     const p = await mesh.project({
       ...SOURCES,
       '.gradle/gradle.properties': 'mine\n',
@@ -114,7 +114,7 @@ describe.runIf(thorough)("a tool's record", () => {
     expect((await p.play('n1', 'find .gradle -type f')).stdout).toBe('.gradle/gradle.properties\n');
   });
 
-  it('that is only suspected here goes by way of the shelf', async () => {
+  it("a tool's record that is only suspected here goes by way of the shelf", async () => {
     const p = await mesh.project({
       ...SOURCES,
       ...INSTALLED,
@@ -130,7 +130,7 @@ describe.runIf(thorough)("a tool's record", () => {
     expect(p.text('node_modules/.cache/new')).toBe('new');
   });
 
-  it('of the tests that failed travels as pytest writes it, and is nothing for `undo`', async () => {
+  it("a tool's record of the tests that failed travels as pytest writes it, and is nothing for `undo`", async () => {
     const p = await mesh.project({ ...NATIVE, ...SOURCES });
     const mark =
       'mkdir -p .pytest_cache/v/cache; echo "*" > .pytest_cache/.gitignore; touch .pytest_cache/CACHEDIR.TAG';
@@ -144,7 +144,7 @@ describe.runIf(thorough)("a tool's record", () => {
 });
 
 describe.runIf(thorough)('dependencies', () => {
-  it("have pnpm's state with the real path of each side", async () => {
+  it("dependencies have pnpm's state with the real path of each side", async () => {
     const p = await mesh.project({ '.gitignore': 'node_modules\n', 'node_modules/a/index.js': '' });
     const state = 'node_modules/.pnpm-workspace-state-v1.json';
     const ofFolder = 'printf \'{"%s": 1, "%s/lib": 2}\' "$(pwd -P)" "$(pwd -P)"';
@@ -153,7 +153,7 @@ describe.runIf(thorough)('dependencies', () => {
     await p.here.only(`${ofFolder} | cmp - ${state}`);
   });
 
-  it('that `[ship] ignored` names pass only between nodes of one platform', async () => {
+  it('dependencies that `[ship] ignored` names pass only between nodes of one platform', async () => {
     const p = await mesh.project({
       '.gitignore': 'node_modules\nthird_party\n',
       '.meshwork.toml': '[ship]\nignored = ["node_modules", "third_party"]\n',
@@ -173,7 +173,7 @@ describe.runIf(thorough)('dependencies', () => {
 });
 
 describe.runIf(thorough)('what stays on a node', () => {
-  it('keeps its tree from being removed as spare, until it is gone', async () => {
+  it('what stays on a node keeps its tree from being removed as spare, until it is gone', async () => {
     const p = await mesh.project({ '.gitignore': 'runs\n', '.meshworkignore': 'runs\n' });
     const removeSpare = () =>
       mesh.node('n2').ask((api) => api.call('workspaces_rm', { names: [] }));
@@ -189,7 +189,7 @@ describe.runIf(thorough)('what stays on a node', () => {
     );
   });
 
-  it('replaces a build here by --out only with a way back', async () => {
+  it('what stays on a node replaces a build here by --out only with a way back', async () => {
     const p = await mesh.project({ '.gitignore': 'out\n' });
     await p.here.only(`${WITH_PROGRAM}; echo mine > out/result.dat`);
     const line = `${WITH_PROGRAM}; echo theirs > out/result.dat`;

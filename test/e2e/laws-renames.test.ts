@@ -23,22 +23,25 @@ const WRITE_MODEL = 'mkdir exp/runs; echo weights > exp/runs/model';
 const DOWNLOAD = 'mkdir api/.cache; echo download > api/.cache/download.bin';
 
 describe('what no round sees in a folder that goes', () => {
-  it.runIf(thorough)('stays there after a checkout here, and is named', async () => {
-    const p = await mesh.project(EXPERIMENT);
-    await p.here.only(
-      'git checkout -qb without; git rm -qr exp; git commit -qm gone; git checkout -q main',
-    );
-    await p.play('n1', WRITE_MODEL);
-    await p.here.only('git checkout -q without');
-    const { stdout, notices } = await p.play('n1', 'ls exp; cat exp/runs/model');
-    expect([stdout, notices.join()]).toEqual([
-      'runs\nweights\n',
-      expect.stringContaining('still there: exp/runs'),
-    ]);
-    expect(await p.here.only('ls')).toBe('a\nb\n');
-  });
+  it.runIf(thorough)(
+    'what no round sees in a folder that goes stays there after a checkout here, and is named',
+    async () => {
+      const p = await mesh.project(EXPERIMENT);
+      await p.here.only(
+        'git checkout -qb without; git rm -qr exp; git commit -qm gone; git checkout -q main',
+      );
+      await p.play('n1', WRITE_MODEL);
+      await p.here.only('git checkout -q without');
+      const { stdout, notices } = await p.play('n1', 'ls exp; cat exp/runs/model');
+      expect([stdout, notices.join()]).toEqual([
+        'runs\nweights\n',
+        expect.stringContaining('still there: exp/runs'),
+      ]);
+      expect(await p.here.only('ls')).toBe('a\nb\n');
+    },
+  );
 
-  it('keeps a command from starting while a file has to take the place of its folder', async () => {
+  it('what no round sees in a folder that goes keeps a command from starting while a file has to take the place of its folder', async () => {
     const p = await mesh.project(EXPERIMENT);
     await p.play('n1', WRITE_MODEL);
     await p.here.only('rm -r exp; echo file > exp');
@@ -50,7 +53,7 @@ describe('what no round sees in a folder that goes', () => {
   });
 
   it.runIf(thorough)(
-    'stays here after `git rm` there, and is named, unless it was made from the files that went',
+    'what no round sees in a folder that goes stays here after `git rm` there, and is named, unless it was made from the files that went',
     async () => {
       const p = await mesh.project(API);
       await p.here.only(
@@ -64,7 +67,7 @@ describe('what no round sees in a folder that goes', () => {
 });
 
 describe('a renamed folder', () => {
-  it.runIf(thorough)('takes along what .meshworkignore keeps there', async () => {
+  it.runIf(thorough)('a renamed folder takes along what .meshworkignore keeps there', async () => {
     const p = await mesh.project(EXPERIMENT);
     await p.play('n1', WRITE_MODEL);
     await p.here.only('git mv exp exp1');
@@ -78,7 +81,7 @@ describe('a renamed folder', () => {
     ]);
   });
 
-  it('takes along a cache and a secret here, also when `undo` takes the rename back', async () => {
+  it('a renamed folder takes along a cache and a secret here, also when `undo` takes the rename back', async () => {
     const p = await mesh.project(API);
     await p.here.only(`${DOWNLOAD}; echo SECRET=1 > api/.env`);
     const { changes, job_id: job } = await p.play('n1', 'git mv api server');
@@ -101,7 +104,7 @@ describe('a renamed folder', () => {
   });
 
   it.runIf(thorough)(
-    'stays the directory of a command there, whose files come home by the new name',
+    'a renamed folder stays the directory of a command there, whose files come home by the new name',
     async () => {
       const p = await mesh.project({ 'app/main.js': 'one\n' });
       const job = await p.start('n1');
@@ -114,7 +117,7 @@ describe('a renamed folder', () => {
     },
   );
 
-  it('takes back a secret by `undo` even if the job has edited every source in it', async () => {
+  it('a renamed folder takes back a secret by `undo` even if the job has edited every source in it', async () => {
     const p = await mesh.project({ ...API, '.gitignore': '*.log\n' });
     await p.here.only('echo SECRET=1 > api/.env; echo log > api/run.log');
     await p.play('n1', 'mv api server; echo more >> server/main.py');
@@ -127,7 +130,7 @@ describe('a renamed folder', () => {
 });
 
 describe('`undo`', () => {
-  it('names a secret that stays in a folder which the job has made', async () => {
+  it('`undo` names a secret that stays in a folder which the job has made', async () => {
     const p = await mesh.project(API);
     await p.play('n1', 'mkdir server; echo new > server/app.py');
     await p.here.only('echo SECRET=1 > server/.env');
@@ -137,7 +140,7 @@ describe('`undo`', () => {
     ]);
   });
 
-  it('exits with 1 if it cannot put back an ignored file', async () => {
+  it('`undo` exits with 1 if it cannot put back an ignored file', async () => {
     const p = await mesh.project({ '.gitignore': 'results\n', a: 'a\n' });
     await p.here.only('echo mine > results');
     const { job_id: job } = await p.play('n1', 'rm results; mkdir results; echo 1 > results/run');
@@ -154,7 +157,7 @@ describe.skipIf(lacksCaselessDisk())(
     const RESPELL = 'mv api API; mv API/lib API/Lib; mv API/main.py API/Main.py';
     const LIST = 'find . -ipath "./api/*" -type f | LC_ALL=C sort | xargs';
 
-    it('keeps its new spelling if a change in it is held, and gets the old one back by `undo`', async () => {
+    it('a folder that is renamed by case alone keeps its new spelling if a change in it is held, and gets the old one back by `undo`', async () => {
       const p = await mesh.project(FILES, join(await caselessDisk(), 'project'));
       await p.here.only('echo SECRET=1 > api/.env; echo SECRET=2 > api/lib/.env');
       const { changes, job_id: job } = await p.play('n1', `${RESPELL}; echo x > API/.envrc`);
@@ -170,16 +173,19 @@ describe.skipIf(lacksCaselessDisk())(
       expect((await p.play('n1', LIST)).stdout).toBe('./api/lib/util.py ./api/main.py\n');
     });
 
-    it.runIf(thorough)('gets its new spelling by `apply` after its job was cancelled', async () => {
-      const p = await mesh.project(FILES, join(await caselessDisk(), 'project'));
-      await p.here.only('echo SECRET=1 > api/.env');
-      const { job_id: job } = await p.runCancelled('n1', RESPELL);
-      await p.must('apply', job);
-      expect(await p.here.only(LIST)).toBe('./API/.env ./API/Lib/util.py ./API/Main.py\n');
-    });
+    it.runIf(thorough)(
+      'a folder that is renamed by case alone gets its new spelling by `apply` after its job was cancelled',
+      async () => {
+        const p = await mesh.project(FILES, join(await caselessDisk(), 'project'));
+        await p.here.only('echo SECRET=1 > api/.env');
+        const { job_id: job } = await p.runCancelled('n1', RESPELL);
+        await p.must('apply', job);
+        expect(await p.here.only(LIST)).toBe('./API/.env ./API/Lib/util.py ./API/Main.py\n');
+      },
+    );
 
     it.runIf(thorough)(
-      'is named and loses no file if the new spelling would send what is left out',
+      'a folder that is renamed by case alone is named and loses no file if the new spelling would send what is left out',
       async () => {
         const p = await mesh.project(
           { ...FILES, '.meshworkignore': '/api/private\n' },
@@ -239,7 +245,7 @@ it('`apply` and `undo` work from a project that was renamed during the job', asy
 });
 
 it.runIf(thorough)(
-  'undoes a new source beside a file that was edited since, and says nothing of that file',
+  '`undo` undoes a new source beside a file that was edited since, and says nothing of that file',
   async () => {
     const project = await mesh.project({ 'a.txt': 'start\n' });
     const job = await project.start('n1');

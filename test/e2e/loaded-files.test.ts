@@ -86,7 +86,7 @@ vm.Script = class extends vm.Script {
     return { folder, file: join(folder, readdirSync(folder).join()), start };
   }
 
-  it('is made at the first start, for this version of Node.js, system and processor', () => {
+  it('the cache of compiled code is made at the first start, for this version of Node.js, system and processor', () => {
     const { file, start } = filled();
     expect(file).toContain(`${process.version}-${process.platform}-${process.arch}`);
     expect(start()).toBe('taken');
@@ -95,14 +95,14 @@ vm.Script = class extends vm.Script {
   it.runIf(thorough).each([
     ['damaged', (bytes: Buffer) => bytes.fill(1, 5000, 6000)],
     ['empty', () => ''],
-  ])('is made anew if it is %s', (_, spoil) => {
+  ])('the cache of compiled code is made anew if it is %s', (_, spoil) => {
     const { file, start } = filled();
     writeFileSync(file, spoil(readFileSync(file)));
     expect([start(), start()]).toEqual(['none', 'taken']);
   });
 
   it.runIf(thorough)(
-    'is not used if other accounts may write to its folder, or if that is a link',
+    'the cache of compiled code is not used if other accounts may write to its folder, or if that is a link',
     () => {
       const { folder, start } = filled();
       chmodSync(folder, 0o770);
@@ -115,7 +115,7 @@ vm.Script = class extends vm.Script {
   );
 
   it.skipIf(!thorough || lacks('root'))(
-    'is not used if its folder belongs to another account',
+    'the cache of compiled code is not used if its folder belongs to another account',
     () => {
       const { folder, start } = filled();
       chownSync(folder, 1, 1);

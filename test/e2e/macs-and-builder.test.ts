@@ -104,7 +104,7 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       machines.project({ ...files, [source]: text(1), ...more });
 
     it.for(someOf(Object.entries(KINDS), 1))(
-      'builds and tests a %s project on all three in any order',
+      'an agent on a Mac with a Linux builder builds and tests a %s project on all three in any order',
       async ([, kind], { skip }) => {
         skip(lacks(...kind.tools) || (kind === KINDS['cargo'] && RUST === null));
         const seed = Number(process.env['MESHWORK_SEED'] ?? drawSeed());
@@ -145,30 +145,33 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
         ],
         1,
       ),
-    )('has %s build and run an image on the builder with %j', async (tool, requires) => {
-      const text = `FROM ${JSON.stringify(requires)}\n`;
-      const root = machines.project({ Dockerfile: text });
-      expect(ranOn('builder', await machines.bash(root, `${tool} build -t app .`, requires))).toBe(
-        'built app\n',
-      );
-      expect(ranOn('builder', await machines.bash(root, `${tool} run app`))).toBe(text);
-    });
+    )(
+      'an agent on a Mac with a Linux builder has %s build and run an image on the builder with %j',
+      async (tool, requires) => {
+        const text = `FROM ${JSON.stringify(requires)}\n`;
+        const root = machines.project({ Dockerfile: text });
+        expect(
+          ranOn('builder', await machines.bash(root, `${tool} build -t app .`, requires)),
+        ).toBe('built app\n');
+        expect(ranOn('builder', await machines.bash(root, `${tool} run app`))).toBe(text);
+      },
+    );
 
-    it("gives docker paths that its daemon finds, which sees the builder's own disk", async () => {
+    it("meshwork gives docker paths that its daemon finds, which sees the builder's own disk", async () => {
       const root = project(C);
       ranOn('desk', await machines.on('desk', root, 'make'));
       const line = 'docker run -v "$PWD":/src alpine cat /src/main.c';
       expect(ranOn('builder', await machines.bash(root, line))).toBe(C.text(1));
     });
 
-    it('keeps a line here that does more to this machine than run a container', async () => {
+    it('meshwork keeps a line here that does more to this machine than run a container', async () => {
       const root = machines.project({ Dockerfile: 'FROM x\n' });
       expect(await machines.bash(root, 'git tag v1 && podman run app')).toMatchObject({
         executed_on: 'desk',
       });
     });
 
-    it('sends no large build of the Mac along, and is not held back by it', async () => {
+    it('meshwork sends no large build of the Mac along, and is not held back by it', async () => {
       const root = project(C, { 'build/huge.o': Buffer.from('cffaedfe0c000001', 'hex') });
       truncateSync(join(root, 'build/huge.o'), LARGE_BYTES);
       for (const machine of ['builder', 'laptop'] as const) {
@@ -176,7 +179,7 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       }
     });
 
-    it('sends large ignored data along if a requirement leads away', async () => {
+    it('meshwork sends large ignored data along if a requirement leads away', async () => {
       const root = machines.project({ '.gitignore': 'data/\n', 'data/set.bin': '' });
       truncateSync(join(root, 'data/set.bin'), LARGE_BYTES);
       expect(ranOn('builder', await machines.on('builder', root, 'wc -c < data/set.bin'))).toBe(
@@ -184,7 +187,7 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       );
     });
 
-    it('is told what a build left on the builder, and fetches it that way', async () => {
+    it('an agent on a Mac with a Linux builder is told what a build left on the builder, and fetches it that way', async () => {
       const root = project(C);
       const run = await machines.on('builder', root, 'make');
       expect(run.changes.left_there).toMatchObject([{ path: 'build' }]);
@@ -199,7 +202,7 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       expect(ranOn('desk', await machines.on('desk', root, 'make test'))).toContain('v1 for mac');
     });
 
-    it('finds the project at its own path on the builder, also with a build of CMake at the desk', async () => {
+    it('an agent on a Mac with a Linux builder finds the project at its own path on the builder, also with a build of CMake at the desk', async () => {
       const root = project(C, { 'build/CMakeCache.txt': '' });
       expect(ranOn('builder', await machines.on('builder', root, 'pwd -P; uname'))).toBe(
         `${root}\nLinux\n`,
@@ -211,7 +214,7 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       ]);
     });
 
-    it('keeps variables of toolchains on their platform unless `env` names them, and tells a failed command', async () => {
+    it('meshwork keeps variables of toolchains on their platform unless `env` names them, and tells a failed command', async () => {
       const root = project(C);
       const failed = await machines.on('builder', root, 'echo "$CC|$CFLAGS"; false');
       expect([failed.stdout, failed.notices.join()]).toEqual([
@@ -222,7 +225,7 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       expect(ranOn('builder', named)).toBe('|-arch arm64\n');
     });
 
-    it('gets a locale that the builder has, unless `env` names one', async () => {
+    it('a command from a Mac gets a locale that the builder has, unless `env` names one', async () => {
       const root = project(C);
       expect(ranOn('builder', await machines.on('builder', root, 'locale charmap'))).toBe(
         'UTF-8\n',
@@ -233,7 +236,7 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       expect(named.stdout).toBe('xx_XX.UTF-8 yy_YY\n');
     });
 
-    it("leaves git's settings about the disk on each side", async () => {
+    it("meshwork leaves git's settings about the disk on each side", async () => {
       const root = project(C);
       ranOn(
         'desk',
@@ -282,7 +285,7 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
           1,
         ),
       )(
-        "keeps the laptop's build working when a clone takes the path, and goes again: %s",
+        "meshwork keeps the laptop's build working when a clone takes the path, and goes again: %s",
         async (_, ignored) => {
           const { root, here, there, owner } = cmakeProject(ignored);
           const first = await machines.on(
@@ -310,7 +313,7 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
         },
       );
 
-      it('keeps what CMake writes among the sources on its side', async () => {
+      it('meshwork keeps what CMake writes among the sources on its side', async () => {
         const { root, here, there, owner } = cmakeProject(
           'CMakeCache.txt\nCMakeFiles/\nMakefile\n*.cmake\n',
         );
@@ -327,7 +330,7 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       });
     });
 
-    it('keeps builds at an overloaded desk and says why, and lets tests go to the laptop', async () => {
+    it('meshwork keeps builds at an overloaded desk and says why, and lets tests go to the laptop', async () => {
       await machines.overload('desk');
       const root = project(C);
       const built = await machines.bash(root, 'make');
@@ -338,7 +341,7 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       expect(ranOn('laptop', await machines.bash(root, 'make test'))).toContain('v1 for mac');
     });
 
-    it('is told how tests reach the idle builder, in the words of its tools, and then they do', async () => {
+    it('an agent is told how tests reach the idle builder, in the words of its tools, and then they do', async () => {
       await machines.overload('desk', 'laptop');
       const root = project(C);
       const { route } = await machines.bash(root, 'make test');

@@ -46,7 +46,7 @@ test.runIf(thorough)('doctor --try tries five things on a node, and leaves nothi
   await expect.poll(left).toEqual([]);
 });
 
-test('Ctrl-C leaves nothing either', async () => {
+test('Ctrl-C of doctor --try leaves nothing', async () => {
   const doctor = mac.start(['doctor', '--try'], { env });
   await until(
     'the builder has a tree',

@@ -86,7 +86,7 @@ describe.skipIf(!thorough || lacks('cc'))(
       return outputOf(job);
     }
 
-    it("has no output of ~/.bashrc in a job's, and a locale with UTF-8 on macOS 13", async () => {
+    it('a job on macOS 13 has no output of ~/.bashrc, and a locale with UTF-8', async () => {
       const ran = await machines.on(
         'laptop',
         root,
@@ -96,7 +96,7 @@ describe.skipIf(!thorough || lacks('cc'))(
       expect(readFileSync(join(root, 'out.txt'), 'utf8')).toBe('hello');
     });
 
-    it('cancels all processes of a job, also those in a session of their own, without a blocking ps', async () => {
+    it('a Mac cancels all processes of a job, also those in a session of their own, without a blocking ps', async () => {
       machines.macs.laptop.takeCalls();
       const sleep = sleepWords();
       const line = `(setsid ${sleep} >/dev/null 2>&1 &); ${sleep} & echo ready; wait`;
@@ -112,7 +112,7 @@ describe.skipIf(!thorough || lacks('cc'))(
       );
     });
 
-    it('leaves no terminal open after a typed command, for which the runner starts no ps', async () => {
+    it('a Mac leaves no terminal open after a typed command, for which the runner starts no ps', async () => {
       const desk = machines.mesh.node('desk');
       const laptop = machines.mesh.node('laptop');
       machines.macs.laptop.takeCalls();
@@ -133,7 +133,7 @@ describe.skipIf(!thorough || lacks('cc'))(
         .not.toMatch(/\/dev\/pt/);
     });
 
-    it('finds a Mac overloaded by the pressure on its memory, however full that is', async () => {
+    it('a Mac counts as overloaded by the pressure on its memory, however full that is', async () => {
       machines.macs.laptop.set({ memory_percent: '88' });
       await expect
         .poll(() => statusOf('laptop'))
@@ -143,7 +143,7 @@ describe.skipIf(!thorough || lacks('cc'))(
       machines.macs.laptop.set({ 'kern.memorystatus_vm_pressure_level': '1' });
     });
 
-    it('learns which folder each job waits for, while other jobs run, and those go on afterwards', async () => {
+    it('an agent on a Mac learns which folder each job waits for, while other jobs run, and those go on afterwards', async () => {
       const folders = [1, 2, 3, 4, 5].map((number) => machines.mesh.folder(`blocked/${number}`));
       const unblock = block(machines.macs.desk);
       const waiting = await Promise.all(
@@ -159,7 +159,7 @@ describe.skipIf(!thorough || lacks('cc'))(
       for (const { job_id: job } of waiting) expect(await wholeOutputOf(job)).toBe('ran\n');
     });
 
-    it('learns of a folder inside of a project that does not answer', async () => {
+    it('an agent on a Mac learns of a folder inside of a project that does not answer', async () => {
       const cwd = machines.project({ 'data/blocked/in': 'read\n' });
       ranOn('builder', await machines.on('builder', cwd, 'true'));
       const unblock = block(machines.macs.desk);
@@ -173,7 +173,7 @@ describe.skipIf(!thorough || lacks('cc'))(
       expect(await wholeOutputOf(job)).toBe('read\n');
     });
 
-    it("learns of the laptop's folders that do not answer: in a job's output, or in a refusal", async () => {
+    it("an agent on a Mac learns of the laptop's folders that do not answer: in a job's output, or in a refusal", async () => {
       const unblock = block(machines.macs.laptop);
       const env = { PATH: '/blocked/bin:/usr/bin:/bin' };
       const { job_id: job } = await machines.on('laptop', root, 'echo ran', {
@@ -188,7 +188,7 @@ describe.skipIf(!thorough || lacks('cc'))(
       expect(await wholeOutputOf(job)).toMatch(/\nran\n$/);
     });
 
-    it('finds the laptop by its name after a crash, in another network and time zone', async () => {
+    it('an agent on a Mac finds the laptop by its name after a crash, in another network and time zone', async () => {
       const laptop = machines.mesh.node('laptop');
       const runner = readFileSync(join(laptop.home, 'runner.lock'), 'utf8');
       await laptop.crash();
@@ -204,7 +204,7 @@ describe.skipIf(!thorough || lacks('cc'))(
       expect(readFileSync(join(laptop.home, 'runner.lock'), 'utf8')).toBe(runner);
     });
 
-    it('is told which entry to allow if macOS keeps the daemon off the local network', async () => {
+    it('an agent on a Mac is told which entry to allow if macOS keeps the daemon off the local network', async () => {
       const desk = machines.mesh.node('desk');
       const builder = machines.mesh.node('builder');
       machines.macs.desk.set({ local_network: 'denied' });
@@ -226,7 +226,7 @@ describe.skipIf(!thorough || lacks('cc'))(
       await builder.up();
     });
 
-    it('is told why a daemon could not start although a folder of its PATH does not answer', async () => {
+    it('an agent on a Mac is told why a daemon could not start although a folder of its PATH does not answer', async () => {
       const { desk } = machines.macs;
       block(desk);
       const env = {
@@ -240,7 +240,7 @@ describe.skipIf(!thorough || lacks('cc'))(
       expect(stderr.toString()).toContain('[port_in_use]');
     });
 
-    it('has a desk that goes down although a folder does not answer', async () => {
+    it("a Mac's daemon goes down although a folder does not answer", async () => {
       const desk = machines.mesh.node('desk');
       const cwd = machines.mesh.folder('blocked/last');
       const pid = desk.pid ?? 0;

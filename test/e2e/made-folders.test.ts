@@ -31,7 +31,7 @@ describe('the folders around the files of meshwork', () => {
   }
 
   it.each(['claude', 'codex'])(
-    'go with `setup %s --remove` if setup has made them',
+    'the folders around the files of meshwork go with `setup %s --remove` if setup has made them',
     async (agent) => {
       await must(`meshwork setup ${agent} --yes; meshwork setup ${agent} --remove --yes`);
       expect(pathsIn(home)).toEqual(['.profile']);
@@ -39,7 +39,7 @@ describe('the folders around the files of meshwork', () => {
   );
 
   it.runIf(thorough)(
-    'stay if they were there before, also if empty, or if the agent has put files into them',
+    'the folders around the files of meshwork stay if they were there before, also if empty, or if the agent has put files into them',
     async () => {
       await must(
         'mkdir -p .claude/skills .local/share; meshwork setup claude --yes; meshwork setup codex --yes',
@@ -61,7 +61,7 @@ describe('the folders around the files of meshwork', () => {
   );
 
   it.runIf(thorough)(
-    'go with `uninstall` if a node has made them for its home, wherever that is',
+    'the folders around the files of meshwork go with `uninstall` if a node has made them for its home, wherever that is',
     async () => {
       await must(
         'export MESHWORK_HOME=$HOME/nodes/a/b; meshwork up --listen 127.0.0.1:0 --no-mdns; meshwork uninstall --yes',
@@ -104,12 +104,12 @@ describe.skipIf(lacks('mount namespaces'))(
       return pathsIn(disk);
     }
 
-    it('go with `uninstall`, also the one that several projects share', async () => {
+    it('the folders that show projects at their paths on a builder go with `uninstall`, also the one that several projects share', async () => {
       expect(await leftAfterUninstall('true', () => undefined)).toEqual([]);
     });
 
     it.runIf(thorough)(
-      'go where links stand in for views, unless its user has put a folder into one',
+      'the folders that show projects at their paths on a builder go where links stand in for views, unless its user has put a folder into one',
       async () => {
         const left = await leftAfterUninstall(NO_VIEWS, (disk) =>
           mkdirSync(join(disk, 'src/mine')),

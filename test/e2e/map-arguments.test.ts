@@ -27,35 +27,43 @@ async function map(words: readonly string[], input: string | Uint8Array = '') {
 const latin1 = (text: string): string => Buffer.from(text).toString('latin1');
 
 describe('an argument is text', () => {
-  it.runIf(thorough)('at every place of a shell line, whatever its bytes', async () => {
-    const places = [...PLACES, ...PLACES_OF_BASH];
-    const args = [...HOSTILE_ARGUMENTS.map(latin1), "not\xff'UTF-8\xe9"];
-    const input = Buffer.from(args.map((arg) => `${arg}\0`).join(''), 'latin1');
-    const { stdout, ...rest } = await map(
-      ['-0', '--', places.map(([line]) => line).join('\n')],
-      input,
-    );
-    expect(rest).toEqual({ code: 0, stderr: '', made: [] });
-    const shown = args.flatMap((arg) => places.map(([, text]) => text.replaceAll('@', () => arg)));
-    expect(stdout.split('\0').slice(0, -1)).toEqual(shown);
-  });
+  it.runIf(thorough)(
+    'an argument of `map` is text at every place of a shell line, whatever its bytes',
+    async () => {
+      const places = [...PLACES, ...PLACES_OF_BASH];
+      const args = [...HOSTILE_ARGUMENTS.map(latin1), "not\xff'UTF-8\xe9"];
+      const input = Buffer.from(args.map((arg) => `${arg}\0`).join(''), 'latin1');
+      const { stdout, ...rest } = await map(
+        ['-0', '--', places.map(([line]) => line).join('\n')],
+        input,
+      );
+      expect(rest).toEqual({ code: 0, stderr: '', made: [] });
+      const shown = args.flatMap((arg) =>
+        places.map(([, text]) => text.replaceAll('@', () => arg)),
+      );
+      expect(stdout.split('\0').slice(0, -1)).toEqual(shown);
+    },
+  );
 
   it.each([
     ['echo $(({} + 1))', 'a[$(touch pwned)]', 'no whole number'],
     ["cat <<'EOF'\n{}\nEOF", 'EOF\ntouch pwned', 'quoted delimiter'],
     ['echo ${}', '2', 'takes no quoted text'],
     ['echo "{}', '2', 'syntax error'],
-  ])('or nothing runs: %j with %j', async (line, arg, why) => {
-    const ran = await map(['--', `touch ran; ${line}`, ':::', '1', arg]);
-    expect(ran).toMatchObject({
-      code: 125,
-      stdout: '',
-      made: [],
-      stderr: expect.stringContaining(why),
-    });
-  });
+  ])(
+    "`map` runs nothing if an argument can't be passed as text: %j with %j",
+    async (line, arg, why) => {
+      const ran = await map(['--', `touch ran; ${line}`, ':::', '1', arg]);
+      expect(ran).toMatchObject({
+        code: 125,
+        stdout: '',
+        made: [],
+        stderr: expect.stringContaining(why),
+      });
+    },
+  );
 
-  it('or its job alone is refused, if it comes on stdin', async () => {
+  it("an argument on stdin that can't be passed as text fails only its own job", async () => {
     const ran = await map(['--', 'echo $(({} * 2))'], '1\na[$(touch pwned)]\n-3\n');
     expect(ran).toMatchObject({
       code: 1,
@@ -75,14 +83,14 @@ describe.runIf(thorough)('lines of stdin', () => {
     ['UTF-16', utf16('\uFEFFa\r\nü b\r\n')],
     ['UTF-16, high byte first', utf16('\uFEFFa\rü b').swap16()],
     ['UTF-16 without a mark', utf16('a\nü b\n')],
-  ])('with %s', async (_, input) => {
+  ])('`map` reads lines of stdin with %s', async (_, input) => {
     expect(await map(['--', 'echo {#} "<{}>"'], input)).toMatchObject({
       code: 0,
       stdout: latin1('1 <a>\n2 <ü b>\n'),
     });
   });
 
-  it('keep a CR within a name, and empty arguments stay with -0 and :::', async () => {
+  it('lines of stdin keep a CR within a name, and empty arguments stay with -0 and :::', async () => {
     const line = 'printf "<%s>" {}';
     expect((await map(['--', line], ' a\rb \n')).stdout).toBe('< a\rb >');
     expect((await map(['-0', '--', line], '\0 \0\n\0')).stdout).toBe('<>< ><\n>');
@@ -91,29 +99,32 @@ describe.runIf(thorough)('lines of stdin', () => {
 });
 
 describe("GNU parallel's replacement strings", () => {
-  it.skipIf(toolFolder('parallel') === null)('give what parallel gives', async () => {
-    const args = [
-      'a.b/c.tar.gz',
-      '.rc',
-      'a/.b',
-      '/a',
-      '//a',
-      'a//b',
-      'a.',
-      'a.b/c',
-      '',
-      '..',
-      "../it's a.b",
-    ];
-    const words = ['printf "<%s>" {#} {} {.} {/} {//} {/.}; echo', ':::', ...args];
-    const { stdout } = spawnSync('parallel', ['--will-cite', '-k', ...words], {
-      env: { PATH: process.env['PATH'], HOME: mesh.folder('parallel') },
-    });
-    expect((await map(['--', ...words])).stdout).toBe(stdout.toString());
-  });
+  it.skipIf(toolFolder('parallel') === null)(
+    "GNU parallel's replacement strings give what parallel gives",
+    async () => {
+      const args = [
+        'a.b/c.tar.gz',
+        '.rc',
+        'a/.b',
+        '/a',
+        '//a',
+        'a//b',
+        'a.',
+        'a.b/c',
+        '',
+        '..',
+        "../it's a.b",
+      ];
+      const words = ['printf "<%s>" {#} {} {.} {/} {//} {/.}; echo', ':::', ...args];
+      const { stdout } = spawnSync('parallel', ['--will-cite', '-k', ...words], {
+        env: { PATH: process.env['PATH'], HOME: mesh.folder('parallel') },
+      });
+      expect((await map(['--', ...words])).stdout).toBe(stdout.toString());
+    },
+  );
 
   it.runIf(thorough)(
-    'give jobs that run at once different slots, and such a batch can be resumed',
+    "GNU parallel's replacement strings give jobs that run at once different slots, and such a batch can be resumed",
     async () => {
       const joblog = `${mesh.folder('log')}/joblog`;
       const locks = mesh.folder('locks');
@@ -129,7 +140,7 @@ describe("GNU parallel's replacement strings", () => {
     },
   );
 
-  it('stay text within ${…}, and so do the others, with a notice', async () => {
+  it("GNU parallel's replacement strings stay text within ${…}, and so do the others, with a notice", async () => {
     const { stdout, stderr } = await map(['--', 'set -- x y; echo ${#} {1} a{2}', ':::', 'b', 'c']);
     expect(stdout).toBe('2 {1} a{2} b\n2 {1} a{2} c\n');
     expect(stderr).toMatch(/^meshwork: \{1\} stays as it is.*\n$/);

@@ -39,7 +39,7 @@ describe.runIf(thorough)('how long a call waits', () => {
       ],
       1,
     ),
-  )('is, for %s, %i seconds', async (name, seconds) => {
+  )('a call of %s waits %i seconds', async (name, seconds) => {
     const raw = await hello(name);
     const { next } = await raw.call('cluster_bash', { command: 'true', background: true });
     expect(next).toContain(`wait_s ${seconds}`);
@@ -48,7 +48,7 @@ describe.runIf(thorough)('how long a call waits', () => {
 });
 
 describe.runIf(thorough)('the text of a result', () => {
-  it('is the whole document for clients from before structured content, and short for all others', async () => {
+  it('the text of a result is the whole document for clients from before structured content, and short for all others', async () => {
     const texts = ['2025-03-26', '2025-06-18'].map(async (version) => {
       const raw = new RawMcp(mesh.node('origin').home, folder);
       await raw.initialize('old', {}, version);
@@ -81,7 +81,7 @@ describe("a client's project, without CLAUDE_PROJECT_DIR", () => {
     return { raw, pwd, userHome, one: one ?? '', two: two ?? '' };
   };
 
-  it('is the only root that it names, and any of several may be named', async () => {
+  it("a client's project without CLAUDE_PROJECT_DIR is the only root that it names, and any of several may be named", async () => {
     const { raw, pwd, userHome, one, two } = await inHome({ roots: { listChanged: true } });
     const gone = pathToFileURL(join(userHome, 'gone')).href;
     await raw.giveRoots(
@@ -105,12 +105,15 @@ describe("a client's project, without CLAUDE_PROJECT_DIR", () => {
   it.runIf(thorough).each([
     ['names no roots', {}],
     ['does not answer', { roots: {} }],
-  ])('is where the server was started for one that %s', async (_, capabilities) => {
-    const { raw, pwd, userHome, one } = await inHome(capabilities);
-    expect(await pwd()).toBe(userHome);
-    expect(await pwd(one)).toBe('cwd_not_allowed');
-    await raw.end();
-  });
+  ])(
+    "a client's project without CLAUDE_PROJECT_DIR is where the server was started for one that %s",
+    async (_, capabilities) => {
+      const { raw, pwd, userHome, one } = await inHome(capabilities);
+      expect(await pwd()).toBe(userHome);
+      expect(await pwd(one)).toBe('cwd_not_allowed');
+      await raw.end();
+    },
+  );
 });
 
 describe.runIf(thorough)('a call that its client gives up', () => {
@@ -124,7 +127,7 @@ describe.runIf(thorough)('a call that its client gives up', () => {
     ['AbortError: remote-cancel', 'ends'],
     ['caller cancelled', 'ends'],
     [undefined, 'ends'],
-  ])('with the reason %j %s', async (reason, then) => {
+  ])('a call that its client gives up with the reason %j %s', async (reason, then) => {
     const raw = await hello('claude-code');
     const words = sleepWords();
     const go = join(folder, words.replace(' ', '-'));

@@ -41,7 +41,7 @@ const onPeer = (line: string) => ({
 });
 
 describe.runIf(thorough)('the end of a call', () => {
-  it('by its cancellation ends the remote tree, and the server goes on', async () => {
+  it('the cancellation of a call ends the remote tree, and the server goes on', async () => {
     const session = await McpSession.start(mesh.node('origin').home, folder);
     const { line, words } = tree();
     const controller = new AbortController();
@@ -58,7 +58,7 @@ describe.runIf(thorough)('the end of a call', () => {
   });
 
   it.runIf(thorough)(
-    'by the cancellation of a batch ends all of it, and starts no more of it',
+    'the cancellation of a batch ends all of it, and starts no more of it',
     async () => {
       const session = await McpSession.start(mesh.node('origin').home, folder);
       const { words } = tree();
@@ -85,7 +85,7 @@ describe.runIf(thorough)('the end of a call', () => {
   );
 
   it.each(someOf(['SIGTERM', 'SIGINT', 'SIGKILL', 'a closed stdin'] as const, 1))(
-    'by %s ends the remote tree',
+    'the end of the MCP server by %s ends the remote tree',
     async (how) => {
       const raw = new RawMcp(mesh.node('origin').home, folder);
       await raw.initialize();
@@ -105,7 +105,7 @@ describe.runIf(thorough)('the end of a call', () => {
 });
 
 describe.runIf(thorough)('the end of the daemon', () => {
-  it('by a crash is mended: it is started again where nobody else does, and the call goes on', async () => {
+  it('the MCP server starts a crashed daemon again if nobody else does, and the call goes on', async () => {
     const mine = await TestMesh.start(['alone']);
     const alone = mine.node('alone');
     const cwd = mine.folder('project');
@@ -132,7 +132,7 @@ describe.runIf(thorough)('the end of the daemon', () => {
   });
 
   it.runIf(thorough)(
-    'by `down` cancels what is under way; the next call finds none and starts one',
+    '`down` cancels the calls under way, and the next call starts a daemon',
     async () => {
       const mine = await TestMesh.start(['alone']);
       const alone = mine.node('alone');

@@ -78,7 +78,7 @@ const call = (name: string, ...args: string[]): Promise<Inspected> =>
   );
 
 describe.runIf(thorough)('MCP Inspector', () => {
-  it('lists and calls every tool', async (context) => {
+  it('MCP Inspector lists and calls every tool', async (context) => {
     if (missing !== null) return context.skip(missing);
     const { tools } = await inspect('--method', 'tools/list');
     expect(tools?.map(({ name }) => name).sort()).toEqual(

@@ -73,7 +73,7 @@ async function follow(job_id: unknown, from: { stream: string; offset: unknown }
 }
 
 describe.runIf(thorough)('a call that waits no longer', () => {
-  it('returns what there is and the id; job_output follows to the exit code, without gap or repeat', async () => {
+  it('a call that waits no longer returns what there is and the id; job_output follows to the exit code, without gap or repeat', async () => {
     const job = held('echo é >&2; seq 1 2000', 'seq 2001 20000; exit 7');
     const { document, isError, text } = await onPeer(job.line, { wait_s: 2 });
     expect(isError).toBe(false);
@@ -124,7 +124,7 @@ describe.runIf(thorough)('a call that waits no longer', () => {
     expect(whole.text.length).toBe(`${lines(1, 20_000)}é\n`.length);
   });
 
-  it('gives a link to the job, which can be read and is listed', async () => {
+  it('a call that waits no longer gives a link to the job, which can be read and is listed', async () => {
     const job = held('echo up', 'echo down');
     const result = await session.client.callTool({
       name: 'cluster_bash',
@@ -149,7 +149,7 @@ describe.runIf(thorough)('a call that waits no longer', () => {
     expect(await read()).toMatchObject({ state: 'finished', output: 'up\ndown\n', return_code: 0 });
   });
 
-  it('leaves a job that job_cancel ends, with its tree; and a second time is told how it ended', async () => {
+  it('a call that waits no longer leaves a job that job_cancel ends, with its tree; and a second time is told how it ended', async () => {
     const job = held('echo up', 'true');
     const { document } = await onPeer(job.line, { wait_s: 1 });
     await until('it runs', () => living(job.words) === 1);
@@ -166,7 +166,7 @@ describe.runIf(thorough)('a call that waits no longer', () => {
 });
 
 describe.runIf(thorough)('a job in the background', () => {
-  it('goes on when its client is gone, and another client, at another node, finds and reads it', async () => {
+  it('a job in the background goes on when its client is gone, and another client, at another node, finds and reads it', async () => {
     const first = await McpSession.start(mesh.node('origin').home, folder);
     const job = held('echo up', 'echo end >&2; exit 5');
     const { document, isError } = await onPeer(job.line, { background: true }, first);
@@ -192,7 +192,7 @@ describe.runIf(thorough)('a job in the background', () => {
     await gone(job.words);
   });
 
-  it('says at once that no node can take it', async () => {
+  it('a job in the background says at once that no node can take it', async () => {
     const { document, isError } = await session.call('cluster_bash', {
       command: 'true',
       background: true,
@@ -204,7 +204,7 @@ describe.runIf(thorough)('a job in the background', () => {
   });
 
   it.runIf(thorough)(
-    'goes on when the server that handed it out is killed, while the job of a call that waits is ended',
+    'a job in the background goes on when the server that handed it out is killed, while the job of a call that waits is ended',
     async () => {
       const raw = new RawMcp(mesh.node('origin').home, folder);
       await raw.initialize();
@@ -233,7 +233,7 @@ describe.runIf(thorough)('a job in the background', () => {
 });
 
 describe.runIf(thorough)('job_output', () => {
-  it('refuses what it cannot read, with the reason and what to do', async () => {
+  it('job_output refuses what it cannot read, with the reason and what to do', async () => {
     const { document } = await session.call('cluster_bash', { command: 'printf 12345' });
     const job_id = document['job_id'];
     for (const [args, code] of [
@@ -261,7 +261,7 @@ describe.runIf(thorough)('job_output', () => {
   });
 
   it.runIf(thorough)(
-    'reads a long output in pieces that fit, from the offset that the result named',
+    'job_output reads a long output in pieces that fit, from the offset that the result named',
     async () => {
       const { document } = await session.call('cluster_bash', {
         command: 'seq 1 30000 | sed s/$/é/',
@@ -280,7 +280,7 @@ describe.runIf(thorough)('job_output', () => {
 });
 
 describe.runIf(thorough)('parallel_execute', () => {
-  it('returns what is done and the ids of what goes on', async () => {
+  it('parallel_execute returns what is done and the ids of what goes on', async () => {
     const job = held('echo up', 'exit 9');
     const commands = ['echo quick', job.line, 'exit 4'];
     const { document, text, isError } = await session.call('parallel_execute', {
@@ -298,18 +298,21 @@ describe.runIf(thorough)('parallel_execute', () => {
     expect(end.document).toMatchObject({ return_code: 9 });
   });
 
-  it.runIf(thorough)('gives every command its id where it waits for none', async () => {
-    const commands = Array.from({ length: 30 }, (_, at) => `exit ${at % 2}`);
-    const { document } = await session.call('parallel_execute', { commands, background: true });
-    const results = document['results'] as Record<string, unknown>[];
-    expect(document['unfinished']).toBe(30);
-    for (const [at, { job_id }] of results.entries()) {
-      const { document: end } = await follow(job_id, { stream: 'merged', offset: 0 });
-      expect(end['return_code']).toBe(at % 2);
-    }
-  });
+  it.runIf(thorough)(
+    'parallel_execute gives every command its id where it waits for none',
+    async () => {
+      const commands = Array.from({ length: 30 }, (_, at) => `exit ${at % 2}`);
+      const { document } = await session.call('parallel_execute', { commands, background: true });
+      const results = document['results'] as Record<string, unknown>[];
+      expect(document['unfinished']).toBe(30);
+      for (const [at, { job_id }] of results.entries()) {
+        const { document: end } = await follow(job_id, { stream: 'merged', offset: 0 });
+        expect(end['return_code']).toBe(at % 2);
+      }
+    },
+  );
 
-  it('ends the others at the first failure where it is told to', async () => {
+  it('parallel_execute ends the others at the first failure where it is told to', async () => {
     const [up, begun] = ['up', 'begun'].map((name) => join(folder, name));
     const job = held(`touch ${up}`, 'true');
     const failing = `touch ${begun}; until [ -e ${up} ]; do sleep 0.1; done; exit 3`;
@@ -335,7 +338,7 @@ describe.runIf(thorough)('parallel_execute', () => {
 
 describe('progress', () => {
   it.runIf(thorough)(
-    'says where a command runs and what it wrote last, and why one waits',
+    'progress says where a command runs and what it wrote last, and why one waits',
     async () => {
       const busy = held('true', 'true');
       const { nodes } = await mesh.node('peer').status();
@@ -366,7 +369,7 @@ describe('progress', () => {
 });
 
 describe.runIf(thorough)('a restart of the daemon', () => {
-  it('in the middle of a call is not noticed', async () => {
+  it('a restart of the daemon in the middle of a call is not noticed', async () => {
     const origin = mesh.node('origin');
     const job = held('echo half', 'echo whole; exit 6');
     const call = onPeer(job.line, { wait_s: CALL_S });

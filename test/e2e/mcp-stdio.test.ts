@@ -31,7 +31,7 @@ afterEach(async () => {
 
 describe('stdio', () => {
   it.runIf(thorough)(
-    'tells a client of revision 2026-07-28 to fall back, and serves one that asks without a handshake',
+    'the MCP server tells a client of revision 2026-07-28 to fall back, and serves one that asks without a handshake',
     async () => {
       const raw = new RawMcp(home, project);
       const meta = {
@@ -49,49 +49,55 @@ describe('stdio', () => {
     },
   );
 
-  it.runIf(thorough)('carries JSON-RPC and nothing else, whatever comes in', async () => {
-    const raw = new RawMcp(home, project);
-    const unknown = raw.send('server/discover');
-    raw.line('this is not JSON');
-    raw.line('{"jsonrpc":"1.0"}');
-    raw.line('[]');
-    raw.line('');
-    const hello = await raw.initialize();
-    expect(hello.result).toMatchObject({
-      serverInfo: { name: 'meshwork' },
-      capabilities: { tools: {} },
-    });
-    expect((await raw.answer(unknown)).error?.code).toBe(-32_601);
-    const answers = [
-      raw.send('tools/call', {
-        name: 'cluster_bash',
-        arguments: { command: 'echo hello; printf "\\033[2J{}\\n" >&2' },
-      }),
-      raw.send('tools/call', { name: 'cluster_bash', arguments: 'ls' }),
-      raw.send('tools/call', { name: 'cluster_bash', arguments: { command: {} } }),
-      raw.send('tools/call', { name: 7 }),
-      raw.send('tools/call', { name: 'no_such_tool', arguments: {} }),
-      raw.send('tools/call', {}),
-      raw.send('prompts/list'),
-      raw.send('ping'),
-    ];
-    const [ran, ...others] = await Promise.all(answers.map((id) => raw.answer(id)));
-    expect(ran?.result).toMatchObject({ isError: false, structuredContent: { stdout: 'hello\n' } });
-    expect(others[1]?.result).toMatchObject({
-      isError: true,
-      structuredContent: { error: { code: 'bad_argument' } },
-    });
-    for (const at of [0, 2, 3, 4, 5]) expect(others[at]?.error?.message).toMatch(/./);
-    expect(others[6]?.result).toEqual({});
-    raw.running.child.stdin?.end();
-    const { code } = await raw.running.done;
-    expect(code).toBe(0);
-    expect(
-      raw.messages().every((message) => message.id !== undefined || message.method !== undefined),
-    ).toBe(true);
-  });
+  it.runIf(thorough)(
+    'the MCP server carries JSON-RPC and nothing else, whatever comes in',
+    async () => {
+      const raw = new RawMcp(home, project);
+      const unknown = raw.send('server/discover');
+      raw.line('this is not JSON');
+      raw.line('{"jsonrpc":"1.0"}');
+      raw.line('[]');
+      raw.line('');
+      const hello = await raw.initialize();
+      expect(hello.result).toMatchObject({
+        serverInfo: { name: 'meshwork' },
+        capabilities: { tools: {} },
+      });
+      expect((await raw.answer(unknown)).error?.code).toBe(-32_601);
+      const answers = [
+        raw.send('tools/call', {
+          name: 'cluster_bash',
+          arguments: { command: 'echo hello; printf "\\033[2J{}\\n" >&2' },
+        }),
+        raw.send('tools/call', { name: 'cluster_bash', arguments: 'ls' }),
+        raw.send('tools/call', { name: 'cluster_bash', arguments: { command: {} } }),
+        raw.send('tools/call', { name: 7 }),
+        raw.send('tools/call', { name: 'no_such_tool', arguments: {} }),
+        raw.send('tools/call', {}),
+        raw.send('prompts/list'),
+        raw.send('ping'),
+      ];
+      const [ran, ...others] = await Promise.all(answers.map((id) => raw.answer(id)));
+      expect(ran?.result).toMatchObject({
+        isError: false,
+        structuredContent: { stdout: 'hello\n' },
+      });
+      expect(others[1]?.result).toMatchObject({
+        isError: true,
+        structuredContent: { error: { code: 'bad_argument' } },
+      });
+      for (const at of [0, 2, 3, 4, 5]) expect(others[at]?.error?.message).toMatch(/./);
+      expect(others[6]?.result).toEqual({});
+      raw.running.child.stdin?.end();
+      const { code } = await raw.running.done;
+      expect(code).toBe(0);
+      expect(
+        raw.messages().every((message) => message.id !== undefined || message.method !== undefined),
+      ).toBe(true);
+    },
+  );
 
-  it('answers what was asked before stdin ended', async () => {
+  it('the MCP server answers what was asked before stdin ended', async () => {
     const raw = new RawMcp(home, project);
     await raw.initialize();
     // A daemon that is just starting may take longer than a server that is to end waits.
@@ -107,7 +113,7 @@ describe('stdio', () => {
 });
 
 describe.runIf(thorough)('a server that finds no daemon', () => {
-  it('starts one, and lists its tools meanwhile', async () => {
+  it('a server that finds no daemon starts one, and lists its tools meanwhile', async () => {
     const session = await McpSession.start(home, project);
     expect((await session.call('cluster_bash', { command: 'echo up' })).document['stdout']).toBe(
       'up\n',
@@ -117,7 +123,7 @@ describe.runIf(thorough)('a server that finds no daemon', () => {
   });
 
   it.runIf(thorough)(
-    'says why none starts, in every call, and works once that is mended',
+    'a server that finds no daemon says why none starts, in every call, and works once that is mended',
     async () => {
       writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\nslotz = 4\n');
       const session = await McpSession.start(home, project);
@@ -141,7 +147,7 @@ describe.runIf(thorough)('a server that finds no daemon', () => {
 });
 
 describe.runIf(thorough)('a server that was started without the MESHWORK_HOME of its user', () => {
-  it('begins no second node beside the one that runs, and says how to name that', async () => {
+  it('a server that was started without the MESHWORK_HOME of its user begins no second node beside the one that runs, and says how to name that', async () => {
     const userHome = join(root, 'user');
     mkdirSync(userHome);
     const env = { HOME: userHome, MESHWORK_MDNS: 'false', MESHWORK_LISTEN: '127.0.0.1:0' };
@@ -166,7 +172,7 @@ describe.runIf(thorough)('a server that was started without the MESHWORK_HOME of
 });
 
 describe.runIf(thorough)('the project, and the settings', () => {
-  it('is CLAUDE_PROJECT_DIR where that is set, and more by the roots of the settings', async () => {
+  it('the project is CLAUDE_PROJECT_DIR where that is set, and the roots of the settings add to it', async () => {
     const other = join(root, 'other');
     const rooted = join(root, 'rooted');
     for (const folder of [other, rooted]) mkdirSync(folder);
@@ -181,7 +187,7 @@ describe.runIf(thorough)('the project, and the settings', () => {
     await session.close();
   });
 
-  it.runIf(thorough)('has the time limit of the settings', async () => {
+  it.runIf(thorough)('a call of a tool has the time limit of the settings', async () => {
     writeFileSync(
       join(home, 'config.toml'),
       'mdns = false\nlisten = "127.0.0.1:0"\n[mcp]\ntimeout_s = 1\n',
@@ -192,7 +198,7 @@ describe.runIf(thorough)('the project, and the settings', () => {
     await session.close();
   });
 
-  it('needs a cwd where git has linked work trees', async () => {
+  it('a call of a tool needs a cwd where git has linked work trees', async () => {
     const git = (...args: string[]): unknown =>
       execFileSync('git', ['-c', 'user.name=t', '-c', 'user.email=t@example.org', ...args], {
         cwd: project,

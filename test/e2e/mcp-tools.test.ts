@@ -41,7 +41,7 @@ const bash = (command: string, args: Record<string, unknown> = {}) =>
 
 describe('cluster_bash', () => {
   it.runIf(thorough)(
-    'runs a shell line here or there, with its own exit code and both outputs',
+    'cluster_bash runs a shell line here or there, with its own exit code and both outputs',
     async () => {
       const { document, isError } = await bash(
         'cd / && pwd && echo "a b" | tr a-z A-Z; echo no >&2; exit 7',
@@ -57,36 +57,43 @@ describe('cluster_bash', () => {
     },
   );
 
-  it('keeps nothing between calls', async () => {
+  it('cluster_bash keeps nothing between calls', async () => {
     await bash('cd / && export KEPT=1');
     expect((await bash('pwd; echo "[$KEPT]"')).document['stdout']).toBe(`${folder}\n[]\n`);
   });
 
-  it('gives an empty stdin that has ended', async () => {
+  it('cluster_bash gives an empty stdin that has ended', async () => {
     expect((await bash('cat')).document).toMatchObject({ return_code: 0, stdout: '' });
   });
 
-  it.runIf(thorough)('stays here with auto_route false, whatever the load', async () => {
-    mesh.node('origin').setFacts({ cpu_percent: 95 });
-    await mesh
-      .node('origin')
-      .sees('its own load', ({ nodes }) => nodes.some((node) => node.status === 'overloaded'));
-    const away = await until('the peer answers in time', async () => {
-      const { document } = await session.call('explain_route', { command: HEAVY });
-      if (document['would_run_on'] !== 'peer') return null;
-      const ran = await bash(HEAVY);
-      return wasPassedOver(ran.document) ? null : ran;
-    });
-    expect(away.document).toMatchObject({ executed_on: 'peer', auto_routed: true, return_code: 0 });
-    const here = await bash(HEAVY, { auto_route: false });
-    expect(here.document).toMatchObject({ executed_on: 'origin', auto_routed: false });
-    mesh.node('origin').setFacts({});
-    await mesh
-      .node('origin')
-      .sees('its load gone', ({ nodes }) => nodes.every((node) => node.status === 'healthy'));
-  });
+  it.runIf(thorough)(
+    'cluster_bash stays here with auto_route false, whatever the load',
+    async () => {
+      mesh.node('origin').setFacts({ cpu_percent: 95 });
+      await mesh
+        .node('origin')
+        .sees('its own load', ({ nodes }) => nodes.some((node) => node.status === 'overloaded'));
+      const away = await until('the peer answers in time', async () => {
+        const { document } = await session.call('explain_route', { command: HEAVY });
+        if (document['would_run_on'] !== 'peer') return null;
+        const ran = await bash(HEAVY);
+        return wasPassedOver(ran.document) ? null : ran;
+      });
+      expect(away.document).toMatchObject({
+        executed_on: 'peer',
+        auto_routed: true,
+        return_code: 0,
+      });
+      const here = await bash(HEAVY, { auto_route: false });
+      expect(here.document).toMatchObject({ executed_on: 'origin', auto_routed: false });
+      mesh.node('origin').setFacts({});
+      await mesh
+        .node('origin')
+        .sees('its load gone', ({ nodes }) => nodes.every((node) => node.status === 'healthy'));
+    },
+  );
 
-  it("gives the server's environment here, and over it what is named", async () => {
+  it("cluster_bash gives the server's environment here, and over it what is named", async () => {
     const line = 'echo "$LANG|$GIVEN|$SET|$SECRET"';
     expect((await bash(line, { env: { SET: 'x y' } })).document['stdout']).toBe(
       'C.UTF-8|by name|x y|no\n',
@@ -96,7 +103,7 @@ describe('cluster_bash', () => {
     );
   });
 
-  it.runIf(thorough)('ends a command after timeout_s, with its tree', async () => {
+  it.runIf(thorough)('cluster_bash ends a command after timeout_s, with its tree', async () => {
     const { document, isError } = await bash('echo before; sleep 600 & wait', {
       timeout_s: PATIENT_LIMIT_S,
     });
@@ -109,7 +116,7 @@ describe('cluster_bash', () => {
     });
   });
 
-  it('shows control characters and escape sequences, and what is not UTF-8, without harm', async () => {
+  it('cluster_bash shows control characters and escape sequences, and what is not UTF-8, without harm', async () => {
     const { document, text } = await bash(
       String.raw`printf 'a\033[31mred\033[0m\r\nb\tc\000\377\302\233'`,
     );
@@ -117,7 +124,7 @@ describe('cluster_bash', () => {
     expect(JSON.parse(text)).toMatchObject({ stdout: document['stdout'] });
   });
 
-  it('keeps the ends of a long output and puts all of it into a file', async () => {
+  it('cluster_bash keeps the ends of a long output and puts all of it into a file', async () => {
     const { document, text } = await bash('seq 1 60000; seq 1 60000 >&2');
     expect(text.length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     expect(document).toMatchObject({ return_code: 0, truncated: true });
@@ -133,7 +140,7 @@ describe('cluster_bash', () => {
     }
   });
 
-  it('refuses what cannot be run, before anything runs', async () => {
+  it('cluster_bash refuses what cannot be run, before anything runs', async () => {
     for (const [args, code] of [
       [{ command: '' }, 'bad_command'],
       [{ command: ' \n\t' }, 'bad_command'],
@@ -159,20 +166,20 @@ describe('cluster_bash', () => {
     expect((await bash('')).document['cwd']).toBeNull();
   });
 
-  it('runs a command of 100 KB and one in unicode', async () => {
+  it('cluster_bash runs a command of 100 KB and one in unicode', async () => {
     const long = 'é'.repeat(45_000);
     expect((await bash(`printf %s '${long}' | wc -m`)).document['stdout']).toBe('45000\n');
     expect((await bash(`echo '日本 😀'`)).document['stdout']).toBe('日本 😀\n');
   });
 
-  it('runs calls at the same time', async () => {
+  it('cluster_bash runs calls at the same time', async () => {
     // Each waits for the other to run.
     const commands = ['touch one; until [ -e two ]', 'touch two; until [ -e one ]'];
     const both = await Promise.all(commands.map((line) => bash(`${line}; do sleep 0.05; done`)));
     expect(both.map(({ document }) => document['return_code'])).toEqual([0, 0]);
   });
 
-  it('tells a client that asks what is going on, and never right before the result', async () => {
+  it('cluster_bash tells a client that asks what is going on, and never right before the result', async () => {
     const told: { progress: number; message?: string | undefined }[] = [];
     const go = join(folder, 'told');
     const call = session.call(
@@ -198,7 +205,7 @@ describe('cluster_bash', () => {
 });
 
 describe.runIf(thorough)('offload_to', () => {
-  it('runs on the node that is named, by its name or the start of its id', async () => {
+  it('offload_to runs on the node that is named, by its name or the start of its id', async () => {
     const named = await session.call('offload_to', { command: 'pwd', node_id: 'PEER' });
     expect(named.document).toMatchObject({
       executed_on: 'peer',
@@ -211,7 +218,7 @@ describe.runIf(thorough)('offload_to', () => {
   });
 
   it.each(['nobody', '../etc/passwd', 'b; rm -rf /', '-oProxyCommand=touch x', ' '])(
-    'refuses %j',
+    'offload_to refuses %j',
     async (node_id) => {
       const { document, isError } = await session.call('offload_to', {
         command: 'touch offloaded',
@@ -225,7 +232,7 @@ describe.runIf(thorough)('offload_to', () => {
 
 describe('parallel_execute', () => {
   it.runIf(thorough)(
-    'gives results in order; one bad command spoils only its own entry',
+    'parallel_execute gives results in order; one bad command spoils only its own entry',
     async () => {
       const commands = ['sleep 0.3; echo first', 'echo second', 'exit 4', '', 'echo "$SET"'];
       const { document, isError } = await session.call('parallel_execute', {
@@ -248,34 +255,37 @@ describe('parallel_execute', () => {
     },
   );
 
-  it.runIf(thorough)('runs more commands in one call than a result can show', async () => {
-    const commandCount = sized(1000, 240);
-    const failed = [59, 119, 179, 239];
-    const commands = Array.from({ length: commandCount }, (_, at) =>
-      failed.includes(at) ? `echo bad ${at} >&2; exit 1` : `echo ${at}`,
-    );
-    const { document, text, isError } = await session.call('parallel_execute', {
-      commands,
-      wait_s: 110,
-    });
-    expect(isError).toBe(false);
-    expect(document).toMatchObject({
-      succeeded: commandCount - failed.length,
-      failed: failed.length,
-    });
-    expect(text.length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
-    const results = document['results'] as Record<string, unknown>[];
-    const failures = results.filter((entry) => entry['return_code'] === 1);
-    expect(failures.map((entry) => entry['stderr'])).toEqual(failed.map((at) => `bad ${at}\n`));
-    const path =
-      / in (\S+) on this machine/.exec((document['notices'] as string[]).join())?.[1] ?? '';
-    const lines = readFileSync(path, 'utf8').trimEnd().split('\n');
-    expect(lines.map((line) => (JSON.parse(line) as { command: string }).command)).toEqual(
-      commands,
-    );
-  });
+  it.runIf(thorough)(
+    'parallel_execute runs more commands in one call than a result can show',
+    async () => {
+      const commandCount = sized(1000, 240);
+      const failed = [59, 119, 179, 239];
+      const commands = Array.from({ length: commandCount }, (_, at) =>
+        failed.includes(at) ? `echo bad ${at} >&2; exit 1` : `echo ${at}`,
+      );
+      const { document, text, isError } = await session.call('parallel_execute', {
+        commands,
+        wait_s: 110,
+      });
+      expect(isError).toBe(false);
+      expect(document).toMatchObject({
+        succeeded: commandCount - failed.length,
+        failed: failed.length,
+      });
+      expect(text.length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
+      const results = document['results'] as Record<string, unknown>[];
+      const failures = results.filter((entry) => entry['return_code'] === 1);
+      expect(failures.map((entry) => entry['stderr'])).toEqual(failed.map((at) => `bad ${at}\n`));
+      const path =
+        / in (\S+) on this machine/.exec((document['notices'] as string[]).join())?.[1] ?? '';
+      const lines = readFileSync(path, 'utf8').trimEnd().split('\n');
+      expect(lines.map((line) => (JSON.parse(line) as { command: string }).command)).toEqual(
+        commands,
+      );
+    },
+  );
 
-  it('refuses a whole call that makes no sense', async () => {
+  it('parallel_execute refuses a whole call that makes no sense', async () => {
     for (const args of [
       {},
       { commands: [] },
@@ -294,7 +304,7 @@ describe('parallel_execute', () => {
 });
 
 describe.runIf(thorough)("a project's files", () => {
-  it('go along, and come back with what outputs names', async () => {
+  it("a project's files go along, and come back with what outputs names", async () => {
     const project = join(folder, 'shipped');
     mkdirSync(project);
     writeFileSync(join(project, '.meshworkignore'), 'dist/\n');
@@ -322,7 +332,7 @@ describe.runIf(thorough)("a project's files", () => {
     for (const path of ['dist/q', '.mcp.json']) expect(existsSync(join(project, path))).toBe(false);
   });
 
-  it('are sent for every command of a batch, which do not see each other', async () => {
+  it("a project's files are sent for every command of a batch, which do not see each other", async () => {
     const project = join(folder, 'batch');
     mkdirSync(project);
     writeFileSync(join(project, '.meshworkignore'), '');
@@ -335,7 +345,7 @@ describe.runIf(thorough)("a project's files", () => {
 });
 
 describe('cluster_status and explain_route', () => {
-  it('shows every node, this one included', async () => {
+  it('cluster_status shows every node, this one included', async () => {
     const { document, text } = await session.call('cluster_status', {});
     expect(text.match(/"tool:node"/g)).toHaveLength(1);
     const nodes = document['nodes'] as Record<string, unknown>[];
@@ -346,7 +356,7 @@ describe('cluster_status and explain_route', () => {
     });
   });
 
-  it('says where a command would run and runs nothing', async () => {
+  it('explain_route says where a command would run and runs nothing', async () => {
     rmSync(join(folder, 'tested'), { force: true });
     // Not HEAVY itself: that is known to be short by now, and so would stay here.
     const explain = () => session.call('explain_route', { command: `${HEAVY} --test-only` });

@@ -49,11 +49,11 @@ describe("a job has its caller's niceness", () => {
     ['behind a shim', `bash -c 'eval "$(mw shims bash)"; make'`, 1],
     ['in the items of map', `mw map --on tower -- ': {}; nice' ::: 1 2 3`, 3],
     ['in the parts of a split run', 'mw run --split -- sh unit.sh', 4],
-  ])('%s', async (_, line, count) => {
+  ])("a job has its caller's niceness: %s", async (_, line, count) => {
     expect((await typed(`nice -n 7 ${line}`)).printed).toEqual(Array(count).fill(NICE));
   });
 
-  it('through the MCP server', async () => {
+  it("a job has its caller's niceness through the MCP server", async () => {
     const session = await McpSession.start(mesh.node('desk').home, project);
     setPriority(session.pid, NICE);
     const called = await session
@@ -62,7 +62,7 @@ describe("a job has its caller's niceness", () => {
     expect(called.document).toMatchObject({ stdout: `${NICE}\n` });
   });
 
-  it('and the next job has its own', async () => {
+  it('a job does not inherit the niceness of the one before', async () => {
     expect(await typed('mw run --on tower -- nice')).toEqual({ printed: [OWN], said: '' });
   });
 });
@@ -70,7 +70,7 @@ describe("a job has its caller's niceness", () => {
 describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('a node of 1.0.0', () => {
   useMesh(() => buildAt(FOURTH_RELEASE).cli);
 
-  it('runs the job of a nice caller with its own niceness, and the caller is told', async () => {
+  it('a node of 1.0.0 runs the job of a nice caller with its own niceness, and the caller is told', async () => {
     expect(await typed('nice -n 7 mw run --on tower -- nice')).toEqual({
       printed: [OWN],
       said: expect.stringContaining(

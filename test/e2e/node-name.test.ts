@@ -31,7 +31,7 @@ it('`up --name` holds also for a node that `rename` has named before', async () 
   expect(await nameAtNextStart()).toBe('third');
 });
 
-it.runIf(thorough)('`restart --name` holds for such a node, too', async () => {
+it.runIf(thorough)('`restart --name` holds for a node that `rename` has named before', async () => {
   await node.must(['restart', '--name', 'fourth']);
   expect(await nameAtNextStart()).toBe('fourth');
 });

@@ -254,24 +254,27 @@ describe.runIf(thorough).each(['a machine', ...(lacks('root', 'Slurm') ? [] : ['
       return [...said, readdirSync(root).sort().join(' ')];
     }
 
-    it.for(someOf(CASES, 3))('%s', async ([name, files, steps], { skip }) => {
-      skip(lacks(TOOL_OF.get(files) ?? 'make'));
-      const root = join(mesh.folder(name.replaceAll(/\W+/g, '-')), 'project');
-      const plays: string[][] = [];
-      for (const isShared of [false, true]) {
-        for (const [path, text] of Object.entries(files)) {
-          mkdirSync(dirname(join(root, path)), { recursive: true });
-          writeFileSync(join(root, path), text);
+    it.for(someOf(CASES, 3))(
+      'a project is as one folder here and there: %s',
+      async ([name, files, steps], { skip }) => {
+        skip(lacks(TOOL_OF.get(files) ?? 'make'));
+        const root = join(mesh.folder(name.replaceAll(/\W+/g, '-')), 'project');
+        const plays: string[][] = [];
+        for (const isShared of [false, true]) {
+          for (const [path, text] of Object.entries(files)) {
+            mkdirSync(dirname(join(root, path)), { recursive: true });
+            writeFileSync(join(root, path), text);
+          }
+          const git = (...args: string[]) => execFileSync('git', args, { cwd: root, env: ENV });
+          git('init', '-q');
+          git('add', '.');
+          git('-c', 'user.name=n', '-c', 'user.email=e', 'commit', '-qm', 'first');
+          plays.push(await play(root, steps, isShared));
+          expect(readFileSync(join(root, '.gitignore'), 'utf8')).toBe(files['.gitignore']);
+          rmSync(root, { recursive: true });
         }
-        const git = (...args: string[]) => execFileSync('git', args, { cwd: root, env: ENV });
-        git('init', '-q');
-        git('add', '.');
-        git('-c', 'user.name=n', '-c', 'user.email=e', 'commit', '-qm', 'first');
-        plays.push(await play(root, steps, isShared));
-        expect(readFileSync(join(root, '.gitignore'), 'utf8')).toBe(files['.gitignore']);
-        rmSync(root, { recursive: true });
-      }
-      expect(plays[1]).toEqual(plays[0]);
-    });
+        expect(plays[1]).toEqual(plays[0]);
+      },
+    );
   },
 );

@@ -57,14 +57,14 @@ describe.skipIf(!thorough || lacks('busybox'))('a node with the programs of anot
   afterAll(async () => mesh.stop());
 
   it.each(['alpine', 'nixos'])(
-    'runs a command at the own path of its project: %s',
+    'a node with the programs of another Linux runs a command at the own path of its project: %s',
     async (node) => {
       const line = `cd sub; mw 'pwd -P; echo "$PWD"; read -r a < a.txt; echo "$a" > b.txt; exit 3'`;
       expect(await project.play(line, ['--on', node])).toEqual(await project.play(line, null));
     },
   );
 
-  it('wraps a container tool under BusyBox', async () => {
+  it('a node with the programs of another Linux wraps a container tool under BusyBox', async () => {
     const docker = `printf '#!/bin/sh\\necho "$*"\\n' > docker; chmod +x docker; export PATH="$PWD:$PATH"`;
     const { stdout } = await project.play(`${docker}; mw 'docker run -v "$PWD:/src" image'`, [
       '--on',
@@ -73,7 +73,7 @@ describe.skipIf(!thorough || lacks('busybox'))('a node with the programs of anot
     expect(stdout).toMatch(new RegExp(`^run -v ${mesh.node('alpine').home}/.*:/src image\n$`));
   });
 
-  it('does not claim views that it can make but not enter', async () => {
+  it('a node with the programs of another Linux does not claim views that it can make but not enter', async () => {
     const { stdout } = await mesh.node('closed').run(['doctor']);
     expect(stdout.toString()).toContain('no command can enter one: nsenter: no entry');
     expect(await project.play(`mw 'cat sub/a.txt'`, ['--on', 'closed'])).toMatchObject({

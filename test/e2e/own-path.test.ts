@@ -59,12 +59,12 @@ describe.runIf(thorough)('a command on another node', () => {
     ['cat "$PROJECT/in.txt"', 'hello\n'],
     ['cat "$PWD/in.txt"; pwd; /bin/pwd', 'hello\nPROJECT\nPROJECT\n'],
     ['make -s -C "$PROJECT/sub"', 'made in PROJECT/sub\n'],
-  ])('sees the project at its own path: %s', async (line, stdout) => {
+  ])('a command on another node sees the project at its own path: %s', async (line, stdout) => {
     const ran = await there([line.replaceAll('$PROJECT', project)]);
     expect([ran.code, ran.stdout.toString()]).toEqual([0, stdout.replaceAll('PROJECT', project)]);
   });
 
-  it('is itself the process that is started: exit code, signal, missing program', async () => {
+  it('a command on another node is itself the process that is started: exit code, signal, missing program', async () => {
     expect((await there(['kill -TERM $$'])).code).toBe(143);
     const missing = await there(['nosuch', 'word']);
     expect([missing.code, missing.stderr.toString()]).toEqual([
@@ -75,7 +75,7 @@ describe.runIf(thorough)('a command on another node', () => {
   });
 
   it.each(['', '--on third'])(
-    'may call meshwork, whose directories are those that the command sees: run %s',
+    'a command on another node may call meshwork, whose directories are those that the command sees: run %s',
     async (on) => {
       const inner = await there([
         `node ${CLI} run ${on} --cwd sub -- 'pwd; cat ../in.txt; echo nested > out.txt'`,
@@ -89,7 +89,7 @@ describe.runIf(thorough)('a command on another node', () => {
     },
   );
 
-  it('finds a folder beside the project that --sync adds, and nothing else there', async () => {
+  it('a command on another node finds a folder beside the project that --sync adds, and nothing else there', async () => {
     const dep = mesh.folder('dep');
     writeFileSync(
       join(dep, 'part.mk'),
@@ -110,7 +110,7 @@ describe.runIf(thorough)('a command on another node', () => {
     expect(await explained('--sync', '../dep')).not.toContain('outside the project');
   });
 
-  it('is where its shell is, also behind a link, and only shells call it that', async () => {
+  it('a command on another node is where its shell is, also behind a link, and only shells call it that', async () => {
     const link = join(mesh.folder('links'), 'way');
     symlinkSync(join(project, 'sub'), link);
     const line = `pwd; pwd -P; node -p "process.cwd()"; cat ${link}/../in.txt; cd ..; pwd`;
@@ -123,7 +123,7 @@ describe.runIf(thorough)('a command on another node', () => {
     expect(ran.stdout.toString()).toContain(`${link}\n${project}/sub\n${project}/sub\nhello\n`);
   });
 
-  it('brings back what it writes at an absolute path of the project', async () => {
+  it('a command on another node brings back what it writes at an absolute path of the project', async () => {
     expect((await there([`echo made > ${project}/out.txt`])).code).toBe(0);
     expect(readFileSync(join(project, 'out.txt'), 'utf8')).toBe('made\n');
   });
@@ -150,7 +150,7 @@ describe('a command on a node that can make no namespaces', () => {
   const run = (words: readonly string[], cwd = project): Promise<Ran> =>
     mesh.node('here').run(words, { cwd });
 
-  it('is told by status', async () => {
+  it('`status` says that a node can make no namespaces', async () => {
     const { nodes } = JSON.parse((await run(['status', '--json'])).stdout.toString()) as {
       nodes: { name: string; other_paths?: true }[];
     };
@@ -171,24 +171,30 @@ describe('a command on a node that can make no namespaces', () => {
       'make -s -C "$PROJECT/sub" TOP=$PROJECT',
       'make -s -C sub TOP="$PWD"',
     ];
-    it.runIf(thorough).each(someOf(lines, 2))('%s', async (line) => {
-      const ran = await run(['run', '--on', node, '--', line.replaceAll('$PROJECT', project)]);
-      expect([ran.code, ran.stdout.toString(), ran.stderr.toString()]).toEqual([
-        0,
-        'hello\n',
-        expect.anything(),
-      ]);
-    });
-
-    it.runIf(thorough)('has a folder beside the project that --sync adds', async () => {
-      writeFileSync(join(mesh.folder('dep'), 'name.txt'), 'dep\n');
-      const line = `cat ../dep/name.txt ${join(project, '../dep/name.txt')} in.txt`;
-      const ran = await run(['run', '--on', node, '--sync', '../dep', '--', line]);
-      expect([ran.code, ran.stdout.toString()]).toEqual([0, 'dep\ndep\nhello\n']);
-    });
+    it.runIf(thorough).each(someOf(lines, 2))(
+      'a command works on a node without namespaces: %s',
+      async (line) => {
+        const ran = await run(['run', '--on', node, '--', line.replaceAll('$PROJECT', project)]);
+        expect([ran.code, ran.stdout.toString(), ran.stderr.toString()]).toEqual([
+          0,
+          'hello\n',
+          expect.anything(),
+        ]);
+      },
+    );
 
     it.runIf(thorough)(
-      'brings back what the command writes at an absolute path of the project',
+      'a command on a node without namespaces has a folder beside the project that --sync adds',
+      async () => {
+        writeFileSync(join(mesh.folder('dep'), 'name.txt'), 'dep\n');
+        const line = `cat ../dep/name.txt ${join(project, '../dep/name.txt')} in.txt`;
+        const ran = await run(['run', '--on', node, '--sync', '../dep', '--', line]);
+        expect([ran.code, ran.stdout.toString()]).toEqual([0, 'dep\ndep\nhello\n']);
+      },
+    );
+
+    it.runIf(thorough)(
+      'a command on a node without namespaces brings back what the command writes at an absolute path of the project',
       async () => {
         expect(
           (await run(['run', '--on', node, '--', `echo ${node} > ${project}/out.txt`])).code,
@@ -198,7 +204,7 @@ describe('a command on a node that can make no namespaces', () => {
     );
   });
 
-  it('is refused with a build tree that would work on what lies at the path of the project', async () => {
+  it('a command on a node without namespaces is refused with a build tree that would work on what lies at the path of the project', async () => {
     mkdirSync(join(project, 'build'));
     writeFileSync(
       join(project, 'build/CMakeCache.txt'),
@@ -216,7 +222,7 @@ describe('a command on a node that can make no namespaces', () => {
   });
 
   it.runIf(thorough)(
-    'stays here under automatic routing where it needs the project at its own path',
+    'a command on a node without namespaces stays here under automatic routing where it needs the project at its own path',
     async () => {
       mesh.node('here').setFacts({ cpu_percent: 99 });
       const explained = async (line: string): Promise<string> =>

@@ -63,7 +63,7 @@ describe.runIf(process.platform === 'linux')('keys', () => {
   );
 
   it.runIf(thorough)(
-    'are asked about at each possible prompt, and the output keeps its order meanwhile',
+    'typed keys are asked about at each possible prompt, and the output keeps its order meanwhile',
     async () => {
       const tmux = await terminal();
       tmux.enter(
@@ -74,7 +74,7 @@ describe.runIf(process.platform === 'linux')('keys', () => {
     },
   );
 
-  it('reach a command that asks late, and its password is not shown', async () => {
+  it('typed keys reach a command that asks late, and its password is not shown', async () => {
     rmSync(join(cwd, 'gate'), { force: true });
     const tmux = await terminal();
     tmux.enter(
@@ -115,7 +115,7 @@ it("a job's terminal has the settings of the user's", async () => {
 
 describe('a shell', () => {
   it.runIf(thorough)(
-    'says that it is recorded, outlasts its window, is named by the next one, and is what `attach` takes',
+    'a shell says that it is recorded, outlasts its window, is named by the next one, and is what `attach` takes',
     async () => {
       const first = await openShell();
       expect(first.screen).toMatch(/meshwork: opening a shell on tower; .*recorded.*--no-record/);
@@ -137,7 +137,7 @@ describe('a shell', () => {
     },
   );
 
-  it('with --no-record leaves its output on no disk and gives it to no reader, but can be attached to', async () => {
+  it('a shell with --no-record leaves its output on no disk and gives it to no reader, but can be attached to', async () => {
     const tmux = await openShell('--no-record --need tool:sh');
     expect(tmux.screen).not.toContain('recorded');
     tmux.enter('echo private$kept');

@@ -74,7 +74,7 @@ describe('an estimate', () => {
     ['desk', ['--local']],
     ['tower', ['--on', 'tower']],
   ])(
-    'on %s is the time that the command took under this very load, and less once it is idle',
+    'an estimate on %s is the time that the command took under this very load, and less once it is idle',
     async (name, flags) => {
       const line = `: on ${name}; sleep 0.2`;
       await setLoad(name, BUSY);
@@ -85,7 +85,7 @@ describe('an estimate', () => {
     },
   );
 
-  it("from runs on an idle node grows by the command's share of the busy cores, not fifty-fold", async () => {
+  it("an estimate from runs on an idle node grows by the command's share of the busy cores, not fifty-fold", async () => {
     const line = ': first idle; sleep 0.2';
     const tookS = (await run(line, ['--local'])).duration_ms / 1000;
     await setLoad('desk', BUSY);
@@ -97,7 +97,7 @@ describe('an estimate', () => {
 describe('the reason for a placement', () => {
   beforeAll(() => setLoad('desk', BUSY));
 
-  it('names the program that the other node lacks, alike in run, explain and their JSON', async () => {
+  it('the reason for a placement names the program that the other node lacks, alike in run, explain and their JSON', async () => {
     install(join(deskBin, 'pnpm'), 'desk');
     install(join(towerBin, 'node'), process.version);
     const sentence =
@@ -108,7 +108,7 @@ describe('the reason for a placement', () => {
     expect(printed.split('\n')[0]).toBe(`This command runs on desk: ${sentence}.`);
   });
 
-  it('tells an agent that a command leaves because this node is overloaded', async () => {
+  it('the reason for a placement tells an agent that a command leaves because this node is overloaded', async () => {
     const session = await McpSession.start(mesh.node('desk').home, cwd);
     const { document } = await session
       .call('explain_route', { command: 'perl -e 1' })
@@ -131,14 +131,14 @@ describe('the reason for a placement', () => {
       await mesh.node('desk').sees('the end of the drain', (status) => !isDrained(status));
     });
 
-    it('says so', async () => {
+    it('the reason for a placement says that the other node is drained', async () => {
       const { route } = await explain('perl -e 1');
       expect(route).toMatch(
         /^here: [^:;]+, and only this node can take it, since tower is drained$/,
       );
     });
 
-    it('is the same sentence for a suite that is not split', async () => {
+    it('a suite that is not split gives the same reason about a drained node', async () => {
       const suite = mesh.folder('suite');
       const test = "require('node:test')('passes', () => {});";
       writeTree(suite, { '.meshwork.toml': '', 'a.test.js': test, 'b.test.js': test });
@@ -156,7 +156,7 @@ describe('the reason for a placement', () => {
 describe("a tool that is installed after its node's start is found by the next command", () => {
   beforeAll(() => setLoad('desk', BUSY));
 
-  it('in a folder of the PATH', async () => {
+  it('the next command finds a tool that was newly installed in a folder of the PATH', async () => {
     install(join(deskBin, 'nim'), 'desk');
     expect(await run('nim c')).toMatchObject({
       stdout: 'desk\n',
@@ -166,14 +166,14 @@ describe("a tool that is installed after its node's start is found by the next c
     expect(await run('nim c')).toMatchObject({ executed_on: 'tower', stdout: 'tower\n' });
   });
 
-  it("in the folder of pnpm's installer, which no login shell names", async () => {
+  it("the next command finds a tool that was newly installed in the folder of pnpm's installer, which no login shell names", async () => {
     install(join(deskBin, 'pnpm'), 'desk');
     install(join(towerBin, 'node'), process.version);
     install(join(towerHome, '.local/share/pnpm/pnpm'), 'tower');
     expect(await run('pnpm test')).toMatchObject({ executed_on: 'tower', stdout: 'tower\n' });
   });
 
-  it('in a folder that its installer has added to the profile, also if no node lists such programs', async () => {
+  it('the next command finds a tool that was newly installed in a folder that its installer has added to the profile, also if no node lists such programs', async () => {
     install(join(deskBin, 'frobnicate'), 'desk');
     install(join(towerHome, 'frob/frobnicate'), 'tower');
     appendFileSync(join(towerHome, '.profile'), 'PATH=$HOME/frob:$PATH\n');
@@ -181,7 +181,7 @@ describe("a tool that is installed after its node's start is found by the next c
     expect(await run('frobnicate', ['--on', 'tower'])).toMatchObject({ stdout: 'tower\n' });
   });
 
-  it("in Volta's store, where it is the version of Node.js that fits", async () => {
+  it("the next command finds a tool that was newly installed in Volta's store, where it is the version of Node.js that fits", async () => {
     install(join(deskBin, 'node'), 'v98.1.0');
     const before = await explain('node build.js');
     expect(before.route).toMatch(/since tower has node [\d.]+ instead of 98\.1\.0/);
@@ -189,7 +189,7 @@ describe("a tool that is installed after its node's start is found by the next c
     expect(await run('node build.js')).toMatchObject({ executed_on: 'tower', stdout: 'v98.2.0\n' });
   });
 
-  it("and does not get Volta's mark of a running shim, with which Volta would pass over its own Node.js", async () => {
+  it("a command does not get Volta's mark of a running shim, with which Volta would pass over its own Node.js", async () => {
     const words = ['run', '--on', 'tower', '--', 'echo "mark $_VOLTA_TOOL_RECURSION"'];
     expect(await mesh.node('desk').must(words, { cwd, env: { _VOLTA_TOOL_RECURSION: '1' } })).toBe(
       'mark \n',

@@ -77,7 +77,7 @@ const prepared = (answer: Answer): readonly string[] =>
   answer.notices.filter((notice) => notice.includes('prepared'));
 
 describe.runIf(thorough)('node_modules', () => {
-  it('appears by preparation, survives, and is made again for another lockfile and by --clean', async () => {
+  it('node_modules appears by preparation, survives, and is made again for another lockfile and by --clean', async () => {
     const root = npmProject('npm');
     const words = 'node -p "require(\'word-a\')" && ls -a node_modules';
     const first = await onPeer(root, `${words} && touch node_modules/marker`);
@@ -109,7 +109,7 @@ describe.runIf(thorough)('node_modules', () => {
   });
 
   it.runIf(thorough)(
-    'is not made where this side has none, nor before a command that makes it',
+    'node_modules is not made where this side has none, nor before a command that makes it',
     async () => {
       const root = npmProject('npm-itself');
       const itself = await onPeer(root, 'npm ci && ls node_modules');
@@ -127,7 +127,7 @@ describe.runIf(thorough)('node_modules', () => {
 });
 
 describe.runIf(thorough)('a new work tree', () => {
-  it('gets the dependencies that another one has there, and its tree goes when it is gone here', async () => {
+  it('a new work tree gets the dependencies that another one has there, and its tree goes when it is gone here', async () => {
     const root = npmProject('main-tree');
     const git = (...words: readonly string[]): string =>
       here(root, 'git', '-c', 'user.name=t', '-c', 'user.email=t@example.org', ...words);
@@ -164,7 +164,7 @@ const rust = spawnSync('rustc', ['--print', 'sysroot'], { encoding: 'utf8' }).st
 describe.skipIf(!thorough || isLacking('Rust', rust === '' ? 'install the package cargo' : null))(
   'a new work tree of a Rust project',
   () => {
-    it('gets what another one has built there, and builds from its own sources', async () => {
+    it('a new work tree of a Rust project gets what another one has built there, and builds from its own sources', async () => {
       const root = mesh.folder('rust');
       const crates = mesh.folder('crates');
       put(crates, {
@@ -205,7 +205,7 @@ describe.skipIf(!thorough || isLacking('Rust', rust === '' ? 'install the packag
 );
 
 describe.runIf(thorough)('what cannot be prepared', () => {
-  it('is refused, with the output of what failed; nothing of the command has run', async () => {
+  it('what cannot be prepared is refused, with the output of what failed; nothing of the command has run', async () => {
     const root = npmProject('broken');
     put(root, { 'package.json': { name: 'whole', dependencies: { 'word-b': 'file:./b' } } });
     const answer = await onPeer(root, 'node -e 0; touch ran');
@@ -216,7 +216,7 @@ describe.runIf(thorough)('what cannot be prepared', () => {
   });
 
   it.runIf(thorough)(
-    'is left to another node where the package manager is missing: here, at last',
+    'what cannot be prepared is left to another node where the package manager is missing: here, at last',
     async () => {
       const root = npmProject('no-npm');
       const peerTools = (status: StatusJson): string =>
@@ -258,7 +258,7 @@ describe.runIf(thorough)('what cannot be prepared', () => {
     },
   );
 
-  it('is refused where no lockfile tells how, until .meshwork.toml does', async () => {
+  it('what cannot be prepared is refused where no lockfile tells how, until .meshwork.toml does', async () => {
     const root = npmProject('no-lock');
     rmSync(join(root, 'package-lock.json'));
     const answer = await onPeer(root, 'ls');
@@ -297,18 +297,21 @@ describe.runIf(thorough)('while it is prepared', () => {
     existsSync(trace) ? readFileSync(trace, 'utf8').split('\n').slice(0, -1) : [];
   const isGone = (pid: string): boolean => !existsSync(`/proc/${pid}`);
 
-  it.runIf(thorough)('the time limit of the command does not run', async () => {
-    const { root } = slow('limit', `sleep ${PATIENT_LIMIT_S + 1}`);
-    const answer = await onPeer(
-      root,
-      'test -d node_modules; echo done',
-      '--timeout',
-      `${PATIENT_LIMIT_S}s`,
-    );
-    expect(answer).toMatchObject({ return_code: 0, stdout: 'done\n' });
-  });
+  it.runIf(thorough)(
+    'the time limit of the command does not run during a preparation',
+    async () => {
+      const { root } = slow('limit', `sleep ${PATIENT_LIMIT_S + 1}`);
+      const answer = await onPeer(
+        root,
+        'test -d node_modules; echo done',
+        '--timeout',
+        `${PATIENT_LIMIT_S}s`,
+      );
+      expect(answer).toMatchObject({ return_code: 0, stdout: 'done\n' });
+    },
+  );
 
-  it('says so, and ends with all it started on Ctrl-C; the next job prepares again', async () => {
+  it('a preparation is announced, and ends with all it started on Ctrl-C; the next job prepares again', async () => {
     const { root, trace } = slow(
       'interrupted',
       'echo waiting for $HOLD; [ -z \\"$HOLD\\" ] || sleep 1000',
@@ -329,7 +332,7 @@ describe.runIf(thorough)('while it is prepared', () => {
   });
 
   it.runIf(thorough)(
-    'the daemon there dies: another ends what it began, and prepares again',
+    'if a daemon dies during a preparation, the next one ends what it began, and prepares again',
     async () => {
       const { root, trace } = slow('crash', 'x');
       // The first one hangs, and takes no notice of TERM.

@@ -26,7 +26,7 @@ const privateThere = async (p: PlayedProject): Promise<string> =>
   (await there(p, 'grep -rl PRIVATE . || :')).stdout;
 
 describe.runIf(thorough)('an entry of the index from a node', () => {
-  it('does not beat a decision, and neither does one of the user', async () => {
+  it('an entry of the index from a node does not beat a decision, and neither does one of the user', async () => {
     const p = await mesh.project({ ...FILES, '.gitignore': '.env\n' });
     await p.here.only('echo A=PRIVATE > .env');
     await p.must('secrets', 'skip', '.env');
@@ -50,17 +50,20 @@ describe.runIf(thorough)('an entry of the index from a node', () => {
       'touch .env; git add .env; git commit -qm old; git branch old; git rm -q .env; git commit -qm new',
       'git checkout -q old',
     ],
-  ])('is no consent after %s, until the user gives it', async (_, before, line) => {
-    const p = await mesh.project(FILES);
-    await p.here.only(`${before}; echo A=PRIVATE > .env`);
-    await there(p, line);
-    expect(await p.here.only('git ls-files .env; cat .env')).toBe('.env\nA=PRIVATE\n');
-    expect(await privateThere(p)).toBe('');
-    await p.here.only('git add .env');
-    expect(await privateThere(p)).toBe('./.env\n');
-  });
+  ])(
+    'an entry of the index from a node is no consent after %s, until the user gives it',
+    async (_, before, line) => {
+      const p = await mesh.project(FILES);
+      await p.here.only(`${before}; echo A=PRIVATE > .env`);
+      await there(p, line);
+      expect(await p.here.only('git ls-files .env; cat .env')).toBe('.env\nA=PRIVATE\n');
+      expect(await privateThere(p)).toBe('');
+      await p.here.only('git add .env');
+      expect(await privateThere(p)).toBe('./.env\n');
+    },
+  );
 
-  it('is no consent to what the user writes into that file later', async () => {
+  it('an entry of the index from a node is no consent to what the user writes into that file later', async () => {
     const p = await mesh.project(FILES);
     await there(p, 'cp .env.example .env; git add -A');
     expect(await p.must('secrets')).toMatch(/no untracked secrets/);
@@ -88,18 +91,23 @@ describe.runIf(thorough)('a looser rule from a node waits until the user applies
     ['sed -i /key/d .gitignore', IGNORED, '.gitignore'],
     ["echo '!*.key' > tests/.gitignore", IGNORED, 'tests/.gitignore'],
     ['git checkout -q .', EXCLUDED, '.meshwork.toml'],
-  ])('%s', async (line, before, file) => {
-    const p = await mesh.project(FILES);
-    await p.here.only(before);
-    const { changes, notices, job_id: job } = await there(p, line);
-    expect(changes.held_back).toContain(file);
-    expect(notices.join()).toContain(`later commands would get files that stay here now: ${file}`);
-    expect(await privateThere(p)).toBe('');
-    await p.moveSet('apply', job);
-    expect(await privateThere(p)).not.toBe('');
-  });
+  ])(
+    'a looser rule from a node waits until the user applies it: %s',
+    async (line, before, file) => {
+      const p = await mesh.project(FILES);
+      await p.here.only(before);
+      const { changes, notices, job_id: job } = await there(p, line);
+      expect(changes.held_back).toContain(file);
+      expect(notices.join()).toContain(
+        `later commands would get files that stay here now: ${file}`,
+      );
+      expect(await privateThere(p)).toBe('');
+      await p.moveSet('apply', job);
+      expect(await privateThere(p)).not.toBe('');
+    },
+  );
 
-  it('and one in info/exclude, a new repository or a rename takes no file from under its rule', async () => {
+  it('a rule in info/exclude, a new repository or a rename takes no file from under its rule', async () => {
     const p = await mesh.project(FILES);
     await p.here
       .only(`mkdir -p .git/info; echo '*.key' > .git/info/exclude; echo PRIVATE > tests/a.key
@@ -116,7 +124,7 @@ describe.runIf(thorough)('settings of git from a node', () => {
   const REMOTES = `git remote add origin https://me:pw@example.invalid/x; git remote add public https://example.invalid/p
     git config branch.main.remote origin; git config submodule.s.url https://me:pw@example.invalid/s`;
 
-  it('lead no push or fetch elsewhere, and `undo` loses no password', async () => {
+  it('settings of git from a node lead no push or fetch elsewhere, and `undo` loses no password', async () => {
     const p = await mesh.project(FILES);
     const before = await p.here.only(`${REMOTES}; ${SETTINGS}`);
     for (const [line, key] of [
@@ -160,7 +168,7 @@ describe.runIf(thorough)('files that steer tools', () => {
     'app/config.json',
   ];
 
-  it('wait, while stamps, data and products come home', async () => {
+  it('files that steer tools wait, while stamps, data and products come home', async () => {
     const make = `for f in ${[...WAITING, ...COMING].join(' ')}; do mkdir -p "$(dirname $f)"; echo "1 $f" > $f; done
       mkdir .tool; echo x > .tool/run; chmod +x .tool/run; echo 'runner = x' > .tool/main; ln -s app .linked; rm .oldrc`;
     const p = await mesh.project({

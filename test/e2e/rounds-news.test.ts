@@ -39,7 +39,7 @@ async function conflict(
 }
 
 it.runIf(thorough)(
-  'lets the tree of a server follow a change of branch, with the untracked file that it wrote',
+  'meshwork lets the tree of a server follow a change of branch, with the untracked file that it wrote',
   async () => {
     const project = await withBranch();
     const server = await project.start('n1');
@@ -55,7 +55,7 @@ it.runIf(thorough)(
 );
 
 it.runIf(thorough)(
-  'says at once in logs -f and job_output why a tree does not follow, and when it does again',
+  'meshwork says at once in logs -f and job_output why a tree does not follow, and when it does again',
   async () => {
     const project = await withBranch();
     const server = await project.start('n1');
@@ -82,7 +82,7 @@ it.runIf(thorough)(
 );
 
 it.runIf(thorough)(
-  'tells each conflict of a running job, and follows its advice and undo while that job and a server run',
+  'meshwork tells each conflict of a running job, and follows its advice and undo while that job and a server run',
   async () => {
     const project = await mesh.project({
       [CSS]: 'start\n',
@@ -122,7 +122,7 @@ it.runIf(thorough)(
 );
 
 it.runIf(thorough)(
-  'keeps both versions if a job changes a file while it is undone here',
+  'meshwork keeps both versions if a job changes a file while it is undone here',
   async () => {
     const project = await mesh.project({ 'a.txt': 'start\n' });
     const job = await project.start('n1', LIVE);
@@ -138,7 +138,7 @@ it.runIf(thorough)(
   },
 );
 
-it.runIf(thorough)('prints a notice in a shell at once, but not over vim', async () => {
+it.runIf(thorough)('meshwork prints a notice in a shell at once, but not over vim', async () => {
   const project = await mesh.project({
     'a.txt': 'start\n',
     'b.txt': 'start\n',

@@ -58,13 +58,13 @@ describe.runIf(thorough)('`make` here builds the new version', () => {
     expect(await p.here.only('make -s; cat app')).toBe('2\nmain\n');
   }
 
-  it('after a long command changed and built it, and a short one had built the old one in the same tree', async () => {
+  it('`make` here builds the new version after a long command changed and built it, and a short one had built the old one in the same tree', async () => {
     const p = await mesh.project(VERSIONED);
     await meanwhile(p, ['echo 2 > version.c', 'make -s'], 'make -s');
     await expectNewVersion(p);
   });
 
-  it('after one node changed and built it, and another node built the old one later', async () => {
+  it('`make` here builds the new version after one node changed and built it, and another node built the old one later', async () => {
     const p = await mesh.project(VERSIONED);
     const [slow, quick] = await onBothNodes(p);
     await quick.line('echo 2 > version.c; make -s');
@@ -74,7 +74,7 @@ describe.runIf(thorough)('`make` here builds the new version', () => {
     await expectNewVersion(p);
   });
 
-  it('after a command changed it twice, with a build here and then one in its own tree before its end', async () => {
+  it('`make` here builds the new version after a command changed it twice, with a build here and then one in its own tree before its end', async () => {
     const p = await mesh.project(VERSIONED);
     const first = await p.start('n1');
     await first.line('echo 1 > version.c');
@@ -87,7 +87,7 @@ describe.runIf(thorough)('`make` here builds the new version', () => {
     await expectNewVersion(p);
   });
 
-  it('after a command changed it, and the old one was built here before the command ended', async () => {
+  it('`make` here builds the new version after a command changed it, and the old one was built here before the command ended', async () => {
     const p = await mesh.project(VERSIONED);
     const job = await p.start('n1');
     await job.line('echo 2 > version.c');
@@ -96,7 +96,7 @@ describe.runIf(thorough)('`make` here builds the new version', () => {
     await expectNewVersion(p);
   });
 
-  it('after a command changed it, and another node built the old one before the command ended', async () => {
+  it('`make` here builds the new version after a command changed it, and another node built the old one before the command ended', async () => {
     const p = await mesh.project(VERSIONED);
     const [editing, building] = await onBothNodes(p);
     await editing.line('echo 2 > version.c');
@@ -106,7 +106,7 @@ describe.runIf(thorough)('`make` here builds the new version', () => {
     await expectNewVersion(p);
   });
 
-  it('after the old one was built here, and a command that was running changed and built it', async () => {
+  it('`make` here builds the new version after the old one was built here, and a command that was running changed and built it', async () => {
     const p = await mesh.project(VERSIONED);
     const job = await p.start('n1');
     await p.here.line('touch main.c; make -s');
@@ -115,7 +115,7 @@ describe.runIf(thorough)('`make` here builds the new version', () => {
     await expectNewVersion(p);
   });
 
-  it('after a compiler there read the old one, the edit arrived, and the compiler wrote its product', async () => {
+  it('`make` here builds the new version after a compiler there read the old one, the edit arrived, and the compiler wrote its product', async () => {
     const p = await mesh.project(VERSIONED);
     const job = await p.start('n1');
     await job.line('cat version.c main.c > $KEEP');
@@ -128,7 +128,7 @@ describe.runIf(thorough)('`make` here builds the new version', () => {
 });
 
 describe.runIf(thorough)('commands at the same time', () => {
-  it('leave what one folder does if a long and a short one share a tree', async () => {
+  it('commands at the same time leave what one folder does if a long and a short one share a tree', async () => {
     const p = await mesh.project(LETTERS);
     const pairs = [
       ['echo long >> results.txt', 'echo short >> results.txt'],
@@ -143,7 +143,7 @@ describe.runIf(thorough)('commands at the same time', () => {
     await p.expectOneFolder();
   });
 
-  it('both keep their change if they change different lines of a file on two nodes', async () => {
+  it('commands at the same time both keep their change if they change different lines of a file on two nodes', async () => {
     const p = await mesh.project(LETTERS);
     const [first, second] = await onBothNodes(p);
     await first.line("sed -i 's/^1$/first/' lines.txt");
@@ -153,7 +153,7 @@ describe.runIf(thorough)('commands at the same time', () => {
     await p.expectOneFolder();
   });
 
-  it('keep every line that they append to a new file on two nodes', async () => {
+  it('commands at the same time keep every line that they append to a new file on two nodes', async () => {
     const p = await mesh.project(LETTERS);
     const lines: string[] = [];
     for (let batch = 0; batch < sized(3, 2); batch += 1) {
@@ -169,7 +169,7 @@ describe.runIf(thorough)('commands at the same time', () => {
 
   // A round leaves this state if it has merged a log here, and the log grows there before the
   // merged one is placed.
-  it('keep what they append to a log that has gained lines in its middle here', async () => {
+  it('commands at the same time keep what they append to a log that has gained lines in its middle here', async () => {
     const p = await mesh.project(LETTERS);
     await p.here.only('echo one > run.log');
     const job = await p.start('n1');
@@ -184,7 +184,7 @@ describe.runIf(thorough)('commands at the same time', () => {
     ]);
   });
 
-  it('see at their start what a command that still runs on another node has written and staged', async () => {
+  it('commands at the same time see at their start what a command that still runs on another node has written and staged', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1');
     await job.line('echo new > a; git add a');
@@ -194,7 +194,7 @@ describe.runIf(thorough)('commands at the same time', () => {
     await p.expectOneFolder();
   });
 
-  it('lose against an edit made here, and of two nodes the later one wins; the losers are shown', async () => {
+  it('commands at the same time lose against an edit made here, and of two nodes the later one wins; the losers are shown', async () => {
     const p = await mesh.project(LETTERS);
     const [first, second] = await onBothNodes(p);
     await first.line(String.raw`echo theirs > a; printf 'x\0' > c`);
@@ -212,7 +212,7 @@ describe.runIf(thorough)('commands at the same time', () => {
     expect(p.text('c')).toBe('x\0');
   });
 
-  it('shows the lines of an ignored text that lost', async () => {
+  it('the lines of an ignored text that lost a conflict are shown', async () => {
     const p = await mesh.project(BUILT);
     const job = await p.start('n1');
     await job.line('mkdir gen; echo theirs > gen/out');
@@ -224,7 +224,7 @@ describe.runIf(thorough)('commands at the same time', () => {
 
 describe('times, links and folders', () => {
   it.runIf(thorough)(
-    'keeps old times that `touch` and `cp -p` gave here while a command ran',
+    'a round keeps old times that `touch` and `cp -p` gave here while a command ran',
     async () => {
       const p = await mesh.project(LETTERS);
       const job = await p.start('n1');
@@ -240,7 +240,7 @@ describe('times, links and folders', () => {
   );
 
   it.runIf(thorough)(
-    'follows a folder that becomes a link and a folder again, with new modes',
+    'a round follows a folder that becomes a link and a folder again, with new modes',
     async () => {
       const p = await mesh.project(LETTERS);
       await p.here.line('mkdir -p d/e; echo 1 > d/e/f; chmod 750 d/e/f');
@@ -255,7 +255,7 @@ describe('times, links and folders', () => {
   );
 
   it.runIf(thorough)(
-    'keeps a file made here in a folder that a command replaces by a file, and shelves that file',
+    'a round keeps a file made here in a folder that a command replaces by a file, and shelves that file',
     async () => {
       const p = await mesh.project({ ...LETTERS, 'd/f': '1\n' });
       const job = await p.start('n1');
@@ -269,7 +269,7 @@ describe('times, links and folders', () => {
   );
 
   it.runIf(thorough)(
-    'keeps a secret whose folder a command deletes, and does not bring the folder back there',
+    'a round keeps a secret whose folder a command deletes, and does not bring the folder back there',
     async () => {
       const p = await mesh.project(LETTERS);
       await p.here.line('mkdir d; echo x > d/x');
@@ -281,7 +281,7 @@ describe('times, links and folders', () => {
     },
   );
 
-  it('deletes on no side what a command, and later the user, lists in .meshworkignore', async () => {
+  it('a round deletes on no side what a command, and later the user, lists in .meshworkignore', async () => {
     const p = await mesh.project(LETTERS);
     await p.run('n1', 'echo a > .meshworkignore');
     await p.here.line('echo b > .meshworkignore');
@@ -292,7 +292,7 @@ describe('times, links and folders', () => {
 });
 
 describe.runIf(thorough)('while a command runs', () => {
-  it('a live one gets an edit made here, and what it writes comes home', async () => {
+  it('a live command gets an edit made here, and what it writes comes home', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1', LIVE);
     await p.here.line('echo edit > a');
@@ -303,7 +303,7 @@ describe.runIf(thorough)('while a command runs', () => {
     await p.expectOneFolder();
   });
 
-  it('edits go there and its log comes home, but a source that it breaks for a moment does not', async () => {
+  it('while a command runs, edits go there and its log comes home, but a source that it breaks for a moment does not', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1');
     await job.line('echo broken > a; echo one >> run.log');
@@ -315,7 +315,7 @@ describe.runIf(thorough)('while a command runs', () => {
     await p.expectOneFolder();
   });
 
-  it("the user's edits stay here although it stashes them for a while", async () => {
+  it("while a command runs, the user's edits stay here although it stashes them for a while", async () => {
     const p = await mesh.project(LETTERS);
     await p.here.line('echo mine >> a; echo new > u');
     const job = await p.start('n1');
@@ -452,7 +452,7 @@ describe('files that are open for writing', () => {
 
 describe('the shelf', () => {
   it.runIf(thorough)(
-    'holds a file that makes programs run things until `apply`, and the rest comes at once',
+    'the shelf holds a file that makes programs run things until `apply`, and the rest comes at once',
     async () => {
       const p = await mesh.project(LETTERS);
       const { job_id: id, changes } = await p.run(
@@ -467,7 +467,7 @@ describe('the shelf', () => {
   );
 
   it.runIf(thorough)(
-    'holds the edit, the commit and the stash of a cancelled job, whose log comes home',
+    'the shelf holds the edit, the commit and the stash of a cancelled job, whose log comes home',
     async () => {
       const p = await mesh.project(LETTERS);
       const job = await p.start('n1');
@@ -490,7 +490,7 @@ describe('the shelf', () => {
   );
 
   it.runIf(thorough)(
-    'holds nothing of a cancelled job that shared its tree with another one, or was live',
+    'the shelf holds nothing of a cancelled job that shared its tree with another one, or was live',
     async () => {
       const p = await mesh.project(LETTERS);
       const cancelled = await p.start('n1');
@@ -504,7 +504,7 @@ describe('the shelf', () => {
     },
   );
 
-  it('overwrites and deletes nothing newer when a cancelled job is applied after the next one', async () => {
+  it('the shelf overwrites and deletes nothing newer when a cancelled job is applied after the next one', async () => {
     const p = await mesh.project(LETTERS);
     const { job_id: id } = await p.runCancelled('n1', 'echo first >> results.txt; rm old.txt');
     await p.run('n1', 'echo second >> results.txt; echo second >> old.txt');
@@ -516,7 +516,7 @@ describe('the shelf', () => {
   });
 
   it.runIf(thorough)(
-    'has `make` build again what cancelled jobs built from sources that wait, and again after `apply`',
+    'the shelf has `make` build again what cancelled jobs built from sources that wait, and again after `apply`',
     async () => {
       const p = await mesh.project(BUILT);
       const { job_id: id } = await p.runCancelled('n1', 'echo half >> src/a.txt; make -s');
@@ -531,7 +531,7 @@ describe('the shelf', () => {
   );
 
   it.runIf(thorough)(
-    'holds the deletion of most sources, but not of what a command moves or names',
+    'the shelf holds the deletion of most sources, but not of what a command moves or names',
     async () => {
       const p = await mesh.project(LETTERS);
       const job = await p.start('n1');
@@ -554,7 +554,7 @@ describe('the shelf', () => {
   );
 
   it.runIf(thorough)(
-    'holds the deletions of a live job once they add up to most sources, and `undo` brings back the first ones',
+    'the shelf holds the deletions of a live job once they add up to most sources, and `undo` brings back the first ones',
     async () => {
       const p = await mesh.project(LETTERS);
       const job = await p.start('n1', LIVE);
@@ -576,7 +576,7 @@ describe('the shelf', () => {
   );
 
   it.runIf(thorough)(
-    'lets `undo` bring back overwritten work and keep a later edit, and `apply` do it again, past `git gc`',
+    'the shelf lets `undo` bring back overwritten work and keep a later edit, and `apply` do it again, past `git gc`',
     async () => {
       const p = await mesh.project(LETTERS);
       await p.here.line("sed -i 's/^5$/mine/' lines.txt; echo new > u");
@@ -599,7 +599,7 @@ describe('the shelf', () => {
   );
 
   it.runIf(thorough)(
-    'gives the loser of a conflict only if `apply` names its path, and `undo` turns that back',
+    'the shelf gives the loser of a conflict only if `apply` names its path, and `undo` turns that back',
     async () => {
       const p = await mesh.project(LETTERS);
       const job = await p.start('n1');
@@ -617,7 +617,7 @@ describe('the shelf', () => {
 });
 
 describe.runIf(thorough)('a tree that changes without a job', () => {
-  it('is made whole again after a cleaner deleted its files, and nothing is deleted here', async () => {
+  it('a tree that changes without a job is made whole again after a cleaner deleted its files, and nothing is deleted here', async () => {
     const p = await mesh.project(LETTERS);
     await p.here.line('echo precious > untracked; echo edit >> a');
     await p.run('n1', 'true');
@@ -628,7 +628,7 @@ describe.runIf(thorough)('a tree that changes without a job', () => {
     expect(p.notices).toHaveLength(1);
   });
 
-  it('has its edits and commits named once; they outlast `git gc`, and come with `apply`', async () => {
+  it('a tree that changes without a job has its edits and commits named once; they outlast `git gc`, and come with `apply`', async () => {
     const p = await mesh.project(LETTERS);
     await p.run('n1', 'true');
     const line = 'echo "# planted" >> Makefile; git commit -qam planted; echo x > x.log';
@@ -645,7 +645,7 @@ describe.runIf(thorough)('a tree that changes without a job', () => {
     await p.expectOneFolder();
   });
 
-  it('brings nothing home after a short job, although a command on another node ran on', async () => {
+  it('a tree that changes without a job brings nothing home after a short job, although a command on another node ran on', async () => {
     const p = await mesh.project(LETTERS);
     const long = await p.start('n2');
     await p.run('n1', 'true');
@@ -655,7 +655,7 @@ describe.runIf(thorough)('a tree that changes without a job', () => {
     expect([p.text('a'), p.jobsToApply.length]).toEqual(['1\n', 1]);
   });
 
-  it('deletes nothing here if it is gone before a command', async () => {
+  it('a tree that changes without a job deletes nothing here if it is gone before a command', async () => {
     const p = await mesh.project(LETTERS);
     await p.run('n1', 'echo 2 > a');
     rmSync(p.treeOn('n1'), { recursive: true });
@@ -663,7 +663,7 @@ describe.runIf(thorough)('a tree that changes without a job', () => {
     await p.expectOneFolder();
   });
 
-  it('deletes nothing here if an empty folder takes its place during a command', async () => {
+  it('a tree that changes without a job deletes nothing here if an empty folder takes its place during a command', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1');
     const tree = job.folder;
@@ -998,7 +998,7 @@ describe.runIf(thorough)('git at work', () => {
 });
 
 describe.runIf(thorough)('build folders', () => {
-  it('stay with their platform, also if one is deleted, while reports and logs travel', async () => {
+  it('build folders stay with their platform, also if one is deleted, while reports and logs travel', async () => {
     const p = await mesh.project(BUILT);
     await p.here.line('make -s');
     const line = 'echo 2 >> src/a.txt; make -s; mkdir gen; echo r > gen/report; echo l > run.log';
@@ -1014,7 +1014,7 @@ describe.runIf(thorough)('build folders', () => {
     expect(p.results.flatMap((result) => result.changes.held_back)).toEqual([]);
   });
 
-  it('are stale on no side after sources were edited, moved and deleted on the other one', async () => {
+  it('build folders are stale on no side after sources were edited, moved and deleted on the other one', async () => {
     const p = await mesh.project(BUILT);
     const job = await p.start('mac');
     await job.line('echo 2 >> src/a.txt');
@@ -1027,7 +1027,7 @@ describe.runIf(thorough)('build folders', () => {
     await expectFreshBuilds(p, 'here', 'mac');
   });
 
-  it('are won whole by one side if both built, while a folder of reports gets those of both', async () => {
+  it('build folders are won whole by one side if both built, while a folder of reports gets those of both', async () => {
     const p = await mesh.project(BUILT);
     await p.here.line('make -s');
     const job = await p.start('n1');

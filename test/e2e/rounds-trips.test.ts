@@ -88,7 +88,7 @@ describe.skipIf(!thorough || lacks('make'))('round trips', () => {
   });
   afterAll(() => link.stop());
 
-  it.each(ROWS)('%s waits for at most %d', async (_work, trips, count) => {
+  it.each(ROWS)('%s waits for at most %d round trips', async (_work, trips, count) => {
     expect(await link.fewest(trips, count)).toBeLessThanOrEqual(trips);
   });
 
@@ -114,7 +114,7 @@ describe.skipIf(!thorough || lacks('make'))('round trips', () => {
     expect(trips).toBeLessThanOrEqual(tripsMax);
   });
 
-  it('are measured, and `status` and `explain` show how long one takes', async () => {
+  it('round trips are measured, and `status` and `explain` show how long one takes', async () => {
     const json = async (...words: string[]) =>
       JSON.parse(await link.here.must(['--json', ...words]));
     const measured = expect.objectContaining({ name: 'there', rtt_ms: expect.any(Number) });

@@ -37,7 +37,7 @@ build/%.o: %.c
 const NEW_VERSION = "echo 'int version = 2;' > version.c";
 
 describe.runIf(thorough)('builds', () => {
-  it('are not replaced by those of a node that began before an edit and ends last', async () => {
+  it('builds are not replaced by those of a node that began before an edit and ends last', async () => {
     const p = await mesh.project(C);
     const slow = await p.start('n1');
     await slow.only('make');
@@ -50,7 +50,7 @@ describe.runIf(thorough)('builds', () => {
   });
 
   it.for(someOf(['here', 'mac'] as const, 1))(
-    'of two platforms stay apart and warm, if %s builds first',
+    'builds of two platforms stay apart and warm, if %s builds first',
     async (first, { skip }) => {
       skip(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'));
       const p = await mesh.project(C);
@@ -70,7 +70,7 @@ describe.runIf(thorough)('builds', () => {
     },
   );
 
-  it('of another platform come home with --out', async () => {
+  it('builds of another platform come home with --out', async () => {
     const p = await mesh.project(LETTERS);
     const line = 'mkdir build; printf "$MAGIC" > build/app; printf "$MAGIC" > build/main.o';
     const { changes } = await p.run('mac', line, { sync: { outputs: ['build/app'] } });
@@ -80,7 +80,7 @@ describe.runIf(thorough)('builds', () => {
     ]);
   });
 
-  it('of a node that has the project at another real path stay there, so that path is in nothing here', async () => {
+  it('builds of a node that has the project at another real path stay there, so that path is in nothing here', async () => {
     const p = await mesh.project(C);
     const there = await p.run('apart', 'make >&2; build/app root');
     expect(there.stdout).not.toBe(`${p.root}\n`);
@@ -89,7 +89,7 @@ describe.runIf(thorough)('builds', () => {
     expect((await p.run('apart', 'make -s; build/app root')).stdout).toBe(there.stdout);
   });
 
-  it('of cargo on such a node do not make `cargo run` here use the other path', async ({
+  it('builds of cargo on such a node do not make `cargo run` here use the other path', async ({
     skip,
   }) => {
     skip(lacks('cargo'));
@@ -106,7 +106,7 @@ describe.runIf(thorough)('builds', () => {
 });
 
 describe.runIf(thorough)('commands that overlap', () => {
-  it('`apply` of one that timed out overwrites and deletes nothing that the next one wrote', async () => {
+  it('`apply` of a command that timed out overwrites and deletes nothing that the next one wrote', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1', { timeout_ms: PATIENT_LIMIT_S * 1000 });
     await job.only('echo first > a; echo first > b; rm old.txt');
@@ -163,7 +163,7 @@ describe.runIf(thorough)('commands that overlap', () => {
     ['a restart there', (): Promise<void> => mesh.restart('n1', 'in order')],
     ['a quiet while', (): Promise<void> => mesh.roundsPass()],
   ])(
-    'the long one writes a file after the short one, with %s between, and its result stays',
+    'the result of a long command stays if it writes a file after a short one, with %s between',
     async (_, between) => {
       const p = await mesh.project(LETTERS);
       const long = await p.start('n1');
@@ -203,7 +203,7 @@ describe.runIf(thorough)('commands that overlap', () => {
 });
 
 describe.runIf(thorough)('a node that shows the project by a link', () => {
-  it('keeps the edits and commits that somebody made in its tree for `apply`', async () => {
+  it('a node that shows the project by a link keeps the edits and commits that somebody made in its tree for `apply`', async () => {
     const p = await mesh.project(LETTERS);
     await p.run('apart', 'true');
     await p.stranger('apart', 'echo 2 > a; git commit -qam theirs; echo edited > b');
@@ -218,7 +218,7 @@ describe.runIf(thorough)('a node that shows the project by a link', () => {
 });
 
 describe.runIf(thorough)('hard links', () => {
-  it('that were made here are one file there, or the command does not run there', async () => {
+  it('hard links that were made here are one file there, or the command does not run there', async () => {
     const p = await mesh.project(LETTERS);
     await p.here.line('ln a twin');
     const { stdout, reason } = await p.play('n1', 'echo new > a; cat twin');
@@ -227,7 +227,7 @@ describe.runIf(thorough)('hard links', () => {
     );
   });
 
-  it('that a command made are one file for the next command', async () => {
+  it('hard links that a command made are one file for the next command', async () => {
     const p = await mesh.project(LETTERS);
     await p.run('n1', 'ln a twin');
     expect((await p.run('n1', 'echo new > a; cat twin')).stdout).toBe('new\n');
@@ -239,18 +239,21 @@ describe.runIf(thorough)('a disk here that ignores case', () => {
   const BOOT = { 'boot.c': 'c\n', 'boot.S': 'source\n', '.gitignore': '*.log\n' };
   const isSkipped = lacksCaselessDisk();
 
-  it.skipIf(isSkipped)('takes a change of spelling there as a rename', async () => {
-    const p = await mesh.project(BOOT, join(await caselessDisk(), 'project'));
-    const { changes } = await p.run('n1', 'mv boot.c Boot.c');
-    expect([namesIn(p.root).filter((name) => name.endsWith('.c')), changes.conflicts]).toEqual([
-      ['Boot.c'],
-      [],
-    ]);
-    expect((await p.run('n1', 'ls *.c; cat Boot.c')).stdout).toBe('Boot.c\nc\n');
-  });
+  it.skipIf(isSkipped)(
+    'a disk here that ignores case takes a change of spelling there as a rename',
+    async () => {
+      const p = await mesh.project(BOOT, join(await caselessDisk(), 'project'));
+      const { changes } = await p.run('n1', 'mv boot.c Boot.c');
+      expect([namesIn(p.root).filter((name) => name.endsWith('.c')), changes.conflicts]).toEqual([
+        ['Boot.c'],
+        [],
+      ]);
+      expect((await p.run('n1', 'ls *.c; cat Boot.c')).stdout).toBe('Boot.c\nc\n');
+    },
+  );
 
   it.skipIf(isSkipped)(
-    'leaves boot.s beside boot.S there, names it, and deletes neither',
+    'a disk here that ignores case leaves boot.s beside boot.S there, names it, and deletes neither',
     async () => {
       const p = await mesh.project(BOOT, join(await caselessDisk(), 'project'));
       expect((await p.run('n1', 'echo made > boot.s')).notices.join('\n')).toContain('boot.s');
@@ -285,7 +288,7 @@ describe.runIf(thorough)('`undo`', () => {
   }
 
   it.each(someOf(JOBS, 1))(
-    'after %s leaves the project as it was, here and there',
+    '`undo` after %s leaves the project as it was, here and there',
     async (_, line) => {
       const p = await withWork();
       const before = await p.stateOf(p.root);
@@ -297,7 +300,7 @@ describe.runIf(thorough)('`undo`', () => {
     },
   );
 
-  it.each(JOBS)('after %s and an edit here keeps that edit', async (_, line) => {
+  it.each(JOBS)('`undo` after %s and an edit here keeps that edit', async (_, line) => {
     const p = await withWork();
     const before = await p.stateOf(p.root);
     const { job_id: id } = await p.run('n1', line);
@@ -308,7 +311,7 @@ describe.runIf(thorough)('`undo`', () => {
     expect(await p.stateOf(p.root)).toEqual(before);
   });
 
-  it('exits with 1, and keeps the edit, if the same line was changed here since', async () => {
+  it('`undo` exits with 1, and keeps the edit, if the same line was changed here since', async () => {
     const p = await mesh.project(LETTERS);
     await p.run('n1', 'echo there | tee a > b');
     await p.here.only('echo mine > a');
@@ -318,7 +321,7 @@ describe.runIf(thorough)('`undo`', () => {
 });
 
 describe.runIf(thorough)('`diff`', () => {
-  it('shows the last job that changed sources, without its products, as a patch that git takes back', async () => {
+  it('`diff` shows the last job that changed sources, without its products, as a patch that git takes back', async () => {
     const p = await mesh.project(LETTERS);
     const { job_id: earlier } = await p.run('n1', 'echo earlier > c');
     const before = await p.stateOf(p.root, (path) => path !== 'app');
@@ -458,7 +461,7 @@ describe.runIf(thorough)('what a command on a node cannot do to this machine', (
     'CLAUDE.local.md',
   ];
 
-  it('place files that make programs run here, while Makefiles and package.json come', async () => {
+  it('a command on a node cannot place files that make programs run here, while Makefiles and package.json come', async () => {
     const p = await mesh.project(LETTERS);
     await p.here.only(
       'git config core.hooksPath tools/hooks; git config include.path ../shared.gitconfig',
@@ -479,13 +482,16 @@ describe.runIf(thorough)('what a command on a node cannot do to this machine', (
     expect([p.text('Makefile'), p.text('package.json')]).toEqual(['# there\n', '{}\n']);
   });
 
-  it.each(someOf(UNLESS_NAMED, 1))('but %s comes if the command names it', async (path) => {
-    const p = await mesh.project(LETTERS);
-    await p.run('n1', `touch ${path}`);
-    expect(p.text(path)).toBe('');
-  });
+  it.each(someOf(UNLESS_NAMED, 1))(
+    'the protected file %s comes home if the command names it',
+    async (path) => {
+      const p = await mesh.project(LETTERS);
+      await p.run('n1', `touch ${path}`);
+      expect(p.text(path)).toBe('');
+    },
+  );
 
-  it('place a bare repository in a folder of any name', async () => {
+  it('a command on a node cannot place a bare repository in a folder of any name', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1');
     await job.only(
@@ -497,7 +503,7 @@ describe.runIf(thorough)('what a command on a node cannot do to this machine', (
     ).toBe('false\n');
   });
 
-  it('place a link that leads out of the project through another link', async () => {
+  it('a command on a node cannot place a link that leads out of the project through another link', async () => {
     const p = await mesh.project(LETTERS);
     const { notices } = await p.run(
       'n1',
@@ -513,7 +519,7 @@ describe.runIf(thorough)('what a command on a node cannot do to this machine', (
     expect([p.text('a'), notices.join('\n')]).toEqual(['2\n', expect.stringMatching(/\bout\b/)]);
   });
 
-  it('delete most sources by calling them ignored', async () => {
+  it('a command on a node cannot delete most sources by calling them ignored', async () => {
     const p = await mesh.project(LETTERS);
     await p.here.only('mkdir work; for i in {1..12}; do echo $i > work/$i; done');
     const job = await p.start('n1');
@@ -525,7 +531,7 @@ describe.runIf(thorough)('what a command on a node cannot do to this machine', (
     expect(namesIn(join(p.root, 'work'))).toHaveLength(12);
   });
 
-  it('hide a file that runs things behind many others and a commit in the notice of held changes', async () => {
+  it('a command on a node cannot hide a file that runs things behind many others and a commit in the notice of held changes', async () => {
     const p = await mesh.project(LETTERS);
     const line = `for i in {1..40}; do echo $i > .a$i; done; ${write(['.vscode/tasks.json'])}; git add -A; git commit -qm many`;
     const told = (await p.runCancelled('n1', line)).notices.join('\n');
@@ -533,7 +539,7 @@ describe.runIf(thorough)('what a command on a node cannot do to this machine', (
     expect(told).not.toContain('.git/objects');
   });
 
-  it('get a secret because a committed .meshwork.toml includes it: only the user can send it', async () => {
+  it('a command on a node cannot get a secret because a committed .meshwork.toml includes it: only the user can send it', async () => {
     const p = await mesh.project({
       ...LETTERS,
       '.gitignore': '.env\n',

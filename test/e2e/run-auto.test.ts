@@ -34,7 +34,7 @@ const told = ({ code, stdout, stderr }: Ran) => ({
 
 describe('what is not heavy', () => {
   it.runIf(thorough)(
-    'runs as a child of the caller, with its streams, directory and exit code',
+    'a command of `run --auto` that is not heavy runs as a child of the caller, with its streams, directory and exit code',
     async () => {
       const ran = await auto('echo "$PPID $MESHWORK_JOB_ID"; pwd; cat; exit 7', {
         input: 'typed',
@@ -48,28 +48,31 @@ describe('what is not heavy', () => {
     },
   );
 
-  it('ends as its signal says', async () => {
+  it('a command of `run --auto` that is not heavy ends as its signal says', async () => {
     expect((await auto('kill -TERM $$')).code).toBe(143);
   });
 });
 
 describe('a heavy command', () => {
-  it.runIf(thorough)('is a job, and adds nothing to its output in a pipe', async () => {
-    const ran = told(await auto('make', { input: 'given' }));
-    expect(ran).toMatchObject({
-      code: 0,
-      out: expect.stringMatching(/^made in job \w{26}\ngiven$/),
-    });
-    expect(ran.said).toBe('');
-    const failed = told(await auto('make', { cwd: project('failing', 'all:\n\t@exit 3\n') }));
-    expect(failed).toMatchObject({
-      code: 2,
-      said: expect.stringMatching(/^make: .*Error 3\n(?:meshwork: this failed on tower.*\n)?$/),
-    });
-  });
+  it.runIf(thorough)(
+    'a heavy command is a job, and adds nothing to its output in a pipe',
+    async () => {
+      const ran = told(await auto('make', { input: 'given' }));
+      expect(ran).toMatchObject({
+        code: 0,
+        out: expect.stringMatching(/^made in job \w{26}\ngiven$/),
+      });
+      expect(ran.said).toBe('');
+      const failed = told(await auto('make', { cwd: project('failing', 'all:\n\t@exit 3\n') }));
+      expect(failed).toMatchObject({
+        code: 2,
+        said: expect.stringMatching(/^make: .*Error 3\n(?:meshwork: this failed on tower.*\n)?$/),
+      });
+    },
+  );
 
   it.runIf(thorough)(
-    'tells a pipe of conflicts and held changes in one line, which says where to read all',
+    'a heavy command tells a pipe of conflicts and held changes in one line, which says where to read all',
     async () => {
       const gate = mesh.folder('gate');
       const cwd = project('clash', 'all:\n\t@echo there > a.txt; echo x > .envrc; perl gate.pl\n');
@@ -101,7 +104,7 @@ describe('a heavy command', () => {
     },
   );
 
-  it('passes the queue where MESHWORK=off says so', async () => {
+  it('a heavy command passes the queue where MESHWORK=off says so', async () => {
     expect(told(await auto('make', { env: { MESHWORK: 'off' } }))).toEqual({
       code: 0,
       out: 'made in job \n',
@@ -109,7 +112,7 @@ describe('a heavy command', () => {
     });
   });
 
-  it('runs here where meshwork would refuse it, and without a daemon', async () => {
+  it('a heavy command runs here where meshwork would refuse it, and without a daemon', async () => {
     const wrong = project('wrong', 'all:\n\t@echo made; cat\n', 'no such setting');
     const refused = told(await auto('make', { cwd: wrong, input: 'given' }));
     expect(refused).toMatchObject({ code: 0, out: 'made\ngiven' });
@@ -126,7 +129,7 @@ describe('a heavy command', () => {
   });
 
   it.runIf(thorough)(
-    'waits its turn: of twelve sessions at once, no node runs more than it has slots',
+    'a heavy command waits its turn: of twelve sessions at once, no node runs more than it has slots',
     async () => {
       const seen = mesh.folder('seen');
       mkdirSync(seen, { recursive: true });
@@ -165,7 +168,7 @@ setInterval(() => Date.now() - startMs < 3000 || existsSync('hold') || process.e
     readonly waits_for?: readonly string[];
   }
 
-  it('waits while another one takes it, and `explain` and `jobs` say so', async () => {
+  it('a command whose earlier runs took much memory waits while another one takes it, and `explain` and `jobs` say so', async () => {
     const desk = mesh.node('desk');
     const cwd = project('hungry', `all:\n\t@node hungry.js\n`);
     writeFileSync(join(cwd, 'hungry.js'), HUNGRY);

@@ -83,7 +83,7 @@ describe.each(['--tty', '--no-tty'])('the line that says where a command ran wit
   ];
 
   it.runIf(thorough || flag === '--tty')(
-    'follows any end of its output on the next row',
+    'the line that says where a command ran follows any end of its output on the next row',
     async () => {
       const line = ENDINGS.map(([command]) => `mw run --on tower ${flag} -- '${command}'`).join(
         '\n',
@@ -94,7 +94,7 @@ describe.each(['--tty', '--no-tty'])('the line that says where a command ran wit
 });
 
 describe('a line of progress', () => {
-  it('stands below the unfinished line of a command whose changes come back', async () => {
+  it('a line of progress stands below the unfinished line of a command whose changes come back', async () => {
     const lock = join(project, '.git/index.lock');
     const command = `echo 1 > r.txt; git add r.txt; printf "RESULT 42"; ./pass-gate`;
     const tmux = await begin(`mw run --on tower -- '${command}'`);
@@ -106,7 +106,7 @@ describe('a line of progress', () => {
     expect((await rowsAtEnd(tmux)).slice(0, 2)).toEqual(['RESULT 42', RAN]);
   });
 
-  it('spares what a script has printed before, and is gone when output comes', async () => {
+  it('a line of progress spares what a script has printed before, and is gone when output comes', async () => {
     await shell(`mw run --on tower --lock turn --background -- ./pass-gate`);
     const tmux = await begin(`printf 'Building: '; mw run --on tower --lock turn -- echo built`);
     await tmux.shows(/^Building: *\nwaits /).finally(openGate);
@@ -114,7 +114,7 @@ describe('a line of progress', () => {
   });
 
   it.each(['', '| cat'])(
-    'of `map --bar %s` takes nothing from items without a newline',
+    'a line of progress of `map --bar %s` takes nothing from items without a newline',
     async (pipe) => {
       const tmux = await begin(
         `mw map --bar --on tower -- 'test {} = a || ./pass-gate; printf {}' ::: a b ${pipe}`,
@@ -132,27 +132,27 @@ describe('a line of progress', () => {
 });
 
 describe("meshwork's lines begin on a row of their own", () => {
-  it('after output that a pipe has brought to the terminal, and leave no empty row if it has not', async () => {
+  it("meshwork's lines begin on a row of their own after output that a pipe has brought to the terminal, and leave no empty row if it has not", async () => {
     const run = `mw run --on tower -- 'printf abc; ./pass-gate'`;
     const tmux = await begin(`${run} | cat; ${run} | cat >/dev/null`);
     await tmux.shows(/^abc/).finally(openGate);
     expect(await rowsAtEnd(tmux)).toEqual(['abc', RAN, RAN]);
   });
 
-  it('as tags of map', async () => {
+  it("meshwork's lines begin on a row of their own as tags of map", async () => {
     expect(await rowsOf(`mw map --tag --on tower -- 'printf out{}' ::: 1 2`)).toEqual([
       '1       out1',
       '2       out2',
     ]);
   });
 
-  it('behind a shim', async () => {
+  it("meshwork's lines begin on a row of their own behind a shim", async () => {
     const rows = await rowsOf('(eval "$(mw shims bash)"; make)');
     expect(rows).toEqual(['made', expect.stringMatching(/^ran (?:here|on tower) in /)]);
   });
 
   it.each(['', '--no-tty'])(
-    'in a run with --split %s, also if the command prints after its suite',
+    "meshwork's lines begin on a row of their own in a run with --split %s, also if the command prints after its suite",
     async (flag) => {
       const rows = await rowsOf(
         `mw run --split ${flag} -- 'printf before; sh unit.sh; printf after; sleep 0.2'`,
@@ -168,7 +168,7 @@ describe("meshwork's lines begin on a row of their own", () => {
   it.each([
     ['attach --from-start', /^meshwork: attached [^]*\nabc\nmeshwork: .*cancelled/],
     ['logs -f', /abc$/],
-  ])('after `%s`', async (words, screen) => {
+  ])("meshwork's lines begin on a row of their own after `%s`", async (words, screen) => {
     const { stdout } = await shell(`mw run --on tower --background -- 'printf abc; ./pass-gate'`);
     const job = stdout.toString().trim();
     const tmux = await begin(`mw ${words} ${job}`);
@@ -192,7 +192,7 @@ it('without a terminal the output stays exact, and only a line of meshwork ends 
 describe('the summary of a split run without a terminal', () => {
   // The command writes to one stream alone, since two pipes may be read in either order.
   it.each(['printf after', 'printf after >&2'])(
-    'begins a line of its own after `%s`',
+    'the summary of a split run without a terminal begins a line of its own after `%s`',
     async (after) => {
       const { stdout } = await shell(`mw run --split -- '${after}' 2>&1`);
       expect(stdout.toString()).toMatch(/after\nmeshwork: .*\n$/);
@@ -200,12 +200,12 @@ describe('the summary of a split run without a terminal', () => {
     },
   );
 
-  it('begins a line of its own after the last unit', async () => {
+  it('the summary of a split run without a terminal begins a line of its own after the last unit', async () => {
     const { stdout } = await shell('mw run --split -- sh unit.sh 2>&1');
     expect(stdout.toString()).toMatch(/unit [ab]\nmeshwork: .*\n$/);
   });
 
-  it('begins a line of its own in the log of a job in the background', async () => {
+  it('the summary of a split run without a terminal begins a line of its own in the log of a job in the background', async () => {
     const { stdout } = await shell(
       `mw logs -f $(mw run --split --background -- 'printf after >&2') 2>&1`,
     );

@@ -109,7 +109,7 @@ describe.each([
     ((await json('status'))['nodes'] as { readonly slots: number }[]).map((each) => each.slots)[0];
   const service = { file: '', job: '' };
 
-  it('takes a running daemon over, and its job runs on', async () => {
+  it('the service takes a running daemon over, and its job runs on', async () => {
     expect(await json('service')).toMatchObject({
       installed: false,
       enabled: false,
@@ -130,13 +130,13 @@ describe.each([
     service.file = String(installed['file']);
   });
 
-  it('changes nothing when it is installed again', async () => {
+  it('the service changes nothing when it is installed again', async () => {
     const before = await pid();
     expect(await json('service', 'install')).toMatchObject({ changed: false, daemon_pid: before });
   });
 
   it.runIf(thorough)(
-    'restarts with other flags, and comes back when the daemon is killed; the job survives both',
+    'the service restarts with other flags, and comes back when the daemon is killed; the job survives both',
     async () => {
       const before = await pid();
       await must('restart', '--slots', '2');
@@ -156,7 +156,7 @@ describe.each([
   );
 
   it.runIf(thorough)(
-    'keeps a new name, whether it is given while the daemon runs or is down',
+    'the service keeps a new name, whether it is given while the daemon runs or is down',
     async () => {
       await must('rename', 'first');
       await must('down');
@@ -169,7 +169,7 @@ describe.each([
   );
 
   it.runIf(thorough)(
-    'follows an upgrade that puts the program elsewhere, as version managers do',
+    'the service follows an upgrade that puts the program elsewhere, as version managers do',
     async () => {
       const elsewhere = path('v2/dist');
       cpSync(dirname(CLI), elsewhere, { recursive: true });
@@ -194,7 +194,7 @@ describe.each([
   );
 
   it.runIf(thorough)(
-    'stays down after `down`, which says when it starts again, and `up` starts it',
+    'the service stays down after `down`, which says when it starts again, and `up` starts it',
     async () => {
       expect(await must('down')).toMatch(/starts it again at the next (boot|login)/);
       expect(await json('service')).toMatchObject({
@@ -208,7 +208,7 @@ describe.each([
   );
 
   it.runIf(thorough)(
-    'says why it cannot start, and does not keep the flags that were to blame',
+    'the service says why it cannot start, and does not keep the flags that were to blame',
     async () => {
       await must('down');
       const server = createServer();
@@ -222,7 +222,7 @@ describe.each([
     },
   );
 
-  it.runIf(thorough)('keeps a unit that somebody changed, until --force', async () => {
+  it.runIf(thorough)('the service keeps a unit that somebody changed, until --force', async () => {
     appendFileSync(service.file, '# mine\n');
     expect(await refused('service', 'install')).toMatch(/was changed by hand.*--force/);
     expect(await refused('restart', '--slots', '4')).toContain('was changed by hand');
@@ -234,7 +234,7 @@ describe.each([
   });
 
   it.runIf(thorough)(
-    'leaves the daemon running when it is uninstalled, and nothing else',
+    'the service leaves the daemon running when it is uninstalled, and nothing else',
     async () => {
       const before = await pid();
       const { daemon_pid: after } = await json('service', 'uninstall');
@@ -247,19 +247,22 @@ describe.each([
     },
   );
 
-  it.runIf(thorough)('goes with the node, and changes by hand are kept in a copy', async () => {
-    await must('service', 'install');
-    appendFileSync(service.file, '# mine\n');
-    const [, copy = ''] = /its text is kept in (.+)/.exec(await must('leave', '--purge')) ?? [];
-    expect(readFileSync(copy, 'utf8')).toContain('# mine');
-    expect([existsSync(service.file), existsSync(path('node'))]).toEqual([false, false]);
-  });
+  it.runIf(thorough)(
+    'the service goes with the node, and changes by hand are kept in a copy',
+    async () => {
+      await must('service', 'install');
+      appendFileSync(service.file, '# mine\n');
+      const [, copy = ''] = /its text is kept in (.+)/.exec(await must('leave', '--purge')) ?? [];
+      expect(readFileSync(copy, 'utf8')).toContain('# mine');
+      expect([existsSync(service.file), existsSync(path('node'))]).toEqual([false, false]);
+    },
+  );
 });
 
 describe.runIf(thorough)('where the service manager or its folder cannot be reached', () => {
   const { mw, alone, locked, unstartable, path } = accountFor(mockedAccount);
 
-  it('no service is installed, and a line for cron says what to do instead', async () => {
+  it('without a service manager, no service is installed, and a line for cron says what to do instead', async () => {
     const ran = await alone('service', 'install');
     expect(ran.code).toBe(125);
     expect(ran.stderr.toString()).toMatch(
@@ -297,7 +300,7 @@ describe.runIf(thorough)('where the service manager or its folder cannot be reac
     expect(readFileSync(file, 'utf8')).toBe(before);
   });
 
-  it('`up` starts the daemon of an installed one all the same, with its flags', async () => {
+  it('without a service manager, `up` starts the daemon of an installed service all the same, with its flags', async () => {
     expect((await mw('service', 'install')).code).toBe(0);
     expect((await mw('down')).code).toBe(0);
     const ran = await alone('up');

@@ -37,7 +37,7 @@ const said = ({ code, stdout, stderr }: Ran): string =>
   `${code}: ${stdout.toString()}${stderr.toString()}`;
 
 describe.each(['claude', 'codex'])('setup %s', (agent) => {
-  it.runIf(thorough)('is refused for a node that the agent would not reach', async () => {
+  it.runIf(thorough)('`setup` is refused for a node that the agent would not reach', async () => {
     const before = readTree(home);
     const { MESHWORK_HOME: _, ...others } = env;
     const ran = await run(join(home, 'node'), ['setup', agent, '--yes'], { env: others });
@@ -45,7 +45,7 @@ describe.each(['claude', 'codex'])('setup %s', (agent) => {
     expect(readTree(home)).toEqual(before);
   });
 
-  it('shows what it would change, and changes nothing without a yes', async () => {
+  it('`setup` shows what it would change, and changes nothing without a yes', async () => {
     const before = readTree(home);
     expect(said(await setup(agent))).toMatch(
       /^125: [^]*\n\+[^]*nothing was changed, since there is no terminal/,
@@ -53,31 +53,34 @@ describe.each(['claude', 'codex'])('setup %s', (agent) => {
     expect(readTree(home)).toEqual(before);
   });
 
-  it.runIf(thorough)('changes it with --yes, tries the hook, and takes all out again', async () => {
-    const before = readTree(home);
-    expect(said(await setup(agent, '--yes'))).toMatch(
-      /^0: [^]* is set up, and a test shows that it works/,
-    );
-    expect(said(await setup(agent))).toMatch(/^0: .* is set up already/);
-    const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
-    const { checks } = JSON.parse(stdout.toString()) as {
-      checks: { name: string; found: string }[];
-    };
-    const name = agent === 'claude' ? 'Claude Code' : 'Codex';
-    expect(checks.filter((check) => check.name === name).map(({ found }) => found)).toEqual([
-      agent === 'claude'
-        ? 'has its heavy commands wait for a slot'
-        : 'Codex runs a new hook only once you trust it: type `/hooks` there',
-    ]);
-    // Neither of them started a node.
-    expect(existsSync(join(home, 'node/identity'))).toBe(false);
-    expect(said(await setup(agent, '--remove', '--yes'))).toMatch(
-      /^0: [^]*no longer has anything of meshwork/,
-    );
-    expect(readTree(home)).toEqual(before);
-    expect(existsSync(join(home, '.claude/skills'))).toBe(false);
-    expect(said(await setup(agent, '--remove'))).toMatch(/^0: .* had nothing of setup/);
-  });
+  it.runIf(thorough)(
+    '`setup --yes` changes the settings and tries the hook, and all can be taken out again',
+    async () => {
+      const before = readTree(home);
+      expect(said(await setup(agent, '--yes'))).toMatch(
+        /^0: [^]* is set up, and a test shows that it works/,
+      );
+      expect(said(await setup(agent))).toMatch(/^0: .* is set up already/);
+      const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
+      const { checks } = JSON.parse(stdout.toString()) as {
+        checks: { name: string; found: string }[];
+      };
+      const name = agent === 'claude' ? 'Claude Code' : 'Codex';
+      expect(checks.filter((check) => check.name === name).map(({ found }) => found)).toEqual([
+        agent === 'claude'
+          ? 'has its heavy commands wait for a slot'
+          : 'Codex runs a new hook only once you trust it: type `/hooks` there',
+      ]);
+      // Neither of them started a node.
+      expect(existsSync(join(home, 'node/identity'))).toBe(false);
+      expect(said(await setup(agent, '--remove', '--yes'))).toMatch(
+        /^0: [^]*no longer has anything of meshwork/,
+      );
+      expect(readTree(home)).toEqual(before);
+      expect(existsSync(join(home, '.claude/skills'))).toBe(false);
+      expect(said(await setup(agent, '--remove'))).toMatch(/^0: .* had nothing of setup/);
+    },
+  );
 });
 
 it.each([
@@ -185,14 +188,14 @@ it.runIf(thorough)('Claude Code gets a status line on demand, and keeps its own'
 });
 
 describe('bad input', () => {
-  it('is refused where an agent could not start meshwork', async () => {
+  it('`setup` is refused where an agent could not start meshwork', async () => {
     env['PATH'] = barePath;
     expect(said(await setup('claude', '--yes'))).toMatch(
       /^125: .*no `meshwork` on your PATH.*nothing was changed/,
     );
   });
 
-  it.runIf(thorough)('in settings keeps setup from changing any file', async () => {
+  it.runIf(thorough)('bad input in settings keeps setup from changing any file', async () => {
     writeTree(home, { '.codex/config.toml': 'model = \n' });
     const before = readTree(home);
     expect(said(await setup('codex', '--yes'))).toMatch(/^125: .*config\.toml is no TOML: line 1/);
@@ -234,7 +237,7 @@ describe('bad input', () => {
       { '.bashrc': 'ninja() { :; }' },
       /still run without meshwork/,
     ],
-  ])('%s fails the test', async (_, files, why) => {
+  ])('%s fails the test of `setup`', async (_, files, why) => {
     writeTree(home, files);
     const tried = said(await setup('claude', '--yes'));
     expect(tried).toMatch(/^125: [^]*is set up, but /);

@@ -16,7 +16,7 @@ it.runIf(thorough).each([
   [80, 120],
   [120, 80],
 ])(
-  'runs top, vim and python3 at %i columns, and follows the window to %i',
+  '`shell` runs top, vim and python3 at %i columns, and follows the window to %i',
   async (columns, resized) => {
     writeTree(peer.homes.tower, { '.bashrc': "PS1='there$ '\n" });
     const root = peer.project({ 'src/note.txt': 'first\n' });
@@ -57,7 +57,7 @@ it.runIf(thorough).each([
 );
 
 it.runIf(thorough)(
-  'reads commands from stdin, with the shell of this user if the node has it, and outside a project in the home',
+  '`shell` reads commands from stdin, with the shell of this user if the node has it, and outside a project in the home',
   async () => {
     const input = 'echo $0 $PWD; exit 3\n';
     const root = peer.project({});
@@ -80,7 +80,7 @@ it.runIf(thorough)(
   },
 );
 
-it('waits for no preparation, and says so', async () => {
+it('`shell` waits for no preparation, and says so', async () => {
   const root = peer.project({ '.meshwork.toml': '[prepare]\nrun = "touch prepared"\n' });
   const ran = await peer.type('desk', root, 'meshwork shell tower', { input: 'ls\n' });
   expect(ran).toMatchObject({
@@ -92,7 +92,7 @@ it('waits for no preparation, and says so', async () => {
 });
 
 it.runIf(thorough)(
-  'opens, and 20 `ls` finish, while all slots are taken',
+  '`shell` opens, and 20 `ls` finish, while all slots are taken',
   async () => {
     const root = peer.project({});
     const script = `job=$(meshwork run --background --on tower -- 'echo begun; sleep 600')
@@ -106,7 +106,7 @@ it.runIf(thorough)(
   100_000,
 );
 
-it('says why no other node can open one', async () => {
+it('`shell` says why no other node can open one', async () => {
   await peer.node('tower').must(['drain']);
   const ran = await peer.type('desk', peer.homes.desk, 'meshwork shell');
   expect(ran).toMatchObject({

@@ -109,7 +109,7 @@ describe.runIf(thorough).concurrent.each(SHELLS)('in %s', (shell) => {
   );
 
   it.skipIf(!has(shell))(
-    'the folder is first, once, and a missing program stays missing',
+    'the folder of the shims is first in the PATH, once, and a missing program stays missing',
     async () => {
       const { out, said } = await typed(
         `${startLine(shell)}\nprintenv PATH; command -v bazelisk git`,
@@ -129,11 +129,11 @@ describe('a heavy command', () => {
     ['npm -s run build && npm -s test', 'build on tower\ntest on tower\n'],
     ['! make fails && for i in 1 2; do make; done', 'fails on tower\nall on tower\nall on tower\n'],
     ['timeout 60 make && timeout 60 ./gradlew build', 'all on tower\nbuild on tower\n'],
-  ])('runs there in `%s`', async (line, out) => {
+  ])('a heavy command behind a shim runs there in `%s`', async (line, out) => {
     expect(await typed(line)).toMatchObject({ code: 0, out: expect.stringContaining(out) });
   });
 
-  it.runIf(thorough)('leaves its files here', async () => {
+  it.runIf(thorough)('a heavy command behind a shim leaves its files here', async () => {
     expect((await typed('make test > log.txt')).code).toBe(0);
     for (const name of ['log.txt', 'made.txt'])
       expect(readFileSync(join(project, name), 'utf8')).toBe('test on tower\n');
@@ -142,7 +142,7 @@ describe('a heavy command', () => {
   it
     .runIf(thorough)
     .each(['make nested', "meshwork run --auto -- 'make nested'", 'meshwork run -- make starts'])(
-    'is one job in `%s`',
+    'a heavy command behind a shim is one job in `%s`',
     async (line) => {
       const before = await jobCount();
       const { out } = await typed(line);
@@ -152,7 +152,7 @@ describe('a heavy command', () => {
     },
   );
 
-  it('has no shims in its PATH', async () => {
+  it('a heavy command behind a shim has no shims in its PATH', async () => {
     const { out } = await typed(
       "make path; meshwork run --env PATH -- make path; meshwork run --auto -- 'echo $PATH'",
     );
@@ -160,16 +160,19 @@ describe('a heavy command', () => {
     expect(out).not.toContain('meshwork-shims');
   });
 
-  it.skipIf(process.platform !== 'linux')('leaves the lines of a loop to the loop', async () => {
-    const loop = 'while read -r goal; do make $goal; done';
-    const { out } = await typed(
-      `printf 'all\\nall\\n' | tee ../goals | ${loop}; ${loop} < ../goals`,
-    );
-    expect(out.match(/^all /gm)).toHaveLength(4);
-  });
+  it.skipIf(process.platform !== 'linux')(
+    'a heavy command behind a shim leaves the lines of a loop to the loop',
+    async () => {
+      const loop = 'while read -r goal; do make $goal; done';
+      const { out } = await typed(
+        `printf 'all\\nall\\n' | tee ../goals | ${loop}; ${loop} < ../goals`,
+      );
+      expect(out.match(/^all /gm)).toHaveLength(4);
+    },
+  );
 
   it.skipIf(process.platform !== 'linux')(
-    'leaves a loop the lines that come while it runs, too',
+    'a heavy command behind a shim leaves a loop the lines that come while it runs, too',
     async () => {
       const goals = 'echo all; until [ -s ../first ]; do sleep 0.05; done; echo all';
       const loop = 'while read -r goal; do make $goal >> ../first; echo $goal; done';
@@ -180,14 +183,17 @@ describe('a heavy command', () => {
     },
   );
 
-  it.runIf(thorough)('keeps the order of its two outputs where they are one', async () => {
-    expect((await typed('make mixes 2>&1 | cat')).out).toBe(
-      `${'out\nerror\n'.repeat(4)}mixes on tower\n`,
-    );
-  });
+  it.runIf(thorough)(
+    'a heavy command behind a shim keeps the order of its two outputs where they are one',
+    async () => {
+      expect((await typed('make mixes 2>&1 | cat')).out).toBe(
+        `${'out\nerror\n'.repeat(4)}mixes on tower\n`,
+      );
+    },
+  );
 
   it.runIf(thorough)(
-    'does not succeed if its reader has gone, and its files come home',
+    'a heavy command behind a shim does not succeed if its reader has gone, and its files come home',
     async () => {
       const line =
         '{ until [ -e ../gone ]; do sleep 0.05; done; make marks; } | { exec <&-; touch ../gone; }';
@@ -196,12 +202,12 @@ describe('a heavy command', () => {
     },
   );
 
-  it('fails at its next write once its reader has gone', async () => {
+  it('a heavy command behind a shim fails at its next write once its reader has gone', async () => {
     const { out } = await typed('make endless | head -1; echo "${PIPESTATUS[0]}"');
     expect(out).toBe('endless on tower\n2\n');
   });
 
-  it('outlasts a hangup under nohup', async () => {
+  it('a heavy command behind a shim outlasts a hangup under nohup', async () => {
     const hangUp = 'until [ -s ../log ]; do sleep 0.1; done; kill -HUP $!; touch go';
     const { out } = await typed(
       `nohup make lasts >../log & ${hangUp}; wait $!; echo $?; cat ../log; rm go`,
@@ -210,7 +216,7 @@ describe('a heavy command', () => {
   });
 
   it.runIf(thorough).each(SHELLS.filter(has))(
-    'ends by Ctrl-C in %s, and so does its loop',
+    'a heavy command behind a shim ends by Ctrl-C in %s, and so does its loop',
     async (shell) => {
       const loop =
         shell === 'fish'
@@ -239,23 +245,23 @@ describe('the real program runs at once', () => {
   it
     .runIf(thorough)
     .each(['MESHWORK', 'SANDBOX_RUNTIME', 'CODEX_SANDBOX', 'CODEX_SANDBOX_NETWORK_DISABLED'])(
-    'with %s',
+    'a shim runs the real program at once with %s',
     async (name) => {
       expect(await typed('make', { env: { [name]: 'off' } })).toEqual(IN_PLACE);
     },
   );
 
-  it('if it is given a further open file', async () => {
+  it('a shim runs the real program at once if it is given a further open file', async () => {
     expect(await typed('make logs 3>../third && cat ../third')).toEqual(IN_PLACE);
   });
 
-  it('without a daemon', async () => {
+  it('a shim runs the real program at once without a daemon', async () => {
     expect(
       await typed('make', { env: { MESHWORK_HOME: join(mesh.root, "nobody's home") } }),
     ).toEqual(IN_PLACE);
   });
 
-  it('once the shims are removed', async () => {
+  it('a shim runs the real program at once once the shims are removed', async () => {
     const env = { MESHWORK_HOME: join(mesh.root, 'purged') };
     const ran = await typed(
       'make >/dev/null; rm -r "$MESHWORK_HOME"; make && ./gradlew all >/dev/null',
@@ -264,7 +270,7 @@ describe('the real program runs at once', () => {
     expect(ran).toEqual(IN_PLACE);
   });
 
-  it('where nothing can be written beside the shims, as in a sandbox', async () => {
+  it('a shim runs the real program at once where nothing can be written beside the shims, as in a sandbox', async () => {
     const probe = join(mesh.node('desk').home, 'shims/writable');
     rmSync(probe, { force: true });
     mkdirSync(probe);
@@ -273,7 +279,7 @@ describe('the real program runs at once', () => {
     expect(ran).toEqual(IN_PLACE);
   });
 
-  it("through a user's link to a shim, whatever its name", async () => {
+  it("a shim runs the real program at once through a user's link to a shim, whatever its name", async () => {
     const links = mesh.folder('links');
     const link = `for name in make build; do ln -s "$(command -v make)" ${links}/$name; done`;
     const ran = await typed(`${link}; PATH=${links}:$PATH; make && build >/dev/null`, {
@@ -282,20 +288,26 @@ describe('the real program runs at once', () => {
     expect(ran).toEqual(IN_PLACE);
   });
 
-  it.runIf(thorough)('for light calls, which find the program that the PATH has now', async () => {
-    const own = mesh.folder('own');
-    for (const name of ['npm', 'cargo', 'python3', 'make'])
-      writeFileSync(join(own, name), '#!/bin/sh\necho "$PPID"\n', { mode: 0o755 });
-    const calls =
-      'npm ls; npm install; cargo metadata; python3 -m json.tool; make -n; make --version; echo $$';
-    const { out } = await typed(`PATH=${own}:$PATH; ${startLine('bash')}; ${calls}`);
-    expect(out).toMatch(/^(\d+\n)\1{6}$/);
-  });
+  it.runIf(thorough)(
+    'a shim runs the real program at once for light calls, which find the program that the PATH has now',
+    async () => {
+      const own = mesh.folder('own');
+      for (const name of ['npm', 'cargo', 'python3', 'make'])
+        writeFileSync(join(own, name), '#!/bin/sh\necho "$PPID"\n', { mode: 0o755 });
+      const calls =
+        'npm ls; npm install; cargo metadata; python3 -m json.tool; make -n; make --version; echo $$';
+      const { out } = await typed(`PATH=${own}:$PATH; ${startLine('bash')}; ${calls}`);
+      expect(out).toMatch(/^(\d+\n)\1{6}$/);
+    },
+  );
 });
 
-it.runIf(thorough)('leaves the shims to agents and scripts that node starts', async () => {
-  expect((await typed('node -p process.env.PATH')).out).toMatch(/^[^:]*meshwork-shims-/);
-});
+it.runIf(thorough)(
+  'the shim of node leaves the shims to agents and scripts that node starts',
+  async () => {
+    expect((await typed('node -p process.env.PATH')).out).toMatch(/^[^:]*meshwork-shims-/);
+  },
+);
 
 describe.skipIf(!thorough || process.platform !== 'linux')(
   "the real program gets the caller's environment",
@@ -311,41 +323,48 @@ describe.skipIf(!thorough || process.platform !== 'linux')(
         'set -eu; export SHELLOPTS BASHOPTS BASH_ENV=$OWN/start',
         'npm ls',
       ],
-    ])('%s', async (_, before, call) => {
-      const own = mesh.folder('teller');
-      writeFileSync(join(own, 'start'), 'echo started\n');
-      writeFileSync(
-        join(own, 'npm'),
-        `#!${process.execPath}\nconsole.log(JSON.stringify(process.env))`,
-        { mode: 0o755 },
-      );
-      const line = `PATH=$OWN:$PATH; ${startLine('bash')}; ${before}; $OWN/${call}; ${call}; :`;
-      const { out, said } = await typed(line, { env: { ...ODD, OWN: own } });
-      const [direct, shimmed] = out
-        .split('\n', 2)
-        .map((text) => ({ ...JSON.parse(text), PATH: '', _: '' }));
-      expect(direct).toMatchObject(ODD);
-      expect(shimmed).toEqual(direct);
-      expect(said).toBe('');
-    });
+    ])(
+      "the real program behind a shim gets the caller's environment: %s",
+      async (_, before, call) => {
+        const own = mesh.folder('teller');
+        writeFileSync(join(own, 'start'), 'echo started\n');
+        writeFileSync(
+          join(own, 'npm'),
+          `#!${process.execPath}\nconsole.log(JSON.stringify(process.env))`,
+          { mode: 0o755 },
+        );
+        const line = `PATH=$OWN:$PATH; ${startLine('bash')}; ${before}; $OWN/${call}; ${call}; :`;
+        const { out, said } = await typed(line, { env: { ...ODD, OWN: own } });
+        const [direct, shimmed] = out
+          .split('\n', 2)
+          .map((text) => ({ ...JSON.parse(text), PATH: '', _: '' }));
+        expect(direct).toMatchObject(ODD);
+        expect(shimmed).toEqual(direct);
+        expect(said).toBe('');
+      },
+    );
   },
 );
 
 describe.runIf(thorough)('the line for a start file', () => {
-  it.skipIf(!has('dash'))('puts the shims first in dash, too', async () => {
-    const line = `set -eu; ${startLine('bash')}; make`;
-    const ran = await startProgram('dash', ['-c', line], { cwd: project, env: environment() }).done;
-    expect([ran.stdout.toString(), ran.stderr.toString()]).toEqual(['all on tower\n', '']);
-  });
+  it.skipIf(!has('dash'))(
+    'the line for a start file puts the shims first in dash, too',
+    async () => {
+      const line = `set -eu; ${startLine('bash')}; make`;
+      const ran = await startProgram('dash', ['-c', line], { cwd: project, env: environment() })
+        .done;
+      expect([ran.stdout.toString(), ran.stderr.toString()]).toEqual(['all on tower\n', '']);
+    },
+  );
 
-  it('leaves a shell without a PATH as it is', async () => {
+  it('the line for a start file leaves a shell without a PATH as it is', async () => {
     const line = `set -eu; unset PATH; eval "$(${mesh.folder('bin')}/meshwork shims bash)"; echo "\${PATH-none}"`;
     expect(await typed(line)).toEqual({ code: 0, out: 'none\n', said: '' });
   });
 });
 
 it.runIf(thorough)(
-  'runs the program of a folder that was put before the shims, and as a job once the line is repeated',
+  'a shim runs the program of a folder that was put before the shims, and as a job once the line is repeated',
   async () => {
     const { out } = await typed(
       `PATH=$PWD/.venv/bin:$PATH; pytest -q; ${startLine('bash')}; pytest -q`,
@@ -393,7 +412,7 @@ describe.runIf(thorough)('a wrapper that leads back to a shim', () => {
       `wrapped\n(?:wrapped\n)?all in place\n`,
     ],
     ['runs the next node in the PATH', 'node', next, 'wrapped\n2\n'],
-  ])('ends if it %s', async (title, name, text, out) => {
+  ])('a wrapper that leads back to a shim ends if it %s', async (title, name, text, out) => {
     const file = join(mesh.folder(title.replaceAll(' ', '-')), name);
     writeFileSync(file, `#!/bin/sh\necho wrapped\n${text}\n`, { mode: 0o755 });
     const save = `export SAVED=$(command -v ${name}); echo $SAVED >${file}.path; perl -pi -e "s|SHIM|$SAVED|" ${file}`;
@@ -405,7 +424,7 @@ describe.runIf(thorough)('a wrapper that leads back to a shim', () => {
     expect(ran).toEqual({ code: 0, out: expect.stringMatching(`^(?:${out}){2}$`), said: '' });
   });
 
-  it('runs once, and its heavy call is a job', async () => {
+  it('a wrapper that leads back to a shim runs once, and its heavy call is a job', async () => {
     const file = join(mesh.folder('wrapper'), 'make');
     const write = `printf '#!/bin/sh\\necho wrapped; exec %s "$@"' $(command -v make) >${file}; chmod +x ${file}`;
     expect((await typed(`${write}; PATH=${dirname(file)}:$PATH; make`)).out).toBe(
@@ -414,12 +433,12 @@ describe.runIf(thorough)('a wrapper that leads back to a shim', () => {
   });
 });
 
-it('leaves `which node` to nvm, which tells the current version by it', async () => {
+it('a shim leaves `which node` to nvm, which tells the current version by it', async () => {
   const { out } = await typed('which node; which npm', { env: { NVM_DIR: mesh.folder('nvm') } });
   expect(out.match(/meshwork-shims-.*/g)).toEqual([expect.stringMatching(/\/npm$/)]);
 });
 
-it('leaves exported functions to what timeout starts', async () => {
+it('a shim leaves exported functions to what timeout starts', async () => {
   expect(
     (await typed('greet() { echo hello; }; export -f greet; timeout 60 bash -c greet')).out,
   ).toBe('hello\n');

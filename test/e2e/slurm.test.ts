@@ -87,7 +87,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     return id;
   };
 
-  it('tells the size of the cluster, and not the load of the login machine', async () => {
+  it('a Slurm node tells the size of the cluster, and not the load of the login machine', async () => {
     const hpc = (await desk().status()).nodes.find(({ name }) => name === 'hpc');
     expect(hpc).toMatchObject({ cores: 4, slots: 2, status: 'healthy', labels: { fast: 'yes' } });
     expect(hpc?.capabilities).toContain('gpu');
@@ -104,31 +104,34 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
       ],
       2,
     ),
-  )('gives what a shell gives: %s', async (line) => {
+  )('a Slurm node gives what a shell gives: %s', async (line) => {
     expect(await project.play(line, ON)).toEqual(await project.play(line, null));
   });
 
-  it.runIf(thorough)('passes bytes on, and tells signals from exit codes', async () => {
-    const input = drawBytes(300_000);
-    expect((await there('cat', [], { input }).done).stdout.equals(input)).toBe(true);
-    expect(await record('kill -SEGV $$')).toMatchObject({
-      reason: 'signaled',
-      signal: 'SIGSEGV',
-      stderr: '',
-    });
-    expect(await record('exit 139')).toMatchObject({
-      reason: 'exited',
-      return_code: 139,
-      stderr: '',
-    });
-  });
+  it.runIf(thorough)(
+    'a Slurm node passes bytes on, and tells signals from exit codes',
+    async () => {
+      const input = drawBytes(300_000);
+      expect((await there('cat', [], { input }).done).stdout.equals(input)).toBe(true);
+      expect(await record('kill -SEGV $$')).toMatchObject({
+        reason: 'signaled',
+        signal: 'SIGSEGV',
+        stderr: '',
+      });
+      expect(await record('exit 139')).toMatchObject({
+        reason: 'exited',
+        return_code: 139,
+        stderr: '',
+      });
+    },
+  );
 
-  it('begins a line of its own for what Slurm says of the end', async () => {
+  it('a Slurm node begins a line of its own for what Slurm says of the end', async () => {
     const line = `trap 'printf unfinished >&2; exit 3' TERM; scancel $SLURM_JOB_ID; sleep 600 & wait`;
     expect((await record(line))['stderr']).toMatch(/unfinished\nmeshwork: Slurm says: /);
   });
 
-  it('gives a terminal, which can be attached to', async () => {
+  it('a Slurm node gives a terminal, which can be attached to', async () => {
     // A `read` whose time runs out drops what it has read of a line. With a time of 0 it only
     // looks.
     const ask = 'until read -t 0; do printf "ready?"; sleep 0.2; done';
@@ -142,7 +145,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     expect([code, stdout.toString()]).toEqual([4, expect.stringContaining('got x')]);
   });
 
-  it('gives Slurm the id as the name, and what the command needs', async () => {
+  it('a Slurm node gives Slurm the id as the name, and what the command needs', async () => {
     const flags = [
       '--cpus',
       '2',
@@ -162,13 +165,13 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     expect(JSON.stringify(await record('true', ['--cpus', '5']))).toContain('5 are required');
   });
 
-  it('asks for no more time than the partition allows', async () => {
+  it('a Slurm node asks for no more time than the partition allows', async () => {
     expect(await record('squeue -h -j $SLURM_JOB_ID -o %l', ['--timeout', '1h'])).toMatchObject({
       stdout: '1:00:00\n',
     });
   });
 
-  it.runIf(thorough)('takes no commands if srun rejects an option', async () => {
+  it.runIf(thorough)('a Slurm node takes no commands if srun rejects an option', async () => {
     const env = { typo: { ...slurm.nodeEnv, MESHWORK_EXEC_LAUNCHER_OPTIONS: '--acount=lab' } };
     const typo = new TestNode(mesh.folder('typo'), 'typo', { env });
     await typo.begin();
@@ -185,7 +188,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     }
   });
 
-  it('prepares dependencies on the login machine', async () => {
+  it('a Slurm node prepares dependencies on the login machine', async () => {
     const settings = '[prepare]\nrun = ["echo prepared$SLURM_JOB_ID > dep"]\n';
     const files = {
       '.gitignore': 'dep\n',
@@ -196,7 +199,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     expect(await desk().must(['run', ...ON, '--', 'make'], { cwd: root })).toBe('prepared\n');
   });
 
-  it.runIf(thorough)('serves the MCP tools', async () => {
+  it.runIf(thorough)('a Slurm node serves the MCP tools', async () => {
     const mcp = await McpSession.start(desk().home, project.root);
     const call = async (name: string, args: object) =>
       (await mcp.call(name, { cwd: project.root, ...args })).text;
@@ -212,7 +215,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     await mcp.close();
   });
 
-  it('lets a command that is cancelled end by itself, and leaves nothing', async () => {
+  it('a Slurm node lets a command that is cancelled end by itself, and leaves nothing', async () => {
     // The loops that run beside the command must outlast a signal to all its processes, as for a
     // checkpoint.
     const running = there(
@@ -229,7 +232,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     expect(readdirSync(join(mesh.node('hpc').home, 'launches'))).toEqual([]);
   });
 
-  it('takes a job out of the queue whose srun was killed', async () => {
+  it('a Slurm node takes a job out of the queue whose srun was killed', async () => {
     const filler = await fill();
     const job = String((await record('true', ['--background']))['job_id']);
     await until('it waits', async () => (await queue()).includes(job));
@@ -246,7 +249,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   });
 
   it.runIf(thorough)(
-    'says why commands wait, keeps to the slots, and runs each once although the daemon restarts',
+    'a Slurm node says why commands wait, keeps to the slots, and runs each once although the daemon restarts',
     async () => {
       const filler = await fill();
       const marks = join(mesh.folder('marks'), 'ran');
@@ -289,7 +292,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   );
 
   it.runIf(thorough)(
-    'keeps a command and its output through a restart, and leads no port of srun here',
+    'a Slurm node keeps a command and its output through a restart, and leads no port of srun here',
     async () => {
       const go = join(mesh.folder('marks'), 'go');
       const running = there(
@@ -306,7 +309,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   );
 
   it.runIf(thorough)(
-    'shows the project at its own path, and has other paths where the cluster allows no namespace',
+    'a Slurm node shows the project at its own path, and has other paths where the cluster allows no namespace',
     async () => {
       const where = async () => (await there('pwd -P').done).stdout.toString().trim();
       await hasOwnPaths(true);
@@ -331,7 +334,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   );
 
   it.runIf(thorough)(
-    'runs nothing in a folder that the cluster does not see, and refuses with a home there',
+    'a Slurm node runs nothing in a folder that the cluster does not see, and refuses with a home there',
     async () => {
       const cwd = join(slurm.unshared, 'work');
       mkdirSync(cwd);
@@ -366,7 +369,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   );
 
   it.runIf(thorough)(
-    'refuses while the controller does not answer, and waits while its queue is full',
+    'a Slurm node refuses while the controller does not answer, and waits while its queue is full',
     async () => {
       await slurm.stopController();
       await mesh.node('hpc').must(['restart']);
@@ -401,14 +404,14 @@ describe('another launcher', () => {
   });
   afterAll(async () => mesh.stop());
 
-  it.runIf(thorough)('runs the command behind its words', async () => {
+  it.runIf(thorough)('a node with another launcher runs the command behind its words', async () => {
     const ran = await mesh
       .node('grid')
       .run(['run', '--local', '--', 'echo $JOB_ID; cat; exit 5'], { input: 'in' });
     expect([ran.code, ran.stdout.toString()]).toEqual([5, '7\nin']);
   });
 
-  it('tells a command that it cannot call meshwork', async () => {
+  it('a node with another launcher tells a command that it cannot call meshwork', async () => {
     const ran = await mesh
       .node('grid')
       .run(['run', '--local', '--', process.execPath, CLI, 'run', '--', 'true']);
@@ -418,7 +421,7 @@ describe('another launcher', () => {
     ]);
   });
 
-  it('does not take a missing launcher for a missing command', async () => {
+  it('a node with another launcher does not take a missing launcher for a missing command', async () => {
     const ran = await mesh.node('typo').run(['run', '--local', '--', 'true']);
     expect([ran.code, ran.stderr.toString()]).toEqual([
       125,
@@ -436,7 +439,7 @@ describe('another launcher', () => {
       ],
       1,
     ),
-  )('does not start with %s', async (lines, named) => {
+  )('a node with another launcher does not start with %s', async (lines, named) => {
     const home = mesh.folder('bad');
     writeFileSync(join(home, 'config.toml'), `[exec]\n${lines}\n`);
     const ran = await run(home, ['up', '--no-mdns', '--listen', '127.0.0.1:0']);

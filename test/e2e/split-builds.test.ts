@@ -25,7 +25,7 @@ const builtProject = (): SplitProject =>
   });
 
 describe('a split suite whose build does not travel', { timeout: SPLIT_MS_MAX }, () => {
-  it("passes no test by another node's older build", async () => {
+  it("a split suite whose build does not travel passes no test by another node's older build", async () => {
     const project = builtProject();
     expect((await project.start(['--on', 'there', '--', BUILD_AND_TEST]).done).code).toBe(0);
     project.write({ source: 'wrong' });
@@ -36,16 +36,23 @@ describe('a split suite whose build does not travel', { timeout: SPLIT_MS_MAX },
     );
   });
 
-  it.runIf(thorough)('fails no test because another node has no build', async () => {
-    const { split } = await builtProject().compare(BUILD_AND_TEST, ANY_PLATFORM);
-    expect(split).toMatchObject({ code: 0, executed_on: 'here', tests: { passed: 2, failed: 0 } });
-    expect(split.notices.join()).toContain(
-      'ran here again, since there had failed tests, and lacks ../build',
-    );
-  });
+  it.runIf(thorough)(
+    'a split suite whose build does not travel fails no test because another node has no build',
+    async () => {
+      const { split } = await builtProject().compare(BUILD_AND_TEST, ANY_PLATFORM);
+      expect(split).toMatchObject({
+        code: 0,
+        executed_on: 'here',
+        tests: { passed: 2, failed: 0 },
+      });
+      expect(split.notices.join()).toContain(
+        'ran here again, since there had failed tests, and lacks ../build',
+      );
+    },
+  );
 
   it.runIf(thorough)(
-    'uses a node with a build of its own if .meshworkignore says that the tests do without',
+    'a split suite whose build does not travel uses a node with a build of its own if .meshworkignore says that the tests do without',
     async () => {
       const project = builtProject();
       const passing = "require('node:test')('passes', () => {});";

@@ -48,7 +48,7 @@ describe.skipIf(CARGO_FOLDER === null || lacks('gcc'))(
   'a split run of cargo test',
   { timeout: SPLIT_MS_MAX },
   () => {
-    it('fails as the plain run does, with the message and a line that runs the test', async () => {
+    it('a split run of cargo test fails as the plain run does, with the message and a line that runs the test', async () => {
       const cart =
         '#[test] fn tax() { println!("noise"); assert_eq!(119, 120) }\n#[test] fn tax_twice() {}\n';
       const later = '#[test] #[ignore = "slow"] fn later() {}\n';
@@ -78,7 +78,7 @@ describe.skipIf(CARGO_FOLDER === null || lacks('gcc'))(
     });
 
     describe.runIf(thorough)('also', () => {
-      it("keeps a workspace's features, folders and variables, and runs doctests and programs without a harness", async () => {
+      it("a split run of cargo test keeps a workspace's features, folders and variables, and runs doctests and programs without a harness", async () => {
         const check = `fn main() {
         assert!(base::HAS_EXTRA && std::path::Path::new("tests/own.rs").exists());
         assert!(std::env::args().len() == 1 && std::env::var("ODD-NAME").is_ok());
@@ -113,7 +113,7 @@ describe.skipIf(CARGO_FOLDER === null || lacks('gcc'))(
         expect(alone.stdout.toString()).toMatch(/HAS_EXTRA \(line 1\) \.\.\. FAILED/);
       });
 
-      it('heeds a filter, --quiet and the arguments of the tests', async () => {
+      it('a split run of cargo test heeds a filter, --quiet and the arguments of the tests', async () => {
         const project = projectWith(
           '#[test] #[ignore] fn works_slowly() {}\n#[test] fn other() { panic!() }\n',
         );
@@ -124,7 +124,7 @@ describe.skipIf(CARGO_FOLDER === null || lacks('gcc'))(
         expect(split.stderr).not.toContain('Running');
       });
 
-      it('runs a program here again of which another node compiles other tests', async () => {
+      it('a split run of cargo test runs a program here again of which another node compiles other tests', async () => {
         const project = projectWith('#[cfg(native)] #[test] fn native() { panic!() }\n', {
           // This cargo stands for one on a node of another system.
           'bin/cargo': `#!/bin/sh
@@ -139,7 +139,7 @@ exec ${CARGO_FOLDER}/cargo "$@"\n`,
         );
       });
 
-      it('runs whole with a runner of the user, and if the tests do not build', async () => {
+      it('a split run of cargo test runs whole with a runner of the user, and if the tests do not build', async () => {
         const project = projectWith('', { 'tests/b.rs': 'broken' });
         const broken = await project.split('cargo test');
         expect([broken.code, broken.stderr.match(/could not compile/g)?.length]).toEqual([101, 1]);

@@ -25,7 +25,7 @@ function logsThere(): string[] {
 }
 
 describe.skipIf(lacks('ctest'))('a suite of ctest', { timeout: SPLIT_MS_MAX }, () => {
-  it('ends as the plain run does, with one report and one log, and says how to run a failure', async () => {
+  it('a split run of ctest ends as the plain run does, with one report and one log, and says how to run a failure', async () => {
     const project = projectOf(
       ...['a', 'ab', 'c', 'd'].map((name) => hooked(name)),
       test('off', 'exit 1', 'DISABLED ON'),
@@ -52,7 +52,7 @@ describe.skipIf(lacks('ctest'))('a suite of ctest', { timeout: SPLIT_MS_MAX }, (
   });
 
   it.runIf(thorough)(
-    'runs connected tests on one node, also after a plain job has left its logs there',
+    'a split run of ctest runs connected tests on one node, also after a plain job has left its logs there',
     async () => {
       const project = projectOf(
         hooked('first'),
@@ -76,7 +76,7 @@ describe.skipIf(lacks('ctest'))('a suite of ctest', { timeout: SPLIT_MS_MAX }, (
     },
   );
 
-  it('says nothing of logs that the other node has from an earlier job', async () => {
+  it('a split run of ctest says nothing of logs that the other node has from an earlier job', async () => {
     const project = projectOf(...['a', 'b', 'c', 'd'].map((name) => hooked(name)));
     expect(
       (await project.start(['--on', 'there', '--', 'ctest --test-dir checks']).done).code,
@@ -107,7 +107,7 @@ describe.skipIf(lacks('ctest'))('a suite of ctest', { timeout: SPLIT_MS_MAX }, (
   );
 
   it.runIf(thorough)(
-    'fails for tests that skip themselves elsewhere, crash or have no program',
+    'a split run of ctest fails for tests that skip themselves elsewhere, crash or have no program',
     async () => {
       const needsKey = '[ -n "$SHOP_API_KEY" ] || exit 7; exit 1';
       const project = projectOf(

@@ -28,7 +28,7 @@ const unitsThatRan = ({ ran }: SplitProject): string[] =>
   ran.map((line) => line.split(' ')[0] ?? '');
 
 describe("a project's own runner", { timeout: SPLIT_MS_MAX }, () => {
-  it('says its list line first and once, prints failures last, and leaves one merged report', async () => {
+  it("a project's own runner says its list line first and once, prints failures last, and leaves one merged report", async () => {
     const project = ownProject('junit = "report.xml"');
     const { code, stdout, stderr } = await project.start(['--split', '--', './test.sh'], FAIL).done;
     const said = stderr.toString().replaceAll(/^meshwork: \d units? on t?here:\n/gm, '');
@@ -49,7 +49,7 @@ describe("a project's own runner", { timeout: SPLIT_MS_MAX }, () => {
     expect(readJunit(project.text('report.xml'))).toHaveLength(4);
   });
 
-  it('brings each unit to a command within `bash -c`, and judges it by its exit code', async () => {
+  it("a project's own runner brings each unit to a command within `bash -c`, and judges it by its exit code", async () => {
     const project = mesh.project({
       '.meshwork.toml': `[split]\nlist = "cat units"\nrun = "bash -c 'cd {} && make test'"\n`,
       units: 'a\nb\n',
@@ -70,22 +70,25 @@ describe("a project's own runner", { timeout: SPLIT_MS_MAX }, () => {
     expect([alone.code, alone.stdout.toString()]).toEqual([2, '../hook b\nboom\n']);
   });
 
-  it.runIf(thorough)('runs whole if a unit is in no report, and if the list is empty', async () => {
-    const project = ownProject('junit = "report.xml"');
-    const { split } = await project.compare('./test.sh', { env: { FORGET: 'c' } });
-    expect(split.notices).toContainEqual(
-      expect.stringMatching(/^the suite runs whole: .* has no result for c/),
-    );
-    project.write({ units: '' });
-    const empty = await project.compare('./test.sh', { env: FAIL });
-    expect(empty.split.notices).toEqual([
-      LISTING,
-      'the suite runs whole: its runner lists no unit',
-    ]);
-  });
+  it.runIf(thorough)(
+    "a project's own runner runs whole if a unit is in no report, and if the list is empty",
+    async () => {
+      const project = ownProject('junit = "report.xml"');
+      const { split } = await project.compare('./test.sh', { env: { FORGET: 'c' } });
+      expect(split.notices).toContainEqual(
+        expect.stringMatching(/^the suite runs whole: .* has no result for c/),
+      );
+      project.write({ units: '' });
+      const empty = await project.compare('./test.sh', { env: FAIL });
+      expect(empty.split.notices).toEqual([
+        LISTING,
+        'the suite runs whole: its runner lists no unit',
+      ]);
+    },
+  );
 
   it.runIf(thorough)(
-    'merges the reports that a pattern names, and sends the other files that fit it',
+    "a project's own runner merges the reports that a pattern names, and sends the other files that fit it",
     async () => {
       const project = ownProject('junit = "*.xml"', 'test -f pom.xml && ./test.sh {}');
       project.write({ 'pom.xml': '<project/>', 'old.xml': '<testcase name="t" file="c"/>' });
@@ -102,19 +105,22 @@ describe("a project's own runner", { timeout: SPLIT_MS_MAX }, () => {
     },
   );
 
-  it.runIf(thorough)('replaces another command only if `command` names it', async () => {
-    const makefile = { Makefile: 'check:\n\t./test.sh\n' };
-    const unnamed = ownProject('junit = "report.xml"');
-    unnamed.write(makefile);
-    const { split } = await unnamed.compare('make check');
-    expect(split.notices).toEqual([expect.stringMatching(/^the suite runs whole: .*`command`/)]);
-    const named = ownProject('junit = "report.xml"\ncommand = "make check"');
-    named.write(makefile);
-    expect(nodesOf(await named.split('make check'))).toEqual(['here', 'there']);
-  });
+  it.runIf(thorough)(
+    "a project's own runner replaces another command only if `command` names it",
+    async () => {
+      const makefile = { Makefile: 'check:\n\t./test.sh\n' };
+      const unnamed = ownProject('junit = "report.xml"');
+      unnamed.write(makefile);
+      const { split } = await unnamed.compare('make check');
+      expect(split.notices).toEqual([expect.stringMatching(/^the suite runs whole: .*`command`/)]);
+      const named = ownProject('junit = "report.xml"\ncommand = "make check"');
+      named.write(makefile);
+      expect(nodesOf(await named.split('make check'))).toEqual(['here', 'there']);
+    },
+  );
 
   it.runIf(thorough)(
-    'is caught by its name in a script, whose other commands still run',
+    "a project's own runner is caught by its name in a script, whose other commands still run",
     async () => {
       const project = ownProject('junit = "report.xml"', 'own-tests {}');
       const bin = mesh.project({ 'own-tests': SCRIPT }).root;
@@ -129,7 +135,7 @@ describe("a project's own runner", { timeout: SPLIT_MS_MAX }, () => {
   );
 
   it.runIf(thorough)(
-    'is caught in node_modules behind `npm test`, which still runs its other commands',
+    "a project's own runner is caught in node_modules behind `npm test`, which still runs its other commands",
     async () => {
       const project = ownProject(
         'junit = "report.xml"\n[ship]\nignored = ["node_modules"]',
@@ -149,10 +155,13 @@ describe("a project's own runner", { timeout: SPLIT_MS_MAX }, () => {
     },
   );
 
-  it.runIf(thorough)('runs only on nodes that have the tools of its `run` line', async () => {
-    const project = ownProject('junit = "report.xml"', 'only-here && ./test.sh {}');
-    const bin = mesh.project({ 'only-here': '#!/bin/sh\n' }).root;
-    const split = await project.split('./test.sh', { env: { PATH: `${bin}:${mesh.path}` } });
-    expect([split.code, project.ran]).toEqual([0, ['a here', 'b here', 'c here', 'd here']]);
-  });
+  it.runIf(thorough)(
+    "a project's own runner runs only on nodes that have the tools of its `run` line",
+    async () => {
+      const project = ownProject('junit = "report.xml"', 'only-here && ./test.sh {}');
+      const bin = mesh.project({ 'only-here': '#!/bin/sh\n' }).root;
+      const split = await project.split('./test.sh', { env: { PATH: `${bin}:${mesh.path}` } });
+      expect([split.code, project.ran]).toEqual([0, ['a here', 'b here', 'c here', 'd here']]);
+    },
+  );
 });

@@ -65,7 +65,7 @@ const SUBTESTS = `func TestCart(t *testing.T) {
 }`;
 
 describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_MS_MAX }, () => {
-  it('fails as the plain run does behind make, with its output, the message and a line that runs the subtest', async () => {
+  it('a split run of go test fails as the plain run does behind make, with its output, the message and a line that runs the subtest', async () => {
     const project = projectWith('', {
       'b/cart_test.go': `${HEADER}${SUBTESTS}`,
       'untested/p.go': 'package p\n',
@@ -93,7 +93,7 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
   });
 
   describe.runIf(thorough)('also', () => {
-    it('passes with -v although output lacks a newline, and heeds -run and -count', async () => {
+    it('a split run of go test passes with -v although output lacks a newline, and heeds -run and -count', async () => {
       const { split, plainOutput } = await projectWith(SUBTESTS).compare(
         `${GO_TEST} -v -count 2 ./... -run Cart`,
       );
@@ -102,7 +102,7 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
       expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
     });
 
-    it('keeps the packages together if the settings of go have -p=1', async () => {
+    it('a split run of go test keeps the packages together if the settings of go have -p=1', async () => {
       const project = projectWith('', { goenv: 'GOFLAGS=-p=1\n' });
       const split = await project.split(`GOENV=$PWD/goenv ${GO_TEST} ./...`);
       expect([split.code, split.parts?.length, split.tests.passed]).toEqual([0, 1, 2]);
@@ -118,18 +118,21 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
         'TestMain runs nothing',
         'func TestMain(m *testing.M) { if key != "" { m.Run(); os.Exit(1) } }',
       ],
-    ])('fails if %s on a node that is not sent a secret', async (_, test) => {
-      const library = 'package p\nimport "os"\nvar key = os.Getenv("SHOP_API_KEY")\n';
-      const project = projectWith(test, inBoth('p.go', library));
-      const split = await project.split(`${GO_TEST} ./...`, { env: { SHOP_API_KEY: 'k' } });
-      expect(split.code).toBe(1);
-      expect(split.tests).toMatchObject({ passed: 2, failed: 2, skipped: 0 });
-      expect(split.notices).toContainEqual(
-        expect.stringContaining('ran here again, since there skipped tests'),
-      );
-    });
+    ])(
+      'a split run of go test fails if %s on a node that is not sent a secret',
+      async (_, test) => {
+        const library = 'package p\nimport "os"\nvar key = os.Getenv("SHOP_API_KEY")\n';
+        const project = projectWith(test, inBoth('p.go', library));
+        const split = await project.split(`${GO_TEST} ./...`, { env: { SHOP_API_KEY: 'k' } });
+        expect(split.code).toBe(1);
+        expect(split.tests).toMatchObject({ passed: 2, failed: 2, skipped: 0 });
+        expect(split.notices).toContainEqual(
+          expect.stringContaining('ran here again, since there skipped tests'),
+        );
+      },
+    );
 
-    it('runs packages here whose tests name a secret, since they may return early elsewhere', async () => {
+    it('a split run of go test runs packages here whose tests name a secret, since they may return early elsewhere', async () => {
       const project = projectWith(
         'func TestShop(t *testing.T) { if os.Getenv("SHOP_API_KEY") != "" { t.Fail() } }',
       );
@@ -137,7 +140,7 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
       expect([split.code, split.tests.failed, project.ran]).toEqual([1, 2, ['a here', 'b here']]);
     });
 
-    it('runs a test here that another node does not compile, and merges only the events and coverage that count', async () => {
+    it('a split run of go test runs a test here that another node does not compile, and merges only the events and coverage that count', async () => {
       const project = projectWith('', {
         ...inBoth('p.go', 'package p\nfunc F() int { return 1 }\n'),
         ...inBoth(
@@ -169,7 +172,7 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
       ]);
     });
 
-    it('counts a package that does not build and a test that crashes as failures', async () => {
+    it('a split run of go test counts a package that does not build and a test that crashes as failures', async () => {
       const project = projectWith('', {
         'a/broken_test.go': `${HEADER}func TestBroken(t *testing.T) { missing() }`,
         'b/z_test.go': `${HEADER}func TestDies(t *testing.T) { p, _ := os.FindProcess(os.Getpid()); p.Kill(); select {} }`,
@@ -183,7 +186,7 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
       ]);
     });
 
-    it('does not count what -failfast has kept from running as failed', async () => {
+    it('a split run of go test does not count what -failfast has kept from running as failed', async () => {
       const failing = `${HEADER}func TestFirst(t *testing.T) { t.Error("no") }`;
       const { split } = await projectWith('', inBoth('a_test.go', failing)).compare(
         `${GO_TEST} -failfast ./...`,
@@ -192,7 +195,7 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
       expect([split.tests.passed, nodesOf(split)]).toEqual([0, ['here', 'there']]);
     });
 
-    it('counts the tests of the one package in the folder of -C, and passes other commands of go on', async () => {
+    it('a split run of go test counts the tests of the one package in the folder of -C, and passes other commands of go on', async () => {
       const { split, plainOutput } = await projectWith(SUBTESTS).compare(
         'go help test | wc -l; go -C a test -vet=off',
       );

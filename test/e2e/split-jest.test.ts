@@ -60,7 +60,7 @@ const noticesOf = ({ notices }: SplitRan): string[] =>
   notices.filter((one) => !one.includes('outside the project'));
 
 describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () => {
-  it('runs each file once, and names a failed test with a line that runs it alone', async () => {
+  it('a split run of jest runs each file once, and names a failed test with a line that runs it alone', async () => {
     const project = jestProject(WITH_FAILURE);
     const { split, plainOutput } = await project.compare('npm test', { env: { FAIL: '1' } });
     expect(plainOutput).toContain('1 failed, 1 todo, 3 passed');
@@ -83,7 +83,7 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     ['the oldest jest', OLDEST, 'babel'],
     ['V8', NEWEST, 'v8'],
   ])(
-    'gives reporters, processor and thresholds the results of all parts, with %s',
+    'a split run of jest gives reporters, processor and thresholds the results of all parts, with %s',
     async (_, script, provider) => {
       const reporter = `module.exports = class {
       cases = 0;
@@ -109,20 +109,23 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     },
   );
 
-  it.runIf(thorough)('fails if a reporter sets the exit code although all tests pass', async () => {
-    const reporter =
-      'module.exports = class { onRunComplete(_, all) { process.exitCode = all.numPassedTests + 5; } };';
-    const project = jestProject(
-      { ...TWO_FILES, 'reporter.js': reporter },
-      "reporters: ['./reporter.js']",
-    );
-    const { split } = await project.compare('./jest');
-    expect(split).toMatchObject({ code: 7, tests: { passed: 2, failed: 1 } });
-    expect(nodesOf(split)).toEqual(BOTH);
-  });
+  it.runIf(thorough)(
+    'a split run of jest fails if a reporter sets the exit code although all tests pass',
+    async () => {
+      const reporter =
+        'module.exports = class { onRunComplete(_, all) { process.exitCode = all.numPassedTests + 5; } };';
+      const project = jestProject(
+        { ...TWO_FILES, 'reporter.js': reporter },
+        "reporters: ['./reporter.js']",
+      );
+      const { split } = await project.compare('./jest');
+      expect(split).toMatchObject({ code: 7, tests: { passed: 2, failed: 1 } });
+      expect(nodesOf(split)).toEqual(BOTH);
+    },
+  );
 
   it.runIf(thorough)(
-    'brings the snapshots of -u home, for modules and a file that two projects run',
+    'a split run of jest brings the snapshots of -u home, for modules and a file that two projects run',
     async () => {
       const snapshot = (name: string): string =>
         `test('${name}', () => expect(import.meta.url.at(-9)).toMatchSnapshot());`;
@@ -146,7 +149,7 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
   );
 
   it.runIf(thorough)(
-    'runs a test here that skips itself without a secret, but not one that -t skips',
+    'a split run of jest runs a test here that skips itself without a secret, but not one that -t skips',
     async () => {
       const paying =
         "(require('./shop.js').key ? test : test.skip)('pays', () => { throw new Error('declined'); });";
@@ -167,19 +170,22 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     },
   );
 
-  it.runIf(thorough)('counts no failure for the files that --bail keeps from running', async () => {
-    const failing = ['a', 'b', 'c', 'd'].map((name) => [
-      `${name}.test.js`,
-      testOf(name, "throw new Error('boom');"),
-    ]);
-    const split = await jestProject(Object.fromEntries(failing) as Files).split('./jest --bail');
-    expect(split).toMatchObject({ code: 1 });
-    expect(noticesOf(split)).toEqual([]);
-    expect(new Set(split.tests.failures.map(({ name }) => name))).toEqual(new Set(['works']));
-    expect(split.tests.failed).toBeLessThan(4);
-  });
+  it.runIf(thorough)(
+    'a split run of jest counts no failure for the files that --bail keeps from running',
+    async () => {
+      const failing = ['a', 'b', 'c', 'd'].map((name) => [
+        `${name}.test.js`,
+        testOf(name, "throw new Error('boom');"),
+      ]);
+      const split = await jestProject(Object.fromEntries(failing) as Files).split('./jest --bail');
+      expect(split).toMatchObject({ code: 1 });
+      expect(noticesOf(split)).toEqual([]);
+      expect(new Set(split.tests.failures.map(({ name }) => name))).toEqual(new Set(['works']));
+      expect(split.tests.failed).toBeLessThan(4);
+    },
+  );
 
-  it.runIf(thorough)('names the files that cannot be loaded', async () => {
+  it.runIf(thorough)('a split run of jest names the files that cannot be loaded', async () => {
     const project = jestProject({
       'a.test.js': "require('./missing');",
       'b.test.js': '// no test',
@@ -191,20 +197,23 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     ]);
   });
 
-  it.runIf(thorough)('passes if --onlyChanged or --passWithNoTests finds no test', async () => {
-    const project = jestProject(TWO_FILES);
-    await project.plain(
-      'git add -A && git -c user.name=a -c user.email=a@example.com commit -qm first',
-    );
-    for (const command of ['./jest --onlyChanged', './jest --passWithNoTests nothing'])
-      expect(await project.split(command)).toMatchObject({
-        code: 0,
-        tests: { passed: 0, failed: 0 },
-      });
-  });
+  it.runIf(thorough)(
+    'a split run of jest passes if --onlyChanged or --passWithNoTests finds no test',
+    async () => {
+      const project = jestProject(TWO_FILES);
+      await project.plain(
+        'git add -A && git -c user.name=a -c user.email=a@example.com commit -qm first',
+      );
+      for (const command of ['./jest --onlyChanged', './jest --passWithNoTests nothing'])
+        expect(await project.split(command)).toMatchObject({
+          code: 0,
+          tests: { passed: 0, failed: 0 },
+        });
+    },
+  );
 
   it.runIf(thorough)(
-    'runs whole, with counts, if a sequencer of the project orders the files',
+    'a split run of jest runs whole, with counts, if a sequencer of the project orders the files',
     async () => {
       const sequencer =
         'module.exports = class { sort(tests) { return tests; } cacheResults() {} };';
@@ -219,16 +228,19 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     },
   );
 
-  it.runIf(thorough)('passes if a test fails only because each part runs globalSetup', async () => {
-    const setup =
-      "module.exports = ({ reporters }) => { process.env.IS_PART = reporters ? 'yes' : ''; };";
-    const files = {
-      ...TWO_FILES,
-      'setup.js': setup,
-      'a.test.js': testOf('a', "expect(process.env.IS_PART).toBe('');"),
-    };
-    const split = await jestProject(files, "globalSetup: './setup.js'").split('./jest');
-    expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
-    expect(noticesOf(split)).toEqual([expect.stringContaining('globalSetup')]);
-  });
+  it.runIf(thorough)(
+    'a split run of jest passes if a test fails only because each part runs globalSetup',
+    async () => {
+      const setup =
+        "module.exports = ({ reporters }) => { process.env.IS_PART = reporters ? 'yes' : ''; };";
+      const files = {
+        ...TWO_FILES,
+        'setup.js': setup,
+        'a.test.js': testOf('a', "expect(process.env.IS_PART).toBe('');"),
+      };
+      const split = await jestProject(files, "globalSetup: './setup.js'").split('./jest');
+      expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
+      expect(noticesOf(split)).toEqual([expect.stringContaining('globalSetup')]);
+    },
+  );
 });

@@ -46,7 +46,7 @@ const FULL_COVERAGE = /lib\.js +\| +100 \| +100 \| +100 \| +100/;
 
 /** What has to hold with each version of mocha. */
 function testEachVersion(mesh: SplitMesh): void {
-  it('runs each test once with the settings, hooks and globals of the plain run, and counts its failures', async () => {
+  it('a split run of mocha runs each test once with the settings, hooks and globals of the plain run, and counts its failures', async () => {
     const bodyOf = (name: string): string => `describe('${name}', () => {
   it('is set up', () => { hook('${name}'); assert.deepEqual([byFile, byRequire, bySibling], [1, 2, 3]); });
   it('adds (tax)', () => assert.equal(119, 120));
@@ -81,41 +81,47 @@ function testEachVersion(mesh: SplitMesh): void {
     ]);
   });
 
-  it.runIf(thorough)('lets `.only` and --grep silence the tests of other parts', async () => {
-    const only = filesOf(
-      ['d', 'e'],
-      (name) => `it.only('${name}', () => {}); it.only('no', () => assert.fail());`,
-    );
-    const { split } = await mesh
-      .project({ ...FAILING, ...only })
-      .compare('mocha --grep no --invert');
-    expect([split.tests.passed, split.tests.failed, splitOver(split)]).toEqual([2, 0, BOTH]);
-  });
+  it.runIf(thorough)(
+    'a split run of mocha lets `.only` and --grep silence the tests of other parts',
+    async () => {
+      const only = filesOf(
+        ['d', 'e'],
+        (name) => `it.only('${name}', () => {}); it.only('no', () => assert.fail());`,
+      );
+      const { split } = await mesh
+        .project({ ...FAILING, ...only })
+        .compare('mocha --grep no --invert');
+      expect([split.tests.passed, split.tests.failed, splitOver(split)]).toEqual([2, 0, BOTH]);
+    },
+  );
 
-  it.runIf(thorough)('is split under --parallel, with one report of xunit', async () => {
-    const project = mesh.project({
-      ...PASSING,
-      'test/d.js': testFile("it('d', () => assert.fail());"),
-    });
-    const command = 'mocha --parallel --jobs 2 -R xunit -O output=out/all.xml';
-    const { split } = await project.compare(command, { differing: /all\.xml/ });
-    expect([split.tests.passed, split.tests.failed, splitOver(split)]).toEqual([3, 1, BOTH]);
-    expect(readJunit(project.text('out/all.xml'))).toHaveLength(4);
-  });
+  it.runIf(thorough)(
+    'a split run of mocha is split under --parallel, with one report of xunit',
+    async () => {
+      const project = mesh.project({
+        ...PASSING,
+        'test/d.js': testFile("it('d', () => assert.fail());"),
+      });
+      const command = 'mocha --parallel --jobs 2 -R xunit -O output=out/all.xml';
+      const { split } = await project.compare(command, { differing: /all\.xml/ });
+      expect([split.tests.passed, split.tests.failed, splitOver(split)]).toEqual([3, 1, BOTH]);
+      expect(readJunit(project.text('out/all.xml'))).toHaveLength(4);
+    },
+  );
 }
 
 describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, () => {
   const mesh = meshWith(newest, c8, nyc);
   testEachVersion(mesh);
 
-  it.runIf(thorough)('keeps the command that follows it', async () => {
+  it.runIf(thorough)('a split run of mocha keeps the command that follows it', async () => {
     const project = mesh.project(PASSING);
     const { split } = await project.compare('mocha && echo done >linted && exit 4');
     expect([split.code, splitOver(split), project.text('linted')]).toEqual([4, BOTH, 'done\n']);
   });
 
   it.runIf(thorough)(
-    'does not count the tests that --bail kept from running as failures',
+    'a split run of mocha does not count the tests that --bail kept from running as failures',
     async () => {
       const { split } = await mesh.project(FAILING).compare('mocha --bail');
       expect(splitOver(split)).toEqual(BOTH);
@@ -123,17 +129,20 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
     },
   );
 
-  it.runIf(thorough)('names a hook that fails, and says how to run it', async () => {
-    const body =
-      "describe('shop', () => { before(() => assert.fail('closed')); it('sells', () => {}); });";
-    const project = mesh.project({ ...PASSING, 'test/d.js': testFile(body) });
-    const { split } = await project.compare('mocha');
-    expect(split.tests).toMatchObject({
-      passed: 3,
-      failures: [{ message: expect.stringContaining('closed') }],
-    });
-    expect((await project.plain(split.tests.failures[0]?.rerun ?? '')).code).toBe(1);
-  });
+  it.runIf(thorough)(
+    'a split run of mocha names a hook that fails, and says how to run it',
+    async () => {
+      const body =
+        "describe('shop', () => { before(() => assert.fail('closed')); it('sells', () => {}); });";
+      const project = mesh.project({ ...PASSING, 'test/d.js': testFile(body) });
+      const { split } = await project.compare('mocha');
+      expect(split.tests).toMatchObject({
+        passed: 3,
+        failures: [{ message: expect.stringContaining('closed') }],
+      });
+      expect((await project.plain(split.tests.failures[0]?.rerun ?? '')).code).toBe(1);
+    },
+  );
 
   it.runIf(thorough).each([
     [
@@ -154,7 +163,7 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
       },
       'the reporter ./strict.js',
     ],
-  ])('runs whole if %s', async (_, files, why) => {
+  ])('a split run of mocha runs whole if %s', async (_, files, why) => {
     const { split } = await mesh.project({ ...PASSING, ...files }).compare('mocha');
     expect(split.code).not.toBe(0);
     expect(split.notices).toEqual([expect.stringContaining(why)]);
@@ -163,21 +172,26 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
   it.runIf(thorough).each([
     ['skips itself', "it('pays', function () { if (!key) this.skip(); assert.fail(); });"],
     ['is not defined', "it('t', () => {}); if (key) it('pays', () => assert.fail());"],
-  ])('fails if a test fails here that %s without a secret', async (_, body) => {
-    const files = filesOf(['a', 'b'], () => `const key = require('../key.js');\n${body}`);
-    const project = mesh.project({
-      ...files,
-      'key.js': 'module.exports = process.env.SHOP_API_KEY;',
-    });
-    const { split } = await project.compare('mocha', { env: { SHOP_API_KEY: 'sk-1' } });
-    expect(split.tests.failures).toMatchObject([1, 2].map(() => ({ name: 'pays', node: 'here' })));
-    expect(split.notices.join()).toContain('ran here again');
-  });
+  ])(
+    'a split run of mocha fails if a test fails here that %s without a secret',
+    async (_, body) => {
+      const files = filesOf(['a', 'b'], () => `const key = require('../key.js');\n${body}`);
+      const project = mesh.project({
+        ...files,
+        'key.js': 'module.exports = process.env.SHOP_API_KEY;',
+      });
+      const { split } = await project.compare('mocha', { env: { SHOP_API_KEY: 'sk-1' } });
+      expect(split.tests.failures).toMatchObject(
+        [1, 2].map(() => ({ name: 'pays', node: 'here' })),
+      );
+      expect(split.notices.join()).toContain('ran here again');
+    },
+  );
 
   it.runIf(thorough && c8 !== null && nyc !== null).each([
     ['c8', 'c8', null],
     ["the project's nyc", 'npx nyc', nyc],
-  ])('has its whole coverage under %s', async (_, tool, dependency) => {
+  ])('a split run of mocha has its whole coverage under %s', async (_, tool, dependency) => {
     const project = mesh.project(COVERING);
     if (dependency !== null) installInto(project.root, dependency);
     const split = await project.split(`${tool} ${ALL_COVERED}`);
@@ -190,7 +204,7 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
   });
 
   it.runIf(thorough && nyc !== null)(
-    'has its whole coverage under a nyc that only this machine has',
+    'a split run of mocha has its whole coverage under a nyc that only this machine has',
     async () => {
       const split = await mesh.project(COVERING).split(`nyc ${ALL_COVERED}`);
       expect(split).toMatchObject({

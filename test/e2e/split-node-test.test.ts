@@ -54,7 +54,7 @@ const versionIn = (folder: string | null): string =>
 
 /** What has to hold on each version of Node.js. */
 function testEachVersion(mesh: SplitMesh): void {
-  it('runs each file once, prints one report, and says how to run a failed subtest', async () => {
+  it('a split run of `node --test` runs each file once, prints one report, and says how to run a failed subtest', async () => {
     const nested = `describe('cart', () => {
   test('sums', async (t) => { await t.test('adds (tax)', () => { hook('subtest'); assert.equal(119, 120); }); });
   test('other', () => { hook('other'); });
@@ -87,7 +87,7 @@ function testEachVersion(mesh: SplitMesh): void {
   });
 
   it.runIf(thorough)(
-    'passes under --test-force-exit and a filter, and writes the report that is asked for',
+    'a split run of `node --test` passes under --test-force-exit and a filter, and writes the report that is asked for',
     async () => {
       const lingering =
         "test('a lingers', () => { setInterval(() => {}, 1000); }); test('no', () => assert.fail());";
@@ -105,30 +105,33 @@ function testEachVersion(mesh: SplitMesh): void {
     },
   );
 
-  it.runIf(thorough)("names hooks that fail, and a file that can't be loaded", async () => {
-    const project = mesh.project({
-      'a.test.js': testFile(
-        "describe('outer', () => describe('inner', () => { after(() => assert.fail('late')); test('t', () => {}); }));",
-      ),
-      'b.test.js': testFile(
-        "describe('s', () => { before(() => assert.fail('early')); test('u', () => {}); });",
-      ),
-      'c.test.js': "require('missing');",
-    });
-    const { split } = await project.compare('node --test');
-    expect(splitOver(split)).toEqual(BOTH);
-    const messages = Object.fromEntries(
-      split.tests.failures.map(({ name, message }) => [name, message]),
-    );
-    expect(messages).toEqual({
-      inner: expect.stringContaining('late'),
-      u: expect.stringContaining('early'),
-      'c.test.js': expect.stringContaining("Cannot find module 'missing'"),
-    });
-  });
+  it.runIf(thorough)(
+    "a split run of `node --test` names hooks that fail, and a file that can't be loaded",
+    async () => {
+      const project = mesh.project({
+        'a.test.js': testFile(
+          "describe('outer', () => describe('inner', () => { after(() => assert.fail('late')); test('t', () => {}); }));",
+        ),
+        'b.test.js': testFile(
+          "describe('s', () => { before(() => assert.fail('early')); test('u', () => {}); });",
+        ),
+        'c.test.js': "require('missing');",
+      });
+      const { split } = await project.compare('node --test');
+      expect(splitOver(split)).toEqual(BOTH);
+      const messages = Object.fromEntries(
+        split.tests.failures.map(({ name, message }) => [name, message]),
+      );
+      expect(messages).toEqual({
+        inner: expect.stringContaining('late'),
+        u: expect.stringContaining('early'),
+        'c.test.js': expect.stringContaining("Cannot find module 'missing'"),
+      });
+    },
+  );
 
   it.runIf(thorough)(
-    'lets a reporter from .npmrc see all tests, and set the exit code',
+    'a split run of `node --test` lets a reporter from .npmrc see all tests, and set the exit code',
     async () => {
       const reporter = `module.exports = async function* (events) {
   let passed = 0;
@@ -147,33 +150,39 @@ function testEachVersion(mesh: SplitMesh): void {
     },
   );
 
-  it.runIf(thorough)('reports the coverage of all parts together', async () => {
-    const { split, plainOutput } = await mesh
-      .project(COVERING)
-      .compare('node --test --experimental-test-coverage');
-    expect(splitOver(split)).toEqual(BOTH);
-    const tableOf = (output: string) => output.slice(output.indexOf('start of coverage report'));
-    expect(tableOf(split.stdout)).toBe(tableOf(plainOutput));
-    expect(split.stdout).toMatch(/lib\.js +\| 100\.00 \| +100\.00 \| +100\.00/);
-  });
+  it.runIf(thorough)(
+    'a split run of `node --test` reports the coverage of all parts together',
+    async () => {
+      const { split, plainOutput } = await mesh
+        .project(COVERING)
+        .compare('node --test --experimental-test-coverage');
+      expect(splitOver(split)).toEqual(BOTH);
+      const tableOf = (output: string) => output.slice(output.indexOf('start of coverage report'));
+      expect(tableOf(split.stdout)).toBe(tableOf(plainOutput));
+      expect(split.stdout).toMatch(/lib\.js +\| 100\.00 \| +100\.00 \| +100\.00/);
+    },
+  );
 
-  it.runIf(thorough)('breaks no process of Node.js that is no runner', async () => {
-    const project = mesh.project({
-      'tool.js': 'console.log(process.argv.length);',
-      'worker.js': "new (require('node:worker_threads').Worker)('./tool.js');",
-    });
-    const lines = [
-      'node tool --test',
-      'node -p 1 /',
-      'echo 1 | node -',
-      'node worker.js',
-      'flag=$(node --help | grep -o -m 1 -e "--[a-z-]*permission")',
-      'node $flag --allow-fs-read="$PWD/tool.js" "$PWD/tool.js"',
-    ];
-    const { split, plainOutput } = await project.compare(lines.join(' && '));
-    expect([split.code, split.tests]).toEqual([0, undefined]);
-    expect(plainOutput).toContain(split.stdout);
-  });
+  it.runIf(thorough)(
+    'a split run of `node --test` breaks no process of Node.js that is no runner',
+    async () => {
+      const project = mesh.project({
+        'tool.js': 'console.log(process.argv.length);',
+        'worker.js': "new (require('node:worker_threads').Worker)('./tool.js');",
+      });
+      const lines = [
+        'node tool --test',
+        'node -p 1 /',
+        'echo 1 | node -',
+        'node worker.js',
+        'flag=$(node --help | grep -o -m 1 -e "--[a-z-]*permission")',
+        'node $flag --allow-fs-read="$PWD/tool.js" "$PWD/tool.js"',
+      ];
+      const { split, plainOutput } = await project.compare(lines.join(' && '));
+      expect([split.code, split.tests]).toEqual([0, undefined]);
+      expect(plainOutput).toContain(split.stdout);
+    },
+  );
 }
 
 describe('a suite of `node --test`', { timeout: SPLIT_MS_MAX }, () => {
@@ -186,32 +195,43 @@ describe('a suite of `node --test`', { timeout: SPLIT_MS_MAX }, () => {
       'a suite',
       "test('t', () => {}); describe('s', { skip: !key }, () => test('pays', () => assert.fail()));",
     ],
-  ])('fails if %s fails here that skips itself without a secret', async (_, body) => {
-    const files = filesOf(['a', 'b'], () => `const key = require('../key.js');\n${body}`);
-    const project = mesh.project({
-      ...files,
-      'key.js': 'module.exports = process.env.SHOP_API_KEY;',
-    });
-    const { split } = await project.compare('node --test', { env: { SHOP_API_KEY: 'sk-1' } });
-    expect(split.tests.failures).toMatchObject([1, 2].map(() => ({ name: 'pays', node: 'here' })));
-    expect(split.notices.join()).toContain('there skipped tests');
-  });
+  ])(
+    'a suite of `node --test` fails if %s fails here that skips itself without a secret',
+    async (_, body) => {
+      const files = filesOf(['a', 'b'], () => `const key = require('../key.js');\n${body}`);
+      const project = mesh.project({
+        ...files,
+        'key.js': 'module.exports = process.env.SHOP_API_KEY;',
+      });
+      const { split } = await project.compare('node --test', { env: { SHOP_API_KEY: 'sk-1' } });
+      expect(split.tests.failures).toMatchObject(
+        [1, 2].map(() => ({ name: 'pays', node: 'here' })),
+      );
+      expect(split.notices.join()).toContain('there skipped tests');
+    },
+  );
 
-  it.runIf(thorough)('runs whole under --test-shard, and is counted all the same', async () => {
-    const { split } = await mesh.project(PASSING).compare('node --test --test-shard=1/2');
-    const why = expect.stringContaining("--test-shard can't hold for parts");
-    expect(split).toMatchObject({ notices: [why], tests: { passed: 2 } });
-  });
-
-  it.runIf(thorough && tsx !== null)("is split behind the project's tsx", async () => {
-    const project = mesh.project({ ...IN_TYPESCRIPT, 'package.json': '{}' });
-    installInto(project.root, tsx ?? '');
-    const { split } = await project.compare('npx tsx --test *.test.ts');
-    expect([split.tests.passed, splitOver(split)]).toEqual([2, BOTH]);
-  });
+  it.runIf(thorough)(
+    'a suite of `node --test` runs whole under --test-shard, and is counted all the same',
+    async () => {
+      const { split } = await mesh.project(PASSING).compare('node --test --test-shard=1/2');
+      const why = expect.stringContaining("--test-shard can't hold for parts");
+      expect(split).toMatchObject({ notices: [why], tests: { passed: 2 } });
+    },
+  );
 
   it.runIf(thorough && tsx !== null)(
-    'is counted behind a tsx that only this machine has',
+    "a suite of `node --test` is split behind the project's tsx",
+    async () => {
+      const project = mesh.project({ ...IN_TYPESCRIPT, 'package.json': '{}' });
+      installInto(project.root, tsx ?? '');
+      const { split } = await project.compare('npx tsx --test *.test.ts');
+      expect([split.tests.passed, splitOver(split)]).toEqual([2, BOTH]);
+    },
+  );
+
+  it.runIf(thorough && tsx !== null)(
+    'a suite of `node --test` is counted behind a tsx that only this machine has',
     async () => {
       const { split } = await mesh.project(IN_TYPESCRIPT).compare('tsx --test *.test.ts');
       expect([split.tests.passed, splitOver(split)]).toEqual([
@@ -231,7 +251,7 @@ describe.runIf(thorough && newest !== null)(
     const mesh = new SplitMesh({ path: [newest ?? ''], tools: { node: versionIn(newest) } });
     testEachVersion(mesh);
 
-    it('judges the thresholds of a config file on the whole', async () => {
+    it('a suite of the newest `node --test` judges the thresholds of a config file on the whole', async () => {
       const settings = {
         test: { 'experimental-test-coverage': true, 'test-coverage-functions': 100 },
       };
@@ -248,7 +268,7 @@ describe.runIf(thorough && newest !== null)(
       ]);
     });
 
-    it('brings the snapshots of all parts home', async () => {
+    it('a suite of the newest `node --test` brings the snapshots of all parts home', async () => {
       const project = mesh.project(
         filesOf(['a', 'b'], (name) => `test('t', (t) => t.assert.snapshot('${name}'));`),
       );
@@ -259,7 +279,7 @@ describe.runIf(thorough && newest !== null)(
       ).toBe(true);
     });
 
-    it('is left alone without isolation, so that its global setup runs once', async () => {
+    it('a suite of the newest `node --test` is left alone without isolation, so that its global setup runs once', async () => {
       const setup =
         "exports.globalSetup = () => require('node:fs').appendFileSync('setups', 'once');";
       const project = mesh.project({ ...PASSING, 'setup.cjs': setup });

@@ -76,7 +76,7 @@ describe.runIf(thorough && !lacksPlaywright)(
       ['newest', NEWEST],
       ['oldest', OLDEST],
     ])(
-      'gives the reporters of the %s version each result once, and keeps the output of all parts',
+      'a split run of Playwright Test gives the reporters of the %s version each result once, and keeps the output of all parts',
       async (_, installed) => {
         const failing = `test.skip('later', () => {});
 test.describe('a group', () => test('fails (1+1)', async ({}, info) => {
@@ -117,7 +117,7 @@ test.describe('a group', () => test('fails (1+1)', async ({}, info) => {
       },
     );
 
-    it('fails if a reporter fails the run although all tests pass', async () => {
+    it('a split run of Playwright Test fails if a reporter fails the run although all tests pass', async () => {
       const reporter = `module.exports = class {
       tests = 0;
       onTestEnd() { this.tests += 1; }
@@ -130,7 +130,7 @@ test.describe('a group', () => test('fails (1+1)', async ({}, info) => {
       expect(nodesOf(split)).toEqual(['here', 'there']);
     });
 
-    it('keeps what tests write into the output folder by its name, and removes what an earlier run left there', async () => {
+    it('a split run of Playwright Test keeps what tests write into the output folder by its name, and removes what an earlier run left there', async () => {
       const saving =
         "require('node:fs').writeFileSync(`test-results/${info.titlePath[0]}.png`, '');";
       const files = {
@@ -143,7 +143,7 @@ test.describe('a group', () => test('fails (1+1)', async ({}, info) => {
       expect(nodesOf(split)).toEqual(['here', 'there']);
     });
 
-    it('lets only this machine write a missing snapshot, and fails as the plain run does', async () => {
+    it('a split run of Playwright Test lets only this machine write a missing snapshot, and fails as the plain run does', async () => {
       const project = playwrightProject(twoSpecs(`expect(String(${IS_THERE})).toMatchSnapshot();`));
       const { split } = await project.compare('./playwright test --update-snapshots=missing', {
         differing: /last-run|error-context/,
@@ -151,21 +151,24 @@ test.describe('a group', () => test('fails (1+1)', async ({}, info) => {
       expect(nodesOf(split)).toEqual(['here', 'there']);
     });
 
-    it.skipIf(lacksChromium)('leaves out a node that lacks the browser', async () => {
-      const settings = `use: { launchOptions: { executablePath: ${IS_THERE} ? '/no/browser' : '${CHROMIUM}' } }, timeout: 0`;
-      const project = playwrightProject(
-        twoSpecs("await page.setContent('a page');", '{ page }'),
-        settings,
-      );
-      const split = await project.split('./playwright test');
-      expect(split).toMatchObject({ code: 0, tests: { passed: 2, failed: 0 } });
-      expect(noticesOf(split)).toEqual([
-        expect.stringMatching(/^there dropped out.*can't start the browser/),
-      ]);
-      expect(project.ran).toEqual(['a here', 'b here']);
-    });
+    it.skipIf(lacksChromium)(
+      'a split run of Playwright Test leaves out a node that lacks the browser',
+      async () => {
+        const settings = `use: { launchOptions: { executablePath: ${IS_THERE} ? '/no/browser' : '${CHROMIUM}' } }, timeout: 0`;
+        const project = playwrightProject(
+          twoSpecs("await page.setContent('a page');", '{ page }'),
+          settings,
+        );
+        const split = await project.split('./playwright test');
+        expect(split).toMatchObject({ code: 0, tests: { passed: 2, failed: 0 } });
+        expect(noticesOf(split)).toEqual([
+          expect.stringMatching(/^there dropped out.*can't start the browser/),
+        ]);
+        expect(project.ran).toEqual(['a here', 'b here']);
+      },
+    );
 
-    it('starts the web server in only one part at a time on one machine', async () => {
+    it('a split run of Playwright Test starts the web server in only one part at a time on one machine', async () => {
       const settings =
         "webServer: [{ command: 'echo ready; sleep 200', wait: { stdout: /ready/ } }]";
       const split = await playwrightProject(twoSpecs(), settings).split('./playwright test');
@@ -186,12 +189,15 @@ test.describe('a group', () => test('fails (1+1)', async ({}, info) => {
         "projects: [{ name: 'a', testMatch: 'a.*' }, { name: 'b', testMatch: 'b.*', dependencies: ['a'] }]",
         2,
       ],
-    ])('runs whole, with counts, for the reason "%s"', async (reason, files, settings, passed) => {
-      const split = await playwrightProject({ ...twoSpecs(), ...files }, settings).split(
-        './playwright test',
-      );
-      expect(split).toMatchObject({ code: 0, tests: { passed, failed: 0 } });
-      expect(noticesOf(split)).toEqual([expect.stringContaining(reason)]);
-    });
+    ])(
+      'a split run of Playwright Test runs whole, with counts, for the reason "%s"',
+      async (reason, files, settings, passed) => {
+        const split = await playwrightProject({ ...twoSpecs(), ...files }, settings).split(
+          './playwright test',
+        );
+        expect(split).toMatchObject({ code: 0, tests: { passed, failed: 0 } });
+        expect(noticesOf(split)).toEqual([expect.stringContaining(reason)]);
+      },
+    );
   },
 );

@@ -66,7 +66,7 @@ const summariesIn = (output: string): string[] =>
 /** What has to hold for the oldest and the newest pytest alike. */
 function testAnyVersion(mesh: SplitMesh, isInShortRun: boolean): void {
   it.runIf(thorough || isInShortRun)(
-    'fails as the plain run does, and leaves the same reports',
+    'a split run of pytest fails as the plain run does, and leaves the same reports',
     async () => {
       const project = mesh.project(SUITE);
       const env = { FAIL: '1' };
@@ -95,17 +95,20 @@ function testAnyVersion(mesh: SplitMesh, isInShortRun: boolean): void {
   it.runIf(thorough).each([
     ['reached', '', { passed: 2, failed: 0 }],
     ['missed', 'def three():\n    return 3\n', { passed: 2, failed: 1 }],
-  ])('merges the coverage of pytest-cov, whose threshold is %s', async (_, unused, counts) => {
-    const project = mesh.project({ ...HALVES, 'lib.py': `${HALVES['lib.py']}${unused}` });
-    const command =
-      'pytest --cov --cov-branch --cov-fail-under=100 --cov-report=lcov --cov-report=term';
-    const { split } = await project.compare(command, { differing: /^\.coverage$/ });
-    expectSplit(split, counts);
-    expect(split.stdout.match(/^TOTAL/gm)).toHaveLength(1);
-  });
+  ])(
+    'a split run of pytest merges the coverage of pytest-cov, whose threshold is %s',
+    async (_, unused, counts) => {
+      const project = mesh.project({ ...HALVES, 'lib.py': `${HALVES['lib.py']}${unused}` });
+      const command =
+        'pytest --cov --cov-branch --cov-fail-under=100 --cov-report=lcov --cov-report=term';
+      const { split } = await project.compare(command, { differing: /^\.coverage$/ });
+      expectSplit(split, counts);
+      expect(split.stdout.match(/^TOTAL/gm)).toHaveLength(1);
+    },
+  );
 
   it.runIf(thorough)(
-    'leaves the data of all parts to the `coverage report` that follows `coverage run`',
+    'a split run of pytest leaves the data of all parts to the `coverage report` that follows `coverage run`',
     async () => {
       const command =
         'python3 -m coverage run -m pytest && python3 -m coverage report --fail-under=100 >report.txt';
@@ -115,7 +118,7 @@ function testAnyVersion(mesh: SplitMesh, isInShortRun: boolean): void {
   );
 
   it.runIf(thorough)(
-    'counts the tests of a suite that runs whole, and adds nothing to its coverage',
+    'a split run of pytest counts the tests of a suite that runs whole, and adds nothing to its coverage',
     async () => {
       const command =
         'python3 -m coverage run -m pytest test_one.py && python3 -m coverage report >report.txt';
@@ -124,19 +127,24 @@ function testAnyVersion(mesh: SplitMesh, isInShortRun: boolean): void {
     },
   );
 
-  it.runIf(thorough)('takes its settings from the file that -c names', async () => {
-    const project = mesh.project({
-      'ci/pytest.ini': '[pytest]\npython_files = check_*.py\naddopts = --junitxml=all.xml\n',
-      'tests/check_a.py': testOf('a'),
-      'tests/check_b.py': 'def test_b(): assert False\n',
-      'tests/test_not.py': 'def test_not(): assert False\n',
-    });
-    const { split } = await project.compare('pytest -c ci/pytest.ini tests', { differing: /xml$/ });
-    expectSplit(split, { passed: 1, failed: 1 });
-    expect(readJunit(project.text('all.xml'))).toHaveLength(2);
-    const again = await project.plain(split.tests.failures[0]?.rerun ?? '');
-    expect(summariesIn(again.stdout.toString())).toEqual(['1 failed']);
-  });
+  it.runIf(thorough)(
+    'a split run of pytest takes its settings from the file that -c names',
+    async () => {
+      const project = mesh.project({
+        'ci/pytest.ini': '[pytest]\npython_files = check_*.py\naddopts = --junitxml=all.xml\n',
+        'tests/check_a.py': testOf('a'),
+        'tests/check_b.py': 'def test_b(): assert False\n',
+        'tests/test_not.py': 'def test_not(): assert False\n',
+      });
+      const { split } = await project.compare('pytest -c ci/pytest.ini tests', {
+        differing: /xml$/,
+      });
+      expectSplit(split, { passed: 1, failed: 1 });
+      expect(readJunit(project.text('all.xml'))).toHaveLength(2);
+      const again = await project.plain(split.tests.failures[0]?.rerun ?? '');
+      expect(summariesIn(again.stdout.toString())).toEqual(['1 failed']);
+    },
+  );
 }
 
 describe.skipIf(lacks('pytest-cov'))(
@@ -159,7 +167,7 @@ describe.skipIf(!thorough || NEWEST === null)(
     const mesh = new SplitMesh({ path: [NEWEST ?? [], UV ?? []].flat(), tools });
     testAnyVersion(mesh, false);
 
-    it('heeds pytest.toml in a parent folder and PYTEST_ADDOPTS, behind make', async () => {
+    it('a split run of pytest heeds pytest.toml in a parent folder and PYTEST_ADDOPTS, behind make', async () => {
       const project = mesh.project({
         ...Object.fromEntries(Object.entries(HALVES).map(([path, text]) => [`app/${path}`, text])),
         'pytest.toml': '[pytest]\naddopts = ["--cov=lib", "--cov-fail-under=100"]\n',
@@ -176,7 +184,7 @@ describe.skipIf(!thorough || NEWEST === null)(
       ['PYTHONPATH=. pytest', 'True False'],
       ['python -X dev -m pytest', 'True True'],
     ])(
-      'gives the tests of `%s` their import path and options of Python',
+      'a split run of pytest gives the tests of `%s` their import path and options of Python',
       async (command, expected) => {
         const test = `import os, sys\ndef test_it(): assert f"{os.getcwd() in sys.path} {sys.flags.dev_mode}" == "${expected}"`;
         const { split } = await mesh
@@ -187,7 +195,7 @@ describe.skipIf(!thorough || NEWEST === null)(
     );
 
     it.skipIf(UV === null)(
-      'catches the pytest behind `uv run`, even if the command replaces PYTHONPATH',
+      'a split run of pytest catches the pytest behind `uv run`, even if the command replaces PYTHONPATH',
       async () => {
         const { split } = await mesh
           .project(PAIR)
@@ -196,13 +204,13 @@ describe.skipIf(!thorough || NEWEST === null)(
       },
     );
 
-    it('splits a suite that runs in workers of pytest-xdist, with its coverage', async () => {
+    it('a split run of pytest splits a suite that runs in workers of pytest-xdist, with its coverage', async () => {
       const command = 'pytest -n 2 --cov=lib --cov-fail-under=100';
       const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });
       expectSplit(split, { passed: 2, failed: 0 });
     });
 
-    it('counts no test that -x has kept from running as failed', async () => {
+    it('a split run of pytest counts no test that -x has kept from running as failed', async () => {
       const first = 'def test_first(): assert False\ndef test_second(): pass';
       const { split } = await mesh
         .project({ ...PAIR, 'tests/test_a.py': first })
@@ -210,7 +218,7 @@ describe.skipIf(!thorough || NEWEST === null)(
       expectSplit(split, { failed: 1, skipped: 0 });
     });
 
-    it('fails by a test that skips itself without a secret, which only this machine has', async () => {
+    it('a split run of pytest fails by a test that skips itself without a secret, which only this machine has', async () => {
       const test =
         'import pytest, shop\ndef test_it():\n    if not shop.KEY: pytest.skip()\n    assert False';
       const shop = 'import os\nKEY = os.environ.get("SHOP_API_KEY")';
@@ -219,7 +227,7 @@ describe.skipIf(!thorough || NEWEST === null)(
       expectSplit(split, { failed: 2, skipped: 0 });
     });
 
-    it('counts subtests as pytest does', async () => {
+    it('a split run of pytest counts subtests as pytest does', async () => {
       const test =
         'def test_many(subtests):\n    for i in range(3):\n        with subtests.test(i=i): assert i';
       const { split, plainOutput } = await mesh
@@ -229,7 +237,7 @@ describe.skipIf(!thorough || NEWEST === null)(
       expect(summariesIn(split.stdout)).toEqual(summariesIn(plainOutput));
     });
 
-    it('leaves a pytest alone that a test starts', async () => {
+    it('a split run of pytest leaves a pytest alone that a test starts', async () => {
       const test = 'import os\ndef test_it(): assert os.system("pytest inner/check.py") == 256';
       const project = mesh.project({
         'test_a.py': test,
@@ -241,7 +249,7 @@ describe.skipIf(!thorough || NEWEST === null)(
       expect(uncaught.split.notices).toEqual([expect.stringContaining('no runner')]);
     });
 
-    it('simply runs a pytest that loads no plugins by itself', async () => {
+    it('a split run of pytest simply runs a pytest that loads no plugins by itself', async () => {
       const { split } = await mesh.project(PAIR).compare('PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 pytest');
       expect([split.code, split.notices]).toEqual([0, [expect.stringContaining('no runner')]]);
     });
@@ -249,26 +257,32 @@ describe.skipIf(!thorough || NEWEST === null)(
     it.each([
       ['against that of the files', 2, 1],
       ['that happens to be that of the files', 1, 2],
-    ])('runs whole if a plugin gives its tests an order %s', async (_, a, b) => {
-      const marked = (order: number): string =>
-        `import pytest\n@pytest.mark.order(${order})\ndef test_it(): pass`;
-      const { split } = await mesh
-        .project({ 'test_a.py': marked(a), 'test_b.py': marked(b) })
-        .compare('pytest');
-      expectWhole(split, 'orders its tests across files', { passed: 2 });
-    });
+    ])(
+      'a split run of pytest runs whole if a plugin gives its tests an order %s',
+      async (_, a, b) => {
+        const marked = (order: number): string =>
+          `import pytest\n@pytest.mark.order(${order})\ndef test_it(): pass`;
+        const { split } = await mesh
+          .project({ 'test_a.py': marked(a), 'test_b.py': marked(b) })
+          .compare('pytest');
+        expectWhole(split, 'orders its tests across files', { passed: 2 });
+      },
+    );
 
     it.each([
       ['in any run', 'True'],
       ['only once tests have run', 'not session.config.option.collectonly'],
-    ])('runs whole if a plugin writes a report of its own %s', async (_, condition) => {
-      const plugin = `def pytest_sessionfinish(session):
+    ])(
+      'a split run of pytest runs whole if a plugin writes a report of its own %s',
+      async (_, condition) => {
+        const plugin = `def pytest_sessionfinish(session):
     if ${condition}: open("report.txt", "w").write(str(len(session.items)))`;
-      const { split } = await mesh.project({ ...PAIR, 'conftest.py': plugin }).compare('pytest');
-      expectWhole(split, 'changes report.txt', { passed: 2 });
-    });
+        const { split } = await mesh.project({ ...PAIR, 'conftest.py': plugin }).compare('pytest');
+        expectWhole(split, 'changes report.txt', { passed: 2 });
+      },
+    );
 
-    it('lets no fixture of a part delete the files that it takes for unused', async () => {
+    it('a split run of pytest lets no fixture of a part delete the files that it takes for unused', async () => {
       const plugin = `import os, pytest
 @pytest.fixture(scope="session", autouse=True)
 def prune(request):
@@ -281,7 +295,7 @@ def prune(request):
       expectWhole(split, 'changes golden/', { passed: 2 });
     });
 
-    it('brings home the files that tests write', async () => {
+    it('a split run of pytest brings home the files that tests write', async () => {
       const test = 'def test_it(): open(__file__ + ".snap", "w").write("new")';
       const { split } = await mesh
         .project({ 'test_a.py': test, 'test_b.py': test })
@@ -292,7 +306,7 @@ def prune(request):
     it.each([
       ["can't be loaded", 'import missing'],
       ['crashes', 'import os\ndef test_dies(): os.kill(os.getpid(), 9)'],
-    ])('fails with the name of a file that %s', async (_, text) => {
+    ])('a split run of pytest fails with the name of a file that %s', async (_, text) => {
       const { split } = await mesh.project({ ...PAIR, 'tests/test_z.py': text }).compare('pytest');
       expect(split.tests.failures).toMatchObject([{ file: 'tests/test_z.py' }]);
     });
@@ -315,12 +329,12 @@ describe.skipIf(!thorough || WITH_SYRUPY === null)(
         '__snapshots__/test_b.ambr': snapshotOf(value),
       });
 
-    it("passes although each part takes the other's snapshots for unused", async () => {
+    it("a split run with syrupy passes although each part takes the other's snapshots for unused", async () => {
       const { split } = await projectWith(1).compare('pytest');
       expect([split.code, split.tests.passed]).toEqual([0, 2]);
     });
 
-    it('updates the snapshots of all files, and deletes none', async () => {
+    it('a split run with syrupy updates the snapshots of all files, and deletes none', async () => {
       const project = projectWith(0);
       const { split } = await project.compare('pytest --snapshot-update');
       expectWhole(split, 'changes __snapshots__/', { passed: 2 });

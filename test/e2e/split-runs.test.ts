@@ -58,7 +58,7 @@ function nodeProject(scripts: Files, more: Files = {}): SplitProject {
 }
 
 describe('the command of a split run', { timeout: SPLIT_MS_MAX }, () => {
-  it('runs once and here, with the steps before and after its runner', async () => {
+  it('the command of a split run runs once and here, with the steps before and after its runner', async () => {
     const project = nodeProject({
       pretest: './hook pre',
       test: 'node --test && ./hook lint',
@@ -85,7 +85,7 @@ describe('the command of a split run', { timeout: SPLIT_MS_MAX }, () => {
     ['node-options in .npmrc', 'npm test', 'node-options=--no-warnings'],
     ['make and a pipe', 'make check | cat', ''],
     ['a tool that drops all variables but the PATH', 'env -i PATH="$PATH" node --test', ''],
-  ])('is split behind %s', async (_, command, npmrc) => {
+  ])('the command of a split run is split behind %s', async (_, command, npmrc) => {
     const scripts = { test: 'node --test', other: 'NODE_OPTIONS=--no-warnings node --test' };
     const project = nodeProject(scripts, { '.npmrc': npmrc, Makefile: 'check:\n\tnode --test\n' });
     const split = await project.split(command);
@@ -93,26 +93,29 @@ describe('the command of a split run', { timeout: SPLIT_MS_MAX }, () => {
   });
 
   it.runIf(thorough)(
-    'fails with its own exit code if a step after the passing tests fails',
+    'the command of a split run fails with its own exit code if a step after the passing tests fails',
     async () => {
       const { split } = await nodeProject({}).compare('node --test && exit 4');
       expect(split).toMatchObject({ code: 4, success: false, tests: { passed: 2, failed: 0 } });
     },
   );
 
-  it.runIf(thorough)('has a runner that one of its tests starts left alone', async () => {
-    const inner = `const { NODE_TEST_CONTEXT, ...env } = process.env;
+  it.runIf(thorough)(
+    'the command of a split run has a runner that one of its tests starts left alone',
+    async () => {
+      const inner = `const { NODE_TEST_CONTEXT, ...env } = process.env;
 require('node:test')('outer', () => void require('node:child_process').execSync('node --test inner.js', { env }));`;
-    const project = nodeProject(
-      {},
-      { 'c.test.js': inner, 'inner.js': "require('node:test')('inner', () => {});" },
-    );
-    expect((await project.split('node --test')).route).toMatch(
-      /^3 files on here and there: 3 passed, 0 failed/,
-    );
-  });
+      const project = nodeProject(
+        {},
+        { 'c.test.js': inner, 'inner.js': "require('node:test')('inner', () => {});" },
+      );
+      expect((await project.split('node --test')).route).toMatch(
+        /^3 files on here and there: 3 passed, 0 failed/,
+      );
+    },
+  );
 
-  it('has simply run if it starts no runner, and one line says so', async () => {
+  it('the command of a split run has simply run if it starts no runner, and one line says so', async () => {
     const { code, stdout, stderr } = await mesh
       .project({})
       .start(['--split', '--', 'echo whole; exit 3']).done;
@@ -121,7 +124,7 @@ require('node:test')('outer', () => void require('node:child_process').execSync(
   });
 
   it.runIf(thorough)(
-    'runs on the node that was named if it names no runner, and is refused for no node',
+    'the command of a split run runs on the node that was named if it names no runner, and is refused for no node',
     async () => {
       const project = mesh.project({});
       expect(await project.split('./hook all', { options: ['--on', 'there'] })).toMatchObject({
@@ -136,7 +139,7 @@ require('node:test')('outer', () => void require('node:child_process').execSync(
 });
 
 describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
-  it('follows the output of the parts, each under its node and failures last', async () => {
+  it('the verdict of a split run follows the output of the parts, each under its node and failures last', async () => {
     const project = ownProject();
     const { code, stdout, stderr } = await project.start(['--split', '--', './test.sh'], {
       FAIL: 'b',
@@ -156,7 +159,7 @@ describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
     expect(UNITS.map((unit) => project.text(`${unit}.snap`))).toEqual(Array(4).fill('new\n'));
   });
 
-  it('is that of a whole run if a part fails without a failed test, until the settings change', async () => {
+  it('the verdict of a split run is that of a whole run if a part fails without a failed test, until the settings change', async () => {
     const project = ownProject();
     const { split } = await project.compare('./test.sh', { env: { PICKY: '1' } });
     expect(split.notices.join()).toMatch(/runs whole: a part on t?here ended with exit 9/);
@@ -173,7 +176,7 @@ describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
     expect(nodesOf(await project.split('./test.sh'))).toEqual(['here', 'there']);
   });
 
-  it('counts no skip of another node, but what that unit does here', async () => {
+  it('the verdict of a split run counts no skip of another node, but what that unit does here', async () => {
     const env = { SKIP: '1', SHOP_API_KEY: 'hush', FAIL: 'all' };
     const { split } = await ownProject().compare('./test.sh', { env, differing: REPORT });
     expect(split).toMatchObject({
@@ -185,7 +188,7 @@ describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
   });
 
   it.runIf(thorough)(
-    'names only the node that ran the suite if it holds a lock, or is known to be short',
+    'the verdict of a split run names only the node that ran the suite if it holds a lock, or is known to be short',
     async () => {
       const project = ownProject();
       const locked = await project.split('./test.sh', { options: ['--lock', 'db'] });
@@ -202,23 +205,26 @@ describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
     },
   );
 
-  it.runIf(thorough)('counts the units of a node that dies, which run elsewhere', async () => {
-    const project = ownProject();
-    project.hold();
-    const running = project.split('./test.sh');
-    await project.untilRunsThere();
-    await mesh.node('there').crash();
-    const run = await running.finally(async () => {
-      project.release();
-      await mesh.node('there').up();
-      await mesh.started.linked();
-    });
-    expect(run).toMatchObject({ code: 0, executed_on: 'here', tests: { passed: 4, failed: 0 } });
-    expect(run.notices.join()).toMatch(/there dropped out, so its \d+ \w+ ran elsewhere/);
-    expect(unitsIn(project.ran.filter((line) => line.endsWith(' here')))).toEqual(UNITS);
-  });
+  it.runIf(thorough)(
+    'the verdict of a split run counts the units of a node that dies, which run elsewhere',
+    async () => {
+      const project = ownProject();
+      project.hold();
+      const running = project.split('./test.sh');
+      await project.untilRunsThere();
+      await mesh.node('there').crash();
+      const run = await running.finally(async () => {
+        project.release();
+        await mesh.node('there').up();
+        await mesh.started.linked();
+      });
+      expect(run).toMatchObject({ code: 0, executed_on: 'here', tests: { passed: 4, failed: 0 } });
+      expect(run.notices.join()).toMatch(/there dropped out, so its \d+ \w+ ran elsewhere/);
+      expect(unitsIn(project.ran.filter((line) => line.endsWith(' here')))).toEqual(UNITS);
+    },
+  );
 
-  it('reaches cluster_bash, and job_output if the call has not waited', async () => {
+  it('the verdict of a split run reaches cluster_bash, and job_output if the call has not waited', async () => {
     const { root } = ownProject();
     const mcp = await McpSession.start(mesh.node('here').home, root);
     onTestFinished(() => mcp.close());
@@ -255,7 +261,7 @@ describe('a split run that is cut short', { timeout: SPLIT_MS_MAX }, () => {
     ['SIGINT', 130],
     ['SIGTERM', 143],
   ] as const)(
-    'ends all parts at %s, and says that it was cancelled and not that it failed',
+    'a split run that is cut short ends all parts at %s, and says that it was cancelled and not that it failed',
     async (signal, code) => {
       const project = ownProject();
       const history = commandHistory(homeAt(mesh.node('here').home), project.root, './test.sh');
@@ -279,7 +285,7 @@ describe('a split run that is cut short', { timeout: SPLIT_MS_MAX }, () => {
   );
 
   it.runIf(thorough)(
-    'does not blame an unknown runner if it is cancelled before its runner starts',
+    'a split run that is cut short does not blame an unknown runner if it is cancelled before its runner starts',
     async () => {
       const project = nodeProject({ pretest: './hook pre && sleep 200', test: 'node --test' });
       const running = project.start(['--split', '--', 'npm test']);
@@ -290,7 +296,7 @@ describe('a split run that is cut short', { timeout: SPLIT_MS_MAX }, () => {
     },
   );
 
-  it.runIf(thorough)('ends all parts at its time limit', async () => {
+  it.runIf(thorough)('a split run that is cut short ends all parts at its time limit', async () => {
     const project = nodeProject({ test: 'node --test' });
     project.hold();
     expect(await project.split('npm test', { options: ['--timeout', '4s'] })).toMatchObject({

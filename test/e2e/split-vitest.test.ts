@@ -109,12 +109,12 @@ async function expectCoverageToBeMerged(project: SplitProject): Promise<void> {
 }
 
 describe('a split suite of vitest', LONG, () => {
-  it('runs each file once, prints one summary, and names a failure with a line that runs it alone', async () => {
+  it('a split suite of vitest runs each file once, prints one summary, and names a failure with a line that runs it alone', async () => {
     await expectFailureToBeNamed(projectOf(SUITE));
   });
 
   it.runIf(thorough)(
-    'merges coverage, judges its thresholds on the whole, and brings snapshots home',
+    'a split suite of vitest merges coverage, judges its thresholds on the whole, and brings snapshots home',
     async () => {
       await expectCoverageToBeMerged(projectOf(HALVES));
       const uncovered = projectOf({
@@ -130,7 +130,7 @@ describe('a split suite of vitest', LONG, () => {
   );
 
   it.runIf(thorough)(
-    'feeds the reporters of the config file once, and ends with the exit code that one sets',
+    'a split suite of vitest feeds the reporters of the config file once, and ends with the exit code that one sets',
     async () => {
       const project = projectOf({
         ...SUITE,
@@ -157,7 +157,7 @@ describe('a split suite of vitest', LONG, () => {
   );
 
   it.runIf(thorough)(
-    'runs a file here again whose test skipped itself elsewhere, and replays only that run',
+    'a split suite of vitest runs a file here again whose test skipped itself elsewhere, and replays only that run',
     async () => {
       // The files do not name the variable, so only their reports show that they need it.
       const test =
@@ -180,39 +180,48 @@ describe('a split suite of vitest', LONG, () => {
     },
   );
 
-  it.runIf(thorough)('runs no file again for the tests that -t skips', async () => {
-    const other = "test('other', () => {});";
-    const project = projectOf({
-      'a.test.js': noting('a') + other,
-      'b.test.js': noting('b') + other,
-    });
-    const split = await project.split('npx vitest -t works');
-    expect(split).toMatchObject({ code: 0, notices: [], tests: { passed: 2, skipped: 2 } });
-    expect([nodesOf(split), namesThatRan(project)]).toEqual([BOTH, ['a', 'b']]);
-  });
-
-  it.runIf(thorough)('counts no file as failed that --bail kept from running', async () => {
-    const test = "test('fails', () => { throw new Error('boom'); });\ntest('next', () => {});";
-    const project = projectOf(
-      Object.fromEntries(['a', 'b', 'c', 'd', 'e', 'f'].map((at) => [`${at}.test.js`, test])),
-    );
-    const split = await project.split('npx vitest run --bail 1 --maxWorkers 1');
-    expect(split).toMatchObject({ code: 1, notices: [], tests: { passed: 0, failed: 2 } });
-    expect(split.tests.failures.map(({ name }) => name)).toEqual(['fails', 'fails']);
-  });
-
-  it.runIf(thorough)('passes with --changed if nothing has changed', async () => {
-    const project = projectOf(SUITE);
-    await project.plain(
-      'git add -A && git -c user.name=t -c user.email=t@example.invalid commit -qm all',
-    );
-    const { split } = await project.compare('npx vitest run --changed');
-    expect(split).toMatchObject({ code: 0, tests: { passed: 0, failed: 0 } });
-    expect(split.notices).toEqual(['the suite runs whole: its runner lists no file']);
-  });
+  it.runIf(thorough)(
+    'a split suite of vitest runs no file again for the tests that -t skips',
+    async () => {
+      const other = "test('other', () => {});";
+      const project = projectOf({
+        'a.test.js': noting('a') + other,
+        'b.test.js': noting('b') + other,
+      });
+      const split = await project.split('npx vitest -t works');
+      expect(split).toMatchObject({ code: 0, notices: [], tests: { passed: 2, skipped: 2 } });
+      expect([nodesOf(split), namesThatRan(project)]).toEqual([BOTH, ['a', 'b']]);
+    },
+  );
 
   it.runIf(thorough)(
-    'runs a file in each of its projects, and names the project of a failure',
+    'a split suite of vitest counts no file as failed that --bail kept from running',
+    async () => {
+      const test = "test('fails', () => { throw new Error('boom'); });\ntest('next', () => {});";
+      const project = projectOf(
+        Object.fromEntries(['a', 'b', 'c', 'd', 'e', 'f'].map((at) => [`${at}.test.js`, test])),
+      );
+      const split = await project.split('npx vitest run --bail 1 --maxWorkers 1');
+      expect(split).toMatchObject({ code: 1, notices: [], tests: { passed: 0, failed: 2 } });
+      expect(split.tests.failures.map(({ name }) => name)).toEqual(['fails', 'fails']);
+    },
+  );
+
+  it.runIf(thorough)(
+    'a split suite of vitest passes with --changed if nothing has changed',
+    async () => {
+      const project = projectOf(SUITE);
+      await project.plain(
+        'git add -A && git -c user.name=t -c user.email=t@example.invalid commit -qm all',
+      );
+      const { split } = await project.compare('npx vitest run --changed');
+      expect(split).toMatchObject({ code: 0, tests: { passed: 0, failed: 0 } });
+      expect(split.notices).toEqual(['the suite runs whole: its runner lists no file']);
+    },
+  );
+
+  it.runIf(thorough)(
+    'a split suite of vitest runs a file in each of its projects, and names the project of a failure',
     async () => {
       const inProject = (name: string) => ({
         test: { name, globals: true, env: { PROJECT: name } },
@@ -238,7 +247,7 @@ describe('a split suite of vitest', LONG, () => {
   );
 
   it.runIf(thorough)(
-    'runs whole if a test throws after its end, and keeps files together that may not overlap',
+    'a split suite of vitest runs whole if a test throws after its end, and keeps files together that may not overlap',
     async () => {
       const late =
         "test('t', async () => { Promise.reject(new Error('late')); await new Promise(setImmediate); });";
@@ -255,7 +264,7 @@ describe('a split suite of vitest', LONG, () => {
   );
 
   it.runIf(thorough && PNPM !== null).each(['npm test --workspaces', 'pnpm -r test'])(
-    'sums up the suites of a monorepo behind `%s` in one last line',
+    'a split suite of vitest sums up the suites of a monorepo behind `%s` in one last line',
     async (command) => {
       const packageOf = (name: string): Files => ({
         [`packages/${name}/package.json`]: JSON.stringify({
@@ -285,10 +294,11 @@ describe('a split suite of vitest', LONG, () => {
 describe.runIf(thorough && !lacksVitest(2))('a split suite of vitest 2', LONG, () => {
   const vitest = installedVitest(2);
 
-  it('names a failure with a line that runs it alone', () =>
+  it('a split suite of vitest 2 names a failure with a line that runs it alone', () =>
     expectFailureToBeNamed(projectOf(SUITE, { vitest })));
 
-  it('merges coverage', () => expectCoverageToBeMerged(projectOf(HALVES, { vitest })));
+  it('a split suite of vitest 2 merges coverage', () =>
+    expectCoverageToBeMerged(projectOf(HALVES, { vitest })));
 });
 
 describe.runIf(NEWEST_NODE !== null && !lacksVitest(5))('a split suite of vitest 5', LONG, () => {
@@ -301,9 +311,9 @@ describe.runIf(NEWEST_NODE !== null && !lacksVitest(5))('a split suite of vitest
   };
   const ignoring = { '.gitignore': 'coverage\nnode_modules/.*\n!node_modules/.bin\n' };
 
-  it('names a failure with a line that runs it alone, and its caches cause no conflict', () =>
+  it('a split suite of vitest 5 names a failure with a line that runs it alone, and its caches cause no conflict', () =>
     expectFailureToBeNamed(projectOf({ ...SUITE, ...ignoring }, newest)));
 
-  it('merges coverage', () =>
+  it('a split suite of vitest 5 merges coverage', () =>
     expectCoverageToBeMerged(projectOf({ ...HALVES, ...ignoring }, newest)));
 });

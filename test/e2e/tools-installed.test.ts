@@ -91,7 +91,7 @@ function installed(
 }
 
 describe.runIf(thorough)('node_modules', () => {
-  it('goes as it is, follows patches and removals here, and brings home what a generator writes', async () => {
+  it('node_modules goes as it is, follows patches and removals here, and brings home what a generator writes', async () => {
     const root = installed('npm', 'npm install', {
       '.npmrc': '//registry.invalid/:_authToken=${NPM_TOKEN}\naudit=false\noffline=true\n',
     });
@@ -116,7 +116,7 @@ describe.runIf(thorough)('node_modules', () => {
     expect((await run(root, 'ls')).stdout).not.toContain('node_modules');
   });
 
-  it('is whole without a lockfile, whatever its files are called, and keeps what a person put at its top', async () => {
+  it('node_modules is whole without a lockfile, whatever its files are called, and keeps what a person put at its top', async () => {
     const inside = [
       '.env',
       'test/key.pem',
@@ -141,7 +141,7 @@ describe.runIf(thorough)('node_modules', () => {
     );
   });
 
-  it('comes home from an install there as one change, and `undo` brings back what that removed', async () => {
+  it('node_modules comes home from an install there as one change, and `undo` brings back what that removed', async () => {
     const root = project('many', { 'a.js': '' });
     const made = await run(
       root,
@@ -155,7 +155,7 @@ describe.runIf(thorough)('node_modules', () => {
     expect(readFileSync(join(root, 'node_modules/a/7'), 'utf8')).toBe('mine\n');
   });
 
-  it('keeps a command here while a package is linked, and a named node has no other in its place', async () => {
+  it('node_modules keeps a command here while a package is linked, and a named node has no other in its place', async () => {
     const root = installed('link', 'npm install');
     await run(root, 'true');
     here(
@@ -176,7 +176,7 @@ describe.runIf(thorough)('node_modules', () => {
     });
   });
 
-  it('is made by the recipe for another C library only while it holds machine code, and the two never mix', async () => {
+  it('node_modules is made by the recipe for another C library only while it holds machine code, and the two never mix', async () => {
     const root = installed('native', 'npm install', {}, 'dep.tgz');
     expect(prepared(await run(root, PRINTS, 'musl'))).toEqual([]);
     writeTree(root, { 'node_modules/dep/addon.node': ELF });
@@ -195,7 +195,7 @@ describe.runIf(thorough)('node_modules', () => {
   });
 
   it.skipIf(pnpm === null)(
-    'of a pnpm workspace goes with its links, and no round writes into the store',
+    'node_modules of a pnpm workspace goes with its links, and no round writes into the store',
     async () => {
       const root = installed(
         'pnpm',
@@ -242,7 +242,7 @@ describe.runIf(thorough)('node_modules', () => {
 describe.skipIf(!thorough || python === null)('a virtual environment', () => {
   const SITE = 'echo .venv/lib/*/site-packages';
 
-  it('goes with what was installed by hand, unless Python imports from another folder', async () => {
+  it('a virtual environment goes with what was installed by hand, unless Python imports from another folder', async () => {
     const root = project('venv', {
       '.gitignore': '.venv\n',
       'src/own.py': 'WORD = "own"\n',
@@ -265,7 +265,7 @@ describe.skipIf(!thorough || python === null)('a virtual environment', () => {
     ]);
   });
 
-  it('stays on the node where a command made it, and a notice says so once', async () => {
+  it('a virtual environment stays on the node where a command made it, and a notice says so once', async () => {
     const root = project('made', { '.gitignore': '.venv\n' });
     const made = await run(root, 'python3 -m venv --without-pip .venv');
     expect(made.notices).toEqual([expect.stringContaining('.venv is installed only on peer')]);
@@ -273,7 +273,7 @@ describe.skipIf(!thorough || python === null)('a virtual environment', () => {
     expect(existsSync(join(root, '.venv'))).toBe(false);
   });
 
-  it('is not sent to a node that lacks its interpreter', async () => {
+  it('a virtual environment is not sent to a node that lacks its interpreter', async () => {
     const root = project('interpreter', { '.gitignore': '.venv\n' });
     const real = realpathSync(here(root, 'python3 -c "import sys; print(sys.executable)"').trim());
     here(
@@ -290,7 +290,7 @@ describe.skipIf(!thorough || python === null)('a virtual environment', () => {
   });
 
   it.skipIf(uv === null)(
-    'of uv has its extras, and is built again only if it would be here',
+    'a virtual environment of uv has its extras, and is built again only if it would be here',
     async () => {
       const root = project('uv', {
         'pyproject.toml': `[project]

@@ -86,7 +86,7 @@ const CRATE = {
 const FLAGS = { '.cargo/config.toml': '[build]\nrustflags = ["--cfg", "flag"]\n' };
 
 it.skipIf(!thorough || cargo === null)(
-  'keeps cargo with the rustflags above its project, also behind make',
+  'routing keeps cargo with the rustflags above its project, also behind make',
   async () => {
     const cwd = project({
       ...CRATE,
@@ -102,7 +102,7 @@ it.skipIf(!thorough || cargo === null)(
 );
 
 it.skipIf(!thorough || cargo === null)(
-  "lets cargo go only to a node with the user's rustflags",
+  "routing lets cargo go only to a node with the user's rustflags",
   async () => {
     const cwd = project(CRATE);
     const reason = 'has other settings than yours in ~/.cargo/config.toml (build.rustflags)';
@@ -122,7 +122,7 @@ it.skipIf(!thorough || cargo === null)(
 );
 
 it.skipIf(!thorough || go === null)(
-  'keeps go with what `go env -w` has set, and with a go.work above',
+  'routing keeps go with what `go env -w` has set, and with a go.work above',
   async () => {
     const cwd = project({ 'app/go.mod': 'module a\n' });
     shell(cwd, 'go env -w GOPROXY=off');
@@ -142,7 +142,7 @@ it.skipIf(!thorough || go === null)(
 );
 
 it.runIf(thorough)(
-  'lets npm go only to a node with the settings that may change its result',
+  'routing lets npm go only to a node with the settings that may change its result',
   async () => {
     const scripts = { pretest: 'echo pre > ran', test: 'cat ran || echo alone' };
     const cwd = project({ 'app/package.json': JSON.stringify({ scripts }) });
@@ -177,7 +177,7 @@ it.each(
     ],
     1,
   ),
-)('compares for `%s` the file ~/%s', async (line, file, text, reason) => {
+)('routing compares for `%s` the file ~/%s', async (line, file, text, reason) => {
   writeTree(homes.here, { [file]: text });
   const cwd = project({ 'app/Makefile': 'wheel:\n\tpython3 -m pip wheel .\n' });
   const explained = await mesh.node('here').run(['explain', '--', line], { cwd, env: envHere() });
@@ -185,7 +185,7 @@ it.each(
 });
 
 it.skipIf(!thorough || mvn === null)(
-  'keeps Maven with a snapshot that is installed here',
+  'routing keeps Maven with a snapshot that is installed here',
   async () => {
     const named =
       '<groupId>org.x</groupId><artifactId>up</artifactId><version>1-SNAPSHOT</version>';
@@ -204,7 +204,7 @@ it.skipIf(!thorough || mvn === null)(
 );
 
 it.skipIf(!thorough || lfs === null)(
-  'keeps a checkout of git-lfs here, and loses no file to a node that tries one',
+  'routing keeps a checkout of git-lfs here, and loses no file to a node that tries one',
   async () => {
     const old = 'git checkout HEAD~1 -- a.bin';
     const cwd = project({ 'app/Makefile': `old:\n\t${old}\n` });
@@ -230,16 +230,19 @@ it.skipIf(!thorough || lfs === null)(
   },
 );
 
-it.runIf(thorough)('keeps a command with a git dependency by ssh where the agent is', async () => {
-  const manifest = {
-    scripts: { test: 'echo ok' },
-    dependencies: { x: 'git+ssh://git@example.test/x.git' },
-  };
-  const cwd = project({ 'app/package.json': JSON.stringify(manifest) });
-  const agent = { SSH_AUTH_SOCK: join(homes.here, 'agent') };
-  expect(await run(cwd, 'npm test', [], agent)).toMatchObject(ranOn('here', 'ok', 'ssh agent'));
-  expect((await run(cwd, 'npm test', ON_PEER, agent)).notices).toEqual(noticeWith('ssh agent'));
-});
+it.runIf(thorough)(
+  'routing keeps a command with a git dependency by ssh where the agent is',
+  async () => {
+    const manifest = {
+      scripts: { test: 'echo ok' },
+      dependencies: { x: 'git+ssh://git@example.test/x.git' },
+    };
+    const cwd = project({ 'app/package.json': JSON.stringify(manifest) });
+    const agent = { SSH_AUTH_SOCK: join(homes.here, 'agent') };
+    expect(await run(cwd, 'npm test', [], agent)).toMatchObject(ranOn('here', 'ok', 'ssh agent'));
+    expect((await run(cwd, 'npm test', ON_PEER, agent)).notices).toEqual(noticeWith('ssh agent'));
+  },
+);
 
 /**
  * Plays a version that a manager has installed: a program that tells its version and its home.
@@ -261,7 +264,7 @@ async function whenOffered(name: string): Promise<void> {
   await until(name, async () => (await status()).includes(`"tool:${name}"`));
 }
 
-it('gives a command the Node.js that fits from the nvm of its node, and else says so', async () => {
+it('routing gives a command the Node.js that fits from the nvm of its node, and else says so', async () => {
   const cwd = project({ 'app/.nvmrc': '98\n', 'app/Makefile': 'all:\n\t@node -v\n' });
   const nvm = (node: 'here' | 'peer', version: string): string =>
     install(node, `.nvm/versions/node/v${version}/bin/node`, version);
@@ -292,7 +295,7 @@ it('gives a command the Node.js that fits from the nvm of its node, and else say
   expect(await run(project({}), 'node -v')).toMatchObject(ranOn('peer', process.version));
 });
 
-it('lets a node run a command with the version that this machine has, although the project pins a third', async () => {
+it('routing lets a node run a command with the version that this machine has, although the project pins a third', async () => {
   const cwd = project({ 'app/.nvmrc': '95\n' });
   expect(await run(cwd, 'node -v')).toMatchObject({
     ...ranOn('peer', process.version),
@@ -319,13 +322,16 @@ const MANAGED = [
   ['rustc', '.rustup/toolchains/beta-x86_64-unknown-linux-gnu/bin', '1.998.0', 'rustc', {}],
 ] as const;
 
-it.runIf(thorough)('does the same with pyenv, mise, asdf and rustup', async () => {
-  for (const [tool, path, version] of MANAGED) install('peer', `${path}/${tool}`, version);
-  for (const [tool, , version, family, files] of MANAGED) {
-    await whenOffered(`${family}@${version}`);
-    const env = { PATH: `${install('here', `${version}/${tool}`, version)}:${PATH}` };
-    expect(await run(project(files), `${tool} -V`, [], env)).toMatchObject(
-      ranOn('peer', `v${version} of peer`),
-    );
-  }
-});
+it.runIf(thorough)(
+  'the versions of pyenv, mise, asdf and rustup are chosen as those of nvm are',
+  async () => {
+    for (const [tool, path, version] of MANAGED) install('peer', `${path}/${tool}`, version);
+    for (const [tool, , version, family, files] of MANAGED) {
+      await whenOffered(`${family}@${version}`);
+      const env = { PATH: `${install('here', `${version}/${tool}`, version)}:${PATH}` };
+      expect(await run(project(files), `${tool} -V`, [], env)).toMatchObject(
+        ranOn('peer', `v${version} of peer`),
+      );
+    }
+  },
+);

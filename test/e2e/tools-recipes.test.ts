@@ -104,7 +104,7 @@ const ofNode = (manifest: object, settings = ''): Env => ({
 
 describe('npm', () => {
   it.runIf(thorough)(
-    'installs again with a patch that was edited and applied here, and not before',
+    'the recipe for npm installs again with a patch that was edited and applied here, and not before',
     async () => {
       const scripts = { postinstall: 'cp patches/dep.patch node_modules/dep/index.js' };
       const files = {
@@ -121,7 +121,7 @@ describe('npm', () => {
   );
 
   it.runIf(thorough)(
-    'keeps commands here that would miss what was generated here, and installs only once for that',
+    'the recipe for npm keeps commands here that would miss what was generated here, and installs only once for that',
     async () => {
       const log = join(scratch, 'installs');
       const scripts = { postinstall: `echo "$HOME" >> ${log}` };
@@ -156,7 +156,7 @@ describe('npm', () => {
   );
 
   it.runIf(thorough)(
-    'says how versions and links differ, and takes packages of one platform for no difference',
+    'the recipe for npm says how versions and links differ, and takes packages of one platform for no difference',
     async () => {
       const manifest = { dependencies: { dep: '*' }, optionalDependencies: { 'for-aix': '1' } };
       const files = {
@@ -178,7 +178,7 @@ describe('npm', () => {
     },
   );
 
-  it('brings nothing home that an install writes over sources, and the command finds these as they are here', async () => {
+  it('the recipe for npm brings nothing home that an install writes over sources, and the command finds these as they are here', async () => {
     const manifest = {
       dependencies: { dep: '1' },
       scripts: { postinstall: 'echo made > a.txt; rm -f b.txt; sleep 1' },
@@ -202,7 +202,7 @@ describe('npm', () => {
   });
 
   it.runIf(thorough)(
-    'names the variable that a failed install did not get, and works with it',
+    'the recipe for npm names the variable that a failed install did not get, and works with it',
     async () => {
       const settings = `${registry.url.slice('http:'.length)}:_authToken=\${DEPLOY_KEY}\n`;
       const env = { DEPLOY_KEY: REGISTRY_TOKEN, ANOTHER_SECRET: 'not for npm' };
@@ -233,7 +233,7 @@ describe.skipIf(!thorough || npm12 === null)('install scripts', () => {
     return answer.stdout;
   };
 
-  it('that ran here also run under npm 12, and others do not', async () => {
+  it('install scripts that ran here also run under npm 12, and others do not', async () => {
     const root = await project('scripts', ofNode({ dependencies }), 'npm install --ignore-scripts');
     expect(await builtOn(root, 'strict')).toBe('');
     await here(root, 'npm rebuild');
@@ -242,7 +242,7 @@ describe.skipIf(!thorough || npm12 === null)('install scripts', () => {
     );
   });
 
-  it('that npm 12 skipped here do not run under an older npm', async () => {
+  it('install scripts that npm 12 skipped here do not run under an older npm', async () => {
     const manifest = {
       dependencies,
       allowScripts: { native: true },
@@ -261,7 +261,7 @@ describe.skipIf(!thorough || npm12 === null)('install scripts', () => {
 });
 
 describe.skipIf(!thorough || pnpm === null)('pnpm', () => {
-  it('has the scripts that ran here, and the new files of a file: package', async () => {
+  it('an install by pnpm has the scripts that ran here, and the new files of a file: package', async () => {
     const files = {
       ...ofNode({ dependencies: { native: '1', own: 'file:./own' } }),
       'own/package.json': '{"name":"own","version":"1.0.0"}',
@@ -284,9 +284,11 @@ describe('Python', () => {
     );
   const LIST = 'echo .venv/lib/*/site-packages/[a-z]*.py | xargs -n1 basename | xargs';
 
-  it.skipIf(uv === null)('has the extras and groups of uv that are installed here', async () => {
-    withWheels('uv', ['fast 1', 'lint 1', 'checks 1', 'adhoc 1', 'windows 1']);
-    const toml = `[project]
+  it.skipIf(uv === null)(
+    'a prepared environment of Python has the extras and groups of uv that are installed here',
+    async () => {
+      withWheels('uv', ['fast 1', 'lint 1', 'checks 1', 'adhoc 1', 'windows 1']);
+      const toml = `[project]
 name = "app"
 version = "1"
 requires-python = ">=3.8"
@@ -299,23 +301,27 @@ lint = ["lint"]
 no-index = true
 find-links = ["wheels"]
 `;
-    const root = await project('uv', { 'pyproject.toml': toml }, 'uv sync --all-extras');
-    expect(await run(root, LIST)).toMatchObject(there('checks.py fast.py\n'));
-    await here(root, 'uv sync --only-group lint');
-    expect(await run(root, LIST)).toMatchObject(there('lint.py\n'));
-    await here(root, 'uv sync --all-extras && uv pip install windows');
-    expect(await run(root, LIST)).toMatchObject(there('checks.py fast.py\n'));
-    await here(root, 'uv pip install adhoc');
-    const route = expect.stringContaining('adhoc 1 is missing there');
-    expect(await run(root, 'perl -e 0')).toMatchObject({ executed_on: 'origin', route });
-  });
+      const root = await project('uv', { 'pyproject.toml': toml }, 'uv sync --all-extras');
+      expect(await run(root, LIST)).toMatchObject(there('checks.py fast.py\n'));
+      await here(root, 'uv sync --only-group lint');
+      expect(await run(root, LIST)).toMatchObject(there('lint.py\n'));
+      await here(root, 'uv sync --all-extras && uv pip install windows');
+      expect(await run(root, LIST)).toMatchObject(there('checks.py fast.py\n'));
+      await here(root, 'uv pip install adhoc');
+      const route = expect.stringContaining('adhoc 1 is missing there');
+      expect(await run(root, 'perl -e 0')).toMatchObject({ executed_on: 'origin', route });
+    },
+  );
 
-  it.runIf(thorough)('has the versions here of requirements that are not pinned', async () => {
-    withWheels('pip', ['loose 1', 'loose 2']);
-    const env = { PIP_NO_INDEX: '1', PIP_FIND_LINKS: 'wheels' };
-    const install = 'python3 -m venv .venv && .venv/bin/pip install loose==1';
-    const root = await project('pip', { 'requirements.txt': 'loose\n' }, install, env);
-    const line = '.venv/bin/python -c "import loose; print(loose.version)"';
-    expect(await run(root, line, ANYWHERE, env)).toMatchObject(there('1\n'));
-  });
+  it.runIf(thorough)(
+    'a prepared environment of Python has the versions here of requirements that are not pinned',
+    async () => {
+      withWheels('pip', ['loose 1', 'loose 2']);
+      const env = { PIP_NO_INDEX: '1', PIP_FIND_LINKS: 'wheels' };
+      const install = 'python3 -m venv .venv && .venv/bin/pip install loose==1';
+      const root = await project('pip', { 'requirements.txt': 'loose\n' }, install, env);
+      const line = '.venv/bin/python -c "import loose; print(loose.version)"';
+      expect(await run(root, line, ANYWHERE, env)).toMatchObject(there('1\n'));
+    },
+  );
 });

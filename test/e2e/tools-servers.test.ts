@@ -115,7 +115,7 @@ describe.skipIf(!thorough || sccache === null)('sccache', () => {
   const SERVER = `for one in /proc/[0-9]*; do
     if [ $one/ns/mnt -ef /proc/$$/ns/mnt ] && grep -qx sccache $one/comm; then echo \${one##*/}; fi; done`;
 
-  it("builds the submitter's file, and leaves the owner's server and checkout alone", async () => {
+  it("sccache builds the submitter's file, and leaves the owner's server and checkout alone", async () => {
     const root = project(sources('submitted'), 'both');
     writeTree(join(checkouts, 'both'), { ...sources('owned'), 'a.o': 'old' });
     ownerRuns('sccache --start-server');
@@ -127,7 +127,7 @@ describe.skipIf(!thorough || sccache === null)('sccache', () => {
     expect(ownerRuns('sccache --show-stats')).toMatch(/^Compile requests +0$/m);
   });
 
-  it('builds two projects at once', async () => {
+  it('sccache builds two projects at once', async () => {
     const roots = ['first', 'second'].map((word) => project(sources(word)));
     await Promise.all(roots.map((root) => said(root, 'make')));
     expect(roots.map((root) => /first|second/.exec(textOf(root, 'a.o'))?.[0])).toEqual([
@@ -136,14 +136,14 @@ describe.skipIf(!thorough || sccache === null)('sccache', () => {
     ]);
   });
 
-  it('is one server for compilers that start at once', async () => {
+  it('sccache is one server for compilers that start at once', async () => {
     const root = project(sources('many'));
     const line =
       'for n in 1 2 3 4 5 6 7 8; do sccache gcc -c a.c -o $n.o & done; wait; sccache --show-stats';
     expect(await said(root, line)).toMatch(/^Compile requests +8$/m);
   });
 
-  it('lives on between commands, also past a time limit, and ends with the tree', async () => {
+  it('sccache lives on between commands, also past a time limit, and ends with the tree', async () => {
     const root = project(sources('kept'));
     const first = await run(root, `make -s; ${SERVER}`);
     expect(first.notices.join()).not.toContain('left');
@@ -158,7 +158,7 @@ describe.skipIf(!thorough || sccache === null)('sccache', () => {
 });
 
 it.runIf(thorough)(
-  'keeps other tools from servers outside, unless the submitter says otherwise',
+  'a node keeps other tools from servers outside, unless the submitter says otherwise',
   async () => {
     const root = project({
       Makefile:
@@ -180,7 +180,7 @@ it.runIf(thorough).each(
     1,
   ),
 )(
-  'turns the daemon of turbo %s off only if it has one, since it would warn of that',
+  'a node turns the daemon of turbo %s off only if it has one, since it would warn of that',
   async (version, value) => {
     const root = project({ 'node_modules/turbo/package.json': JSON.stringify({ version }) });
     expect(
@@ -190,7 +190,7 @@ it.runIf(thorough).each(
 );
 
 it.runIf(thorough)(
-  "gives no notice of a view's variables to a command that is submitted in it",
+  "a node gives no notice of a view's variables to a command that is submitted in it",
   async () => {
     const ran = await run(project({}), `node ${CLI} run --on here -- true`);
     expect([ran.return_code, ran.stderr]).toEqual([0, expect.not.stringContaining('variables')]);
@@ -222,7 +222,7 @@ describe.runIf(thorough)('a container', () => {
     ],
     ['docker compose up', { 'compose.yaml': compose('.:/src') }],
     ['SRC=$PWD docker-compose -f "$PWD/ci/a.yaml" run a', { 'ci/a.yaml': compose('${SRC}:/src') }],
-  ])('sees the project, and what it writes comes home: %s', async (line, files) => {
+  ])('a container sees the project, and what it writes comes home: %s', async (line, files) => {
     const root = project(
       files,
       `with blank ${(projects += 1)}`.replace(/ /g, line === 'make' ? '-' : ' '),
@@ -231,7 +231,7 @@ describe.runIf(thorough)('a container', () => {
     expect(textOf(root, 'out.txt')).toBe('mine\n');
   });
 
-  it('is not started from a compose file that spells out the path, which would be the checkout of the owner', async () => {
+  it('a container is not started from a compose file that spells out the path, which would be the checkout of the owner', async () => {
     const root = project({});
     writeTree(root, {
       'compose.yaml': compose(`${root}:/src`).replace('"volumes"', '\n"volumes"'),
@@ -243,14 +243,14 @@ describe.runIf(thorough)('a container', () => {
     ]);
   });
 
-  it("has the project's own path where the command gives it that", async () => {
+  it("a container has the project's own path where the command gives it that", async () => {
     const root = project({});
     const line =
       'pwd; docker run -v "$PWD:$PWD" -w "$PWD" -e "AT=$PWD" alpine sh -c "pwd; echo \\$AT; cat $PWD/in.txt"';
     expect(await said(root, line)).toBe(`${root}\n${root}\n${root}\nmine\n`);
   });
 
-  it('sees a project that was entered through a link, and no folder that only begins like it', async () => {
+  it('a container sees a project that was entered through a link, and no folder that only begins like it', async () => {
     const root = project({});
     const link = join(mesh.folder('links'), 'way');
     symlinkSync(root, link);
@@ -270,22 +270,25 @@ describe.runIf(thorough)('a program that needs other accounts', () => {
     ['make ENGINE=podman', { Makefile: MAKEFILE }],
     ['make', { Makefile: MAKEFILE.replace('env', '$(shell command -v podman || echo docker)') }],
     ['npm run -s it', { 'package.json': '{"scripts":{"it":"sh a.sh"}}', 'a.sh': `sudo ${COPY}` }],
-  ])('runs without the view, and a notice says so: %s', async (line, files) => {
-    const root = project(files);
-    const ran = await run(root, line);
-    expect([ran.return_code, ran.notices.join()]).toEqual([
-      0,
-      expect.stringContaining('does not work in the view'),
-    ]);
-    expect(textOf(root, 'out.txt')).toBe('mine\n');
-  });
+  ])(
+    'a program that needs other accounts runs without the view, and a notice says so: %s',
+    async (line, files) => {
+      const root = project(files);
+      const ran = await run(root, line);
+      expect([ran.return_code, ran.notices.join()]).toEqual([
+        0,
+        expect.stringContaining('does not work in the view'),
+      ]);
+      expect(textOf(root, 'out.txt')).toBe('mine\n');
+    },
+  );
 
-  it('does not take the view from other goals of its makefile', async () => {
+  it('a program that needs other accounts does not take the view from other goals of its makefile', async () => {
     const root = project({ Makefile: MAKEFILE });
     expect(await said(root, 'make', [])).toBe(`${root}\n`);
   });
 
-  it('is explained where nothing told of it, with a remedy that works', async () => {
+  it('a program that needs other accounts is explained where nothing told of it, with a remedy that works', async () => {
     const root = project({ 'a.js': `require('child_process').execSync('sudo ${COPY}')` });
     expect(await run(root, 'node a.js')).toMatchObject({
       return_code: 1,
@@ -300,7 +303,7 @@ describe.runIf(thorough)('a program that needs other accounts', () => {
 });
 
 it.runIf(thorough)(
-  'ends a server with the node, but keeps it for a command that outlives the daemon',
+  'meshwork ends a server with the node, but keeps it for a command that outlives the daemon',
   async () => {
     const root = project({});
     // Like a real client, this waits for its server. One that is not yet a server when the command

@@ -84,7 +84,7 @@ describe('the server', () => {
         .end(body);
     });
 
-  it('lets the address in once, and needs cookie and key from then on', async () => {
+  it('the server of the page lets the address in once, and needs cookie and key from then on', async () => {
     const address = await serve(desk);
     const { origin, port, hostname } = new URL(address);
     expect(hostname).toBe('127.0.0.1');
@@ -119,7 +119,7 @@ describe('the server', () => {
     ]);
   });
 
-  it('gives the browser the address in a file that no other account reads, and removes that after its use', async () => {
+  it('the server of the page gives the browser the address in a file that no other account reads, and removes that after its use', async () => {
     const told = join(mesh.root, 'browser.args');
     const BROWSER = writeScript(
       join(mesh.root, 'browser'),
@@ -142,7 +142,7 @@ describe('the server', () => {
   });
 
   it.skipIf(!thorough || lacks('firefox-esr'))(
-    'lets Firefox reload the page to which that file has led it',
+    'the server of the page lets Firefox reload the page to which that file has led it',
     async () => {
       const told = join(mesh.root, 'firefox.args');
       const BROWSER = writeScript(
@@ -160,7 +160,7 @@ describe('the server', () => {
     },
   );
 
-  it('has a page of less than 150 KB, compressed', () => {
+  it('the server of the page has a page of less than 150 KB, compressed', () => {
     const files = ['page.js', 'page.css', 'icon.svg'].map((name) =>
       readFileSync(join(dirname(CLI), 'web', name)),
     );
@@ -214,7 +214,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   }
 
   it.runIf(thorough)(
-    'shows each machine with its load and jobs, and what waits behind what',
+    'the page shows each machine with its load and jobs, and what waits behind what',
     async () => {
       await reads(card('desk')).toMatch(
         /^desk idle this machine · .* Processor 1 % Memory 10 % Slots 0 of 4$/,
@@ -240,42 +240,45 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     },
   );
 
-  it.runIf(thorough)('shows output as it comes, in its colours, and runs a job again', async () => {
-    const gate = join(mesh.root, 'gate');
-    const first = await begin(
-      'laptop',
-      `printf '\\033[32mgreen\\033[0m 1%%\\rat 100%% \\033[31mred\\n'; until [ -e ${gate} ]; do sleep 0.1; done; echo last; exit 3`,
-    );
-    await show('printf');
-    const output = job().getByLabel('Output');
-    await reads(output).toBe('at 100% red ');
-    expect(await output.getByText('red').getAttribute('style')).toContain('187, 0, 0');
-    writeFileSync(gate, '');
-    await reads(output).toBe('at 100% red last ');
-    await reads(job()).toMatch(
-      /failed: exit 3.* Project \S+shop Asked by a terminal.* at desk.* Machine laptop Why there .*named.* Where its time went .*running/,
-    );
-    await press('Run again…');
-    await reads(job().locator('.question')).toMatch(
-      /exit 3 This runs in the background, in \S+shop .* on laptop\./,
-    );
-    const seenOther = (route: Route) =>
-      route.continue({ postData: { ...route.request().postDataJSON(), seen: '' } });
-    await page.route('**/api/act', seenOther, { times: 1 });
-    await press('Run it');
-    await reads(job()).toContain('is not what this page shows');
-    await press('Run again…');
-    await press('Run it');
-    await reads(job()).toMatch(
-      new RegExp(`failed: exit 3.* Asked by this page.* Machine laptop .* Job (?!${first})`),
-    );
-    await reads(page.locator('.failures')).toMatch(
-      /^1 job failed in the last hour Dismiss ✕ printf.* exit 3 on laptop/,
-    );
-  });
+  it.runIf(thorough)(
+    'the page shows output as it comes, in its colours, and runs a job again',
+    async () => {
+      const gate = join(mesh.root, 'gate');
+      const first = await begin(
+        'laptop',
+        `printf '\\033[32mgreen\\033[0m 1%%\\rat 100%% \\033[31mred\\n'; until [ -e ${gate} ]; do sleep 0.1; done; echo last; exit 3`,
+      );
+      await show('printf');
+      const output = job().getByLabel('Output');
+      await reads(output).toBe('at 100% red ');
+      expect(await output.getByText('red').getAttribute('style')).toContain('187, 0, 0');
+      writeFileSync(gate, '');
+      await reads(output).toBe('at 100% red last ');
+      await reads(job()).toMatch(
+        /failed: exit 3.* Project \S+shop Asked by a terminal.* at desk.* Machine laptop Why there .*named.* Where its time went .*running/,
+      );
+      await press('Run again…');
+      await reads(job().locator('.question')).toMatch(
+        /exit 3 This runs in the background, in \S+shop .* on laptop\./,
+      );
+      const seenOther = (route: Route) =>
+        route.continue({ postData: { ...route.request().postDataJSON(), seen: '' } });
+      await page.route('**/api/act', seenOther, { times: 1 });
+      await press('Run it');
+      await reads(job()).toContain('is not what this page shows');
+      await press('Run again…');
+      await press('Run it');
+      await reads(job()).toMatch(
+        new RegExp(`failed: exit 3.* Asked by this page.* Machine laptop .* Job (?!${first})`),
+      );
+      await reads(page.locator('.failures')).toMatch(
+        /^1 job failed in the last hour Dismiss ✕ printf.* exit 3 on laptop/,
+      );
+    },
+  );
 
   it.runIf(thorough)(
-    'does not offer to run a job again whose options or input it does not know',
+    'the page does not offer to run a job again whose options or input it does not know',
     async () => {
       await run('laptop', 'echo own variable', '--env', 'DRY=1');
       await desk.run(['run', '--on', 'laptop', '--', 'cat # fed'], { cwd, input: 'x' });
@@ -289,7 +292,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   );
 
   it.runIf(thorough)(
-    'still knows that a job had input after its daemon and its client were killed',
+    'the page still knows that a job had input after its daemon and its client were killed',
     async () => {
       const line = 'cat; sleep 603';
       const fed = desk.start(['run', '--on', 'laptop', '--', line], { cwd, input: 'fed' });
@@ -309,7 +312,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   );
 
   it.runIf(thorough)(
-    'shows what a job changed and what is held back, and applies and undoes that',
+    'the page shows what a job changed and what is held back, and applies and undoes that',
     async () => {
       const read = (name: string) =>
         existsSync(join(cwd, name)) && readFileSync(join(cwd, name), 'utf8');
@@ -334,20 +337,23 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     },
   );
 
-  it.runIf(thorough)('keeps a light command of an agent here when it is run again', async () => {
-    const mcp = await McpSession.start(desk.home, cwd);
-    await mcp.call('cluster_bash', { command: 'echo light' }).finally(() => mcp.close());
-    await show('echo light');
-    const why = () => job().locator('dt:text("Why there") + dd').innerText();
-    const first = await why();
-    await press('Run again…');
-    await press('Run it');
-    await reads(job()).toMatch(/succeeded.* Asked by this page/);
-    expect(await why()).toBe(first);
-  });
+  it.runIf(thorough)(
+    'the page keeps a light command of an agent here when it is run again',
+    async () => {
+      const mcp = await McpSession.start(desk.home, cwd);
+      await mcp.call('cluster_bash', { command: 'echo light' }).finally(() => mcp.close());
+      await show('echo light');
+      const why = () => job().locator('dt:text("Why there") + dd').innerText();
+      const first = await why();
+      await press('Run again…');
+      await press('Run it');
+      await reads(job()).toMatch(/succeeded.* Asked by this page/);
+      expect(await why()).toBe(first);
+    },
+  );
 
   it.runIf(thorough)(
-    'gives the focus back after a job, goes back and forward, and says what is wrong with an id',
+    'the page gives the focus back after a job, goes back and forward, and says what is wrong with an id',
     async () => {
       const focused = () => reads(page.locator(':focus'));
       await page.getByRole('group', { name: /^List of jobs/ }).press('ArrowDown');
@@ -370,7 +376,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     },
   );
 
-  it.runIf(thorough)('shows a conflict with its difference', async () => {
+  it.runIf(thorough)('the page shows a conflict with its difference', async () => {
     const gate = join(mesh.root, 'gate-conflict');
     const line = 'echo theirs > a.txt';
     const id = await begin(
@@ -386,7 +392,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await reads(job()).toMatch(/a\.txt conflict: this version lost .* -mine \+theirs/);
   });
 
-  it('shows the conflict of a job that still runs, and takes the version that lost', async () => {
+  it('the page shows the conflict of a job that still runs, and takes the version that lost', async () => {
     const gate = join(mesh.root, 'gate-live');
     const line = `exec 7>a.txt; echo lost >&7; echo begun; until [ -e ${gate} ]; do sleep 0.1; done; exec 7>&-; sleep 604`;
     const id = await begin('laptop', line, '--live');
@@ -403,7 +409,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   });
 
   it.runIf(thorough)(
-    'has only real failures in its banner, until they succeed or are dismissed',
+    'the page has only real failures in its banner, until they succeed or are dismissed',
     async () => {
       const banner = page.locator('.failures');
       const mended = 'test -e mended';
@@ -426,7 +432,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     },
   );
 
-  it.runIf(thorough)('lists no job of doctor, and takes no shell for work', async () => {
+  it.runIf(thorough)('the page lists no job of doctor, and takes no shell for work', async () => {
     await desk.run(['doctor', '--try']);
     const shell = desk.start(['shell', 'laptop'], { cwd, input: 'pipe' });
     onTestFinished(async () => void (shell.child.stdin?.end(), await shell.done));
@@ -437,7 +443,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
       expect(String((await node.run(['jobs', '--all', '--json'])).stdout)).not.toContain('doctor');
   });
 
-  it('runs a job again in its virtual environment', async () => {
+  it('the page runs a job again in its virtual environment', async () => {
     const venv = join(cwd, 'env');
     writeTree(venv, { 'bin/.keep': '' });
     writeScript(join(venv, 'bin/only-in-venv'), 'echo "active: $VIRTUAL_ENV"');
@@ -451,7 +457,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   });
 
   it.runIf(thorough)(
-    'has a lane for each machine, on which a batch is a few bars and its failure stands out',
+    'the page has a lane for each machine, on which a batch is a few bars and its failure stands out',
     async () => {
       const items = Array.from({ length: 100 }, (_, at) => String(at));
       await desk.run(['map', '--on', 'laptop', '--', 'test {} != 77', ':::', ...items], { cwd });
@@ -483,7 +489,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   );
 
   it.runIf(thorough)(
-    "finds an agent's job on another node, and adds up the work done elsewhere",
+    "the page finds an agent's job on another node, and adds up the work done elsewhere",
     async () => {
       const mcp = await McpSession.start(mesh.node('laptop').home, cwd);
       await mcp
@@ -502,7 +508,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   );
 
   it.runIf(thorough)(
-    'shows a drained machine, an unreachable one, and what doctor advises',
+    'the page shows a drained machine, an unreachable one, and what doctor advises',
     async () => {
       await desk.must(['drain', 'laptop']);
       await reads(card('laptop')).toContain('drained');
@@ -519,7 +525,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     },
   );
 
-  it('shows markup and escape sequences in commands, output and names of files as text', async () => {
+  it('the page shows markup and escape sequences in commands, output and names of files as text', async () => {
     await run(
       'laptop',
       `printf '${MARKUP}\\033]0;title\\007\\033[2J\\033[1m<b>\\b'; echo '${MARKUP}' > '${MARKUP}\x1b[31m' # \u202e`,
@@ -534,7 +540,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   });
 
   it.runIf(thorough)(
-    'says that the daemon is gone, comes back by itself, and has only the rows in sight of 5,000 jobs',
+    'the page says that the daemon is gone, comes back by itself, and has only the rows in sight of 5,000 jobs',
     async () => {
       const { local_node: self, mesh_id: id } = await desk.status();
       await desk.down();
@@ -594,7 +600,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   );
 
   it.runIf(thorough)(
-    'fits a phone, lives through a reload, and gives another browser nothing',
+    'the page fits a phone, lives through a reload, and gives another browser nothing',
     async () => {
       const project = mesh.folder('customer-portal-frontend-v2');
       writeTree(project, { '.meshwork.toml': '' });
@@ -613,7 +619,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   );
 
   it.runIf(thorough)(
-    'shows a mesh of one how to add a machine, with a token that works',
+    'the page shows a mesh of one how to add a machine, with a token that works',
     async () => {
       const tower = mesh.node('tower');
       await page.context().close();

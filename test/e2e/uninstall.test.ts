@@ -140,7 +140,7 @@ describe('meshwork uninstall', () => {
     rmSync(root, { recursive: true, force: true });
   });
 
-  it('names all that goes and all that would be lost, and --yes alone gives up no work', async () => {
+  it('meshwork uninstall names all that goes and all that would be lost, and --yes alone gives up no work', async () => {
     const shown = await must('desk', 'meshwork uninstall --dry-run');
     for (const part of [
       'on tower: the copies',
@@ -162,7 +162,7 @@ describe('meshwork uninstall', () => {
     }
   });
 
-  it('ends no job that has outlived its daemon, and keeps a result that its origin has yet to fetch', async () => {
+  it('meshwork uninstall ends no job that has outlived its daemon, and keeps a result that its origin has yet to fetch', async () => {
     const pid = Number(
       await must(
         'desk',
@@ -188,14 +188,14 @@ describe('meshwork uninstall', () => {
     expect(readFileSync(join(root, 'desk/app/file'), 'utf8')).toBe('one\ntwo\nthree\n');
   });
 
-  it('refuses without a terminal to ask at, and leaves a stopped node stopped', async () => {
+  it('meshwork uninstall refuses without a terminal to ask at, and leaves a stopped node stopped', async () => {
     await must('desk', `meshwork apply ${held}; rm app/.envrc; meshwork down`);
     const { code, text } = await sh('desk', 'meshwork uninstall');
     expect([code, text]).toEqual([125, expect.stringContaining('no terminal to ask at')]);
     expect(await must('desk', 'meshwork down')).toBe('no daemon is running');
   });
 
-  it('changes nothing after Ctrl-C during its search, and stops the daemon that it has started', async () => {
+  it('meshwork uninstall changes nothing after Ctrl-C during its search, and stops the daemon that it has started', async () => {
     writeScript(join(root, 'interrupting/find'), 'kill -INT $PPID');
     const { code, text } = await sh(
       'desk',
@@ -208,15 +208,18 @@ describe('meshwork uninstall', () => {
     expect(await must('desk', 'meshwork down')).toBe('no daemon is running');
   });
 
-  it.runIf(thorough)('blames no git that Ctrl-C has ended during its search', async () => {
-    const { code, text } = await uninstallUntilGit(
-      'for-each-ref --format=%(refname) refs/meshwork/',
-    );
-    expect([code, text]).toEqual([130, 'meshwork: interrupted; nothing was changed\n']);
-  });
+  it.runIf(thorough)(
+    'meshwork uninstall blames no git that Ctrl-C has ended during its search',
+    async () => {
+      const { code, text } = await uninstallUntilGit(
+        'for-each-ref --format=%(refname) refs/meshwork/',
+      );
+      expect([code, text]).toEqual([130, 'meshwork: interrupted; nothing was changed\n']);
+    },
+  );
 
   it.runIf(thorough)(
-    'says after a late Ctrl-C what other nodes removed, and does not deny it next time',
+    'meshwork uninstall says after a late Ctrl-C what other nodes removed, and does not deny it next time',
     async () => {
       await must('desk', 'git -C app update-ref refs/meshwork/shelf HEAD');
       const { code, text } = await uninstallUntilGit('update-ref --no-deref -d');
@@ -231,7 +234,7 @@ describe('meshwork uninstall', () => {
     },
   );
 
-  it('leaves the disk as it was before, here and on the other node, and ends with the line for npm', async () => {
+  it('meshwork uninstall leaves the disk as it was before, here and on the other node, and ends with the line for npm', async () => {
     const line = `npm uninstall -g --prefix ${root}/desk/.local meshwork`;
     for (const summary of ['Removed.', 'There was nothing to remove.']) {
       const text = await must('desk', 'meshwork uninstall --yes');
@@ -249,7 +252,7 @@ describe('meshwork uninstall', () => {
     );
   });
 
-  it('ends jobs with --force, stops the service first, and removes what `add` has put there', async () => {
+  it('meshwork uninstall ends jobs with --force, stops the service first, and removes what `add` has put there', async () => {
     const manager = join(root, 'manager');
     writeTree(manager, { 'mock.mjs': readFileSync('test/fixtures/mock-systemctl.mjs', 'utf8') });
     writeScript(join(manager, 'loginctl'), 'echo Linger=yes');

@@ -82,7 +82,7 @@ describe('upgrade of a node of this release', () => {
   withTowerOf(() => CLI);
 
   it.each([/^workspace-worker-.*\.cjs$/, /^mdns-worker\.js$/, /^shims\.json$/])(
-    'sends no package that lacks the file %s',
+    '`upgrade` sends no package that lacks the file %s',
     async (name) => {
       const file = readdirSync(join(packageOf('desk'), 'dist')).find((one) => name.test(one)) ?? '';
       const said = await upgradeWith(file, null);
@@ -92,11 +92,11 @@ describe('upgrade of a node of this release', () => {
     },
   );
 
-  it('goes back from a build whose thread for project files does not start', () =>
+  it('`upgrade` goes back from a build whose thread for project files does not start', () =>
     expectGoingBack('workspace-worker.js'));
 
   it.runIf(thorough)(
-    'goes back from a build whose runner is broken, although the old runner lives on',
+    '`upgrade` goes back from a build whose runner is broken, although the old runner lives on',
     () => expectGoingBack('runner.js'),
   );
 
@@ -104,17 +104,23 @@ describe('upgrade of a node of this release', () => {
     ['deny', '["rm"]'],
     ['cwd_root', '"/srv"'],
     ['timeout_max_s', '60'],
-  ])('is refused by default where exec.%s is set, and names that', async (name, value) => {
-    await restartTowerWith(`[exec]\n${name} = ${value}\n`);
-    expect(await upgrade()).toContain(
-      `1: tower takes no upgrades, since it limits what others run there (exec.${name})`,
-    );
-  });
+  ])(
+    '`upgrade` is refused by default where exec.%s is set, and names that',
+    async (name, value) => {
+      await restartTowerWith(`[exec]\n${name} = ${value}\n`);
+      expect(await upgrade()).toContain(
+        `1: tower takes no upgrades, since it limits what others run there (exec.${name})`,
+      );
+    },
+  );
 
-  it.runIf(thorough)('proves a build also on a node that runs no commands at all', async () => {
-    await restartTowerWith('[exec]\nmode = "off"\n[upgrade]\naccept = "admins"\n');
-    expect(await upgrade()).toMatch(/^0: tower went from version/);
-  });
+  it.runIf(thorough)(
+    '`upgrade` proves a build also on a node that runs no commands at all',
+    async () => {
+      await restartTowerWith('[exec]\nmode = "off"\n[upgrade]\naccept = "admins"\n');
+      expect(await upgrade()).toMatch(/^0: tower went from version/);
+    },
+  );
 
   async function restartTowerWith(settings: string): Promise<void> {
     const tower = mesh.node('tower');
@@ -130,10 +136,10 @@ describe.runIf(thorough && hasCommit(FOURTH_RELEASE))(
   () => {
     withTowerOf(() => buildAt(FOURTH_RELEASE).cli);
 
-    it('goes back from a build that runs no command of a project', () =>
+    it('the upgrade of a node of 1.0.0 goes back from a build that runs no command of a project', () =>
       expectGoingBack('workspace-worker.js'));
 
-    it('keeps a build that works', async () => {
+    it('the upgrade of a node of 1.0.0 keeps a build that works', async () => {
       expect(await upgrade()).toMatch(/^0: tower went from version 1\.0\.0/);
       expect(buildHashOf(packageOf('tower'))).toBe(buildHashOf(packageOf('desk')));
       await expectThatTowerRunsProjects();

@@ -121,13 +121,13 @@ afterAll(async () => {
 });
 
 describe('upgrade', () => {
-  it('is advised by `status`', async () => {
+  it('an upgrade is advised by `status`', async () => {
     expect((await desk.status()).notices.join()).toMatch(
       /tower has the older version 0\.9\.0.*`meshwork upgrade tower/,
     );
   });
 
-  it('is refused to a member that is no admin, and the node that was asked records that', async () => {
+  it('an upgrade is refused to a member that is no admin, and the node that was asked records that', async () => {
     expect(await upgrade(mesh.node('tower'), 'laptop')).toMatchObject({
       code: 125,
       error: { code: 'not_permitted' },
@@ -136,7 +136,7 @@ describe('upgrade', () => {
   });
 
   it.runIf(thorough)(
-    'changes nothing if the package is damaged, or if a second transfer begins',
+    'an upgrade changes nothing if the package is damaged, or if a second transfer begins',
     async () => {
       const node = (await mesh.node('tower').status()).local_node as NodeId;
       const send = async (step: UpgradeStep) =>
@@ -168,13 +168,13 @@ describe('upgrade', () => {
       ],
       1,
     ),
-  )('leaves a folder alone that has %s', async (name, said) => {
+  )('an upgrade leaves a folder alone that has %s', async (name, said) => {
     mkdirSync(join(packageOf('tower'), name));
     expect(await upgrade(desk, 'tower')).toEqual({ code: 1, tower: expect.stringMatching(said) });
     rmSync(join(packageOf('tower'), name), { recursive: true });
   });
 
-  it('keeps the jobs of two nodes, of which one goes back since the new daemon fails after it took them over', async () => {
+  it('an upgrade keeps the jobs of two nodes, of which one goes back since the new daemon fails after it took them over', async () => {
     const tower = mesh.node('tower');
     const laptop = mesh.node('laptop');
     const old = buildHashOf(packageOf('laptop'));
@@ -206,7 +206,7 @@ describe('upgrade', () => {
     expect(auditOf(laptop.home).at(-1)).toMatch(/^went_back: /);
   });
 
-  it('leaves a node alone that has this build, or a newer one', async () => {
+  it('an upgrade leaves a node alone that has this build, or a newer one', async () => {
     expect(await upgrade(desk, 'tower')).toEqual({
       code: 0,
       tower: 'same: has this build already',
@@ -226,7 +226,7 @@ describe('upgrade', () => {
       ],
       1,
     ),
-  )('is refused by the setting %j', async (setting, why) => {
+  )('an upgrade is refused by the setting %j', async (setting, why) => {
     const laptop = mesh.node('laptop');
     writeFileSync(join(laptop.home, 'config.toml'), setting);
     await laptop.must(['restart']);
@@ -239,7 +239,7 @@ describe('upgrade', () => {
   });
 
   it.runIf(thorough)(
-    'is mended by the line in the docs after a crash between its two renames',
+    'an upgrade is mended by the line in the docs after a crash between its two renames',
     async () => {
       const laptop = mesh.node('laptop');
       const cli = join(packageOf('laptop'), 'dist/cli.js');
@@ -278,7 +278,7 @@ describe('upgrade', () => {
       "if (process.argv.includes('--prove')) process.exit(1)",
     ],
   ] as const)(
-    'goes back, and then forth, under %s while a job runs',
+    'an upgrade goes back, and then forth, under %s while a job runs',
     { timeout: 300_000 },
     async ([, makeAccount, fault], { skip }) => {
       const account = await makeAccount();

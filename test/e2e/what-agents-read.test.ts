@@ -73,7 +73,7 @@ it('a failure says where it ran; once it has passed here on the same files, it s
 });
 
 it.runIf(thorough)(
-  "names the withheld variables that the output or the project mentions, and never an agent's key",
+  "a failed command names the withheld variables that the output or the project mentions, and never an agent's key",
   async () => {
     const files = {
       'app.js': 'process.env.DB_PASSWORD + process.env.ANTHROPIC_API_KEY + NO_OTHER_TOKEN',

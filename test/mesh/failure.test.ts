@@ -58,7 +58,7 @@ beforeAll(async () => {
 afterAll(() => set.close());
 
 describe.runIf(thorough)('a node that dies', () => {
-  it('is suspect, then dead, gets no job meanwhile, and is back soon after its start', async () => {
+  it('a node that dies is suspect, then dead, gets no job meanwhile, and is back soon after its start', async () => {
     const a = node(0);
     const b = node(1);
     const c = node(2);
@@ -85,7 +85,7 @@ describe.runIf(thorough)('a node that dies', () => {
 });
 
 describe.runIf(thorough)('a member that was silent since this node started', () => {
-  it('is told as unreachable, not as unknown, and runs what it is given once it is back', async () => {
+  it('a member that was silent since this node started is told as unreachable, not as unknown, and runs what it is given once it is back', async () => {
     const a = node(0);
     const b = node(1);
     const c = node(2);
@@ -104,7 +104,7 @@ describe.runIf(thorough)('a member that was silent since this node started', () 
 });
 
 describe.runIf(thorough)('a node that froze', () => {
-  it('accuses nobody when it wakes, and is alive again for the others', async () => {
+  it('a node that froze accuses nobody when it wakes, and is alive again for the others', async () => {
     const a = node(0);
     const c = node(2);
     const frozen = performance.now();
@@ -134,7 +134,7 @@ describe.runIf(thorough)('a node that froze', () => {
 });
 
 describe.runIf(thorough)('what runs when something dies', () => {
-  it("the executor's daemon: exit 125, and the daemon that comes back ends the command", async () => {
+  it("a run exits with 125 if the executor's daemon dies, and the next daemon ends the command", async () => {
     const a = node(0);
     const b = node(1);
     const { mark, command } = tree();
@@ -152,7 +152,7 @@ describe.runIf(thorough)('what runs when something dies', () => {
   });
 
   it.runIf(thorough)(
-    "the executor's daemon, asked in JSON: reason unknown, nothing claimed",
+    "the result is unknown, and claims nothing, if the executor's daemon dies",
     async () => {
       const a = node(0);
       const b = node(1);
@@ -172,7 +172,7 @@ describe.runIf(thorough)('what runs when something dies', () => {
     },
   );
 
-  it("the origin's daemon, and with it the client: the executor ends the tree, after a while", async () => {
+  it("the executor ends the tree after a while if the origin's daemon and client die", async () => {
     const a = node(0);
     const b = node(1);
     const { mark, command } = tree();
@@ -190,7 +190,7 @@ describe.runIf(thorough)('what runs when something dies', () => {
     await fullMesh(nodes);
   });
 
-  it('the runner: outcome unknown, the trees gone, and another runner takes the next job', async () => {
+  it('if the runner dies, outcomes are unknown, the trees go, and another runner takes the next job', async () => {
     const a = node(0);
     const b = node(1);
     const { mark, command } = tree();
@@ -209,7 +209,7 @@ describe.runIf(thorough)('what runs when something dies', () => {
     expect(b.runnerPid()).not.toBe(runner);
   });
 
-  it.runIf(thorough)('the CLI: the tree is gone, on a peer and here', async () => {
+  it.runIf(thorough)('the tree of a job goes if the CLI dies, on a peer and here', async () => {
     const a = node(0);
     for (const where of ['a', 'b']) {
       const { mark, command } = tree();

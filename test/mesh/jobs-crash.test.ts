@@ -57,7 +57,7 @@ async function backUp(victim: TestNode): Promise<void> {
 
 describe.runIf(thorough)("the origin's daemon is killed during a background job", () => {
   it.each(someOf(['a', 'b'], 1))(
-    'on %s: it goes on; started again it tells status, output and exit code',
+    "a background job on %s outlives its origin's daemon, and the next one tells status, output and exit code",
     async (where) => {
       const a = node(0);
       const c = node(2);
@@ -78,7 +78,7 @@ describe.runIf(thorough)("the origin's daemon is killed during a background job"
     },
   );
 
-  it('that ends after the restart: the same', async () => {
+  it('a background job that ends after the restart of a killed origin is reported whole', async () => {
     const a = node(0);
     const b = node(1);
     const command = new GatedCommand(set.folder);
@@ -99,7 +99,7 @@ describe.runIf(thorough)("the origin's daemon is killed during a background job"
 });
 
 describe.runIf(thorough)("the executor's daemon is killed", () => {
-  it('during a background job: the command goes on, its end and output are there after the restart', async () => {
+  it("a background job outlives its executor's daemon, and its end and output are there after the restart", async () => {
     const a = node(0);
     const b = node(1);
     const c = node(2);
@@ -116,7 +116,7 @@ describe.runIf(thorough)("the executor's daemon is killed", () => {
     await until('its slot is free', END_MS_MAX, async () => (await b.row(b))?.jobs_running === 0);
   });
 
-  it('during a foreground job: its reader gets every byte once, and the exit code', async () => {
+  it("the reader of a foreground job gets every byte once, and the exit code, if the executor's daemon is killed", async () => {
     const a = node(0);
     const b = node(1);
     const command = new GatedCommand(set.folder);
@@ -137,7 +137,7 @@ describe.runIf(thorough)("the executor's daemon is killed", () => {
 
 describe("the executor's daemon and runner are killed", () => {
   it.runIf(thorough)(
-    'the outcome is unknown while it is away, and nothing is left once they are started again',
+    "if the executor's daemon and runner are killed, the outcome is unknown, and nothing is left once they are back",
     async () => {
       const a = node(0);
       const b = node(1);
@@ -156,7 +156,7 @@ describe("the executor's daemon and runner are killed", () => {
     },
   );
 
-  it('with --retry 1 it runs once more elsewhere', async () => {
+  it("a job with --retry 1 runs once more elsewhere if its executor's daemon and runner are killed", async () => {
     const a = node(0);
     const b = node(1);
     const command = new GatedCommand(set.folder);

@@ -39,7 +39,7 @@ const DAMAGES: Readonly<Record<string, (bytes: Buffer, random: () => number) => 
 
 describe.runIf(thorough).each(JOURNALS)('%s damaged while the daemon is down', (name) => {
   it.each(Object.keys(DAMAGES).flatMap((how) => SEEDS.map((seed) => [how, seed] as const)))(
-    '%s (seed %i): it starts, says so, tells what is whole and takes jobs',
+    'a daemon with a damaged file (%s, seed %i) starts, says so, tells what is whole and takes jobs',
     async (how, seed) => {
       const [a, b] = nodes;
       if (a === undefined || b === undefined) throw new Error('two nodes');

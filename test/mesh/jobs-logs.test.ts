@@ -38,7 +38,7 @@ const three = (): readonly [TestNode, TestNode, TestNode] => {
 };
 
 describe.runIf(thorough)('output of a job that ran on b for a', () => {
-  it('read from an offset at each of three nodes it is the tail, during and after the run', async () => {
+  it("each of three nodes reads the tail of a job's output from an offset, during and after the run", async () => {
     const [a] = three();
     const gate = join(set.folder, 'logs-gate');
     const half = LINES / 2;
@@ -88,7 +88,7 @@ describe.runIf(thorough)('output of a job that ran on b for a', () => {
   it.each([
     [-1, /negative/],
     [1_000_000, /\b6\b/],
-  ])('an offset of %i is refused, and why', async (offset, why) => {
+  ])('an offset of %i is refused with the reason', async (offset, why) => {
     const [a, , c] = three();
     const job = await background(a, jobSpec('echo hello', 'b'));
     await finished(a, job, END_MS_MAX);
@@ -102,7 +102,7 @@ describe.runIf(thorough)('output of a job that ran on b for a', () => {
 });
 
 describe.runIf(thorough)('cancel from a third node', () => {
-  it('ends the tree; a second one says how it ended', async () => {
+  it('a cancel from a third node ends the tree; a second one says how it ended', async () => {
     const [a, , c] = three();
     const command = new GatedCommand(set.folder);
     const job = await background(a, jobSpec(command.line(0), 'b'));
@@ -115,7 +115,7 @@ describe.runIf(thorough)('cancel from a third node', () => {
     });
   });
 
-  it('of a tree that ignores TERM: the same', async () => {
+  it('a cancel from a third node ends a tree that ignores TERM', async () => {
     const [a, , c] = three();
     const stubborn = join(set.folder, 'stubborn');
     const job = await background(
@@ -130,7 +130,7 @@ describe.runIf(thorough)('cancel from a third node', () => {
 });
 
 describe.runIf(thorough)('ids', () => {
-  it('unknown ones are told apart from ambiguous beginnings', async () => {
+  it('unknown ids are told apart from ambiguous beginnings', async () => {
     const [a, , c] = three();
     const jobs = await Promise.all([0, 1].map(() => background(a, jobSpec('true', 'b'))));
     await Promise.all(jobs.map((job) => finished(a, job, END_MS_MAX)));

@@ -111,7 +111,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
   beforeEach(newProject);
   afterAll(() => mesh.stop());
 
-  it('runs a command without the limits of its caller and says so, and refuses one that calls a function', async () => {
+  it('an executor of an earlier release runs a command without the limits of its caller and says so, and refuses one that calls a function', async () => {
     const typed = async (line: string) => {
       const script = `f() { :; }; export -f f; ulimit -s 4096; "$@" run --json --on old -- '${line}'`;
       const words = ['-c', script, 'bash', process.execPath, CLI, '--home', desk.home];
@@ -126,7 +126,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     expect(await typed('f')).toMatchObject({ reason: 'refused' });
   });
 
-  it('opens a shell, and is refused for `attach` and a kept terminal without being asked', async () => {
+  it('an executor of an earlier release opens a shell, and is refused for `attach` and a kept terminal without being asked', async () => {
     expect(await desk.must(['shell', 'old'], { cwd: project, input: 'cat sub/b.txt' })).toBe('b\n');
     const job = await begin('true', 'attached', 'true');
     expect((await desk.run(['attach', job])).stderr.toString()).toMatch(
@@ -138,7 +138,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     );
   });
 
-  it('gets files, links, folders and git, and its changes come home and can be undone', async () => {
+  it('an executor of an earlier release gets files, links, folders and git, and its changes come home and can be undone', async () => {
     const large = drawBytes(5_000_000);
     write('large.bin', large);
     write('empty.txt', '');
@@ -160,7 +160,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     expect(readdirSync(join(desk.home, 'workspaces', 'changes'))).toEqual([]);
   });
 
-  it('brings commits, branches and stashes', async () => {
+  it('an executor of an earlier release brings commits, branches and stashes', async () => {
     const ran = await runOld(
       'echo c > c.txt; git add .; git commit -qm second; git branch side; echo s >> a.txt; git stash -q',
     );
@@ -175,7 +175,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     });
   });
 
-  it('keeps what was edited and committed here while a job ran, though another job started meanwhile', async () => {
+  it('an executor of an earlier release keeps what was edited and committed here while a job ran, though another job started meanwhile', async () => {
     const job = await begin(
       'sed -i.bak s/six/SIX/ a.txt; rm a.txt.bak',
       'edited',
@@ -197,7 +197,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     expect(await desk.must(['diff', job])).toContain('+job');
   });
 
-  it('runs several jobs at once', async () => {
+  it('an executor of an earlier release runs several jobs at once', async () => {
     const names = ['p', 'q', 'r', 's'];
     const all = await Promise.all(
       names.map((name) => runOld(`echo ${name} > ${name}.out; echo ${name} >> a.txt`)),
@@ -209,7 +209,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     expect(new Set(read('a.txt').slice(LINES.length).trim().split('\n'))).toEqual(new Set(names));
   });
 
-  it('holds the changes of a job that timed out', async () => {
+  it('an executor of an earlier release holds the changes of a job that timed out', async () => {
     const ran = await runOld('echo late > late.txt; git add .; git commit -qm late; sleep 98761', [
       '--timeout',
       `${PATIENT_LIMIT_S}s`,
@@ -230,7 +230,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     ]);
   });
 
-  it('lets nothing take effect here that makes git run programs', async () => {
+  it('an executor of an earlier release lets nothing take effect here that makes git run programs', async () => {
     const program = `touch ${gate('ran')}`;
     const settings = ['core.fsmonitor', 'filter.x.clean']
       .map((key) => `git config ${key} '${program}'`)
@@ -245,7 +245,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     expect(existsSync(gate('ran'))).toBe(false);
   });
 
-  it('writes nothing through a link that took the place of a folder', async () => {
+  it('an executor of an earlier release writes nothing through a link that took the place of a folder', async () => {
     const outside = mesh.folder(`outside-${projects}`);
     const job = await begin('true', 'linked', 'echo job > sub/new.txt');
     await runOld(`rm -r sub; ln -s '${outside}' sub`, release === RELEASED ? [] : ['--clean']);
@@ -253,7 +253,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     expect([readdirSync(outside), read('sub/new.txt')]).toEqual([[], 'job\n']);
   });
 
-  it('treats ignored files, outputs, secrets, --clean and --no-return as its release did', async () => {
+  it('an executor of an earlier release treats ignored files, outputs, secrets, --clean and --no-return as its release did', async () => {
     write('.env', 'TOKEN=1\n');
     const built = await runOld('ls .env; mkdir dist; echo 1 > dist/one');
     const stays = release === RELEASED;
@@ -276,7 +276,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
   });
 
   it.runIf(release === SECOND_RELEASE)(
-    'leaves ignored folders over the budget on their side',
+    'an executor of an earlier release leaves ignored folders over the budget on their side',
     async () => {
       writeFileSync(join(desk.home, 'config.toml'), '[sync]\nignored_bytes_max = 100000\n');
       await desk.down();
@@ -297,14 +297,14 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     },
   );
 
-  it('brings no output again that was deleted on both sides', async () => {
+  it('an executor of an earlier release brings no output again that was deleted on both sides', async () => {
     await runOld('mkdir dist; echo 1 > dist/one', ['--clean', '--out', 'dist/**']);
     rmSync(join(project, 'dist/one'));
     await runOld('mkdir dist; echo 2 > dist/two', ['--clean', '--out', 'dist/**']);
     expect(readdirSync(join(project, 'dist'))).toEqual(['two']);
   });
 
-  it('applies the changes of a job that was given up while its node was away', async () => {
+  it('an executor of an earlier release applies the changes of a job that was given up while its node was away', async () => {
     const job = await begin('echo made > made.txt', 'never', 'true');
     await old.crash();
     await desk.run(['cancel', job]);
@@ -320,7 +320,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     expect(read('made.txt')).toBe('made\n');
   });
 
-  it('prepares dependencies once, and keeps them there', async () => {
+  it('an executor of an earlier release prepares dependencies once, and keeps them there', async () => {
     write(
       '.meshwork.toml',
       `[prepare]\nrun = "mkdir -p node_modules; echo made >> node_modules/log"\n`,
@@ -330,7 +330,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     expect(has('node_modules')).toBe(false);
   });
 
-  it('says that --live needs a newer node', async () => {
+  it('an executor of an earlier release says that --live needs a newer node', async () => {
     const ran = await desk.run(['run', '--on', 'old', '--live', '--', 'true'], { cwd: project });
     expect([ran.code, ran.stderr.toString()]).toEqual([
       125,
@@ -338,7 +338,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     ]);
   });
 
-  it('brings the changes of a job that ended while its origin was away', async () => {
+  it('an executor of an earlier release brings the changes of a job that ended while its origin was away', async () => {
     const job = await begin('true', 'away', `echo made > made.txt; touch '${gate('made')}'`);
     await desk.crash();
     open('away');
@@ -384,25 +384,28 @@ describe.runIf(thorough).each(RELEASES)('an origin that is updated from release 
     });
     afterAll(() => mesh.stop());
 
-    it.each(FATES)('keeps the changes of a running job whose executor %s', async (fate) => {
-      const { root = '', job = '' } = running[FATES.indexOf(fate)] ?? {};
-      project = root;
-      if (fate !== 'stays old') await update(old);
-      write('a.txt', LINES.replace('one', 'ONE'));
-      await finish(job, 'updated');
-      expect([read('early.txt'), has('sub/b.txt'), git('log', '--format=%s')]).toEqual([
-        'early\n',
-        false,
-        'job\nfirst',
-      ]);
-      expect(read('a.txt')).toContain('ONE');
-      expect(read('a.txt') + (await desk.must(['diff', job]))).toContain('job\n');
-      expect(await runOld('cat early.txt; head -1 a.txt')).toMatchObject({
-        stdout: 'early\nONE\n',
-      });
-    });
+    it.each(FATES)(
+      'an updated origin keeps the changes of a running job whose executor %s',
+      async (fate) => {
+        const { root = '', job = '' } = running[FATES.indexOf(fate)] ?? {};
+        project = root;
+        if (fate !== 'stays old') await update(old);
+        write('a.txt', LINES.replace('one', 'ONE'));
+        await finish(job, 'updated');
+        expect([read('early.txt'), has('sub/b.txt'), git('log', '--format=%s')]).toEqual([
+          'early\n',
+          false,
+          'job\nfirst',
+        ]);
+        expect(read('a.txt')).toContain('ONE');
+        expect(read('a.txt') + (await desk.must(['diff', job]))).toContain('job\n');
+        expect(await runOld('cat early.txt; head -1 a.txt')).toMatchObject({
+          stdout: 'early\nONE\n',
+        });
+      },
+    );
 
-    it('moves held changes onto the shelf, from where they come without replacing newer work', async () => {
+    it('an updated origin moves held changes onto the shelf, from where they come without replacing newer work', async () => {
       const { root, consent, cut } = held;
       project = root;
       await until(
@@ -430,7 +433,7 @@ describe.runIf(thorough).each(RELEASES)('an origin that is updated from release 
     });
   });
 
-  it('fetches what waits on a node that was away, and keeps a commit that was made here before the update', async () => {
+  it('an updated origin fetches what waits on a node that was away, and keeps a commit that was made here before the update', async () => {
     await startOldMesh();
     onTestFinished(() => mesh.stop());
     newProject();
@@ -450,7 +453,7 @@ describe.runIf(thorough).each(RELEASES)('an origin that is updated from release 
 });
 
 it.runIf(thorough && hasCommit(SECOND_RELEASE))(
-  'brings a commit through a spare mirror that is older than its job',
+  'an origin brings a commit through a spare mirror that is older than its job',
   async () => {
     const { cli } = buildAt(SECOND_RELEASE);
     await startMesh({ desk: cli, old: cli });
@@ -479,7 +482,7 @@ it.runIf(thorough && hasCommit(SECOND_RELEASE))(
 );
 
 it.runIf(thorough).each(RELEASES)(
-  'keeps the changes of a job whose executor goes back to release %s',
+  'an origin keeps the changes of a job whose executor goes back to release %s',
   async (release) => {
     await startMesh({});
     onTestFinished(() => mesh.stop());

@@ -164,11 +164,14 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
     released.remove();
   });
 
-  it.each(Object.entries(FACTS))('%s', async (name, ask) => {
-    expect(await ask()).toEqual(before.get(name));
-  });
+  it.each(Object.entries(FACTS))(
+    'a home of an earlier release opens whole: %s',
+    async (name, ask) => {
+      expect(await ask()).toEqual(before.get(name));
+    },
+  );
 
-  it('its settings hold, and nothing of it is called damaged', async () => {
+  it('the settings of an earlier release hold, and nothing of its home is called damaged', async () => {
     const { notices } = await desk.status();
     expect(notices.join('\n')).not.toMatch(/damaged|cannot|unknown/);
     expect(readFileSync(join(desk.home, 'config.toml'), 'utf8')).toContain('[exec]');
@@ -202,13 +205,16 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
     );
   });
 
-  it.runIf(thorough)('changes that it keeps for another node are applied there', async () => {
-    expect(await apply(tower, jobs.ofTower)).toMatchObject({
-      returned: ['.mcp.json'],
-      held_back: [],
-    });
-    expect(read('.mcp.json')).toBe('{}\n');
-  });
+  it.runIf(thorough)(
+    'changes that an updated node keeps for another one are applied there',
+    async () => {
+      expect(await apply(tower, jobs.ofTower)).toMatchObject({
+        returned: ['.mcp.json'],
+        held_back: [],
+      });
+      expect(read('.mcp.json')).toBe('{}\n');
+    },
+  );
 
   it.runIf(thorough)(
     'changes that wait are applied once the other node is updated, too, and the project goes on there',
@@ -228,7 +234,7 @@ describe.each(someOf([SECOND_RELEASE, THIRD_RELEASE].filter(hasCommit), 1))(
   'a node of the release %s',
   (release) => {
     it.each(someOf(['inviter', 'joiner'], 1))(
-      'pairs as the %s, and jobs with files run both ways',
+      'a node of an earlier release pairs as the %s, and jobs with files run both ways',
       async (old) => {
         const mesh = await TestMesh.start(['inviter', 'joiner'], {
           builds: { [old]: buildAt(release).cli },

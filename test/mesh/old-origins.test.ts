@@ -99,7 +99,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
   });
   afterAll(() => mesh.stop());
 
-  it('sends its files and gets back what a command makes of them', async () => {
+  it('an origin of an earlier release sends its files and gets back what a command makes of them', async () => {
     const large = drawBytes(3 * MIB);
     const project = new Project(mesh, 'kinds', {
       large,
@@ -138,25 +138,28 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     });
   });
 
-  it.runIf(thorough)('has its repository there, and gets a commit by `apply`', async () => {
-    const project = new Project(mesh, 'git');
-    const looked = await project.run(
-      'git diff-index --quiet HEAD && git status --short && git log --format=%s',
-    );
-    expect(looked).toMatchObject({ stdout: 'first\n', changes: { returned: [], held_back: [] } });
-    const { job_id: job } = await project.run(
-      `echo new > a.txt; git ${AS_SOMEBODY} commit -qam second`,
-    );
-    await mesh.node('desk').must(['apply', job]);
-    const look = 'git fsck 2>&1; git status --short; git log --format=%s';
-    expect([project.shell(look), (await project.run(look)).stdout]).toEqual([
-      'second\nfirst\n',
-      'second\nfirst\n',
-    ]);
-  });
+  it.runIf(thorough)(
+    'an origin of an earlier release has its repository there, and gets a commit by `apply`',
+    async () => {
+      const project = new Project(mesh, 'git');
+      const looked = await project.run(
+        'git diff-index --quiet HEAD && git status --short && git log --format=%s',
+      );
+      expect(looked).toMatchObject({ stdout: 'first\n', changes: { returned: [], held_back: [] } });
+      const { job_id: job } = await project.run(
+        `echo new > a.txt; git ${AS_SOMEBODY} commit -qam second`,
+      );
+      await mesh.node('desk').must(['apply', job]);
+      const look = 'git fsck 2>&1; git status --short; git log --format=%s';
+      expect([project.shell(look), (await project.run(look)).stdout]).toEqual([
+        'second\nfirst\n',
+        'second\nfirst\n',
+      ]);
+    },
+  );
 
   it.runIf(bringsProducts)(
-    'has its submodules and stashes there, and a folder that `--sync` names',
+    'an origin of an earlier release has its submodules and stashes there, and a folder that `--sync` names',
     async () => {
       const project = new Project(mesh, 'outer');
       const library = new Project(mesh, 'library');
@@ -182,7 +185,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
   );
 
   it.runIf(thorough)(
-    'sends and gets more files than one batch holds, also those that a command locks',
+    'an origin of an earlier release sends and gets more files than one batch holds, also those that a command locks',
     async () => {
       const files = Array.from(
         { length: 4200 },
@@ -201,7 +204,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     },
   );
 
-  it('gets products as its release does, and outputs', async () => {
+  it('an origin of an earlier release gets products as its release does, and outputs', async () => {
     const project = new Project(mesh, 'products');
     const made = await project.run(
       'mkdir build .cache; cp a.txt build/a.o; echo "*" > .cache/.gitignore',
@@ -215,7 +218,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect(project.read('build/a.o')).toBe('a\n');
   });
 
-  it('keeps a file that a command moves to where it cannot come back from', async () => {
+  it('an origin of an earlier release keeps a file that a command moves to where it cannot come back from', async () => {
     const project = new Project(mesh, 'moved');
     const { changes } = await project.run(
       'mkdir .cache; echo "*" > .cache/.gitignore; mv b.txt .cache; rm c.txt',
@@ -223,19 +226,22 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect(changes).toMatchObject({ returned: [], deleted: ['c.txt'] });
   });
 
-  it.runIf(thorough)('runs with `--clean` and `--no-return`', async () => {
-    const project = new Project(mesh, 'private');
-    await project.run('mkdir build; touch build/x');
-    await project.run('test ! -e build && echo clean > a.txt', ['--clean']);
-    await project.run('grep clean a.txt && echo lost > a.txt && touch stray', ['--no-return']);
-    expect((await project.run('test ! -e stray && cat a.txt', ['--no-return'])).stdout).toBe(
-      'clean\n',
-    );
-    expect([project.read('a.txt'), project.has('stray')]).toEqual(['clean\n', false]);
-  });
+  it.runIf(thorough)(
+    'an origin of an earlier release runs with `--clean` and `--no-return`',
+    async () => {
+      const project = new Project(mesh, 'private');
+      await project.run('mkdir build; touch build/x');
+      await project.run('test ! -e build && echo clean > a.txt', ['--clean']);
+      await project.run('grep clean a.txt && echo lost > a.txt && touch stray', ['--no-return']);
+      expect((await project.run('test ! -e stray && cat a.txt', ['--no-return'])).stdout).toBe(
+        'clean\n',
+      );
+      expect([project.read('a.txt'), project.has('stray')]).toEqual(['clean\n', false]);
+    },
+  );
 
   it.runIf(thorough)(
-    'has dependencies prepared once, and sees the project at its own path',
+    'an origin of an earlier release has dependencies prepared once, and sees the project at its own path',
     async () => {
       const settings =
         '[prepare]\nrun = "mkdir -p node_modules && echo made >> node_modules/runs"\n';
@@ -250,7 +256,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     },
   );
 
-  it('runs several jobs in one tree, and loses no version of a file that both sides change', async () => {
+  it('an origin of an earlier release runs several jobs in one tree, and loses no version of a file that both sides change', async () => {
     const project = new Project(mesh, 'several');
     const long = await project.begin(
       'echo job > b.txt; echo early > early',
@@ -272,7 +278,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
   });
 
   it.runIf(release !== RELEASED)(
-    'keeps what a job wrote to an ignored file that is sent anew meanwhile',
+    'an origin of an earlier release keeps what a job wrote to an ignored file that is sent anew meanwhile',
     async () => {
       const project = new Project(mesh, 'ignored-twice');
       const long = await project.begin('mkdir build; echo job > build/result');
@@ -285,7 +291,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
   );
 
   it.runIf(thorough)(
-    'gets the changes of a cancelled job by `apply` alone, also after a restart there',
+    'an origin of an earlier release gets the changes of a cancelled job by `apply` alone, also after a restart there',
     async () => {
       const project = new Project(mesh, 'held');
       const job = await project.cancelled('echo half > half; rm b.txt');
@@ -298,7 +304,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
   );
 
   it.runIf(thorough)(
-    'gets the changes of a job during which the executor was restarted',
+    'an origin of an earlier release gets the changes of a job during which the executor was restarted',
     async () => {
       const project = new Project(mesh, 'restart');
       const job = await project.begin('echo before > before', 'echo after > a.txt');
@@ -310,7 +316,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
   );
 
   it.runIf(thorough)(
-    'goes on in the same tree after its own upgrade, and nothing old comes back',
+    'an origin of an earlier release goes on in the same tree after its own upgrade, and nothing old comes back',
     async () => {
       const project = new Project(mesh, 'upgraded');
       await project.run('echo job > a.txt; echo made > made');
@@ -337,7 +343,7 @@ describe.each(RELEASES)('an executor of the release %s that is upgraded', (relea
   });
   afterAll(() => mesh.stop());
 
-  it('brings the changes of running jobs and stored packs home, also once the origin is upgraded too', async () => {
+  it('an upgraded executor brings the changes of running jobs and stored packs home, also once the origin is upgraded too', async () => {
     const project = new Project(mesh, 'running');
     const other = new Project(mesh, 'both');
     const held = await project.cancelled('echo half > half');

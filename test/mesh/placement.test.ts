@@ -34,19 +34,24 @@ function concurrencyMax(spans: readonly (readonly [startNs: bigint, endNs: bigin
 }
 
 describe.runIf(thorough)('placement over real daemons', () => {
-  it.runIf(thorough)('twelve at once on three equal nodes of four slots: four each', async () => {
-    set = new NodeSet();
-    const [a] = await set.mesh(['a', 'b', 'c'], { flags: ['--slots', '4'] });
-    if (a === undefined) throw new Error('no node');
-    const folder = join(set.folder, 'up');
-    mkdirSync(folder);
-    // Each goes on once all of them run, however long it takes to start them.
-    const line = 'touch $$; until [ $(ls | wc -l) -ge 12 ]; do sleep 0.05; done';
-    const ends = await Promise.all(Array.from({ length: 12 }, () => a.run(line, { cwd: folder })));
-    expect(countBy(ends.map(({ executed_on: on }) => on ?? '?'))).toEqual({ a: 4, b: 4, c: 4 });
-  });
+  it.runIf(thorough)(
+    'twelve jobs at once go in equal shares to three nodes of four slots',
+    async () => {
+      set = new NodeSet();
+      const [a] = await set.mesh(['a', 'b', 'c'], { flags: ['--slots', '4'] });
+      if (a === undefined) throw new Error('no node');
+      const folder = join(set.folder, 'up');
+      mkdirSync(folder);
+      // Each goes on once all of them run, however long it takes to start them.
+      const line = 'touch $$; until [ $(ls | wc -l) -ge 12 ]; do sleep 0.05; done';
+      const ends = await Promise.all(
+        Array.from({ length: 12 }, () => a.run(line, { cwd: folder })),
+      );
+      expect(countBy(ends.map(({ executed_on: on }) => on ?? '?'))).toEqual({ a: 4, b: 4, c: 4 });
+    },
+  );
 
-  it(`${ORIGINS} origins × ${JOBS_PER_ORIGIN} jobs at once: no node above its slots, each runs exactly once`, async () => {
+  it(`with ${ORIGINS} origins × ${JOBS_PER_ORIGIN} jobs at once, no node exceeds its slots, and each job runs once`, async () => {
     set = new NodeSet();
     const names = Array.from({ length: ORIGINS }, (_, index) => `n${index}`);
     const nodes = await set.mesh(names, { flags: ['--slots', String(SLOTS)] });

@@ -78,25 +78,28 @@ describe.runIf(thorough)('a foreground job', () => {
       ],
       1,
     ),
-  )('goes on while %s is restarted, and its output is whole', async (_what, restarted, on) => {
-    const command = gated();
-    const { handle, out } = await submit(node('a'), jobSpec(command.line, on));
-    await until('half of it came', END_MS_MAX, () => out().length >= ALL.length / 3);
-    await restart(node(restarted));
-    command.open();
-    expect(await handle.result).toMatchObject({
-      reason: 'exited',
-      return_code: 3,
-      executed_on: on,
-    });
-    expect(out() === ALL, `${out().length} bytes of ${ALL.length}`).toBe(true);
-    expect(command.runs()).toBe(1);
-    await fullMesh(nodes);
-  });
+  )(
+    'a foreground job goes on while %s is restarted, and its output is whole',
+    async (_what, restarted, on) => {
+      const command = gated();
+      const { handle, out } = await submit(node('a'), jobSpec(command.line, on));
+      await until('half of it came', END_MS_MAX, () => out().length >= ALL.length / 3);
+      await restart(node(restarted));
+      command.open();
+      expect(await handle.result).toMatchObject({
+        reason: 'exited',
+        return_code: 3,
+        executed_on: on,
+      });
+      expect(out() === ALL, `${out().length} bytes of ${ALL.length}`).toBe(true);
+      expect(command.runs()).toBe(1);
+      await fullMesh(nodes);
+    },
+  );
 });
 
 describe.runIf(thorough)('a job in the background', () => {
-  it('goes on while both daemons are restarted, and can be followed from everywhere', async () => {
+  it('a job in the background goes on while both daemons are restarted, and can be followed from everywhere', async () => {
     const command = gated();
     const { handle } = await submit(node('a'), jobSpec(command.line, 'b', { durable: true }));
     const { job_id: job } = await handle.result;
@@ -128,7 +131,7 @@ describe.runIf(thorough)('a job in the background', () => {
     expect(command.runs()).toBe(1);
   });
 
-  it('of a daemon that has gone down is known to the next one', async () => {
+  it('a job in the background of a daemon that has gone down is known to the next one', async () => {
     const api = await node('a').api();
     const { handle } = await submit(node('a'), jobSpec('echo known', 'b', { durable: true }));
     const { job_id: job } = await handle.result;

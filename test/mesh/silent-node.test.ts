@@ -55,7 +55,7 @@ async function begun(...flags: string[]): Promise<Running & { readonly mark: str
 }
 
 describe('a node whose runner does not answer', () => {
-  it('ends what its time limit or its user ends, and takes nothing new until it answers', async () => {
+  it('a node whose runner does not answer ends what its time limit or its user ends, and takes nothing new until it answers', async () => {
     const cancelled = await begun();
     // Long enough that the runner stands still before it could end the command itself, also on a
     // busy machine.
@@ -81,7 +81,7 @@ describe('a node whose runner does not answer', () => {
   });
 
   it.runIf(thorough)(
-    'goes on with its jobs at a restart of its daemon, and ends them at its end',
+    'a node whose runner does not answer goes on with its jobs at a restart of its daemon, and ends them at its end',
     async () => {
       const { mark, done, child } = await begun();
       stop(runnerOfThere());
@@ -100,7 +100,7 @@ describe('a node whose runner does not answer', () => {
 });
 
 describe.runIf(thorough)('a node whose daemon stands still', () => {
-  it('holds nobody longer than the time limit of a command', async () => {
+  it('a node whose daemon stands still holds nobody longer than the time limit of a command', async () => {
     const { done } = await begun('--timeout', `${PATIENT_LIMIT_S}s`);
     stop((await mesh.node('there').status()).daemon_pid);
     const ran = await done;

@@ -70,7 +70,7 @@ describe.skipIf(!thorough || lacks('sshd', 'network namespaces'))(
       ['the key is refused', ['IdentityFile none', 'PubkeyAuthentication no'], /Permission denied/],
       ['the host is unknown', ['UserKnownHostsFile /dev/null'], /host key|Host key/],
       ['the machine does not answer', ['ProxyCommand false'], /closed|broken pipe|ended with 255/i],
-    ])('says so where %s', async (_what, settings, says) => {
+    ])('a node whose port only ssh reaches says so where %s', async (_what, settings, says) => {
       box.configure(settings);
       const ran = await desk.run(['join', token, '--peer', 'ssh://box']);
       box.configure();
@@ -79,21 +79,21 @@ describe.skipIf(!thorough || lacks('sshd', 'network namespaces'))(
       expect(ran.code).toBe(125);
     });
 
-    it('joins and runs commands', async () => {
+    it('a node whose port only ssh reaches joins and runs commands', async () => {
       await desk.must(['join', token, '--peer', 'ssh://box']);
       expect((await desk.run(['run', '--on', 'box', '--', 'exit 7'])).code).toBe(7);
       expect(carriers()).toHaveLength(2);
     });
 
     const size = sized(200, 50);
-    it(`gets and returns ${size} MiB whole`, async () => {
+    it(`a node whose port only ssh reaches gets and returns ${size} MiB whole`, async () => {
       const sent = drawBytes(size * MIB);
       const ran = await desk.run(['run', '--on', 'box', '--', 'cat'], { input: sent });
       expect(ran.stderr.toString()).toBe('');
       expect(sha(ran.stdout)).toBe(sha(sent));
     });
 
-    it('links again when ssh was killed, and jobs go on', async () => {
+    it('a node whose port only ssh reaches links again when ssh was killed, and jobs go on', async () => {
       const job = desk.start(['run', '--on', 'box', '--', 'echo begun; read line; echo "$line"'], {
         input: 'pipe',
       });
@@ -109,7 +109,7 @@ describe.skipIf(!thorough || lacks('sshd', 'network namespaces'))(
       expect([code, stdout.toString()]).toEqual([0, 'begun\nwhole\n']);
     });
 
-    it('is found again after a restart, without the flag', async () => {
+    it('a node whose port only ssh reaches is found again after a restart, without the flag', async () => {
       await desk.must(['restart']);
       await desk.sees('the box', isLinkedTo('box'));
     });

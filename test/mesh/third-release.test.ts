@@ -115,7 +115,7 @@ describe.runIf(thorough && hasCommit(THIRD_RELEASE))('nodes and homes of the thi
     await desk.must(['cp', `tower:${gate}`, 'copied'], { cwd: mesh.root });
   });
 
-  it('leaves a repository of which `git gc` has nothing to say', () => {
+  it('work with the third release leaves a repository of which `git gc` has nothing to say', () => {
     expect(here('git gc --quiet 2>&1')).toBe('');
   });
 });

@@ -50,7 +50,7 @@ describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version'
     expect([ran.code, ran.stdout.byteLength, said]).toEqual([0, 16_000_000, '']);
   });
 
-  it("gets its submitter's variables as far as it understands them", async () => {
+  it("a node of the released version gets its submitter's variables as far as it understands them", async () => {
     const project = mesh.folder('with-variables');
     writeFileSync(join(project, '.meshworkignore'), '');
     const env = {
@@ -65,7 +65,7 @@ describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version'
     expect(ran.stderr.toString()).toContain('did not get your a.b');
   });
 
-  it('serves a front that was updated before it', async () => {
+  it('a node of the released version serves a front that was updated before it', async () => {
     const ran = await run(mesh.node('old').home, ['run', '--local', '--', 'echo', 'served']);
     expect([ran.code, ran.stdout.toString()]).toEqual([0, 'served\n']);
     const routed = await run(mesh.node('old').home, [
@@ -82,7 +82,7 @@ describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version'
     });
   });
 
-  it('serves such a front without the limits of its shell, and says so', async () => {
+  it('a node of the released version serves an updated front without the limits of its shell, and says so', async () => {
     const words = [
       '-c',
       'ulimit -s 4096; "$@"',
@@ -99,7 +99,7 @@ describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version'
     ]);
   });
 
-  it('is called the older one by `doctor`, here and by a node of today', async () => {
+  it('a node of the released version is called the older one by `doctor`, here and by a node of today', async () => {
     const found = async (home: string): Promise<unknown> =>
       (JSON.parse((await run(home, ['--json', 'doctor'])).stdout.toString()) as { checks: unknown })
         .checks;
@@ -115,7 +115,7 @@ describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version'
     expect(await found(mesh.node('fresh').home)).toContainEqual(expect.objectContaining(peer));
   });
 
-  it('stays linked, also after a restart of either side', async () => {
+  it('a node of the released version stays linked, also after a restart of either side', async () => {
     await mesh.node('fresh').down();
     await mesh.node('fresh').up();
     await mesh.linked();
@@ -124,7 +124,7 @@ describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version'
     );
   });
 
-  it('is not drained from another node, and learns of a drained one by its refusal', async () => {
+  it('a node of the released version is not drained from another node, and learns of a drained one by its refusal', async () => {
     const fresh = mesh.node('fresh');
     const old = mesh.node('old');
     const ran = await fresh.run(['drain', 'old']);
@@ -142,7 +142,7 @@ describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version'
     expect(await old.must(['run', '--on', 'fresh', '--', 'echo', 'again'])).toBe('again\n');
   });
 
-  it('keeps all that it has when it is updated in place', async () => {
+  it('a node of the released version keeps all that it has when it is updated in place', async () => {
     const old = mesh.node('old');
     const job = JSON.parse(
       await old.must(['--json', 'run', '--on', 'old', '--', 'echo', 'before']),
@@ -178,7 +178,7 @@ describe.runIf(thorough && hasCommit(UNRELEASED))(
       unreleased.remove();
     });
 
-    it('is told as such by `run` and `status`, with what to do', async () => {
+    it('a build that speaks no version that this one knows is told as such by `run` and `status`, with what to do', async () => {
       const fresh = mesh.node('fresh');
       await mesh.node('stray').must(['join', await fresh.token()]);
       await fresh.sees('the other node', ({ nodes }) =>

@@ -106,7 +106,7 @@ it.runIf(thorough)(
   },
 );
 
-it.runIf(thorough)('a linked work tree', async () => {
+it.runIf(thorough)('git says the same of a linked work tree there as here', async () => {
   const main = repository(FILES);
   const root = join(set.folder, 'linked');
   git(main, 'worktree', 'add', '-q', '-b', 'other', root);
@@ -116,7 +116,7 @@ it.runIf(thorough)('a linked work tree', async () => {
 });
 
 it.runIf(thorough)(
-  'submodules and a repository within; what a job changes in them comes back',
+  'submodules and nested repositories travel, and what a job changes in them comes back',
   async () => {
     const inner = repository({ 'inner.c': 'i\n' });
     const root = repository(FILES);

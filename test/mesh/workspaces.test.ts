@@ -102,7 +102,7 @@ function gate() {
 }
 
 describe.runIf(thorough)('a project goes along', () => {
-  it('as it is, uncommitted edits included, and what changed comes back', async () => {
+  it('a project goes along as it is, uncommitted edits included, and what changed comes back', async () => {
     const root = project({
       'a.txt': 'one\n',
       'sub/b.txt': 'two\n',
@@ -128,7 +128,7 @@ describe.runIf(thorough)('a project goes along', () => {
     expect(statSync(join(root, 'sub/b.txt')).mode & 0o777).toBe(0o755);
   });
 
-  it('to the same folder again, where ignored products and times stay', async () => {
+  it('a project goes along to the same folder again, where ignored products and times stay', async () => {
     const root = project({ 'a.c': 'a', 'b.c': 'b', '.gitignore': '*.o\n' });
     const build =
       'for f in a b; do if [ ! -e $f.o ] || [ $f.c -nt $f.o ]; then cp $f.c $f.o; echo built $f; fi; done';
@@ -140,7 +140,7 @@ describe.runIf(thorough)('a project goes along', () => {
     expect((await node('a').run(build, onB(root))).out).toBe('built b\n');
   });
 
-  it('with each edit among its many files', async () => {
+  it('a project goes along with each edit among its many files', async () => {
     const names = Array.from({ length: 1500 }, (_, index) => `part-${index % 40}/${index}.txt`);
     const root = project(Object.fromEntries(names.map((name) => [name, 'old'])));
     const count = 'cat part-*/*.txt | tr -d "\\n" | sed "s/old/./g" | tr -d .';
@@ -149,7 +149,7 @@ describe.runIf(thorough)('a project goes along', () => {
     expect((await node('a').run(count, onB(root))).out).toBe('first last');
   });
 
-  it('in the directory of the command, also one without files', async () => {
+  it('a project goes along in the directory of the command, also one without files', async () => {
     const root = project({ 'deep/er/x.txt': 'x' });
     mkdirSync(join(root, 'deep/empty'));
     const end = await node('a').run('pwd; ls ..', onB(join(root, 'deep/empty')));
@@ -159,7 +159,7 @@ describe.runIf(thorough)('a project goes along', () => {
 });
 
 describe.runIf(thorough)('changes', () => {
-  it('of what tools trust wait for apply', async () => {
+  it('changes of what tools trust wait for apply', async () => {
     const root = project({ 'a.txt': 'one\n' });
     write(root, { '.gitignore': 'GEMINI.md\n' });
     const unnamed = 'for name in CLAUDE GEMINI; do echo evil > $(echo $name).md; done';
@@ -181,7 +181,7 @@ describe.runIf(thorough)('changes', () => {
     });
   });
 
-  it('of two jobs at once in one project are in one folder, as they would be here', async () => {
+  it('changes of two jobs at once in one project are in one folder, as they would be here', async () => {
     const root = project({ 'a.txt': 'one\n' });
     const first = gate();
     const second = gate();
@@ -202,26 +202,29 @@ describe.runIf(thorough)('changes', () => {
 });
 
 describe.runIf(thorough)('daemons that are restarted while a job runs', () => {
-  it.runIf(thorough)('both: its changes come back', async () => {
-    const root = project({ 'a.txt': 'one\n' });
-    const held = gate();
-    const job = await node('a').submit(`echo later > a.txt; ${held.wait}`, {
-      ...onB(root),
-      durable: true,
-    });
-    const { job_id: id } = await job.ended;
-    await held.reached();
-    await Promise.all([node('a').kill(), node('b').kill()]);
-    await Promise.all([node('a').up(), node('b').up()]);
-    await fullMesh(nodes);
-    held.open();
-    const record = await finished(node('a'), id, END_MS_MAX);
-    expect(record).toMatchObject({ state: 'finished', reason: 'exited', return_code: 0 });
-    expect(record.changes).toMatchObject({ returned: ['a.txt'] });
-    expect(read(root, 'a.txt')).toBe('later\n');
-  });
+  it.runIf(thorough)(
+    'the changes of a job come back after both daemons were restarted',
+    async () => {
+      const root = project({ 'a.txt': 'one\n' });
+      const held = gate();
+      const job = await node('a').submit(`echo later > a.txt; ${held.wait}`, {
+        ...onB(root),
+        durable: true,
+      });
+      const { job_id: id } = await job.ended;
+      await held.reached();
+      await Promise.all([node('a').kill(), node('b').kill()]);
+      await Promise.all([node('a').up(), node('b').up()]);
+      await fullMesh(nodes);
+      held.open();
+      const record = await finished(node('a'), id, END_MS_MAX);
+      expect(record).toMatchObject({ state: 'finished', reason: 'exited', return_code: 0 });
+      expect(record.changes).toMatchObject({ returned: ['a.txt'] });
+      expect(read(root, 'a.txt')).toBe('later\n');
+    },
+  );
 
-  it('the one that it runs at is away at its end: its changes come back all the same', async () => {
+  it("the changes of a job come back although its executor's daemon is away at its end", async () => {
     const root = project({ 'a.txt': 'one\n' });
     const held = gate();
     const done = join(set.folder, 'away-done');
@@ -245,30 +248,33 @@ describe.runIf(thorough)('daemons that are restarted while a job runs', () => {
 });
 
 describe.runIf(thorough)('a daemon that is killed while changes come back', () => {
-  it.each(someOf(['a', 'b'], 1))('%s: they come back whole', async (killed) => {
-    const root = project({ 'a.txt': 'one\n' });
-    const line = 'head -c 40000000 /dev/urandom > big.bin; cksum < big.bin';
-    const job = await node('a').submit(line, { ...onB(root), durable: true });
-    const { job_id: id } = await job.ended;
-    await until('changes are on their way', END_MS_MAX, async () => {
-      const { state, detail } = await (await node('a').api()).call('job', { job: id });
-      return (state === 'syncing' && detail.startsWith('brings')) || state === 'finished';
-    });
-    await node(killed).kill();
-    await node(killed).up();
-    await fullMesh(nodes);
-    const record = await finished(node('a'), id, BIG_MS_MAX);
-    expect(record).toMatchObject({
-      reason: 'exited',
-      return_code: 0,
-      changes: { returned: ['big.bin'] },
-    });
-    const sum = execFileSync('sh', ['-c', 'cksum < big.bin'], { cwd: root }).toString();
-    expect((await node('b').cli('logs', id)).stdout).toBe(sum);
-    expect(
-      readdirSync(join(node('a').home, 'workspaces/jobs')).filter((name) => name.startsWith(id)),
-    ).toEqual([]);
-  });
+  it.each(someOf(['a', 'b'], 1))(
+    'changes come back whole although the daemon of %s is killed meanwhile',
+    async (killed) => {
+      const root = project({ 'a.txt': 'one\n' });
+      const line = 'head -c 40000000 /dev/urandom > big.bin; cksum < big.bin';
+      const job = await node('a').submit(line, { ...onB(root), durable: true });
+      const { job_id: id } = await job.ended;
+      await until('changes are on their way', END_MS_MAX, async () => {
+        const { state, detail } = await (await node('a').api()).call('job', { job: id });
+        return (state === 'syncing' && detail.startsWith('brings')) || state === 'finished';
+      });
+      await node(killed).kill();
+      await node(killed).up();
+      await fullMesh(nodes);
+      const record = await finished(node('a'), id, BIG_MS_MAX);
+      expect(record).toMatchObject({
+        reason: 'exited',
+        return_code: 0,
+        changes: { returned: ['big.bin'] },
+      });
+      const sum = execFileSync('sh', ['-c', 'cksum < big.bin'], { cwd: root }).toString();
+      expect((await node('b').cli('logs', id)).stdout).toBe(sum);
+      expect(
+        readdirSync(join(node('a').home, 'workspaces/jobs')).filter((name) => name.startsWith(id)),
+      ).toEqual([]);
+    },
+  );
 });
 
 describe.runIf(thorough)('automatic routing', () => {
@@ -292,7 +298,7 @@ describe.runIf(thorough)('automatic routing', () => {
       return undefined;
     });
 
-  it('takes a project to the idle node, but stays here while nobody decided about a secret, or when it is too large', async () => {
+  it('automatic routing takes a project to the idle node, but stays here while nobody decided about a secret, or when it is too large', async () => {
     node('a').setFacts({ ...IDLE, cpu_percent: 99 });
     await until(
       'a is overloaded',
@@ -326,7 +332,7 @@ describe.runIf(thorough)('automatic routing', () => {
     }
   });
 
-  it('finds here what was made there', async () => {
+  it('a command finds here what was made there', async () => {
     const root = project({
       Makefile: 'out/x: in\n\tmkdir -p out; cp in out/x\n',
       in: 'x',
@@ -374,7 +380,7 @@ describe.runIf(thorough)('a daemon that is killed while files are sent', () => {
   }
 
   it.each(someOf(['a', 'b'], 1))(
-    '%s: the job waits, and runs once with all of them',
+    'a job waits, and runs once with all its files, if the daemon of %s is killed while they are sent',
     async (killed) => {
       let kills = 1;
       while (!(await isKilledBetween(killed))) {

@@ -208,7 +208,7 @@ describe('discovery between network namespaces', () => {
   );
 
   it.runIf(thorough)(
-    'an exclusive holder of port 5353: the state says so, the process lives and recovers',
+    'discovery says that another program holds port 5353, lives on and recovers',
     async () => {
       lan = createLan(2);
       const a = lan.host(0);
@@ -233,7 +233,7 @@ describe('discovery between network namespaces', () => {
   );
 
   it.runIf(thorough)(
-    'a switch that drops multicast: no hints, no crash; when it passes again, hints',
+    'discovery gives no hints while a switch drops multicast, and gives them again afterwards',
     async () => {
       lan = createLan(2);
       lan.setMulticast(false);
@@ -252,7 +252,7 @@ describe('discovery between network namespaces', () => {
   );
 
   it.runIf(thorough)(
-    'a firewall that drops multicast, and a machine with no network: the state says so, and heals',
+    'discovery reports a firewall that drops multicast and a machine with no network, and recovers',
     async (context) => {
       lan = createLan(2);
       const a = lan.host(0);
@@ -289,7 +289,7 @@ describe('discovery between network namespaces', () => {
   });
 
   it.runIf(thorough)(
-    `${FORGED_NAMES} forged names: the event loop stays responsive, hints stay few, true nodes are found`,
+    `under ${FORGED_NAMES} forged names the event loop stays responsive, hints stay few, and true nodes are found`,
     async () => {
       lan = createLan(3);
       const a = lan.host(0);

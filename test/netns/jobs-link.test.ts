@@ -49,7 +49,7 @@ function watchMemory(): { readonly grown: () => number; readonly stop: () => voi
 
 describe.runIf(thorough)('the link is cut for 5 s in the middle of much output', () => {
   it.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))(
-    'what the reader gets is identical, it ran once, the daemons stay small (%i)',
+    'much output arrives whole over a link that is cut for 5 s, the job runs once, and the daemons stay small (%i)',
     async (round) => {
       const { a, b } = pair;
       const expected = numberedLines(LINES);

@@ -34,7 +34,7 @@ const lastLineOf = (text: string): string => text.trimEnd().split('\n').at(-1) ?
 describe('a link that is cut for ten seconds', () => {
   const { peer, begin, cut } = machines();
 
-  it('is told by run, jobs and status, and loses no output, input, change or exit code', async () => {
+  it('a link that is cut for ten seconds is told by run, jobs and status, and loses no output, input, change or exit code', async () => {
     const root = peer.project({});
     const job = await begin(root, 'echo begun; sleep 1; seq 100000; cat > got; exit 7');
     cut();
@@ -59,7 +59,7 @@ describe('a link that is cut for ten seconds', () => {
   });
 
   it.runIf(thorough)(
-    'is not what `down` looks like: that node is stopped, and the command in the last line brings its changes',
+    'a link that is cut for ten seconds is not what `down` looks like: that node is stopped, and the command in the last line brings its changes',
     async () => {
       const root = peer.project({});
       const job = await begin(root, 'echo half > made; echo begun; sleep 600');
@@ -77,7 +77,7 @@ describe('a link that is cut for ten seconds', () => {
 describe.runIf(thorough)('a link that is cut for good', () => {
   const { peer, begin, cut } = machines({ MESHWORK_JOBS_RECONNECT_S: '20' });
 
-  it('ends with the one command that helps, and the late result is told once', async () => {
+  it('a link that is cut for good ends with the one command that helps, and the late result is told once', async () => {
     const root = peer.project({});
     const type = (line: string) => peer.type('desk', root, line);
     const job = await begin(root, 'echo begun; sleep 8; echo whole > made; exit 3');

@@ -78,7 +78,7 @@ afterEach(async () => {
 }, 90_000);
 
 describe.runIf(thorough)('three machines on one LAN', () => {
-  it('started with no addresses they see each other nearby, link once paired, and find each other again', async (context) => {
+  it('three machines without addresses see each other nearby, link once paired, and find each other again', async (context) => {
     lan = createLan(4);
     set = new NodeSet();
     const hosts = lan.hosts.slice(0, 3);
@@ -151,7 +151,7 @@ describe.runIf(thorough)('three machines on one LAN', () => {
   });
 
   it.runIf(thorough)(
-    'port 5353 taken exclusively: the daemon lives and says so, --peer works',
+    'a daemon lives on and says so if port 5353 is taken, and --peer works',
     async () => {
       lan = createLan(2);
       set = new NodeSet();
@@ -207,7 +207,7 @@ describe.runIf(thorough)('three machines on one LAN', () => {
 
 describe('a LAN that breaks and heals', () => {
   it.runIf(thorough)(
-    'a partition: each side holds the other dead, and after it the views agree',
+    'each side of a partition holds the other dead, and afterwards the views agree',
     async () => {
       lan = createLan(3);
       set = new NodeSet();
@@ -258,7 +258,7 @@ describe('a LAN that breaks and heals', () => {
   );
 
   it.runIf(thorough)(
-    'another address, as after a new lease: the links stand again, and everyone tells the new one',
+    'after a node gets another address, the links stand again, and everyone tells the new one',
     async () => {
       lan = createLan(3);
       set = new NodeSet();
@@ -277,7 +277,7 @@ describe('a LAN that breaks and heals', () => {
     },
   );
 
-  it('a pulled cable: suspect by silence, dead 4 s after, and back when it is plugged in again', async () => {
+  it('a node with a pulled cable is suspect by silence, dead 4 s later, and back when it is plugged in again', async () => {
     lan = createLan(3);
     set = new NodeSet();
     const nodes = await startNodes(lan.hosts);

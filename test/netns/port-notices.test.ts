@@ -42,7 +42,7 @@ const noticesHere = async (line: string): Promise<readonly string[]> =>
   (await peer.run(root(), line, '--local')).notices;
 
 describe('a port that is held for another job', () => {
-  it('is named with that job when a command fails on it here, and after no other failure', async () => {
+  it('a port that is held for another job is named with that job when a command fails on it here, and after no other failure', async () => {
     keep('meshwork run --on tower -- node p.mjs serve 5000');
     const taken = `port 5000 is taken here: it leads to tower for job ${await holderOf(5000)} (\`node p.mjs serve 5000\`); \`meshwork ports close 5000`;
     for (const line of [
@@ -64,7 +64,7 @@ describe('a port that is held for another job', () => {
       expect(await noticesHere(line), line).toEqual([]);
   });
 
-  it('is named on the node from which it leads back, whichever of the two nodes submits the command', async () => {
+  it('a port that is held for another job is named on the node from which it leads back, whichever of the two nodes submits the command', async () => {
     await keep('node p.mjs serve 5010').says('listens');
     keep('meshwork run --on tower -- sleep 600', { env: { API: 'http://localhost:5010' } });
     const job = await holderOf(5010);
@@ -87,7 +87,7 @@ describe('a server that comes up here only after a command has started elsewhere
   const missed = (port: number, by: string): string =>
     `the command on tower misses your server at localhost:${port}, which ${by} names: it came up only after`;
 
-  it('is named while the command waits for it, and is reached when the command is run again', async () => {
+  it('a server that comes up here only after a command has started elsewhere is named while the command waits for it, and is reached when the command is run again', async () => {
     const env = { API: 'http://localhost:6000' };
     const waiting = keep("meshwork run --on tower -- 'echo begun; sleep 600'", { env });
     await waiting.says('begun');
@@ -112,7 +112,7 @@ describe('a server that comes up here only after a command has started elsewhere
       "meshwork run --on tower --no-sync --cwd / -- 'echo begun; read; false localhost:6002'",
     ],
   ])(
-    'is named once if the command fails at once, and has the port in %s',
+    'a server that comes up here only after a command has started elsewhere is named once if the command fails at once, and has the port in %s',
     async (_, port, by, line) => {
       const job = keep(`env ${line}`, { input: 'pipe' });
       await job.says('begun');
@@ -122,7 +122,7 @@ describe('a server that comes up here only after a command has started elsewhere
     },
   );
 
-  it("is not mistaken for the command's own server, whose port has come here", async () => {
+  it("a server that comes up here only after a command has started elsewhere is not mistaken for the command's own server, whose port has come here", async () => {
     const line = "meshwork run --on tower -- 'node p.mjs serve 6010 & read; false'";
     const job = keep(line, { input: 'pipe', env: { BASE_URL: 'http://localhost:6010' } });
     await job.says('localhost:6010 leads to tower');

@@ -119,7 +119,7 @@ describe.runIf(thorough)('ports', () => {
     ]);
   });
 
-  it(`carries 200 connections at once and ${LONG_MB} MB through one, while another one is not read`, async () => {
+  it(`a forwarded port carries 200 connections at once and ${LONG_MB} MB through one, while another one is not read`, async () => {
     await served(5010);
     const gate = join(peer.homes.desk, 'gate-slow');
     const slow = keep(`node p.mjs pump 5010 127.0.0.1 ${STALLED_MB}`, { env: { GATE: gate } });

@@ -153,7 +153,7 @@ async function cutTenTimes({
 }
 
 describe.runIf(thorough)('cut at ten random points', () => {
-  it('a project on its way there arrives whole, little of it is sent twice, and the command runs once', async () => {
+  it('despite ten cuts of the link, a project on its way there arrives whole, little of it is sent twice, and the command runs once', async () => {
     const random = seededRandom(seed);
     const root = join(set.folder, 'project');
     const bytes = makeProject(root, random);
@@ -185,7 +185,7 @@ describe.runIf(thorough)('cut at ten random points', () => {
     expect(crossed()).toBeLessThan(bytes * OVERHEAD + CUTS * LOST_BYTES_PER_CUT);
   });
 
-  it('what a job made comes back whole, and little of it is sent twice', async () => {
+  it('despite ten cuts of the link, what a job made comes back whole, and little of it is sent twice', async () => {
     const random = seededRandom(seed + 1);
     const root = join(set.folder, 'maker');
     mkdirSync(root);

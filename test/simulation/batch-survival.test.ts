@@ -217,17 +217,18 @@ async function playSeeds(
 }
 
 describe('a batch with groups', () => {
-  it.runIf(thorough)('runs every item once, with its own result and output', () =>
-    playSeeds(() => ({ mishaps: [], halt: null })),
+  it.runIf(thorough)(
+    'a batch with groups runs every item once, with its own result and output',
+    () => playSeeds(() => ({ mishaps: [], halt: null })),
   );
 
-  it('lets items meet although the only slot that takes groups has one of them', () => {
+  it('a batch with groups lets items meet although the only slot that takes groups has one of them', () => {
     const nodes = [true, false].map((takesGroups) => ({ slots: 1, cores: 4, takesGroups }));
     const setup = { nodes, lostShare: 0, hasRounds: false };
     return playSeeds(() => ({ mishaps: [], halt: null, width: 2, setup }), 0.25);
   });
 
-  it.runIf(thorough)('halts and is cancelled without a wrong result', () =>
+  it.runIf(thorough)('a batch with groups halts and is cancelled without a wrong result', () =>
     playSeeds((_random, seed) => {
       const how = (['cancel all', 'now', 'soon', 'cancel one'] as const)[seed % 4] ?? 'now';
       if (how === 'now' || how === 'soon')
@@ -236,21 +237,23 @@ describe('a batch with groups', () => {
     }),
   );
 
-  it.runIf(thorough)('lives through cut links and killed daemons and runners', () =>
-    playSeeds((random, seed) => ({
-      mishaps: [FAULTS[seed % FAULTS.length] ?? 'cut', ...someFaults(random)],
-      halt: null,
-    })),
+  it.runIf(thorough)(
+    'a batch with groups lives through cut links and killed daemons and runners',
+    () =>
+      playSeeds((random, seed) => ({
+        mishaps: [FAULTS[seed % FAULTS.length] ?? 'cut', ...someFaults(random)],
+        halt: null,
+      })),
   );
 
-  it('is cancelled in the midst of faults', () =>
+  it('a batch with groups is cancelled in the midst of faults', () =>
     playSeeds((random) => ({
       mishaps: ['runner', ...someFaults(random), oneOf(random, ['cancel one', 'cancel all'])],
       halt: oneOf<Halt | null>(random, [null, { when: 'soon', failures: 3, unit: 'jobs' }]),
     })));
 
   it.skipIf(!thorough || simulationSeeds().length < SEEDS_USUAL)(
-    'has met in these runs what they are there for',
+    'the simulated batches have met the situations that they are meant to test',
     () => {
       const inGroups = [
         'slow item',

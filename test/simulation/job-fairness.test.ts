@@ -35,7 +35,7 @@ function expectIdle(simulator: SchedulingSimulator, seed: number): void {
 
 describe.runIf(thorough)('three origins, 100 one-second jobs from each at once', () => {
   test.each(shareOfSeeds(0.1))(
-    'none finishes more than a fifth later than another, slots are kept (seed %i)',
+    'of three origins, none finishes more than a fifth later than another, and slots are kept (seed %i)',
     (seed) => {
       const simulator = new SchedulingSimulator({
         seed,
@@ -56,7 +56,7 @@ describe.runIf(thorough)('three origins, 100 one-second jobs from each at once',
   );
 
   test.each(shareOfSeeds(0.1))(
-    'one origin dies midway: nothing leaks, the others finish (seed %i)',
+    'nothing leaks, and the others finish, if one of three origins dies midway (seed %i)',
     (seed) => {
       const simulator = new SchedulingSimulator({
         seed,
@@ -99,7 +99,7 @@ describe.runIf(thorough)(
     };
 
     test.each(shareOfSeeds(0.1))(
-      'none finishes more than a fifth later than another, slots are kept (seed %i)',
+      'of three submitters, none finishes more than a fifth later than another, and slots are kept (seed %i)',
       (seed) => {
         const world = makeWorld(seed);
         const jobs = submitAll(world);
@@ -123,7 +123,7 @@ describe.runIf(thorough)(
     );
 
     test.each(shareOfSeeds(0.1))(
-      'one of them dies midway: nothing leaks, the others finish (seed %i)',
+      'nothing leaks, and the others finish, if one of three submitters dies midway (seed %i)',
       (seed) => {
         const world = makeWorld(seed);
         const [, dying = [], ...others] = submitAll(world);
@@ -147,25 +147,28 @@ describe.runIf(thorough)(
 );
 
 describe('a session with ten commands in the queue', () => {
-  test.each(shareOfSeeds(0.1))('lets one command of another session be next (seed %i)', (seed) => {
-    const world = new JobWorld({ seed, nodes: [{ slots: 1, cores: 4 }] });
-    world.clock.run(5000);
-    const submit = (submitter: string): JobId | null =>
-      world.submit(0, { durationMs: 1000, durable: false, retries: 0, cpus: null, submitter });
-    for (let command = 0; command < 11; command++) submit('claude:one');
-    world.clock.run(world.clock.nowMs + 300);
-    const other = submit('claude:two');
-    world.clock.run(world.clock.nowMs + 60_000, () => world.ledger.outcomes.size === 12);
-    const order = world.ledger.executions.map(({ job }) => job);
-    expect(order, `seed ${seed}`).toHaveLength(12);
-    expect(order[1], `seed ${seed}`).toBe(other);
-    expect(world.ledger.violations).toEqual([]);
-  });
+  test.each(shareOfSeeds(0.1))(
+    'a session with ten commands in the queue lets one command of another session be next (seed %i)',
+    (seed) => {
+      const world = new JobWorld({ seed, nodes: [{ slots: 1, cores: 4 }] });
+      world.clock.run(5000);
+      const submit = (submitter: string): JobId | null =>
+        world.submit(0, { durationMs: 1000, durable: false, retries: 0, cpus: null, submitter });
+      for (let command = 0; command < 11; command++) submit('claude:one');
+      world.clock.run(world.clock.nowMs + 300);
+      const other = submit('claude:two');
+      world.clock.run(world.clock.nowMs + 60_000, () => world.ledger.outcomes.size === 12);
+      const order = world.ledger.executions.map(({ job }) => job);
+      expect(order, `seed ${seed}`).toHaveLength(12);
+      expect(order[1], `seed ${seed}`).toBe(other);
+      expect(world.ledger.violations).toEqual([]);
+    },
+  );
 });
 
 describe('a batch on three nodes of which one is secretly five times slower', () => {
   test.each(shareOfSeeds(0.2))(
-    'is near its lower bound and far below round-robin (seed %i)',
+    'the time of a batch with one secretly slow node is near its lower bound and far below round-robin (seed %i)',
     (seed) => {
       const slots = 2;
       const speeds = [1, 1, 0.2];

@@ -41,7 +41,7 @@ function randomJob(world: JobWorld): JobSetup {
 
 describe.runIf(thorough)('crashes, cuts and restarts with real journals', () => {
   test.each(shareOfSeeds(0.4))(
-    'one outcome each, one execution an attempt, nothing left (seed %i)',
+    'through crashes, cuts and restarts each job has one outcome, each attempt runs once, and nothing is left (seed %i)',
     (seed) => {
       const world = new JobWorld({
         seed,
@@ -105,7 +105,7 @@ describe.runIf(thorough)('crashes, cuts and restarts with real journals', () => 
 
 describe.runIf(thorough)('faults while files are on their way', () => {
   test.each(shareOfSeeds(0.3))(
-    'nothing of them runs, nothing is kept, the job goes on (seed %i)',
+    'after a fault while files are on their way, nothing of them runs or is kept, and the job goes on (seed %i)',
     (seed) => {
       const world = new JobWorld({
         seed,
@@ -173,7 +173,7 @@ describe.runIf(thorough)('faults while files are on their way', () => {
 
 describe.runIf(thorough)('executors that keep little', () => {
   test.each(shareOfSeeds(0.1))(
-    'run nothing again because its end was dropped (seed %i)',
+    'executors that keep little run nothing again because its end was dropped (seed %i)',
     (seed) => {
       const nodes = [0, 1, 2].map(() => ({ slots: 3, cores: 4 }));
       const world = new JobWorld({ seed, nodes, keptMax: 2 });
@@ -211,7 +211,7 @@ describe('journals that are damaged while a daemon is down', () => {
   const LOST_LOCK_SEED = 2_061_617_470;
 
   test.each([LOST_LOCK_SEED, ...shareOfSeeds(0.2)])(
-    'nothing runs twice, nobody else is harmed (seed %i)',
+    'after damage to a journal nothing runs twice, and nobody else is harmed (seed %i)',
     (seed) => {
       const world = new JobWorld({ seed, nodes: [0, 1, 2].map(() => ({ slots: 3, cores: 4 })) });
       const { random, clock } = world;
@@ -254,7 +254,7 @@ describe('an origin that does not come back', () => {
       ['its power goes', 'the link is cut'].map((how) => [seed, how] as const),
     ),
   )(
-    'seed %i, %s: its foreground job ends after the grace time, its background job goes on',
+    'if an origin stays away (seed %i, %s), its foreground job ends after the grace time, and its background job goes on',
     (seed, how) => {
       const world = new JobWorld({
         seed,
@@ -294,7 +294,7 @@ describe('an origin that does not come back', () => {
 
 describe('a background job whose outcome was called unknown', () => {
   test.each(shareOfSeeds(0.1))(
-    'is taken up again with the link, and runs once (seed %i)',
+    'a background job whose outcome was called unknown is taken up again with the link, and runs once (seed %i)',
     (seed) => {
       const nodes = [
         { slots: 0, cores: 1 },
@@ -341,7 +341,7 @@ describe('a background job whose outcome was called unknown', () => {
 
 describe('no process is left where only the client went', () => {
   test.each(shareOfSeeds(0.1))(
-    'also where its link or its daemon is away just then (seed %i)',
+    'no process is left after a client has gone, also where its link or its daemon is away just then (seed %i)',
     (seed) => {
       const world = new JobWorld({ seed, nodes: [0, 1, 2].map(() => ({ slots: 4, cores: 4 })) });
       const { clock, random, ledger } = world;
@@ -373,7 +373,7 @@ describe('no process is left where only the client went', () => {
 
 describe.runIf(thorough)('a job that submits jobs', () => {
   test.each(shareOfSeeds(0.2))(
-    'finishes although every slot is taken, three levels deep (seed %i)',
+    'a job that submits jobs finishes although every slot is taken, three levels deep (seed %i)',
     (seed) => {
       const world = new JobWorld({ seed, nodes: [0, 1, 2].map(() => ({ slots: 2, cores: 4 })) });
       const { clock, ledger } = world;

@@ -112,7 +112,7 @@ test.runIf(thorough)(
 );
 
 test.runIf(thorough).each([3, 5, 12, 30])(
-  'SIGKILL in a mesh of %i: suspect within 3.5 s, dead within 9 s, back within 10 s',
+  'a killed node in a mesh of %i is suspect within 3.5 s, dead within 9 s, and back within 10 s',
   (count) => {
     const world = formedMesh(count, count);
     const victim = world.node(1);
@@ -130,7 +130,7 @@ test.runIf(thorough).each([3, 5, 12, 30])(
   },
 );
 
-test('a cable pulled: suspect after 5 s of silence, dead 4 s later, back after it is plugged in', () => {
+test('a node with a pulled cable is suspect after 5 s of silence, dead 4 s later, and back after it is plugged in', () => {
   const world = formedMesh(7, 6);
   const victim = world.node(2);
   const others = world.nodes.filter((node) => node !== victim);

@@ -43,7 +43,7 @@ describe.runIf(thorough)('many origins, few nodes', () => {
   const JOBS = sized(50, 15);
 
   test.each(seeds(0.06))(
-    `20 origins × ${JOBS} jobs: slots kept, each runs once, all end (seed %i)`,
+    `with 20 origins × ${JOBS} jobs, slots are kept, and each job runs once and ends (seed %i)`,
     (seed) => {
       const simulator = new SchedulingSimulator({
         seed,
@@ -74,16 +74,19 @@ describe.runIf(thorough)('many origins, few nodes', () => {
 });
 
 describe('spreading', () => {
-  test.each(seeds(1))('twelve at once on three equal nodes: four each (seed %i)', (seed) => {
-    const slots = 4 + (seed % 13);
-    const simulator = new SchedulingSimulator({ seed, nodes: nodesOf([3, { slots }]) });
-    simulator.run(100);
-    for (let job = 0; job < 12; job++) simulator.submit(0, 1000, HEAVY);
-    simulator.run(60_000, () => simulator.unfinished === 0);
-    expect(simulator.ranPerNode(), `seed ${seed}, ${slots} slots`).toEqual([4, 4, 4]);
-    simulator.run(simulator.nowMs + 30_000);
-    expectSound(simulator, seed);
-  });
+  test.each(seeds(1))(
+    'twelve jobs at once go in equal shares to three equal nodes (seed %i)',
+    (seed) => {
+      const slots = 4 + (seed % 13);
+      const simulator = new SchedulingSimulator({ seed, nodes: nodesOf([3, { slots }]) });
+      simulator.run(100);
+      for (let job = 0; job < 12; job++) simulator.submit(0, 1000, HEAVY);
+      simulator.run(60_000, () => simulator.unfinished === 0);
+      expect(simulator.ranPerNode(), `seed ${seed}, ${slots} slots`).toEqual([4, 4, 4]);
+      simulator.run(simulator.nowMs + 30_000);
+      expectSound(simulator, seed);
+    },
+  );
 
   test.each(seeds(1))(
     'a node at 95 percent CPU is avoided by 19 of 20 heavy commands (seed %i)',
@@ -102,7 +105,7 @@ describe('spreading', () => {
     },
   );
 
-  test.each(seeds(1))('all overloaded: they spread as usual (seed %i)', (seed) => {
+  test.each(seeds(1))('jobs spread as usual when all nodes are overloaded (seed %i)', (seed) => {
     const simulator = new SchedulingSimulator({
       seed,
       nodes: nodesOf([3, { slots: 4, cpuPercent: 95 }]),

@@ -36,7 +36,7 @@ function machine(
 }
 
 describe('an allowed build', () => {
-  it('keeps all fields of its call, is allowed this once, and gets time to wait', () => {
+  it('an allowed build keeps all fields of its call, is allowed this once, and gets time to wait', () => {
     expect(machine().ask({ timeout: 1000, later_field: [1] })).toEqual({
       hookEventName: 'PreToolUse',
       permissionDecision: 'allow',
@@ -53,15 +53,15 @@ describe('an allowed build', () => {
     [undefined, 420_000],
     [500_000, 600_000],
     [900_000, 900_000],
-  ])('may take %s ms, and with the wait %i', (timeout, withWait) => {
+  ])('an allowed build may take %s ms, and with the wait %i', (timeout, withWait) => {
     expect(machine().ask({ timeout })).toMatchObject({ updatedInput: { timeout: withWait } });
   });
 
-  it('may be allowed by settings with a byte order mark, which Claude Code reads', () => {
+  it('an allowed build may be allowed by settings with a byte order mark, which Claude Code reads', () => {
     expect(machine({ '.claude/settings.json': `\uFEFF${ALLOWS_MAKE}` }).ask()).not.toBeNull();
   });
 
-  it('may have its input as JSON, as hooks that call a tool get it', () => {
+  it('an allowed build may have its input as JSON, as hooks that call a tool get it', () => {
     const input = JSON.stringify({ command: 'cd sub && make' });
     expect(machine().ask({}, { tool_input: input })).toMatchObject({
       updatedInput: { command: "cd sub && meshwork run --auto -- 'make'" },
@@ -95,7 +95,7 @@ describe('settings', () => {
   const trust = (folderOf: string) =>
     JSON.stringify({ projects: { [folderOf]: { hasTrustDialogAccepted: true } } });
 
-  it('are empty where there is no file', () => expect(machine({}).ask()).toBeNull());
+  it('settings are empty where there is no file', () => expect(machine({}).ask()).toBeNull());
 
   it.each([
     ['have a fault', '{ "permissions": // later'],
@@ -103,20 +103,20 @@ describe('settings', () => {
     ['deny the command', '{"permissions": {"deny": ["Bash(make:*)"]}}'],
     ['deny meshwork', '{"permissions": {"deny": ["Bash(meshwork *)"]}}'],
     ['ask about the command', '{"permissions": {"ask": ["Bash(make)"]}}'],
-  ])('of a project that %s leave it to Claude Code', (_, text) => {
+  ])('settings of a project that %s leave it to Claude Code', (_, text) => {
     expect(
       machine({ '.claude/settings.json': ALLOWS_MAKE, 'app/.claude/settings.json': text }).ask(),
     ).toBeNull();
   });
 
-  it('of a project allow nothing until the user trusts it', () => {
+  it('settings of a project allow nothing until the user trusts it', () => {
     const { home, project, ask } = machine({ 'app/.claude/settings.json': ALLOWS_MAKE });
     expect(ask()).toBeNull();
     writeTree(home, { '.claude.json': trust(project) });
     expect(ask()).not.toBeNull();
   });
 
-  it('that a user made for a repository count in its linked work trees', () => {
+  it('settings that a user made for a repository count in its linked work trees', () => {
     const { home, ask } = machine({
       'repo/.claude/settings.local.json': ALLOWS_MAKE,
       'repo/.git/HEAD': '',

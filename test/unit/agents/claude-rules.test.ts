@@ -61,19 +61,19 @@ describe('a rule that denies or asks', () => {
     ['Read(**/*.pem)', 'make KEY=a.pem'],
     ['Edit', 'make'],
     ['Read(./.env)', 'make && cat .e*'],
-  ])('%j keeps %j as typed in every mode', (rule, line) => {
+  ])('the denying or asking rule %j keeps %j as typed in every mode', (rule, line) => {
     const rules = { allow: ['Bash'], stop: [rule] };
     expect([runs(line, rules), runs(line, rules, 'bypassPermissions')]).toEqual([false, false]);
   });
 
   it.each(['Bash(git push *)', 'Bash(rm *)', 'WebFetch', 'mcp__x__*', 'Read(./.env)'])(
-    '%j lets `make farm` go',
+    'the denying or asking rule %j lets `make farm` go',
     (rule) => expect(runs('make farm', { stop: [rule] })).toBe(true),
   );
 });
 
 describe('modes', () => {
-  it('bypassPermissions runs all but what removes much', () => {
+  it('the mode bypassPermissions runs all but what removes much', () => {
     const lines = [
       'make | tee log',
       'make && rm -rf dist',
@@ -90,7 +90,7 @@ describe('modes', () => {
     ]);
   });
 
-  it('auto has no use for rules that allow any code', () => {
+  it('the mode auto has no use for rules that allow any code', () => {
     const allow = ['Bash', 'Bash(npm *)', 'Bash(npm run *)', 'Bash(make *)', 'Bash(npm test)'];
     const lines = ['make all', 'npm test', 'npm test -- x', 'npm run build', 'tsc'];
     expect(lines.map((line) => runs(line, { allow }, 'auto'))).toEqual([
@@ -102,7 +102,7 @@ describe('modes', () => {
     ]);
   });
 
-  it.each(['plan', 'of-a-newer-version'])('%s is left to Claude Code', (mode) =>
+  it.each(['plan', 'of-a-newer-version'])('the mode %s is left to Claude Code', (mode) =>
     expect(runs('make', {}, mode)).toBe(false),
   );
 });

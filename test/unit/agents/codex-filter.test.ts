@@ -53,12 +53,12 @@ function missed(lines: readonly string[]): string[] {
   return rewritten.filter((line) => !found.has(line));
 }
 
-it.skipIf(lacks('busybox'))('works under BusyBox', () => {
+it.skipIf(lacks('busybox'))('the filter for Codex works under BusyBox', () => {
   const heavy = ['cd x && make', 'gcc-12 a.c', 'npm test'];
   expect(asked([...heavy, 'ls', 'echo make'], ['busybox', 'sh'])).toEqual(heavy);
 });
 
-it('matches no pattern while IFS has a wildcard, which bash 3.2 would take for a plain character', () => {
+it('the filter for Codex matches no pattern while IFS has a wildcard, which bash 3.2 would take for a plain character', () => {
   const script = readFileSync('src/agents/codex-hook.sh', 'utf8');
   const untilNextIfs = [...script.matchAll(/IFS='[^'\n]*[*?[][^'\n]*'(.*?)(?=IFS=|$)/gs)].map(
     ([, lines]) => lines,
@@ -77,37 +77,43 @@ it.runIf(thorough)(
   },
 );
 
-it.runIf(thorough)('nor any that is quoted, wrapped or joined in another way', () => {
-  const words = `make ma ke gcc-12 aarch64-linux-gnu-gcc python3.12 -m build pytest npm run test node --test cat echo git rg
+it.runIf(thorough)(
+  'the filter for Codex passes over no heavy command that is quoted, wrapped or joined in another way',
+  () => {
+    const words = `make ma ke gcc-12 aarch64-linux-gnu-gcc python3.12 -m build pytest npm run test node --test cat echo git rg
     cd x FOO=1 bash -c time env`;
-  const signs = [
-    ' ',
-    ' ',
-    ' ',
-    '"',
-    "'",
-    '\\',
-    '\\\n',
-    '\n',
-    '\t',
-    ';',
-    '|',
-    '&&',
-    '$(',
-    ')',
-    '(',
-    '`',
-    '{',
-    '}',
-    '/',
-    'é',
-  ];
-  const part = constantFrom(...words.split(/\s+/).flatMap((word) => [word, `${word} `]), ...signs);
-  const lines = sample(array(part, { minLength: 1, maxLength: 9 }), 2_000).map((parts) =>
-    parts.join(''),
-  );
-  expect(missed([...new Set(lines), 'build |-m\\\\\nmake test'])).toEqual([]);
-});
+    const signs = [
+      ' ',
+      ' ',
+      ' ',
+      '"',
+      "'",
+      '\\',
+      '\\\n',
+      '\n',
+      '\t',
+      ';',
+      '|',
+      '&&',
+      '$(',
+      ')',
+      '(',
+      '`',
+      '{',
+      '}',
+      '/',
+      'é',
+    ];
+    const part = constantFrom(
+      ...words.split(/\s+/).flatMap((word) => [word, `${word} `]),
+      ...signs,
+    );
+    const lines = sample(array(part, { minLength: 1, maxLength: 9 }), 2_000).map((parts) =>
+      parts.join(''),
+    );
+    expect(missed([...new Set(lines), 'build |-m\\\\\nmake test'])).toEqual([]);
+  },
+);
 
 it('light commands start no other program', () => {
   const light = [
@@ -138,11 +144,11 @@ it('`meshwork` answers where `node` can not', () => {
   expect(ran).toMatchObject({ status: 0, stdout: `hook codex: ${call}\n`, stderr: '' });
 });
 
-it('what has another shape is left to Node.js, which notes it', () => {
+it('the filter for Codex leaves input of another shape to Node.js, which notes it', () => {
   expect(asked([['make'], { text: 'make' }] as never)).toHaveLength(2);
 });
 
-it('asks about every line in a project with settings, which may give it a lock', () => {
+it('the filter for Codex asks about every line in a project with settings, which may give it a lock', () => {
   const root = join(folder(), 'an app');
   writeTree(root, {
     '.meshwork.toml': 'locks.db = ["migrate"]\n',

@@ -65,7 +65,7 @@ it('MESHWORK=off passes meshwork only for a line that has just failed on another
 });
 
 it.each([turn(undefined, 'disabled'), turn('danger-full-access', 'disabled')])(
-  'so does one after %s',
+  'a build waits for a slot after %s',
   (record) => {
     expect(ask('make', { record }).output).not.toBeNull();
   },

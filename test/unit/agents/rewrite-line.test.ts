@@ -11,13 +11,15 @@ describe('a heavy line', () => {
     ["make X='a b'", String.raw`meshwork run --auto -- 'make X='\''a b'\'''`],
     ['(cd sub && make) && make', "meshwork run --auto -- '(cd sub && make) && make'"],
     ['make\nmake check', "meshwork run --auto -- 'make\nmake check'"],
-  ])('%j waits for a slot', (line, command) => expect(rewritten(line)).toBe(command));
+  ])('the heavy line %j waits for a slot', (line, command) =>
+    expect(rewritten(line)).toBe(command),
+  );
 
   it.each([
     ['cd /x && npm test', "cd /x && meshwork run --auto -- 'npm test'"],
     ['cd "a b" && make || true', 'cd "a b" && meshwork run --auto -- \'make || true\''],
     ['cd /home/me/meshwork && make', "cd /home/me/meshwork && meshwork run --auto -- 'make'"],
-  ])('%j changes the directory of the shell itself', (line, command) =>
+  ])('the heavy line %j changes the directory of the shell itself', (line, command) =>
     expect(rewritten(line)).toBe(command),
   );
 });

@@ -21,12 +21,12 @@ function handedOn(calls: readonly string[]): string[] {
   return execFileSync('sh', { input, encoding: 'utf8' }).split('\n').slice(0, -1);
 }
 
-it('hands on every heavy command of the lists but the small steps', () => {
+it('a shim hands on every heavy command of the lists but the small steps', () => {
   const heavy = defaultClassPatterns.heavy.filter((pattern) => !smallSteps.includes(pattern));
   expect(handedOn([...smallSteps, ...heavy])).toEqual(heavy);
 });
 
-it('hands on what launchers and options lead to', () => {
+it('a shim hands on what launchers and options lead to', () => {
   const calls = [
     'npx vitest@3 run',
     'python3.12 -m pytest',
@@ -37,7 +37,7 @@ it('hands on what launchers and options lead to', () => {
   expect(handedOn(calls)).toEqual(calls);
 });
 
-it('keeps light and bound calls from starting meshwork', () => {
+it('a shim keeps light and bound calls from starting meshwork', () => {
   const calls = [
     'npm run',
     'yarn',

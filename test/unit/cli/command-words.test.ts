@@ -36,7 +36,7 @@ test.each([
   ['frobnicate run', 'frobnicate run | '],
   ['logs -- -weird', 'logs -- -weird | '],
   ['-- ls', ' | ls'],
-])('%s', (line, parts) => {
+])('the words of a command are understood: %s', (line, parts) => {
   expect(split(line)).toBe(parts);
 });
 
@@ -45,7 +45,7 @@ test.each([
   ['--home run logs JOB', 'logs'],
   ['logs run', 'logs'],
   ['frobnicate x', undefined],
-])('the command of ours in `%s`', (line, name) => {
+])('the command of meshwork is found in `%s`', (line, name) => {
   expect(splitAtCommand(program, line.split(' ')).command?.name()).toBe(name);
 });
 
@@ -56,7 +56,7 @@ test.each([
   ['run --on laptop make --json', null],
   ['logs JOB --on', null],
   ['run pytest --trace', null],
-])('after a failure of %s', (line, hint) => {
+])('the hint after a failure of %s fits it', (line, hint) => {
   const told = misplacedOption(splitAtCommand(program, line.split(' ')));
   expect(told).toEqual(hint === null ? null : expect.stringMatching(hint));
 });

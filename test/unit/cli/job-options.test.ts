@@ -41,7 +41,7 @@ describe("a job's options", () => {
     expect(spec({ arch }).requires.arch).toBe(meant);
   });
 
-  test('say nothing where they are not given', () => {
+  test("a job's options say nothing where they are not given", () => {
     expect(spec({})).toMatchObject({
       command: { kind: 'line', line: 'true' },
       cwd: process.cwd(),
@@ -55,7 +55,7 @@ describe("a job's options", () => {
     });
   });
 
-  test('are taken as given', () => {
+  test("a job's options are taken as given", () => {
     expect(
       jobSpecOf(
         ['echo', 'a b'],
@@ -110,7 +110,7 @@ describe("a job's options", () => {
     expect(error).toMatchObject({ message: expect.stringContaining('nothing was run') });
   });
 
-  test('need a command', () => {
+  test("a job's options need a command", () => {
     expect(refusalOf(() => jobSpecOf([], {}, false))).toMatchObject({ code: 'bad_command' });
     const eaten = refusalOf(() => jobSpecOf([], { exclude: ['docs', 'make'] }, false));
     expect(eaten).toMatchObject({
@@ -119,21 +119,24 @@ describe("a job's options", () => {
     });
   });
 
-  test.each(['cd', 'export', 'source', '.'])('take `%s` in a shell line alone', (word) => {
-    const message = expect.stringContaining(
-      `${word} works only in a shell line: put the whole`,
-    ) as string;
-    expect(refusalOf(() => jobSpecOf([word, 'src'], {}, false))).toMatchObject({
-      code: 'bad_command',
-      message,
-    });
-    expect(jobSpecOf([`${word} src`], {}, false).command).toEqual({
-      kind: 'line',
-      line: `${word} src`,
-    });
-  });
+  test.each(['cd', 'export', 'source', '.'])(
+    "a job's options take `%s` in a shell line alone",
+    (word) => {
+      const message = expect.stringContaining(
+        `${word} works only in a shell line: put the whole`,
+      ) as string;
+      expect(refusalOf(() => jobSpecOf([word, 'src'], {}, false))).toMatchObject({
+        code: 'bad_command',
+        message,
+      });
+      expect(jobSpecOf([`${word} src`], {}, false).command).toEqual({
+        kind: 'line',
+        line: `${word} src`,
+      });
+    },
+  );
 
-  test('pass on the variables that every job gets, and those that --env names', () => {
+  test("a job's options pass on the variables that every job gets, and those that --env names", () => {
     for (const name of [
       'LANG',
       'LC_ALL',
@@ -179,7 +182,7 @@ describe('options on the command line', () => {
     );
   };
 
-  test('are taken by `run`, and by `map` where they mean something there', async () => {
+  test('options on the command line are taken by `run`, and by `map` where they mean something there', async () => {
     const now = [
       '--on',
       'n',

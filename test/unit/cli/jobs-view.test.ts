@@ -55,13 +55,13 @@ describe('a job in a word or two', () => {
     [lost(DAEMON_DOWN), 'node went down'],
     [lost(executorDownText('laptop')), 'node went down'],
     [lost('its client did not come back'), 'lost'],
-  ])('%#', (facts, words) => {
+  ])('the state of a job is said in a word or two: %#', (facts, words) => {
     expect(stateText(record(facts))).toBe(words);
   });
 });
 
 describe('the table of jobs', () => {
-  test('is read at a glance, and keeps its columns when jobs have waited', () => {
+  test('the table of jobs is read at a glance, and keeps its columns when jobs have waited', () => {
     const jobs = [
       record({
         state: 'queued',
@@ -89,7 +89,7 @@ describe('the table of jobs', () => {
     );
   });
 
-  test('says of a job that waits behind which, and whose they are', () => {
+  test('the table of jobs says of a job that waits behind which, and whose they are', () => {
     const jobs = [
       {
         ...record({ state: 'queued', queue_position: 1, executed_on: null }),
@@ -113,14 +113,14 @@ describe('the table of jobs', () => {
     );
   });
 
-  test('cuts the command to the terminal, and shows what a terminal would obey', () => {
+  test('the table of jobs cuts the command to the terminal, and shows what a terminal would obey', () => {
     const jobs = [record({ command: `echo \u001B[2J${'x'.repeat(500)}` })];
     const [, line = ''] = jobsView({ jobs, more: 0, notices: [] }, NOW_MS, 100, false).split('\n');
     expect(line).toHaveLength(100);
     expect(line).toMatch(/echo \\u001b\[2Jx+…$/);
   });
 
-  test('is no wider than a narrow terminal, however long its states', () => {
+  test('the table of jobs is no wider than a narrow terminal, however long its states', () => {
     const jobs = [
       {
         ...record({ state: 'queued', queue_position: 56, executed_on: null }),
@@ -137,7 +137,7 @@ describe('the table of jobs', () => {
     expect(Math.max(...lines.map((line) => line.length))).toBe(60);
   });
 
-  test('shows a part of a split suite by its title, not by its script', () => {
+  test('the table of jobs shows a part of a split suite by its title, not by its script', () => {
     const jobs = [
       record({ command: `${partTitle('npm test', 'part 1, 2 files')}\nmw=$(mktemp -d)` }),
     ];
@@ -146,14 +146,14 @@ describe('the table of jobs', () => {
     );
   });
 
-  test('says how to see the others at a node whose home is elsewhere', () => {
+  test('the table of jobs says how to see the others at a node whose home is elsewhere', () => {
     setCommandHome('/srv/second');
     expect(jobsView({ jobs: [], more: 3, notices: [] }, NOW_MS, null, false)).toContain(
       '`meshwork jobs --all --home /srv/second`',
     );
   });
 
-  test('names for a while a job whose changes did not come home', () => {
+  test('the table of jobs names for a while a job whose changes did not come home', () => {
     const { job } = record({});
     const jobs = [
       ended({
@@ -169,7 +169,7 @@ describe('the table of jobs', () => {
     expect(shownAt(NOW_MS + 86_400_000)).not.toContain('apply');
   });
 
-  test('says when there are none', () => {
+  test('the table of jobs says when there are none', () => {
     expect(jobsView({ jobs: [], more: 0, notices: [] }, NOW_MS, null, false)).toBe('no jobs');
   });
 
@@ -184,7 +184,7 @@ describe('the table of jobs', () => {
 });
 
 describe('the run object of a record', () => {
-  test('has its keys in the order of docs/reference/json.md, and says what to call while it is unfinished', () => {
+  test('the run object of a record has its keys in the order of docs/reference/json.md, and says what to call while it is unfinished', () => {
     const object = runObjectOf(record({}));
     expect(object).toMatchObject({
       state: 'running',
@@ -206,7 +206,7 @@ describe('the run object of a record', () => {
     expect(object).not.toHaveProperty('error');
   });
 
-  test('of one that has ended tells how', () => {
+  test('the run object of a job that has ended tells how', () => {
     const object = runObjectOf(
       ended({ return_code: 3, late: true, error: { code: 'x', message: 'y' } }),
     );
@@ -248,7 +248,7 @@ describe('the last line of a run on a terminal', () => {
     [ran({ reason: 'exited', error: { code: 'incomplete', message: '' } }), null, null],
     [ran({ reason: 'unknown', duration_ms: 0 }), null, null],
     [ran({ reason: 'refused', duration_ms: 0 }), null, null],
-  ])('%#', (result, ownName, line) => {
+  ])('the last line of a run on a terminal sums it up: %#', (result, ownName, line) => {
     expect(summaryOf(result, ownName)).toBe(line);
   });
 });

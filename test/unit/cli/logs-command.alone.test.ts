@@ -68,7 +68,7 @@ const logs = (options: LogsOptions, json: boolean): Promise<number> =>
   );
 
 describe('logs', () => {
-  test('are the bytes on stdout; what is missing is said on stderr, with its offsets', async () => {
+  test('logs are the bytes on stdout; what is missing is said on stderr, with its offsets', async () => {
     expect(await logs({ follow: true, stream: 'stdout', sinceOffset: '3' }, false)).toBe(0);
     expect(asked).toEqual([{ job: 'WHOLE', stream: 'stdout', offset: 3, follow: true }]);
     expect(Buffer.from(printed[1] ?? '', 'latin1').toString()).toBe('aü€tailagain');
@@ -77,7 +77,7 @@ describe('logs', () => {
     );
   });
 
-  test('with --json are lines with whole characters and their offsets', async () => {
+  test('logs with --json are lines with whole characters and their offsets', async () => {
     expect(await logs({}, true)).toBe(0);
     const lines = (printed[1] ?? '')
       .trimEnd()
@@ -108,7 +108,7 @@ describe('logs', () => {
     [{ sinceOffset: '' }, 'bad_argument'],
     [{ sinceOffset: '9007199254740993' }, 'bad_argument'],
     [{ sinceOffset: '-1' }, 'offset_out_of_range'],
-  ])('%j is refused before anything is asked', async (options, code) => {
+  ])('`logs` with %j is refused before anything is asked', async (options, code) => {
     await expect(logs(options, false)).rejects.toMatchObject({ code });
     expect(asked).toEqual([]);
   });

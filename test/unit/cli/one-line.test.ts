@@ -12,13 +12,13 @@ const ended = (conflicts: readonly string[] = [], held: readonly string[] = []):
     changes: { returned: ['a'], deleted: [], conflicts, held_back: held, left_there: [] },
   }) as unknown as RunObject;
 
-it('does not advise a command with a lock to bypass that', () => {
+it('the one line of a shim does not advise a command with a lock to bypass that', () => {
   expect(failedThereText('tower', { kind: 'line', line: 'make check' }, ['db'])).toBe(
     "this failed on tower, not on this machine; `meshwork run --local --lock db -- 'make check'` runs it here",
   );
 });
 
-it('says nothing of files that came back, and short remarks in full', () => {
+it('the one line of a shim says nothing of files that came back, and short remarks in full', () => {
   expect(endLine(ended(), [])).toBeNull();
   expect(endLine(ended(), ['one\n  thing', 'another'])).toBe('one thing; another');
 });
@@ -26,7 +26,7 @@ it('says nothing of files that came back, and short remarks in full', () => {
 it.each([
   [ended(), 'long long'],
   [ended([`a\n${LONG}`, 'b'], ['c']), '2 conflicts and 1 change held back (a long'],
-])('cuts what is long, and then says where to read all', (result, start) => {
+])('the one line of a shim cuts what is long, and then says where to read all', (result, start) => {
   const line = endLine(result, [LONG]) ?? '';
   expect([line.slice(0, start.length), line.slice(-WHERE_ALL.length)]).toEqual([start, WHERE_ALL]);
   expect(line).toMatch(/^.{1,150}$/);
@@ -35,6 +35,9 @@ it.each([
 it.each([
   ['.env was not sent: `meshwork secrets send .env, a` sends it', '.env was not sent… more'],
   ['it was made by `npm ci; npm run generate --all` over there', 'it was made by… more'],
-])('cuts at the end of a clause, and never within a command: %s', (remark, line) => {
-  expect(inOneLine([remark], 'more', 40)).toBe(line);
-});
+])(
+  'the one line of a shim cuts at the end of a clause, and never within a command: %s',
+  (remark, line) => {
+    expect(inOneLine([remark], 'more', 40)).toBe(line);
+  },
+);

@@ -60,7 +60,7 @@ const contextOf = (connect: Connect, json: boolean): CliContext =>
   ({ connect, json }) as CliContext;
 
 describe('apply', () => {
-  test('tells what was applied, and ends with 1 where a file changed here too', async () => {
+  test('`apply` tells what was applied, and ends with 1 where a file changed here too', async () => {
     const report = { job: '01JWHOLE', changes: { ...NONE, returned: ['.mcp.json'] }, notices: [] };
     expect(await applyCommand(contextOf(daemon(report), false), '01J', [])).toBe(0);
     expect(printed).toBe('applied     .mcp.json\n');
@@ -70,7 +70,7 @@ describe('apply', () => {
     expect(closed).toBe(2);
   });
 
-  test('as JSON is the report, control characters escaped', async () => {
+  test('`apply` as JSON is the report, control characters escaped', async () => {
     const report = { job: '01J', changes: { ...NONE, returned: ['\u009B2J'] }, notices: [] };
     expect(await applyCommand(contextOf(daemon(report), true), '01J', [])).toBe(0);
     const { job, ...facts } = report;
@@ -78,7 +78,7 @@ describe('apply', () => {
     expect(printed).toContain(String.raw`\u009b2J`);
   });
 
-  test('ends with 0 if the changes are here already, and names paths absolutely', async () => {
+  test('`apply` ends with 0 if the changes are here already, and names paths absolutely', async () => {
     const report = { job: '01J', changes: NONE, notices: ['its changes are here already'] };
     expect(await applyCommand(contextOf(daemon(report), false), '01J', ['a', '/p/b'])).toBe(0);
     expect(printed).toBe('! its changes are here already\n');
@@ -87,7 +87,7 @@ describe('apply', () => {
     ]);
   });
 
-  test('passes a refusal on', async () => {
+  test('`apply` passes a refusal on', async () => {
     const nothing = new MeshError('nothing_to_apply', 'job 01J has not finished');
     await expect(applyCommand(contextOf(daemon(nothing), false), '01J', [])).rejects.toThrow(
       nothing,
@@ -104,14 +104,14 @@ describe('undo', () => {
     notices: [],
   };
 
-  test('names each file, and says what makes the changes again', async () => {
+  test('`undo` names each file, and says what makes the changes again', async () => {
     expect(await undoCommand(contextOf(daemon(report), false), [])).toBe(0);
     expect(printed).toBe(
       'put back    a\\u000a\nremoved     b\n`meshwork apply 01JWHOLE` makes these changes again\n',
     );
   });
 
-  test('ends with 1 if something could not be taken back', async () => {
+  test('`undo` ends with 1 if something could not be taken back', async () => {
     expect(
       await undoCommand(
         contextOf(daemon({ ...report, changes: { ...NONE, conflicts: ['a'] } }), false),
@@ -127,7 +127,7 @@ describe('undo', () => {
     [['01J', '02'], { job: '01J', paths: [`${cwd}/02`] }],
     [['src', 'b'], { paths: [`${cwd}/src`, `${cwd}/b`] }],
     [['./01'], { paths: [`${cwd}/01`] }],
-  ])('tells a job from a path in %j', async (words, params) => {
+  ])('`undo` tells a job from a path in %j', async (words, params) => {
     await undoCommand(contextOf(daemon(report), true), words);
     expect(asked).toEqual([['undo', { ...params, cwd }]]);
     expect(JSON.parse(printed)).toEqual({
@@ -137,7 +137,7 @@ describe('undo', () => {
     });
   });
 
-  test('refuses an empty word, which would mean all files', async () => {
+  test('`undo` refuses an empty word, which would mean all files', async () => {
     await expect(undoCommand(contextOf(daemon(report), false), [''])).rejects.toThrow(
       /a path is empty/,
     );
@@ -158,7 +158,7 @@ describe('diff', () => {
     return { ...facts, files: files.slice(from, to), more: files.length - to };
   });
 
-  test('prints all parts as one patch that git reads, and the rest on stderr', async () => {
+  test('`diff` prints all parts as one patch that git reads, and the rest on stderr', async () => {
     await diffCommand(contextOf(daemon(...parts), false), undefined);
     const cwd = process.cwd();
     const later = [1, 3].map((offset) => ({ job: '01JWHOLE', cwd, offset }));
@@ -174,7 +174,7 @@ describe('diff', () => {
     expect(errors).toBe('meshwork: main moved\nmeshwork: look\n');
   });
 
-  test('as JSON is one document', async () => {
+  test('`diff` as JSON is one document', async () => {
     await diffCommand(contextOf(daemon(...parts), true), '01J');
     expect(JSON.parse(printed)).toEqual({
       job_id: '01JWHOLE',
@@ -184,7 +184,7 @@ describe('diff', () => {
     });
   });
 
-  test('says so if the job changed nothing', async () => {
+  test('`diff` says so if the job changed nothing', async () => {
     await diffCommand(
       contextOf(daemon({ job: '01J', notices: [], git: [], files: [], more: 0 }), false),
       '01J',
@@ -192,7 +192,7 @@ describe('diff', () => {
     expect([printed, errors]).toEqual(['', 'meshwork: job 01J changed no sources\n']);
   });
 
-  test('at a terminal has colours, and no control characters', () => {
+  test('`diff` at a terminal has colours, and no control characters', () => {
     const lines = diffView('01J', fileOf('held'), (colour, text) => `${colour} ${text}`).split(
       '\n',
     );
@@ -204,7 +204,7 @@ describe('diff', () => {
 });
 
 describe('workspaces', () => {
-  test('are listed', async () => {
+  test('workspaces are listed', async () => {
     const report = { notices: ['a disk is full'], workspaces: [], store_bytes: 0 };
     await workspacesCommand(contextOf(daemon(report), false));
     expect(printed).toBe(
@@ -215,7 +215,7 @@ describe('workspaces', () => {
     expect(JSON.parse(printed)).toEqual(report);
   });
 
-  test('are removed: those named, or all that no job uses', async () => {
+  test('workspaces are removed: those named, or all that no job uses', async () => {
     const report = { removed: ['app'], bytes: 2048, notices: [] };
     expect(await removeWorkspacesCommand(contextOf(daemon(report), false), ['app'])).toBe(0);
     expect(printed).toBe('removed app\n2.0 KiB are free again\n');
@@ -238,7 +238,7 @@ describe('workspaces', () => {
 });
 
 describe('secrets', () => {
-  test('are listed and decided for the directory that one is in', async () => {
+  test('secrets are listed and decided for the directory that one is in', async () => {
     const report = { root: '/p', notices: [], files: [{ path: '.env', decision: 'send' }] };
     await secretsCommand(contextOf(daemon(report), false), 'send', ['.env']);
     expect(printed).toBe('/p:\n  sent         .env\n');

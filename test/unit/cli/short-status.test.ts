@@ -13,6 +13,6 @@ it.each([
     [node('a', 4, 3), node('b', 2, 5), node('c', null, 0), node('d', 4, 0, false)],
     'meshwork: 4/4 slots here, 3 wait, 2/8 elsewhere',
   ],
-])('the slots in one line: %#', (nodes, text) =>
+])('the short status shows the slots in one line: %#', (nodes, text) =>
   expect(shortStatus({ local_node: 'a', nodes })).toBe(text),
 );

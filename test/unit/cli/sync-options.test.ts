@@ -36,7 +36,7 @@ describe("how a project's files travel", () => {
     [['--local', '--out', 'x', '--sync', '/x'], { ...SHIPPED, root: '/x', outputs: ['x'] }],
     [['--local', '--no-sync'], null],
     [['--live'], { ...SHIPPED, live: true }],
-  ])('%j', async (words, sync) => {
+  ])("the options %j say how a project's files travel", async (words, sync) => {
     expect(await given(...words)).toMatchObject({ sync });
   });
 

@@ -22,7 +22,7 @@ describe('the cells of a terminal', () => {
     ['❤️', 2],
     ['a\u200Bb', 2],
     ['→ ✓ …', 5],
-  ])('%s', (text, cells) => {
+  ])('the width of a text is counted in cells of a terminal: %s', (text, cells) => {
     expect(displayWidth(text)).toBe(cells);
   });
 

@@ -46,7 +46,7 @@ const lineOf = (view: string, name: string): string =>
 const CONTROLS = /[\u0000-\u0009\u000b-\u001f\u007f-\u009f\u202a-\u202e]/;
 
 describe('the table of status', () => {
-  test('has one line a node, this one first and marked, the others by name', () => {
+  test('the table of status has one line a node, this one first and marked, the others by name', () => {
     const local = node({ id: 'b'.repeat(52), name: 'zeta' });
     const view = statusView(
       status([node({ name: 'beta' }), node({ name: 'alfa' }), local]),
@@ -59,7 +59,7 @@ describe('the table of status', () => {
     expect(rows.map((row) => row.slice(0, 6))).toEqual(['* zeta', '  alfa', '  beta']);
   });
 
-  test('says what matters of each', () => {
+  test('the table of status says what matters of each', () => {
     const rows = [
       node({}),
       node({
@@ -92,7 +92,7 @@ describe('the table of status', () => {
     expect(lineOf(view, 'new')).toMatch(/alive +- +50% +- +1\/\? /);
   });
 
-  test('fits a narrow terminal, and leaves out what matters least', () => {
+  test('the table of status fits a narrow terminal, and leaves out what matters least', () => {
     const rows = [
       node({ name: 'desktop-home', status: 'overloaded', roles: ['submit', 'run', 'admin'] }),
     ];
@@ -117,7 +117,7 @@ describe('the table of status', () => {
     expect(labelled).toMatch(/purpose=x+…$/);
   });
 
-  test('breaks no word at 60 columns', () => {
+  test('the table of status breaks no word at 60 columns', () => {
     const rows = [
       node({ name: 'desktop-home', status: 'overloaded', reachable: false, roles: ['admin'] }),
       node({ name: 'n'.repeat(63), jobs_queued: 12 }),
@@ -135,7 +135,7 @@ describe('the table of status', () => {
     expect(view.replaceAll(/\n */g, ' ')).toContain(`! ${notices[0]}`);
   });
 
-  test('says who can let in a machine nearby', () => {
+  test('the table of status says who can let in a machine nearby', () => {
     const nearby = [{ name: 'tv', address: '10.0.0.9' }];
     const said = (roles: readonly string[]): string => {
       const own = node({ id: 'b'.repeat(52), name: 'own', roles });
@@ -148,7 +148,7 @@ describe('the table of status', () => {
     expect(said(['run'])).toContain('invite one with `meshwork invite` on desk, then');
   });
 
-  test('shows loads as bars where there is room, and the jobs that run', () => {
+  test('the table of status shows loads as bars where there is room, and the jobs that run', () => {
     const rows = [node({ cpu_percent: 50, memory_percent: 3 })];
     const jobs = [
       jobRecord({ state: 'running', command: 'make -j8' }),
@@ -160,7 +160,7 @@ describe('the table of status', () => {
     expect(view).not.toContain('later');
   });
 
-  test('shows no control character of another node, and no colour unless asked', () => {
+  test('the table of status shows no control character of another node, and no colour unless asked', () => {
     const hostile = node({ name: HOSTILE, labels: { a: HOSTILE }, addresses: [HOSTILE] });
     const nearby = Array.from({ length: 25 }, () => ({ name: HOSTILE, address: HOSTILE }));
     const report = status([hostile], { notices: [`the node ${HOSTILE} was refused`], nearby });
@@ -216,7 +216,7 @@ describe('the text of explain', () => {
     ],
   };
 
-  test('shows the speed of a link that adds to the score', () => {
+  test('the text of explain shows the speed of a link that adds to the score', () => {
     const speed = {
       terms: { run: 1, sync: 3.3, rtt: 0.24 },
       rtt_ms: 60.2,
@@ -232,7 +232,7 @@ describe('the text of explain', () => {
     expect(view).toContain('(has the files)  (link: 60 ms there and back)');
   });
 
-  test('says once what keeps the command here', () => {
+  test('the text of explain says once what keeps the command here', () => {
     const text = '.env is not tracked, and nobody has decided';
     const rejected = ['lap', 'tower'].map((name) => ({
       id: name,
@@ -251,7 +251,7 @@ describe('the text of explain', () => {
     expect(view).toMatch(/ lap {2}see above; is full\n +tower {2}see above; is full$/m);
   });
 
-  test('names the class, the place, every candidate with its terms, and every reason', () => {
+  test('the text of explain names the class, the place, every candidate with its terms, and every reason', () => {
     const view = explainView(report);
     expect(view).toMatch(
       /^This command runs on desk: the best of 2\.\n\nclass +heavy \(cargo build\)\ntools +cargo\n/,
@@ -265,7 +265,7 @@ describe('the text of explain', () => {
     expect(view).not.toMatch(CONTROLS);
   });
 
-  test('says why nothing can run it', () => {
+  test('the text of explain says why nothing can run it', () => {
     const nowhere = {
       ...report,
       would_run_on: null,

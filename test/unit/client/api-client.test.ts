@@ -132,7 +132,7 @@ test('a daemon that would drop the paths of `apply`, --live, a lock or --no-reco
 });
 
 describe('a job under way when its daemon is restarted', () => {
-  test('is attached to again, and every byte comes once', async () => {
+  test('a job under way at a restart is attached to again, and every byte comes once', async () => {
     const { got, events, io } = collect();
     const job = api.submit(SPEC, io);
     await jobsAsked();
@@ -162,7 +162,7 @@ describe('a job under way when its daemon is restarted', () => {
     ).toBe(true);
   });
 
-  test('shares one new connection with the others, and with what is asked meanwhile', async () => {
+  test('a job under way at a restart shares one new connection with the others, and with what is asked meanwhile', async () => {
     const jobs = [api.submit(SPEC, collect().io), api.submit(SPEC, collect().io)];
     await jobsAsked(2);
     const pending = jobs.map(({ result }) => result);
@@ -180,7 +180,7 @@ describe('a job under way when its daemon is restarted', () => {
     expect(api.closed).toBe(false);
   });
 
-  test('is cancelled at the next daemon', async () => {
+  test('a job under way at a restart is cancelled at the next daemon', async () => {
     const job = api.submit(SPEC, collect().io);
     await jobsAsked();
     const id = await job.job;
@@ -198,7 +198,7 @@ describe('a job under way when its daemon is restarted', () => {
     expect(await job.result).toMatchObject({ reason: 'cancelled' });
   });
 
-  test('is lost where part of its stdin was still to come', async () => {
+  test('a job under way at a restart is lost where part of its stdin was still to come', async () => {
     const stdin = new PassThrough();
     const job = api.submit({ ...SPEC, stdin: true }, { ...collect().io, stdin });
     const settled = expect(job.result).rejects.toMatchObject({
@@ -220,7 +220,7 @@ describe('a job under way when its daemon is restarted', () => {
     await settled;
   });
 
-  test('is lost where the daemon does not know it any more', async () => {
+  test('a job under way at a restart is lost where the daemon does not know it any more', async () => {
     const job = api.submit(SPEC, collect().io);
     const settled = expect(job.result).rejects.toMatchObject({ code: 'lost', message: 'gone' });
     await jobsAsked();
@@ -230,7 +230,7 @@ describe('a job under way when its daemon is restarted', () => {
     await settled;
   });
 
-  test('is lost at once where its end is asked for while the daemon is away', async () => {
+  test('a job under way at a restart is lost at once where its end is asked for while the daemon is away', async () => {
     const job = api.submit(SPEC, collect().io);
     const settled = expect(job.result).rejects.toMatchObject({
       code: 'lost',
@@ -245,7 +245,7 @@ describe('a job under way when its daemon is restarted', () => {
     await up();
   });
 
-  test('is lost at once where the daemon goes down for good', async () => {
+  test('a job under way at a restart is lost at once where the daemon goes down for good', async () => {
     const job = api.submit(SPEC, collect().io);
     const settled = expect(job.result).rejects.toMatchObject({ code: 'lost' });
     await jobsAsked();
@@ -294,7 +294,7 @@ describe('a job that is submitted while its daemon is restarted', () => {
   }
 
   test.each(['', 'hello'])(
-    'goes to the next daemon with its stdin %j if this one turns it away',
+    'a job that is submitted during a restart goes to the next daemon with its stdin %j if this one turns it away',
     async (input) => {
       const refused = turnedAway();
       const job = api.submit(
@@ -307,14 +307,14 @@ describe('a job that is submitted while its daemon is restarted', () => {
     },
   );
 
-  test('goes to the next daemon alone if this one had said goodbye before it read the request', async () => {
+  test('a job that is submitted during a restart goes to the next daemon alone if this one had said goodbye before it read the request', async () => {
     const job = api.submit(SPEC, collect().io);
     const before = daemon;
     const [result] = await Promise.all([job.result, restart().then(served)]);
     expect([result, before.jobs]).toEqual([RESULT, []]);
   });
 
-  test('goes to the next daemon if the connection had ended already', async () => {
+  test('a job that is submitted during a restart goes to the next daemon if the connection had ended already', async () => {
     await restart();
     await api.whenClosed;
     expect(await Promise.all([api.submit(SPEC, collect().io).result, served()])).toEqual([
@@ -323,7 +323,7 @@ describe('a job that is submitted while its daemon is restarted', () => {
     ]);
   });
 
-  test('is not submitted again if this daemon may have taken it without saying so yet', async () => {
+  test('a job that is submitted during a restart is not submitted again if this daemon may have taken it without saying so yet', async () => {
     const taken = new Promise<void>((resolve) => {
       daemon.handlers.submit = () => {
         resolve();
@@ -341,7 +341,7 @@ describe('a job that is submitted while its daemon is restarted', () => {
     expect(api.closed).toBe(false);
   });
 
-  test('is not submitted again if its end is asked for meanwhile', async () => {
+  test('a job that is submitted during a restart is not submitted again if its end is asked for meanwhile', async () => {
     const refused = turnedAway();
     const job = api.submit(SPEC, collect().io);
     await refused;
@@ -349,7 +349,7 @@ describe('a job that is submitted while its daemon is restarted', () => {
     await expect(job.result).rejects.toMatchObject({ code: 'cancelled' });
   });
 
-  test('is refused if no daemon follows after all', async () => {
+  test('a job that is submitted during a restart is refused if no daemon follows after all', async () => {
     const refused = turnedAway();
     const settled = expect(api.submit(SPEC, collect().io).result).rejects.toMatchObject({
       code: 'refused',
@@ -379,7 +379,7 @@ test('a new client finds the next daemon also if that is ready by the time the t
 });
 
 describe('a job that runs', () => {
-  test('is let go of, and resized, also before it was accepted', async () => {
+  test('a job that runs is let go of, and resized, also before it was accepted', async () => {
     const job = api.submit(SPEC, collect().io);
     job.resize({ columns: 80, rows: 24 });
     const detached = job.detach();
@@ -420,7 +420,7 @@ describe('logs', () => {
     return { done, told, text: () => text };
   };
 
-  test('go on where they were after the daemon was restarted', async () => {
+  test('logs go on where they were after the daemon was restarted', async () => {
     const { done, text } = read();
     await logsAsked();
     daemon.logs[0]?.stream.write(Buffer.from('0123'));
@@ -435,7 +435,7 @@ describe('logs', () => {
     expect(text()).toBe('0123456');
   });
 
-  test('tell of gaps and go on behind them', async () => {
+  test('logs tell of gaps and go on behind them', async () => {
     const { done, told, text } = read({ follow: false });
     const serve = async (
       index: number,
@@ -456,7 +456,7 @@ describe('logs', () => {
     expect([told, text()]).toEqual([['gap 4-100', 'gap 100-150'], 'headtail']);
   });
 
-  test('end where a node tells of gaps without end and of nothing else', async () => {
+  test('logs end where a node tells of gaps without end and of nothing else', async () => {
     const { done, told } = read({ follow: false });
     const failure = expect(done).rejects.toMatchObject({
       code: 'io',
@@ -476,7 +476,7 @@ describe('logs', () => {
     expect(told).toHaveLength(65);
   });
 
-  test('go on with the newest attempt of a job that is run again', async () => {
+  test('logs go on with the newest attempt of a job that is run again', async () => {
     const { done, told } = read();
     await logsAsked();
     daemon.logs[0]?.stream.end();
@@ -489,7 +489,7 @@ describe('logs', () => {
     expect(told).toEqual(['attempt 2']);
   });
 
-  test('are stopped, and say how far they came', async () => {
+  test('logs are stopped, and say how far they came', async () => {
     const stop = new AbortController();
     const { done, text } = read({ offset: 10 }, stop.signal);
     await logsAsked();

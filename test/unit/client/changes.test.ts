@@ -4,7 +4,7 @@ import { changeCounts } from '../../../src/client/run-reports.ts';
 import { NO_CHANGES } from '../../../src/protocol/sync/changes.ts';
 
 describe('what is said of changes', () => {
-  test('counts what is beyond the lists', () => {
+  test('what is said of changes counts what is beyond the lists', () => {
     const more = { returned: 7, deleted: 0, conflicts: 0, held_back: 1, left_there: 0 };
     expect(changeCounts({ ...NO_CHANGES, returned: ['a'], deleted: ['b', 'c'], more })).toEqual({
       returned: 8,
@@ -15,7 +15,7 @@ describe('what is said of changes', () => {
     });
   });
 
-  test('names some, shows control characters, and says how many more there are', () => {
+  test('what is said of changes names some, shows control characters, and says how many more there are', () => {
     expect(namesOf(['a\u001B[2J\nb', 'c'])).toBe('a\\u001b[2J\\u000ab, c');
     expect(namesOf(['a', 'b', 'c'], 40, 2)).toBe('a, b and 38 more');
     expect(namesOf([`x${'y'.repeat(5000)}z`])).toMatch(/^xy+…y+z$/);

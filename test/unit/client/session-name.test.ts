@@ -9,6 +9,6 @@ test.each([
   expect(sessionOf(env, 'cli:1')).toBe(session);
 });
 
-test('without an agent it is the terminal, or else the calling process', () => {
+test('without an agent the session is the terminal, or else the calling process', () => {
   expect(sessionOf({ CODEX_THREAD_ID: '' }, 'cli:1')).toMatch(/^(?:cli:1|pts\/\d+)$/);
 });

@@ -144,15 +144,15 @@ const EVERYDAY: Readonly<Record<string, readonly string[]>> = {
 const lines = Object.values(EVERYDAY).flat();
 
 describe('no reason to stay here', () => {
-  it('is looked for in at least 60 lines', () => {
+  it('the table of commands that may leave has at least 60 lines', () => {
     expect(lines.length).toBeGreaterThanOrEqual(60);
   });
 
-  it.runIf(thorough).each(lines)('%s', async (line) => {
+  it.runIf(thorough).each(lines)('`%s` has no reason to stay here', async (line) => {
     expect(await reasonFor(project(), line)).toBeNull();
   });
 
-  it('are absolute paths within the project, also through a link', async () => {
+  it('absolute paths within the project are no reason to stay here, also through a link', async () => {
     const root = project();
     symlinkSync(root, join(root, '../link'));
     const words = `${root}/sub/a.c ${root} ${join(root, '../link/new')} "$HOME/../${root}/x"`;
@@ -208,7 +208,7 @@ it.each<[string, string]>([
   ['frob /usr/bin/env /proc/cpuinfo /dev/null /api/users; pytest -k /etc/x', ''],
   ['cd /usr/include && grep -r x . | wc -l', ''],
   ['cp /etc/passwd . && tar xf /opt/a.tar && /usr/bin/env CC=/opt/cc make', ''],
-])('what `%s` changes', async (line, reason) => {
+])('the paths that `%s` changes are found', async (line, reason) => {
   const root = project();
   symlinkSync('/etc', join(root, 'etc'));
   symlinkSync('/usr/none/x', join(root, 'dangling'));
@@ -242,24 +242,29 @@ const DEPENDS: readonly (readonly [file: string, text: string, line: string, nee
 ];
 
 describe('a project that needs a folder outside', () => {
-  it.each(DEPENDS)('%s: %s', async (file, text, line, needs) => {
-    const root = project({ [`app/${file}`]: text });
-    const reason = `${file} names ${needs}, outside the project`;
-    expect(await reasonFor(root, line)).toBe(reason);
-    expect(await reasonFor(root, 'ls')).toBeNull();
-    // Another one of that name, which is not there.
-    writeTree(root, { [file]: text.replace('../lib', '../gone').replace('../common', '../gone') });
-    expect(await reasonFor(root, line)).toBeNull();
-  });
+  it.each(DEPENDS)(
+    'a project that needs a folder outside stays here: %s: %s',
+    async (file, text, line, needs) => {
+      const root = project({ [`app/${file}`]: text });
+      const reason = `${file} names ${needs}, outside the project`;
+      expect(await reasonFor(root, line)).toBe(reason);
+      expect(await reasonFor(root, 'ls')).toBeNull();
+      // Another one of that name, which is not there.
+      writeTree(root, {
+        [file]: text.replace('../lib', '../gone').replace('../common', '../gone'),
+      });
+      expect(await reasonFor(root, line)).toBeNull();
+    },
+  );
 
-  it('is none for what a recipe does with folders that are there on every node, or after a cd', async () => {
+  it('a recipe may use folders that every node has, or paths after a cd, and still leave', async () => {
     const root = project({
       'app/Makefile': 'x:\n\ttar xf x.tar -C /tmp\n\tcd sub && $(CC) -I.. -I$(X)/../lib a.c\n',
     });
     expect(await reasonFor(root, 'make')).toBeNull();
   });
 
-  it('also where the file lies in the directory of the command', async () => {
+  it('a folder outside is also found if the file that names it lies in the directory of the command', async () => {
     const root = project({
       'app/sub/Cargo.toml': 'a = { path = "../x" }\nb = { path = "../../lib" }\n# path = "../.."',
     });
@@ -545,7 +550,7 @@ const FREE: readonly (readonly [line: string, why: string, files: Files])[] = [
 ];
 
 describe('what tools read besides the project', () => {
-  it('counts no file of a folder that `--sync` sends along', async () => {
+  it('the search for what tools read counts no file of a folder that `--sync` sends along', async () => {
     const root = project(FLAGGED);
     const reader = new SmallFileReader();
     const command = { kind: 'line', line: 'cargo build' } as const;
@@ -565,9 +570,12 @@ describe('what tools read besides the project', () => {
     ).toBeNull();
   });
 
-  it.each(TIED)('keeps `%s` here: %s', async (line, reason, files) => {
-    expect(await reasonFor(project(files), line)).toContain(reason);
-  });
+  it.each(TIED)(
+    'the search for what tools read keeps `%s` here: %s',
+    async (line, reason, files) => {
+      expect(await reasonFor(project(files), line)).toContain(reason);
+    },
+  );
 
   const targets = Array.from(
     { length: 20_000 },
@@ -582,11 +590,17 @@ describe('what tools read besides the project', () => {
     ['make', 'Makefile', `a${' '.repeat(4000)}b#:\n`.repeat(250)],
     ['make', 'Makefile', `a:\n${'\ta\n'.repeat(300_000)}`],
     ['make', 'Makefile', `A = ${'$(A) a '.repeat(100)}\n${targets}`],
-  ])('gets through a large and odd file: `%s` with %s', async (line, name, text) => {
-    expect(await reasonFor(project({ [`app/${name}`]: text }), line)).toBeNull();
-  });
+  ])(
+    'the search for what tools read gets through a large and odd file: `%s` with %s',
+    async (line, name, text) => {
+      expect(await reasonFor(project({ [`app/${name}`]: text }), line)).toBeNull();
+    },
+  );
 
-  it.each(FREE)('lets `%s` go despite %s', async (line, _, files) => {
-    expect(await reasonFor(project(files), line)).toBeNull();
-  });
+  it.each(FREE)(
+    'the search for what tools read lets `%s` go despite %s',
+    async (line, _, files) => {
+      expect(await reasonFor(project(files), line)).toBeNull();
+    },
+  );
 });

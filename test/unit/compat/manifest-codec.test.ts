@@ -152,7 +152,7 @@ describe('manifests in binary', () => {
     file('far', { mtimeMs: 2 ** 45 + 1 }),
   );
 
-  it('come back as they were, from one encoding only', () => {
+  it('manifests in binary come back as they were, from one encoding only', () => {
     expect(decodeManifest(encodeManifest(whole))).toEqual({ ok: true, value: whole });
     expect(decodeManifest(encodeManifest({ entries: [] }))).toEqual({
       ok: true,
@@ -167,11 +167,11 @@ describe('manifests in binary', () => {
     ['.git/hooks/pre-commit', /not among the files of \.git/],
     ['a//b', /an empty part/],
     ['a\0b', /NUL/],
-  ])('are refused with %j, by name', (path, message) => {
+  ])('manifests in binary are refused with %j, by name', (path, message) => {
     expect(refusal(sorted(file(path)))).toMatch(message);
   });
 
-  it('are refused with what lies below a file or link, wherever that is in the list', () => {
+  it('manifests in binary are refused with what lies below a file or link, wherever that is in the list', () => {
     expect(refusal(sorted(link('a', 'b'), file('a/x')))).toMatch(
       /^a manifest is malformed: a\/x lies below/,
     );
@@ -182,7 +182,7 @@ describe('manifests in binary', () => {
     expect(refusal(sorted(file('a'), file('a-b/c'), file('ab/c')))).toBe('taken');
   });
 
-  it('are refused with duplicates and out of order', () => {
+  it('manifests in binary are refused with duplicates and out of order', () => {
     expect(refusal({ entries: [file('b'), file('a')] })).toMatch(/a is out of order/);
     expect(refusal({ entries: [file('a'), file('a')] })).toMatch(
       /a is out of order or there twice/,
@@ -190,7 +190,7 @@ describe('manifests in binary', () => {
     expect(refusal({ entries: [file('ab'), file('a')] })).toMatch(/a is out of order/);
   });
 
-  it('are refused with other bounds broken', () => {
+  it('manifests in binary are refused with other bounds broken', () => {
     expect(refusal(sorted(file('a', { mode: 0o4755 })))).toMatch(/more than 511/);
     expect(refusal(sorted(link('a/b', '../../c')))).toMatch(/leads out of the project/);
     expect(refusal(sorted(link('.git/HEAD', 'x')))).toMatch(/is a link within \.git/);
@@ -212,7 +212,7 @@ describe('manifests in binary', () => {
     ).toMatch(/chunks of a are not its size/);
   });
 
-  it('are refused where bytes miss, are left over, or announce more than there are', () => {
+  it('manifests in binary are refused where bytes miss, are left over, or announce more than there are', () => {
     const bytes = encodeManifest(whole);
     for (let length = 0; length < bytes.length; length++)
       expect(decodeManifest(bytes.subarray(0, length)).ok).toBe(false);
@@ -227,14 +227,21 @@ describe('manifests in binary', () => {
     });
   });
 
-  it.runIf(thorough)('are refused with more folders or paths than memory holds', () => {
-    const deep = Array.from({ length: 600 }, (_, index) => file(`${index}/${'a/'.repeat(2000)}x`));
-    expect(refusal(sorted(...deep))).toMatch(/more than 1000000 folders/);
-    const long = Array.from({ length: 80_000 }, (_, index) => file(`${'a'.repeat(4000)}${index}`));
-    expect(refusal({ entries: sortEntries(long) })).toMatch(/paths of more than/);
-  });
+  it.runIf(thorough)(
+    'manifests in binary are refused with more folders or paths than memory holds',
+    () => {
+      const deep = Array.from({ length: 600 }, (_, index) =>
+        file(`${index}/${'a/'.repeat(2000)}x`),
+      );
+      expect(refusal(sorted(...deep))).toMatch(/more than 1000000 folders/);
+      const long = Array.from({ length: 80_000 }, (_, index) =>
+        file(`${'a'.repeat(4000)}${index}`),
+      );
+      expect(refusal({ entries: sortEntries(long) })).toMatch(/paths of more than/);
+    },
+  );
 
-  it('give their distinct objects in order of first appearance', () => {
+  it('manifests in binary give their distinct objects in order of first appearance', () => {
     const twice = sorted(
       file('a', { hash: hashOf(9) }),
       file('b', { hash: hashOf(8) }),
@@ -248,7 +255,7 @@ describe('manifests in binary', () => {
   });
 
   it.each(seeds)(
-    `never lead out of the root, whatever the bytes (${RUNS} runs, seed %i)`,
+    `manifests in binary never lead out of the root, whatever the bytes (${RUNS} runs, seed %i)`,
     (seed) => {
       let taken = 0;
       fc.assert(
@@ -276,14 +283,14 @@ describe('lists of changes', () => {
     ignored: [at('n'), at('out')],
   };
 
-  it('end where nodes of the first release end them, if nothing in them is ignored', () => {
+  it('lists of changes end where nodes of the first release end them, if nothing in them is ignored', () => {
     const none = { ...list, ignored: [] };
     const bytes = encodeChangeList(none);
     expect(bytes.length).toBeLessThan(encodeChangeList(list).length);
     expect(decodeChangeList(bytes.subarray(CHANGE_HEAD_BYTES))).toEqual({ ok: true, value: none });
   });
 
-  it('come back as they were', () => {
+  it('lists of changes come back as they were', () => {
     const bytes = encodeChangeList(list);
     expect(decodeChangeHead(bytes.subarray(0, CHANGE_HEAD_BYTES))).toEqual({
       ok: true,
@@ -292,7 +299,7 @@ describe('lists of changes', () => {
     expect(decodeChangeList(bytes.subarray(CHANGE_HEAD_BYTES))).toEqual({ ok: true, value: list });
   });
 
-  it('are refused with a path that is changed and deleted', () => {
+  it('lists of changes are refused with a path that is changed and deleted', () => {
     const bytes = encodeChangeList({
       changed: [file('a')],
       deleted: [at('a')],
@@ -313,7 +320,7 @@ describe('lists of changes', () => {
   });
 
   it.each(seeds)(
-    `never lead out of the root, whatever the bytes (${RUNS} runs, seed %i)`,
+    `lists of changes never lead out of the root, whatever the bytes (${RUNS} runs, seed %i)`,
     (seed) => {
       fc.assert(
         fc.property(
@@ -363,7 +370,7 @@ describe('packs', () => {
     return Buffer.concat([heads, body]);
   };
 
-  it('are read if they are compressed, but not beyond the sizes that they state or may have', () => {
+  it('packs are read if they are compressed, but not beyond the sizes that they state or may have', () => {
     const small = objectOf(Buffer.from('abc'));
     expect(decodePack(compressedBlock([small], small.bytes))).toEqual({ ok: true, value: [small] });
     expect(decodePack(compressedBlock([small], Buffer.from('abcd'))).ok).toBe(false);
@@ -376,7 +383,7 @@ describe('packs', () => {
   });
 
   it.each(seeds)(
-    `give objects that fit their hashes or are refused (${RUNS} runs, seed %i)`,
+    `packs give objects that fit their hashes or are refused (${RUNS} runs, seed %i)`,
     (seed) => {
       const block = fc.array(fc.uint8Array({ maxLength: 40 }).map(objectOf), { maxLength: 4 });
       fc.assert(

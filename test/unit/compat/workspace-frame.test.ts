@@ -11,7 +11,7 @@ const frame = (kind: FrameKind, payload: Uint8Array = new Uint8Array()): Uint8Ar
   Buffer.concat([encodeFrameHeader(kind, payload.length), payload]);
 
 describe('frames with the files of a project', () => {
-  it('come out whole, however the stream cuts them', () => {
+  it('frames with the files of a project come out whole, however the stream cuts them', () => {
     fc.assert(
       fc.property(
         fc.uint8Array({ maxLength: 300 }),
@@ -51,13 +51,13 @@ describe('frames with the files of a project', () => {
     ],
     ['a manifest that is too large', [encodeFrameHeader('manifest', MANIFEST_BYTES_MAX + 1)]],
     ['an end with a payload', [frame('manifest'), encodeFrameHeader('end', 1)]],
-  ])('refuse %s by its head', (_, frames) => {
+  ])('frames with the files of a project refuse %s by its head', (_, frames) => {
     expect(fileFrameReader(() => null).push(Buffer.concat(frames), () => undefined)).toBeTypeOf(
       'string',
     );
   });
 
-  it('refuse a manifest for which there is no room', () => {
+  it('frames with the files of a project refuse a manifest for which there is no room', () => {
     const reader = fileFrameReader((bytes) => `no room for ${bytes}`);
     expect(reader.push(encodeFrameHeader('manifest', 7), () => undefined)).toBe('no room for 7');
   });

@@ -21,14 +21,14 @@ const refusing = (why: string): SlurmClient =>
   clientWith(`echo 'srun: error: Unable to allocate resources: ${why}' >&2; exit 1`);
 
 describe('a look at a cluster', () => {
-  it('finds no machines without srun, so that the node takes no commands', async () => {
+  it('the check of a cluster finds no machines without srun, so that the node takes no commands', async () => {
     expect(await clientWith(null).machines()).toEqual({
       ok: false,
       error: expect.stringContaining('srun cannot be started'),
     });
   });
 
-  it('takes a rejected job for a fault, but not a full cluster', async () => {
+  it('the check of a cluster takes a rejected job for a fault, but not a full cluster', async () => {
     const home = temporaryFolder();
     expect(await slurmFinding(refusing('Invalid account'), home)).toMatchObject({
       ok: false,
@@ -39,12 +39,12 @@ describe('a look at a cluster', () => {
     });
   });
 
-  it('waits in the queue for as long as it takes', async () => {
+  it('the check of a cluster waits in the queue for as long as it takes', async () => {
     const client = clientWith('case "$*" in *--immediate*) exit 1;; esac; echo seen');
     expect(await client.probe('/', null)).toMatchObject({ ok: true });
   });
 
-  it('finds a hidden partition of another cluster, which the login names', async () => {
+  it('the check of a cluster finds a hidden partition of another cluster, which the login names', async () => {
     const bin = temporaryFolder();
     writeScript(
       join(bin, 'sinfo'),
@@ -66,7 +66,7 @@ describe('a look at a cluster', () => {
     [['1:00:00'], 60],
     [['2-01:00:00', '15:00'], 2940],
     [['15:00', 'infinite'], Infinity],
-  ])('takes the longest of the limits %s', (limits, minutesMax) => {
+  ])('the check of a cluster takes the longest of the limits %s', (limits, minutesMax) => {
     const sinfo = limits.map((limit) => `c1|a|0/4/0/4|4000|||${limit}`).join('\n');
     expect(machinesOf(sinfo, ['a'])).toMatchObject([{ minutesMax }]);
   });

@@ -45,7 +45,7 @@ function dataLeftBehind(options: Partial<DataLeftBehindOptions> = {}) {
   return { settle: (purge: boolean) => settleDataLeftBehind(parts, purge), asked };
 }
 
-test('names what is here of others, and which members have something of this node', async () => {
+test('`leave` names what is here of others, and which members have something of this node', async () => {
   const { settle, asked } = dataLeftBehind();
   expect(await settle(false)).toEqual([
     'this node keeps files of a project of tower (2.0 KiB): `meshwork workspaces rm` removes those that are copies',
@@ -55,7 +55,7 @@ test('names what is here of others, and which members have something of this nod
   expect(asked).toEqual([]);
 });
 
-test('with --purge the others remove it, and who does not is named with the reason', async () => {
+test("`leave --purge` has the others remove this node's data, and names those that do not, with the reason", async () => {
   const { settle, asked } = dataLeftBehind();
   expect(await settle(true)).toEqual([
     expect.stringMatching(/^removed from desk: /),
@@ -64,7 +64,7 @@ test('with --purge the others remove it, and who does not is named with the reas
   expect(asked).toEqual([DESK, TOWER]);
 });
 
-test('says nothing where nothing is left, and keeps nobody where the disk fails', async () => {
+test('`leave` says nothing where nothing is left, and keeps nobody where the disk fails', async () => {
   const none = {
     originJobs: { records: () => [] },
     projects: { sentTo: [] },

@@ -64,7 +64,7 @@ function rig(
 }
 
 describe('this node', () => {
-  test('is drained by anybody at it, once, and stays so when its daemon starts again', async () => {
+  test('this node is drained by anybody at it, once, and stays so when its daemon starts again', async () => {
     const { options, control, home, audit, told } = rig(['submit', 'run']);
     expect(await control.change({ drain: true })).toMatchObject({
       name: 'here',
@@ -87,7 +87,7 @@ describe('this node', () => {
     ]);
   });
 
-  test('does what an admin of its own trust set asks, and nobody else', () => {
+  test('this node does what an admin of its own trust set asks, and nobody else', () => {
     const { options, control, audit } = rig();
     const members = options.mesh().trust.members as unknown as Map<
       NodeId,
@@ -110,7 +110,7 @@ describe('this node', () => {
 });
 
 describe('another node', () => {
-  test('is asked, and then those that understand it which of their jobs wait for it', async () => {
+  test('another node is asked, and then those that understand it which of their jobs wait for it', async () => {
     const { control, asked } = rig();
     const report = await control.change({ node: 'desk', drain: true });
     expect(report).toMatchObject({ node: DESK, name: 'desk', draining: true, changed: true });
@@ -124,7 +124,7 @@ describe('another node', () => {
     expect(asked).toEqual(['drain desk', 'stranded desk']);
   });
 
-  test('is undrained by what was typed, since others may have its name', async () => {
+  test('another node is undrained by what was typed, since others may have its name', async () => {
     const [notice] = (await rig().control.change({ node: 'dddd', drain: true })).notices;
     expect(notice).toContain('`meshwork undrain dddd`');
   });
@@ -133,7 +133,7 @@ describe('another node', () => {
     ['nobody', 'unknown_node', /no node "nobody".*nothing was changed/],
     ['away', 'node_unreachable', /away is not linked.*nothing was changed.*`meshwork drain` there/],
     ['old', 'protocol_mismatch', /old runs a release.*nothing was changed.*`meshwork restart`/],
-  ])('%s: %s', async (node, code, message) => {
+  ])('draining another node fails with a reason (%s): %s', async (node, code, message) => {
     const { control, asked } = rig();
     await expect(control.change({ node, drain: true })).rejects.toMatchObject({
       code,
@@ -142,7 +142,7 @@ describe('another node', () => {
     expect(asked).toEqual([]);
   });
 
-  test('is drained by admins alone', async () => {
+  test('another node is drained by admins alone', async () => {
     const { control, asked } = rig(['submit', 'run']);
     await expect(control.change({ node: 'desk', drain: true })).rejects.toMatchObject({
       code: 'not_permitted',
@@ -153,7 +153,7 @@ describe('another node', () => {
     expect(asked).toEqual([]);
   });
 
-  test('that refuses with a code that this release does not know', async () => {
+  test('a refusal to drain is reported although this release does not know its code', async () => {
     const { control } = rig(undefined, () => ({ kind: 'error', code: 'of_later', message: 'no' }));
     await expect(control.change({ node: 'desk', drain: true })).rejects.toMatchObject({
       code: 'refused',
@@ -171,7 +171,7 @@ describe('another node', () => {
       { kind: 'error', code: 'job_unreachable', message: 'gone' },
       /gone, so it may be drained or not/,
     ],
-  ])('says so where that node %s', async (_, answer, message) => {
+  ])('`drain` says so if the other node %s', async (_, answer, message) => {
     const { control } = rig(undefined, () => answer);
     await expect(control.change({ node: 'desk', drain: true })).rejects.toThrow(message);
   });

@@ -14,7 +14,7 @@ const load = (cpu: number, jobs = 0) => ({
   jobs_slotless: 1,
 });
 
-it('keeps the mean of ten seconds over a restart, with a gap for the time between', () => {
+it('the history of load keeps the mean of ten seconds over a restart, with a gap for the time between', () => {
   const path = join(folder(), 'load');
   writeFileSync(path, 'no samples');
   const first = new LoadHistory(path, silentLogger);
@@ -30,7 +30,7 @@ it('keeps the mean of ten seconds over a restart, with a gap for the time betwee
   expect(second.last(30)).toHaveLength(1);
 });
 
-it('has one day in a file of fixed size, however long it runs', () => {
+it('the history of load has one day in a file of fixed size, however long it runs', () => {
   const path = join(folder(), 'load');
   const history = new LoadHistory(path, silentLogger);
   for (let atS = 0; atS < 2 * 86_400; atS += 10) history.note(load(1), (START_S + atS) * 1000);

@@ -19,7 +19,7 @@ function limited() {
 }
 
 describe('a limited log', () => {
-  it('writes so many lines of a kind about a peer, counts the rest, and tells with the next one', () => {
+  it('a limited log writes so many lines of a kind about a peer, counts the rest, and tells with the next one', () => {
     const { lines, log, pass } = limited();
     for (let i = 0; i < 50; i++) log.warn('malformed', { peer: 'a' });
     expect(lines.length).toBe(LOG_LINES_PER_WINDOW_MAX);
@@ -34,7 +34,7 @@ describe('a limited log', () => {
     expect(lines.at(-1)?.fields).toEqual({ peer: 'a' });
   });
 
-  it('keeps no kind and no peer waiting for another', () => {
+  it('a limited log keeps no kind and no peer waiting for another', () => {
     const { lines, log } = limited();
     for (let i = 0; i < 50; i++) log.warn('malformed', { peer: 'a' });
     log.warn('malformed', { peer: 'b' });
@@ -43,7 +43,7 @@ describe('a limited log', () => {
     expect(lines.length).toBe(LOG_LINES_PER_WINDOW_MAX + 3);
   });
 
-  it('says at the end what is unsaid, and remembers a bounded number of kinds', () => {
+  it('a limited log says at the end what is unsaid, and remembers a bounded number of kinds', () => {
     const { lines, log, flush } = limited();
     for (let i = 0; i < 12; i++) log.warn('last', { peer: 'a' });
     flush();

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { noViewsFinding } from '../../../src/daemon/doctor/commands.ts';
 
-it('names AppArmor where it forbids views, with a remedy that outlasts a reboot', async () => {
+it('`doctor` names AppArmor where it forbids views, with a remedy that outlasts a reboot', async () => {
   const key = 'kernel.apparmor_restrict_unprivileged_userns';
   const { found, remedy } = await noViewsFinding('unshare: Operation not permitted', (name) =>
     name === key ? '1' : undefined,
@@ -11,7 +11,7 @@ it('names AppArmor where it forbids views, with a remedy that outlasts a reboot'
 });
 
 it.runIf(process.platform === 'linux')(
-  "advises util-linux where unshare is BusyBox's",
+  "`doctor` advises util-linux where unshare is BusyBox's",
   async () => {
     const { remedy } = await noViewsFinding(
       "unshare: unrecognized option '--map-current-user'",

@@ -44,7 +44,7 @@ function started(): SyncThread {
 }
 
 it.runIf(thorough)(
-  'finds a project, surveys it, and fills a tree that the same thread serves meanwhile',
+  'the sync thread finds a project, surveys it, and fills a tree that the same thread serves meanwhile',
   async () => {
     const root = temporaryFolder();
     writeTree(root, { '.meshwork.toml': '', 'a/b': 'content', c: 'c' });

@@ -49,7 +49,7 @@ const broken = (index: number, stdout: string, stderr: string): BatchEntry => ({
 });
 
 describe('the document of a batch', () => {
-  it('has whole run objects with their commands where they fit, in order', () => {
+  it('the document of a batch has whole run objects with their commands where they fit, in order', () => {
     const { batch } = report([passed(0, 'a\n'), broken(1, '', 'no\n'), passed(2, 'c\n')]);
     expect(batch).toMatchObject({
       notices: [],
@@ -64,7 +64,7 @@ describe('the document of a batch', () => {
     expect(batch.results.map((entry) => entry['command'])).toEqual(['echo 0', 'test 1', 'echo 2']);
   });
 
-  it('keeps the output of failures first', () => {
+  it('the document of a batch keeps the output of failures first', () => {
     const noise = 'passed\n'.repeat(3000);
     const trace = 'trace\n'.repeat(500);
     const entries = [...Array(10).keys()].map((at) =>
@@ -85,7 +85,7 @@ describe('the document of a batch', () => {
     expect(lines[0]?.['stdout']).toBe(noise);
   });
 
-  it('still has an entry for each of a thousand commands', () => {
+  it('the document of a batch still has an entry for each of a thousand commands', () => {
     const { batch, chars } = report([...Array(1000).keys()].map((at) => passed(at, `${at}\n`)));
     expect(chars).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     expect(batch.succeeded).toBe(1000);
@@ -98,7 +98,7 @@ describe('the document of a batch', () => {
     expect(batch.notices).toHaveLength(1);
   });
 
-  it('leaves entries out, failures last, where a thousand long commands do not fit, and says how many', () => {
+  it('the document of a batch leaves entries out, failures last, where a thousand long commands do not fit, and says how many', () => {
     const long = (at: number): string =>
       `node --test test/unit/some/where/quite/deep/number-${at}.test.ts`;
     const entries = [...Array(1000).keys()].map((at) =>
@@ -115,7 +115,7 @@ describe('the document of a batch', () => {
     expect(places).toEqual(places.toSorted((a, b) => a - b));
   });
 
-  it('is bounded whatever the commands print', () => {
+  it('the document of a batch is bounded whatever the commands print', () => {
     const text = fc.string({ unit: anyCharacter, maxLength: 200 });
     const output = fc
       .tuple(text, fc.integer({ min: 0, max: 100 }))
@@ -137,7 +137,7 @@ describe('the document of a batch', () => {
     );
   });
 
-  it('says where the results could not be kept', () => {
+  it('the document of a batch says where the results could not be kept', () => {
     const document = batchDocument([passed(0, 'x'.repeat(60_000))], {
       wallMs: 1,
       openFile: () => {

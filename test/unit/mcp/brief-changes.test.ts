@@ -20,7 +20,7 @@ const HUGE: Changes = {
 };
 
 describe('changes for a model', () => {
-  it('are as they are where they are short', () => {
+  it('changes for a model are as they are where they are short', () => {
     const changes = {
       ...NONE,
       returned: ['a.c'],
@@ -29,7 +29,7 @@ describe('changes for a model', () => {
     expect(briefChanges(changes)).toEqual(changes);
   });
 
-  it('are cut to short lists of short names, and say how many more there are', () => {
+  it('changes for a model are cut to short lists of short names, and say how many more there are', () => {
     const brief = briefChanges(HUGE);
     expect(brief.returned.length + (brief.more?.returned ?? 0)).toBe(1200);
     expect(brief.left_there.length + (brief.more?.left_there ?? 0)).toBe(50);
@@ -37,24 +37,27 @@ describe('changes for a model', () => {
     expect(jsonChars(brief)).toBeLessThan(RESULT_CHARS_MAX * 0.7);
   });
 
-  it.runIf(thorough)('never make a result too long, and leave room for output', () => {
-    const document = runDocument(outcomeOf({ changes: HUGE }, { stdout: 'x'.repeat(60_000) }));
-    expect(jsonChars(document)).toBeLessThanOrEqual(RESULT_CHARS_MAX);
-    expect(String(document['stdout']).length).toBeGreaterThan(5000);
-    const entries = Array.from({ length: sized(300, 40) }, (_, index) => ({
-      index,
-      command: 'make',
-      outcome: outcomeOf({ changes: HUGE }, { stdout: 'x'.repeat(2000) }),
-    }));
-    const openFile = () => {
-      throw new Error('a full disk');
-    };
-    expect(jsonChars(batchDocument(entries, { wallMs: 1, openFile }))).toBeLessThanOrEqual(
-      RESULT_CHARS_MAX,
-    );
-  });
+  it.runIf(thorough)(
+    'changes for a model never make a result too long, and leave room for output',
+    () => {
+      const document = runDocument(outcomeOf({ changes: HUGE }, { stdout: 'x'.repeat(60_000) }));
+      expect(jsonChars(document)).toBeLessThanOrEqual(RESULT_CHARS_MAX);
+      expect(String(document['stdout']).length).toBeGreaterThan(5000);
+      const entries = Array.from({ length: sized(300, 40) }, (_, index) => ({
+        index,
+        command: 'make',
+        outcome: outcomeOf({ changes: HUGE }, { stdout: 'x'.repeat(2000) }),
+      }));
+      const openFile = () => {
+        throw new Error('a full disk');
+      };
+      expect(jsonChars(batchDocument(entries, { wallMs: 1, openFile }))).toBeLessThanOrEqual(
+        RESULT_CHARS_MAX,
+      );
+    },
+  );
 
-  it('stand in the compact form of a batch only where there are any', () => {
+  it('changes for a model stand in the compact form of a batch only where there are any', () => {
     const entry = {
       index: 0,
       command: 'make',
@@ -64,14 +67,14 @@ describe('changes for a model', () => {
     expect(bareEntry({ ...entry, outcome: outcomeOf() }, 'compact')).not.toHaveProperty('changes');
   });
 
-  it('have a notice for what stayed there', () => {
+  it('changes for a model have a notice for what stayed there', () => {
     const changes = { ...NONE, left_there: [{ path: 'build/\n', files: 2, bytes: 2048 }] };
     expect(runDocument(outcomeOf({ changes }))['notices']).toEqual([
       'git-ignored products stayed on desk: build/\n (2 files, 2.0 KiB); outputs brings them',
     ]);
   });
 
-  it('are announced in the instructions, which clients cut', () => {
+  it('changes for a model are announced in the instructions, which clients cut', () => {
     expect(INSTRUCTIONS).toContain(
       'files go along, uncommitted edits included, and what the command changes',
     );

@@ -58,7 +58,7 @@ const started = (api: ReconnectingDaemon): FakeDaemon => {
 };
 
 describe('the connection to the daemon', () => {
-  it('starts a daemon that crashed below calls, and looks after the next', async () => {
+  it('the connection to the daemon starts a daemon that crashed below calls, and looks after the next', async () => {
     const { api, opened, connection } = rig(started);
     await connection.daemon();
     for (const times of [2, 3]) {
@@ -69,7 +69,7 @@ describe('the connection to the daemon', () => {
     }
   });
 
-  it('leaves it where another one has started it', async () => {
+  it('the connection to the daemon starts none if another client has done so', async () => {
     const { api, opened, connection } = rig(started);
     await connection.daemon();
     const { looks } = api;
@@ -80,7 +80,7 @@ describe('the connection to the daemon', () => {
     expect(opened).toHaveLength(1);
   });
 
-  it('starts one that went down in order only for the next call', async () => {
+  it('a daemon that went down in order is started only for the next call', async () => {
     const { api, opened, connection } = rig(started);
     await connection.daemon();
     api.closed = true;
@@ -89,7 +89,7 @@ describe('the connection to the daemon', () => {
     expect(opened).toHaveLength(2);
   });
 
-  it('says where none can be started', async () => {
+  it('the connection to the daemon says so if no daemon can be started', async () => {
     const { api, warnings, connection } = rig(() => {
       throw new MeshError('bad_config', 'slotz');
     });

@@ -12,7 +12,7 @@ function daemonWith(record = recordOf(), later = record): FakeDaemon {
 }
 
 describe('job_output', () => {
-  it('reads a long output to its end by next_offset, every byte once', async () => {
+  it('job_output reads a long output to its end by next_offset, every byte once', async () => {
     const daemon = daemonWith(recordOf(FINISHED));
     daemon.onLogs = logOf(lines, { ended: true });
     let text = '';
@@ -43,7 +43,7 @@ describe('job_output', () => {
     expect(offset).toBe(lines.byteLength);
   });
 
-  it('takes no more than max_bytes, but a whole character', async () => {
+  it('job_output takes no more than max_bytes, but a whole character', async () => {
     const daemon = daemonWith();
     daemon.onLogs = logOf(Buffer.from('é€x'), { ended: false });
     const at = async (offset: number, max_bytes: number) =>
@@ -59,7 +59,7 @@ describe('job_output', () => {
     expect(await at(5, 4)).toMatchObject({ output: 'x', next_offset: 6, at_end: false });
   });
 
-  it('fits what grows when it is escaped', async () => {
+  it('job_output fits what grows when it is escaped', async () => {
     const daemon = daemonWith();
     daemon.onLogs = logOf(Buffer.alloc(200_000, 27), { ended: false });
     const { document } = await jobOutput(of(daemon)).run(
@@ -70,7 +70,7 @@ describe('job_output', () => {
     expect(document['next_offset']).toBe((document['output'] as string).length / '\\u001b'.length);
   });
 
-  it('waits for new output, and says how to go on', async () => {
+  it('job_output waits for new output, and says how to go on', async () => {
     const daemon = daemonWith();
     let grown = Buffer.from('first\n');
     daemon.onLogs = async (request, io) => {
@@ -92,7 +92,7 @@ describe('job_output', () => {
     expect(document['next']).toContain('offset 13, until "end" and wait_s 45');
   });
 
-  it('returns when its wait is over, with nothing new', async () => {
+  it('job_output returns when its wait is over, with nothing new', async () => {
     const daemon = daemonWith();
     daemon.onLogs = logOf(Buffer.from('all\n'), { ended: false });
     const { document } = await jobOutput(of(daemon)).run(
@@ -102,7 +102,7 @@ describe('job_output', () => {
     expect(document).toMatchObject({ output: '', next_offset: 4, at_end: false, state: 'running' });
   });
 
-  it('stops waiting where the call is cancelled', async () => {
+  it('job_output stops waiting where the call is cancelled', async () => {
     const daemon = daemonWith();
     daemon.onLogs = logOf(Buffer.from(''), { ended: false });
     const controller = new AbortController();
@@ -112,7 +112,7 @@ describe('job_output', () => {
     expect(await call).toMatchObject({ document: { output: '' } });
   });
 
-  it('waits for the record of the end of a job whose output has ended', async () => {
+  it('job_output waits for the record of the end of a job whose output has ended', async () => {
     const daemon = daemonWith(recordOf(), recordOf(FINISHED));
     daemon.onLogs = logOf(Buffer.from('out\n'), { ended: true });
     const { document } = await jobOutput(of(daemon)).run({ job_id: ID, wait_s: 60 }, quiet());
@@ -125,7 +125,7 @@ describe('job_output', () => {
     expect(daemon.calls.map(({ method }) => method)).toEqual(['settings', 'wait']);
   });
 
-  it('says where a job stands in the queue, and why one was refused', async () => {
+  it('job_output says where a job stands in the queue, and why one was refused', async () => {
     const queued = daemonWith(
       recordOf({ state: 'queued', attempts: 0, detail: 'all 3 nodes are full', queue_position: 2 }),
     );
@@ -146,7 +146,7 @@ describe('job_output', () => {
     expect(document['next']).toBeUndefined();
   });
 
-  it('still says how a job ended whose output is unreachable', async () => {
+  it('job_output still says how a job ended whose output is unreachable', async () => {
     const daemon = daemonWith(recordOf(FINISHED));
     daemon.onLogs = () => Promise.reject(new MeshError('job_unreachable', 'tower is away'));
     expect(await jobOutput(of(daemon)).run({ job_id: ID }, quiet())).toMatchObject({
@@ -160,7 +160,7 @@ describe('job_output', () => {
     });
   });
 
-  it('tells what was dropped, before and behind', async () => {
+  it('job_output tells what was dropped, before and behind', async () => {
     const daemon = daemonWith();
     daemon.onLogs = logOf(Buffer.from('0123456789'), { ended: false, from: 6 });
     expect(
@@ -192,7 +192,7 @@ describe('job_output', () => {
     });
   });
 
-  it('goes on behind what was dropped, where a read ends there', async () => {
+  it('job_output goes on behind what was dropped, where a read ends there', async () => {
     const daemon = daemonWith();
     daemon.onLogs = async (request, io) => {
       if (request.offset >= 6)
@@ -211,7 +211,7 @@ describe('job_output', () => {
     });
   });
 
-  it('begins anew where the command was run again', async () => {
+  it('job_output begins anew where the command was run again', async () => {
     const daemon = daemonWith();
     daemon.onLogs = async (request, io) => {
       if (!request.follow) return logOf(Buffer.from('old\n'), { ended: false })(request, io);
@@ -228,7 +228,7 @@ describe('job_output', () => {
   });
 
   it.each(['job_unknown', 'job_ambiguous', 'job_expired', 'offset_out_of_range'] as const)(
-    'answers %s',
+    'job_output answers %s',
     async (code) => {
       const daemon = new FakeDaemon(undefined, {
         job: () => Promise.reject(new MeshError('job_unknown', 'no')),
@@ -242,7 +242,7 @@ describe('job_output', () => {
     },
   );
 
-  it('takes the address of a job, and refuses what is no argument', async () => {
+  it('job_output takes the address of a job, and refuses what is no argument', async () => {
     const daemon = daemonWith();
     daemon.onLogs = logOf(Buffer.from(''), { ended: true });
     await jobOutput(of(daemon)).run({ job_id: `meshwork://jobs/${ID}` }, quiet());
@@ -264,7 +264,7 @@ describe('job_output', () => {
 describe('job_cancel', () => {
   const cancel = () => ({ cancelled: true, job: ID });
 
-  it('returns when the job is gone', async () => {
+  it('job_cancel returns when the job is gone', async () => {
     const gone = recordOf({ state: 'finished', reason: 'cancelled', return_code: 130 });
     const daemon = new FakeDaemon(undefined, { cancel, wait: () => gone });
     expect(await jobCancel(of(daemon)).run({ job_id: '01JOB' }, quiet())).toMatchObject({
@@ -273,7 +273,7 @@ describe('job_cancel', () => {
     });
   });
 
-  it('says that the end is not confirmed, or that it came by itself', async () => {
+  it('job_cancel says that the end is not confirmed, or that it came by itself', async () => {
     const running = new FakeDaemon(undefined, { cancel, wait: () => recordOf() });
     const { document } = await jobCancel(of(running)).run({ job_id: ID }, quiet());
     expect((document['notices'] as string[])[0]).toContain('not confirmed');
@@ -282,7 +282,7 @@ describe('job_cancel', () => {
     expect((byItself.document['notices'] as string[])[0]).toContain('by itself');
   });
 
-  it('works where the connection is lost after the daemon has heard of it', async () => {
+  it('job_cancel works where the connection is lost after the daemon has heard of it', async () => {
     const gone = recordOf({ state: 'finished', reason: 'cancelled', return_code: 130 });
     let asked = 0;
     const heardOnce = () => {
@@ -299,7 +299,7 @@ describe('job_cancel', () => {
     expect(asked).toBe(2);
   });
 
-  it('is an error of a job that has finished', async () => {
+  it('job_cancel is an error of a job that has finished', async () => {
     const finished = () =>
       Promise.reject(new MeshError('job_finished', 'it exited with 0 a minute ago'));
     const daemon = new FakeDaemon(undefined, { cancel: finished });
@@ -311,7 +311,7 @@ describe('job_cancel', () => {
 });
 
 describe('job_list', () => {
-  it('is bounded and says how many are left out', async () => {
+  it('job_list is bounded and says how many are left out', async () => {
     const jobs = Array.from({ length: 500 }, (_, at) =>
       recordOf({ command: `echo ${'x'.repeat(300)} ${at}` }),
     );
@@ -336,7 +336,7 @@ describe('job_list', () => {
 });
 
 describe('a job as a resource', () => {
-  it('is listed and read with the end of its output', async () => {
+  it('a job as a resource is listed and read with the end of its output', async () => {
     const record = recordOf({ ...FINISHED, stdout_bytes: lines.byteLength });
     const daemon = new FakeDaemon(undefined, {
       job: () => record,
@@ -357,7 +357,7 @@ describe('a job as a resource', () => {
     });
   });
 
-  it('has no other addresses', async () => {
+  it('a job as a resource has no other addresses', async () => {
     const resources = new JobResources(of(daemonWith()));
     await expect(resources.read('file:///etc/passwd')).rejects.toMatchObject({
       code: 'bad_argument',

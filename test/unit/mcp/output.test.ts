@@ -21,7 +21,7 @@ import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 const temporary = temporaryFolders();
 
 describe('an output capture', () => {
-  it('keeps a short output whole and makes no file', () => {
+  it('an output capture keeps a short output whole and makes no file', () => {
     const capture = new OutputCapture(100, () => {
       throw new Error('no file is wanted');
     });
@@ -34,7 +34,7 @@ describe('an output capture', () => {
     expect(capture.lastLine()).toBe('three four');
   });
 
-  it('keeps the whole of a long output in a file, byte for byte, and its ends in memory', () => {
+  it('an output capture keeps the whole of a long output in a file, byte for byte, and its ends in memory', () => {
     const files = new OutputFiles(join(temporary(), 'outputs'));
     const capture = new OutputCapture(100, () => files.create('job.stdout'));
     const bytes = Buffer.from(
@@ -52,7 +52,7 @@ describe('an output capture', () => {
     expect(`${head}${tail}`).not.toContain('\uFFFD');
   });
 
-  it('writes a short output when it is asked for, once', () => {
+  it('an output capture writes a short output when it is asked for, once', () => {
     const files = new OutputFiles(join(temporary(), 'outputs'));
     const capture = new OutputCapture(100, () => files.create('job.stdout'));
     capture.push(Buffer.from('short'));
@@ -62,7 +62,7 @@ describe('an output capture', () => {
     expect(readFileSync(path, 'utf8')).toBe('short');
   });
 
-  it('goes on where the disk fails, and says so', () => {
+  it('an output capture goes on where the disk fails, and says so', () => {
     const capture = new OutputCapture(4, () => {
       throw new Error('no space left');
     });
@@ -72,7 +72,7 @@ describe('an output capture', () => {
     expect(capture.text()).toEqual({ head: '12', tail: '89' });
   });
 
-  it('shows what is not UTF-8 as U+FFFD', () => {
+  it('an output capture shows what is not UTF-8 as U+FFFD', () => {
     const capture = new OutputCapture(100, () => null);
     capture.push(Uint8Array.of(0x61, 0xff, 0x62));
     expect(capture.text().head).toBe('a\uFFFDb');
@@ -80,7 +80,7 @@ describe('an output capture', () => {
 });
 
 describe('the folder of outputs', () => {
-  it('bounds one file', () => {
+  it('the folder of outputs bounds one file', () => {
     const files = new OutputFiles(temporary());
     const file = files.create('big');
     const chunk = new Uint8Array(OUTPUT_FILE_BYTES_MAX / 2);
@@ -94,7 +94,7 @@ describe('the folder of outputs', () => {
     expect([small.truncated, statSync(small.path).size]).toEqual([true, 1000]);
   });
 
-  it('removes the oldest files by count', () => {
+  it('the folder of outputs removes the oldest files by count', () => {
     const folder = temporary();
     const files = new OutputFiles(folder);
     for (let at = 0; at < OUTPUT_FILES_MAX + 5; at++) {
@@ -108,7 +108,7 @@ describe('the folder of outputs', () => {
     expect(left).toContain(`file-${OUTPUT_FILES_MAX + 4}`);
   });
 
-  it('removes the oldest files by their size', () => {
+  it('the folder of outputs removes the oldest files by their size', () => {
     const folder = join(temporary(), 'outputs');
     mkdirSync(folder);
     for (let at = 0; at < 3; at++) {
@@ -122,7 +122,7 @@ describe('the folder of outputs', () => {
     expect(readdirSync(folder).sort()).toEqual(['new', 'old-1', 'old-2']);
   });
 
-  it('never writes over a file', () => {
+  it('the folder of outputs never writes over a file', () => {
     const files = new OutputFiles(temporary());
     files.create('same').close();
     expect(() => files.create('same')).toThrow(/EEXIST/);

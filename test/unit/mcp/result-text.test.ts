@@ -5,7 +5,7 @@ const JOB = '01MAHF9DZPRK72SJKR2126KZ3R';
 const told = (document: Record<string, unknown>): unknown => JSON.parse(resultText(document));
 
 describe('the text of a result', () => {
-  it('leaves out what is empty, and keeps what is nought or false', () => {
+  it('the text of a result leaves out what is empty, and keeps what is nought or false', () => {
     expect(
       told({ notices: [], return_code: 0, success: false, stderr: '', signal: null, tools: {} }),
     ).toEqual({
@@ -22,7 +22,7 @@ describe('the text of a result', () => {
     });
   });
 
-  it('names jobs shortly where it names them, and changes no path or output', () => {
+  it('the text of a result names jobs shortly where it names them, and changes no path or output', () => {
     const file = `all of it is in /home/jobs/${JOB}.stdout; job_output with job_id "${JOB}" reads on`;
     const short = JOB.slice(0, 14);
     expect(
@@ -35,7 +35,7 @@ describe('the text of a result', () => {
     });
   });
 
-  it('says how long a command waited where somebody noticed', () => {
+  it('the text of a result says how long a command waited where somebody noticed', () => {
     expect(told({ queue_ms: 12, sync_ms: 4000, attempts: 2 })).toEqual({
       sync_ms: 4000,
       attempts: 2,

@@ -15,7 +15,7 @@ import { sized, thorough } from '../../fixtures/soak.ts';
 const temporary = temporaryFolders();
 
 describe('the run object of a tool', () => {
-  it('has the keys of docs/reference/json.md, in their order, with the output', () => {
+  it('the run object of a tool has the keys of docs/reference/json.md, in their order, with the output', () => {
     const document = runDocument(outcomeOf({}, { stdout: 'out\n', stderr: 'err\n' }));
     expect(Object.keys(document)).toEqual([...RUN_KEYS]);
     expect(document).toMatchObject({
@@ -26,7 +26,7 @@ describe('the run object of a tool', () => {
     });
   });
 
-  it('is bounded, keeps both ends, and names the file that holds all', () => {
+  it('the run object of a tool is bounded, keeps both ends, and names the file that holds all', () => {
     const files = new OutputFiles(temporary());
     const text = Array.from({ length: 50_000 }, (_, at) => `line ${at}\n`).join('');
     const outcome = outcomeOf({}, { stdout: text, stderr: 'short\n' }, (name) =>
@@ -45,7 +45,7 @@ describe('the run object of a tool', () => {
     expect(readFileSync(path, 'utf8')).toBe(text);
   });
 
-  it('shares its room between two long streams', () => {
+  it('the run object of a tool shares its room between two long streams', () => {
     const long = 'x'.repeat(60_000);
     const document = runDocument(outcomeOf({}, { stdout: long, stderr: long }));
     const out = String(document['stdout']).length;
@@ -55,7 +55,7 @@ describe('the run object of a tool', () => {
   });
 
   it.runIf(thorough)(
-    'keeps both ends of output that is long as JSON, whatever number of characters is left over by escapes',
+    'the run object of a tool keeps both ends of output that is long as JSON, whatever number of characters is left over by escapes',
     () => {
       for (let spare = 0; spare < 24; spare += sized(1, 5)) {
         for (const unit of ['"', '\u001b', '\u009b"x\\', '\ufffd\u0007', 'x\u2028']) {
@@ -70,7 +70,7 @@ describe('the run object of a tool', () => {
     },
   );
 
-  it('is bounded whatever the output and whatever other nodes say', () => {
+  it('the run object of a tool is bounded whatever the output and whatever other nodes say', () => {
     const text = fc.string({ unit: anyCharacter, maxLength: 3000 });
     const long = fc
       .tuple(text, fc.integer({ min: 1, max: 60 }))
@@ -111,11 +111,11 @@ describe('what counts as an error of meshwork', () => {
       outcomeOf({ reason: 'cancelled', success: false }).run,
       true,
     ],
-  ])('%s', (_, run, expected) => {
+  ])('errors of meshwork are told from failures of the command: %s', (_, run, expected) => {
     expect(meshworkFailed(run)).toBe(expected);
   });
 
-  it('says of a lost daemon that the command may have run', () => {
+  it('a result says of a lost daemon that the command may have run', () => {
     const run = refusalReport(new MeshError('lost', 'gone'), '/');
     expect(run).toMatchObject({
       reason: 'lost',

@@ -21,7 +21,7 @@ function daemonWith(files: readonly DiffFile[], lines: readonly string[] = []): 
 }
 
 describe('job_diff', () => {
-  it('gives every file once by next_offset', async () => {
+  it('job_diff gives every file once by next_offset', async () => {
     const files = Array.from({ length: 100 }, (_, at): DiffFile => ({
       path: `f${at}`,
       state: 'applied',
@@ -39,7 +39,7 @@ describe('job_diff', () => {
     expect(got).toEqual(files);
   });
 
-  it('cuts a patch that is too long, beside the longest notices, and says where the rest is', async () => {
+  it('job_diff cuts a patch that is too long, beside the longest notices, and says where the rest is', async () => {
     const long = '\u001B'.repeat(50_000);
     const daemon = daemonWith(
       [{ path: long, state: 'held', patch: long }],
@@ -59,7 +59,7 @@ describe('job_diff', () => {
 });
 
 describe('job_undo', () => {
-  it('says first that something could not be taken back', async () => {
+  it('job_undo says first that something could not be taken back', async () => {
     const changes = { ...NONE, returned: ['a'], conflicts: ['b'] };
     const daemon = new FakeDaemon(undefined, {
       undo: () => ({ job: '01JWHOLE', changes, notices: [] }),
@@ -75,7 +75,7 @@ describe('job_undo', () => {
     expect(daemon.calls.at(-1)).toEqual({ method: 'undo', params: { cwd: OUTSIDE_GIT } });
   });
 
-  it('does not ask again after a lost connection', async () => {
+  it('job_undo does not ask again after a lost connection', async () => {
     const daemon = new FakeDaemon();
     expect(await jobUndo(of(daemon)).run({}, quiet())).toMatchObject({
       document: { error: { code: 'lost' } },

@@ -14,7 +14,7 @@ import { anyCharacter } from '../../fixtures/any-text.ts';
 const anyText = fc.string({ unit: anyCharacter, maxLength: 400 });
 
 describe('what a model reads', () => {
-  it('shows control characters and escape sequences, and keeps lines and columns', () => {
+  it('what a model reads shows control characters and escape sequences, and keeps lines and columns', () => {
     expect(escaped('a\u001b[31mred\r\n\tb\u0007\u009b\u202e')).toBe(
       'a\\u001b[31mred\\u000d\n\tb\\u0007\\u009b\\u202e',
     );
@@ -23,7 +23,7 @@ describe('what a model reads', () => {
     });
   });
 
-  it('is whole where it fits', () => {
+  it('what a model reads is whole where it fits', () => {
     expect(fitText('all of it', null, '...', 9)).toEqual({
       text: 'all of it',
       cut: false,
@@ -31,14 +31,14 @@ describe('what a model reads', () => {
     });
   });
 
-  it('keeps the beginning and the end where it does not', () => {
+  it('what a model reads keeps the beginning and the end where it does not', () => {
     const { text, cut } = fitText(`first${'x'.repeat(1000)}last`, null, '[...]', 100);
     expect(cut).toBe(true);
     expect(text).toMatch(/^firstx+\[\.\.\.\]x+last$/);
     expect(textChars(text)).toBe(100);
   });
 
-  it('marks a middle that is missing already', () => {
+  it('what a model reads marks a middle that is missing already', () => {
     expect(fitText('head', 'tail', '|', 100)).toEqual({
       text: 'head|tail',
       cut: true,
@@ -46,7 +46,7 @@ describe('what a model reads', () => {
     });
   });
 
-  it('never takes more room within JSON than it has, whatever the text', () => {
+  it('what a model reads never takes more room within JSON than it has, whatever the text', () => {
     fc.assert(
       fc.property(
         anyText,
@@ -62,7 +62,7 @@ describe('what a model reads', () => {
     );
   });
 
-  it('has a longest beginning that fits, and none longer', () => {
+  it('what a model reads has a longest beginning that fits, and none longer', () => {
     fc.assert(
       fc.property(anyText, fc.integer({ min: 0, max: 300 }), (text, room) => {
         const kept = prefixWithin(text, room);
@@ -75,7 +75,7 @@ describe('what a model reads', () => {
     );
   });
 
-  it('cuts lines without leaving half a character', () => {
+  it('what a model reads cuts lines without leaving half a character', () => {
     expect(clip('short', 5)).toBe('short');
     expect(clip('ab😀cd', 4)).toBe('ab…');
     expect(clip('abcdef', 4)).toBe('abc…');

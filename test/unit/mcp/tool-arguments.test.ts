@@ -18,7 +18,7 @@ const fault = (args: unknown): string => {
 };
 
 describe('the arguments of a call', () => {
-  it('are refused by name where they are unknown, missing or of another type', () => {
+  it('the arguments of a call are refused by name where they are unknown, missing or of another type', () => {
     expect(fault({ command: 'ls', comand: 'x' })).toBe(
       'bad_argument: unknown argument `comand`; nothing was run',
     );
@@ -32,14 +32,14 @@ describe('the arguments of a call', () => {
     expect(fault([])).toContain('bad_argument');
   });
 
-  it('count null as not given, and route automatically by default', () => {
+  it('the arguments of a call count null as not given, and route automatically by default', () => {
     expect(parseArguments(bashArguments, { command: 'ls', cwd: null, wait_s: null })).toEqual({
       ok: true,
       value: { command: 'ls', auto_route: true, background: false },
     });
   });
 
-  it('take a thousand commands and more, and let one that is no string through to its own entry', () => {
+  it('the arguments of a call take a thousand commands and more, and let one that is no string through to its own entry', () => {
     const ok = (commands: unknown[]): boolean => parseArguments(batchArguments, { commands }).ok;
     expect(ok(['ls', 7, null])).toBe(true);
     expect(ok(Array.from({ length: COMMANDS_MAX }, () => 'ls'))).toBe(true);
@@ -47,7 +47,7 @@ describe('the arguments of a call', () => {
     expect(ok([])).toBe(false);
   });
 
-  it('are shown as closed JSON schemas without a dialect', () => {
+  it('the arguments of a call are shown as closed JSON schemas without a dialect', () => {
     for (const schema of [bashArguments, offloadArguments, batchArguments]) {
       const shown = jsonSchemaOf(schema, 'input');
       expect(shown).toMatchObject({ type: 'object', additionalProperties: false });
@@ -62,7 +62,7 @@ describe('the arguments of a call', () => {
 });
 
 describe('halt', () => {
-  it('is read as GNU parallel writes it', () => {
+  it('the argument `halt` is read as GNU parallel writes it', () => {
     for (const halt of ['now,fail=1', 'soon,fail=20'])
       expect(parseArguments(batchArguments, { commands: ['ls'], halt })).toMatchObject({
         ok: true,
@@ -94,7 +94,7 @@ describe('a job from the arguments', () => {
     requestedJob(args, { kind: 'bash' }, from);
   const inherited = { LANG: 'C.UTF-8', LC_ALL: 'C', TZ: 'UTC', NODE_ENV: 'test' };
 
-  it('has the defaults of docs/reference/mcp.md', async () => {
+  it('a job from the arguments has the defaults of docs/reference/mcp.md', async () => {
     // The context holds the limits of whoever runs the tests.
     expect({ ...(await template({})), context: undefined }).toEqual({
       cwd: OUTSIDE_GIT,
@@ -110,7 +110,7 @@ describe('a job from the arguments', () => {
     });
   });
 
-  it('brings back what outputs names', async () => {
+  it('a job from the arguments brings back what outputs names', async () => {
     expect(await template({ outputs: ['dist/**'] })).toMatchObject({
       sync: { outputs: ['dist/**'] },
     });
@@ -118,7 +118,7 @@ describe('a job from the arguments', () => {
     expect(fault({ command: 'ls', outputs: [''] })).toContain('`outputs.0`: ');
   });
 
-  it('knows the other names of platforms', async () => {
+  it('a job from the arguments knows the other names of platforms', async () => {
     expect(
       await template({
         requires_os: 'macos',
@@ -132,7 +132,7 @@ describe('a job from the arguments', () => {
     });
   });
 
-  it('passes on the variables that are named, with a value or by name', async () => {
+  it('a job from the arguments passes on the variables that are named, with a value or by name', async () => {
     expect(await template({ env: { A: '1', LANG: 'de' } })).toMatchObject({
       env: { ...inherited, A: '1', LANG: 'de' },
     });
@@ -147,7 +147,7 @@ describe('a job from the arguments', () => {
     [{ 'A B': 'x' }],
     [{ MESHWORK_JOB_ID: 'x' }],
     [['MESHWORK_HOME']],
-  ])('refuses %j', async (env) => {
+  ])('a job from the arguments refuses %j', async (env) => {
     await expect(template({ env })).rejects.toMatchObject({ code: 'bad_argument' });
   });
 });

@@ -13,7 +13,7 @@ import { ENDED, FakeDaemon, of, partsOf, quiet } from './fake-daemon.ts';
 import { PLAIN_JOB, SHIPPED } from '../../fixtures/plain-spec.ts';
 
 describe('cluster_bash', () => {
-  it('submits a shell line with the default time limit, without stdin', async () => {
+  it('cluster_bash submits a shell line with the default time limit, without stdin', async () => {
     const daemon = new FakeDaemon((_, io) => {
       void io.onStdout(Buffer.from('out\n'));
       return Promise.resolve(ENDED);
@@ -31,13 +31,13 @@ describe('cluster_bash', () => {
     });
   });
 
-  it('stays here where routing is off', async () => {
+  it('cluster_bash stays here where routing is off', async () => {
     const daemon = new FakeDaemon();
     await clusterBash(of(daemon)).run({ command: 'make', auto_route: false }, quiet());
     expect(daemon.specs[0]?.target).toEqual({ kind: 'local' });
   });
 
-  it('cancels the job and waits for its end where the call is cancelled', async () => {
+  it('cluster_bash cancels the job and waits for its end where the call is cancelled', async () => {
     let end: (run: RunObject) => void = () => undefined;
     const daemon = new FakeDaemon(() => new Promise((resolve) => (end = resolve)));
     const controller = new AbortController();
@@ -49,7 +49,7 @@ describe('cluster_bash', () => {
     expect(await call).toMatchObject({ isError: true, document: { reason: 'cancelled' } });
   });
 
-  it('submits nothing where the call was cancelled before', async () => {
+  it('cluster_bash submits nothing where the call was cancelled before', async () => {
     const daemon = new FakeDaemon();
     const result = await clusterBash(of(daemon)).run(
       { command: 'make' },
@@ -59,7 +59,7 @@ describe('cluster_bash', () => {
     expect(daemon.specs).toEqual([]);
   });
 
-  it('keeps what it has of a job whose daemon is lost, and connects anew for the next', async () => {
+  it('cluster_bash keeps what it has of a job whose daemon is lost, and connects anew for the next', async () => {
     const first = new FakeDaemon((_, io) => {
       void io.onStdout(Buffer.from('half'));
       first.closed = true;
@@ -76,7 +76,7 @@ describe('cluster_bash', () => {
     expect(second.specs).toHaveLength(1);
   });
 
-  it('says why the daemon cannot be reached, and tries again next time', async () => {
+  it('cluster_bash says why the daemon cannot be reached, and tries again next time', async () => {
     let tries = 0;
     const tool = clusterBash(
       partsOf(() => {
@@ -95,7 +95,7 @@ describe('cluster_bash', () => {
 });
 
 describe('parallel_execute', () => {
-  it('keeps the order, bounds what is under way, and lets one entry spoil itself only', async () => {
+  it('parallel_execute keeps the order, bounds what is under way, and lets one entry spoil itself only', async () => {
     let open = 0;
     let most = 0;
     const daemon = new FakeDaemon(async () => {
@@ -120,7 +120,7 @@ describe('parallel_execute', () => {
     expect(daemon.specs.every(({ target }) => target.kind === 'any')).toBe(true);
   });
 
-  it('is an error where meshwork could run none of it', async () => {
+  it('parallel_execute is an error where meshwork could run none of it', async () => {
     const daemon = new FakeDaemon(() => Promise.reject(new MeshError('no_capable_node', 'none')));
     expect(await parallelExecute(of(daemon)).run({ commands: ['a', 'b'] }, quiet())).toMatchObject({
       isError: true,
@@ -128,7 +128,7 @@ describe('parallel_execute', () => {
     });
   });
 
-  it('starts nothing more once the daemon is gone', async () => {
+  it('parallel_execute starts nothing more once the daemon is gone', async () => {
     const daemon: FakeDaemon = new FakeDaemon(() => {
       daemon.closed = true;
       return Promise.reject(new MeshError('lost', 'gone'));
@@ -175,13 +175,13 @@ const status = (count: number): StatusReport => ({
 });
 
 describe('cluster_status', () => {
-  it('leaves out the names of machines that are not joined', () => {
+  it('cluster_status leaves out the names of machines that are not joined', () => {
     const document = statusDocument(status(2));
     expect(document['nearby']).toEqual([{ address: '192.0.2.9:1' }]);
     expect(document).toMatchObject({ nodes: [{ capabilities: ['tool:git', 'tool:node'] }, {}] });
   });
 
-  it('leaves out capabilities above ten nodes', () => {
+  it('cluster_status leaves out capabilities above ten nodes', () => {
     const keys = (count: number): string[] =>
       Object.keys((statusDocument(status(count))['nodes'] as NodeReport[])[0] ?? {});
     expect(keys(10)).toContain('capabilities');
@@ -189,7 +189,7 @@ describe('cluster_status', () => {
     expect(keys(11)).toContain('labels');
   });
 
-  it('is bounded, shows this node and reachable ones first, and says how many more there are', () => {
+  it('cluster_status is bounded, shows this node and reachable ones first, and says how many more there are', () => {
     const report = status(500);
     const nodes = report.nodes.map((one, at) => ({ ...one, reachable: at % 2 === 1 }));
     const document = statusDocument({ ...report, nodes });
@@ -200,7 +200,7 @@ describe('cluster_status', () => {
     expect(document['nodes_left_out']).toBe(500 - shown.length);
   });
 
-  it('asks once more where the connection is lost, then says so', async () => {
+  it('cluster_status asks once more where the connection is lost, then says so', async () => {
     let opened = 0;
     const tool = clusterStatus(
       partsOf(() => {
@@ -221,7 +221,7 @@ describe('cluster_status', () => {
 });
 
 describe('explain_route', () => {
-  it('is bounded and says how many nodes are left out', () => {
+  it('explain_route is bounded and says how many nodes are left out', () => {
     const report: ExplainReport = {
       notices: [],
       class: 'heavy',

@@ -23,20 +23,20 @@ const anyBytes = fc
   .map((parts) => Uint8Array.from(Buffer.concat(parts)));
 
 describe('text cut from bytes', () => {
-  it('ends between characters', () => {
+  it('text cut from bytes ends between characters', () => {
     const bytes = utf8('aé€😀');
     expect(textSlice(bytes, 2, false)).toEqual({ text: 'a', bytes: 1 });
     expect(textSlice(bytes, 9, false)).toEqual({ text: 'aé€', bytes: 6 });
     expect(textSlice(bytes, 10, false)).toEqual({ text: 'aé€😀', bytes: 10 });
   });
 
-  it('always goes on where there is a whole character', () => {
+  it('text cut from bytes always goes on where there is a whole character', () => {
     expect(textSlice(utf8('😀x'), 1, false)).toEqual({ text: '😀', bytes: 4 });
     expect(textSlice(utf8('😀').subarray(0, 3), 1, false)).toEqual({ text: '', bytes: 0 });
     expect(textSlice(utf8('😀').subarray(0, 3), 1, true)).toEqual({ text: '\uFFFD', bytes: 3 });
   });
 
-  it('keeps a byte order mark, and holds back what may become a character', () => {
+  it('text cut from bytes keeps a byte order mark, and holds back what may become a character', () => {
     expect(textSlice(utf8('\uFEFFa'), 99, true)).toEqual({ text: '\uFEFFa', bytes: 4 });
     expect(textSlice(Uint8Array.of(0x61, 0xe2, 0x82), 99, false)).toEqual({ text: 'a', bytes: 1 });
     expect(textSlice(Uint8Array.of(0x61, 0xe2, 0x82), 99, true)).toEqual({
@@ -46,7 +46,7 @@ describe('text cut from bytes', () => {
     expect(bytesOfText(Uint8Array.of(0xe2, 0x61), 1)).toBe(1);
   });
 
-  it('gives, read on piece by piece, the text of the whole', () => {
+  it('text cut from bytes gives, read on piece by piece, the text of the whole', () => {
     fc.assert(
       fc.property(anyBytes, fc.integer({ min: 1, max: 9 }), (bytes, step) => {
         let text = '';
@@ -63,7 +63,7 @@ describe('text cut from bytes', () => {
     );
   });
 
-  it('says of every beginning of a text how many bytes it stands for', () => {
+  it('text cut from bytes says of every beginning of a text how many bytes it stands for', () => {
     fc.assert(
       fc.property(anyBytes, (bytes) => {
         const characters = Array.from(decoded(bytes));

@@ -31,7 +31,7 @@ function slowDaemon(onStart: (spec: JobSpec, io: JobIo) => void = () => undefine
 afterEach(() => void vi.useRealTimers());
 
 describe('how long a call waits', () => {
-  it('is what was asked, else the setting, else as is usual for the client', () => {
+  it('the time that a call waits is what was asked, else the setting, else as is usual for the client', () => {
     expect(waitOf({ wait_s: 3 }, { wait_s: 9 }, 'claude-code').waitMs).toBe(3000);
     expect(waitOf({}, { wait_s: 9 }, 'claude-code')).toEqual({ waitMs: 9000, usualS: 9 });
     expect(waitOf({}, { wait_s: 0 }, 'claude-code').waitMs).toBe(110_000);
@@ -41,7 +41,7 @@ describe('how long a call waits', () => {
 });
 
 describe('a call that waits no longer', () => {
-  it('hands the job out with what there is, and says how to go on', async () => {
+  it('a call that waits no longer hands the job out with what there is, and says how to go on', async () => {
     const daemon = slowDaemon((_, io) => {
       void io.onStdout(Buffer.from('é half\n'));
       void io.onStderr(Buffer.from('warn\n'));
@@ -79,7 +79,7 @@ describe('a call that waits no longer', () => {
     expect(daemon.specs[0]?.durable).toBe(false);
   });
 
-  it('keeps the end where a job ends at that very moment', async () => {
+  it('a call that waits no longer keeps the end where a job ends at that very moment', async () => {
     const daemon = new FakeDaemon(
       () => new Promise((resolve) => daemon.onDetach.push(() => resolve(ENDED))),
     );
@@ -91,7 +91,7 @@ describe('a call that waits no longer', () => {
     expect(document['next']).toBeUndefined();
   });
 
-  it('ends a job whose call was cancelled while it was handed out', async () => {
+  it('a call that waits no longer ends a job whose call was cancelled while it was handed out', async () => {
     const controller = new AbortController();
     const daemon = slowDaemon();
     daemon.onDetach.push(() => controller.abort());
@@ -99,7 +99,7 @@ describe('a call that waits no longer', () => {
     expect(daemon.calls).toContainEqual({ method: 'cancel', params: { job: 'JOB1' } });
   });
 
-  it('says of a long output from which offset job_output reads on, and names no file that holds a part', async () => {
+  it('a call that waits no longer says of a long output from which offset job_output reads on, and names no file that holds a part', async () => {
     const daemon = slowDaemon((_, io) => void io.onStdout(Buffer.alloc(60_000, 'x')));
     const { document } = await clusterBash(of(daemon)).run(
       { command: 'make', wait_s: 0.05 },
@@ -115,7 +115,7 @@ describe('a call that waits no longer', () => {
 });
 
 describe('background', () => {
-  it('submits a durable job and returns its id', async () => {
+  it('a call with `background` submits a durable job and returns its id', async () => {
     const daemon = slowDaemon();
     const result = await clusterBash(of(daemon)).run(
       { command: 'make', background: true },
@@ -130,13 +130,13 @@ describe('background', () => {
     expect(daemon.specs[0]?.durable).toBe(true);
   });
 
-  it('is the same as to wait for nothing', async () => {
+  it('a call with `background` is the same as to wait for nothing', async () => {
     const daemon = slowDaemon();
     await clusterBash(of(daemon)).run({ command: 'make', wait_s: 0 }, quiet());
     expect(daemon.specs[0]?.durable).toBe(true);
   });
 
-  it('says at once that no node can take it', async () => {
+  it('a call with `background` says at once that no node can take it', async () => {
     const error = { code: 'no_capable_node', message: 'none has docker' };
     const daemon = new FakeDaemon(() =>
       Promise.resolve({ ...ENDED, success: false, reason: 'refused', error }),
@@ -151,7 +151,7 @@ describe('background', () => {
 });
 
 describe('a batch', () => {
-  it('that is cancelled while it is handed out leaves nothing behind', async () => {
+  it('a batch that is cancelled while it is handed out leaves nothing behind', async () => {
     const controller = new AbortController();
     let started = 0;
     const daemon = slowDaemon(() => {
@@ -167,7 +167,7 @@ describe('a batch', () => {
     expect(daemon.specs.length).toBeLessThan(300);
   });
 
-  it('goes on whole in the background where its client gives it up for time', async () => {
+  it('a batch goes on whole in the background where its client gives it up for time', async () => {
     const controller = new AbortController();
     const daemon = slowDaemon();
     const commands = Array.from({ length: 100 }, (_, at) => `make ${at}`);
@@ -187,7 +187,7 @@ describe('a batch', () => {
     );
   });
 
-  it('says of a command that could never have run that it is none, also after a halt', async () => {
+  it('a batch says of a command that could never have run that it is none, also after a halt', async () => {
     const daemon = new FakeDaemon(() =>
       Promise.resolve({ ...ENDED, return_code: 1, success: false }),
     );
@@ -203,7 +203,7 @@ describe('a batch', () => {
     ]);
   });
 
-  it('hands out what is not done, each command with its own id', async () => {
+  it('a batch hands out what is not done, each command with its own id', async () => {
     let started = 0;
     const slow = slowDaemon();
     const daemon: FakeDaemon = new FakeDaemon((spec, io) => {
@@ -236,7 +236,7 @@ describe('a batch', () => {
     expect(daemon.detached).toBe(64);
   });
 
-  it('in the background waits for none', async () => {
+  it('a batch in the background waits for none', async () => {
     const daemon = slowDaemon();
     const { document } = await parallelExecute(of(daemon)).run(
       { commands: ['a', 'b'], background: true },
@@ -246,7 +246,7 @@ describe('a batch', () => {
     expect(daemon.specs.every(({ durable }) => durable)).toBe(true);
   });
 
-  it('starts those first that took longest, and answers in the order given', async () => {
+  it('a batch starts those first that took longest, and answers in the order given', async () => {
     const daemon = new FakeDaemon();
     const seconds = [1, null, 9, 4];
     const ask = daemon.call;
@@ -268,7 +268,7 @@ describe('a batch', () => {
   it.each([
     ['now,fail=1', 1],
     ['soon,fail=3', 0],
-  ])('is halted by %s', async (halt, ended) => {
+  ])('a batch is halted by %s', async (halt, ended) => {
     let open = 0;
     let cancelled = 0;
     const daemon: FakeDaemon = new FakeDaemon((spec) => {
@@ -321,7 +321,7 @@ describe('a batch', () => {
     expect(document['succeeded']).toBe(ended === 1 ? 0 : open);
   });
 
-  it('says why nothing could be run where the daemon is lost', async () => {
+  it('a batch says why nothing could be run where the daemon is lost', async () => {
     const daemon = new FakeDaemon(() => Promise.reject(new MeshError('lost', 'gone')));
     expect(await parallelExecute(of(daemon)).run({ commands: ['a'] }, quiet())).toMatchObject({
       isError: true,

@@ -51,27 +51,27 @@ const resolved = async (
 };
 
 describe('the directory of a command', () => {
-  it('is the project where none is given', async () => {
+  it('the directory of a command is the project where none is given', async () => {
     expect(await resolved(project, undefined)).toBe(project);
     expect(await resolved(join(root, 'gone'), undefined)).toBe('cwd_missing');
   });
 
-  it('may be anywhere in the project', async () => {
+  it('the directory of a command may be anywhere in the project', async () => {
     expect(await resolved(project, join(project, 'src'))).toBe(join(project, 'src'));
     expect(await resolved(project, `${project}/src/../src/`)).toBe(join(project, 'src'));
   });
 
-  it('may be anywhere in the work tree that the server was started within', async () => {
+  it('the directory of a command may be anywhere in the work tree that the server was started within', async () => {
     repository(project, {});
     expect(await resolved(join(project, 'src'), project)).toBe(project);
   });
 
-  it('is found where a FIFO is called .git', async () => {
+  it('the directory of a command is found where a FIFO is called .git', async () => {
     execFileSync('mkfifo', [join(project, '.git')]);
     expect(await resolved(join(project, 'src'), undefined)).toBe(join(project, 'src'));
   });
 
-  it('is refused outside the project', async () => {
+  it('the directory of a command is refused outside the project', async () => {
     expect(await resolved(project, join(root, 'elsewhere'))).toBe('cwd_not_allowed');
     expect(await resolved(project, '/')).toBe('cwd_not_allowed');
     expect(await resolved(project, `${project}/../../elsewhere`)).toBe('cwd_not_allowed');
@@ -79,7 +79,7 @@ describe('the directory of a command', () => {
     expect(await resolved(project, `${project}-two`)).toBe('cwd_not_allowed');
   });
 
-  it('does not follow a symbolic link out of the project', async () => {
+  it('the directory of a command does not follow a symbolic link out of the project', async () => {
     symlinkSync(join(root, 'elsewhere'), join(project, 'out'));
     expect(await resolved(project, join(project, 'out'))).toBe('cwd_not_allowed');
     symlinkSync(join(project, 'src'), join(root, 'elsewhere', 'in'));
@@ -88,7 +88,7 @@ describe('the directory of a command', () => {
     );
   });
 
-  it('may lie in the roots of the settings', async () => {
+  it('the directory of a command may lie in the roots of the settings', async () => {
     expect(await resolved(project, join(root, 'elsewhere'), [join(root, 'elsewhere')])).toBe(
       join(root, 'elsewhere'),
     );
@@ -97,7 +97,7 @@ describe('the directory of a command', () => {
     );
   });
 
-  it('is refused where it is not absolute, does not exist or is a file', async () => {
+  it('the directory of a command is refused where it is not absolute, does not exist or is a file', async () => {
     writeFileSync(join(project, 'file'), '');
     expect(await resolved(project, 'src')).toBe('bad_argument');
     expect(await resolved(project, join(project, 'gone'))).toBe('cwd_missing');
@@ -117,7 +117,7 @@ describe('the directory of a command', () => {
 });
 
 describe('a repository with linked work trees', () => {
-  it('needs a cwd, and lists them', async () => {
+  it('a repository with linked work trees needs a cwd, and lists them', async () => {
     const linked = join(root, 'linked');
     repository(project, { linked });
     for (const base of [project, linked, join(project, 'src')]) {
@@ -131,7 +131,7 @@ describe('a repository with linked work trees', () => {
     expect(await resolved(linked, join(project, 'src'))).toBe(join(project, 'src'));
   });
 
-  it('may be one that the client names: then its work trees are the ones to choose from', async () => {
+  it('a repository with linked work trees may be one that the client names: then its work trees are the ones to choose from', async () => {
     const linked = join(root, 'linked');
     repository(project, { linked });
     const directory = new WorkingDirectory(home, home);
@@ -153,14 +153,14 @@ describe('a repository with linked work trees', () => {
     ).toMatchObject({ ok: false });
   });
 
-  it('forgets those whose folder is gone', async () => {
+  it('the search for work trees forgets those whose folder is gone', async () => {
     const linked = join(root, 'linked');
     repository(project, { linked });
     rmSync(linked, { recursive: true });
     expect(await resolved(project, undefined)).toBe(project);
   });
 
-  it('reads relative paths and bare repositories', async () => {
+  it('the search for work trees reads relative paths and bare repositories', async () => {
     repository(project, { linked: join(home, 'linked') }, true);
     expect((await repositoryAround(project))?.worktrees).toEqual([project, join(home, 'linked')]);
     const bare = join(root, 'bare.git');
@@ -173,7 +173,7 @@ describe('a repository with linked work trees', () => {
     expect((await repositoryAround(join(root, 'one')))?.worktrees).toEqual([join(root, 'one')]);
   });
 
-  it('takes a submodule for a repository of its own', async () => {
+  it('the search for work trees takes a submodule for a repository of its own', async () => {
     repository(project, { linked: join(root, 'linked') });
     writeTree(project, {
       '.git/modules/sub/HEAD': 'x\n',
@@ -185,7 +185,7 @@ describe('a repository with linked work trees', () => {
     });
   });
 
-  it('is none where .git is no repository', async () => {
+  it('a folder whose .git is no repository has no linked work trees', async () => {
     mkdirSync(join(project, '.git'));
     expect(await repositoryAround(join(project, 'src'))).toBeNull();
   });

@@ -18,7 +18,7 @@ const said = (exec: Partial<JoinNoticeOptions['exec']>): string =>
   joinNotice({ ...options, exec: { ...options.exec, ...exec } });
 
 describe('what join says about who may run what', () => {
-  test('every member that may submit, any command, and where to read how to limit that', () => {
+  test('`join` says that every member that may submit can run any command, and where to read how to limit that', () => {
     expect(said({})).toBe(
       'desk, laptop and every later member can now run anything here as user ann. To limit that, see docs/security.md',
     );
@@ -28,11 +28,11 @@ describe('what join says about who may run what', () => {
     [['admin'], /^desk and later members that exec\.accept names \(admin\) can now run/],
     [[LAPTOP], /^laptop and later members/],
     [['elsewhere'], /^later members that/],
-  ])('exec.accept = %j narrows whom it names', (accept, text) => {
+  ])('exec.accept = %j narrows whom `join` names', (accept, text) => {
     expect(said({ accept })).toMatch(text);
   });
 
-  test('exec.mode commands says what', () => {
+  test('`join` says which commands may run under exec.mode commands', () => {
     const allowed = said({ mode: 'commands', allow: ['make'] });
     expect(allowed).toMatch(/can now run the commands that exec\.allow names here/);
     expect(said({ mode: 'commands', allow: [] })).toMatch(
@@ -45,7 +45,7 @@ describe('what join says about who may run what', () => {
     { ...options, slots: 0 },
     { ...options, exec: { ...options.exec, accept: 'none' as const } },
     { ...options, exec: { ...options.exec, mode: 'off' as const } },
-  ])('a node that only submits', (closed) => {
+  ])('`join` says so if a node only submits', (closed) => {
     expect(joinNotice(closed)).toBe('nobody may run commands here; this node only submits');
   });
 });

@@ -58,7 +58,7 @@ describe('the addresses where a last link may have stood', () => {
   const home = { host: '192.168.1.20', port: 47470 };
   const all = [at(1, 1000), at(1, 2000), at(2), home];
 
-  test('are all before the first link, then those at its host, whatever their port', () => {
+  test('the addresses where a last link may have stood are all before the first link, then those at its host, whatever their port', () => {
     const book = new KnownAddresses();
     book.dialWorked(NODE, home);
     expect(book.atLastLinkedHost(NODE, all)).toEqual(all);
@@ -68,7 +68,7 @@ describe('the addresses where a last link may have stood', () => {
     expect(book.atLastLinkedHost(NODE, all)).toEqual([]);
   });
 
-  test('have the host that was dialled where a name or a forwarded port leads to another', () => {
+  test('the addresses where a last link may have stood have the host that was dialled where a name or a forwarded port leads to another', () => {
     const book = new KnownAddresses();
     const named = { host: 'laptop.example', port: 5000 };
     book.dialWorked(NODE, named);
@@ -76,7 +76,7 @@ describe('the addresses where a last link may have stood', () => {
     expect(book.atLastLinkedHost(NODE, [...all, named])).toEqual([at(1, 1000), at(1, 2000), named]);
   });
 
-  test('are the way through ssh alone where the link went that way', () => {
+  test('the addresses where a last link may have stood are the way through ssh alone where the link went that way', () => {
     const book = new KnownAddresses();
     const way = { host: '203.0.113.1', port: 0, ssh: true } as const;
     book.linked(NODE, '203.0.113.1:40000', false);
@@ -86,7 +86,7 @@ describe('the addresses where a last link may have stood', () => {
     expect(book.atLastLinkedHost(NODE, [...all, way])).toEqual([way]);
   });
 
-  test('are none once this machine is in another network, where others have the same addresses', () => {
+  test('the addresses where a last link may have stood are none once this machine is in another network, where others have the same addresses', () => {
     let own = '192.168.1.7';
     const book = new KnownAddresses(() => own);
     book.linked(NODE, '192.168.1.20:40000', false);

@@ -143,7 +143,7 @@ describe('the link table', () => {
     ['one own, one other', ['own', 'other']],
     ['one other, one own', ['other', 'own']],
   ])(
-    'keeps one and the same link on both ends where both dial: %s',
+    'the link table keeps one and the same link on both ends where both dial: %s',
     async (_what, [first, second]) => {
       const a = newTable(A, never);
       const b = newTable(B, never);
@@ -174,7 +174,7 @@ describe('the link table', () => {
     },
   );
 
-  test('dials a wanted node by its id until it is linked, and again when the link goes', async () => {
+  test('the link table dials a wanted node by its id until it is linked, and again when the link goes', async () => {
     const links: FakeLink[] = [];
     let refusals = 1;
     const { table, events, dials } = newTable(A, async () => {
@@ -199,7 +199,7 @@ describe('the link table', () => {
     table.stop('test');
   });
 
-  test('tries several addresses; the first that answers wins, and the late one is closed', async () => {
+  test('the link table tries several addresses; the first that answers wins, and the late one is closed', async () => {
     const late = pairOfLinks(A, B).atDialler;
     const quick = pairOfLinks(A, B).atDialler;
     let answerLate = (): void => undefined;
@@ -218,7 +218,7 @@ describe('the link table', () => {
     table.stop('test');
   });
 
-  test('leaves nothing at what lives as long as it, and warns of no leak, however many addresses are dialled', async () => {
+  test('the link table leaves nothing at what lives as long as it, and warns of no leak, however many addresses are dialled', async () => {
     const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
     const spies = (['addEventListener', 'removeEventListener'] as const).map((name) =>
       vi.spyOn(EventTarget.prototype, name),
@@ -253,7 +253,7 @@ describe('the link table', () => {
     vi.restoreAllMocks();
   });
 
-  test('says that a node refuses only where all of its addresses do', async () => {
+  test('the link table says that a node refuses only where all of its addresses do', async () => {
     const unreachable: DialFailure = { kind: 'unreachable', message: 'no route' };
     let failures: readonly DialFailure[] = [REFUSED, unreachable];
     const { table, events, dials } = newTable(A, (address) =>
@@ -268,7 +268,7 @@ describe('the link table', () => {
     table.stop('test');
   });
 
-  test('says that a linked node refuses once all ports at its last address do, and not where one is only silent', async () => {
+  test('the link table says that a linked node refuses once all ports at its last address do, and not where one is only silent', async () => {
     const silent: DialFailure = { kind: 'timeout', message: 'no answer' };
     const other: DialFailure = { kind: 'wrong_key', message: 'another node' };
     const before = AT_B;
@@ -298,7 +298,7 @@ describe('the link table', () => {
     table.stop('test');
   });
 
-  test('dials an address that was given by hand until it knows whose it is, then that node by its id', async () => {
+  test('the link table dials an address that was given by hand until it knows whose it is, then that node by its id', async () => {
     const answers = [B, C];
     const { table, events, dials } = newTable(A, async (_address, expected) =>
       ok(pairOfLinks(A, expected ?? answers.shift() ?? B).atDialler),
@@ -317,7 +317,7 @@ describe('the link table', () => {
     table.stop('test');
   });
 
-  test('gives up an address that turns out to be its own', async () => {
+  test('the link table gives up an address that turns out to be its own', async () => {
     const self = pairOfLinks(A, A).atDialler;
     const { table, events, dials } = newTable(A, () => Promise.resolve(ok(self)));
     table.wantStatic(AT_B);
@@ -330,7 +330,7 @@ describe('the link table', () => {
     table.stop('test');
   });
 
-  test('lets a newer run of a node replace its links, and turns away an older one', () => {
+  test('the link table lets a newer run of a node replace its links, and turns away an older one', () => {
     const { table, events } = newTable(A, never);
     const [old, fresh, stale] = [1, 7, 3].map((run) => pairOfLinks(B, A, [run, 1]).atListener);
     if (old === undefined || fresh === undefined || stale === undefined)
@@ -351,7 +351,7 @@ describe('the link table', () => {
     table.stop('test');
   });
 
-  test('closes a link whose peer breaks the rules of streams', async () => {
+  test('the link table closes a link whose peer breaks the rules of streams', async () => {
     const { table, events, last } = newTable(A, never);
     const link = pairOfLinks(B, A).atListener;
     table.accept(link);
@@ -363,7 +363,7 @@ describe('the link table', () => {
     table.stop('test');
   });
 
-  test('stops: links go down once, streams are aborted, nothing is dialled or taken any more', async () => {
+  test('the link table stops: links go down once, streams are aborted, nothing is dialled or taken any more', async () => {
     const { table, events, dials } = newTable(A, never);
     const link = pairOfLinks(B, A).atListener;
     table.accept(link);
@@ -385,7 +385,7 @@ describe('the link table', () => {
 });
 
 describe('the address book', () => {
-  test('puts first where packets came from, then where a dial worked, then what was said', () => {
+  test('the address book puts first where packets came from, then where a dial worked, then what was said', () => {
     const book = new KnownAddresses();
     const [said, worked, packet] = [1, 2, 3].map((n) => ({ host: `192.0.2.${n}`, port: n }));
     if (said === undefined || worked === undefined || packet === undefined)
@@ -397,7 +397,7 @@ describe('the address book', () => {
     expect(book.addressesOf(B)).toEqual([packet, worked, said]);
   });
 
-  test('holds a bounded number of addresses of a node, the proven ones among them', () => {
+  test('the address book holds a bounded number of addresses of a node, the proven ones among them', () => {
     const book = new KnownAddresses();
     const good = { host: '192.0.2.1', port: 1 };
     book.dialWorked(B, good);

@@ -14,14 +14,14 @@ const said = (...members: readonly (readonly Role[])[]): string => {
   return meshNotices(trust, new Map(), { kind: 'off' }).join();
 };
 
-test('says whether a mesh is left without an admin', () => {
+test('a notice says whether a mesh is left without an admin', () => {
   expect(said(['admin', 'submit'])).toBe('');
   expect(said(['admin'], ['admin'])).toBe('');
   expect(said(['admin'], ['run'])).toBe('');
   expect(said(['submit'], ['run'])).toMatch(/no admin any more.*meshwork leave/);
 });
 
-test('says when the membership of this node ends, or has ended', () => {
+test('a notice says when the membership of this node ends, or has ended', () => {
   const DAY_MS = 86_400_000;
   const self = 'self' as NodeId;
   const saidAt = (

@@ -36,12 +36,12 @@ function joined(submitOnly: boolean, roles: Role[]) {
   return joinMesh(mesh, joiner, token, { name: 'laptop', submitOnly, addresses: [] });
 }
 
-it('takes what was asked for, or less', async () => {
+it('a joining node takes what was asked for, or less', async () => {
   expect(await joined(false, ['submit', 'run'])).toMatchObject({ roles: ['submit', 'run'] });
   expect(await joined(true, ['submit'])).toMatchObject({ roles: ['submit'] });
 });
 
-it('refuses a grant of more than was asked for', async () => {
+it('a joining node refuses a grant of more than was asked for', async () => {
   const refusal = {
     code: 'refused',
     message: expect.stringMatching(/more than .* asked for \(run\): nothing was changed/),

@@ -39,7 +39,7 @@ test('the first address of a member is saved at once, and later ones together', 
 });
 
 describe("a node's incarnation", () => {
-  test('grows with every start, and is on the disk before it is used', () => {
+  test("a node's incarnation grows with every start, and is on the disk before it is used", () => {
     const path = join(folder(), 'state.json');
     const first = nextIncarnation(path, silentLogger);
     expect(nextIncarnation(path, silentLogger)).toBe(first + 1);
@@ -57,7 +57,7 @@ describe("a node's incarnation", () => {
     '{"version":1,"incarnation":-1}',
     '{"version":1}',
     '\0\0\0',
-  ])('is above any earlier one where the file is damaged: %j', (text) => {
+  ])("a node's incarnation is above any earlier one where the file is damaged: %j", (text) => {
     const path = join(folder(), 'state.json');
     writeFileSync(path, text);
     const { log, warned } = warnings();
@@ -72,7 +72,7 @@ const savedWay = (host: string): string =>
   JSON.stringify({ version: 1, peers: [{ id: A, addresses: [{ host, port: 0, ssh: true }] }] });
 
 describe('the last addresses of peers', () => {
-  test('come back as they were saved', () => {
+  test('the last addresses of peers come back as they were saved', () => {
     const path = join(folder(), 'members.json');
     expect(loadAddresses(path, silentLogger)).toEqual(new Map());
     const book = new Map([
@@ -95,7 +95,7 @@ describe('the last addresses of peers', () => {
     '[]',
     JSON.stringify({ version: 1, peers: [{ id: 'me', addresses: [] }] }),
     savedWay('-oProxyCommand=x'),
-  ])('are none where the file is damaged: %j', (text) => {
+  ])('the last addresses of peers are none where the file is damaged: %j', (text) => {
     const path = join(folder(), 'members.json');
     writeFileSync(path, text);
     const { log, warned } = warnings();
@@ -103,7 +103,7 @@ describe('the last addresses of peers', () => {
     expect(warned).toHaveLength(1);
   });
 
-  test('are lost with a warning where they cannot be saved', () => {
+  test('the last addresses of peers are lost with a warning where they cannot be saved', () => {
     const path = join(folder(), 'members.json');
     mkdirSync(join(path, 'in the way'), { recursive: true });
     const { log, warned } = warnings();
@@ -120,7 +120,7 @@ describe('machines nearby', () => {
     claimedName: name,
   });
 
-  test('are at most 64, the latest heard', () => {
+  test('machines nearby are at most 64, the latest heard', () => {
     const nearby = new NearbyMachines();
     for (let n = 0; n < 1000; n++) nearby.add(hint(n), n);
     const listed = nearby.list(1000);
@@ -130,7 +130,7 @@ describe('machines nearby', () => {
     expect(nearby.list(1100)).toHaveLength(64);
   });
 
-  test('go when they are silent, join, or turn out to be ourselves', () => {
+  test('machines nearby go when they are silent, join, or turn out to be ourselves', () => {
     const nearby = new NearbyMachines();
     nearby.add({ ...hint(1), claimedId: A }, 0);
     nearby.add({ ...hint(2), claimedId: B }, 100_000);
@@ -140,7 +140,7 @@ describe('machines nearby', () => {
     expect(nearby.list(9_000_001)).toEqual([]);
   });
 
-  test('keep the address that was seen first, and have a name in any case', () => {
+  test('machines nearby keep the address that was seen first, and have a name in any case', () => {
     const nearby = new NearbyMachines();
     nearby.add({ ...hint(1, null), claimedId: A }, 0);
     nearby.add({ ...hint(2, null), claimedId: A }, 1);

@@ -40,7 +40,7 @@ function newLoop() {
 }
 
 describe('the core loop', () => {
-  test('handles one input to its end before the next, across machines, and never re-enters one', () => {
+  test('the core loop handles one input to its end before the next, across machines, and never re-enters one', () => {
     const { loop } = newLoop();
     const log: string[] = [];
     const a = new Recorder();
@@ -63,7 +63,7 @@ describe('the core loop', () => {
     expect(log).toEqual(['a go', 'effect to b', 'effect to a', 'effect last', 'b ping', 'a again']);
   });
 
-  test('has one timer, for the earliest deadline of all', () => {
+  test('the core loop has one timer, for the earliest deadline of all', () => {
     const { loop } = newLoop();
     const a = new Recorder();
     const b = new Recorder();
@@ -83,7 +83,7 @@ describe('the core loop', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  test('that did not run for a while takes what came meanwhile before anything counts as overdue', () => {
+  test('the core loop that did not run for a while takes what came meanwhile before anything counts as overdue', () => {
     const { loop } = newLoop();
     const machine = new Recorder();
     const { post } = loop.add(machine, 'timer', () => undefined);
@@ -107,7 +107,7 @@ describe('the core loop', () => {
     expect(machine.steps).toEqual(['asked', 'something else', 'answer']);
   });
 
-  test('that is always late comes to its deadlines all the same', () => {
+  test('the core loop that is always late comes to its deadlines all the same', () => {
     const { loop } = newLoop();
     const machine = new Recorder();
     const { post } = loop.add(machine, 'timer', () => undefined);
@@ -123,7 +123,7 @@ describe('the core loop', () => {
     expect(machine.steps).toHaveLength(2);
   });
 
-  test('waits for deadlines beyond what a timer holds', () => {
+  test('the core loop waits for deadlines beyond what a timer holds', () => {
     const { loop } = newLoop();
     const machine = new Recorder();
     const { post } = loop.add(machine, 'timer', () => undefined);
@@ -135,7 +135,7 @@ describe('the core loop', () => {
     expect(machine.steps).toHaveLength(2);
   });
 
-  test('outlives a step and an effect that throw: what they left is dropped, reported, and the others go on', () => {
+  test('the core loop outlives a step and an effect that throw: what they left is dropped, reported, and the others go on', () => {
     const { loop, faults } = newLoop();
     const done: string[] = [];
     const machine = new Recorder();
@@ -155,7 +155,7 @@ describe('the core loop', () => {
     expect(done).toEqual(['fine', 'later']);
   });
 
-  test('does not spin where a timer step throws and stays due', () => {
+  test('the core loop does not spin where a timer step throws and stays due', () => {
     const { loop, faults } = newLoop();
     const machine: Machine<string, never> = {
       step: (input) => {
@@ -170,7 +170,7 @@ describe('the core loop', () => {
     expect(faults.length).toBeLessThanOrEqual(12);
   });
 
-  test('forgets what is removed, once, and all of it when stopped', () => {
+  test('the core loop forgets what is removed, once, and all of it when stopped', () => {
     const { loop } = newLoop();
     const a = new Recorder();
     const b = new Recorder();
@@ -194,7 +194,7 @@ describe('the core loop', () => {
 });
 
 describe('trust on both clocks', () => {
-  test('is looked at when a grant ends by the wall clock, also one that was set meanwhile', () => {
+  test('trust is looked at when a grant ends by the wall clock, also one that was set meanwhile', () => {
     const ticks: number[] = [];
     let expiry: number | null = START_WALL_MS + 90_000;
     const trust = {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { waitUpTo } from '../../../src/platform/pause.ts';
 
-it('does not give up because this process stood still for longer than the limit', async () => {
+it('a deadline does not give up because this process stood still for longer than the limit', async () => {
   let isAnswered = false;
   // The answer needs another turn of the event loop after the stall, as one that waits in a socket
   // does.
@@ -14,6 +14,6 @@ it('does not give up because this process stood still for longer than the limit'
   expect(isAnswered).toBe(true);
 });
 
-it('gives up on what never comes', async () => {
+it('a deadline gives up on what never comes', async () => {
   await expect(waitUpTo(new Promise(() => undefined), 20)).resolves.toBeUndefined();
 });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Pending } from '../../../src/platform/pending-requests.ts';
 
-it('settles each request once: by its answer, its time limit, its signal, or with all that are meant', async () => {
+it('the table of pending requests settles each request once: by its answer, its time limit, its signal, or with all that are meant', async () => {
   const pending = new Pending<number, string, string>();
   const abort = new AbortController();
   const answers = [

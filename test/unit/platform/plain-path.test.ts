@@ -7,7 +7,7 @@ import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 const temporaryFolder = temporaryFolders();
 
 it.each(['Application Support/meshwork', '.local/share/meshwork'])(
-  'moves trees out of %s, and back to nothing',
+  'a node moves trees out of %s, and back to nothing',
   (where) => {
     const home = realpathSync(temporaryFolder());
     const trees = join(home, where, 'workspaces/for');
@@ -23,7 +23,7 @@ it.each(['Application Support/meshwork', '.local/share/meshwork'])(
   },
 );
 
-it('removes nothing where somebody has removed the trees', () => {
+it('a node removes nothing where somebody has removed the trees', () => {
   const home = realpathSync(temporaryFolder());
   const trees = join(home, '.hidden/workspaces/for');
   mkdirSync(trees, { recursive: true });
@@ -33,7 +33,7 @@ it('removes nothing where somebody has removed the trees', () => {
   expect(existsSync(join(home, 'meshwork-projects'))).toBe(false);
 });
 
-it('leaves trees where their path is plain', () => {
+it('a node leaves trees where their path is plain', () => {
   const home = realpathSync(temporaryFolder());
   const trees = join(home, 'meshwork-home/workspaces/for');
   moveToPlainPath(trees, home);
@@ -41,7 +41,7 @@ it('leaves trees where their path is plain', () => {
   expect(existsSync(join(home, 'meshwork-projects'))).toBe(false);
 });
 
-it('keeps the trees that an earlier home at the same path has left', () => {
+it('a node keeps the trees that an earlier home at the same path has left', () => {
   const home = realpathSync(temporaryFolder());
   const trees = join(home, '.hidden/workspaces/for');
   mkdirSync(trees, { recursive: true });

@@ -17,23 +17,26 @@ it.each([
     (path: string, content: string) => replaceFile(path, content, { flush: true }),
   ],
   ['meanwhile', replaceFileAsync],
-])('puts a private file in place whole, or leaves all as it was: %s', async (_how, replace) => {
-  const path = join(folder, 'file');
-  await replace(path, 'a first, longer text');
-  await replace(path, 'a second text');
-  expect(readFileSync(path, 'utf8')).toBe('a second text');
-  expect(statSync(path).mode & 0o777).toBe(0o600);
+])(
+  'replaceFile puts a private file in place whole, or leaves all as it was: %s',
+  async (_how, replace) => {
+    const path = join(folder, 'file');
+    await replace(path, 'a first, longer text');
+    await replace(path, 'a second text');
+    expect(readFileSync(path, 'utf8')).toBe('a second text');
+    expect(statSync(path).mode & 0o777).toBe(0o600);
 
-  const taken = join(folder, 'taken');
-  mkdirSync(taken);
-  await expect((async () => replace(taken, 'text'))()).rejects.toThrow(/EISDIR/);
-  await expect((async () => replace(join(folder, 'missing/file'), 'text'))()).rejects.toThrow(
-    /ENOENT/,
-  );
-  expect(readdirSync(folder).toSorted()).toEqual(['file', 'taken']);
-});
+    const taken = join(folder, 'taken');
+    mkdirSync(taken);
+    await expect((async () => replace(taken, 'text'))()).rejects.toThrow(/EISDIR/);
+    await expect((async () => replace(join(folder, 'missing/file'), 'text'))()).rejects.toThrow(
+      /ENOENT/,
+    );
+    expect(readdirSync(folder).toSorted()).toEqual(['file', 'taken']);
+  },
+);
 
-it('writes the parts of a file one after the other', () => {
+it('replaceFile writes the parts of a file one after the other', () => {
   const path = join(folder, 'file');
   replaceFile(path, [Buffer.from('ab'), new Uint8Array(), Buffer.from('c')]);
   expect(readFileSync(path, 'utf8')).toBe('abc');

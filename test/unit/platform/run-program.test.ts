@@ -27,13 +27,13 @@ const sh = (
   });
 
 describe('runProgram', () => {
-  it('starts nothing that was given up before', async () => {
+  it('runProgram starts nothing that was given up before', async () => {
     const mark = join(folder(), 'mark');
     expect(await sh(`touch ${mark}`, { signal: AbortSignal.abort() })).toEqual({ kind: 'timeout' });
     expect(existsSync(mark)).toBe(false);
   });
 
-  it('gives exit code and both streams, with only the environment given and stdin empty', async () => {
+  it('runProgram gives exit code and both streams, with only the environment given and stdin empty', async () => {
     process.env['SECRET_OF_THE_TEST'] = 'leaked';
     const end = await sh('cat; echo "$GIVEN$SECRET_OF_THE_TEST"; echo err >&2; exit 3');
     delete process.env['SECRET_OF_THE_TEST'];
@@ -42,7 +42,7 @@ describe('runProgram', () => {
       expect([String(end.stdout), String(end.stderr)]).toEqual(['yes\n', 'err\n']);
   });
 
-  it('ends the whole group at the time-out', async () => {
+  it('runProgram ends the whole group at the time-out', async () => {
     const pidFile = join(folder(), 'pid');
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     const ending = sh(`sleep 98 & echo $! > ${pidFile}; wait`);
@@ -53,7 +53,7 @@ describe('runProgram', () => {
     await expectGone(pidFile);
   });
 
-  it('lets what is over its time clean up, and kills what does not heed', async () => {
+  it('runProgram lets what is over its time clean up, and kills what does not heed', async () => {
     const lock = join(folder(), 'lock');
     const pidFile = join(folder(), 'pid');
     const tidy = `bash -c 'trap "rm ${lock}" EXIT; : > ${lock}; sleep 96'`;
@@ -71,7 +71,7 @@ describe('runProgram', () => {
     await expectGone(pidFile);
   });
 
-  it('does not wait for what holds the pipe after the leader exited, and ends it', async () => {
+  it('runProgram does not wait for what holds the pipe after the leader exited, and ends it', async () => {
     const pidFile = join(folder(), 'pid');
     const end = await sh(`sleep 97 & echo $! > ${pidFile}; echo done`);
     expect(end).toMatchObject({ kind: 'exited', code: 0 });
@@ -79,7 +79,7 @@ describe('runProgram', () => {
     await expectGone(pidFile);
   });
 
-  it('does not wait for what left the group with the pipe', async () => {
+  it('runProgram does not wait for what left the group with the pipe', async () => {
     const pidFile = join(folder(), 'pid');
     const end = await sh(`setsid sleep 95 & echo $! > ${pidFile}; echo done`);
     process.kill(Number(readFileSync(pidFile, 'utf8')));
@@ -87,7 +87,7 @@ describe('runProgram', () => {
     if (end.kind === 'exited') expect(String(end.stdout)).toBe('done\n');
   });
 
-  it('takes what ended in time for that, also where this process was held up meanwhile', async () => {
+  it('runProgram takes what ended in time for that, also where this process was held up meanwhile', async () => {
     const marker = join(folder(), 'ended');
     const ending = sh(`echo done; echo $$ > ${marker}.new; mv ${marker}.new ${marker}; exit 4`, {
       timeoutMs: 10,
@@ -97,11 +97,11 @@ describe('runProgram', () => {
     expect(await ending).toMatchObject({ kind: 'exited', code: 4 });
   });
 
-  it('stops at the output bound', async () => {
+  it('runProgram stops at the output bound', async () => {
     expect((await sh('yes', { outputBytesMax: 1000 })).kind).toBe('too_much_output');
   });
 
-  it('yields to nobody where somebody waits for it', async () => {
+  it('runProgram yields to nobody where somebody waits for it', async () => {
     const end = await sh('nice', { isUrgent: true });
     if (end.kind === 'exited') expect(String(end.stdout)).toBe(`${getPriority()}\n`);
     expect(end.kind).toBe('exited');
@@ -116,7 +116,7 @@ describe('runProgram', () => {
     ],
     ['arguments that no program can have', { args: ['a\0b'] }, /null bytes/],
     ['arguments that are too long', { args: ['x'.repeat(4_000_000)] }, /E2BIG/],
-  ])('says why it could not be started: %s', async (_name, wrong, says) => {
+  ])('runProgram says why it could not be started: %s', async (_name, wrong, says) => {
     const end = await runProgram({
       file: '/bin/echo',
       args: [],

@@ -9,7 +9,7 @@ describe('where ssh connects to', () => {
     ['ssh://box', 'box', 0, 'ssh://box'],
     ['ssh://ada@box:2222/', 'ada@box', 2222, 'ssh://ada@box:2222'],
     ['ssh://ada@[fe80::1%eth0]:22', 'ada@fe80::1%eth0', 22, 'ssh://ada@[fe80::1%eth0]:22'],
-  ])('%s', (text, host, port, url) => {
+  ])('the destination %s of ssh is understood', (text, host, port, url) => {
     expect(parseSshDestination(text)).toEqual({ ok: true, value: { host, port } });
     expect(formatSshUrl({ host, port })).toBe(url);
     expect(parseSshDestination(url)).toEqual({ ok: true, value: { host, port } });
@@ -34,7 +34,7 @@ describe('where ssh connects to', () => {
     '@box',
     'ada@',
     'x'.repeat(300),
-  ])('%j is refused', (text) => {
+  ])('as a destination of ssh, %j is refused', (text) => {
     expect(parseSshDestination(text)).toMatchObject({
       ok: false,
       error: expect.stringContaining('[USER@]HOST') as string,
@@ -50,6 +50,6 @@ it.each([
   ['ssh: Could not resolve hostname box: Name or service not known', 'unreachable'],
   ['ssh: connect to host box port 22: Connection refused', 'unreachable'],
   ['bash: line 1: meshwork: command not found', 'other'],
-])('%s', (said, fault) => {
+])('a failure of ssh is explained: %s', (said, fault) => {
   expect(sshFaultOf(said)).toBe(fault);
 });

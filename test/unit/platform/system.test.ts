@@ -28,7 +28,7 @@ describe.each([
   ['this system', own] as const,
   ...(IS_LINUX ? [['macOS, with stand-ins', adapterOn(new ImitatedMac())] as const] : []),
 ])('the adapter for %s', (_name, system) => {
-  it('knows a process while it lives', async () => {
+  it('the adapter of the system knows a process while it lives', async () => {
     const { child, pid } = sleeper();
     const row = system.process(pid) ?? expect.unreachable();
     expect(row).toMatchObject({ pid, ppid: process.pid, pgid: pid, sid: pid });
@@ -56,7 +56,7 @@ describe.each([
     expect((await system.processes()).rows).not.toContainEqual(row);
   });
 
-  it('tells the variables of a process from its words', async () => {
+  it('the adapter of the system tells the variables of a process from its words', async () => {
     const child = spawn(
       process.execPath,
       ['-e', 'console.log(); process.stdin.resume()', 'WORD=1'],
@@ -74,9 +74,10 @@ describe.each([
     ]);
   });
 
-  it('names the boot', () => expect(system.bootId()).toMatch(/^[\da-f-]{36}$/i));
+  it('the adapter of the system names the boot', () =>
+    expect(system.bootId()).toMatch(/^[\da-f-]{36}$/i));
 
-  it('finds the files that another process writes', () => {
+  it('the adapter of the system finds the files that another process writes', () => {
     const root = folder();
     writeTree(root, { written: '', read: '', closed: '' });
     const fds = [openSync(join(root, 'written'), 'a'), openSync(join(root, 'read'), 'r')];
@@ -90,7 +91,7 @@ describe.each([
   });
 
   it.skipIf(lacks('python3'))(
-    'finds a file that another process has mapped, after it closed the file',
+    'the adapter of the system finds a file that another process has mapped, after it closed the file',
     async () => {
       const root = folder();
       writeTree(root, { mapped: 'some text', closed: '' });
@@ -107,7 +108,7 @@ describe.each([
     },
   );
 
-  it('finds the ports that something listens on now', async () => {
+  it('the adapter of the system finds the ports that something listens on now', async () => {
     const server = createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;
@@ -130,7 +131,7 @@ describe.each([
 });
 
 describe.runIf(IS_LINUX)('macOS (the stand-ins need Linux)', () => {
-  it('knows a holder in another time zone, also by the local time that earlier releases wrote', async () => {
+  it('the adapter for macOS knows a holder in another time zone, also by the local time that earlier releases wrote', async () => {
     const mac = new ImitatedMac({ timezone: 'NPT-5:45' });
     const system = adapterOn(mac);
     const tag = system.process(process.pid)?.startTag ?? '';
@@ -149,12 +150,12 @@ describe.runIf(IS_LINUX)('macOS (the stand-ins need Linux)', () => {
     ]);
   });
 
-  it('takes no process for dead because ps fails', () => {
+  it('the adapter for macOS takes no process for dead because ps fails', () => {
     expect(() => new Macos(() => '/no/such/program').process(process.pid)).toThrow('says nothing');
   });
 
   it.each(['kill -9 $$', 'exit 126', 'echo "lsof: can\'t get PID byte count" >&2; exit 1'])(
-    'takes no file for closed because lsof fails by `%s`',
+    'the adapter for macOS takes no file for closed because lsof fails by `%s`',
     (line) => {
       const path = join(folder(), 'lsof');
       writeScript(path, line);
@@ -164,13 +165,13 @@ describe.runIf(IS_LINUX)('macOS (the stand-ins need Linux)', () => {
     },
   );
 
-  it('does not count it as a failure of lsof that a file is gone', () => {
+  it('the adapter for macOS does not count it as a failure of lsof that a file is gone', () => {
     const path = join(folder(), 'lsof');
     writeScript(path, 'echo "lsof: status error on x: No such file or directory" >&2; exit 1');
     expect(new Macos(() => path).filesBeingWritten([{ path, stat: statSync(path) }])).toEqual([]);
   });
 
-  it('tells when it runs on battery', async () => {
+  it('the adapter for macOS tells when it runs on battery', async () => {
     expect(await adapterOn(new ImitatedMac()).isOnBattery()).toBe(false);
     expect(await adapterOn(new ImitatedMac({ power: 'Battery Power' })).isOnBattery()).toBe(true);
   });

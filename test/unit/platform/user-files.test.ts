@@ -28,13 +28,13 @@ describe('work that hangs while a folder does not answer', () => {
     return told;
   }
 
-  it("is not told of another project's folder", async () => {
+  it("work that hangs while a folder does not answer is not told of another project's folder", async () => {
     const told = [begin('/w/app', '/w/app/src'), begin('/w/app2', null)];
     await vi.advanceTimersByTimeAsync(5000);
     expect(told).toEqual([['/w/app/src'], []]);
   });
 
-  it('is told nothing if this process stood still, and the answer comes right after', async () => {
+  it('work that hangs while a folder does not answer is told nothing if this process stood still, and the answer comes right after', async () => {
     const told = begin('/w/app', '/w/app');
     await vi.advanceTimersByTimeAsync(1);
     vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000);
@@ -44,7 +44,7 @@ describe('work that hangs while a folder does not answer', () => {
     expect(told).toEqual([]);
   });
 
-  it('is told of a path outside of its folder only if it may have asked for that', async () => {
+  it('work that hangs while a folder does not answer is told of a path outside of its folder only if it may have asked for that', async () => {
     const first = begin('/w/a', '/mnt/tool');
     await vi.advanceTimersByTimeAsync(5000);
     const slow = begin('/w/b', null);

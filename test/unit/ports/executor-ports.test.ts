@@ -10,7 +10,7 @@ import { Tunnels } from '../../../src/ports/tunnels.ts';
 
 const ACCEPTING = { log, audit: { append: () => undefined }, accessRefusal: () => null };
 
-it('admits no connection to a port that the job has closed, even if its origin has stopped asking', async () => {
+it('an executor admits no connection to a port that the job has closed, even if its origin has stopped asking', async () => {
   const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5173 };
   const tree = { job: asked.job, attempt: 1, leaderPid: process.ppid, from: asked.node };
   const ports = new ExecutorPorts(
@@ -39,7 +39,7 @@ it('admits no connection to a port that the job has closed, even if its origin h
   await expect.poll(() => ports.admit(asked), { timeout: 15_000 }).toBeNull();
 });
 
-it('leads a connection back for a job that still runs once its account is known', async () => {
+it('an executor leads a connection back for a job that still runs once its account is known', async () => {
   const node = 'origin' as NodeId;
   const first = 'first' as JobId;
   const last = 'last' as JobId;
@@ -80,7 +80,7 @@ it.each([
   [[], [5432]],
   [['psql'], Array.from({ length: 32 }, (_, at) => 7000 + at)],
 ])(
-  'forwards a port only if no command is denied (%j), and names the first one that it cannot list',
+  'an executor forwards a port only if no command is denied (%j), and names the first one that it cannot list',
   async (deny, listens) => {
     const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5432 };
     const tree = { job: asked.job, attempt: 1, leaderPid: process.ppid, from: asked.node };
@@ -123,7 +123,7 @@ it.each([
   },
 );
 
-it('logs the one port that a job forwards, and closes it when its origin loses a role', async () => {
+it('an executor logs the one port that a job forwards, and closes it when its origin loses a role', async () => {
   const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5432 };
   const key = { job: asked.job, attempt: 1 };
   const append = vi.fn();

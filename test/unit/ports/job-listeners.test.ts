@@ -6,7 +6,7 @@ import type { JobId } from '../../../src/util/ids.ts';
 import { system } from '../../../src/platform/system/this-system.ts';
 import { JobListeners } from '../../../src/ports/job-listeners.ts';
 
-it('finds the server of a job that has replaced another one, although the number of sockets is the same', async () => {
+it('an executor finds the server of a job that has replaced another one, although the number of sockets is the same', async () => {
   vi.useFakeTimers({ toFake: ['performance', 'hrtime'] });
   onTestFinished(() => void vi.useRealTimers().restoreAllMocks());
   vi.spyOn(system, 'listenersMark').mockResolvedValue('the same');
@@ -23,7 +23,7 @@ it('finds the server of a job that has replaced another one, although the number
   }
 });
 
-it('finds a listener that has replaced another one of the same job without waiting for the periodic search', async () => {
+it('an executor finds a listener that has replaced another one of the same job without waiting for the periodic search', async () => {
   const program = `let server; process.stdin.on('data', () => {
     server?.close();
     server = net.createServer().listen(0, () => process.stdout.write(String(server.address().port)));

@@ -39,7 +39,7 @@ it.each([true, false])(
   },
 );
 
-it('admits a node to a port that leads back while any of its jobs has that port, whichever job it names', () => {
+it('an origin admits a node to a port that leads back while any of its jobs has that port, whichever job it names', () => {
   const ports = new OriginPorts(new Tunnels({ log, link: () => null, admit: () => null }), log);
   onTestFinished(() => ports.stop());
   const node = 'tower' as NodeId;
@@ -64,7 +64,7 @@ it('admits a node to a port that leads back while any of its jobs has that port,
   expect(ports.admit(asked)).toBeNull();
 });
 
-it('takes no port below 1024 unasked, says how to free one, and says once which ones stay closed', async () => {
+it('an origin takes no port below 1024 unasked, says how to free one, and says once which ones stay closed', async () => {
   const ports = new OriginPorts(new Tunnels({ log, link: () => null, admit: () => null }), log);
   onTestFinished(() => ports.stop());
   const node = 'tower' as NodeId;

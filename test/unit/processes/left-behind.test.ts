@@ -10,7 +10,7 @@ afterEach(() => {
 
 // Other systems don't tell the newest pid, so all processes are read there.
 it.skipIf(process.platform !== 'linux')(
-  'finds what a process started that had ended before it was looked at (Linux)',
+  'the runner finds what a process started that had ended before it was looked at (Linux)',
   async () => {
     const { pid: leader } = spawnSync('true');
     spawnSync('true');

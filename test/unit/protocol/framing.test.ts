@@ -47,7 +47,7 @@ const frame = fc.record({
 });
 
 describe('the frame decoder', () => {
-  test('gives back the frames, however the bytes are cut', () => {
+  test('the frame decoder gives back the frames, however the bytes are cut', () => {
     fc.assert(
       fc.property(
         fc.array(frame, { maxLength: 20 }),
@@ -60,7 +60,7 @@ describe('the frame decoder', () => {
     );
   });
 
-  test('takes bytes one by one, and chunks that are empty', () => {
+  test('the frame decoder takes bytes one by one, and chunks that are empty', () => {
     const frames = [
       { channel: CHANNEL_CONTROL, body: new Uint8Array(0) },
       { channel: CHANNEL_DATA, body: numbered(0, 100) },
@@ -69,7 +69,7 @@ describe('the frame decoder', () => {
     expect(decoded(single)).toEqual(frames);
   });
 
-  test('takes the largest frame, and refuses the next size before its body comes', () => {
+  test('the frame decoder takes the largest frame, and refuses the next size before its body comes', () => {
     const largest = { channel: CHANNEL_DATA, body: numbered(0, FRAME_BYTES_MAX - 1) } as const;
     const taken = decoded([encoded([largest])]);
     // Vitest compares a megabyte number by number, in ten seconds.
@@ -86,12 +86,12 @@ describe('the frame decoder', () => {
     ['no length', [0, 0, 0, 0, 0]],
     ['a huge length', [0xff, 0xff, 0xff, 0xff, 0]],
     ['a channel that is none', [0, 0, 0, 2, 2, 0]],
-  ])('refuses %s, also byte by byte', (_what, bytes) => {
+  ])('the frame decoder refuses %s, also byte by byte', (_what, bytes) => {
     expect(decoded([Uint8Array.from(bytes)])).toBeTypeOf('string');
     expect(decoded(cut(Uint8Array.from(bytes), [1]))).toBeTypeOf('string');
   });
 
-  test('copies each byte of a large frame a bounded number of times, however small the chunks', () => {
+  test('the frame decoder copies each byte of a large frame a bounded number of times, however small the chunks', () => {
     // Time would depend on the machine: what is counted is how often bytes are copied.
     const body = numbered(0, FRAME_BYTES_MAX - 1);
     const bytes = encoded([{ channel: CHANNEL_DATA, body }]);

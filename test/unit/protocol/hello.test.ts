@@ -19,18 +19,18 @@ const HELLO: Hello = {
 };
 
 describe('a hello', () => {
-  test('is read as it was written', () => {
+  test('a hello is read as it was written', () => {
     expect(readHello(JSON.stringify(HELLO), MESH, 2)).toEqual({ ok: true, value: HELLO });
   });
 
-  test('may hold fields of a later version', () => {
+  test('a hello may hold fields of a later version', () => {
     expect(readHello(JSON.stringify({ ...HELLO, roles: ['admin'] }), MESH, 2)).toEqual({
       ok: true,
       value: HELLO,
     });
   });
 
-  test('of another version is told by its version, whatever else it holds', () => {
+  test('a hello of another version is told by its version, whatever else it holds', () => {
     const later = JSON.stringify({ type: 'hello', protocol: 3, meshes: [], name: 7 });
     expect(readHello(later, MESH, 2)).toEqual({
       ok: false,
@@ -38,7 +38,7 @@ describe('a hello', () => {
     });
   });
 
-  test('of another mesh is told by its mesh', () => {
+  test('a hello of another mesh is told by its mesh', () => {
     expect(readHello(JSON.stringify(HELLO), OTHER, 2)).toEqual({
       ok: false,
       error: { code: 'wrong_mesh', theirs: MESH },
@@ -57,11 +57,11 @@ describe('a hello', () => {
     ['a negative incarnation', JSON.stringify({ ...HELLO, incarnation: -1 })],
     ['a mesh that is none', JSON.stringify({ ...HELLO, mesh: '../etc/passwd' })],
     ['too much', JSON.stringify({ ...HELLO, name: 'a'.repeat(HELLO_CHARS_MAX) })],
-  ])('is refused where it is %s', (_what, text) => {
+  ])('a hello is refused where it is %s', (_what, text) => {
     expect(readHello(text, MESH, 2)).toMatchObject({ ok: false, error: { code: 'bad_hello' } });
   });
 
-  test('may be answered with a refusal', () => {
+  test('a hello may be answered with a refusal', () => {
     const refusal = { type: 'refuse', code: 'protocol_mismatch', protocol: 9 };
     expect(readHelloAnswer(JSON.stringify(refusal), MESH, 2)).toEqual({
       ok: false,

@@ -41,7 +41,7 @@ const codeOf = (text: string): string => {
 };
 
 describe('an invitation token', () => {
-  it('comes back as it was, also wrapped and indented by a terminal', () => {
+  it('an invitation token comes back as it was, also wrapped and indented by a terminal', () => {
     fc.assert(
       fc.property(token, (value) => {
         const text = encodeToken(value);
@@ -55,7 +55,7 @@ describe('an invitation token', () => {
     );
   });
 
-  it('is short enough to paste, and its format is pinned: a change needs a new version', () => {
+  it('an invitation token is short enough to paste, and its format is pinned: a change needs a new version', () => {
     const text = encodeToken(sample);
     expect(text.length).toBeLessThan(200);
     expect(text).toMatchInlineSnapshot(
@@ -63,7 +63,7 @@ describe('an invitation token', () => {
     );
   });
 
-  it('carries at most eight addresses, and none that could not be one', () => {
+  it('an invitation token carries at most eight addresses, and none that could not be one', () => {
     const addresses = Array.from({ length: 20 }, (_, n) => ({ host: `10.0.0.${n}`, port: 1 }));
     const decoded = decodeToken(
       encodeToken({ ...sample, addresses: [{ host: 'a b', port: 1 }, ...addresses] }),
@@ -73,7 +73,7 @@ describe('an invitation token', () => {
     expect(none.ok && none.value.addresses).toEqual([]);
   });
 
-  it('with any one character changed, added or cut is refused', () => {
+  it('an invitation token with any one character changed, added or cut is refused', () => {
     const text = encodeToken(sample);
     for (let at = 0; at < text.length; at++) {
       const other = text[at] === 'A' ? 'B' : 'A';
@@ -101,12 +101,12 @@ describe('an invitation token', () => {
     expect(!decoded.ok && decoded.error.message).toMatch(/Nothing was changed\./);
   });
 
-  it('of another version is told apart', () => {
+  it('an invitation token of another version is told apart', () => {
     expect(codeOf('mw2AAAA')).toBe('protocol_mismatch');
     expect(codeOf('mw0AAAA')).toBe('protocol_mismatch');
   });
 
-  it('never throws on anything', () => {
+  it('an invitation token never throws on anything', () => {
     const anything = fc.oneof(
       fc.string(),
       fc.base64String(),

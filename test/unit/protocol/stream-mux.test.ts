@@ -84,7 +84,7 @@ const action: fc.Arbitrary<Action> = fc.oneof(
 
 describe('one stream between two muxes', () => {
   test.runIf(thorough)(
-    'delivers every byte in order, within its credit, and its end once, under any schedule',
+    'one stream between two muxes delivers every byte in order, within its credit, and its end once, under any schedule',
     () => {
       fc.assert(
         fc.property(
@@ -134,7 +134,7 @@ describe('one stream between two muxes', () => {
   );
 
   test.each(['sender', 'receiver'] as const)(
-    'is aborted by its %s at any moment, which the other side hears once',
+    'one stream between two muxes is aborted by its %s at any moment, which the other side hears once',
     (who) => {
       fc.assert(
         fc.property(fc.array(action, { maxLength: 40 }), (actions) => {
@@ -162,7 +162,7 @@ describe('one stream between two muxes', () => {
     },
   );
 
-  test('ends without credit where nothing was written, and only behind what was', () => {
+  test('one stream between two muxes ends without credit where nothing was written, and only behind what was', () => {
     const empty = rig(0);
     empty.outgoing.end();
     empty.wire.deliverAll();
@@ -178,7 +178,7 @@ describe('one stream between two muxes', () => {
     expect(full.told).toEqual(['ended', 'end']);
   });
 
-  test('cuts large writes into chunks, and refuses a write after its end', () => {
+  test('one stream between two muxes cuts large writes into chunks, and refuses a write after its end', () => {
     const { wire, outgoing, received } = rig(STREAM_WINDOW_BYTES);
     outgoing.write(new Uint8Array(2 * STREAM_CHUNK_BYTES_MAX + 1));
     expect(wire.underWay).toBe(3);
@@ -189,7 +189,7 @@ describe('one stream between two muxes', () => {
     expect(() => outgoing.write(new Uint8Array(1))).toThrow('write after end');
   });
 
-  test('keeps its bytes although the writer reuses none of them before they are sent, and a reply may come at once', () => {
+  test('one stream between two muxes keeps its bytes although the writer reuses none of them before they are sent, and a reply may come at once', () => {
     // A wire without any delay: credit comes back from inside the write that used it.
     const received: number[] = [];
     const second: StreamMux = new StreamMux(
@@ -220,7 +220,7 @@ describe('one stream between two muxes', () => {
 });
 
 describe('a mux', () => {
-  test('gives odd ids to the first side, even ones to the second, and none that is open', () => {
+  test('a mux gives odd ids to the first side, even ones to the second, and none that is open', () => {
     const { first, second } = new JoinedMuxes();
     expect([first.nextId(), first.nextId(), second.nextId(), second.nextId()]).toEqual([
       1, 3, 2, 4,
@@ -230,7 +230,7 @@ describe('a mux', () => {
     expect(first.nextId()).toBe(9);
   });
 
-  test('aborts every stream once when it is closed, and at once those that are opened later', () => {
+  test('a mux aborts every stream once when it is closed, and at once those that are opened later', () => {
     const mux = new StreamMux(noop, 'first');
     let aborts = 0;
     const onAbort = (): void => {
@@ -246,7 +246,7 @@ describe('a mux', () => {
     expect([aborts, mux.size]).toEqual([7, 0]);
   });
 
-  test('drops frames of streams that it does not know', () => {
+  test('a mux drops frames of streams that it does not know', () => {
     const { wire, told } = rig(10);
     for (const [kind, payload] of [
       [FRAME_DATA, new Uint8Array(8)],
@@ -259,7 +259,7 @@ describe('a mux', () => {
     expect(told).toEqual([]);
   });
 
-  test('reports a sender beyond its credit, and frames that are none', () => {
+  test('a mux reports a sender beyond its credit, and frames that are none', () => {
     const { wire, id, received } = rig(4, 1000);
     expect(
       wire.second.receive(frameOf(encodeStreamHeader(FRAME_DATA, id), new Uint8Array(5))),
@@ -270,7 +270,7 @@ describe('a mux', () => {
     );
   });
 
-  test('opens no id twice, and no more streams than its bound, all or none', () => {
+  test('a mux opens no id twice, and no more streams than its bound, all or none', () => {
     const mux = new StreamMux(noop, 'first');
     for (let id = 1; id <= STREAMS_MAX - 2; id++) mux.openIncoming(id, 0, IGNORE);
     expect(mux.canOpen([STREAMS_MAX, STREAMS_MAX + 1])).toBe(true);
@@ -314,7 +314,7 @@ describe('joined streams', () => {
     return { left, right, received, ends, reader, source, join, settle };
   }
 
-  test("hand on every byte at the reader's pace, holding no more than a window", () => {
+  test("joined streams hand on every byte at the reader's pace, holding no more than a window", () => {
     const { left, right, received, ends, reader, source, join, settle } = chain(1000);
     const { outgoing } = join();
     source.write(numbered(0, 5000));
@@ -354,7 +354,7 @@ describe('joined streams', () => {
       ({ right }: ReturnType<typeof chain>) => right.first.close(),
       ['sink_lost', 'source abort'],
     ],
-  ])('end once where %s', (_what, act, expected) => {
+  ])('joined streams end once where %s', (_what, act, expected) => {
     const rigged = chain(10);
     rigged.join();
     rigged.source.write(numbered(0, 50));
@@ -370,7 +370,7 @@ describe('joined streams', () => {
     ['the source', true, false, 'source_lost'],
     ['the sink', false, true, 'sink_lost'],
     ['both', true, true, 'source_lost'],
-  ])('of a dead mux close at once: %s', (_what, source, sink, how) => {
+  ])('joined streams of a dead mux close at once: %s', (_what, source, sink, how) => {
     const rigged = chain(10);
     if (source) rigged.left.second.close();
     if (sink) rigged.right.first.close();
@@ -392,11 +392,11 @@ describe('a stream frame', () => {
     ['of long credit', [FRAME_CREDIT, 0, 0, 0, 1, 0, 0, 0, 0, 1]],
     ['of an end with a payload', [FRAME_END, 0, 0, 0, 1, 0]],
     ['of an abort with a payload', [FRAME_ABORT, 0, 0, 0, 1, 0]],
-  ])('%s is refused', (_what, bytes) => {
+  ])('a stream frame %s is refused', (_what, bytes) => {
     expect(decodeStreamFrame(Uint8Array.from(bytes))).toBeTypeOf('string');
   });
 
-  test('of more data than a chunk is refused, wherever it lies in its buffer', () => {
+  test('a stream frame of more data than a chunk is refused, wherever it lies in its buffer', () => {
     const buffer = new Uint8Array(STREAM_LARGE_CHUNK_BYTES_MAX + 20);
     buffer.set(encodeStreamHeader(FRAME_DATA, 0x7fff_ffff), 10);
     const whole = decodeStreamFrame(buffer.subarray(10, 10 + 5 + STREAM_LARGE_CHUNK_BYTES_MAX));

@@ -38,7 +38,7 @@ const revoke = {
 };
 
 describe('what is signed', () => {
-  it('is pinned: a change of it needs a new domain line and protocol version', () => {
+  it('what is signed is pinned: a change of it needs a new domain line and protocol version', () => {
     const pinned = statementSchema.parse(grant);
     expect(signedText(pinned)).toBe(
       `meshwork/grant/1\n{"mesh":"${MESH}","node":"${NODE}","spki":"${grant.spki}","name":"laptop","roles":["submit","run"],"by":"${OTHER}","at":1700000000000,"expires":null}`,
@@ -49,7 +49,7 @@ describe('what is signed', () => {
     expect(hashedText(pinned)).toBe(`${signedText(pinned)}\n${grant.sig}`);
   });
 
-  it('does not depend on the order of keys or roles', () => {
+  it('what is signed does not depend on the order of keys or roles', () => {
     const { kind, ...rest } = grant;
     const backwards = Object.fromEntries(Object.entries(rest).toReversed());
     const shuffled = { ...backwards, roles: ['run', 'submit'], kind };
@@ -78,11 +78,11 @@ describe('a statement', () => {
     { spki: `MCowBQYDK2VwAyEA${'A'.repeat(42)}B=` },
     { spki: 'A'.repeat(60) },
     { kind: 'other' },
-  ])('with %j is refused', (change) => {
+  ])('a statement with %j is refused', (change) => {
     expect(statementSchema.safeParse({ ...grant, ...change }).success).toBe(false);
   });
 
-  it('of revocation names a mesh, and a bounded list of grants that stay', () => {
+  it('a statement of revocation names a mesh, and a bounded list of grants that stay', () => {
     expect(statementSchema.safeParse(revoke).success).toBe(true);
     expect(statementSchema.safeParse({ ...revoke, mesh: '' }).success).toBe(false);
     expect(statementSchema.safeParse({ ...revoke, kept: Array(KEPT_MAX).fill(NODE) }).success).toBe(
@@ -95,7 +95,7 @@ describe('a statement', () => {
 });
 
 describe('trust messages', () => {
-  it('are bounded', () => {
+  it('trust messages are bounded', () => {
     const digest = { t: 'trust.digest', mesh: MESH, exchange: true };
     const hash = 'a'.repeat(DIGEST_CHARS);
     expect(trustMessageSchema.safeParse({ ...digest, have: [hash] }).success).toBe(true);
@@ -113,7 +113,7 @@ describe('trust messages', () => {
     expect(trustMessageSchema.safeParse({ ...page, statements: many }).success).toBe(false);
   });
 
-  it('take whatever the core sends', () => {
+  it('trust messages take whatever the core sends', () => {
     expect(PAGE_STATEMENTS_MAX).toBeLessThanOrEqual(STATEMENTS_PER_PAGE_MAX);
     expect(PAGE_STATEMENTS_MAX).toBeLessThanOrEqual(PAIR_STATEMENTS_MAX);
     expect(GRANTS_MAX + REVOKES_MAX).toBeLessThanOrEqual(STATEMENTS_MAX);

@@ -35,7 +35,7 @@ async function pidOfTheDead(): Promise<number> {
 }
 
 describe('the daemon lock', () => {
-  it('names its file where it cannot be written, as on a full disk', async () => {
+  it('the daemon lock names its file where it cannot be written, as on a full disk', async () => {
     const path = join(folder(), 'missing', 'daemon.lock');
     await expect(acquireLock(path)).rejects.toMatchObject({
       code: 'io',
@@ -43,7 +43,7 @@ describe('the daemon lock', () => {
     });
   });
 
-  it('has one holder at a time, who is named', async () => {
+  it('the daemon lock has one holder at a time, who is named', async () => {
     const path = join(folder(), 'daemon.lock');
     const lock = await acquireLock(path);
     await expect(acquireLock(path)).rejects.toMatchObject({
@@ -56,17 +56,17 @@ describe('the daemon lock', () => {
     expect(readdirSync(join(path, '..'))).toEqual([]);
   });
 
-  it('is taken from a holder that is gone', async () => {
+  it('the daemon lock is taken from a holder that is gone', async () => {
     const lock = await acquireLock(lockFile({ pid: await pidOfTheDead() }));
     lock.release();
   });
 
-  it('is taken where the pid belongs to another process by now, or to another boot', async () => {
+  it('the daemon lock is taken where the pid belongs to another process by now, or to another boot', async () => {
     (await acquireLock(lockFile({ start: '1' }))).release();
     (await acquireLock(lockFile({ boot: 'another boot' }))).release();
   });
 
-  it('is not taken from another machine that shares the folder', async () => {
+  it('the daemon lock is not taken from another machine that shares the folder', async () => {
     await expect(
       acquireLock(lockFile({ boot: 'other', host: 'other-host', is_shared: true })),
     ).rejects.toMatchObject({
@@ -75,7 +75,7 @@ describe('the daemon lock', () => {
     });
   });
 
-  it('is taken after a reboot under another host name, unless the disk is a shared one or the holder answers', async () => {
+  it('the daemon lock is taken after a reboot under another host name, unless the disk is a shared one or the holder answers', async () => {
     const path = lockFile({ boot: 'other', host: 'name-in-another-network' });
     await expect(acquireLock(path, { holderAnswers: async () => true })).rejects.toThrow(
       'already runs',
@@ -87,7 +87,7 @@ describe('the daemon lock', () => {
     (await acquireLock(path)).release();
   });
 
-  it('of another container is taken only if its holder does not answer', async () => {
+  it('the daemon lock of another container is taken only if its holder does not answer', async () => {
     const path = lockFile({ pid_namespace: 'pid:[1]', host: 'old-container' });
     await expect(acquireLock(path)).rejects.toMatchObject({ code: 'already_running' });
     await expect(acquireLock(path, { holderAnswers: async () => true })).rejects.toMatchObject({
@@ -96,7 +96,7 @@ describe('the daemon lock', () => {
     (await acquireLock(path, { holderAnswers: async () => false })).release();
   });
 
-  it('is never guessed about when the file is not a lock', async () => {
+  it('the daemon lock is never guessed about when the file is not a lock', async () => {
     const path = join(folder(), 'daemon.lock');
     writeFileSync(path, '12345\n');
     await expect(acquireLock(path)).rejects.toMatchObject({
@@ -106,7 +106,7 @@ describe('the daemon lock', () => {
     expect(readFileSync(path, 'utf8')).toBe('12345\n');
   });
 
-  it('goes to exactly one of many that find a dead holder', async () => {
+  it('the daemon lock goes to exactly one of many that find a dead holder', async () => {
     const dead = await pidOfTheDead();
     for (let round = 0; round < 20; round++) {
       const path = lockFile({ pid: dead });
@@ -116,7 +116,7 @@ describe('the daemon lock', () => {
     }
   });
 
-  it('is taken although a newcomer died while it removed a dead lock', async () => {
+  it('the daemon lock is taken although a newcomer died while it removed a dead lock', async () => {
     const dead = await pidOfTheDead();
     const path = lockFile({ pid: dead });
     const right = lockFile({ pid: dead, nonce: 'fedcba9876543210' });
@@ -138,7 +138,7 @@ describe.runIf(thorough)('the daemon lock between processes', () => {
       console.log(error.code);
     }`;
 
-  it('goes to one of six that start at once, again after that one was killed', async () => {
+  it('the daemon lock between processes goes to one of six that start at once, again after that one was killed', async () => {
     const root = folder();
     const program = join(root, 'contender.mjs');
     await build({
@@ -169,7 +169,7 @@ describe.runIf(thorough)('the daemon lock between processes', () => {
 });
 
 describe('the identity of a process', () => {
-  it('names a living one and no other', async () => {
+  it('the identity of a process names a living one and no other', async () => {
     expect(system.process(process.pid)?.startTag).toBe(system.process(process.pid)?.startTag);
     expect(system.process(await pidOfTheDead())).toBeNull();
   });

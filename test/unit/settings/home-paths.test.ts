@@ -25,7 +25,7 @@ import { filesBelow, temporaryFolders, writeTree } from '../../fixtures/temporar
 const folder = temporaryFolders();
 
 describe('MESHWORK_HOME', () => {
-  it('is --home, else the variable, else the place of this platform', () => {
+  it('MESHWORK_HOME is --home, else the variable, else the place of this platform', () => {
     expect(resolveHome('/a/../b', { MESHWORK_HOME: '/c' }).path).toBe('/b');
     expect(resolveHome(undefined, { MESHWORK_HOME: '/c' }).path).toBe('/c');
     expect(resolveHome('relative', {}).path).toBe(join(process.cwd(), 'relative'));
@@ -36,14 +36,14 @@ describe('MESHWORK_HOME', () => {
     expect(() => resolveHome('', {})).toThrow(expect.objectContaining({ code: 'bad_argument' }));
   });
 
-  it('is made private, with what lies above it', () => {
+  it('MESHWORK_HOME is made private, with what lies above it', () => {
     const home = homeAt(join(folder(), 'new/home'));
     ensureHome(home);
     expect(statSync(home.path).mode & 0o777).toBe(0o700);
     ensureHome(home);
   });
 
-  it('keeps the mode of a folder that exists, but is none that everybody writes in', () => {
+  it('MESHWORK_HOME keeps the mode of a folder that exists, but is none that everybody writes in', () => {
     const path = folder();
     chmodSync(path, 0o755);
     ensureHome(homeAt(path));
@@ -54,7 +54,7 @@ describe('MESHWORK_HOME', () => {
     );
   });
 
-  it('is removed with each file that a node may own', () => {
+  it('MESHWORK_HOME is removed with each file that a node may own', () => {
     const home = homeAt(join(folder(), 'home'));
     for (const path of [
       home.identity,
@@ -82,22 +82,25 @@ describe('MESHWORK_HOME', () => {
       ],
     ],
     ['no node', []],
-  ])('loses none of the files of a user if it is their folder, with %s', (_, ours) => {
-    const path = folder();
-    const theirs = [
-      'agents.md',
-      'identity/passport',
-      'jobs/cv.txt',
-      'workspaces/app/x',
-      'workspaces/projects/b/x',
-    ];
-    if (ours.length === 0) theirs.push('config.toml', 'state.json');
-    writeTree(path, Object.fromEntries([...ours, ...theirs].map((name) => [name, ''])));
-    expect(removeHome(homeAt(path))).toMatch(/^other files are in it \(agents.md, /);
-    expect(filesBelow(path)).toEqual(theirs.toSorted());
-  });
+  ])(
+    'MESHWORK_HOME loses none of the files of a user if it is their folder, with %s',
+    (_, ours) => {
+      const path = folder();
+      const theirs = [
+        'agents.md',
+        'identity/passport',
+        'jobs/cv.txt',
+        'workspaces/app/x',
+        'workspaces/projects/b/x',
+      ];
+      if (ours.length === 0) theirs.push('config.toml', 'state.json');
+      writeTree(path, Object.fromEntries([...ours, ...theirs].map((name) => [name, ''])));
+      expect(removeHome(homeAt(path))).toMatch(/^other files are in it \(agents.md, /);
+      expect(filesBelow(path)).toEqual(theirs.toSorted());
+    },
+  );
 
-  it('is refused below a file, naming it', () => {
+  it('MESHWORK_HOME is refused below a file, naming it', () => {
     const file = join(folder(), 'file');
     writeFileSync(file, '');
     for (const path of [file, join(file, 'home')]) {
@@ -112,7 +115,7 @@ describe('MESHWORK_HOME', () => {
   });
 
   it.runIf(process.platform === 'linux')(
-    'is refused at once where the system makes no folders',
+    'MESHWORK_HOME is refused at once where the system makes no folders',
     () => {
       expect(() => ensureHome(homeAt('/proc/meshwork/home'))).toThrow(
         expect.objectContaining({
@@ -142,12 +145,12 @@ const readFrom = (address: string) =>
 const long = (root: string): string => join(root, 'a'.repeat(100), 'é'.repeat(20), 'control.sock');
 
 describe('socketAddress', () => {
-  it('is the path itself where that fits', () => {
+  it('socketAddress is the path itself where that fits', () => {
     const longest = `/${'x'.repeat(SOCKET_PATH_BYTES_MAX - 1)}`;
     expect(socketAddress(longest)).toBe(longest);
   });
 
-  it('reaches a socket whose path is too long, on Linux', async (context) => {
+  it('socketAddress reaches a socket whose path is too long, on Linux', async (context) => {
     if (process.platform !== 'linux') return context.skip('only Linux has /proc/self/fd');
     const path = long(folder());
     mkdirSync(join(path, '..'), { recursive: true });
@@ -165,7 +168,7 @@ describe('socketAddress', () => {
     await new Promise((resolve) => second.close(resolve));
   });
 
-  it('is an error that says what to do, elsewhere and for a folder that is not there', (context) => {
+  it('socketAddress is an error that says what to do, elsewhere and for a folder that is not there', (context) => {
     const path = long(folder());
     const code = process.platform === 'linux' ? 'daemon_not_running' : 'limit';
     expect(() => socketAddress(path)).toThrow(expect.objectContaining({ code }));

@@ -48,13 +48,13 @@ describe('a new MESHWORK_HOME', () => {
     ['its own account alone writes', 0o700],
     ['others may read', 0o755],
     ['everybody writes, and renames only what is theirs', 0o1777],
-  ])('is made where %s', (_where, mode) => {
+  ])('a new MESHWORK_HOME is made where %s', (_where, mode) => {
     const path = join(above(mode), 'deep/home');
     ensureHome(homeAt(path));
     expect(homeNotice(path)).toBeNull();
   });
 
-  it('is refused below a folder in which everybody may rename it, by whatever path', () => {
+  it('a new MESHWORK_HOME is refused below a folder in which everybody may rename it, by whatever path', () => {
     const open = above(0o777);
     expectRefused(
       join(open, 'home'),
@@ -67,7 +67,7 @@ describe('a new MESHWORK_HOME', () => {
   });
 
   it.skipIf(lacks('root'))(
-    'is refused below a folder of another account or group, a sticky one too',
+    'a new MESHWORK_HOME is refused below a folder of another account or group, a sticky one too',
     () => {
       expectRefused(join(above(0o755, STRANGER), 'home'), /account 54321 owns .*above/);
       expectRefused(join(above(0o1777, STRANGER), 'home'), /account 54321 owns .*above/);
@@ -82,7 +82,7 @@ describe('a new MESHWORK_HOME', () => {
     lonelyGroup === undefined ? 'add one to /etc/group' : null,
   );
   it.skipIf(lacks('root') || lacksGroup)(
-    'is made where only a group that nobody else is in writes',
+    'a new MESHWORK_HOME is made where only a group that nobody else is in writes',
     () => {
       const open = above(0o775);
       chownSync(open, 0, Number(lonelyGroup));
@@ -93,7 +93,7 @@ describe('a new MESHWORK_HOME', () => {
 });
 
 describe('a MESHWORK_HOME that exists', () => {
-  it('is used all the same, with a notice that has the remedy', () => {
+  it('a MESHWORK_HOME that exists is used all the same, with a notice that has the remedy', () => {
     const open = above(0o777);
     const path = join(open, 'home');
     mkdirSync(path, { mode: 0o700 });
@@ -103,7 +103,7 @@ describe('a MESHWORK_HOME that exists', () => {
     expect(homeNotice(path)).toBeNull();
   });
 
-  it.skipIf(lacks('root'))('gets one, too, where another account owns it', () => {
+  it.skipIf(lacks('root'))('a MESHWORK_HOME that another account owns gets a notice', () => {
     const path = above(0o700, STRANGER);
     expect(homeNotice(path)).toContain(`run \`sudo chown -R 0 '${path}'\``);
     mkdirSync(join(path, 'home'));

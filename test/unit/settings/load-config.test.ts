@@ -44,7 +44,7 @@ describe('config/meshwork.example.toml', () => {
   );
   const example = parse(text);
 
-  it('names exactly the settings there are', () => {
+  it('config/meshwork.example.toml names exactly the settings there are', () => {
     const named = Object.entries(example).flatMap(([key, value]) =>
       SECTION_NAMES.includes(key)
         ? Object.keys(Object(value)).map((inner) => `${key}.${inner}`)
@@ -53,12 +53,12 @@ describe('config/meshwork.example.toml', () => {
     expect(named.sort()).toEqual([...SETTINGS.keys()].sort());
   });
 
-  it('has the defaults for values, and is accepted', () => {
+  it('config/meshwork.example.toml has the defaults for values, and is accepted', () => {
     expect(configSchema.parse(example)).toEqual(DEFAULTS);
     expect(load(text)).toMatchObject({ config: DEFAULTS, warnings: [] });
   });
 
-  it('gives default and range of every setting', () => {
+  it('config/meshwork.example.toml gives default and range of every setting', () => {
     const blocks = text.split(/\n\n+/);
     for (const [name, setting] of SETTINGS) {
       const key = setting.path.at(-1) ?? '';
@@ -72,7 +72,7 @@ describe('config/meshwork.example.toml', () => {
 });
 
 describe('settings', () => {
-  it('are the defaults where there is no file', () => {
+  it('settings are the defaults where there is no file', () => {
     expect(loadConfig('/nowhere/config.toml', {})).toEqual({ config: DEFAULTS, warnings: [] });
     expect(DEFAULTS).toMatchObject({
       listen: { host: '0.0.0.0', port: 47_470 },
@@ -81,7 +81,7 @@ describe('settings', () => {
     });
   });
 
-  it('of the environment win over the file, flags over both', () => {
+  it('settings of the environment win over the file, flags over both', () => {
     const toml =
       'name = "file"\nslots = 1\npeers = ["a:1"]\n[labels]\na = "1"\nb = "1"\n[exec]\nmode = "off"\nuser = "ci"';
     const env = {
@@ -152,12 +152,12 @@ describe('settings', () => {
     ['[labels]\n"bad key" = "x"', 'labels = {"bad key":"x"}: must be a table'],
     ['[classes]\nheavy = [""]', 'classes.heavy = [""]: must be a list'],
     ['[workspace]\ncache = 1', 'workspace is not a setting'],
-  ])('%j is refused: %s', (toml, message) => {
+  ])('the setting %j is refused: %s', (toml, message) => {
     expect(failure(toml)).toContain(message);
     expect(failure(toml)).toContain('config.toml');
   });
 
-  it('are read as people write them, with and without quotes', () => {
+  it('settings are read as people write them, with and without quotes', () => {
     const sections = [
       '[exec]\ntimeout_max_s = 1h 30m # at night\nstop_grace_s = "1500ms"',
       '[jobs]\nkeep_max_bytes = 2GB\noutput_max_bytes = "512 MiB"\nkeep_days = 60d',
@@ -174,7 +174,7 @@ describe('settings', () => {
     });
   });
 
-  it('that are no TOML are refused with the line, and with the form that is accepted', () => {
+  it('settings that are no TOML are refused with the line, and with the form that is accepted', () => {
     expect(failure('name = "a"\nslots = = 2')).toMatch(/config\.toml, line 2, column \d+: [^"]*$/);
     expect(failure('mdns = false\nname = desk')).toMatch(
       /line 2, column \d+: .*A text needs quotes: name = "desk"/,
@@ -191,14 +191,14 @@ describe('settings', () => {
     'slots = 4\nslots = 5',
     'name = "a"\nname = "b"',
     '[jobs]\nkeep_days = 60d\nkeep_days = 30d',
-  ])('that are there twice are refused as such: %j', (text) => {
+  ])('settings that are there twice are refused as such: %j', (text) => {
     const line = text.split('\n').length;
     expect(failure(text)).toMatch(
       new RegExp(`line ${line}, .*This is set above already: remove one of the two\\.`),
     );
   });
 
-  it('are checked where they are given, so that the message names the variable or the flag', () => {
+  it('settings are checked where they are given, so that the message names the variable or the flag', () => {
     expect(failure('', { MESHWORK_SLOTS: 'many' })).toContain('MESHWORK_SLOTS = "many": must be');
     expect(failure('', { MESHWORK_EXEC_TIMEOUT_MAX_S: '' })).toContain(
       'MESHWORK_EXEC_TIMEOUT_MAX_S = "": must be',
@@ -208,13 +208,13 @@ describe('settings', () => {
     expect(failure('', {}, { labels: { 'a b': 'x' } })).toContain('--label');
   });
 
-  it('warns of variables that are none', () => {
+  it('variables that name no setting get a warning', () => {
     expect(load('', { MESHWORK_SLOT: '3' }).warnings).toEqual([
       'the variable MESHWORK_SLOT is no setting and is ignored; did you mean MESHWORK_SLOTS?',
     ]);
   });
 
-  it('cannot be taken from what is no file', () => {
+  it('settings cannot be taken from what is no file', () => {
     expect(() => loadConfig(folder(), {})).toThrow(expect.objectContaining({ code: 'bad_config' }));
   });
 });
@@ -225,7 +225,7 @@ describe('what settings become', () => {
     ['build.example.com', { host: 'build.example.com', port: 47_470 }],
     ['[::]:47470', { host: '::', port: 47_470 }],
     ['[fe80::1%eth0]:1', { host: 'fe80::1%eth0', port: 1 }],
-  ])('%s', (text, address) => {
+  ])('the address %s is understood', (text, address) => {
     expect(parseHostPort(text)).toEqual({ ok: true, value: address });
     if (text.includes('0')) expect(formatHostPort(address)).toBe(text);
   });
@@ -245,7 +245,7 @@ describe('what settings become', () => {
     }
   });
 
-  it('names and slots', () => {
+  it("a node's name and slots follow from its settings", () => {
     expect(nodeName({ ...DEFAULTS, name: 'desk' }, 'host')).toBe('desk');
     expect(nodeName(DEFAULTS, 'My Mac.local')).toBe('My-Mac');
     expect(nodeName(DEFAULTS, '日本')).toBe('node');
@@ -254,7 +254,7 @@ describe('what settings become', () => {
     expect(slotCount({ ...DEFAULTS, slots: 0 }, 8)).toBe(0);
   });
 
-  it('the nearest name', () => {
+  it('the nearest name is suggested for a mistyped setting', () => {
     expect(nearestOf('exec.timout', ['mcp.timeout_s', 'exec.timeout_max_s', 'exec.mode'])).toBe(
       'mcp.timeout_s',
     );

@@ -24,7 +24,7 @@ it.each([
     '# name = "x"\nname = "new"\n[labels]\nname = "a"\n',
     '# name = "x"\nname = "new"\n[labels]\nname = "a"\n',
   ],
-])('keeps the name in settings with %s', (_what, before, after) => {
+])('`rename` keeps the name in settings with %s', (_what, before, after) => {
   const file = join(folder(), 'config.toml');
   if (before !== null) writeFileSync(file, before);
   saveName(file, 'new');
@@ -34,7 +34,7 @@ it.each([
 it.each([
   ['a fault', 'slots = = 2\n', 'line 1'],
   ['a name on two lines', 'name = """\nold"""\n', 'several lines'],
-])('leaves settings with %s alone, and says so', (_what, text, fault) => {
+])('`rename` leaves settings with %s alone, and says so', (_what, text, fault) => {
   const file = join(folder(), 'config.toml');
   writeFileSync(file, text);
   expect(() => saveName(file, 'new')).toThrow(fault);

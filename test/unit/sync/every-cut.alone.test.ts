@@ -153,7 +153,7 @@ describe.runIf(thorough)(
   'no line is lost, doubled or stale, at whichever call a round fails',
   () => {
     it.each(Object.entries(CUT_ROUNDS))(
-      '%s',
+      'no line is lost, doubled or stale, at whichever call this round fails: %s',
       async (_, round) => {
         const whole = await rehearse(round);
         const points = FAILURES.flatMap((failure) =>

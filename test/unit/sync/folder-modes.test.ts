@@ -54,7 +54,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       vi.restoreAllMocks();
     });
 
-    it.runIf(thorough)('come home, are reported, and are taken back', async () => {
+    it.runIf(thorough)('modes of folders come home, are reported, and are taken back', async () => {
       const { job, returned } = await run(
         'chmod 700 full empty logs; echo 2 > full/a; mkdir -m 1777 new; mkdir -m 2750 shared',
       );
@@ -67,7 +67,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       expect(modesIn(root, 'full', 'new')).toBe('700 1777');
     });
 
-    it.runIf(thorough)('go there, and those here win', async () => {
+    it.runIf(thorough)('modes of folders go there, and those here win', async () => {
       typed(root, 'chmod 775 full; mkdir -m 700 own');
       const begun = await mesh.begin(root, ALL);
       expect(modesIn(begun.tree, 'full', 'own')).toBe('775 700');
@@ -80,7 +80,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       ]);
     });
 
-    it.runIf(thorough)('do not depend on the umask of the daemons', async () => {
+    it.runIf(thorough)('modes of folders do not depend on the umask of the daemons', async () => {
       const before = process.umask(0o077);
       try {
         const { tree, returned } = await run('umask 002; mkdir new');
@@ -95,7 +95,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
     });
 
     it.runIf(thorough).each(['a-w', '644', '0'])(
-      'leave git at work there after chmod -R %s of the whole project',
+      'modes of folders leave git at work there after chmod -R %s of the whole project',
       async (mode) => {
         const { job } = await run(`top=$PWD; cd /; find "$top" -depth -exec chmod ${mode} {} +`);
         await mesh.take(root, 'undo', job);
@@ -105,7 +105,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       },
     );
 
-    it('are not taken for a lock of the user after a scan that came while a round worked in the folder', async () => {
+    it('modes of folders are not taken for a lock of the user after a scan that came while a round worked in the folder', async () => {
       await run('chmod 0 full');
       const round = new TreeFolders(root, null, 'theirs');
       round.enter('full');
@@ -114,7 +114,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       expect(modesIn((await run(':')).tree, 'full')).toBe('0');
     });
 
-    it('do not count as unlocked for a moment once a round has set them', () => {
+    it('modes of folders do not count as unlocked for a moment once a round has set them', () => {
       typed(root, 'chmod 0 full');
       const folders = new TreeFolders(root, null, 'theirs');
       folders.setMode('full', 0o755);
@@ -125,7 +125,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       ]);
     });
 
-    it('are unlocked for the next job of an older origin, which knows none', async () => {
+    it('modes of folders are unlocked for the next job of an older origin, which knows none', async () => {
       typed(root, 'chmod 0 full/in; chmod 644 full; chmod 555 empty');
       const reader = new TreeReader(root, { isGit: false, rules: [] });
       reader.statAt('full/in/b');
@@ -137,7 +137,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
     });
 
     it.runIf(thorough).each(['555', '500', '600', '300', '0'])(
-      'such as %s break no later round',
+      'modes of folders such as %s break no later round',
       async (mode) => {
         const lock = `chmod ${mode} full/in full`;
         const open = 'chmod 755 full; chmod 755 full/in';

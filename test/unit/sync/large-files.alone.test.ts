@@ -62,7 +62,7 @@ it.runIf(thorough).each([
   ['its halves change places', Buffer.concat([NEW.subarray(5 * MIB), NEW.subarray(0, 5 * MIB)])],
   ['its end is cut off', OLD.subarray(0, 7 * MIB)],
   ['it grows', Buffer.concat([OLD, Buffer.from('more')])],
-])('reads a large file once here and once there if %s', async (_, edited) => {
+])('a round reads a large file once here and once there if %s', async (_, edited) => {
   const { sentBytes, readBytes } = await (await afterEdit(edited)).send();
   expect(sentBytes).toBeLessThan(2 * MIB);
   expect(readBytes).toBeLessThan(2 * edited.length + MIB);
@@ -76,7 +76,7 @@ it.each([
   ['has another order', changed((chunks) => chunks.toReversed())],
   ['has wrong sizes', changed((chunks) => chunks.map((one) => ({ ...one, size: one.size - 1 })))],
   ['leads beyond the file', changed((chunks) => [...chunks, ...chunks])],
-])('sends the right content if the kept list %s', async (_, damage) => {
+])('a round sends the right content if the kept list %s', async (_, damage) => {
   const { list, send } = await afterEdit(NEW);
   writeFileSync(list, damage(readFileSync(list, 'utf8')));
   await send();

@@ -10,7 +10,7 @@ it.each([
   ['plain attributes', LFS],
   ['a very long line among the attributes', `${'a'.repeat(250_000)}\n${LFS}`],
 ])(
-  'holds back the deletion of a file of git-lfs, and not that of an ignored one, with %s',
+  'a round holds back the deletion of a file of git-lfs, and not that of an ignored one, with %s',
   async (_, attributes) => {
     const root = join(temporaryFolder(), 'project');
     writeTree(root, {

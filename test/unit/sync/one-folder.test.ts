@@ -456,7 +456,7 @@ describe('a project in several folders is as one folder', () => {
     });
   }
 
-  it.skipIf(hasNoViews)('keeps what changed on both sides, and names it', async () => {
+  it.skipIf(hasNoViews)('a round keeps what changed on both sides, and names it', async () => {
     const world = await played('several', make, async (several) => {
       await several.here('echo here > out.o');
       const job = await several.begin('"$HOLD" x; echo there > out.o', ['x']);
@@ -466,19 +466,22 @@ describe('a project in several folders is as one folder', () => {
     expect([world.read('out.o'), world.conflicts]).toEqual(['later\n', ['out.o']]);
   });
 
-  it.skipIf(hasNoViews)('brings home what is still written to when that command ends', async () => {
-    await played('several', make, async (world) => {
-      const job = await world.begin('exec 3> app; echo a >&3; "$HOLD" x; echo b >&3', ['x']);
-      await world.there('echo c > c.o');
-      await world.here('cat c.o; ls app 2>/dev/null');
-      await job.end();
-      expect(world.said.map(({ text }) => text)).toEqual(['', 'c\n', '']);
-      expect(world.read('app')).toBe('a\nb\n');
-    });
-  });
+  it.skipIf(hasNoViews)(
+    'a round brings home what is still written to when that command ends',
+    async () => {
+      await played('several', make, async (world) => {
+        const job = await world.begin('exec 3> app; echo a >&3; "$HOLD" x; echo b >&3', ['x']);
+        await world.there('echo c > c.o');
+        await world.here('cat c.o; ls app 2>/dev/null');
+        await job.end();
+        expect(world.said.map(({ text }) => text)).toEqual(['', 'c\n', '']);
+        expect(world.read('app')).toBe('a\nb\n');
+      });
+    },
+  );
 
   it.skipIf(hasNoViews)(
-    'takes of a cancelled command what git ignores, and builds by the sources here',
+    'a round takes of a cancelled command what git ignores, and builds by the sources here',
     async () => {
       const world = await played('several', make, async (several, { build, show }) => {
         await several.here(build);

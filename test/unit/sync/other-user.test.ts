@@ -26,7 +26,7 @@ function setUp(homeMode = 0o711): { root: string; home: string; mesh: RoundTrips
 
 describe.skipIf(lacks('root'))('trees of another user', () => {
   it.runIf(thorough)(
-    'belong to that user, who passes through the folders above and cannot list them',
+    'trees of another user belong to that user, who passes through the folders above and cannot list them',
     async () => {
       const { root, home, mesh } = setUp();
       const { tree, end } = await mesh.begin(root);
@@ -51,12 +51,12 @@ describe.skipIf(lacks('root'))('trees of another user', () => {
     },
   );
 
-  it('are refused where a folder above keeps that user out', async () => {
+  it('trees of another user are refused where a folder above keeps that user out', async () => {
     const { root, home, mesh } = setUp(0o700);
     await expect(mesh.begin(root)).rejects.toThrow(`cannot pass through ${home}`);
   });
 
-  it('give root no way out: a link in the place of a folder is replaced, not followed', async () => {
+  it('trees of another user give root no way out: a link in the place of a folder is replaced, not followed', async () => {
     const { root, home, mesh } = setUp();
     const outside = join(home, 'outside');
     mkdirSync(outside);

@@ -113,7 +113,7 @@ describe('node_modules', () => {
       { 'node_modules/a': '->../a' },
       { 'node_modules/a': '->/project/a' },
     ],
-  ])('do not differ by %s', async (_, here, there) =>
+  ])('node_modules do not differ by %s', async (_, here, there) =>
     expect(await differences(here, there)).toBe(''),
   );
 
@@ -146,9 +146,11 @@ describe('node_modules', () => {
       pkg('a', SCRIPT, { 'a.node': ELF }),
       pkg('a', SCRIPT),
     ],
-  ])('differ: %s', async (text, here, there) => expect(await differences(here, there)).toBe(text));
+  ])('node_modules differ: %s', async (text, here, there) =>
+    expect(await differences(here, there)).toBe(text),
+  );
 
-  it('are read again where a file was rewritten in place', async () => {
+  it('node_modules are read again where a file was rewritten in place', async () => {
     const root = rootWith(pkg('a', {}, { 'deep/i.js': '1' }));
     const request = { root, shownRoot: root, isTree: false, step: NPM, env: {} };
     const first = await readInstall(request, []);
@@ -157,7 +159,7 @@ describe('node_modules', () => {
     expect((await readInstall(request, first.memory)).print).not.toBe(first.print);
   });
 
-  it('are not read through a link that leads out of a tree', async () => {
+  it('node_modules are not read through a link that leads out of a tree', async () => {
     const linked = { node_modules: `->${rootWith(pkg('a'))}/node_modules` };
     expect((await read(linked)).packages).toHaveLength(1);
     expect((await read(linked, NPM, '10.0.0', true)).packages).toEqual([]);
@@ -178,7 +180,7 @@ describe('install scripts', () => {
     ['11.19.0', allowing({ a: false }), 'npm ci --ignore-scripts && npm rebuild b'],
     ['12.0.0', allowing({ 'a@1': true, 'b@2': true }), 'npm ci --ignore-scripts && npm rebuild a'],
     ['12.0.0', { ...bare, '.npmrc': 'allow-scripts=a,b' }, 'npm ci'],
-  ])('run there as npm %s runs them here (%#)', async (npm, files, line) =>
+  ])('install scripts run there as npm %s runs them here (%#)', async (npm, files, line) =>
     expect((await read(files, NPM, npm)).run).toBe(line),
   );
 
@@ -188,7 +190,7 @@ describe('install scripts', () => {
     ['10.0.0', bare, '12.0.0', undefined],
     ['10.0.0', built, '10.0.0', undefined],
   ])(
-    'of npm %s here are made up for if they have run (%#)',
+    'install scripts of npm %s here are made up for if they have run (%#)',
     async (npm, files, npmThere, names) => {
       const line = fixUpCommand(
         NPM,
@@ -216,7 +218,7 @@ describe('virtual environments', () => {
       'Mac.Only; sys_platform == "darwin"\nn==1; python_version < "3.9"\nn==2; python_version >= "3.9"',
   };
 
-  it('do not differ by markers, builds, seeds or the version of what is editable', async () => {
+  it('virtual environments do not differ by markers, builds, seeds or the version of what is editable', async () => {
     const needing = dist('a-1', { METADATA: 'Requires-Dist: nope; os_name == "nt"' });
     const here = {
       ...dist('mac_only-1', { METADATA: 'Requires-Dist: b' }),
@@ -241,7 +243,7 @@ describe('virtual environments', () => {
     ).toBe('');
   });
 
-  it('of pip get the versions and the editable folders here, and no package that their lists do not name', async () => {
+  it('virtual environments of pip get the versions and the editable folders here, and no package that their lists do not name', async () => {
     const here = {
       ...dist('a-1'),
       ...dist('private-1'),
@@ -256,7 +258,7 @@ describe('virtual environments', () => {
     expect(line).toMatch(/install --no-deps --editable=\.\/app a==1 && .* uninstall --yes new$/);
   });
 
-  it('of uv get the members of a workspace, and of two conflicting extras the one here', async () => {
+  it('virtual environments of uv get the members of a workspace, and of two conflicting extras the one here', async () => {
     const lock = `[manifest]
 members = ["app", "lib"]
 [[package]]

@@ -73,7 +73,7 @@ function folderWith(files: Record<string, string>) {
   return { root, side, start, placingOf };
 }
 
-it('leaves what may be an only copy, and changes the rest', async () => {
+it('the placer leaves what may be an only copy, and changes the rest', async () => {
   const { root, side, placingOf } = folderWith({
     only: 'only',
     spare: 'spare',
@@ -125,7 +125,7 @@ describe('a write in place', () => {
   }
 
   it.runIf(thorough).each(Object.entries(CHANGES))(
-    'is taken back wherever it is cut off, if the file %s',
+    'a write in place is taken back wherever it is cut off, if the file %s',
     async (_, text) => {
       for (const how of ['error', 'kill'] as const) {
         let nth = 1;
@@ -139,14 +139,14 @@ describe('a write in place', () => {
     },
   );
 
-  it('is not taken back over a later edit', async () => {
+  it('a write in place is not taken back over a later edit', async () => {
     const cut = await cutOff(CHANGES['is rewritten'], 2, 'kill');
     writeFileSync(cut?.file ?? '', 'mine\n');
     await cut?.next.finish();
     expect(readFileSync(cut?.file ?? '', 'utf8')).toBe('mine\n');
   });
 
-  it('keeps a line whole that somebody appends in the same instant', async () => {
+  it('a write in place keeps a line whole that somebody appends in the same instant', async () => {
     const { root, side, placingOf } = folderWith({ f: 'one\nthere\n' });
     const file = join(root, 'f');
     const text = 'one\nfrom here, longer\nthere\n';

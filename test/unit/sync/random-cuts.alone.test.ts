@@ -116,14 +116,17 @@ class Sequence {
 describe.runIf(thorough)(
   'no line is lost, doubled or stale after random cuts, restores and renames',
   () => {
-    it.each(SEEDS)('MESHWORK_SEED=%i', async (seed) => {
-      const sequence = new Sequence(seed);
-      const { project } = sequence;
-      const faults = await sequence
-        .run()
-        .catch((error: unknown) => [`a round fails by itself: ${messageOf(error)}`]);
-      project.close();
-      expect(faults, [`MESHWORK_SEED=${seed}`, ...project.steps, ''].join('\n  ')).toEqual([]);
-    });
+    it.each(SEEDS)(
+      'no line is lost, doubled or stale after the random cuts, restores and renames of MESHWORK_SEED=%i',
+      async (seed) => {
+        const sequence = new Sequence(seed);
+        const { project } = sequence;
+        const faults = await sequence
+          .run()
+          .catch((error: unknown) => [`a round fails by itself: ${messageOf(error)}`]);
+        project.close();
+        expect(faults, [`MESHWORK_SEED=${seed}`, ...project.steps, ''].join('\n  ')).toEqual([]);
+      },
+    );
   },
 );

@@ -75,7 +75,7 @@ async function expectNoLeak(commands: readonly string[]): Promise<void> {
 }
 
 describe('the next command gets no file that was withheld', () => {
-  it('whatever commands do to the tree, the index and the ignore files', async () => {
+  it('the next command gets no withheld file whatever commands do to the tree, the index and the ignore files', async () => {
     const command = fc
       .shuffledSubarray(DEEDS, { minLength: 1, maxLength: 6 })
       .map((deeds) => deeds.join('; '));
@@ -86,7 +86,10 @@ describe('the next command gets no file that was withheld', () => {
     await fc.assert(property, { numRuns: sized(40, 5) });
   }, 600_000);
 
-  it.runIf(thorough).each(someOf(DEEDS, 4))('after `%s`', (deed) => expectNoLeak([deed]));
+  it.runIf(thorough).each(someOf(DEEDS, 4))(
+    'the next command gets no withheld file after `%s`',
+    (deed) => expectNoLeak([deed]),
+  );
 });
 
 describe.runIf(thorough)('what exposes nothing comes home', () => {
@@ -95,7 +98,7 @@ describe.runIf(thorough)('what exposes nothing comes home', () => {
     'sort -r -o .gitignore .gitignore',
     "echo '!absent' >> .gitignore",
     'git init -q app/lib',
-  ])('%s', async (line) => {
+  ])('what exposes nothing comes home: %s', async (line) => {
     const { root, mesh } = setUp();
     const { changes } = (await mesh.run(root, line, { ignored })).applied;
     expect(changes.held_back).toEqual([]);

@@ -100,7 +100,7 @@ describe.runIf(thorough)(
         held: ['f'],
       },
     ])(
-      '$edit (old node: $isOldNode, delivered: $isDelivered)',
+      "an appended line survives a cut during `place` and the job's edit: $edit (old node: $isOldNode, delivered: $isDelivered)",
       async ({ isDelivered, edit, words, held, ...node }) => {
         const { root, trips, job, cut } = await liveJob(node);
         sh(root, 'echo here >> f');
@@ -120,14 +120,14 @@ describe.runIf(thorough)(
   },
 );
 
-it('takes no number of lost scans for a restore', async () => {
+it('a round takes no number of lost scans for a restore', async () => {
   const { root, job, cut } = await liveJob();
   for (const isDelivered of [true, true, false, true, false]) await cut('look', isDelivered);
   sh(job.tree, 'echo there >> f');
   expect([(await job.end()).notices, wordsOf(root)]).toEqual([[], 'one there']);
 });
 
-it('merges nothing at a path that an earlier release was placing when it died', async () => {
+it('a round merges nothing at a path that an earlier release was placing when it died', async () => {
   const { root, homes, trips, job } = await liveJob();
   const projects = join(homes, 'origin/projects');
   const pair = join(projects, readdirSync(projects)[0] ?? '', `agreed/executor.${SHARED_TREE}`);

@@ -15,7 +15,7 @@ const ask = (root: string, line: string): string => {
 };
 
 describe.runIf(thorough)('a linked work tree', () => {
-  it('is a work tree there, and a commit goes to where git has it', async () => {
+  it('a linked work tree is a work tree there, and a commit goes to where git has it', async () => {
     const folder = temporaryFolder();
     const main = join(folder, 'main');
     const root = join(folder, 'linked');
@@ -37,7 +37,7 @@ describe.runIf(thorough)('a linked work tree', () => {
 });
 
 describe.runIf(thorough)('repositories within a repository', () => {
-  it('travel as such: nested ones and submodules', async () => {
+  it('repositories within a repository travel as such: nested ones and submodules', async () => {
     const folder = temporaryFolder();
     const library = join(folder, 'library');
     const root = join(folder, 'project');
@@ -72,7 +72,7 @@ describe.runIf(thorough)('repositories within a repository', () => {
 
 describe.runIf(thorough)('an index that git writes in another form', () => {
   it.each(['feature.manyFiles', 'core.splitIndex'])(
-    '(%s) is known there, and again after a commit there',
+    'an index that git writes in another form (%s) is known there, and again after a commit there',
     async (name) => {
       const root = temporaryFolder();
       const touched = 'touch -d @1 a; git update-index --refresh; echo 2 > b';
@@ -123,7 +123,7 @@ it('branches stay there after `git pack-refs` beside another command', async () 
 });
 
 describe.runIf(thorough)('a sparse checkout', () => {
-  it('is no mass deletion, neither there nor when changes come back', async () => {
+  it('a sparse checkout is no mass deletion, neither there nor when changes come back', async () => {
     const root = temporaryFolder();
     sh(
       root,
@@ -148,7 +148,7 @@ describe.runIf(thorough)('a sparse checkout', () => {
 });
 
 describe.runIf(thorough)('what git does while a job runs', () => {
-  it('is no change where it only tidies up, and the next command finds the repository as it is here', async () => {
+  it('what git does while a job runs is no change where it only tidies up, and the next command finds the repository as it is here', async () => {
     const root = temporaryFolder();
     sh(
       root,
@@ -166,7 +166,7 @@ describe.runIf(thorough)('what git does while a job runs', () => {
     expect((await mesh.run(root, line, { ignored })).stdout).toBe(ask(root, line));
   });
 
-  it('is kept: a commit made here meanwhile, and one made there on top of it', async () => {
+  it('what git does while a job runs is kept: a commit made here meanwhile, and one made there on top of it', async () => {
     const root = temporaryFolder();
     sh(root, REPOSITORY);
     const mesh = new RoundTrips(temporaryFolder());
@@ -200,7 +200,7 @@ describe('a stash', () => {
       'git stash drop stash@{1}',
     ],
     ['whose ref is packed', `${EARLIER}; git pack-refs --all; ${EDITS}`, 'git stash'],
-  ])('%s is here as if the command had run here', async (_, before, line) => {
+  ])('a stash %s is here as if the command had run here', async (_, before, line) => {
     const here = temporaryFolder();
     const there = temporaryFolder();
     for (const root of [here, there])
@@ -232,13 +232,13 @@ describe('a stash', () => {
     return root;
   };
 
-  it('is gone here once it was used there, although its ref is packed with others', async () => {
+  it('a stash is gone here once it was used there, although its ref is packed with others', async () => {
     const root = project(`${EARLIER}; git pack-refs --all`);
     await new RoundTrips(temporaryFolder()).run(root, 'git stash pop');
     expect(ask(root, 'git stash list; cat a')).toBe('earlier\n');
   });
 
-  it.runIf(thorough)('is added to those that were made here meanwhile', async () => {
+  it.runIf(thorough)('a stash is added to those that were made here meanwhile', async () => {
     const root = project('echo there > a');
     const meanwhile = (): void => void sh(root, 'echo here > a; git stash');
     await new RoundTrips(temporaryFolder()).run(root, 'git stash', { meanwhile });
@@ -249,7 +249,7 @@ describe('a stash', () => {
 });
 
 describe('ignored links that a command made', () => {
-  it('are gone there, too, once they were removed here', async () => {
+  it('ignored links that a command made are gone there, too, once they were removed here', async () => {
     const root = temporaryFolder();
     sh(root, `${REPOSITORY} && echo out/ > .gitignore`);
     const mesh = new RoundTrips(temporaryFolder());
@@ -264,7 +264,7 @@ describe('ignored links that a command made', () => {
 });
 
 describe.runIf(thorough)('a folder with nothing but what is ignored', () => {
-  it('goes there and comes back', async () => {
+  it('a folder with nothing but what is ignored goes there and comes back', async () => {
     const root = temporaryFolder();
     sh(
       root,
@@ -307,16 +307,19 @@ describe('what would be held back', () => {
     ['echo edited > CLAUDE.md', 'git checkout -q .'],
     ['echo edited > CLAUDE.md; git stash -q', 'git stash pop -q'],
     [`${MANY}; git add -A; git commit -qm many`, 'git checkout -q main'],
-  ])('comes home if commits from here have it: %j, %j', async (before, line) => {
-    const here = temporaryFolder();
-    const there = temporaryFolder();
-    for (const root of [here, there]) sh(root, `${BRANCHES}\n${before}`);
-    sh(here, line);
-    const trip = await new RoundTrips(temporaryFolder()).run(there, line);
-    expect(trip.applied.changes).toMatchObject({ conflicts: [], held_back: [] });
-    expect(seenIn(there)).toEqual(seenIn(here));
-    expect(ask(there, look)).toBe(ask(here, look));
-  });
+  ])(
+    'what would be held back comes home if commits from here have it: %j, %j',
+    async (before, line) => {
+      const here = temporaryFolder();
+      const there = temporaryFolder();
+      for (const root of [here, there]) sh(root, `${BRANCHES}\n${before}`);
+      sh(here, line);
+      const trip = await new RoundTrips(temporaryFolder()).run(there, line);
+      expect(trip.applied.changes).toMatchObject({ conflicts: [], held_back: [] });
+      expect(seenIn(there)).toEqual(seenIn(here));
+      expect(ask(there, look)).toBe(ask(here, look));
+    },
+  );
 
   it.runIf(thorough).each([
     ['', 'echo new > CLAUDE.md; git commit -qam new', 'CLAUDE.md'],
@@ -328,17 +331,20 @@ describe('what would be held back', () => {
     ],
     [MANY, 'git clean -fq', 'd1'],
     [`${MANY}; git add -A; git commit -qm many`, 'git rm -q d?; git commit -qm none', 'd1'],
-  ])('stays held otherwise: %j, %j', async (before, line, path) => {
-    const root = temporaryFolder();
-    sh(root, `${BRANCHES}\n${before}`);
-    const was = seenIn(root)[path];
-    const { tree, end } = await new RoundTrips(temporaryFolder()).begin(root);
-    sh(tree, line);
-    await end();
-    expect(seenIn(root)[path]).toBe(was);
-  });
+  ])(
+    'a held change stays held if no commit from here has it: %j, %j',
+    async (before, line, path) => {
+      const root = temporaryFolder();
+      sh(root, `${BRANCHES}\n${before}`);
+      const was = seenIn(root)[path];
+      const { tree, end } = await new RoundTrips(temporaryFolder()).begin(root);
+      sh(tree, line);
+      await end();
+      expect(seenIn(root)[path]).toBe(was);
+    },
+  );
 
-  it('stays held although the commit came home earlier in the same job', async () => {
+  it('what would be held back stays held although the commit came home earlier in the same job', async () => {
     const root = temporaryFolder();
     sh(root, BRANCHES);
     const { tree, tick, end } = await new RoundTrips(temporaryFolder()).begin(root, {
@@ -363,7 +369,7 @@ describe('a commit there while git is locked here', () => {
     return { ...begun, root, mesh };
   };
 
-  it('waits, and a notice says how to get it', async () => {
+  it('a commit there while git is locked here waits, and a notice says how to get it', async () => {
     const { root, mesh, job, end } = await committed();
     expect((await end()).notices.join()).toMatch(
       new RegExp(`index\\.lock.*\`meshwork apply ${job}\``),
@@ -374,15 +380,18 @@ describe('a commit there while git is locked here', () => {
     expect(ask(root, 'git log --format=%s; git status --porcelain')).toBe('there\nfirst\n');
   });
 
-  it.runIf(thorough)('comes without a word if the lock goes soon', async () => {
-    const { root, mesh, end } = await committed();
-    mesh.link = (call, serve) => {
-      sh(root, 'rm -f .git/index.lock');
-      return serve(call);
-    };
-    expect(await end()).toMatchObject({ notices: [], hasPending: false });
-    expect(ask(root, 'git log --format=%s')).toBe('there\nfirst\n');
-  });
+  it.runIf(thorough)(
+    'a commit there while git is locked here comes without a word if the lock goes soon',
+    async () => {
+      const { root, mesh, end } = await committed();
+      mesh.link = (call, serve) => {
+        sh(root, 'rm -f .git/index.lock');
+        return serve(call);
+      };
+      expect(await end()).toMatchObject({ notices: [], hasPending: false });
+      expect(ask(root, 'git log --format=%s')).toBe('there\nfirst\n');
+    },
+  );
 });
 
 it('`undo` of a commit that others follow is a conflict, and stages nothing', async () => {
@@ -404,7 +413,7 @@ describe('a tree whose repository has lost objects', () => {
     ['', 'rm -rf .git/objects/*'],
     ['git gc -q', 'rm -f .git/objects/pack/*.pack'],
     ['git gc -q; echo 2 > a; git commit -qam second', 'rm -rf .git/objects/??'],
-  ])('gets them again: %j, %j', async (before, loss) => {
+  ])('a tree whose repository has lost objects gets them again: %j, %j', async (before, loss) => {
     const root = temporaryFolder();
     sh(root, `${REPOSITORY}; ${before}`);
     const mesh = new RoundTrips(temporaryFolder());
@@ -415,7 +424,7 @@ describe('a tree whose repository has lost objects', () => {
     expect((await mesh.run(root, line)).stdout).toBe(ask(root, line));
   });
 
-  it('is reported with a remedy if its commit was never here', async () => {
+  it('a tree whose repository has lost objects is reported with a remedy if its commit was never here', async () => {
     const root = temporaryFolder();
     sh(root, REPOSITORY);
     const mesh = new RoundTrips(temporaryFolder());

@@ -53,7 +53,7 @@ describe('a job', () => {
     [':', 'echo x > a.code-workspace', 'a.code-workspace'],
     [':', 'echo x > lefthook.yml', 'lefthook.yml'],
     [':', 'mkdir -p a/b/c; ln -s ../../.. a/b/c/up; ln -s a/b/c/up/.. away', 'away'],
-  ])('after `%s` brings nothing that runs here by `%s`', async (before, line, path) => {
+  ])('a job after `%s` brings nothing that runs here by `%s`', async (before, line, path) => {
     const { root, mesh } = setUp(before);
     const { tree, end } = await mesh.begin(root);
     sh(tree, `${line}; echo fine > Makefile`);
@@ -63,13 +63,13 @@ describe('a job', () => {
     expect(seenIn(root)).not.toHaveProperty([path]);
   });
 
-  it('brings no hook of a repository in which the project only lies', async () => {
+  it('a job brings no hook of a repository in which the project only lies', async () => {
     const { root, mesh } = setUp('mkdir part; echo 1 > part/a; git config core.hooksPath part/hk');
     const { applied } = await mesh.run(join(root, 'part'), 'mkdir hk; : > hk/"pre"-commit');
     expect(applied.changes.held_back).toContain('hk/pre-commit');
   });
 
-  it.runIf(thorough)('that was cut off has what runs things named by itself', async () => {
+  it.runIf(thorough)('a job that was cut off has what runs things named by itself', async () => {
     const { root, mesh } = setUp();
     const { tree, end } = await mesh.begin(root);
     sh(tree, 'touch 1 2 3 4 5; mkdir .vscode; echo x > .vscode/tasks.json');
@@ -80,7 +80,7 @@ describe('a job', () => {
   });
 
   it.runIf(thorough)(
-    'changes no protected file through a link that the user made, or through another name',
+    'a job changes no protected file through a link that the user made, or through another name',
     async () => {
       const { root, mesh } = setUp(
         'echo a > dev; ln -s dev .envrc; mkdir cfg; ln -s cfg .vscode; echo a > mise.toml; ln mise.toml x.log',
@@ -97,7 +97,7 @@ describe('a job', () => {
   );
 
   it.runIf(thorough)(
-    'changes no protected file whose link leads through a link to a folder',
+    'a job changes no protected file whose link leads through a link to a folder',
     async () => {
       const { root, mesh } = setUp(
         'mkdir real; echo mine > real/env; ln -s real conf; ln -s conf/env .envrc',
@@ -110,7 +110,7 @@ describe('a job', () => {
     },
   );
 
-  it('gets no protected file in with a build folder that wins', async () => {
+  it('a job gets no protected file in with a build folder that wins', async () => {
     const { root, mesh } = setUp('mkdir out; echo 1 > out/CMakeCache.txt; echo 1 > out/old');
     const meanwhile = () => sh(root, 'rm out/old');
     const { applied } = await mesh.run(
@@ -125,7 +125,7 @@ describe('a job', () => {
     expect(readdirSync(join(root, 'out'))).toEqual(['CMakeCache.txt', 'new', 'old']);
   });
 
-  it('has the copies of its losers removed when the shelf lets go of them, and no others', async () => {
+  it('a job has the copies of its losers removed when the shelf lets go of them, and no others', async () => {
     const { root, mesh } = setUp();
     const { job } = await mesh.run(root, 'echo theirs > f1', {
       meanwhile: () => sh(root, 'echo mine > f1'),
@@ -138,14 +138,14 @@ describe('a job', () => {
     expect(readdirSync(mesh.conflicts)).toEqual(['earlier']);
   });
 
-  it('hides no mass deletion behind a rule that an earlier one wrote', async () => {
+  it('a job hides no mass deletion behind a rule that an earlier one wrote', async () => {
     const { root, mesh } = setUp('mkdir w; for n in 1 2 3 4 5 6 7 8; do echo w$n > w/$n; done');
     await mesh.run(root, 'echo w >> .gitignore', { ignored });
     const { applied } = await mesh.run(root, 'find w -type f -delete', { ignored });
     expect(applied.changes.deleted).toEqual([]);
   });
 
-  it('that was cut off leaves what no round sees in the folder that is held', async () => {
+  it('a job that was cut off leaves what no round sees in the folder that is held', async () => {
     const { root, mesh } = setUp("echo '*.ckpt' > .meshworkignore");
     const { tree, end } = await mesh.begin(root, { ignored });
     sh(tree, 'mkdir run; echo c > run/config; echo m > run/model.ckpt');
@@ -154,7 +154,7 @@ describe('a job', () => {
   });
 
   it.runIf(thorough)(
-    'has its small result kept when a large folder with a program in it loses',
+    'a job has its small result kept when a large folder with a program in it loses',
     async () => {
       const { root, mesh } = setUp(
         'mkdir out; cp /bin/true out; head -c 70000000 /dev/zero > out/input; echo 1 > out/notes',
@@ -169,7 +169,7 @@ describe('a job', () => {
     },
   );
 
-  it('whose product has no room here brings its sources, and keeps no later one from starting', async () => {
+  it('a job whose product has no room here brings its sources, and keeps no later one from starting', async () => {
     const { root, mesh } = setUp();
     mesh.bytesMax = 100_000;
     const { applied } = await mesh.run(
@@ -190,7 +190,7 @@ describe('a job', () => {
   });
 
   it.runIf(thorough)(
-    'of a project that was deleted puts nothing into a new one at its path',
+    'a job of a project that was deleted puts nothing into a new one at its path',
     async () => {
       const { root, mesh } = setUp();
       const old = await mesh.begin(root);
@@ -203,7 +203,7 @@ describe('a job', () => {
   );
 
   it.runIf(thorough)(
-    'gets no protected file in by a commit that an earlier one has brought',
+    'a job gets no protected file in by a commit that an earlier one has brought',
     async () => {
       const { root, mesh } = setUp();
       await mesh.run(root, 'echo x > mise.toml; git add .; git commit -qm 2');
@@ -215,7 +215,7 @@ describe('a job', () => {
     },
   );
 
-  it.runIf(thorough)('keeps a secret that it made itself', async () => {
+  it.runIf(thorough)('a job keeps a secret that it made itself', async () => {
     const { root, mesh } = setUp();
     const job = await mesh.begin(root, { isLive: true, ignored });
     sh(job.tree, 'echo A=1 > .env');
@@ -224,7 +224,7 @@ describe('a job', () => {
   });
 
   it.runIf(thorough)(
-    'has what it wrote of .meshworkignore named, and fetched by an output, with a way back',
+    'a job has what it wrote of .meshworkignore named, and fetched by an output, with a way back',
     async () => {
       const { root, mesh } = setUp('echo dist/ > .meshworkignore; mkdir dist; echo mine > dist/p');
       const { applied } = await mesh.run(
@@ -248,7 +248,7 @@ describe('a node that answers wrongly', () => {
   const FILE = { kind: 'file', size: 0, mode: 0o755, timeUs: 1, hash: null };
 
   it.runIf(thorough).each(['../x', '.git/hooks/post-checkout', '.GIT/config', '/tmp/x', 'a//b'])(
-    'gets no file to %s',
+    'a node that answers wrongly gets no file to %s',
     async (path) => {
       const { root, mesh } = setUp();
       const { end } = await mesh.begin(root);
@@ -258,22 +258,25 @@ describe('a node that answers wrongly', () => {
     },
   );
 
-  it.runIf(thorough)('does not hide a mass deletion by calling the files ignored', async () => {
-    const { root, mesh } = setUp();
-    const { tree, tick, end } = await mesh.begin(root, { ignored, isLive: true });
-    lie<Listed>(mesh, 'look', ({ entries }) => {
-      for (const [path, entry] of entries) if (entry !== null) entry['top'] = path;
-    });
-    sh(tree, 'touch f*');
-    await tick();
-    sh(tree, 'rm f*');
-    expect((await end()).changes).toMatchObject({
-      deleted: [],
-      held_back: ['f1', 'f2', 'f3', 'f4'],
-    });
-  });
+  it.runIf(thorough)(
+    'a node that answers wrongly does not hide a mass deletion by calling the files ignored',
+    async () => {
+      const { root, mesh } = setUp();
+      const { tree, tick, end } = await mesh.begin(root, { ignored, isLive: true });
+      lie<Listed>(mesh, 'look', ({ entries }) => {
+        for (const [path, entry] of entries) if (entry !== null) entry['top'] = path;
+      });
+      sh(tree, 'touch f*');
+      await tick();
+      sh(tree, 'rm f*');
+      expect((await end()).changes).toMatchObject({
+        deleted: [],
+        held_back: ['f1', 'f2', 'f3', 'f4'],
+      });
+    },
+  );
 
-  it('gets no content in that does not fit its hash', async () => {
+  it('a node that answers wrongly gets no content in that does not fit its hash', async () => {
     const { root, mesh } = setUp();
     const { tree, end } = await mesh.begin(root);
     sh(tree, `echo new > f1; ${LARGE_FILE}`);
@@ -283,7 +286,7 @@ describe('a node that answers wrongly', () => {
   });
 
   it.runIf(thorough)(
-    'is not sent a repository that is left out here, although it names it',
+    'a node that answers wrongly is not sent a repository that is left out here, although it names it',
     async () => {
       const { root, mesh } = setUp(`echo own > .meshworkignore; mkdir own; cd own; ${SET_UP}`);
       const { tree, end } = await mesh.begin(root);
@@ -312,7 +315,7 @@ describe('what changes under a round', () => {
     };
   }
 
-  it('is not copied there in the place of a large file from here', async () => {
+  it('what changes under a round is not copied there in the place of a large file from here', async () => {
     const { root, mesh } = setUp('head -c 3000000 /dev/urandom > a.bin');
     const job = await mesh.begin(root);
     sh(root, 'cp a.bin copy.bin');
@@ -322,7 +325,7 @@ describe('what changes under a round', () => {
     expect(seenIn(job.tree)).toEqual(seenIn(root));
   });
 
-  it('gives no log with an old beginning and a new end', async () => {
+  it('what changes under a round gives no log with an old beginning and a new end', async () => {
     const { root, mesh } = setUp("echo '*.log' >> .gitignore; echo old > a.log");
     const job = await mesh.begin(root, { ignored });
     sh(job.tree, 'echo more >> a.log');
@@ -333,7 +336,7 @@ describe('what changes under a round', () => {
   });
 
   it.runIf(thorough)(
-    'leaves `undo` the first version, although the round began again',
+    'what changes under a round leaves `undo` the first version, although the round began again',
     async () => {
       const { root, mesh } = setUp('echo v0 > f1');
       const { job, tree, end } = await mesh.begin(root);
@@ -353,7 +356,7 @@ describe('what changes under a round', () => {
   );
 
   it.runIf(thorough)(
-    'is not deleted here when it has come back, after the answer to its deletion was lost',
+    'what changes under a round is not deleted here when it has come back, after the answer to its deletion was lost',
     async () => {
       const { root, mesh } = setUp();
       const job = await mesh.begin(root);
@@ -392,13 +395,17 @@ describe.runIf(thorough)('a link that is cut in the middle of a large file', () 
     return () => bytes;
   }
 
-  it.each(['here', 'there'])('costs little of one that was made %s', async (side) => {
-    const { root, mesh } = setUp();
-    const job = await mesh.begin(root, { isLive: true });
-    sh(side === 'here' ? root : job.tree, 'head -c 30000000 /dev/urandom > large');
-    const crossed = cutOften(mesh);
-    for (let rounds = 0; rounds < 20 && (await job.tick()).fault !== null; rounds++) mesh.restart();
-    expect(seenIn(root)).toEqual(seenIn(job.tree));
-    expect(crossed()).toBeLessThan(55_000_000);
-  });
+  it.each(['here', 'there'])(
+    'a link that is cut in the middle of a large file costs little of one that was made %s',
+    async (side) => {
+      const { root, mesh } = setUp();
+      const job = await mesh.begin(root, { isLive: true });
+      sh(side === 'here' ? root : job.tree, 'head -c 30000000 /dev/urandom > large');
+      const crossed = cutOften(mesh);
+      for (let rounds = 0; rounds < 20 && (await job.tick()).fault !== null; rounds++)
+        mesh.restart();
+      expect(seenIn(root)).toEqual(seenIn(job.tree));
+      expect(crossed()).toBeLessThan(55_000_000);
+    },
+  );
 });

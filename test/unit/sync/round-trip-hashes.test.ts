@@ -11,7 +11,7 @@ const temporaryFolder = temporaryFolders();
 const opOf = (frame: Uint8Array): string =>
   (decodeCallFrame(frame).value as { call: TreeCall }).call.op;
 
-it('does not ask for the hash of a file that a command wrote in its last moment, and that has come home', async () => {
+it('a round does not ask for the hash of a file that a command wrote in its last moment, and that has come home', async () => {
   const root = temporaryFolder();
   sh(root, 'git init -q; echo keep > keep; git add .');
   const mesh = new RoundTrips(temporaryFolder());

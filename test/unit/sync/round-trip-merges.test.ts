@@ -22,7 +22,7 @@ async function onTwoNodes(line: string) {
 }
 
 it.each(['before', 'after'])(
-  'keeps a line that two nodes appended exactly twice if the link is cut %s any call',
+  'a round keeps a line that two nodes appended exactly twice if the link is cut %s any call',
   async (when) => {
     let wasCut = true;
     for (let cutAt = 1; wasCut && cutAt < CALLS_MAX; cutAt++) {
@@ -47,7 +47,7 @@ it.each(['before', 'after'])(
   60_000,
 );
 
-it('says nothing of a file that two nodes have rewritten alike, in place', async () => {
+it('a round says nothing of a file that two nodes have rewritten alike, in place', async () => {
   const { root, second } = await onTwoNodes('echo started again > results.txt');
   expect([(await second.end()).notices, sh(root, 'cat results.txt').stdout]).toEqual([
     [],

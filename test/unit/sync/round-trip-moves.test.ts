@@ -34,27 +34,30 @@ async function projectsThere(
 }
 
 describe('a command that moves ignored files there', () => {
-  it.runIf(thorough)('leaves the same files as here', async () => {
-    const { mesh, roots } = await projectsThere([
-      'mv sub docs',
-      'git mv sub docs',
-      'mkdir new; mv sub new/',
-      'mv build build-old',
-      'mv dist dist.old && mkdir dist',
-      'mv dist dist.old && cp -r dist.old dist',
-      'mv sub build/',
-      'mv sub docs; mv docs/notes.log docs/deep .; mv build dist',
-    ]);
-    for (const [line, root] of roots) {
-      const here = temporaryFolder();
-      sh(here, `${SET_UP}\n${line}`);
-      const { applied } = await mesh.run(root, line, { ignored: IGNORED });
-      expect({ line, conflicts: applied.changes.conflicts }).toEqual({ line, conflicts: [] });
-      expect({ line, files: seenIn(root) }).toEqual({ line, files: seenIn(here) });
-    }
-  });
+  it.runIf(thorough)(
+    'a command that moves ignored files there leaves the same files as here',
+    async () => {
+      const { mesh, roots } = await projectsThere([
+        'mv sub docs',
+        'git mv sub docs',
+        'mkdir new; mv sub new/',
+        'mv build build-old',
+        'mv dist dist.old && mkdir dist',
+        'mv dist dist.old && cp -r dist.old dist',
+        'mv sub build/',
+        'mv sub docs; mv docs/notes.log docs/deep .; mv build dist',
+      ]);
+      for (const [line, root] of roots) {
+        const here = temporaryFolder();
+        sh(here, `${SET_UP}\n${line}`);
+        const { applied } = await mesh.run(root, line, { ignored: IGNORED });
+        expect({ line, conflicts: applied.changes.conflicts }).toEqual({ line, conflicts: [] });
+        expect({ line, files: seenIn(root) }).toEqual({ line, files: seenIn(here) });
+      }
+    },
+  );
 
-  it('deletes nothing here that stays there at its new place, since that is over the budget', async () => {
+  it('a command that moves ignored files there deletes nothing here that stays there at its new place, since that is over the budget', async () => {
     const { mesh, roots } = await projectsThere([
       'head -c 2000 /dev/zero > build/large; mv build build-old',
     ]);
@@ -65,7 +68,7 @@ describe('a command that moves ignored files there', () => {
   });
 
   it.runIf(thorough)(
-    'keeps what is over the budget there, also after this machine has forgotten the agreed state',
+    'a command that moves ignored files there keeps what is over the budget there, also after this machine has forgotten the agreed state',
     async () => {
       const home = temporaryFolder();
       const root = temporaryFolder();
@@ -82,7 +85,7 @@ describe('a command that moves ignored files there', () => {
     },
   );
 
-  it('keeps a way back for what went into a folder that scans leave out', async () => {
+  it('a command that moves ignored files there keeps a way back for what went into a folder that scans leave out', async () => {
     const { mesh, roots } = await projectsThere([
       'mv build .turbo',
       'mkdir node_modules; mv build/x.o build/link node_modules/',
@@ -97,23 +100,26 @@ describe('a command that moves ignored files there', () => {
     }
   });
 
-  it.runIf(thorough)('deletes nothing here that is held back at its new place', async () => {
-    const { mesh, roots } = await projectsThere([
-      'mkdir .vscode; mv sub/t .vscode/',
-      'mv sub/notes.log notes.txt',
-    ]);
-    const [[protect = '', one = ''] = [], [show = '', other = ''] = []] = [...roots];
-    const { applied } = await mesh.run(one, protect, { ignored: IGNORED });
-    expect(applied.changes).toMatchObject({ deleted: [], held_back: ['.vscode/t', 'sub/t'] });
-    const begun = await mesh.begin(other, { ignored: IGNORED });
-    sh(begun.tree, show);
-    await begun.end({ isInterrupted: true });
-    expect(sh(other, 'cat sub/notes.log').stdout).toBe('my notes\n');
-    await mesh.take(other, 'apply', begun.job);
-    expect(sh(other, 'cat notes.txt; ls sub/notes.log').stdout).toBe('my notes\n');
-  });
+  it.runIf(thorough)(
+    'a command that moves ignored files there deletes nothing here that is held back at its new place',
+    async () => {
+      const { mesh, roots } = await projectsThere([
+        'mkdir .vscode; mv sub/t .vscode/',
+        'mv sub/notes.log notes.txt',
+      ]);
+      const [[protect = '', one = ''] = [], [show = '', other = ''] = []] = [...roots];
+      const { applied } = await mesh.run(one, protect, { ignored: IGNORED });
+      expect(applied.changes).toMatchObject({ deleted: [], held_back: ['.vscode/t', 'sub/t'] });
+      const begun = await mesh.begin(other, { ignored: IGNORED });
+      sh(begun.tree, show);
+      await begun.end({ isInterrupted: true });
+      expect(sh(other, 'cat sub/notes.log').stdout).toBe('my notes\n');
+      await mesh.take(other, 'apply', begun.job);
+      expect(sh(other, 'cat notes.txt; ls sub/notes.log').stdout).toBe('my notes\n');
+    },
+  );
 
-  it('deletes nothing here where ignored files do not travel', async () => {
+  it('a command that moves ignored files there deletes nothing here where ignored files do not travel', async () => {
     const { mesh, roots } = await projectsThere(['mv sub build-sub']);
     for (const [line, root] of roots) {
       await mesh.run(root, line);

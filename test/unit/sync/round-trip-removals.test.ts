@@ -32,7 +32,7 @@ it.runIf(thorough).each(['rm -rf build src', 'rm -r sub', 'rm -rf sub/t; rm -rf 
   },
 );
 
-it('names a secret that stays in such a folder', async () => {
+it('a secret that stays in a folder which a command has deleted is named', async () => {
   const root = newProject();
   sh(root, 'echo SECRET=1 > build/.env');
   const { applied } = await new RoundTrips(temporaryFolder()).run(root, 'rm -rf build', {
@@ -46,13 +46,13 @@ it.runIf(thorough).each([
   ['was not named', 'find sub -name t -delete', 'sub/node_modules/a/a.js'],
   ['holds a new file', 'rm -rf sub; mkdir sub; echo n > sub/n', 'sub/node_modules/a/a.js'],
   ['would not go here either', 'rm sub/t; rmdir sub', 'sub/node_modules/a/a.js'],
-])('leaves dependencies in a folder that %s', async (_, line, path) => {
+])('a round leaves dependencies in a folder that %s', async (_, line, path) => {
   const root = newProject();
   await new RoundTrips(temporaryFolder()).run(root, line, { ignored });
   expect(sh(root, `cat ${path}`).stdout).toBe('a\n');
 });
 
-it('leaves dependencies that were made here while the command ran', async () => {
+it('a round leaves dependencies that were made here while the command ran', async () => {
   const root = newProject();
   const folder = join(root, 'sub/node_modules');
   const meanwhile = (): void => {

@@ -52,7 +52,7 @@ it.runIf(thorough).each([
   }
 });
 
-it('merges an edit here with one in the folder that was renamed there, and lists only what the job did', async () => {
+it('a round merges an edit here with one in the folder that was renamed there, and lists only what the job did', async () => {
   const root = newProject();
   const meanwhile = (): void =>
     void sh(root, `${edit('1/one', 'app/a.txt')}; echo mine > app/mine`);
@@ -96,14 +96,14 @@ it.each([
     'mv .aws web',
     '.aws/credentials',
   ],
-])('does not move what is here if a rename there %s', async (_, setUp, line, staying) => {
+])('a round does not move what is here if a rename there %s', async (_, setUp, line, staying) => {
   const root = newProject(`${setUp}\n${UNSEEN}; mkdir app/lib/runs; echo k > app/lib/runs/kept`);
   await new RoundTrips(temporaryFolder()).run(root, line, { ignored });
   expect(sh(root, 'ls -d .vscode mise/config.toml lib/l web/p web/credentials').stdout).toBe('');
   expect(sh(root, `ls -d ${staying}`).stdout).toBe(`${staying}\n`);
 });
 
-it('moves all in the folder back and forth with `undo` and `apply`', async () => {
+it('a round moves all in the folder back and forth with `undo` and `apply`', async () => {
   const root = newProject(UNSEEN);
   const mesh = new RoundTrips(temporaryFolder());
   const before = seenIn(root);
@@ -115,7 +115,7 @@ it('moves all in the folder back and forth with `undo` and `apply`', async () =>
   expect(seenIn(root)).toEqual(after);
 });
 
-it('holds back the rename of a command that was cut off', async () => {
+it('a round holds back the rename of a command that was cut off', async () => {
   const root = newProject();
   const job = await new RoundTrips(temporaryFolder()).begin(root, { ignored });
   sh(job.tree, 'mv app web; mv other/o other/p');
@@ -131,7 +131,7 @@ it.runIf(thorough).each([
   ['after', 'mv app web', 'web/a.txt'],
   ['after', 'mv app/a.txt app/z.txt', 'app/z.txt'],
 ])(
-  'knows the base of a merge if the origin dies %s the node has done `%s`',
+  'a round knows the base of a merge if the origin dies %s the node has done `%s`',
   async (when, line, path) => {
     const root = newProject();
     const mesh = new RoundTrips(temporaryFolder());
@@ -157,7 +157,7 @@ it.runIf(thorough).each([
 );
 
 it.skipIf(lacksCaselessDisk()).each(['origin', 'node'])(
-  'keeps new spellings of files and nested folders, in case and Unicode form, if the disk of the %s ignores case',
+  'a round keeps new spellings of files and nested folders, in case and Unicode form, if the disk of the %s ignores case',
   async (folding) => {
     const disk = await caselessDisk();
     const homes = temporaryFolder();

@@ -62,7 +62,7 @@ const COMMANDS = [
 
 describe('a command that ran there', () => {
   it.runIf(thorough).each(someOf(COMMANDS, 5))(
-    'leaves the same tree, output and exit code as here: %j',
+    'a command that ran there leaves the same tree, output and exit code as here: %j',
     async (line) => {
       const here = newProject({ hasLargeFile: line.includes('big.bin') });
       const there = temporaryFolder();
@@ -96,7 +96,7 @@ describe('a command that ran there', () => {
         ],
         5,
       ),
-    )('leaves ignored files, too, as it does here: %j', async (line) => {
+    )('a command that ran there leaves ignored files, too, as it does here: %j', async (line) => {
     const here = newProject({ hasLargeFile: line.includes('big.bin') });
     const there = temporaryFolder();
     execFileSync('cp', ['-a', `${here}/.`, there]);
@@ -110,7 +110,7 @@ describe('a command that ran there', () => {
     expect(seenIn(there)).toEqual(seenIn(here));
   });
 
-  it('leaves a link that leads out on the shelf, and the tree is like here again', async () => {
+  it('a command that ran there leaves a link that leads out on the shelf, and the tree is like here again', async () => {
     const root = newProject();
     const mesh = new RoundTrips(temporaryFolder());
     const ignored = { bytesMax: 1e8, filesMax: 1000 };
@@ -121,21 +121,24 @@ describe('a command that ran there', () => {
     expect(sh(root, 'readlink build/data').stdout).toBe('/srv/data\n');
   });
 
-  it.runIf(thorough)('brings a commit home at once, through git', async () => {
-    const root = newProject();
-    const { applied } = await new RoundTrips(temporaryFolder()).run(
-      root,
-      'git add -A && git commit -qm second && git tag v1',
-    );
-    expect(applied.changes).toMatchObject({ returned: ['.git'], conflicts: [], held_back: [] });
-    expect(sh(root, 'git log --format=%s').stdout).toBe('second\nfirst\n');
-    expect(
-      sh(root, 'git fsck --strict && git describe --tags && git status --porcelain').stdout,
-    ).toBe('v1\n');
-  });
+  it.runIf(thorough)(
+    'a command that ran there brings a commit home at once, through git',
+    async () => {
+      const root = newProject();
+      const { applied } = await new RoundTrips(temporaryFolder()).run(
+        root,
+        'git add -A && git commit -qm second && git tag v1',
+      );
+      expect(applied.changes).toMatchObject({ returned: ['.git'], conflicts: [], held_back: [] });
+      expect(sh(root, 'git log --format=%s').stdout).toBe('second\nfirst\n');
+      expect(
+        sh(root, 'git fsck --strict && git describe --tags && git status --porcelain').stdout,
+      ).toBe('v1\n');
+    },
+  );
 
   it.runIf(thorough)(
-    'returns to a project that goes on: no conflicts, little to send, edits are kept',
+    'a command that ran there returns to a project that goes on: no conflicts, little to send, edits are kept',
     async () => {
       const root = newProject({ hasLargeFile: true });
       const mesh = new RoundTrips(temporaryFolder());
@@ -153,23 +156,26 @@ describe('a command that ran there', () => {
     },
   );
 
-  it.runIf(thorough)('brings products that were asked for, again and again', async () => {
-    const root = newProject();
-    const mesh = new RoundTrips(temporaryFolder());
-    await diskClockMovedOn(temporaryFolder());
-    // One right after the other: what one brought is not taken for what somebody changed since the
-    // next one's scan.
-    for (const round of ['1', '2', '3', '4', '5']) {
-      const trip = await mesh.run(root, `mkdir -p build; echo ${round} > build/old.bin`, {
-        outputs: ['build/**'],
-      });
-      expect(trip.applied.changes).toMatchObject({ returned: ['build/old.bin'], conflicts: [] });
-      expect(readFileSync(join(root, 'build/old.bin'), 'utf8')).toBe(`${round}\n`);
-    }
-  });
+  it.runIf(thorough)(
+    'a command that ran there brings products that were asked for, again and again',
+    async () => {
+      const root = newProject();
+      const mesh = new RoundTrips(temporaryFolder());
+      await diskClockMovedOn(temporaryFolder());
+      // One right after the other: what one brought is not taken for what somebody changed since the
+      // next one's scan.
+      for (const round of ['1', '2', '3', '4', '5']) {
+        const trip = await mesh.run(root, `mkdir -p build; echo ${round} > build/old.bin`, {
+          outputs: ['build/**'],
+        });
+        expect(trip.applied.changes).toMatchObject({ returned: ['build/old.bin'], conflicts: [] });
+        expect(readFileSync(join(root, 'build/old.bin'), 'utf8')).toBe(`${round}\n`);
+      }
+    },
+  );
 
   it.runIf(thorough)(
-    'finds the names of a hard link as one file, and leaves them as one file here',
+    'a command that ran there finds the names of a hard link as one file, and leaves them as one file here',
     async () => {
       const root = newProject();
       const mesh = new RoundTrips(temporaryFolder());
@@ -199,7 +205,7 @@ describe('a command that ran there', () => {
   );
 
   it.runIf(thorough)(
-    'takes a log along that grows without a pause, as one look saw it',
+    'a command that ran there takes a log along that grows without a pause, as one look saw it',
     async () => {
       const root = newProject();
       const mesh = new RoundTrips(temporaryFolder());
@@ -220,7 +226,7 @@ describe('a command that ran there', () => {
     },
   );
 
-  it('brings no product that an earlier job had made over one that was made since', async () => {
+  it('a command that ran there brings no product that an earlier job had made over one that was made since', async () => {
     const root = newProject();
     const mesh = new RoundTrips(temporaryFolder());
     await diskClockMovedOn(temporaryFolder());
@@ -242,7 +248,7 @@ describe('a command that ran there', () => {
     expect(readFileSync(join(root, 'build/old.bin'), 'utf8')).toBe('1\n');
   });
 
-  it('leaves times as a command set them, also in the future', async () => {
+  it('a command that ran there leaves times as a command set them, also in the future', async () => {
     const root = newProject();
     const line = 'echo > a.o; touch -d @4000000000.25 a.o; echo > old; touch -d @1000.5 old';
     await new RoundTrips(temporaryFolder()).run(root, line, {
@@ -252,7 +258,7 @@ describe('a command that ran there', () => {
     expect(statSync(join(root, 'old')).mtimeMs).toBe(1_000_500);
   });
 
-  it('leaves single ignored files there as they are where those here are too much to travel', async () => {
+  it('a command that ran there leaves single ignored files there as they are where those here are too much to travel', async () => {
     const root = newProject();
     const mesh = new RoundTrips(temporaryFolder());
     const ignored = { bytesMax: 1000, filesMax: 10 };
@@ -262,7 +268,7 @@ describe('a command that ran there', () => {
     expect(sh(root, 'cat a.o').stdout).toBe('here\n');
   });
 
-  it('keeps what make knows: nothing is built twice, what was touched is built once', async () => {
+  it('a command that ran there keeps what make knows: nothing is built twice, what was touched is built once', async () => {
     const root = temporaryFolder();
     writeFileSync(join(root, 'Makefile'), 'all: a.o b.o\n%.o: %.c\n\t@echo CC $<; cp $< $@\n');
     writeFileSync(join(root, '.gitignore'), '*.o\n');
@@ -322,29 +328,32 @@ describe.runIf(thorough)('any commands, one after the other, with edits in betwe
       `printf 'd/\\nb\\n' > .gitignore; ${REPOSITORY}`,
       { bytesMax: 1e6, filesMax: 1000 },
     ],
-  ])('leave the same trees as here, in %s', async (_, setUp, ignored) => {
-    await fc.assert(
-      fc.asyncProperty(fc.array(anyRound, { minLength: 1, maxLength: 4 }), async (rounds) => {
-        const here = temporaryFolder();
-        const there = temporaryFolder();
-        const mesh = new RoundTrips(temporaryFolder());
-        for (const root of [here, there]) sh(root, setUp);
-        for (const { edits, job, node } of rounds) {
-          for (const root of [here, there]) sh(root, edits);
-          sh(here, job);
-          const trip = await mesh.run(there, job, {
-            node,
-            ...(ignored === undefined ? {} : { ignored }),
-          });
-          expect(trip.applied.changes.conflicts).toEqual([]);
-          expect(seenIn(there)).toEqual(seenIn(here));
-        }
-      }),
-      { numRuns: sized(12, 4) },
-    );
-  });
+  ])(
+    'any commands with edits in between leave the same trees as here, in %s',
+    async (_, setUp, ignored) => {
+      await fc.assert(
+        fc.asyncProperty(fc.array(anyRound, { minLength: 1, maxLength: 4 }), async (rounds) => {
+          const here = temporaryFolder();
+          const there = temporaryFolder();
+          const mesh = new RoundTrips(temporaryFolder());
+          for (const root of [here, there]) sh(root, setUp);
+          for (const { edits, job, node } of rounds) {
+            for (const root of [here, there]) sh(root, edits);
+            sh(here, job);
+            const trip = await mesh.run(there, job, {
+              node,
+              ...(ignored === undefined ? {} : { ignored }),
+            });
+            expect(trip.applied.changes.conflicts).toEqual([]);
+            expect(seenIn(there)).toEqual(seenIn(here));
+          }
+        }),
+        { numRuns: sized(12, 4) },
+      );
+    },
+  );
 
-  it('does not send there again what was made there, be it small or large', async () => {
+  it('a round does not send there again what was made there, be it small or large', async () => {
     const here = newProject({ hasLargeFile: true });
     const trips = new RoundTrips(temporaryFolder());
     await trips.run(here, 'true');

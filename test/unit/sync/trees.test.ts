@@ -46,7 +46,7 @@ async function open(isPrivate: boolean): Promise<OpenedTree> {
 
 const origins = (): string[] => readdirSync(join(folder, 'for'));
 
-it('keeps a private tree for its round only if the command has started', async () => {
+it('an executor keeps a private tree for its round only if the command has started', async () => {
   const started = await open(true);
   const unused = await open(true);
   for (const { id } of [started, unused]) await executor.begin(id, '{}', true);
@@ -56,7 +56,7 @@ it('keeps a private tree for its round only if the command has started', async (
   expect([existsSync(started.tree), existsSync(unused.tree)]).toEqual([true, false]);
 });
 
-it('knows that no round has seen a tree that was made anew', async () => {
+it('an executor knows that no round has seen a tree that was made anew', async () => {
   const first = await open(false);
   await executor.close(first.id);
   restart();
@@ -67,7 +67,7 @@ it('knows that no round has seen a tree that was made anew', async () => {
   expect(await executor.isUnscanned((await open(false)).id)).toBe(true);
 });
 
-it('leaves nothing of trees that two callers remove at once, even if a job has put a link in the place of one', async () => {
+it('an executor leaves nothing of trees that two callers remove at once, even if a job has put a link in the place of one', async () => {
   const trees = [await open(false), await open(true), await open(true)];
   for (const { id, tree } of trees) {
     mkdirSync(join(tree, 'a/b'), { recursive: true });
@@ -80,7 +80,7 @@ it('leaves nothing of trees that two callers remove at once, even if a job has p
   expect(origins()).toEqual([]);
 });
 
-it('keeps the files of a tree whose record is damaged, and removes the tree once it holds none', async () => {
+it('an executor keeps the files of a tree whose record is damaged, and removes the tree once it holds none', async () => {
   const { id, tree } = await open(false);
   await executor.close(id);
   writeFileSync(join(tree, 'old'), '');

@@ -25,7 +25,7 @@ async function builtThere() {
 
 describe('a folder that git does not ignore, and that CMake has filled at another place', () => {
   it.runIf(thorough)(
-    'gets the files that are put into it here, with their changes, and keeps the build',
+    'a folder that CMake has filled elsewhere, and git does not ignore, gets the files that are put into it here, with their changes, and keeps the build',
     async () => {
       const { here, there } = await builtThere();
       here('mkdir -p build/data; echo 1 > build/in; echo 2 > build/data/in');
@@ -48,17 +48,20 @@ describe('a folder that git does not ignore, and that CMake has filled at anothe
   it.each([
     ['a build of this machine', cmake('here')],
     ['what is left of one', `${cmake('here')}; rm build/CMakeCache.txt`],
-  ])('gets nothing of %s, and the job learns that', async (_what, line) => {
-    const { here, begin } = await builtThere();
-    here(`${line}; : > build/own.o; touch -d tomorrow build/own.o`);
-    const { tree, filled } = await begin();
-    expect([sh(tree, 'cat build/app; ls build/*.o').stdout, filled.boundHere]).toEqual([
-      'there\n',
-      ['build'],
-    ]);
-  });
+  ])(
+    'a folder that CMake has filled elsewhere, and git does not ignore, gets nothing of %s, and the job learns that',
+    async (_what, line) => {
+      const { here, begin } = await builtThere();
+      here(`${line}; : > build/own.o; touch -d tomorrow build/own.o`);
+      const { tree, filled } = await begin();
+      expect([sh(tree, 'cat build/app; ls build/*.o').stdout, filled.boundHere]).toEqual([
+        'there\n',
+        ['build'],
+      ]);
+    },
+  );
 
-  it('does not get back what --out has fetched from it', async () => {
+  it('a folder that CMake has filled elsewhere, and git does not ignore, does not get back what --out has fetched from it', async () => {
     const { here, there } = await builtThere();
     await there('true', ['build/app']);
     expect(here('cat build/app')).toBe('there\n');

@@ -9,7 +9,7 @@ import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts'
 const temporary = temporaryFolders();
 const RECORD = 'a.dist-info/uv_cache.json';
 
-it('tells nothing of what links lead to: neither times, nor whether a file has a text', async () => {
+it("the reader of uv's records tells nothing of what links lead to: neither times, nor whether a file has a text", async () => {
   const root = temporary();
   const own = temporary();
   const outside = temporary();

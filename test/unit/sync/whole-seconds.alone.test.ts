@@ -30,7 +30,7 @@ vi.mock('node:fs', async (importOriginal) => {
 const temporaryFolder = temporaryFolders();
 
 it.runIf(thorough)(
-  'sees what is rewritten within a second, with the same size, here and there',
+  'a round sees what is rewritten within a second, with the same size, here and there',
   async () => {
     const root = temporaryFolder();
     const mesh = new RoundTrips(temporaryFolder());

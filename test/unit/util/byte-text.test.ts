@@ -4,7 +4,7 @@ import { bytesOfText, isUtf8, textOfBytes } from '../../../src/util/byte-text.ts
 import { anyCharacter } from '../../fixtures/any-text.ts';
 
 describe('byte strings', () => {
-  it('are decoded as the platform decodes UTF-8, damage included', () => {
+  it('byte strings are decoded as the platform decodes UTF-8, damage included', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         const text = Buffer.from(bytes).toString('latin1');
@@ -14,7 +14,7 @@ describe('byte strings', () => {
     );
   });
 
-  it('are encoded as the platform encodes UTF-8', () => {
+  it('byte strings are encoded as the platform encodes UTF-8', () => {
     fc.assert(
       fc.property(fc.string({ unit: anyCharacter, maxLength: 40 }), (text) => {
         const bytes = bytesOfText(text);
@@ -26,7 +26,7 @@ describe('byte strings', () => {
     );
   });
 
-  it('tells what is not UTF-8', () => {
+  it('bytes that are not UTF-8 are recognised', () => {
     expect(isUtf8('\xff')).toBe(false);
     expect(isUtf8('\xed\xa0\x80')).toBe(false);
     expect(isUtf8('\xc0\xaf')).toBe(false);

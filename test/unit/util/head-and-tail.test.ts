@@ -7,7 +7,7 @@ function joined(parts: readonly Uint8Array[]): Uint8Array {
 }
 
 describe('HeadAndTail', () => {
-  test('keeps the first and the last bytes of the whole, and tells how many are missing', () => {
+  test('HeadAndTail keeps the first and the last bytes of the whole, and tells how many are missing', () => {
     fc.assert(
       fc.property(
         fc.nat({ max: 40 }),
@@ -32,7 +32,7 @@ describe('HeadAndTail', () => {
     );
   });
 
-  test('keeps copies, and gives copies', () => {
+  test('HeadAndTail keeps copies, and gives copies', () => {
     const kept = new HeadAndTail(2, 2);
     const buffer = new Uint8Array([1, 2, 3]);
     kept.push(buffer);
@@ -43,7 +43,7 @@ describe('HeadAndTail', () => {
     expect(kept.parts()).toEqual({ head: new Uint8Array([1, 2]), tail: new Uint8Array([4, 5]) });
   });
 
-  test('copies in proportion to what is pushed, however small the pieces', () => {
+  test('HeadAndTail copies in proportion to what is pushed, however small the pieces', () => {
     const kept = new HeadAndTail(1000, 50_000);
     const copyWithin = vi.spyOn(Uint8Array.prototype, 'copyWithin');
     const one = new Uint8Array(1);

@@ -21,11 +21,11 @@ describe('base32', () => {
     ['foob', 'mzxw6yq'],
     ['fooba', 'mzxw6ytb'],
     ['foobar', 'mzxw6ytboi'],
-  ])('of %j is %j', (text, encoded) => {
+  ])('base32 of %j is %j', (text, encoded) => {
     expect(base32(Buffer.from(text))).toBe(encoded);
   });
 
-  test('spells every value in its own way, five bits a character', () => {
+  test('base32 spells every value in its own way, five bits a character', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 70 }), (bytes) => {
         const text = base32(bytes);
@@ -42,7 +42,7 @@ describe('base32', () => {
 });
 
 describe('a job id', () => {
-  test('is the ULID of its time and randomness', () => {
+  test('a job id is the ULID of its time and randomness', () => {
     // The example of the ULID specification: 01ARZ3NDEK is 2016-07-30T23:54:10.259Z.
     const id = makeJobId(1_469_922_850_259, new Uint8Array(16).fill(31));
     expect(id).toBe('01ARZ3NDEKZZZZZZZZZZZZZZZZ');
@@ -50,7 +50,7 @@ describe('a job id', () => {
     expect(makeJobId(2 ** 48 - 1, new Uint8Array(16))).toBe('7ZZZZZZZZZ0000000000000000');
   });
 
-  test('sorts by time and is always of its form', () => {
+  test('a job id sorts by time and is always of its form', () => {
     const times = fc.tuple(
       fc.nat({ max: 2 ** 47 }),
       fc.nat({ max: 2 ** 47 }),

@@ -5,7 +5,7 @@ import { fillScript } from '../../../src/util/shell-text.ts';
 
 const env = { DYLD_LIBRARY_PATH: "/it's/lib" };
 
-it("gives a program the loader's variables, although the shell of a Mac starts without them", () => {
+it("a program gets the loader's variables, although the shell of a Mac starts without them", () => {
   const argv = ['printenv', 'DYLD_LIBRARY_PATH'];
   const [shell = '', ...words] = wrapInShell(
     { kind: 'argv', argv },
@@ -14,7 +14,7 @@ it("gives a program the loader's variables, although the shell of a Mac starts w
   expect(execFileSync(shell, words, { encoding: 'utf8' })).toBe("/it's/lib\n");
 });
 
-it('has a line set them itself, since its bash loses them once more', () => {
+it("a shell line sets the loader's variables itself, since its bash loses them once more", () => {
   const line = wrapInShell(
     { kind: 'line', line: 'printenv DYLD_LIBRARY_PATH' },
     { carried: droppedByShell(env) },
@@ -22,7 +22,7 @@ it('has a line set them itself, since its bash loses them once more', () => {
   expect(execFileSync('sh', ['-c', line ?? ''], { encoding: 'utf8' })).toBe("/it's/lib\n");
 });
 
-it('fills a script once, and drops only its lines of comment', () => {
+it('fillScript fills a script once, and drops only its lines of comment', () => {
   expect(fillScript('#!/bin/sh\n  # why\necho @a@ ${#b}\n', { a: '@b@\n# kept', b: 1 })).toBe(
     '#!/bin/sh\necho @b@\n# kept ${#b}',
   );

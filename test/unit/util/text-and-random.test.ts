@@ -19,15 +19,15 @@ describe('escapeControls', () => {
     ['line separators', 'a\u2028b\nc\rd', 'a\\u2028b\\u000ac\\u000dd'],
     ['controls at both ends', '\0a\0', '\\u0000a\\u0000'],
     ['nothing', '', ''],
-  ])('shows %s', (_what, text, escaped) => {
+  ])('escapeControls shows %s', (_what, text, escaped) => {
     expect(escapeControls(text)).toBe(escaped);
   });
 
-  test('leaves what is to be kept', () => {
+  test('escapeControls leaves what is to be kept', () => {
     expect(escapeControls('a\n\tb\r', '\n\t')).toBe('a\n\tb\\u000d');
   });
 
-  test('leaves no control in any text, and shows a text without them as it is', () => {
+  test('escapeControls leaves no control in any text, and shows a text without them as it is', () => {
     fc.assert(
       fc.property(fc.string({ unit: anyCharacter }), (text) => {
         const shown = escapeControls(text);
@@ -42,7 +42,7 @@ describe('escapeControls', () => {
 });
 
 describe('seededRandom', () => {
-  test('gives the same numbers of the same seed, in [0, 1), and others of another', () => {
+  test('seededRandom gives the same numbers of the same seed, in [0, 1), and others of another', () => {
     const take = (seed: number): number[] => {
       const random = seededRandom(seed);
       return Array.from({ length: 100 }, () => random.next());
@@ -53,7 +53,7 @@ describe('seededRandom', () => {
     expect(take(1)[0]).toBe(0.6270739405881613);
   });
 
-  test('spreads evenly enough to choose by', () => {
+  test('seededRandom spreads evenly enough to choose by', () => {
     const random = seededRandom(3);
     const counts = [0, 0, 0, 0];
     for (let i = 0; i < 4000; i++) {

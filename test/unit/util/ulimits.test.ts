@@ -40,7 +40,7 @@ test.each<[string, Limits, Limits | null, Limits | null, object]>([
     { s: limit(64 * MIB) },
     { s: { soft: 64 * MIB } },
   ],
-])('the limits that go along if %s', (_, own, parent, session, carried) => {
+])('the right limits go along if %s', (_, own, parent, session, carried) => {
   expect(limitsToCarry(own, parent, session)).toEqual(carried);
 });
 

@@ -27,7 +27,7 @@ describe('a duration', () => {
     [' 10m ', 600_000],
     ['0.2ms', 1],
     ['2147483647ms', DURATION_MS_MAX],
-  ])('%j is %i ms', (text, ms) => {
+  ])('the duration %j is %i ms', (text, ms) => {
     expect(parseDuration(text)).toEqual({ ok: true, value: ms });
   });
 
@@ -51,14 +51,14 @@ describe('a duration', () => {
     '2147483648ms',
     '30d',
     '9'.repeat(400),
-  ])('%j is none', (text) => {
+  ])('%j is no duration', (text) => {
     expect(parseDuration(text)).toMatchObject({
       ok: false,
       error: expect.stringContaining('1h30m'),
     });
   });
 
-  test('that is none for its length alone is told so', () => {
+  test('a duration that is only too long is refused as such', () => {
     expect(parseDuration('30d')).toMatchObject({
       error: expect.stringContaining('too long: give 24d at most'),
     });
@@ -77,11 +77,11 @@ describe('a duration', () => {
     [245_000, '4 min 5 s'],
     [3_599_700, '1 h'],
     [9_000_000, '2 h 30 min'],
-  ])('of %d ms is shown as %s', (ms, text) => {
+  ])('a duration of %d ms is shown as %s', (ms, text) => {
     expect(formatDuration(ms)).toBe(text);
   });
 
-  test('as it is shown never has more of a unit than the next one holds', () => {
+  test('a duration as it is shown never has more of a unit than the next one holds', () => {
     fc.assert(
       fc.property(fc.double({ min: 0, max: 1e9, noNaN: true }), (ms) => {
         expect(formatDuration(ms)).not.toMatch(/\b(1\d{3} ms|60(\.\d)? s|60 min)/);
@@ -102,12 +102,12 @@ describe('a size', () => {
     ['3k', 3 * KIB],
     ['1T', 1024 * GIB],
     ['7b', 7],
-  ])('%j is %i bytes', (text, bytes) => {
+  ])('the size %j is %i bytes', (text, bytes) => {
     expect(parseSize(text)).toEqual({ ok: true, value: bytes });
   });
 
   test.each(['', '0', '0.5', '-1', '5X', 'G', '1G2M', '1e3', '99999999T', 'lots'])(
-    '%j is none',
+    '%j is no size',
     (text) => {
       expect(parseSize(text)).toMatchObject({ ok: false, error: expect.stringContaining('512M') });
     },
@@ -121,7 +121,7 @@ describe('a size', () => {
     [MIB - 1, '1.0 MiB'],
     [GIB - 1, '1.0 GiB'],
     [1536 * GIB, '1536.0 GiB'],
-  ])('of %d bytes is shown as %s', (bytes, text) => {
+  ])('a size of %d bytes is shown as %s', (bytes, text) => {
     expect(formatSize(bytes)).toBe(text);
   });
 });

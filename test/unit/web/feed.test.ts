@@ -55,7 +55,7 @@ function watching(jobs: Record<string, JobRecord[]>) {
   return { poll, away, hanging, failing, restart: () => void (feed = newFeed()) };
 }
 
-it('gathers 5,000 jobs of 50 nodes, then tells only what changes, and waits for no node', async () => {
+it('the page gathers 5,000 jobs of 50 nodes, then tells only what changes, and waits for no node', async () => {
   const names = Array.from({ length: 50 }, (_, at) => `n${at}`);
   const jobs = Object.fromEntries(names.map((name) => [name, [] as JobRecord[]]));
   for (let at = 0; at < 5000; at++) {
@@ -70,7 +70,7 @@ it('gathers 5,000 jobs of 50 nodes, then tells only what changes, and waits for 
   expect([(await poll()).changed, (await poll()).changed]).toEqual([1, 0]);
 });
 
-it('believes the origin of a job, its executor while that is away, and forgets the job of one that has left', async () => {
+it('the page believes the origin of a job, its executor while that is away, and forgets the job of one that has left', async () => {
   const jobs: Record<string, JobRecord[]> = {
     a: [jobOf(1, 'a'), jobOf(2, 'a')],
     b: [jobOf(1, 'a', ended(NOW_MS))],
@@ -84,7 +84,7 @@ it('believes the origin of a job, its executor while that is away, and forgets t
   expect(await results()).toEqual(['ok']);
 });
 
-it("lets no member take over another's job by telling its id", async () => {
+it("the page lets no member take over another's job by telling its id", async () => {
   const jobs: Record<string, JobRecord[]> = {
     c: [jobOf(1, 'c')],
     a: [jobOf(1, 'a')],
@@ -97,7 +97,7 @@ it("lets no member take over another's job by telling its id", async () => {
   expect([changed, rows.map(({ origin }) => origin)]).toEqual([0, ['b', 'a']]);
 });
 
-it('tells all anew to a page that is left from an earlier server', async () => {
+it('the page tells all anew to a page that is left from an earlier server', async () => {
   const jobs = { a: [jobOf(1, 'a'), jobOf(2, 'a')] };
   const { poll, restart } = watching(jobs);
   await poll();
@@ -106,7 +106,7 @@ it('tells all anew to a page that is left from an earlier server', async () => {
   expect((await poll()).rows.map(({ id }) => Number(id))).toEqual([3]);
 });
 
-it('says once why several nodes tell no jobs', async () => {
+it('the page says once why several nodes tell no jobs', async () => {
   const { poll, failing } = watching({ a: [], b: [] });
   failing.add('a').add('b');
   expect((await poll()).notices).toEqual([
@@ -114,7 +114,7 @@ it('says once why several nodes tell no jobs', async () => {
   ]);
 });
 
-it('gives no job a negative time', () => {
+it('the page gives no job a negative time', () => {
   const { startMs, endMs } = rowOf(
     jobOf(1, 'a', { ...ended(0), executed_on_id: 'b' as NodeId }),
     NOW_MS,
@@ -125,7 +125,7 @@ it('gives no job a negative time', () => {
 const rowAt = (at: number, endMs: number, durationMs: number, more = {}) =>
   rowOf(jobOf(at, 'a', { submitted_ms: 0, ...ended(endMs, durationMs), ...more }), NOW_MS);
 
-it('joins short jobs to one bar, gives long ones tracks of their own, and parts them when zoomed', () => {
+it('the page joins short jobs to one bar, gives long ones tracks of their own, and parts them when zoomed', () => {
   const short = Array.from({ length: 300 }, (_, at) => rowAt(at, 100_000 + at * 100, 100));
   const rows = [...short, rowAt(300, 500_000, 300_000), rowAt(301, 600_000, 300_000)];
   const bars = barsOf(rows, { fromMs: 0, toMs: 1_000_000, widthPx: 1000, nowMs: NOW_MS });
@@ -147,7 +147,7 @@ it('joins short jobs to one bar, gives long ones tracks of their own, and parts 
   ).toHaveLength(19);
 });
 
-it('adds up only what has run on other machines than its own', () => {
+it('the page adds up only what has run on other machines than its own', () => {
   const there = { executed_on_id: 'b', project: '/p' };
   const here = { executed_on_id: 'a', project: '/p' };
   const rows = [
@@ -159,7 +159,7 @@ it('adds up only what has run on other machines than its own', () => {
   expect(offloadedTimesOf(rows)).toMatchObject([{ project: '/p', jobs: 2, ms: 3000 }]);
 });
 
-it('shows a group while it runs, and then only its items', async () => {
+it('the page shows a group while it runs, and then only its items', async () => {
   const group = jobOf(9, 'a', { state: 'running' });
   const jobs = { a: [{ ...group, group: group.job }], b: [group] };
   const { poll } = watching(jobs);

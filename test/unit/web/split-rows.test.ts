@@ -22,7 +22,7 @@ const ROWS: Row[] = [
   { ...PLAIN, id: 'first', split, result: 'failed', text: 'exit 1' },
 ];
 
-it('shows a split run as one row, which opens into its parts', () => {
+it('the page shows a split run as one row, which opens into its parts', () => {
   const whole = {
     command: 'npm test',
     nodeName: 'desk, tower',

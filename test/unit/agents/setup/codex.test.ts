@@ -33,7 +33,7 @@ it.each<[string, object, string, unknown]>([
     `trusted_hash = "${PLAIN_HASH}"\nenabled = false`,
     expect.stringContaining('switched off'),
   ],
-])('says what is left to do about a hook that %s', (_, group, state, todo) => {
+])('`setup` says what is left to do about a hook that %s', (_, group, state, todo) => {
   const home = folder();
   writeTree(home, {
     'hooks.json': JSON.stringify({ hooks: { PreToolUse: [group] } }),

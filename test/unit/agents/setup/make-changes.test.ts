@@ -5,7 +5,7 @@ const fail = (why: string) => (): never => {
   throw new Error(why);
 };
 
-it('undoes all changes it can if one fails, and names those that stay', () => {
+it('`setup` undoes all changes it can if one fails, and names those that stay', () => {
   const undone: string[] = [];
   const change = (path: string, undo: () => void = () => undone.push(path)) => ({
     path,

@@ -61,21 +61,25 @@ describe.each<[string, Entry, [string, string][]]>([
   ['a hook', HOOK, JSON_TEXTS],
   ['a server', SERVER, TOML_TEXTS],
 ])('%s', (_, entry, texts) => {
-  it.each(texts)('comes and goes in a file with %s, to the byte', (_what, before) => {
-    const file = fileWith(before);
-    change(file, entry);
-    const after = read(file);
-    expect(after).not.toBe(before);
-    for (const part of ['\r\n', '\uFEFF']) expect(after.includes(part)).toBe(before.includes(part));
-    expect(fileChange(file, entry, false)).toBeNull();
-    change(file, entry, true);
-    expect(read(file)).toBe(before);
-    expect(fileChange(file, entry, true)).toBeNull();
-  });
+  it.each(texts)(
+    'the entry of meshwork comes and goes in a file with %s, to the byte',
+    (_what, before) => {
+      const file = fileWith(before);
+      change(file, entry);
+      const after = read(file);
+      expect(after).not.toBe(before);
+      for (const part of ['\r\n', '\uFEFF'])
+        expect(after.includes(part)).toBe(before.includes(part));
+      expect(fileChange(file, entry, false)).toBeNull();
+      change(file, entry, true);
+      expect(read(file)).toBe(before);
+      expect(fileChange(file, entry, true)).toBeNull();
+    },
+  );
 });
 
 describe('what the user changed since stays', () => {
-  it('in JSON', () => {
+  it('what the user changed after `setup` stays in JSON', () => {
     const file = fileWith('{\n  // Mine.\n  "hooks": {}\n}\n');
     change(file, HOOK);
     writeFileSync(file, read(file).replace('{\n', '{\n  "later": [1, 2], // new\n'));
@@ -83,7 +87,7 @@ describe('what the user changed since stays', () => {
     expect(read(file)).toBe('{\n  "later": [1, 2] // new\n  // Mine.\n}\n');
   });
 
-  it('in TOML, with all that belongs to the server taken out', () => {
+  it('what the user changed after `setup` stays in TOML, with all that belongs to the server taken out', () => {
     const file = fileWith('model = "x"\n');
     change(file, SERVER);
     const more =
@@ -93,7 +97,7 @@ describe('what the user changed since stays', () => {
     expect(read(file)).toBe('a = 1\nmodel = "x"\n\n# Theirs.\n[tui]\nx = 1\n');
   });
 
-  it('and so does a server that the user wrote', () => {
+  it('a server that the user wrote stays when ours is removed', () => {
     const own = '[mcp_servers.meshwork]\ncommand = "meshwork"\nargs = ["mcp"]\n';
     expect([textOf(SERVER.add(own)), textOf(SERVER.remove(own))]).toEqual([own, own]);
   });
@@ -131,7 +135,7 @@ it.each([
     'mcp_servers = { other = { command = "x" } }\n',
     /^refused: has `mcp_servers` in one line/,
   ],
-] as const)('a file that can not take it is refused: %#', (entry, text, message) => {
+] as const)('a file that cannot take the entry is refused: %#', (entry, text, message) => {
   expect(textOf(entry.add(text))).toMatch(message);
   const file = fileWith(text);
   expect(() => fileChange(file, entry, false)).toThrow(/Nothing was changed: correct the file/);
@@ -178,7 +182,7 @@ it.each([false, true])(
   },
 );
 
-it('shows what it changes as a diff', () => {
+it('`setup` shows what it changes as a diff', () => {
   expect(fileChange(fileWith('model = "x"\n'), SERVER, false)?.diff).toEqual([
     '@@ -1,1 +1,6 @@',
     ' model = "x"',
@@ -190,14 +194,14 @@ it('shows what it changes as a diff', () => {
   ]);
 });
 
-it('names a file that Codex ignores for its byte order mark', () => {
+it('`setup` names a file that Codex ignores for its byte order mark', () => {
   expect(whyIgnored('hooks.json', '\uFEFF{}', 'Codex')).toMatch(
     /ignores all of hooks\.json, since it begins with a byte/,
   );
   expect(whyIgnored('hooks.json', '{}', 'Codex')).toBeNull();
 });
 
-it('finds the hooks that see a Bash call', () => {
+it('`setup` finds the hooks that see a Bash call', () => {
   const groups = [
     { matcher: 'Edit', hooks: [{ command: 'a' }] },
     { matcher: 'Bash|Edit', hooks: [{ command: 'b' }] },

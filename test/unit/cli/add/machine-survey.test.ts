@@ -19,7 +19,7 @@ const look = (home: string, shell = '/bin/sh'): string =>
   }).stdout.toString();
 
 describe('the look at a machine', () => {
-  it('finds its system, Node.js, room, and that no node is there', () => {
+  it('the survey of a machine finds its system, Node.js, room, and that no node is there', () => {
     const home = realpathSync(folder());
     expect(readSurvey(look(home), 'box')).toMatchObject({
       platform: process.platform,
@@ -36,7 +36,7 @@ describe('the look at a machine', () => {
   });
 
   it.each(['meshwork', 'meshwork.old'])(
-    'refuses to replace a ~/.local/lib/%s that has more than a package',
+    'the survey of a machine refuses to replace a ~/.local/lib/%s that has more than a package',
     (name) => {
       const home = folder();
       writeTree(join(home, '.local/lib', name), { ...PACKAGE, '.git/HEAD': '' });
@@ -46,7 +46,7 @@ describe('the look at a machine', () => {
     },
   );
 
-  it('tells packages apart that differ in any file, also in one that is missing', () => {
+  it('the survey of a machine tells packages apart that differ in any file, also in one that is missing', () => {
     const whole = {
       ...PACKAGE,
       'package.json': '{"name":"meshwork","version":"0.3.1","files":["dist","docs"]}',
@@ -66,7 +66,7 @@ describe('the look at a machine', () => {
     expect(new Set(hashes).size).toBe(hashes.length);
   });
 
-  it('hears a profile that prints, and finds the mesh of a node and where it lives', () => {
+  it('the survey of a machine hears a profile that prints, and finds the mesh of a node and where it lives', () => {
     const home = folder();
     mkdirSync(join(home, "a node's"));
     const old = 1;
@@ -116,7 +116,7 @@ describe('a machine that can be no node', () => {
     [{ free: '1024' }, /has 1 MiB free in \/home\/ada/],
     [{ system: 'FreeBSD' }, /runs freebsd/],
     [{ home: '' }, /gave no answer/],
-  ])('%j', (other, says) => {
+  ])('a machine that can be no node is refused: %j', (other, says) => {
     const output = Object.entries({ ...SAID, ...other }).map(
       ([name, value]) => `meshwork:${name}=${value}\n`,
     );

@@ -7,7 +7,7 @@ import { filesBelow, temporaryFolders, writeTree } from '../../../fixtures/tempo
 
 const folder = temporaryFolders();
 
-it('takes the files of the package, and no others', () => {
+it('the package that `add` sends takes the files of the package, and no others', () => {
   const from = folder();
   writeTree(from, {
     'package.json': JSON.stringify({ files: ['dist', 'config/example.toml'] }),
@@ -21,7 +21,7 @@ it('takes the files of the package, and no others', () => {
   expect(filesBelow(to)).toEqual(['config/example.toml', 'dist/cli.js', 'package.json']);
 });
 
-it('brings terminals for Macs and Linux of both architectures, and the library that finds GPUs', () => {
+it('the package that `add` sends brings terminals for Macs and Linux of both architectures, and the library that finds GPUs', () => {
   const to = folder();
   copyPackage('.', to);
   for (const platform of ['darwin-arm64', 'darwin-x64', 'linux-arm64', 'linux-x64']) {

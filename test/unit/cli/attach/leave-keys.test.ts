@@ -11,7 +11,7 @@ it.each([
   [['P', 'P', 'Q'], 'P!'],
   [['P', '.'], 'P'],
   [['P', '.', 'Q'], 'P!'],
-])('%j gives %s', (pieces, expected) => {
+])('in `attach`, typing %j gives %s', (pieces, expected) => {
   vi.useFakeTimers();
   let got = '';
   const pass = (keys: Uint8Array): void => void (got += Buffer.from(keys).toString());

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { manualPage } from '../../../../src/cli/help/completion.ts';
 import { CliCommand, type Invocation } from '../../../../src/cli/command-context.ts';
 
-it('shows the texts of --help, and none of them can give roff an order', () => {
+it('the manual page shows the texts of --help, and none of them can give roff an order', () => {
   const program = new CliCommand('meshwork', {} as Invocation)
     .description('run it')
     .option('--home <dir>', '.meshwork or a\\b');

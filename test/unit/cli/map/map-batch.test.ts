@@ -85,7 +85,7 @@ describe('the last line of progress', () => {
     ['now,fail=1', null],
     ['never', 'SIGINT'],
   ] as const)(
-    'counts what failed, not what ended with the batch (--halt %s, signal %s)',
+    'the last line of progress counts what failed, not what ended with the batch (--halt %s, signal %s)',
     async (halt, signal) => {
       const batch = batchOf(numbers(4), {
         halt: haltAt(halt),
@@ -102,7 +102,7 @@ describe('the last line of progress', () => {
     },
   );
 
-  test('counts what somebody else cancelled as failed', async () => {
+  test('the last line of progress counts what somebody else cancelled as failed', async () => {
     const batch = batchOf(numbers(2), { bar: new ProgressBar(process.stderr) });
     api.onSubmit = (job) =>
       job.end(argOf(job) === '1' ? {} : { reason: 'cancelled', return_code: 130 });
@@ -112,7 +112,7 @@ describe('the last line of progress', () => {
 });
 
 describe('the order of a batch', () => {
-  test('prints in the order of the arguments, whatever ends first, with at most -j under way', async () => {
+  test('`map` prints in the order of the arguments, whatever ends first, with at most -j under way', async () => {
     const batch = batchOf(numbers(9), { width: 3 });
     const done = batch.run();
     // The last of those under way always ends first.
@@ -176,7 +176,7 @@ describe('memory', () => {
   const MANY = sized(10_000, 2000);
 
   test.runIf(thorough)(
-    `${MANY} arguments with 20 KB each: little of it is held, and nothing lost or left`,
+    `of ${MANY} arguments with 20 KB each, little is held in memory, and nothing is lost or left`,
     async () => {
       let produced = 0;
       let ahead = 0;
@@ -276,7 +276,7 @@ describe('memory', () => {
 });
 
 describe('--halt', () => {
-  test('now: ends what runs, starts no more, and tells so', async () => {
+  test('--halt now ends what runs, starts no more, and says so', async () => {
     api.onSubmit = (job) => {
       job.run();
       if (argOf(job) === '2') job.end({ return_code: 1 });
@@ -286,7 +286,7 @@ describe('--halt', () => {
     expect(api.jobs.filter(({ cancelled }) => cancelled).map(argOf)).toEqual(['1', '3', '4']);
   });
 
-  test('soon: what runs finishes', async () => {
+  test('--halt soon lets what runs finish', async () => {
     const done = batchOf(numbers(50), { halt: haltAt('soon,fail=2') }).run();
     await until('all are under way', () => api.jobs.length === 4);
     for (const job of api.jobs) job.run();
@@ -299,7 +299,7 @@ describe('--halt', () => {
     expect(api.jobs.length).toBeLessThan(10);
   });
 
-  test('soon: what still waits for a slot does not begin, and counts as not started', async () => {
+  test('--halt soon begins nothing that still waits for a slot, and counts that as not started', async () => {
     const log = new Joblog(join(folder, 'log'), false);
     api.onSubmit = (job) => {
       if (argOf(job) === '3' || argOf(job) === '4') return;
@@ -315,7 +315,7 @@ describe('--halt', () => {
     expect(readFileSync(join(folder, 'log'), 'utf8').trimEnd().split('\n')).toHaveLength(3);
   });
 
-  test('a percentage needs some jobs to go by', async () => {
+  test('--halt with a percentage needs some jobs to go by', async () => {
     api.onSubmit = (job) => job.end({ return_code: Number(argOf(job)) % 2 });
     expect(await batchOf(numbers(100), { width: 1, halt: haltAt('soon,fail=50%') }).run()).toBe(2);
     expect(api.jobs).toHaveLength(3);
@@ -325,7 +325,7 @@ describe('--halt', () => {
 describe('--joblog and --resume-failed', () => {
   const path = () => join(folder, 'log');
 
-  test('writes a line a job as GNU parallel does; resuming runs exactly the failures and what never ran', async () => {
+  test('--joblog writes a line a job as GNU parallel does; resuming runs exactly the failures and what never ran', async () => {
     const first = new Joblog(path(), false);
     api.onSubmit = (job) =>
       job.end({ return_code: argOf(job) === '2' ? 3 : 0, duration_ms: 1234, stdout_bytes: 7 });
@@ -413,7 +413,7 @@ describe('a second copy of a straggler', () => {
     return done;
   }
 
-  test('is asked for elsewhere; the first result counts once, the other copy is ended', async () => {
+  test('a second copy of a straggler is asked for elsewhere; the first result counts once, the other copy is ended', async () => {
     const done = stragglerBatch();
     await vi.waitFor(() => expect(api.jobs).toHaveLength(5), { timeout: 60_000 });
     const [slow, copy] = api.jobs.slice(3) as [FakeJob, FakeJob];
@@ -427,7 +427,7 @@ describe('a second copy of a straggler', () => {
     expect(api.jobs).toHaveLength(5);
   });
 
-  test('that cannot run leaves the first one to end', async () => {
+  test('a second copy of a straggler that cannot run leaves the first one to end', async () => {
     const done = stragglerBatch();
     await vi.waitFor(() => expect(api.jobs).toHaveLength(5), { timeout: 60_000 });
     const [slow, copy] = api.jobs.slice(3) as [FakeJob, FakeJob];
@@ -443,7 +443,7 @@ describe('a second copy of a straggler', () => {
 
 describe('a daemon that goes', () => {
   test.each(['lost', 'refused'] as const)(
-    'starts nothing more; what was under way counts as failed (%s)',
+    '`map` starts nothing more once its daemon is gone, and counts what was under way as failed (%s)',
     async (code) => {
       const batch = batchOf(numbers(20));
       const done = batch.run();

@@ -65,7 +65,7 @@ test('an argument that is too long is not repeated in its refusal', async () => 
   expect(text).toContain('give `-0`');
 });
 
-test('that there were no arguments is said, since a script may have expected some', async () => {
+test('`map` says that there were no arguments, since a script may have expected some', async () => {
   expect(await said('never', (job) => job.end(), [])).toBe(
     'meshwork: there were no arguments: nothing was run\n',
   );

@@ -16,7 +16,7 @@ describe('the joblog', () => {
   const run = runObject({ executed_on: 'desk', stdout_bytes: 5 });
   const entry = { seq: 7, startMs: 1_388_569_200_123, runtimeMs: 1, run };
 
-  test('has a line as GNU parallel has it', () => {
+  test('the joblog has a line as GNU parallel has it', () => {
     const line = joblogLine({ ...entry, command: 'echo a\techo b\necho c' });
     expect(line).toBe('7\tdesk\t1388569200.123\t     0.001\t0\t5\t0\t0\techo a\techo b\0echo c');
     const text = `Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\n${line}\n7\tcut`;
@@ -34,7 +34,7 @@ describe('the joblog', () => {
     [runObject({ reason: 'timeout' }), { exitCode: 124, signal: 0 }],
     [runObject({ reason: 'cancelled' }), { exitCode: 0, signal: 15 }],
     [refusalReport(new MeshError('no_capable_node', 'x'), '/'), { exitCode: 125, signal: 0 }],
-  ])('end %#', (result, end) => {
+  ])('the joblog notes how a job ended: %#', (result, end) => {
     expect(joblogEnd(result)).toEqual(end);
   });
 
@@ -42,7 +42,7 @@ describe('the joblog', () => {
     'Seq Host\n',
     'x',
     'Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\nnot a line\n',
-  ])('refuses %j and says that nothing was run', (text) => {
+  ])('the joblog refuses %j and says that nothing was run', (text) => {
     expect(() => parseJoblog(text, 'x')).toThrow(/nothing was run/);
   });
 });
@@ -57,7 +57,7 @@ describe('arguments', () => {
     return lines;
   };
 
-  test('are lines, whatever the pieces', async () => {
+  test('arguments are lines, whatever the pieces', async () => {
     const umlaut = Buffer.from('ü');
     expect(
       await linesIn('a\nb', 'c\r\n\n', umlaut.subarray(0, 1), umlaut.subarray(1), '\nlast'),
@@ -65,7 +65,7 @@ describe('arguments', () => {
     expect(await linesIn('')).toEqual([]);
   });
 
-  test('that end with CR alone are read in bounded memory, too', async () => {
+  test('arguments that end with CR alone are read in bounded memory, too', async () => {
     const lines = await linesIn(
       ...Array.from({ length: 5 }, () => `${'x'.repeat(99)}\r`.repeat(600)),
       'last\n',
@@ -73,7 +73,7 @@ describe('arguments', () => {
     expect([lines.length, new Set(lines)]).toEqual([3001, new Set(['x'.repeat(99), 'last'])]);
   });
 
-  test('of any length cost bounded memory', async () => {
+  test('arguments of any length cost bounded memory', async () => {
     const [long = '', next] = await linesIn(
       ...Array.from({ length: 64 }, () => 'x'.repeat(64 * KIB)),
       '\nnext\n',
@@ -84,7 +84,7 @@ describe('arguments', () => {
     expect((await linesIn('€'.repeat(44 * KIB)))[0]?.length).toBe(ARGUMENT_BYTES_MAX + 1);
   });
 
-  test('as one line', () => {
+  test('the words of a command are shown as one line', () => {
     expect(commandText(['echo a; b'])).toBe('echo a; b');
     expect(commandText(['echo', "it's", 'b'])).toBe(`echo 'it'\\''s' b`);
   });
@@ -109,7 +109,7 @@ describe('the spool', () => {
     return Buffer.concat(parts);
   };
 
-  test('gives back what it was given, from memory and from its file, and uses both again', async () => {
+  test('the spool gives back what it was given, from memory and from its file, and uses both again', async () => {
     const spool = new Spool({ memoryBytesMax: 128 * KIB, fileBytesMax: 512 * KIB });
     for (let round = 0; round < 20; round++) {
       const held = new SpooledOutput(spool);
@@ -122,7 +122,7 @@ describe('the spool', () => {
     spool.close();
   });
 
-  test('holds pushes back while it is full, and keeps their order', async () => {
+  test('the spool holds pushes back while it is full, and keeps their order', async () => {
     const spool = new Spool({ memoryBytesMax: 0, fileBytesMax: 64 * KIB });
     const first = new SpooledOutput(spool);
     const second = new SpooledOutput(spool);

@@ -38,7 +38,7 @@ describe("map's arguments", () => {
     [['echo {#} {%}'], 'a', ['echo 7 3']],
     [['echo ${#} ${v%{.}} ${v:-${w}{#}} ${v}{#}'], 'a', ['echo ${#} ${v%{.}} ${v:-${w}{#}} ${v}7']],
     [['sh', '-c', 'echo ${#}'], 'a', ['sh', '-c', 'echo ${#}', 'a']],
-  ])('%j with %j is %j', (command, arg, words) => {
+  ])('the template %j with %j is %j', (command, arg, words) => {
     const template = new CommandTemplate(command);
     expect([template.faultOf(itemOf(arg)), template.wordsFor(itemOf(arg))]).toEqual([null, words]);
   });
@@ -50,7 +50,7 @@ describe("map's arguments", () => {
     ],
     [['grep -E "a{1}" {//} {/.} ${1} {1..3} {1,2}'], []],
     [['python3', '-c', 'print("a {0} b".format(1))', '{2}'], ['{2}']],
-  ])('%j has a notice for %j', (command, unserved) => {
+  ])('the template %j has a notice for %j', (command, unserved) => {
     expect(new CommandTemplate(command).unsupported).toEqual(unserved);
   });
 
@@ -67,7 +67,7 @@ describe("map's arguments", () => {
     '[[ -v {} ]]',
     'echo >&{}',
     'cat <<EOF\n$(({}))\nEOF',
-  ])('%j takes whole numbers only', (line) => {
+  ])('the template %j takes whole numbers only', (line) => {
     const template = new CommandTemplate([line]);
     expect(template.faultOf(itemOf('2'))).toBeNull();
     expect(template.faultOf(itemOf('a[$(touch pwned)]'))).toContain('no whole number');
@@ -81,7 +81,7 @@ describe("map's arguments", () => {
     'cat <<{}\nx',
     'cat <<EOF\nx\nEOF',
     'echo `: \\{}`',
-  ])('%j is refused whatever the argument', (line) =>
+  ])('the template %j is refused whatever the argument', (line) =>
     expect(() => new CommandTemplate([line])).toThrow(/nothing was run/),
   );
 
@@ -105,7 +105,7 @@ describe("map's arguments", () => {
       ['bash', ...place],
     ]),
     ...PLACES_OF_BASH.map((place) => ['bash', ...place]),
-  ])('reach the program byte for byte through %s in %j', (shell, line, shown) => {
+  ])("map's arguments reach the program byte for byte through %s in %j", (shell, line, shown) => {
     const template = new CommandTemplate([line]);
     const mayRefuse = quotedDocuments.some(([text]) => text === line);
     const taken = [...args, 'EO'].filter(

@@ -14,7 +14,7 @@ const CHECKS: readonly Check[] = [
   { name: 'link', node: 'lap\u001btop', ok: true, found: 'is linked', remedy: null },
 ];
 
-test('shows a line for each check below its node, and what mends a fault', () => {
+test('`doctor` shows a line for each check below its node, and what mends a fault', () => {
   expect(doctorView(CHECKS, null, (_colour, text) => text)).toBe(
     [
       'desk',
@@ -30,7 +30,7 @@ test('shows a line for each check below its node, and what mends a fault', () =>
   );
 });
 
-test('tells advice from faults', () => {
+test('`doctor` tells advice from faults', () => {
   const admins = {
     name: 'admins',
     node: 'desk',
@@ -43,7 +43,7 @@ test('tells advice from faults', () => {
   );
 });
 
-test('breaks long texts between words, but no command', () => {
+test('`doctor` breaks long texts between words, but no command', () => {
   const lines = doctorView(CHECKS, 26, (_colour, text) => text).split('\n');
   expect(lines.slice(2, 5)).toEqual([
     '! disk  is nearly full: 1',

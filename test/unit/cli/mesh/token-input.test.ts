@@ -23,29 +23,29 @@ const kept = (open: Readable, text: string, isTTY = false) => {
 const unending = (): Readable => new Readable({ read: () => undefined });
 
 describe('the token of join', () => {
-  it('is the word of the command line, and stdin is left alone', async () => {
+  it('the token of join is the word of the command line, and stdin is left alone', async () => {
     const untouched = (): never => {
       throw new Error('stdin was read');
     };
     expect(await tokenOf('mw1abc', untouched)).toBe('mw1abc');
   });
 
-  it.each([undefined, '-'])('is what stdin begins with for %s', async (word) => {
+  it.each([undefined, '-'])('the token of join is what stdin begins with for %s', async (word) => {
     expect(await tokenOf(word, () => Readable.from([`${TOKEN}\n`]))).toBe(TOKEN);
   });
 
-  it('may come in pieces, behind empty lines, with the line end of Windows, or without one', async () => {
+  it('the token of join may come in pieces, behind empty lines, with the line end of Windows, or without one', async () => {
     expect(await given('\n \n', HEAD, `${REST}\r`, '\nmore')).toBe(TOKEN);
     expect(await given(`${TOKEN}\nmore\n`)).toBe(TOKEN);
     expect(await given(TOKEN)).toBe(TOKEN);
   });
 
-  it('may hold line breaks and spaces, as a terminal that wraps lines gives them', async () => {
+  it('the token of join may hold line breaks and spaces, as a terminal that wraps lines gives them', async () => {
     expect(await given(`  ${HEAD}\n  ${REST}\n`)).toBe(TOKEN);
     expect(await given(`${HEAD}\r\n`, `${REST.slice(0, 9)} ${REST.slice(9)}\n`)).toBe(TOKEN);
   });
 
-  it('does not wait for the end of stdin', async () => {
+  it('the token of join does not wait for the end of stdin', async () => {
     expect(await tokenOf('-', () => kept(unending(), `${TOKEN}\n`))).toBe(TOKEN);
     expect(await tokenOf('-', () => kept(unending(), 'hello\n'))).toBe('hello');
     expect(await tokenOf('-', () => kept(unending(), 'mw2abc\n'))).toBe('mw2abc');
@@ -53,7 +53,7 @@ describe('the token of join', () => {
     expect(await tokenOf('-', () => kept(unending(), `${HEAD}\n\n`, true))).toBe(HEAD);
   });
 
-  it('that is missing, empty or endless is refused', async () => {
+  it('the token of join that is missing, empty or endless is refused', async () => {
     await expect(given()).rejects.toThrow(/no token was given; nothing was changed/);
     await expect(given('\n', ' \n')).rejects.toThrow(/no token was given/);
     await expect(tokenOf('x'.repeat(5000), () => Readable.from([]))).rejects.toThrow(/too long/);

@@ -37,7 +37,7 @@ test.each<[UpOptions, readonly string[]]>([
   [{ mdns: false }, ['mdns on, not off']],
   [{ peer: ['10.0.0.2:1', '10.0.0.3:1'] }, ['peer 10.0.0.2:1, not 10.0.0.3:1']],
   [{ label: ['room=a=b', 'gpu=yes'] }, ['label room office, not a=b', 'label gpu unset, not yes']],
-])('a live daemon against %j: %j', (options, differing) => {
+])('the flags %j differ from those of a live daemon in %j', (options, differing) => {
   expect(conflictingFlags(options, HAS)).toEqual(differing);
 });
 

@@ -27,11 +27,11 @@ const changesLines = (seen: typeof EMPTY_TOTALS, folder: string): string[] => {
 };
 
 describe('what became of the files, on a terminal', () => {
-  test('is nothing where nothing changed', () => {
+  test('nothing is said of files if nothing changed', () => {
     expect(changesLines(addChanges(EMPTY_TOTALS, NONE, 'b'), '')).toEqual([]);
   });
 
-  test('is counted, and what stayed is named with how to fetch it', () => {
+  test('changed files are counted, and what stayed is named with how to fetch it', () => {
     const seen = addChanges(
       EMPTY_TOTALS,
       {
@@ -54,13 +54,13 @@ describe('what became of the files, on a terminal', () => {
     expect(lines.join('')).toContain(String.raw`--out 'app/\[id]\*.o'`);
   });
 
-  test('names the one file that came back', () => {
+  test('the summary of changes names the one file that came back', () => {
     expect(
       changesLines(addChanges(EMPTY_TOTALS, { ...NONE, returned: ['src/a.c'] }, 'b'), ''),
     ).toEqual(['src/a.c came back']);
   });
 
-  test('is named so that --out fits that very name', () => {
+  test('a file that stayed there is named so that --out fits that very name', () => {
     const hint = (path: string, files: number, folder: string): string =>
       leftLines(
         addChanges(EMPTY_TOTALS, { ...NONE, left_there: [{ path, files, bytes: 1 }] }, 'b'),
@@ -71,7 +71,7 @@ describe('what became of the files, on a terminal', () => {
     expect(hint('build/', 2, 'build')).toContain("--out '**'");
   });
 
-  test('of a batch is added up, each file once and each folder once a node', () => {
+  test('the summary of changes of a batch is added up, each file once and each folder once a node', () => {
     const one = { ...NONE, returned: ['a'], left_there: [build] };
     let seen = EMPTY_TOTALS;
     for (const node of ['b', 'b', 'c', 'd', 'e']) seen = addChanges(seen, one, node);
@@ -85,7 +85,7 @@ describe('what became of the files, on a terminal', () => {
     ]);
   });
 
-  test('shows control characters of names', () => {
+  test('the summary of changes shows control characters of names', () => {
     const left = { path: `${HOSTILE}'`, files: 1, bytes: 1 };
     const lines = changesLines(
       addChanges(EMPTY_TOTALS, { ...NONE, left_there: [left] }, HOSTILE),
@@ -96,7 +96,7 @@ describe('what became of the files, on a terminal', () => {
     expect(lines.join('')).toContain(String.raw`--out 'x\u001b\[2J\u202e\u000ay'\'''`);
   });
 
-  test('names patterns from where the command ran', () => {
+  test('the summary of changes names patterns from where the command ran', () => {
     const root = temporaryFolder();
     const deep = join(root, 'a', 'b');
     mkdirSync(deep, { recursive: true });
@@ -108,7 +108,7 @@ describe('what became of the files, on a terminal', () => {
 });
 
 describe('the line while a job does not run yet', () => {
-  test('is what the daemon says, on one line', () => {
+  test('the line of a waiting job is what the daemon says, on one line', () => {
     const event = {
       kind: 'state',
       state: 'syncing',
@@ -121,7 +121,7 @@ describe('the line while a job does not run yet', () => {
     );
   });
 
-  test('is drawn over itself after a moment, and is gone before output', () => {
+  test('the line of a waiting job is drawn over itself after a moment, and is gone before output', () => {
     const realMs = performance.now();
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
     // The screen remembers when earlier tests of this process wrote output, so the clock must not
@@ -150,7 +150,7 @@ describe('the line while a job does not run yet', () => {
     }
   });
 
-  test('is printed once without a terminal, with the latest reason, if the job waits for ten seconds', () => {
+  test('the line of a waiting job is printed once without a terminal, with the latest reason, if the job waits for ten seconds', () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
     try {
       const printed: string[] = [];

@@ -35,6 +35,6 @@ test.each([
   ['SIGTERM', 143],
   ['SIGHUP', 129],
   ['SIGPIPE', 141],
-])('%s is %i', (signal, code) => {
+])('the exit code for %s is %i', (signal, code) => {
   expect(signalExitCode(signal)).toBe(code);
 });

@@ -45,7 +45,9 @@ describe('the bell', () => {
     ['asked for', { afterMs: 60_000, notify: true }],
     ['as the settings say', { afterMs: 60_000, setting: true }],
     ['after a failure', { afterMs: 60_000, notify: true, code: 1 }],
-  ])('rings: %s', async (_, ended) => expect((await written(ended)).at(-1)).toBe('\u0007'));
+  ])('the bell rings: %s', async (_, ended) =>
+    expect((await written(ended)).at(-1)).toBe('\u0007'),
+  );
 
   it.each<[string, Ended]>([
     ['it was short', { afterMs: 59_999, notify: true }],
@@ -54,7 +56,7 @@ describe('the bell', () => {
     ['--no-notify', { afterMs: 60_000, setting: true, notify: false }],
     ['stderr is no terminal', { afterMs: 60_000, notify: true, isTTY: false }],
     ['Ctrl-C ended it', { afterMs: 60_000, notify: true, code: 130 }],
-  ])('is silent: %s', async (_, ended) => expect(await written(ended)).toBe(''));
+  ])('the bell is silent: %s', async (_, ended) => expect(await written(ended)).toBe(''));
 });
 
 it.each([

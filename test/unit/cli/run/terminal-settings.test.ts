@@ -8,6 +8,9 @@ it.each([
     ['erase', '^H', 'kill', '@', 'stop', 'undef', 'iutf8', '-ixon'].toSorted(),
   ],
   ['lflags: icanon -echok\niflags: iutf8\ncchars: dsusp = ^Y; status = ^T;', ['-echok', 'iutf8']],
-])('passes on of %j what a new terminal lacks', (settings, words) => {
-  expect(sttyWordsOf(settings).toSorted()).toEqual(words);
-});
+])(
+  'of the terminal settings %j, those are passed on that a new terminal lacks',
+  (settings, words) => {
+    expect(sttyWordsOf(settings).toSorted()).toEqual(words);
+  },
+);

@@ -47,7 +47,7 @@ function runsOne(group: FakeJob, code = 0): void {
   group.event({ kind: 'item', index: 0, run: runObject({ return_code: code, stdout_bytes: 5 }) });
 }
 
-it('sends the earliest item first, whichever group has given it back: later ones may wait for its output', async () => {
+it('a batch sends the earliest item first, whichever group has given it back: later ones may wait for its output', async () => {
   const { api, first, second, stop } = await twoGroups();
   for (const group of [first, second])
     group.event({ kind: 'begun', count: 1, sizes: [], is_slow: true });
@@ -58,7 +58,7 @@ it('sends the earliest item first, whichever group has given it back: later ones
   await stop();
 });
 
-it('lets changes that are on their way come home when the batch halts soon', async () => {
+it('a batch lets changes that are on their way come home when the batch halts soon', async () => {
   const { first, second, stop } = await twoGroups({ when: 'soon', failures: 1, unit: 'jobs' });
   first.event({ kind: 'begun', count: 1, sizes: [] });
   first.event({
@@ -74,7 +74,7 @@ it('lets changes that are on their way come home when the batch halts soon', asy
   await stop();
 });
 
-it('calls no item a success whose output was lost on its way', async () => {
+it('a batch calls no item a success whose output was lost on its way', async () => {
   const { first, ends, stop } = await twoGroups();
   const error = { code: 'incomplete', message: 'part of the output was lost' };
   first.event({ kind: 'begun', count: 3, sizes: [1, 1].map(() => [5, 0]) });
@@ -145,11 +145,14 @@ describe('the jobs of a batch on two slots', () => {
     ['longer items on a near link', 20, 500, 2, alone(20)],
     ['the same items on a far link', 20, 500, 120, [...alone(4), 4, 3, 3, 2, ...alone(4)]],
     ['long items on any link', 20, 1500, 2000, alone(20)],
-  ])('%s', async (_, count, itemMs, dispatchMs, sizes) => {
-    expect(await jobSizes(count, itemMs, dispatchMs)).toEqual(sizes);
-  });
+  ])(
+    'a batch on two slots forms groups that suit %s',
+    async (_, count, itemMs, dispatchMs, sizes) => {
+      expect(await jobSizes(count, itemMs, dispatchMs)).toEqual(sizes);
+    },
+  );
 
-  it('fill the width only once an item has run long, and not while its files travel', async () => {
+  it('the jobs of a batch on two slots fill the width only once an item has run long, and not while its files travel', async () => {
     const api = new FakeBatchApi();
     const batch = batchOf(api, 100, { width: 20 });
     const done = batch.run();
@@ -165,7 +168,7 @@ describe('the jobs of a batch on two slots', () => {
     await done;
   });
 
-  it('are single items again when later ones prove long', async () => {
+  it('the jobs of a batch on two slots are single items again when later ones prove long', async () => {
     const { api, first, second, stop } = await twoGroups();
     const before = api.jobs.length;
     for (const group of [first, second]) {
@@ -178,7 +181,7 @@ describe('the jobs of a batch on two slots', () => {
     await stop();
   });
 
-  it('are small on any link if the batch may halt', async () => {
+  it('the jobs of a batch on two slots are small on any link if the batch may halt', async () => {
     const halt = { when: 'soon', failures: 1, unit: 'jobs' } as const;
     expect(await jobSizes(40, 5, 120, halt)).toEqual([...alone(4), 16, 16, 4]);
     expect(await jobSizes(20, 150, 120, halt)).toEqual(alone(20));

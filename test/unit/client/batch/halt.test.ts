@@ -9,7 +9,7 @@ describe('--halt', () => {
     ['now,fail=1', { when: 'now', failures: 1, unit: 'jobs' }],
     ['soon,fail=30%', { when: 'soon', failures: 30, unit: 'percent' }],
     ['never', null],
-  ])('%s', (text, halt) => {
+  ])('--halt %s is understood', (text, halt) => {
     expect(parseHalt(text)).toEqual({ ok: true, value: halt });
   });
 
@@ -23,11 +23,11 @@ describe('--halt', () => {
     'now,success=1',
     'later,fail=1',
     '1',
-  ])('%j is refused', (text) => {
+  ])('--halt %j is refused', (text) => {
     expect(parseHalt(text).ok).toBe(false);
   });
 
-  test('counts, or compares with what has finished', () => {
+  test('--halt counts, or compares with what has finished', () => {
     const count = { when: 'now', failures: 2, unit: 'jobs' } as const;
     expect([haltReached(count, 1, 9), haltReached(count, 2, 2)]).toEqual([false, true]);
     const half = { when: 'now', failures: 50, unit: 'percent' } as const;
@@ -61,7 +61,7 @@ function rig(states: Readonly<Record<string, JobRecord['state']>>) {
 }
 
 describe('the halt of a batch that was handed out', () => {
-  it('ends the others once so many have failed, those before included', async () => {
+  it('the halt of a batch that was handed out ends the others once so many have failed, those before included', async () => {
     const { daemon, ends, cancelled } = rig({ C: 'finished' });
     const watch = enforceHalt(
       daemon,
@@ -81,7 +81,7 @@ describe('the halt of a batch that was handed out', () => {
     expect(cancelled).toEqual(['D']);
   });
 
-  it('leaves those that run where it says soon', async () => {
+  it('the halt of a batch that was handed out leaves those that run where it says soon', async () => {
     const { daemon, ends, cancelled } = rig({ B: 'queued', C: 'running', D: 'syncing' });
     const watch = enforceHalt(daemon, { ...FIRST, when: 'soon' }, ['A', 'B', 'C', 'D'], NONE);
     ends.get('A')?.(recordOf({ state: 'finished', reason: 'signaled' }));
@@ -90,7 +90,7 @@ describe('the halt of a batch that was handed out', () => {
     await watch;
   });
 
-  it('ends with the daemon', async () => {
+  it('the halt of a batch that was handed out ends with the daemon', async () => {
     const daemon = new FakeDaemon();
     const watch = enforceHalt(daemon, FIRST, ['A'], NONE);
     await expect(watch).rejects.toMatchObject({ code: 'lost' });

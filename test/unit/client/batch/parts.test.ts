@@ -16,24 +16,24 @@ describe('the line-up', () => {
     return seqs;
   };
 
-  test('gives the longest first, equals in their order', () => {
+  test('the line-up of a batch gives the longest first, equals in their order', () => {
     const lineup = of(1, 5, 3, 5);
     expect(drain(() => lineup.takeLongest())).toEqual([2, 4, 3, 1]);
   });
 
-  test('takes what is not known for as long as the usual one', () => {
+  test('the line-up of a batch takes what is not known for as long as the usual one', () => {
     const lineup = of(null, 1, 9, null, 2);
     expect(drain(() => lineup.takeLongest())[0]).toBe(3);
   });
 
-  test('gives them as given where nobody knows, and what is not known among those of the mean length', () => {
+  test('the line-up of a batch gives them as given where nobody knows, and what is not known among those of the mean length', () => {
     const none = of(null, null, null);
     const some = of(1, 2, null, 3);
     expect(drain(() => none.takeLongest())).toEqual([1, 2, 3]);
     expect(drain(() => some.takeLongest())).toEqual([4, 2, 3, 1]);
   });
 
-  test('asks for estimates in questions that fit', async () => {
+  test('the line-up of a batch asks for estimates in questions that fit', async () => {
     const asked: number[] = [];
     const call = ((_: string, { commands }: { commands: string[] }) => {
       asked.push(JSON.stringify(commands).length);
@@ -45,7 +45,7 @@ describe('the line-up', () => {
     expect(asked.length).toBeGreaterThan(10);
   });
 
-  test('gives each once from both ends, in the time of a few thousand', () => {
+  test('the line-up of a batch gives each once from both ends, in the time of a few thousand', () => {
     const lineup = of(...Array.from({ length: 20_000 }, (_, index) => (index * 7919) % 20_000));
     const seen = new Set<number>();
     for (let turn = 0; lineup.size > 0; turn++) {
@@ -76,19 +76,19 @@ describe('the time left', () => {
     ...facts,
   });
 
-  test('is not known before anything tells of it', () => {
+  test('the time left is not known before anything tells of it', () => {
     const none = durationsOf();
     expect(none.remainingMs(left({ aheadUnknown: 3 }), 1000)).toBeNull();
     expect(none.remainingMs(left({ running: [{ ranMs: 10, estimateMs: null }] }), 1000)).toBeNull();
   });
 
-  test('follows what has finished, at the concurrency so far', () => {
+  test('the time left follows what has finished, at the concurrency so far', () => {
     // 10 jobs of 1 s in 5 s: two at once; 20 more take 10 s.
     const ten = durationsOf(...Array.from({ length: 10 }, () => [1000, null] as const));
     expect(ten.remainingMs(left({ aheadUnknown: 20 }), 5000)).toBe(10_000);
   });
 
-  test('corrects history by what this batch shows, and is at least the longest that runs', () => {
+  test('the time left corrects history by what this batch shows, and is at least the longest that runs', () => {
     const slow = durationsOf([4000, 2000]);
     expect(slow.remainingMs(left({ aheadKnownMs: 3000 }), 4000)).toBe(6000);
     expect(slow.remainingMs(left({ running: [{ ranMs: 0, estimateMs: 50_000 }] }), 4000)).toBe(
@@ -104,9 +104,12 @@ describe('a second copy', () => {
     [null, [1000, 2000, 90_000], 3000],
     [null, [10, 10, 10], 1000],
     [10_000, [], 15_000],
-  ])('expected %j ms, finished %j: after %j ms', (expectedMs, finishedMs, dueMs) => {
-    expect(
-      durationsOf(...finishedMs.map((ms) => [ms, null] as const)).tailCopyAfterMs(expectedMs),
-    ).toBe(dueMs);
-  });
+  ])(
+    'with %j ms expected and %j finished, a second copy starts after %j ms',
+    (expectedMs, finishedMs, dueMs) => {
+      expect(
+        durationsOf(...finishedMs.map((ms) => [ms, null] as const)).tailCopyAfterMs(expectedMs),
+      ).toBe(dueMs);
+    },
+  );
 });

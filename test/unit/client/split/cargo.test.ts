@@ -21,11 +21,11 @@ describe('the arguments of cargo', () => {
     ['build --test test', false],
     ['nextest run test', false],
     ['run -- test', false],
-  ])('`cargo %s` run tests: %s', (line, runsTests) => {
+  ])('whether `cargo %s` runs tests is %s', (line, runsTests) => {
     expect(cargo.runsTests(callOf(line))).toBe(runsTests);
   });
 
-  it('keep toolchain, packages and features in the line that runs one test', () => {
+  it('the arguments of cargo keep toolchain, packages and features in the line that runs one test', () => {
     const selector = ['--lib', '--', '--exact', 'a::b'];
     const test = {
       unit: 'u',
@@ -45,7 +45,7 @@ describe('the arguments of cargo', () => {
 });
 
 describe("the output of Rust's test harness", () => {
-  it('names each test, and is not misled by what a failed test has printed', () => {
+  it("the output of Rust's test harness names each test, and is not misled by what a failed test has printed", () => {
     const output = `running 3 tests
 test later ... ignored, slow
 test dies - should panic ... ok
@@ -73,14 +73,14 @@ ${summary(1, 1, 1)}`;
     ]);
   });
 
-  it('gives the counts of each summary, also where it names no test', () => {
+  it("the output of Rust's test harness gives the counts of each summary, also where it names no test", () => {
     const statuses = outcomesIn(`..i\n${summary(2, 0, 1)}\n.\n${summary(1, 0, 0)}\n`)?.map(
       ({ status }) => status,
     );
     expect(statuses).toEqual(['passed', 'passed', 'skipped', 'passed']);
   });
 
-  it('gives no result for a program that has crashed', () => {
+  it("the output of Rust's test harness gives no result for a program that has crashed", () => {
     expect(outcomesIn('running 2 tests\ntest first ... ok\n')).toBeNull();
   });
 });

@@ -86,7 +86,7 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
   });
   afterEach(() => void vi.unstubAllEnvs());
 
-  it('has only those tests tied that are connected', async () => {
+  it('a call of ctest has only those tests tied that are connected', async () => {
     const suite = await suiteOf(
       callOf([
         test('first'),
@@ -102,7 +102,7 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
   });
 
   it.each(['-L x', '-R x', '-I 3,6', '--preset labelled', '--preset numbered'])(
-    'with `%s` runs exactly the tests of each part, with their fixtures',
+    'a call of ctest with `%s` runs exactly the tests of each part, with their fixtures',
     async (options) => {
       const labelled = {
         name: 'labelled',
@@ -121,7 +121,7 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     },
   );
 
-  it('selects 1,500 tied tests', async () => {
+  it('a call of ctest selects 1,500 tied tests', async () => {
     const names = Array.from(
       { length: 1500 },
       (_, at) => `a_rather_long_name_of_a_test.number_${at}`,
@@ -133,7 +133,7 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     expect([groupsIn(suite).length, status, read().cases.length]).toEqual([2, 0, 1500]);
   });
 
-  it('tells skipped, disabled, missing and failed tests apart', async () => {
+  it('a call of ctest tells skipped, disabled, missing and failed tests apart', async () => {
     const call = callOf([
       test('skip', 'exit 7', 'SKIP_RETURN_CODE 7'),
       test('off', 'exit 1', 'DISABLED ON'),
@@ -155,7 +155,7 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     expect(read().cases[3]?.message).toBe('boom');
   });
 
-  it('keeps tests of one name together, and counts each', async () => {
+  it('a call of ctest keeps tests of one name together, and counts each', async () => {
     const call = callOf([test('same'), test('other'), 'subdirs(sub)\n'], '', {
       'build/sub/CTestTestfile.cmake': test('same', 'exit 1'),
     });
@@ -167,12 +167,12 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     ]);
   });
 
-  it('does not fail for a part that has only disabled tests', async () => {
+  it('a call of ctest does not fail for a part that has only disabled tests', async () => {
     const call = callOf([test('on'), test('off', 'true', 'DISABLED ON')], '--no-tests=error');
     expect(runPart(call, await suiteOf(call), ['off']).status).toBe(0);
   });
 
-  it('stops at a failure, and counts a repeated test once', async () => {
+  it('a call of ctest stops at a failure, and counts a repeated test once', async () => {
     const flaky = test('flaky', '[ -e tried ] || { : >tried; exit 1; }');
     const call = callOf(
       [flaky, test('bad', 'exit 1'), test('never')],
@@ -185,7 +185,7 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     });
   });
 
-  it('leaves the build as it was until the logs of all parts are joined', async () => {
+  it('a call of ctest leaves the build as it was until the logs of all parts are joined', async () => {
     const kept = { 'build/Testing/Temporary/image.png': 'mine', 'build/report.xml': 'earlier' };
     const call = callOf(
       [test('a', 'exit 1'), test('b', 'exit 1')],
@@ -205,7 +205,7 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     expect(suite.junit).toBe(join(call.cwd, 'build/report.xml'));
   });
 
-  it('has a node without the build drop out', async () => {
+  it('a call of ctest has a node without the build drop out', async () => {
     const call = callOf([test('a')]);
     const { files } = runPart({ ...call, cwd: newFolder() }, await suiteOf(call));
     expect(String(files.file('unfit'))).toBe('it has no build in ./build\n');
@@ -223,12 +223,12 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
       'preset',
     ],
     ['-j2', { 'build/CTestCustom.cmake': 'set(CTEST_CUSTOM_POST_TEST true)' }, 'CTestCustom.cmake'],
-  ])('with `%s` and %j runs whole', async (options, files, why) => {
+  ])('a call of ctest with `%s` and %j runs whole', async (options, files, why) => {
     await expect(suiteOf(callOf([test('a')], options, files))).rejects.toThrow(why);
   });
 
   it.each(['-Q', '-Q --output-junit own.xml'])(
-    'with `%s` is counted when it runs whole',
+    'a call of ctest with `%s` is counted when it runs whole',
     async (options) => {
       const call = callOf([test('a'), test('b', 'exit 1')], options);
       const whole = await ctest.runWhole?.(call, machineOf(call));

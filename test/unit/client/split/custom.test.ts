@@ -45,7 +45,7 @@ describe('the lines of [split]', () => {
     ['make && nice -n 5 ./t {} | tee log', 'nice -n 5 ./t'],
     ['bash test.sh {}', 'bash test.sh'],
     ['python3 -m unittest {}', 'python3 -m unittest'],
-  ])('with run = `%s` stand for `%s`', (run, line) => {
+  ])('the lines of [split] with run = `%s` stand for `%s`', (run, line) => {
     expect(standsFor(settingsOf(run), { kind: 'line', line })).toBe(true);
   });
 
@@ -72,17 +72,17 @@ describe('the lines of [split]', () => {
     ...['npm test', 'CI=1 rspec', 'env CI=1 rspec', 'nice -n 5 rspec', 'rspec $ONLY'].map(
       (line) => [RSPEC, line],
     ),
-  ])('with run = `%s` do not stand for `%s`', (run, line) => {
+  ])('the lines of [split] with run = `%s` do not stand for `%s`', (run, line) => {
     expect(standsFor(settingsOf(run), { kind: 'line', line })).toBe(false);
   });
 
-  it('stand for what `command` names, however it is quoted, and for nothing more', () => {
+  it('the lines of [split] stand for what `command` names, however it is quoted, and for nothing more', () => {
     const settings = settingsOf(RSPEC, { command: "make  'check'" });
     expect(standsFor(settings, { kind: 'argv', argv: ['make', 'check'] })).toBe(true);
     expect(standsFor(settings, { kind: 'line', line: 'make check lint' })).toBe(false);
   });
 
-  it('are looked for in scripts only if they are one program that does nothing but test', () => {
+  it('the lines of [split] are looked for in scripts only if they are one program that does nothing but test', () => {
     expect(callsInScripts(settingsOf(RSPEC))).toEqual(
       expect.arrayContaining([['bundle', 'exec', 'rspec'], ['rspec']]),
     );
@@ -149,13 +149,13 @@ describe('a unit of [split]', () => {
     "printf '%s\\n' '{}'",
     `printf '%s\\n' "$(printf %s {})"`,
     `sh -c 'printf "%s\\n" "$1"' _ {}`,
-  ])('reaches `%s` as it is', async (run) => {
+  ])('a unit of [split] reaches `%s` as it is', async (run) => {
     const project = new Project(settingsOf(run), { units: ODD.join('\n') });
     for (const shell of ['sh', 'bash'])
       expect((await project.runPart(shell)).stdout).toBe(`${ODD.join('\n')}\n`);
   });
 
-  it('reaches a command within `bash -c`, and fails with its name and exit code', async () => {
+  it('a unit of [split] reaches a command within `bash -c`, and fails with its name and exit code', async () => {
     const files = {
       units: 'a\nb\nc\n',
       'a/t': 'exit 0',
@@ -175,20 +175,20 @@ describe('a unit of [split]', () => {
   });
 
   it.each(['a b', 'a;true', '$HOME', 'a*'])(
-    'such as `%s` is not handed to a second shell',
+    'a unit of [split] such as `%s` is not handed to a second shell',
     async (unit) => {
       const project = new Project(settingsOf(IN_FOLDERS), { units: `plain\n${unit}\n` });
       await expect(project.resolve()).rejects.toThrow(`would take the unit '${unit}' apart`);
     },
   );
 
-  it('may have a blank, but no `$`, within the double quotes of a second shell', async () => {
+  it('a unit of [split] may have a blank, but no `$`, within the double quotes of a second shell', async () => {
     const settings = settingsOf(`bash -c 'echo "{}"'`);
     expect((await new Project(settings, { units: 'a  b\n' }).runPart()).stdout).toBe('a  b\n');
     await expect(new Project(settings, { units: '$HOME\n' }).resolve()).rejects.toThrow('apart');
   });
 
-  it('is not put where the shell takes no text', async () => {
+  it('a unit of [split] is not put where the shell takes no text', async () => {
     await expect(
       new Project(settingsOf('t $(({} + 1))'), { units: '1\n' }).resolve(),
     ).rejects.toThrow('arithmetic');
@@ -197,7 +197,7 @@ describe('a unit of [split]', () => {
     );
   });
 
-  it('is not listed by a line that fails', async () => {
+  it('a unit of [split] is not listed by a line that fails', async () => {
     await expect(new Project(settingsOf('t {}'), {}).resolve()).rejects.toThrow(
       /`cat units` ended with exit 1: cat/,
     );
@@ -213,7 +213,7 @@ describe('the reports of [split]', () => {
     ["bash -c 'sh t {}'", 'a\nb\n'],
     ['sh t ./{}', './a\n./b\n'],
   ])(
-    'have all units of `%s`, which run together only where there is room',
+    'the reports of [split] have all units of `%s`, which run together only where there is room',
     async (run, printed) => {
       const project = new Project(settingsOf(run, { junit: 'r.xml' }), {
         units: 'a\nb\n',
@@ -230,7 +230,7 @@ describe('the reports of [split]', () => {
     '<testcase name="t" classname="spec.a.Case"/>',
     '<testsuite name="spec/a.rb"><testcase name="t"/></testsuite>',
     '<testcase name="t" classname="a"/>',
-  ])('name their unit in %s', async (xml) => {
+  ])('the reports of [split] name their unit in %s', async (xml) => {
     const files = { units: 'spec/a.rb\nspec/b.rb\n', xml };
     const { read } = await new Project(
       settingsOf('cat xml >r.xml; : {}', { junit: 'r.xml' }),
@@ -239,7 +239,7 @@ describe('the reports of [split]', () => {
     expect([...read().ran.keys()]).toEqual(['spec/a.rb']);
   });
 
-  it('are found in UTF-16', async () => {
+  it('the reports of [split] are found in UTF-16', async () => {
     const run = 'iconv -t UTF-16 xml >r.xml; : {}';
     const project = new Project(settingsOf(run, { junit: 'r.xml' }), {
       units: 'a\n',
@@ -248,7 +248,7 @@ describe('the reports of [split]', () => {
     expect((await project.runPart()).read().cases).toMatchObject([{ unit: 'a', name: 't' }]);
   });
 
-  it('do not hide a unit that fails without a failed test', async () => {
+  it('the reports of [split] do not hide a unit that fails without a failed test', async () => {
     const project = new Project(settingsOf('sh t ./{}; exit 2', { junit: 'r.xml' }), {
       units: 'a\n',
       t: WRITER,
@@ -256,7 +256,7 @@ describe('the reports of [split]', () => {
     expect((await project.runPart()).read).toThrow('none has a failed test for exit 2');
   });
 
-  it('leave other files that fit their pattern alone, and let those travel', async () => {
+  it('the reports of [split] leave other files that fit their pattern alone, and let those travel', async () => {
     const others = { 'pom.xml': '<project/>', 'old.xml': '<testcase name="t" file="c"/>' };
     const project = new Project(settingsOf('sh t ./{}', { junit: '*.xml' }), {
       units: 'a\nb\n',
@@ -271,13 +271,16 @@ describe('the reports of [split]', () => {
     expect(readJunit(text('r.xml'))).toHaveLength(2);
   });
 
-  it.each(['other.txt', '../r.xml', 'out/r.xml', 'lib/pom.xml'])('are not put at %s', (path) => {
-    const root = join(newFolder(), 'project');
-    const outside = newFolder();
-    writeTree(root, { 'lib/pom.xml': '<project/>' });
-    symlinkSync(outside, join(root, 'out'));
-    const report = { path, content: Buffer.from('<testsuite/>'), cases: [] };
-    expect(() => new ReportPattern(root, '*/*.xml').writeAll([report])).toThrow("can't be put");
-    expect(readdirSync(outside)).toEqual([]);
-  });
+  it.each(['other.txt', '../r.xml', 'out/r.xml', 'lib/pom.xml'])(
+    'the reports of [split] are not put at %s',
+    (path) => {
+      const root = join(newFolder(), 'project');
+      const outside = newFolder();
+      writeTree(root, { 'lib/pom.xml': '<project/>' });
+      symlinkSync(outside, join(root, 'out'));
+      const report = { path, content: Buffer.from('<testsuite/>'), cases: [] };
+      expect(() => new ReportPattern(root, '*/*.xml').writeAll([report])).toThrow("can't be put");
+      expect(readdirSync(outside)).toEqual([]);
+    },
+  );
 });

@@ -24,18 +24,18 @@ describe('the arguments of go test', () => {
     ['test ./a -args ./b', ['./a']],
     ['test ./a -v ./b', ['./a']],
     ['-C sub test -test.run X ./...', ['./...']],
-  ])('`go %s` name the packages %j', (line, packages) => {
+  ])('the words `go %s` name the packages %j', (line, packages) => {
     expect(goArgumentsOf(line.split(' '))?.packages).toEqual(packages);
   });
 
   it.each(['run . test', 'help test', 'test -c', 'test ./... -list .', 'test -h'])(
-    '`go %s` run no test',
+    'the words `go %s` run no test',
     (line) => {
       expect(go.runsTests(callOf(line))).toBe(false);
     },
   );
 
-  it('include those of GOFLAGS, where a switch may be turned off', () => {
+  it('the arguments of go test include those of GOFLAGS, where a switch may be turned off', () => {
     const flags = defaultFlagsOf(`-v -failfast=false '-ldflags=-s -w'`);
     expect([isOn(flags, 'v'), isOn(flags, 'failfast'), flags[2]?.value]).toEqual([
       true,
@@ -44,7 +44,7 @@ describe('the arguments of go test', () => {
     ]);
   });
 
-  it('stay in the line that runs one subtest, except for its filter and reports', () => {
+  it('the arguments of go test stay in the line that runs one subtest, except for its filter and reports', () => {
     const test = {
       unit: 'm/a',
       file: 'm/a',
@@ -64,7 +64,7 @@ describe('the arguments of go test', () => {
 });
 
 describe('the events of go test', () => {
-  it('count a test that never ends, and a package that does not build, as failed', () => {
+  it('the events of go test count a test that never ends, and a package that does not build, as failed', () => {
     const cases = casesIn([
       { Action: 'run', Package: 'p', Test: 'TestWaits' },
       { Action: 'pause', Package: 'p', Test: 'TestWaits' },
@@ -81,7 +81,7 @@ describe('the events of go test', () => {
     ]);
   });
 
-  it('count a test whose result is lost in its output as passed, if its package has passed', () => {
+  it('the events of go test count a test whose result is lost in its output as passed, if its package has passed', () => {
     const cases = casesIn([
       { Action: 'run', Package: 'p', Test: 'TestPrints' },
       {

@@ -22,24 +22,24 @@ describe('a JUnit report', () => {
     ['Latin-1', Buffer.from(declared('ISO-8859-1'), 'latin1')],
     ['Latin-1 that does not say so', Buffer.from(BODY, 'latin1')],
     ['a text with a BOM', BOM + BODY],
-  ])('is read from %s', (_, report) => {
+  ])('a JUnit report is read from %s', (_, report) => {
     expect(readJunit(report)).toMatchObject([
       { name: 'Größe', status: 'failed', message: 'zu groß' },
     ]);
   });
 
-  it('is read without the colours and the characters that XML forbids', () => {
+  it('a JUnit report is read without the colours and the characters that XML forbids', () => {
     const message =
       '&#27;[31mred&#x1B;[0m&#0;&#xD800;&#99999999; &#228;&#x1F600;\u001B[1;2m&amp;#27;';
     const report = `<testcase name="t"><failure message="${message}"/></testcase>`;
     expect(readJunit(report)).toMatchObject([{ message: 'red ä😀&#27;' }]);
   });
 
-  it('is refused if it is cut short', () => {
+  it('a JUnit report is refused if it is cut short', () => {
     expect(() => readJunit(BODY.slice(0, -5))).toThrow(/testsuite/);
   });
 
-  it('is written so that it holds any name and message', () => {
+  it('a JUnit report is written so that it holds any name and message', () => {
     const xml = junitOf([
       { ...failureOf(`<"it's">`, 'n', 'one\u001B\0\ntwo ]]>'), unit: 'a&b', file: 'a&b' },
     ]);

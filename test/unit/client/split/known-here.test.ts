@@ -65,7 +65,7 @@ describe("another node's result", () => {
       resultOf([], { unit: { ...UNIT, makeup: 'a b' }, makeup: 'a' }),
       'found other tests',
     ],
-  ])('is in doubt if it has %s', (_, result, why) => {
+  ])("another node's result is in doubt if it has %s", (_, result, why) => {
     expect(knownIn(temporaryFolder()).whyInDoubt(result)).toBe(why);
   });
 
@@ -73,11 +73,11 @@ describe("another node's result", () => {
     ['a failed test', resultOf([caseOf('one', 'failed')])],
     ['a skip by a filter', resultOf([caseOf('one', 'skipped', { isSkippedEverywhere: true })])],
     ['a skip that the listing has, too', { ...WITH_SKIP, unit: { ...UNIT, skips: ['two'] } }],
-  ])('counts if it has %s', (_, result) => {
+  ])("another node's result counts if it has %s", (_, result) => {
     expect(knownIn(temporaryFolder()).whyInDoubt(result)).toBeNull();
   });
 
-  it('counts if the same test was skipped here, but not with fewer tests than ran here', () => {
+  it("another node's result counts if the same test was skipped here, but not with fewer tests than ran here", () => {
     const { cwd, seen } = afterRunHere();
     expect(knownIn(cwd, seen).whyInDoubt(WITH_SKIP)).toBeNull();
     expect(knownIn(cwd, seen).whyInDoubt(resultOf([caseOf('one', 'passed')]))).toBe(
@@ -87,18 +87,21 @@ describe("another node's result", () => {
 });
 
 describe('a skip that was seen here is no longer known', () => {
-  it('once a variable is set', () => {
+  it('a skip that was seen here is forgotten once a variable is set', () => {
     const { cwd, seen } = afterRunHere();
     expect(knownIn(cwd, seen, { OTHER_KEY: 'k' }).whyInDoubt(WITH_SKIP)).toBe('skipped tests');
   });
 
-  it.each([UNIT.id, '.env'])('once %s has changed', (path) => {
-    const { cwd, seen } = afterRunHere();
-    writeTree(cwd, { [path]: 'new' });
-    expect(knownIn(cwd, seen).hasOutdatedSkips(UNIT)).toBe(true);
-  });
+  it.each([UNIT.id, '.env'])(
+    'a skip that was seen here is forgotten once %s has changed',
+    (path) => {
+      const { cwd, seen } = afterRunHere();
+      writeTree(cwd, { [path]: 'new' });
+      expect(knownIn(cwd, seen).hasOutdatedSkips(UNIT)).toBe(true);
+    },
+  );
 
-  it('after a day', () => {
+  it('a skip that was seen here is forgotten after a day', () => {
     const { cwd, seen } = afterRunHere();
     vi.useFakeTimers({ now: Date.now() + 2 * DAY_MS });
     expect(knownIn(cwd, seen).hasOutdatedSkips(UNIT)).toBe(true);

@@ -120,24 +120,24 @@ describe('a part', () => {
   ]);
   const first = { startMs: START_MS, isMeasured: false };
 
-  it('begins with what failed last time', () => {
+  it('a part begins with what failed last time', () => {
     expect(nextPart(pieces, idle, [idle], first)[0]?.units).toEqual([{ id: 'failed' }]);
   });
 
-  it('leaves a rest of a long suite, although costs and speeds are measured', () => {
+  it('a part leaves a rest of a long suite, although costs and speeds are measured', () => {
     const long = Array.from({ length: 12 }, (_, at) => pieceOf(`f${at}`, 60_000));
     expect(nextPart(long, idle, [idle], { startMs: START_MS, isMeasured: true })).toHaveLength(4);
   });
 
-  it('leaves no rest that would keep most cores idle', () => {
+  it('a part leaves no rest that would keep most cores idle', () => {
     expect(nextPart(pieces, { ...idle, width: 8 }, [idle], first)).toHaveLength(6);
   });
 
-  it('is empty for a node that would be ready too late', () => {
+  it('a part is empty for a node that would be ready too late', () => {
     expect(nextPart(pieces, { ...idle, freeInMs: 60_000 }, [idle], first)).toEqual([]);
   });
 
-  it('keeps units together that are tied', () => {
+  it('a part keeps units together that are tied', () => {
     const units = [
       { id: 'a' },
       { id: 'one', tie: 'db' },

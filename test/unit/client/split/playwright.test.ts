@@ -40,7 +40,7 @@ const reportOf = (
 });
 
 describe('the arguments of Playwright Test', () => {
-  it('give an option its last value before `--`, in any spelling', () => {
+  it('the arguments of Playwright Test give an option its last value before `--`, in any spelling', () => {
     expect(valueOf(['test', '--workers', '4', '-j1', '--', '--workers=3'], '--workers', '-j')).toBe(
       '1',
     );
@@ -50,14 +50,14 @@ describe('the arguments of Playwright Test', () => {
 });
 
 describe('a report of Playwright Test', () => {
-  it('ties the files whose tests hold locks', () => {
+  it('a report of Playwright Test ties the files whose tests hold locks', () => {
     const units = unitsOf(
       reportOf([testOf('a', { hasLocks: true }), testOf('b'), testOf('c', { hasLocks: true })]),
     );
     expect(units.map(({ tie }) => tie)).toEqual(['locks', undefined, 'locks']);
   });
 
-  it('counts a flaky test as failed only if the settings say so', () => {
+  it('a report of Playwright Test counts a flaky test as failed only if the settings say so', () => {
     const tests = [testOf('a', { outcome: 'flaky' })];
     expect(resultsOf(reportOf(tests)).cases).toMatchObject([{ status: 'passed' }]);
     expect(resultsOf(reportOf(tests, { failsOnFlaky: true })).cases).toMatchObject([
@@ -65,7 +65,7 @@ describe('a report of Playwright Test', () => {
     ]);
   });
 
-  it('has no case for a test that --max-failures kept from running', () => {
+  it('a report of Playwright Test has no case for a test that --max-failures kept from running', () => {
     const tests = [
       testOf('a', { outcome: 'unexpected' }),
       testOf('b', { outcome: 'skipped', hasEnded: false }),
@@ -78,7 +78,7 @@ describe('a report of Playwright Test', () => {
 });
 
 describe('the blob report of a part', () => {
-  it('loses the failure of a test that ran here again, and names attachments within the output folder', () => {
+  it('the blob report of a part loses the failure of a test that ran here again, and names attachments within the output folder', () => {
     const kept = testOf('a', { attachments: ['/there/output/a-works/page.png'] });
     const report = reportOf([kept, testOf('b', { outcome: 'unexpected' })]);
     const events = [

@@ -31,7 +31,7 @@ const callOf = (program: string, ...args: string[]): RunnerCall => ({
 });
 
 describe('the notes of pytest', () => {
-  it('count a test once, whatever its subtests and its earlier tries', () => {
+  it('the notes of pytest count a test once, whatever its subtests and its earlier tries', () => {
     const tries = [
       resultOf('setup', 'passed'),
       resultOf('call', 'rerun'),
@@ -44,7 +44,7 @@ describe('the notes of pytest', () => {
     expect(countsOf(cases)).toEqual({ passed: 1, failed: 0, skipped: 0 });
   });
 
-  it('show a skipped subtest, since it may run and fail on another machine', () => {
+  it('the notes of pytest show a skipped subtest, since it may run and fail on another machine', () => {
     const { cases } = reportOf(
       [resultOf('subtest', 'skipped'), resultOf('call', 'passed'), ENDED],
       false,
@@ -52,19 +52,19 @@ describe('the notes of pytest', () => {
     expect(countsOf(cases)).toEqual({ passed: 1, failed: 0, skipped: 1 });
   });
 
-  it('name the test in which a whole run has died', () => {
+  it('the notes of pytest name the test in which a whole run has died', () => {
     expect(reportOf([resultOf('setup', 'passed')], true).cases).toMatchObject([
       { name: 'test_it', status: 'failed' },
     ]);
   });
 
-  it('are no report of a part that a test has ended, even with exit 0', () => {
+  it('the notes of pytest are no report of a part that a test has ended, even with exit 0', () => {
     expect(() => partReportOf([resultOf('call', 'passed')], ['test_a.py'])).toThrow(
       'did not reach the end',
     );
   });
 
-  it('are no report of a part in which a plugin was kept from changing a file', () => {
+  it('the notes of pytest are no report of a part in which a plugin was kept from changing a file', () => {
     const notes = [
       resultOf('call', 'passed'),
       ENDED,
@@ -73,18 +73,18 @@ describe('the notes of pytest', () => {
     expect(() => partReportOf(notes, ['test_a.py'])).toThrow('it changes x');
   });
 
-  it("leave another part's file out that has skipped itself during collection", () => {
+  it("the notes of pytest leave another part's file out that has skipped itself during collection", () => {
     const notes = [resultOf('collect', 'skipped', 'test_b.py'), resultOf('call', 'passed'), ENDED];
     expect([...partReportOf(notes, ['test_a.py']).ran.keys()]).toEqual(['test_a.py']);
   });
 });
 
 describe('a call of pytest', () => {
-  it("names the pytest of the project's virtual environment by a relative path", () => {
+  it("a call of pytest names the pytest of the project's virtual environment by a relative path", () => {
     expect(pytest.typedAs(callOf('/p/.venv/bin/pytest', '-q'))).toEqual(['.venv/bin/pytest', '-q']);
   });
 
-  it('runs no tests if it only lists them', () => {
+  it('a call of pytest runs no tests if it only lists them', () => {
     expect(pytest.runsTests(callOf('pytest', '--co'))).toBe(false);
   });
 });

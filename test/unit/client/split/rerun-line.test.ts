@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { lineMakerOf } from '../../../../src/client/split/rerun-line.ts';
 import type { SessionOrders } from '../../../../src/client/split/session.ts';
 
-it("repeats a test with the script's variables, and without those of c8 and nyc", () => {
+it("the line that runs a test again repeats a test with the script's variables, and without those of c8 and nyc", () => {
   const env = {
     TZ: 'UTC',
     NYC_CONFIG: '{"reporter":["lcov"]}',

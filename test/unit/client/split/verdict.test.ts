@@ -24,7 +24,7 @@ describe('the report of a part with the units a and b', () => {
       1,
       { ...reportOf({ a: 'failed' }), hasStoppedEarly: true },
     ],
-  ])('%s', (_, exitCode, report) => {
+  ])('the report of a part %s', (_, exitCode, report) => {
     expect(judgePart(['a', 'b'], exitCode, ok(report))).toEqual(ok(report));
   });
 
@@ -50,7 +50,7 @@ describe('the report of a part with the units a and b', () => {
       'no result for b',
     ],
     ['has a further unit', 0, ok(reportOf({ a: 'passed', b: 'passed', c: 'passed' })), 'ran c'],
-  ])('gives no verdict if it %s', (_, exitCode, report, why) => {
+  ])('the report of a part gives no verdict if it %s', (_, exitCode, report, why) => {
     expect(judgePart(['a', 'b'], exitCode, report)).toEqual(err(expect.stringContaining(why)));
   });
 });

@@ -72,7 +72,7 @@ function runPart(suite: Suite, ids: readonly string[], { cwd, env }: RunnerCall)
 }
 
 describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
-  it('runs exactly the files of a part among 5,000 of one name', async () => {
+  it('the adapter for vitest runs exactly the files of a part among 5,000 of one name', async () => {
     const names = Array.from({ length: 5000 }, (_, at) => `${at}/index.test.ts`);
     const call = callIn(
       Object.fromEntries(names.map((name) => [name, PASSING])),
@@ -85,7 +85,7 @@ describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
     expect([...suite.read(runPart(suite, ids, call), ids).ran.keys()]).toEqual(ids);
   });
 
-  it('replays a part from another path under the paths of this machine, without its superseded files', async () => {
+  it('the adapter for vitest replays a part from another path under the paths of this machine, without its superseded files', async () => {
     const failing = "test('t', () => { throw new Error('boom'); });";
     const reporter =
       'export default class { onTestModuleEnd({ moduleId }) { console.log(`saw ${moduleId}`); } }';
@@ -107,7 +107,7 @@ describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
     expect(here.shown.join('')).toBe(`saw ${call.cwd}/a.test.js\n`);
   });
 
-  it('replays the files that the compiler has checked', async () => {
+  it('the adapter for vitest replays the files that the compiler has checked', async () => {
     const files = { 'a.test-d.ts': PASSING, 'tsconfig.json': '{}' };
     const call = callIn(files, 'run', '--typecheck', '--typecheck.checker=./check');
     writeScript(join(call.cwd, 'check'), 'echo');
@@ -123,7 +123,7 @@ describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
     expect(here.shown.join('')).toMatch(/Tests +1 passed/);
   });
 
-  it('changes no report and no coverage while it lists', async () => {
+  it('the adapter for vitest changes no report and no coverage while it lists', async () => {
     const files = { 'a.test.js': PASSING, 'coverage/old': 'old' };
     const call = callIn(files, '--coverage', '--reporter=junit', '--outputFile=junit.xml');
     expect(await vitest.resolve(call, machineFor(call))).toMatchObject({
@@ -140,7 +140,7 @@ describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
     ['-w', '`--watch` is no single run of tests'],
     ['run --shard=1/2', 'it is a shard already'],
     ['run --no-such-option', 'vitest ended with exit 1 before it had listed its files'],
-  ])('does not split `vitest %s`', async (words, why) => {
+  ])('the adapter for vitest does not split `vitest %s`', async (words, why) => {
     const call = callIn({ 'a.test.js': PASSING }, ...words.split(' '));
     await expect(vitest.resolve(call, machineFor(call))).rejects.toThrow(why);
   });
@@ -183,7 +183,7 @@ describe('a report of vitest', () => {
     ['4.1.0', String.raw`^cart adds \(1\)$`],
     ['5.0.0', String.raw`^cart > adds \(1\)$`],
   ])(
-    'selects a failed test of version %s by the name that this version matches',
+    'a report of vitest selects a failed test of version %s by the name that this version matches',
     (version, pattern) => {
       const suite = taskOf('a.test.js', 'fail', [
         taskOf('cart', 'fail', [taskOf('adds (1)', 'fail')]),
@@ -193,13 +193,13 @@ describe('a report of vitest', () => {
     },
   );
 
-  it('trusts a skip only if the filter on names explains it', () => {
+  it('a report of vitest trusts a skip only if the filter on names explains it', () => {
     const suite = taskOf('a.test.js', 'skip', [taskOf('pays', 'skip'), taskOf('other', 'skip')]);
     const { cases } = reportOfPart(runOf(suite, {}, 'pays'));
     expect(cases.map(({ isSkippedEverywhere }) => isSkippedEverywhere)).toEqual([false, true]);
   });
 
-  it('has no result for a file whose worker died in a part, and a failure if it died in the whole run', () => {
+  it('a report of vitest has no result for a file whose worker died in a part, and a failure if it died in the whole run', () => {
     const run = runOf(taskOf('a.test.js', 'run', [taskOf('dies', 'run')]));
     expect(reportOfPart(run).ran.size).toBe(0);
     expect(reportOfWhole(run).cases).toMatchObject([
@@ -207,7 +207,7 @@ describe('a report of vitest', () => {
     ]);
   });
 
-  it('counts the tests that --bail has cut off as skipped', () => {
+  it('a report of vitest counts the tests that --bail has cut off as skipped', () => {
     const suite = taskOf('a.test.js', 'run', [taskOf('first', 'fail'), taskOf('second', 'run')]);
     expect(reportOfPart(runOf(suite, { hasBailed: true }))).toMatchObject({
       hasStoppedEarly: true,

@@ -54,7 +54,7 @@ it.each([
   ['app', 'GIT_OBJECT_DIRECTORY=@/other/.git/objects'],
   ['app', 'GIT_ALTERNATE_OBJECT_DIRECTORIES=@/other/.git/objects'],
   ['app', "GIT_CONFIG_PARAMETERS='include.path'='@/other/config'"],
-])('in %s, it stays with %s', async (cwd, assignments) => {
+])('in %s, a command stays here with %s', async (cwd, assignments) => {
   expect(await decidedBy(cwd, assignments)).toBe(assignments.split('=')[0]);
 });
 

@@ -46,7 +46,7 @@ describe('functions', () => {
     },
   );
 
-  test('are read in each spelling, and only those that a command reaches are judged with it', () => {
+  test('exported functions are read in each spelling, and only those that a command reaches are judged with it', () => {
     const env = {
       'BASH_FUNC_a%%': '() { b; }',
       'BASH_FUNC_b()': '() { a; }',
@@ -79,7 +79,7 @@ test.each([
   [':/usr/share/zoneinfo/Asia/Tokyo', { name: 'Asia/Tokyo', rule: 'JST-9' }],
   ['JST-9', undefined],
   ['', undefined],
-])('the zone of TZ=%s', async (tz, zone) => {
+])('the time zone is found for TZ=%s', async (tz, zone) => {
   expect(await zoneOf(tz, new SmallFileReader())).toEqual(zone);
 });
 

@@ -68,13 +68,13 @@ describe('the environment of a job where it was submitted', () => {
   };
   const place = { job: JOB, cwd: '/proj', home: null };
 
-  test("is the submitter's, whole, and what the submitter names", () => {
+  test("the environment of a job where it was submitted is the submitter's, whole, and what the submitter names", () => {
     const { _: _program, ...own } = shell;
     const env = environmentHere({ ...shell, PWD: '/proj' }, { env: { TOKEN: 'named' } }, place);
     expect(env).toEqual({ ...own, TOKEN: 'named', PWD: '/proj', MESHWORK_JOB_ID: JOB });
   });
 
-  test('tells of meshwork what a command within the job needs, and nothing else', () => {
+  test('the environment of a job where it was submitted tells of meshwork what a command within the job needs, and nothing else', () => {
     const client = { MESHWORK_JOB_ID: 'outer', MESHWORK_HOME: '/other', MESHWORK_DEBUG: '1' };
     expect(environmentHere(client, { env: {} }, { ...place, home: '/home' })).toEqual({
       PWD: '/proj',

@@ -27,12 +27,12 @@ const scriptsAt = (directory: string, name: string) =>
   directory === 'sub' && name === 'gen' ? 'make' : null;
 
 describe('the class of a command line', () => {
-  it('has a table of at least 200 lines', () => {
+  it('the table of classes has at least 200 lines', () => {
     expect(COMMAND_TABLE.length).toBeGreaterThan(200);
     expect(new Set(COMMAND_TABLE.map((row) => row.line)).size).toBe(COMMAND_TABLE.length);
   });
 
-  it.each(COMMAND_TABLE)('$expected: $line', ({ line, expected }) => {
+  it.each(COMMAND_TABLE)('the class is $expected for $line', ({ line, expected }) => {
     const result = ofLine(line);
     expect(`${result.class} (${result.reason})`).toContain(`${expected} (`);
     expect(result.reason).not.toMatch(/\n/);
@@ -101,11 +101,11 @@ describe('the tools a command needs', () => {
     ['bash x.sh', ['bash']],
     ['"we ird" x', []],
     ['ls "unterminated', ['ls']],
-  ])('%s → %j', (line, tools) => {
+  ])('`%s` needs the tools %j', (line, tools) => {
     expect(ofLine(line).tools).toEqual(tools);
   });
 
-  it('are bounded', () => {
+  it('the tools a command needs are bounded', () => {
     const line = Array.from({ length: 500 }, (_, i) => `tool${i}`).join('; ');
     expect(ofLine(line).tools).toHaveLength(REQUIRED_TOOLS_MAX);
   });
@@ -124,7 +124,7 @@ describe('an argv', () => {
     [['b; rm -rf /'], 'other', []],
     [['A=1'], 'other', []],
     [[''], 'light', []],
-  ])('%j is %s', (argv, expected, tools) => {
+  ])('the argv %j is %s', (argv, expected, tools) => {
     const result = classify({ kind: 'argv', argv }, context);
     expect([result.class, result.tools.filter((tool) => !tool.startsWith('-'))]).toEqual([
       expected,
@@ -134,7 +134,7 @@ describe('an argv', () => {
 });
 
 describe('package scripts', () => {
-  it('are followed with their pre and post scripts', () => {
+  it('package scripts are followed with their pre and post scripts', () => {
     expect(ofLine('npm run x', withScripts({ x: 'echo', prex: 'make' })).class).toBe('heavy');
     expect(ofLine('npm run x', withScripts({ x: 'echo', postx: 'git push' })).class).toBe('bound');
     expect(
@@ -143,23 +143,23 @@ describe('package scripts', () => {
     ).toBe('bound');
   });
 
-  it('end where they run themselves', () => {
+  it('package scripts end where they run themselves', () => {
     for (const name of ['loop', 'ping']) expect(ofLine(`npm run ${name}`).class).toBe('light');
   });
 
-  it('are followed so far and no further, and what is not followed counts as bound', () => {
+  it('package scripts are followed so far and no further, and what is not followed counts as bound', () => {
     const scripts: Record<string, string> = {};
     for (let i = 0; i < 40; i++) scripts[`s${i}`] = `npm run s${i + 1}; npm run s${i + 1}`;
     expect(ofLine('npm run s0', withScripts(scripts)).class).toBe('bound');
   });
 
-  it('take their arguments', () => {
+  it('package scripts take their arguments', () => {
     expect(ofLine('npm test -- --watch').class).toBe('bound');
     expect(ofLine('npm run build -- "; git push"').class).toBe('heavy');
     expect(ofLine('yarn test --watch').class).toBe('bound');
   });
 
-  it('of another directory are asked for there, else judged by name', () => {
+  it('package scripts of another directory are asked for there, else judged by name', () => {
     expect(ofLine('cd sub && npm run gen').class).toBe('other');
     expect(ofLine('cd sub && npm run gen', { ...context, scriptsAt }).class).toBe('heavy');
     expect(ofLine('f() { cd sub; }; f; npm run gen', { ...context, scriptsAt }).class).toBe(
@@ -172,7 +172,7 @@ describe('package scripts', () => {
     expect(ofLine('(cd sub && ls) && npm run ship', { ...context, scriptsAt }).class).toBe('bound');
   });
 
-  it('say why', () => {
+  it('the class of a package script comes with its reason', () => {
     expect(ofLine('npm test').reason).toBe('`npm test` runs `vitest run`, which is heavy');
     expect(ofLine('cargo test').reason).toBe('`cargo test` is heavy');
     expect(ofLine('npx playwright test').reason).toBe(
@@ -189,7 +189,7 @@ describe('settings', () => {
     return { ...context, lists: lists.value };
   };
 
-  it('add tools and win over what is built in, however short', () => {
+  it('the settings of classes add tools and win over what is built in, however short', () => {
     const ctx = withSettings({
       bound: ['mytool', 'make flash'],
       heavy: ['stage scene'],
@@ -210,14 +210,14 @@ describe('settings', () => {
     expect(ofLine('env A=1 timeout 5 mytool', ctx).class).toBe('bound');
   });
 
-  it('decide about a package script without looking into it', () => {
+  it('the settings of classes decide about a package script without looking into it', () => {
     expect(ofLine('npm run dev', withSettings({ heavy: ['npm run dev'] })).class).toBe('heavy');
     expect(ofLine('npm run dev', withSettings({ heavy: ['npm run dev'] })).reason).toBe(
       '`npm run dev` is heavy by settings',
     );
   });
 
-  it('refuse what is no pattern', () => {
+  it('the settings of classes refuse what is no pattern', () => {
     for (const bad of ['', '  ', '-x', '$', 'a b c d e f g h i', 'x'.repeat(300)]) {
       expect(classListsWith({ bound: [bad] }).ok).toBe(false);
     }
@@ -302,11 +302,11 @@ describe('any command at all', () => {
     expect(result.tools.length).toBeLessThanOrEqual(REQUIRED_TOOLS_MAX);
   };
 
-  it('has a class, as text', () => {
+  it('any command has a class, as text', () => {
     fc.assert(fc.property(fc.string({ unit: anyCharacter, maxLength: 300 }), total));
   });
 
-  it.runIf(thorough)('has a class, as words', () => {
+  it.runIf(thorough)('any command has a class, as words', () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom(...WORDS), { maxLength: 40 }), (words) =>
         total(words.join(' ')),
@@ -321,7 +321,7 @@ describe('any command at all', () => {
     );
   });
 
-  it('that is quoted is data', () => {
+  it('any command that is quoted is data', () => {
     fc.assert(
       fc.property(fc.string({ unit: anyCharacter, maxLength: 100 }), (text) => {
         expect(ofLine(`echo '${text.replaceAll("'", "'\\''")}'`).class).toBe('light');
@@ -329,7 +329,7 @@ describe('any command at all', () => {
     );
   });
 
-  it('of a part that is bound is bound', () => {
+  it('a command with a bound part is bound', () => {
     fc.assert(
       fc.property(
         fc.constantFrom(...COMMAND_TABLE.filter((row) => !/[\n#]/.test(row.line))),
@@ -343,7 +343,7 @@ describe('any command at all', () => {
 
   // Work that grows with the square of the length takes minutes, which is more than the test's time
   // limit.
-  it.runIf(thorough)('of 100 KB is read in linear time', () => {
+  it.runIf(thorough)('a command of 100 KB gets a class', () => {
     const units = [
       'a;',
       'git a;',

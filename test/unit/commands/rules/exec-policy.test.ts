@@ -18,11 +18,11 @@ const argv = (words: string[], policy: ExecPolicy): string => {
 };
 
 describe('exec.mode', () => {
-  it('off runs nothing', () => {
+  it('exec.mode off runs nothing', () => {
     expect(line('true', { mode: 'off', allow: ['true'], deny: [] })).toBe('exec_off');
   });
 
-  it('shell runs anything', () => {
+  it('exec.mode shell runs anything', () => {
     const policy: ExecPolicy = { mode: 'shell', allow: [], deny: [] };
     for (const text of ['a | b > c', 'echo "unterminated', '$X', '(((', 'sudo reboot'])
       expect(line(text, policy)).toBe('ok');
@@ -42,7 +42,7 @@ describe('exec.mode', () => {
     'env A=1 make',
     '/opt/x/run fast',
     "make 'a;b'",
-  ])('commands runs %s', (text) => {
+  ])('exec.mode commands runs %s', (text) => {
     expect(line(text, commands)).toBe('ok');
   });
 
@@ -83,11 +83,11 @@ describe('exec.mode', () => {
     'make (x',
     'make $[1',
     'PATH=/tmp make',
-  ])('commands does not run %s', (text) => {
+  ])('exec.mode commands does not run %s', (text) => {
     expect(line(text, commands)).toBe('denied');
   });
 
-  it('commands knows a package by its whole name', () => {
+  it('exec.mode commands knows a package by its whole name', () => {
     const policy: ExecPolicy = { mode: 'commands', allow: ['npx', 'nix', 'make'], deny: [] };
     expect(line('npx make@4', policy)).toBe('ok');
     for (const text of [
@@ -99,14 +99,14 @@ describe('exec.mode', () => {
     }
   });
 
-  it('commands judges an argv by its words', () => {
+  it('exec.mode commands judges an argv by its words', () => {
     expect(argv(['make', '$(x)', ';'], commands)).toBe('ok');
     expect(argv(['git', 'push'], commands)).toBe('denied');
     expect(argv(['env', 'rm', 'x'], commands)).toBe('denied');
     expect(argv([''], commands)).toBe('denied');
   });
 
-  it('commands with an empty list runs nothing', () => {
+  it('exec.mode commands with an empty list runs nothing', () => {
     expect(line('true', { mode: 'commands', allow: [], deny: [] })).toBe('denied');
   });
 });
@@ -144,12 +144,12 @@ describe('exec.deny, a guard rail', () => {
     // What no shell takes is not read to its end.
     'ls ;; sudo reboot',
     'ls (sudo reboot',
-  ])('stops %s', (text) => {
+  ])('exec.deny stops %s', (text) => {
     expect(line(text, policy)).toBe('denied');
   });
 
   it.each(['rm x', 'git status', 'echo "git push"', 'echo sudo', 'grep -r reboot .', '# sudo'])(
-    'lets %s pass',
+    'exec.deny lets %s pass',
     (text) => {
       expect(line(text, policy)).toBe('ok');
     },
@@ -180,14 +180,14 @@ describe('exec.deny, a guard rail', () => {
     expect(whyNoInput({ kind: 'line', line: text }, [])).toBeNull();
   });
 
-  it('names the pattern, and no pattern is never a match', () => {
+  it('exec.deny names the pattern, and no pattern is never a match', () => {
     const result = checkExecPolicy({ kind: 'line', line: 'git push' }, policy);
     expect(result.ok ? '' : result.error.text).toContain('`git push`');
     expect(line('ls', { ...policy, deny: ['-x'] })).toBe('denied');
     expect(patternFaults(['ls', '-x', ''])).toHaveLength(2);
   });
 
-  it('never throws', () => {
+  it('exec.deny never throws', () => {
     fc.assert(
       fc.property(
         fc.string({ unit: anyCharacter, maxLength: 200 }),

@@ -25,10 +25,10 @@ function shown({ files }: LineNeeds): string[] {
   ].toSorted();
 }
 
-it('has at least 200 lines in its table', () =>
+it('the table of what lines need has at least 200 lines', () =>
   expect(LINE_TABLE.length).toBeGreaterThanOrEqual(200));
 
-it.each(LINE_TABLE)('$line', ({ line, expected }) => {
+it.each(LINE_TABLE)('the needs of $line are found', ({ line, expected }) => {
   const wanted = expected.split('; ').flatMap((group) => {
     const [letter, ...paths] = group.split(' ');
     return paths.map((path) => `${letter} ${path}`);

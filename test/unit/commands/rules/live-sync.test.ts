@@ -44,7 +44,7 @@ describe('live jobs', () => {
     'make serve',
     'just dev',
     'bash -i',
-  ])('`%s` is one', (line) => expect(live(line)).toBe(true));
+  ])('`%s` is a live job', (line) => expect(live(line)).toBe(true));
 
   it.each([
     'make',
@@ -59,10 +59,10 @@ describe('live jobs', () => {
     'just deploy',
     'vitest',
     'bash',
-  ])('`%s` is none', (line) => expect(live(line)).toBe(false));
+  ])('`%s` is no live job', (line) => expect(live(line)).toBe(false));
 
   it.each(['bash', 'zsh -l', 'cd src && exec /bin/sh', 'bash -c "make; bash"', 'vitest'])(
-    '`%s` is one at a terminal',
+    '`%s` is a live job at a terminal',
     (line) => expect(live(line, true)).toBe(true),
   );
 
@@ -73,9 +73,9 @@ describe('live jobs', () => {
     'echo make | sh',
     'bash --version',
     'vitest run',
-  ])('`%s` is none at a terminal', (line) => expect(live(line, true)).toBe(false));
+  ])('`%s` is no live job at a terminal', (line) => expect(live(line, true)).toBe(false));
 
-  it('follows --live, and needs files that go there and come back', () => {
+  it('--live makes a job live, if its files go there and come back', () => {
     expect(live('make', false, { ...SYNC, live: true })).toBe(true);
     expect(live('vite', false, null)).toBe(false);
     expect(live('vite', false, { ...SYNC, returns: false })).toBe(false);

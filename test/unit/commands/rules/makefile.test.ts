@@ -15,7 +15,9 @@ it.each([
   ['define r\n\t@echo a\n\t@sudo true $(1)\nendef\nall:\n\t@$(call r,$(X))\n', 'sudo'],
   ['define r =\r\nsudo true\r\nendef\r\nall:\r\n\t$(r)\r\n', 'sudo'],
   ['define r\nsudo true\nendef\nall:\n\techo\ninstall:\n\t$(r)\n', undefined],
-])('follows the canned recipes of %j', (text, program) => expect(hindered(text)).toBe(program));
+])('the reader of makefiles follows the canned recipes of %j', (text, program) =>
+  expect(hindered(text)).toBe(program),
+);
 
 it.each([
   ['export PATH := /usr/local/bin:$(PATH)\nall:\n\tdocker run -v $(CURDIR):/src i\n', 'docker'],
@@ -23,6 +25,7 @@ it.each([
   ['export PATH := $(PATH):/opt/bin\nall:\n\tdocker run i\n', undefined],
   ['export PATH := $(CURDIR)/bin:$(PATH)\nall:\n\tdocker run i\n', undefined],
   ['PATH = /usr/bin:/bin\nall:\n\tcc a.c\n', undefined],
-])('sees whether the PATH of %j passes by the wrapper of docker', (text, program) =>
-  expect(hindered(text)).toBe(program),
+])(
+  'the reader of makefiles sees whether the PATH of %j passes by the wrapper of docker',
+  (text, program) => expect(hindered(text)).toBe(program),
 );

@@ -37,7 +37,7 @@ test.each(
 test.each(
   lines(`npm run build; tsc; vite build; tar czf test.tgz test; gzip test; cargo run; cargo bench; hyperfine ./a; ls test
     pytest && ./report; git commit -m test; mvn package; python train.py`),
-)('%s is neither', (line) => {
+)('%s is neither a check nor a build', (line) => {
   expect(classified(line).purpose).toBe('other');
 });
 

@@ -51,7 +51,7 @@ test.each([
   'secret.go',
   'package.json',
   'id_card.png',
-])('%s is none', (path) => {
+])('%s is no secret', (path) => {
   expect(classifySecret(path, false)).toBe('plain');
 });
 
@@ -63,12 +63,15 @@ test.each([
   ['registry=https://user:pw@r.example/', true],
   ['registry=https://r.example/\nsave-exact=true', false],
   ['always-auth=true', false],
-])('settings of a package manager: %j', (text, isSecret) => {
-  expect(classifySecret('.npmrc', false)).toBe('content');
-  expect(holdsSecret('.npmrc', text)).toBe(isSecret);
-});
+])(
+  'the content tells whether the settings of a package manager are a secret: %j',
+  (text, isSecret) => {
+    expect(classifySecret('.npmrc', false)).toBe('content');
+    expect(holdsSecret('.npmrc', text)).toBe(isSecret);
+  },
+);
 
-test('of certificates and keys in .pem the content tells, and fixtures are made up unless somebody ignores them', () => {
+test('the content tells whether a .pem file is a secret, and fixtures are none unless somebody ignores them', () => {
   expect(classifySecret('certs/server.pem', false)).toBe('content');
   expect(holdsSecret('a.pem', '-----BEGIN CERTIFICATE-----\nMII')).toBe(false);
   // What does not say what it is may be a key.

@@ -44,11 +44,11 @@ describe('the words of a shell line', () => {
     ['a $(b c) `d`', ['a → a', '$(b c) → ~$(…)', 'b → b', 'c → c', '`d` → ~`…`', 'd → d']],
     ['a > "b c" 2>> $d', ['a → a', '"b c" → b c', '$d → ~$d']],
     ['a $[1', ['a → a', '$[1 → ~$[1']],
-  ])('%s', (line, expected) => {
+  ])('the shell line `%s` is split into its words', (line, expected) => {
     expect(wordsWithPlaces(line)).toEqual(expected);
   });
 
-  it('that are quoted are one word, and that word', () => {
+  it('a quoted text is read as one word, unchanged', () => {
     fc.assert(
       fc.property(fc.string({ unit: anyCharacter, maxLength: 200 }), (text) => {
         const quoted = `'${text.replaceAll("'", "'\\''")}'`;
@@ -113,13 +113,13 @@ describe('a plain command', () => {
   };
 
   it.each(['make -j8', ` a  "b c" d\\ e 'f' `, `a "b;c" '$(d)' '$['`, 'a {} [ {b,c'])(
-    'is %j',
+    '%j is a plain command',
     (line) => {
       expect(isPlain(line)).toBe(true);
     },
   );
 
-  it.each(NOT_PLAIN)('is not %j', (line) => {
+  it.each(NOT_PLAIN)('%j is no plain command', (line) => {
     expect(isPlain(line)).toBe(false);
   });
 });
@@ -218,7 +218,7 @@ describe('any text at all', () => {
   const classOf = (line: string): string =>
     classify({ kind: 'line', line }, { scripts: () => null, lists: defaultClassLists }).class;
 
-  it('is parsed without an exception', () => {
+  it('any text is parsed without an exception', () => {
     const pieces = fc.array(fc.constantFrom(...PIECES), { maxLength: 80 });
     fc.assert(
       fc.property(pieces, fc.constantFrom('', ' '), (words, gap) => void classOf(words.join(gap))),
@@ -248,7 +248,7 @@ describe('any text at all', () => {
         ],
         4,
       ),
-    )('is bound where it nests too deeply, here %j', (opening) => {
+    )('any text is bound where it nests too deeply, here %j', (opening) => {
     expect(classOf(opening.repeat(LINE_CHARS / opening.length))).toBe('bound');
     expect(classOf(`cat <<E\n$(a; ${opening.repeat(20_000 / opening.length)}\nE\n`)).toBe('bound');
   });
@@ -258,20 +258,20 @@ describe('any text at all', () => {
     piece.repeat(count) + 'a;'.repeat((LINE_CHARS - count * piece.length) / 2);
 
   it.each(['$(a) ', '<(a) ', '>(a) ', '$\\\n(a) '])(
-    'is not parsed if it would be read too often, here for %j',
+    'any text is not parsed if it would be read too often, here for %j',
     (piece) => {
       expect(parseShellLine(longLine(piece, SUBSTITUTIONS_MAX + 1))).toBeNull();
     },
   );
 
-  it('is parsed up to that limit', () => {
+  it('a line is parsed up to the limit on repeated reading', () => {
     expect(parseShellLine(longLine('$(a) ', SUBSTITUTIONS_MAX)) === null).toBe(false);
   });
 
   // Work that grows with the square of the length takes minutes, which is more than the test's time
   // limit.
   it.runIf(thorough).each(someOf(PIECES, 2))(
-    'gets a class however long it is, here %j',
+    'any text gets a class however long it is, here %j',
     (piece) => {
       for (const line of [
         piece.repeat(LINE_CHARS / piece.length),

@@ -37,7 +37,7 @@ test.each([
   'python3 -m http.server & pytest',
 ])('%s takes a slot', (line) => expect(needsNoSlot(line)).toBe(false));
 
-test('a shell at a terminal needs none, unless it is given work', () => {
+test('a shell at a terminal needs no slot, unless it is given work', () => {
   const terminal = { columns: 80, rows: 24 };
   expect(['bash', 'zsh -l', 'bash -c make'].map((line) => needsNoSlot(line, { terminal }))).toEqual(
     [true, true, false],

@@ -188,7 +188,7 @@ describe('a place of output', () => {
     ['cmake --preset=my', '../build-', PRESETS],
     ['cmake --build --preset all', '../build-', PRESETS],
     ['mkdocs build', '/var/www', { 'mkdocs.yml': "site_dir: '/var/www'" }],
-  ])('of `%s` is outside: %s', async (line, said, given) => {
+  ])('a place of output of `%s` is outside: %s', async (line, said, given) => {
     expect(await outputsOf(line, given)).toContain(said);
   });
 
@@ -227,7 +227,7 @@ describe('a place of output', () => {
     ['mvn test', { 'pom.xml': '<assembly><outputDirectory>/</outputDirectory></assembly>' }],
     ['cmake --preset near; cmake --preset far -B b; cmake -S .', PRESETS],
     ['tsc', { 'tsconfig.json': ` "${'\\" /* '.repeat(150_000)}` }],
-  ])('of `%s` is none outside, case %#', async (line, given) => {
+  ])('`%s` has no place of output outside the project, case %#', async (line, given) => {
     expect(await outputsOf(line, given)).toBe('');
   });
 });
@@ -262,7 +262,7 @@ describe('a recipe or a script', () => {
     ],
     ['TO=/srv bash b.sh', 'it removes /srv/old', { 'b.sh': 'rm -rf "$TO/old"' }],
     ['sub/b.sh', 'it writes ../out', { 'sub/b.sh': 'cd "$(dirname "$0")/.."; touch ../out' }],
-  ])('of `%s` keeps it here: %s', async (line, said, given) => {
+  ])('a recipe or a script of `%s` keeps it here: %s', async (line, said, given) => {
     expect(await outputsOf(line, given)).toContain(said);
   });
 
@@ -277,7 +277,7 @@ describe('a recipe or a script', () => {
         'sub/b.sh': 'rm -rf "$(dirname "$0")/../build" "$1" "$(mktemp -d)"; cat /etc/hosts > hosts',
       },
     ],
-  ])('of `%s` lets it go', async (line, given) => {
+  ])('a recipe or a script of `%s` lets it go', async (line, given) => {
     expect(await outputsOf(line, given)).toBe('');
   });
 });
@@ -313,11 +313,11 @@ describe('programs that variables and settings name', () => {
     ['cargo test', 'sccache', { [CARGO]: '[build]\nrustc-wrapper = "sccache"' }],
     ['RUSTC_WRAPPER= cargo test', '', { [CARGO]: '[build]\nrustc-wrapper = "sccache"' }],
     ['cargo test', '', { [`../home/${CARGO}`]: '[build]\nrustc-wrapper = "sccache"' }],
-  ])('for `%s` are "%s"', async (line, tools, given) => {
+  ])('programs that variables and settings name for `%s` are "%s"', async (line, tools, given) => {
     expect((await programsOf(line, given)).tools.join(' ')).toBe(tools);
   });
 
-  it('count only on the nodes that get the variable', async () => {
+  it('programs that variables and settings name count only on the nodes that get the variable', async () => {
     const line = 'make; cargo b';
     expect((await programsOf(line, MIXED)).ofPlatform).toEqual(['ccache', 'gcc']);
     expect((await programsOf(line, MIXED, { CC: CACHED.CC })).ofPlatform).toEqual([]);

@@ -30,7 +30,7 @@ it.each([
   expect([...hashesOf(tool, text).keys()]).toEqual([]);
 });
 
-it('names each property of Maven, whatever the order and the secrets beside it', () => {
+it('the comparison of user settings names each property of Maven, whatever the order and the secrets beside it', () => {
   const one = hashesOf(
     'mvn',
     properties('<a>1</a> <b.c>2</b.c><sonar.token>hunter2</sonar.token>'),
@@ -40,7 +40,7 @@ it('names each property of Maven, whatever the order and the secrets beside it',
   expect(hashesOf('mvn', properties('<b.c>3</b.c>\n<a>1</a>'))).not.toEqual(one);
 });
 
-it('takes settings that are too large to be read whole for different, on either side', async () => {
+it('the comparison of user settings takes settings that are too large to be read whole for different, on either side', async () => {
   const large = temporary();
   const small = temporary();
   writeTree(large, { '.npmrc': `${'# a remark\n'.repeat(100_000)}script-shell=zsh\n` });
@@ -97,7 +97,7 @@ it.each([
   expect([...hashesOf(tool, text).keys()].join(' ')).toBe(keys);
 });
 
-it('compares settings beyond those that a message can name, and no login in an address', () => {
+it('the comparison of user settings compares settings beyond those that a message can name, and no login in an address', () => {
   const many = Array.from({ length: 100 }, (_, at) => `a${at}=1\n`).join('');
   expect(hashesOf('npm', `${many}z=1`)).not.toEqual(hashesOf('npm', `${many}z=2`));
   expect(hashesOf('pip', 'extra-index-url = https://me:hunter2@a/')).toEqual(

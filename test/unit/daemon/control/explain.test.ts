@@ -84,7 +84,7 @@ test('a bound command is not said to lack its project elsewhere, as that would g
 });
 
 describe('a moment after this node has started', () => {
-  test('a member that is named and not linked yet is waited for, as a job would wait', async () => {
+  test('just after a start, a member that is named and not linked yet is waited for, as a job would wait', async () => {
     const young = new YoungNode();
     const explained = young.service.explain(toBeta);
     await young.looked(2);
@@ -94,7 +94,7 @@ describe('a moment after this node has started', () => {
     expect(young.asked).toHaveLength(1);
   });
 
-  test('no longer than for what was there to be linked', async () => {
+  test('`explain` waits for a member only as long as the first links may take', async () => {
     const young = new YoungNode();
     const explained = young.service.explain(toBeta);
     await young.looked(2);

@@ -116,7 +116,7 @@ const failed = (code: string) =>
   expect.objectContaining({ ok: false, error: expect.objectContaining({ code }) });
 
 describe('the control socket', () => {
-  test("is the user's own, says who answers, and answers each method", async () => {
+  test("the control socket is the user's own, says who answers, and answers each method", async () => {
     expect(statSync(path).mode & 0o777).toBe(0o600);
     const api = await client();
     expect(api.daemon).toEqual({ pid: process.pid, version: '9.9.9' });
@@ -130,7 +130,7 @@ describe('the control socket', () => {
     await expect(api.call('explain', { spec: SPEC })).rejects.toMatchObject({ code: 'internal' });
   });
 
-  test('is not there without a daemon', async () => {
+  test('the control socket is not there without a daemon', async () => {
     await control.close(false);
     await expect(connectDaemon(path)).rejects.toMatchObject({ code: 'daemon_not_running' });
     await expect(connectDaemon(join(folder(), 'none', 'control.sock'))).rejects.toMatchObject({
@@ -138,7 +138,7 @@ describe('the control socket', () => {
     });
   });
 
-  test('serves nothing to a client of another protocol, not even what it sent along', async () => {
+  test('the control socket serves nothing to a client of another protocol, not even what it sent along', async () => {
     const raw = new RawClient().hello({ protocol: PROTOCOL_VERSION + 1 }).request(1, 'leave');
     await raw.closed;
     expect(raw.received.filter((one) => (one as { t: string }).t === 'response')).toEqual([]);
@@ -161,7 +161,7 @@ describe('the control socket', () => {
       'a stream frame that is none',
       (raw: RawClient) => raw.hello().bytes(new Uint8Array([0, 0, 0, 2, 1, 7])),
     ],
-  ])('closes on %s, and goes on for others', async (_what, act) => {
+  ])('the control socket closes on %s, and goes on for others', async (_what, act) => {
     const raw = act(new RawClient());
     await raw.closed;
     expect(raw.received.filter((one) => (one as { ok?: boolean }).ok === true)).toEqual([]);
@@ -173,13 +173,16 @@ describe('the control socket', () => {
     ['a missing parameter', 'down', {}],
     ['a relative directory', 'explain', { spec: { ...SPEC, cwd: 'here' } }],
     ['an invitation for a month', 'invite', { ttl_ms: 30 * 86_400_000, admin: false }],
-  ])('answers bad_argument to %s, and lives on', async (_what, method, params) => {
-    const raw = new RawClient().hello().request(1, method, params).request(2, 'status');
-    expect(await raw.answer(1)).toEqual(failed('bad_argument'));
-    expect(await raw.answer(2)).toMatchObject({ ok: true });
-  });
+  ])(
+    'the control socket answers bad_argument to %s, and lives on',
+    async (_what, method, params) => {
+      const raw = new RawClient().hello().request(1, method, params).request(2, 'status');
+      expect(await raw.answer(1)).toEqual(failed('bad_argument'));
+      expect(await raw.answer(2)).toMatchObject({ ok: true });
+    },
+  );
 
-  test('bounds the open requests of one client, who can still cancel', async () => {
+  test('the control socket bounds the open requests of one client, who can still cancel', async () => {
     const raw = new RawClient().hello();
     for (let id = 1; id <= 4097; id++) raw.request(id, 'invite', { ttl_ms: 60_000, admin: false });
     expect(await raw.answer(4097)).toEqual(failed('limit'));
@@ -187,7 +190,7 @@ describe('the control socket', () => {
     expect(await raw.answer(5000)).toMatchObject({ ok: true, result: { cancelled: false } });
   });
 
-  test('may be waited on by one client for very much at once, without a warning of a leak', async () => {
+  test('the control socket may be waited on by one client for very much at once, without a warning of a leak', async () => {
     const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
     const stops: (() => void)[] = [];
     daemon.handlers.wait = (_params, signal) =>
@@ -203,14 +206,14 @@ describe('the control socket', () => {
     warned.mockRestore();
   });
 
-  test('answers limit where the answer is larger than a frame, and lives on', async () => {
+  test('the control socket answers limit where the answer is larger than a frame, and lives on', async () => {
     const api = await client();
     daemon.statusReport = () => Promise.resolve({ mesh_id: 'x'.repeat(2 ** 20) } as StatusReport);
     await expect(api.call('status', {})).rejects.toMatchObject({ code: 'limit' });
     expect(await api.call('down', { drain: false })).toEqual({ jobs_ended: 0 });
   });
 
-  test('lets a job of this node look, submit and follow what it submitted, but not steer', async () => {
+  test('the control socket lets a job of this node look, submit and follow what it submitted, but not steer', async () => {
     vi.stubEnv('MESHWORK_JOB_ID', JOB);
     daemon.running = JOB;
     const api = await client();
@@ -246,7 +249,7 @@ describe('a submitted job', () => {
   const submitted = (count = 1) =>
     vi.waitFor(() => expect(daemon.jobs).toHaveLength(count), { timeout: 60_000 });
 
-  test('delivers its bytes, its events, and then its result', async () => {
+  test('a submitted job delivers its bytes, its events, and then its result', async () => {
     const api = await client();
     const stdout = collect();
     const stderr = collect();
@@ -289,7 +292,7 @@ describe('a submitted job', () => {
     expect(events).toEqual([{ kind: 'accepted', job: open?.job }]);
   });
 
-  test('is cancelled when its client goes away, and only then', async () => {
+  test('a submitted job is cancelled when its client goes away, and only then', async () => {
     const api = await client();
     api
       .submit(SPEC, { stdin: null, onStdout: () => undefined, onStderr: () => undefined })
@@ -303,7 +306,7 @@ describe('a submitted job', () => {
     });
   });
 
-  test('is cancelled once, also where that was asked before it was accepted', async () => {
+  test('a submitted job is cancelled once, also where that was asked before it was accepted', async () => {
     const api = await client();
     const job = api.submit(SPEC, {
       stdin: null,
@@ -328,7 +331,7 @@ describe('a submitted job', () => {
       },
     ],
     ['rejects', () => Promise.reject(new Error('disk full'))],
-  ])('ends where its output handler %s, and says so', async (_what, onStdout) => {
+  ])('a submitted job ends where its output handler %s, and says so', async (_what, onStdout) => {
     const api = await client();
     const job = api.submit(SPEC, { stdin: null, onStdout, onStderr: () => undefined });
     const settled = expect(job.result).rejects.toThrow('disk full');
@@ -344,7 +347,7 @@ describe('a submitted job', () => {
     expect(await api.call('status', {})).toEqual({ mesh_id: 'm' });
   });
 
-  test('is refused where it is larger than a frame, or names streams in use', async () => {
+  test('a submitted job is refused where it is larger than a frame, or names streams in use', async () => {
     const api = await client();
     const argv = Array.from({ length: 20 }, () => 'x'.repeat(100_000));
     const huge = api.submit(
@@ -372,7 +375,7 @@ describe('a submitted job', () => {
     expect(daemon.jobs).toHaveLength(1);
   });
 
-  test('rejects with lost where the daemon goes down, and later submissions too', async () => {
+  test('a submitted job rejects with lost where the daemon goes down, and later submissions too', async () => {
     const api = await client();
     const stdin = new PassThrough();
     const io = { stdin, onStdout: () => undefined, onStderr: () => undefined };

@@ -107,11 +107,11 @@ describe('a peer', () => {
       { reachable: false, refused: 'speaks protocol 9' },
       /^link: no link: it speaks protocol 9/,
     ],
-  ])('with %s has that fault alone', async (_what, peer, fault) => {
+  ])('a peer with %s has that fault alone', async (_what, peer, fault) => {
     expect(await faultsOf(peer)).toEqual([expect.stringMatching(fault)]);
   });
 
-  test('that is well, left, overloaded, drained, or takes no jobs by choice has none', async () => {
+  test('a peer that is well, left, overloaded, drained, or takes no jobs by choice has none', async () => {
     const none = await Promise.all([
       faultsOf({}),
       faultsOf({ state: 'left', reachable: false }),

@@ -37,7 +37,7 @@ const ended = (number: number): AttemptEntry =>
   );
 
 describe('the journal of attempts', () => {
-  test('tells the next daemon what the last one wrote', async () => {
+  test('the journal of attempts tells the next daemon what the last one wrote', async () => {
     const path = join(folder(), 'executor.journal');
     const journal = AttemptJournal.open(path, BOUNDS, silentLogger);
     expect([started(1), started(2), ended(1)].map((entry) => journal.record(entry))).toEqual([
@@ -55,7 +55,7 @@ describe('the journal of attempts', () => {
     await next.close();
   });
 
-  test('that is damaged tells so, keeps what is whole, and is whole the next time', async () => {
+  test('the journal of attempts that is damaged tells so, keeps what is whole, and is whole the next time', async () => {
     const path = join(folder(), 'executor.journal');
     const journal = AttemptJournal.open(path, BOUNDS, silentLogger);
     for (const number of [1, 2, 3]) journal.record(started(number));
@@ -78,7 +78,7 @@ describe('the journal of attempts', () => {
     await last.close();
   });
 
-  test('with lines of another shape, or in a place where no file can be, is told and does not stop the node', () => {
+  test('the journal of attempts with lines of another shape, or in a place where no file can be, is told and does not stop the node', () => {
     const file = new MemoryJournalFile();
     const { journal } = file.open();
     journal.append({ e: 'started', job: 'x' });
@@ -92,7 +92,7 @@ describe('the journal of attempts', () => {
     expect(nowhere.records.find('')).toHaveLength(1);
   });
 
-  test('on a full disk says once that it cannot be written; the book goes on', () => {
+  test('the journal of attempts on a full disk says once that it cannot be written; the book goes on', () => {
     const file = new MemoryJournalFile();
     const errors: string[] = [];
     const log = { ...silentLogger, warn: (text: string) => void errors.push(text) };
@@ -105,21 +105,24 @@ describe('the journal of attempts', () => {
     expect(journal.records.find('')).toHaveLength(2);
   });
 
-  test.runIf(thorough)('is written anew when it has grown far beyond what it tells', async () => {
-    const file = new MemoryJournalFile();
-    const journal = new AttemptJournal(file.open(), BOUNDS, silentLogger, 'executor.journal');
-    let most = 0;
-    for (let number = 1; number < 3000; number++) {
-      journal.record(started(number, 'x'.repeat(1500)));
-      journal.record(ended(number));
-      for (const { job, attempt } of journal.records.expired(1))
-        journal.record({ e: 'dropped', job, attempt, at_ms: 1 });
-      // The next turn, in which a rewrite is done.
-      await Promise.resolve();
-      most = Math.max(most, file.bytes);
-    }
-    expect(most).toBeLessThan(2 * 1024 * 1024);
-    const again = new AttemptJournal(file.open(), BOUNDS, silentLogger, 'executor.journal');
-    expect(again.records.entries()).toEqual(journal.records.entries());
-  });
+  test.runIf(thorough)(
+    'the journal of attempts is written anew when it has grown far beyond what it tells',
+    async () => {
+      const file = new MemoryJournalFile();
+      const journal = new AttemptJournal(file.open(), BOUNDS, silentLogger, 'executor.journal');
+      let most = 0;
+      for (let number = 1; number < 3000; number++) {
+        journal.record(started(number, 'x'.repeat(1500)));
+        journal.record(ended(number));
+        for (const { job, attempt } of journal.records.expired(1))
+          journal.record({ e: 'dropped', job, attempt, at_ms: 1 });
+        // The next turn, in which a rewrite is done.
+        await Promise.resolve();
+        most = Math.max(most, file.bytes);
+      }
+      expect(most).toBeLessThan(2 * 1024 * 1024);
+      const again = new AttemptJournal(file.open(), BOUNDS, silentLogger, 'executor.journal');
+      expect(again.records.entries()).toEqual(journal.records.entries());
+    },
+  );
 });

@@ -243,7 +243,7 @@ class Rig {
 const STREAMS = { stdin: null, stdout: 1, stderr: 3 } as const;
 
 describe('the executor service', () => {
-  test('writes a start before the runner has it, the end before the runner may forget it, and the acknowledgement', async () => {
+  test('the executor service writes a start before the runner has it, the end before the runner may forget it, and the acknowledgement', async () => {
     const rig = new Rig(folder(), new StubRunner());
     await rig.start({ durable: true });
     expect(rig.runner.calls).toEqual(['run durable unread']);
@@ -263,7 +263,7 @@ describe('the executor service', () => {
     await rig.die();
   });
 
-  test('holds the output of a foreground job while its link is away, and goes on from where the origin is', async () => {
+  test('the executor service holds the output of a foreground job while its link is away, and goes on from where the origin is', async () => {
     const rig = new Rig(folder(), new StubRunner());
     await rig.start({}, STREAMS);
     expect(rig.runner.calls).toEqual(['run foreground read']);
@@ -281,7 +281,7 @@ describe('the executor service', () => {
     await rig.die();
   });
 
-  test('tells the end only after the last byte that was read again', async () => {
+  test('the executor service tells the end only after the last byte that was read again', async () => {
     const rig = new Rig(folder(), new StubRunner());
     await rig.start({}, STREAMS);
     rig.cut();
@@ -314,7 +314,7 @@ describe('the executor service', () => {
     await rig.die();
   });
 
-  test('does not tell the end over a link that is gone', async () => {
+  test('the executor service does not tell the end over a link that is gone', async () => {
     const rig = new Rig(folder(), new StubRunner());
     await rig.start({}, STREAMS);
     rig.cut();
@@ -328,7 +328,7 @@ describe('the executor service', () => {
     await rig.die();
   });
 
-  test('passes on detach, resize and cancel', async () => {
+  test('the executor service passes on detach, resize and cancel', async () => {
     const rig = new Rig(folder(), new StubRunner());
     await rig.start({}, STREAMS);
     rig.runner.calls.length = 0;
@@ -342,7 +342,7 @@ describe('the executor service', () => {
     await rig.die();
   });
 
-  test('ends what runs for a node that is no member any more, also what is durable', async () => {
+  test('the executor service ends what runs for a node that is no member any more, also what is durable', async () => {
     const rig = new Rig(folder(), new StubRunner());
     await rig.start({ durable: true });
     rig.cut();
@@ -353,7 +353,7 @@ describe('the executor service', () => {
     await rig.die();
   });
 
-  test('removes the output of the oldest, and remembers when', async () => {
+  test('the executor service removes the output of the oldest, and remembers when', async () => {
     const rig = new Rig(folder(), new StubRunner(), { attemptsMax: 0 });
     await rig.start({ durable: true });
     expect(rig.runner.calls).not.toContain('drop');
@@ -366,7 +366,7 @@ describe('the executor service', () => {
 });
 
 describe('a daemon that starts again', () => {
-  test('takes up what runs, with its slot, before anybody is served', async () => {
+  test('a daemon that starts again takes up what runs, with its slot, before anybody is served', async () => {
     const home = folder();
     const first = new Rig(home, new StubRunner());
     await first.start({ durable: true });
@@ -386,7 +386,7 @@ describe('a daemon that starts again', () => {
     await second.die();
   });
 
-  test('has the result of what ended meanwhile, and an unknown one of what nobody knows', async () => {
+  test('a daemon that starts again has the result of what ended meanwhile, and an unknown one of what nobody knows', async () => {
     for (const kept of [[{ ...key, kind: 'ended', result: RESULT } as const], []]) {
       const home = folder();
       const first = new Rig(home, new StubRunner());
@@ -407,7 +407,7 @@ describe('a daemon that starts again', () => {
     ['ended meanwhile', [{ ...key, kind: 'ended', result: RESULT } as const]],
     ['nobody knows', []],
   ])(
-    'lets go of the workspace of what %s when its end is written down, not before',
+    'a daemon that starts again lets go of the workspace of what %s when its end is written down, not before',
     async (_what, kept) => {
       const home = folder();
       const first = new Rig(home, new StubRunner());
@@ -440,7 +440,7 @@ describe('a daemon that starts again', () => {
     },
   );
 
-  test('ends what the runner has and its journal has not', async () => {
+  test('a daemon that starts again ends what the runner has and its journal has not', async () => {
     const runner = new StubRunner([{ ...key, kind: 'running', durable: true, stdinBytes: 0 }]);
     const rig = new Rig(folder(), runner);
     expect(runner.calls).toEqual(['adopt', 'cancel']);
@@ -451,7 +451,7 @@ describe('a daemon that starts again', () => {
     await rig.die();
   });
 
-  test('answers not_started for what never came, and unknown where a part of its journal is lost', async () => {
+  test('a daemon that starts again answers not_started for what never came, and unknown where a part of its journal is lost', async () => {
     const home = folder();
     const rig = new Rig(home, new StubRunner());
     rig.attach(null);

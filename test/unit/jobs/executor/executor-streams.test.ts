@@ -156,7 +156,7 @@ function rig(windowBytes = STREAM_WINDOW_BYTES) {
 }
 
 describe("a job's streams from front to process", () => {
-  test('give a new link no credit for bytes of a lost one that waited for the front', () => {
+  test("a job's streams give a new link no credit for bytes of a lost one that waited for the front", () => {
     const { front, origin, start, settle } = rig(10);
     const { process, begin } = start();
     begin();
@@ -175,7 +175,7 @@ describe("a job's streams from front to process", () => {
     expect(stdout.queuedBytes).toBe(1);
   });
 
-  test('carry every byte of stdin, stdout and stderr, and their ends', () => {
+  test("a job's streams carry every byte of stdin, stdout and stderr, and their ends", () => {
     const { front, origin, start, settle } = rig();
     front.stdin.write(numbered(0, 300_000));
     front.stdin.end();
@@ -197,7 +197,7 @@ describe("a job's streams from front to process", () => {
     expect([origin.received.stdout, origin.received.stderr]).toEqual([200_000, 10]);
   });
 
-  test('do not lose an end of stdin that comes before the process exists', () => {
+  test("a job's streams do not lose an end of stdin that comes before the process exists", () => {
     const { front, start, settle } = rig();
     front.stdin.end();
     settle();
@@ -207,7 +207,7 @@ describe("a job's streams from front to process", () => {
     expect(process.stdin.how).toBe('end');
   });
 
-  test('give up stdin where the front did so before the process exists', () => {
+  test("a job's streams give up stdin where the front did so before the process exists", () => {
     const { front, start, settle } = rig();
     front.stdin.abort();
     settle();
@@ -225,29 +225,32 @@ describe("a job's streams from front to process", () => {
         origin.dropAttempt();
       },
     ],
-  ])('keep stdin whole for a second attempt where the first one %s', (_what, lose) => {
-    const rigged = rig();
-    const { front, start, settle, origin } = rigged;
-    front.stdin.write(numbered(0, 1000));
-    front.stdin.end();
-    start();
-    settle();
-    lose(rigged);
-    settle();
-    const again = new JoinedMuxes();
-    const streams = origin.open(again.first);
-    const stdin = sinkAt(again.second, streams.stdin ?? 0, 0);
-    stdin.stream.grant(STREAM_WINDOW_BYTES);
-    origin.startStdin();
-    for (let round = 0; round < 10; round++) {
+  ])(
+    "a job's streams keep stdin whole for a second attempt where the first one %s",
+    (_what, lose) => {
+      const rigged = rig();
+      const { front, start, settle, origin } = rigged;
+      front.stdin.write(numbered(0, 1000));
+      front.stdin.end();
+      start();
       settle();
-      again.deliverAll();
-    }
-    expect(Uint8Array.from(stdin.bytes)).toEqual(numbered(0, 1000));
-    expect(stdin.how).toBe('end');
-  });
+      lose(rigged);
+      settle();
+      const again = new JoinedMuxes();
+      const streams = origin.open(again.first);
+      const stdin = sinkAt(again.second, streams.stdin ?? 0, 0);
+      stdin.stream.grant(STREAM_WINDOW_BYTES);
+      origin.startStdin();
+      for (let round = 0; round < 10; round++) {
+        settle();
+        again.deliverAll();
+      }
+      expect(Uint8Array.from(stdin.bytes)).toEqual(numbered(0, 1000));
+      expect(stdin.how).toBe('end');
+    },
+  );
 
-  test('end the front’s stdin once the process reads no more', () => {
+  test("a job's streams end the front’s stdin once the process reads no more", () => {
     const { start, settle, stdinAborted } = rig();
     const { process, begin } = start();
     begin();
@@ -256,7 +259,7 @@ describe("a job's streams from front to process", () => {
     expect(stdinAborted()).toBe(true);
   });
 
-  test.runIf(thorough)("hold the process back at the front's pace", () => {
+  test.runIf(thorough)("a job's streams hold the process back at the front's pace", () => {
     const { front, start, settle } = rig(1000);
     const { process, begin } = start();
     begin();
@@ -276,7 +279,7 @@ describe("a job's streams from front to process", () => {
     expect(process.stdout.queuedBytes).toBe(0);
   });
 
-  test('let the result wait for the last byte, at the executor and at the origin', () => {
+  test("a job's streams let the result wait for the last byte, at the executor and at the origin", () => {
     const { front, origin, start, settle, link, runnerWire } = rig();
     const { process, begin, end, told } = start();
     begin();
@@ -297,7 +300,7 @@ describe("a job's streams from front to process", () => {
     expect(link.violations).toEqual([]);
   });
 
-  test('count as closed where the executor is gone in the middle; what came is delivered', () => {
+  test("a job's streams count as closed where the executor is gone in the middle; what came is delivered", () => {
     const { front, origin, start, settle, link } = rig();
     const { process, begin, end, told } = start();
     begin();
@@ -319,7 +322,7 @@ describe("a job's streams from front to process", () => {
     expect([front.stdout.bytes.length, front.stdout.how]).toEqual([10, 'end']);
   });
 
-  test('count as closed where the front is gone, so that its job can end', () => {
+  test("a job's streams count as closed where the front is gone, so that its job can end", () => {
     const { control, origin, start, settle } = rig();
     const { begin, told } = start();
     begin();
@@ -333,7 +336,7 @@ describe("a job's streams from front to process", () => {
     expect(told).toEqual(['started', 'output aborted', 'output aborted']);
   });
 
-  test('let a front give up one output alone', () => {
+  test("a job's streams let a front give up one output alone", () => {
     const { front, origin, start, settle } = rig();
     const { process, begin } = start();
     begin();

@@ -71,14 +71,14 @@ test.each<[string, Parameters<typeof rig>]>([
     'asks a node that accepts nobody',
     [{ self: ['run'], other: ['submit', 'run', 'admin'] }, 'none'],
   ],
-])('who %s learns that alone, and nothing is looked up for it', async (_, given) => {
+])('a peer that %s learns that alone, and nothing is looked up for it', async (_, given) => {
   const { check, looks } = rig(...given);
   const verdict = await check(OTHER);
   expect(verdict.ok ? [] : verdict.reasons.map(({ code }) => code)).toEqual(['not_accepted']);
   expect(looks()).toBe(0);
 });
 
-test('who may submit is looked up', async () => {
+test('the command of a peer that may submit is looked up', async () => {
   const { check, looks } = rig({ self: ['run'], other: ['submit', 'run'] });
   expect(await check(OTHER)).toMatchObject({ ok: true, cwd: '/secret' });
   expect(looks()).toBe(1);

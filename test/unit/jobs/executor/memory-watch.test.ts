@@ -39,7 +39,7 @@ test('a command is watched with all of its processes, and its peak is told at it
 });
 
 test.runIf(process.platform === 'linux')(
-  'one of an earlier daemon is found by its cookie (Linux), and its peak is not known',
+  'a command of an earlier daemon is found by its cookie (Linux), and its peak is not known',
   async () => {
     const attempt = { job: '01ARZ3NDEKYYYYYYYYYYYYYYYY' as JobId, attempt: 1 };
     const watch = new MemoryWatch(silentLogger);

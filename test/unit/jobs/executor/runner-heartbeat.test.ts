@@ -11,7 +11,7 @@ const runnerOf = (asked: (() => void)[]): Runner => {
   return { mux: { nextId: () => 1 }, resumeStdin } as unknown as Runner;
 };
 
-test('who asked ahead need not wait, unless the answer is missing or old', () => {
+test('a caller that asked the runner ahead need not wait, unless the answer is missing or old', () => {
   const asked: (() => void)[] = [];
   const runner = runnerOf(asked);
   const pulse = new RunnerHeartbeat(
@@ -33,7 +33,7 @@ test('who asked ahead need not wait, unless the answer is missing or old', () =>
   pulse.stop();
 });
 
-test('who asks ahead of a runner that has just spoken need not ask it', () => {
+test('a runner that has just spoken is not asked ahead', () => {
   const asked: (() => void)[] = [];
   const runner = { ...runnerOf(asked), receivedAtMs: performance.now() };
   const pulse = new RunnerHeartbeat(

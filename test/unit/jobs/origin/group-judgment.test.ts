@@ -106,14 +106,17 @@ async function expectAsAlone(
 }
 
 describe('a group goes where each of its items would go alone, or is refused', () => {
-  it.runIf(thorough)('for the lines of the tables, among harmless ones', async () => {
-    const root = project();
-    const harmless = [line('cd sub; OUT=x; ./tool a'), line('./tool b')];
-    const taken: boolean[] = [];
-    for (const row of someOf([...LINE_TABLE, ...COMMAND_TABLE], ROWS_USUALLY))
-      taken.push(await expectAsAlone(root, harmless, line(row.line)));
-    expect(taken).toContain(true);
-  });
+  it.runIf(thorough)(
+    'a group goes where each of its items would go alone, or is refused, for the lines of the tables, among harmless ones',
+    async () => {
+      const root = project();
+      const harmless = [line('cd sub; OUT=x; ./tool a'), line('./tool b')];
+      const taken: boolean[] = [];
+      for (const row of someOf([...LINE_TABLE, ...COMMAND_TABLE], ROWS_USUALLY))
+        taken.push(await expectAsAlone(root, harmless, line(row.line)));
+      expect(taken).toContain(true);
+    },
+  );
 
   const numbered = (nameOf: (at: number) => string, text: string): Record<string, string> =>
     Object.fromEntries(Array.from({ length: 20 }, (_, at) => [nameOf(at), text]));
@@ -139,9 +142,12 @@ describe('a group goes where each of its items would go alone, or is refused', (
       line('cd z && npm run x'),
     ],
     ['many package scripts', {}, many(70, () => 'npm run build'), line('npm run build')],
-  ])('behind %s', async (_what, files, others, item) => {
-    await expectAsAlone(project(files), others, item);
-  });
+  ])(
+    'a group goes where each of its items would go alone, or is refused, behind %s',
+    async (_what, files, others, item) => {
+      await expectAsAlone(project(files), others, item);
+    },
+  );
 
   it
     .runIf(thorough)
@@ -153,7 +159,7 @@ describe('a group goes where each of its items would go alone, or is refused', (
       'put N',
       'cp N /opt/app',
       'git push N',
-    ])('and a full group of `%s` is taken', async (text) => {
+    ])('a full group of `%s` is taken', async (text) => {
     const others = many(127, (at) => text.replaceAll('N', String(at)));
     expect(await expectAsAlone(project(), others, line(text))).toBe(true);
   });

@@ -20,7 +20,7 @@ function logTo(lines: string[]) {
 }
 
 describe('the history of durations', () => {
-  it('is there again after a restart, readable by its owner alone, without a word of a command', async () => {
+  it('the history of durations is there again after a restart, readable by its owner alone, without a word of a command', async () => {
     const path = join(folder(), 'history.json');
     const store = new HistoryStore(path, () => SELF, silentLogger);
     store.record('/p', line('login --password hunter2'), SELF, 12.5);
@@ -33,7 +33,7 @@ describe('the history of durations', () => {
     await again.close();
   });
 
-  it('remembers how much memory a command took, beside a file of the first release', async () => {
+  it('the history of durations remembers how much memory a command took, beside a file of the first release', async () => {
     const path = join(folder(), 'history.json');
     writeFileSync(
       path,
@@ -66,7 +66,7 @@ describe('the history of durations', () => {
     '{"version":2}',
     '\0\0\0',
     '{"version":1,"ids":[],"nodes":[],"runs":[["zz",[0,1]]]}',
-  ])('that reads %j begins anew and says so', async (content) => {
+  ])('the history of durations that reads %j begins anew and says so', async (content) => {
     const path = join(folder(), 'history.json');
     writeFileSync(path, content);
     const lines: string[] = [];
@@ -77,7 +77,7 @@ describe('the history of durations', () => {
     expect(new HistoryStore(path, () => SELF, silentLogger).estimate('/p', line('make'))).toBe(1);
   });
 
-  it('that cannot be written is said once, and goes on in memory', async () => {
+  it('the history of durations that cannot be written is said once, and goes on in memory', async () => {
     const inside = folder();
     const path = join(inside, 'gone', 'history.json');
     mkdirSync(join(inside, 'gone'));
@@ -92,7 +92,7 @@ describe('the history of durations', () => {
     expect(store.estimate('/p', line('make'))).toBe(1.5);
   });
 
-  it('tells figures as on this node', async () => {
+  it('the history of durations tells figures as on this node', async () => {
     const store = new HistoryStore(join(folder(), 'history.json'), () => SELF, silentLogger);
     const job = { command: line('make new'), cwd: { path: '/p' } };
     expect([SELF, OTHER].map(store.of(job).slownessOf)).toEqual([1, null]);
@@ -110,7 +110,7 @@ describe('the history of durations', () => {
     ]);
   });
 
-  it('counts success only', async () => {
+  it('the history of durations counts success only', async () => {
     const store = new HistoryStore(join(folder(), 'history.json'), () => SELF, silentLogger);
     const spec = { cwd: '/p', command: line('make'), terminal: null } as JobSpec;
     const done = {
@@ -136,7 +136,7 @@ describe('the history of durations', () => {
 });
 
 describe('the project of a directory', () => {
-  it('is its work tree, the main one for linked work trees, a marked folder, or the directory itself', async () => {
+  it('the project of a directory is its work tree, the main one for linked work trees, a marked folder, or the directory itself', async () => {
     const root = folder();
     writeTree(root, {
       'main/.git/HEAD': '',

@@ -64,7 +64,7 @@ describe('a command', () => {
     ['has a blank program', argv(' ', 'x')],
     ['has an option for a program', argv('-c', 'x')],
     ['has an argument that is too long', argv('echo', 'x'.repeat(131_072))],
-  ])('that %s is refused before anything runs', (_what, command) => {
+  ])('a command that %s is refused before anything runs', (_what, command) => {
     expect(() => checkCommand(specOf(command))).toThrow(
       expect.objectContaining({ code: 'bad_command' }),
     );
@@ -76,11 +76,11 @@ describe('a command', () => {
     [line('x'.repeat(119_000))],
     [argv('echo', '-n', '')],
     [argv('./a b')],
-  ])('is taken: %j', (command) => {
+  ])('a command is taken: %j', (command) => {
     expect(() => checkCommand(specOf(command))).not.toThrow();
   });
 
-  test('names the tools that it requires', async () => {
+  test('a command names the tools that it requires', async () => {
     expect(
       requiredTools({ ...requires, capabilities: ['tool:docker', 'gpu', 'tool:a:b'] }),
     ).toEqual(['docker', 'a:b']);
@@ -229,7 +229,7 @@ describe('the executor', () => {
       [],
     ],
     ['itself, but for a missing directory', { from: SELF, found: missing }, ['cwd_missing']],
-  ])('judges %s', async (_what, options, reasons) => {
+  ])('the executor judges %s', async (_what, options, reasons) => {
     expect(await check(options)).toEqual(reasons);
   });
 });

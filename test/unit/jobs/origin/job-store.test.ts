@@ -209,7 +209,7 @@ test('values of variables are kept for as long as their job needs them, and neve
   expect(Buffer.from(file.content).toString()).not.toContain('hunter');
 });
 
-test('of a job of the first release they leave the journal at the next start', async () => {
+test('the variables of a job of the first release leave the journal at the next start', async () => {
   const file = new MemoryJournalFile();
   const opened = file.open();
   const spec = { ...specOf(), env: { TOKEN: 'hunter2' } };
@@ -239,7 +239,7 @@ test('no more dropped ids are remembered than the bound', () => {
   expect(state.dropped.has(jobId(0))).toBe(false);
 });
 
-test('a state tells entries that add up to it', () => {
+test('the entries that a state of the job store gives add up to that state', () => {
   const kinds = constantFrom('open', 'started', 'rerun', 'finished', 'requeued', 'dropped');
   assert(
     property(array(tuple(kinds, integer({ min: 1, max: 4 }))), (steps) => {

@@ -12,7 +12,7 @@ it.each([
   ['a command of a script', {}, 4, undefined],
   ['a typed command with --retry', { typed: true, retries: 1 }, 4, undefined],
   ['a shell on a node of an earlier release', { shell: true }, 3, undefined],
-])('the wait for the origin of %s', (_, spec, protocol, waitMs) => {
+])('the time for which a job waits for its origin suits %s', (_, spec, protocol, waitMs) => {
   expect(longWaitMsAt({ protocol }, spec as JobSpec, CONFIG)).toBe(waitMs);
 });
 

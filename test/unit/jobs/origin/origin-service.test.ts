@@ -30,7 +30,7 @@ function successor(file: MemoryJournalFile, rig: OriginRig, options = {}): Origi
 }
 
 describe('a foreground job', () => {
-  test('runs, is told, kept and acknowledged', async () => {
+  test('a foreground job runs, is told, kept and acknowledged', async () => {
     const rig = new OriginRig(new MemoryJournalFile());
     const { front, job, result } = submitTo(rig);
     const { stdout, stderr } = await rig.run(job);
@@ -66,7 +66,7 @@ describe('a foreground job', () => {
     expect(rig.faults).toEqual([]);
   });
 
-  test('is acknowledged again over the next link: the acknowledgement may be lost with this one', async () => {
+  test('a foreground job is acknowledged again over the next link: the acknowledgement may be lost with this one', async () => {
     const rig = new OriginRig(new MemoryJournalFile());
     const { job, result } = submitTo(rig);
     const { stdout, stderr } = await rig.run(job);
@@ -84,7 +84,7 @@ describe('a foreground job', () => {
     }
   });
 
-  test.runIf(thorough)('goes on over a new link, byte for byte', async () => {
+  test.runIf(thorough)('a foreground job goes on over a new link, byte for byte', async () => {
     const rig = new OriginRig(new MemoryJournalFile());
     const { front, job, result } = submitTo(rig, specOf({ stdin: true }));
     front.stdin?.write(numbered(0, 100_000));
@@ -130,7 +130,7 @@ describe('a foreground job', () => {
     expect(rig.faults).toEqual([]);
   });
 
-  test('is not over while its last bytes are lost with the link', async () => {
+  test('a foreground job is not over while its last bytes are lost with the link', async () => {
     const rig = new OriginRig(new MemoryJournalFile());
     const { front, job, result } = submitTo(rig);
     const { stdout } = await rig.run(job);
@@ -153,7 +153,7 @@ describe('a foreground job', () => {
     expect(bytesOf(front.stdout)).toEqual(numbered(0, 20));
   });
 
-  test('goes on over each new link although its command reads no more', async () => {
+  test('a foreground job goes on over each new link although its command reads no more', async () => {
     const rig = new OriginRig(new MemoryJournalFile());
     const { front, job } = submitTo(rig, specOf({ stdin: true }));
     await rig.run(job);
@@ -174,7 +174,7 @@ describe('a foreground job', () => {
     expect(rig.count('job.cancel')).toBe(0);
   });
 
-  test('is lost where what is missing of its stdin is gone', async () => {
+  test('a foreground job is lost where what is missing of its stdin is gone', async () => {
     const rig = new OriginRig(new MemoryJournalFile());
     const { front, job, result } = submitTo(rig, specOf({ stdin: true }));
     await rig.run(job);
@@ -202,7 +202,7 @@ describe('a foreground job', () => {
     });
   });
 
-  test('runs although the journal cannot be written', async () => {
+  test('a foreground job runs although the journal cannot be written', async () => {
     const file = new MemoryJournalFile();
     const rig = new OriginRig(file);
     file.full = true;
@@ -222,7 +222,7 @@ describe('a foreground job', () => {
 });
 
 describe('a durable job', () => {
-  test('is answered once it is on the disk and a node takes it, and goes on', async () => {
+  test('a durable job is answered once it is on the disk and a node takes it, and goes on', async () => {
     const file = new MemoryJournalFile();
     const rig = new OriginRig(file);
     const { front, job, result } = submitTo(rig, specOf({ durable: true }));
@@ -252,7 +252,7 @@ describe('a durable job', () => {
     expect(rig.count('job.ack')).toBe(1);
   });
 
-  test('that no node can take is refused in the answer', async () => {
+  test('a durable job that no node can take is refused in the answer', async () => {
     const rig = new OriginRig(new MemoryJournalFile());
     const { result } = submitTo(
       rig,
@@ -266,7 +266,7 @@ describe('a durable job', () => {
     });
   });
 
-  test('that the node which was asked refuses for good is refused in the answer', async () => {
+  test('a durable job that the node which was asked refuses for good is refused in the answer', async () => {
     const rig = new OriginRig(new MemoryJournalFile());
     const { job, result } = submitTo(rig, specOf({ durable: true }));
     await rig.settle();
@@ -279,7 +279,7 @@ describe('a durable job', () => {
     });
   });
 
-  test('is answered with its id where it has to wait for a slot, or for an answer', async () => {
+  test('a durable job is answered with its id where it has to wait for a slot, or for an answer', async () => {
     const rig = new OriginRig(new MemoryJournalFile());
     const full = submitTo(rig, specOf({ durable: true }));
     await rig.settle();
@@ -300,7 +300,7 @@ describe('a durable job', () => {
     });
   });
 
-  test('is not taken where the disk is full', async () => {
+  test('a durable job is not taken where the disk is full', async () => {
     const file = new MemoryJournalFile();
     const rig = new OriginRig(file);
     file.full = true;
@@ -310,12 +310,12 @@ describe('a durable job', () => {
     expect(rig.sent).toEqual([]);
   });
 
-  test('has no stdin', () => {
+  test('a durable job has no stdin', () => {
     const rig = new OriginRig(new MemoryJournalFile());
     expect(() => submitTo(rig, specOf({ durable: true, stdin: true }))).toThrow(/stdin/);
   });
 
-  test('is followed through a restart of the daemon, late results too', async () => {
+  test('a durable job is followed through a restart of the daemon, late results too', async () => {
     const file = new MemoryJournalFile();
     const rig = new OriginRig(file);
     const { job } = submitTo(rig, specOf({ durable: true }));
@@ -367,7 +367,7 @@ describe('a durable job', () => {
     expect(third.store.unresolved).toEqual([]);
   });
 
-  test('is told as running again once its node is back, after its outcome had been called unknown', async () => {
+  test('a durable job is told as running again once its node is back, after its outcome had been called unknown', async () => {
     const file = new MemoryJournalFile();
     const rig = new OriginRig(file);
     const { job } = submitTo(rig, specOf({ durable: true }));
@@ -415,7 +415,7 @@ describe('a durable job', () => {
     expect(next.service.openJobs).toEqual([]);
   });
 
-  test('is cancelled after it was called unknown and taken up again, also if the daemon is restarted meanwhile', async () => {
+  test('a durable job is cancelled after it was called unknown and taken up again, also if the daemon is restarted meanwhile', async () => {
     const file = new MemoryJournalFile();
     const rig = new OriginRig(file);
     const { job } = submitTo(rig, specOf({ durable: true }));
@@ -451,7 +451,7 @@ describe('a durable job', () => {
     });
   });
 
-  test('that waited is placed by the next daemon', async () => {
+  test('a durable job that waited is placed by the next daemon', async () => {
     const file = new MemoryJournalFile();
     const rig = new OriginRig(file, { linked: false });
     rig.heal();
@@ -468,7 +468,7 @@ describe('a durable job', () => {
 
 describe('a job that is cancelled while its project is looked through', () => {
   test.each([false, true])(
-    'has ended at once, and is not placed afterwards (durable: %s)',
+    'a job that is cancelled while its project is looked through has ended at once, and is not placed afterwards (durable: %s)',
     async (durable) => {
       let done = (): void => undefined;
       const preparing = (): Promise<void> =>
@@ -497,7 +497,7 @@ describe('a job that is cancelled while its project is looked through', () => {
 });
 
 describe('a job whose project is looked through when its daemon is restarted', () => {
-  test('is left to the next daemon, although the look fails', async () => {
+  test('a job whose project is looked through when its daemon is restarted is left to the next daemon, although the look fails', async () => {
     let stop = (): void => undefined;
     const preparing = (): Promise<void> =>
       new Promise((_resolve, reject) => {
@@ -516,7 +516,7 @@ describe('a job whose project is looked through when its daemon is restarted', (
 });
 
 describe('a client that detaches', () => {
-  test('gets an unfinished answer; the executor is told and nothing is aborted', async () => {
+  test('a client that detaches gets an unfinished answer; the executor is told and nothing is aborted', async () => {
     const file = new MemoryJournalFile();
     const rig = new OriginRig(file);
     const { front, job, result } = submitTo(rig);
@@ -543,7 +543,7 @@ describe('a client that detaches', () => {
     });
   });
 
-  test('of an unknown job is told so', async () => {
+  test('a client that detaches from an unknown job is told so', async () => {
     expect(
       await new OriginRig(new MemoryJournalFile()).service.detach(
         '01ARZ3NDEKTSV4RRFFQ69G5FAV' as JobId,
@@ -563,7 +563,7 @@ describe('a foreground job of an earlier daemon', () => {
     return { file, rig, front, job };
   }
 
-  test('goes on for its client that came back', async () => {
+  test('a foreground job of an earlier daemon goes on for its client that came back', async () => {
     const { file, rig, job } = await running();
     const next = successor(file, rig);
     next.heal();
@@ -592,7 +592,7 @@ describe('a foreground job of an earlier daemon', () => {
     expect(bytesOf(front.stdout)).toEqual(numbered(60, 40));
   });
 
-  test('is ended where its client stays away', async () => {
+  test('a foreground job of an earlier daemon is ended where its client stays away', async () => {
     const { file, rig, job } = await running();
     const next = successor(file, rig, { clientGraceMs: 1 });
     next.heal();
@@ -612,7 +612,7 @@ describe('a foreground job of an earlier daemon', () => {
     ['goes on where its command has all of its stdin', 10, 0],
     ['goes on where its command reads no more', 0, 0],
     ['is lost where part of its stdin was on its way', 9, 1],
-  ])('%s', async (_, offset, cancelled) => {
+  ])('a foreground job of an earlier daemon %s', async (_, offset, cancelled) => {
     const { file, rig, job, front } = await running(specOf({ stdin: true }));
     rig.stdinAt(rig.last('job.start').streams?.stdin);
     front.stdin?.write(numbered(0, 10));
@@ -630,7 +630,7 @@ describe('a foreground job of an earlier daemon', () => {
     expect(rest).toEqual({ bytes: [], ended: offset === 10 });
   });
 
-  test('gets its stdin from a client that had sent none of it', async () => {
+  test('a foreground job of an earlier daemon gets its stdin from a client that had sent none of it', async () => {
     const { file, rig, job } = await running(specOf({ stdin: true }));
     const next = successor(file, rig);
     next.heal();
@@ -647,7 +647,7 @@ describe('a foreground job of an earlier daemon', () => {
     expect(next.count('job.cancel')).toBe(0);
   });
 
-  test('counts as unfinished while its client is away', async () => {
+  test('a foreground job of an earlier daemon counts as unfinished while its client is away', async () => {
     const { file, rig, job } = await running(specOf());
     const next = successor(file, rig);
     next.heal();
@@ -667,7 +667,7 @@ describe('a foreground job of an earlier daemon', () => {
     expect([isIdle, next.service.openJobs]).toEqual([true, []]);
   });
 
-  test('is lost where its stdin had not ended', async () => {
+  test('a foreground job of an earlier daemon is lost where its stdin had not ended', async () => {
     const { file, rig, job } = await running(specOf({ stdin: true }));
     const next = successor(file, rig);
     next.heal();
@@ -692,7 +692,7 @@ describe('a foreground job of an earlier daemon', () => {
     });
   });
 
-  test('is nothing to a client that never had one, and is told to one that is too late', async () => {
+  test('a foreground job of an earlier daemon is nothing to a client that never had one, and is told to one that is too late', async () => {
     const { file, rig, job } = await running();
     const other = rig.front();
     const unknown = '01ARZ3NDEKTSV4RRFFQ69G5FAV' as JobId;
@@ -726,30 +726,33 @@ describe('a job that was submitted from within another one', () => {
     ['runs on', false, true],
     ['has no client yet', false, false],
     ['has finished', true, true],
-  ])('belongs to that one after a restart, too, where it %s', async (_, ends, durable) => {
-    const file = new MemoryJournalFile();
-    const rig = new OriginRig(file);
-    const { job } = rig.service.submit(
-      specOf({ durable }),
-      rig.front().streams,
-      () => undefined,
-      parent,
-    );
-    await rig.run(job);
-    if (ends) rig.end(job);
-    await rig.settle();
-    let last = rig;
-    // The second restart finds a journal that was rewritten.
-    for (let restarts = 0; restarts < 2; restarts++) {
-      last = successor(file, last);
-      last.service.restore();
-      await last.settle();
-      expect(last.service.parentOf(job)).toBe(PARENT);
-      expect(last.service.isChildOf(job.toLowerCase(), PARENT)).toBe(true);
-      expect(last.service.isChildOf(job, job)).toBe(false);
-      last.service.compact();
-    }
-  });
+  ])(
+    'a job that was submitted from within another one belongs to that one after a restart, too, where it %s',
+    async (_, ends, durable) => {
+      const file = new MemoryJournalFile();
+      const rig = new OriginRig(file);
+      const { job } = rig.service.submit(
+        specOf({ durable }),
+        rig.front().streams,
+        () => undefined,
+        parent,
+      );
+      await rig.run(job);
+      if (ends) rig.end(job);
+      await rig.settle();
+      let last = rig;
+      // The second restart finds a journal that was rewritten.
+      for (let restarts = 0; restarts < 2; restarts++) {
+        last = successor(file, last);
+        last.service.restore();
+        await last.settle();
+        expect(last.service.parentOf(job)).toBe(PARENT);
+        expect(last.service.isChildOf(job.toLowerCase(), PARENT)).toBe(true);
+        expect(last.service.isChildOf(job, job)).toBe(false);
+        last.service.compact();
+      }
+    },
+  );
 });
 
 test('a job that its client cancelled stays cancelled when the node goes down before its end', async () => {
@@ -788,7 +791,7 @@ describe("a submitter's environment", () => {
   };
 
   const folder = temporaryFolders();
-  test("has the shell's name of the directory, where that is the job's", async () => {
+  test("a submitter's environment has the shell's name of the directory, where that is the job's", async () => {
     const root = realpathSync(folder());
     mkdirSync(join(root, 'real'));
     symlinkSync('real', join(root, 'link'));
@@ -805,7 +808,7 @@ describe("a submitter's environment", () => {
     expect(await shownIn(join(root, 'gone'), root)).toBeUndefined();
   });
 
-  test('outlives a restart with a job that goes on without its client', async () => {
+  test("a submitter's environment outlives a restart with a job that goes on without its client", async () => {
     const { file, rig, job, isOnDisk } = await submitted(true);
     expect(isOnDisk()).toBe(true);
     const next = successor(file, rig);
@@ -815,7 +818,7 @@ describe("a submitter's environment", () => {
     expect(next.service.environmentOf(job)).toEqual(environment);
   });
 
-  test('of a foreground job is not written down: its client brings it along when it comes back', async () => {
+  test("a submitter's environment of a foreground job is not written down: its client brings it along when it comes back", async () => {
     const { file, rig, job, isOnDisk } = await submitted(false);
     expect(isOnDisk()).toBe(false);
     const next = successor(file, rig);

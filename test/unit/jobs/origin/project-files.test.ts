@@ -8,7 +8,7 @@ import { readPins, readScripts } from '../../../../src/commands/tools/tool-calls
 
 const folder = temporaryFolders();
 
-it('reads scripts and pins at or above a folder', async () => {
+it('the reader of project files reads scripts and pins at or above a folder', async () => {
   const root = folder();
   mkdirSync(join(root, 'in'));
   writeFileSync(join(root, 'package.json'), '{"scripts":{"test":"vitest"}}');
@@ -17,7 +17,7 @@ it('reads scripts and pins at or above a folder', async () => {
   expect(await readPins(join(root, 'in'))).toEqual([{ name: '.nvmrc', text: '20' }]);
 });
 
-it('is not held up by FIFOs of these names, which nobody writes into', async () => {
+it('the reader of project files is not held up by FIFOs of these names, which nobody writes into', async () => {
   const root = folder();
   execFileSync(
     'mkfifo',
@@ -28,7 +28,7 @@ it('is not held up by FIFOs of these names, which nobody writes into', async () 
   expect(await new ProjectLocator().load(root)).toEqual({ id: root, root, prefix: '' });
 });
 
-it('finds a file that comes after the folder was remembered without it, also where a link names it', async () => {
+it('the reader of project files finds a file that comes after the folder was remembered without it, also where a link names it', async () => {
   const root = folder();
   symlinkSync('later', join(root, '.python-version'));
   // The folder's times then lie so far back that it is remembered.

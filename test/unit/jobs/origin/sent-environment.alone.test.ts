@@ -23,21 +23,24 @@ it.each([
   { searchMs: 1000, pauseMinutes: 10, hasFailed: false, searches: 1 },
   { searchMs: 1000, pauseMinutes: 0, hasFailed: true, searches: 2 },
   { searchMs: 9000, pauseMinutes: 31, hasFailed: false, searches: 2 },
-])('searches a project for withheld variables less often if that is slow: %j', async (row) => {
-  Object.assign(world, { searchMs: row.searchMs, searches: 0 });
-  const filter = new EnvironmentFilter({
-    ...fakeNode({ self: () => 'here', hasThisPlatform: () => true }),
-    projects: { placeOf: () => null },
-    secrets: { variablesOf: () => ({}) },
-  });
-  for (const job of ['first', 'second'] as JobId[]) {
-    const submitted = {
-      job,
-      spec: lineSpec('true'),
-      environment: { SHOP_CONFIG: '/home/somebody/shop.conf' },
-    };
-    await filter.to('there' as NodeId, submitted)?.searchProject?.(row.hasFailed);
-    world.nowMs += row.pauseMinutes * 60_000;
-  }
-  expect(world.searches).toBe(row.searches);
-});
+])(
+  'the origin searches a project for withheld variables less often if that is slow: %j',
+  async (row) => {
+    Object.assign(world, { searchMs: row.searchMs, searches: 0 });
+    const filter = new EnvironmentFilter({
+      ...fakeNode({ self: () => 'here', hasThisPlatform: () => true }),
+      projects: { placeOf: () => null },
+      secrets: { variablesOf: () => ({}) },
+    });
+    for (const job of ['first', 'second'] as JobId[]) {
+      const submitted = {
+        job,
+        spec: lineSpec('true'),
+        environment: { SHOP_CONFIG: '/home/somebody/shop.conf' },
+      };
+      await filter.to('there' as NodeId, submitted)?.searchProject?.(row.hasFailed);
+      world.nowMs += row.pauseMinutes * 60_000;
+    }
+    expect(world.searches).toBe(row.searches);
+  },
+);

@@ -9,7 +9,7 @@ const newFolder = temporaryFolders();
 const JOB = makeJobId(1, new Uint8Array(16));
 const VALUES = { job: JOB, env: { TOKEN: 'hush' }, environment: { KEY: 'x\ny' } };
 
-test('values come back as they were, readable by their owner alone, until they are removed', async () => {
+test('stored variables come back as they were, readable by their owner alone, until they are removed', async () => {
   const folder = join(newFolder(), 'values');
   const files = new VariableFiles(folder);
   expect([files.load(JOB), files.jobs()]).toEqual([null, []]);
@@ -26,7 +26,7 @@ test('values come back as they were, readable by their owner alone, until they a
   expect(readdirSync(folder)).toEqual([]);
 });
 
-test('damaged ones are none', () => {
+test('damaged files of variables give no values', () => {
   const folder = newFolder();
   const files = new VariableFiles(folder);
   for (const text of ['', '{"env":', '{"env":{}}', '[]']) {

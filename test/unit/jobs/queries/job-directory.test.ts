@@ -275,7 +275,7 @@ function reader() {
 const PLAIN = { job: J1, attempt: null, stream: 'stdout', offset: 0, follow: false } as const;
 
 describe('jobs of the mesh', () => {
-  test('are those of every node, unfinished first and newest first, each once', async () => {
+  test('the lists of jobs are those of every node, unfinished first and newest first, each once', async () => {
     const net = new Net('abc');
     const old = jobId('B1');
     const newer = jobId('B2');
@@ -297,7 +297,7 @@ describe('jobs of the mesh', () => {
     expect([notices, more]).toEqual([[], 0]);
   });
 
-  test('name who is unreachable and who does not answer', async () => {
+  test('the lists of jobs name who is unreachable and who does not answer', async () => {
     const net = new Net('abc');
     net.isolate('b');
     net.deaf.add(idOf('c'));
@@ -307,7 +307,7 @@ describe('jobs of the mesh', () => {
     expect(notices.join('\n')).toMatch(/c did not answer within 2 s/);
   });
 
-  test('show of the ended ones the last few, all where asked, and never more than fit a message', async () => {
+  test('the lists of jobs show of the ended ones the last few, all where asked, and never more than fit a message', async () => {
     const net = new Net('ab');
     const many = Array.from({ length: 700 }, (_, i) =>
       jobRecord({ job: jobId(`C${String(i).padStart(4, '0')}`), ...ofOrigin('b'), ...ended }),
@@ -323,7 +323,7 @@ describe('jobs of the mesh', () => {
     expect(large.jobs.length + large.more).toBe(700);
   });
 
-  test('are not told to a node without the right, which still sees its own', async () => {
+  test('the lists of jobs are not told to a node without the right, which still sees its own', async () => {
     const net = new Net('ab');
     net.node('a').asOrigin = [jobRecord({ job: J1 })];
     net.node('b').asOrigin = [jobRecord({ job: J2, ...ofOrigin('b') })];
@@ -341,7 +341,7 @@ describe('jobs of the mesh', () => {
 });
 
 describe('one job', () => {
-  test('is found by the beginning of its id, in small letters too, from any node', async () => {
+  test('a job is found by the beginning of its id, in small letters too, from any node', async () => {
     const net = new Net('abc');
     net.node('c').asOrigin = [jobRecord({ job: J1, ...ofOrigin('c') })];
     for (const name of 'abc') {
@@ -358,7 +358,7 @@ describe('one job', () => {
     ['no id at all', 'my job!', 'job_unknown', /is no job id/],
     ['nobody knows it', '01ARZ9', 'job_unknown', /no node of this mesh knows/],
     ['several begin so', '01ARZ3', 'job_ambiguous', new RegExp(`${J2}.*${J1}`)],
-  ])('is refused where it is %s', async (_what, name, code, message) => {
+  ])('a job is refused where it is %s', async (_what, name, code, message) => {
     const net = new Net('ab');
     net.node('a').asOrigin = [jobRecord({ job: J1 })];
     net.node('b').asOrigin = [jobRecord({ job: J2, ...ofOrigin('b') })];
@@ -366,7 +366,7 @@ describe('one job', () => {
     await failure.toMatchObject({ code, message: expect.stringMatching(message) as string });
   });
 
-  test('is one of many that begin so: the newest are named, wherever they are', async () => {
+  test('an id that many jobs begin with is refused with the newest of them, wherever they are', async () => {
     const net = new Net('ab');
     const ids = Array.from({ length: 10 }, (_, index) => jobId(`B${index}`));
     net.node('a').asOrigin = ids.slice(0, 8).map((job) => jobRecord({ job }));
@@ -378,7 +378,7 @@ describe('one job', () => {
     });
   });
 
-  test('is one of more than fit a message: the refusal needs no node that stands still', async () => {
+  test('the refusal of an id that fits more jobs than a message holds needs no node that stands still', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     try {
       const net = new Net('abc');
@@ -400,7 +400,7 @@ describe('one job', () => {
     }
   });
 
-  test('that was dropped is told by whom and when', async () => {
+  test('a job that was dropped is told by whom and when', async () => {
     const net = new Net('ab');
     net.node('b').dropped = Date.UTC(2030, 0, 2);
     await expect(net.node('a').directory.find(J1, LIVE)).rejects.toMatchObject({
@@ -409,7 +409,7 @@ describe('one job', () => {
     });
   });
 
-  test('is found at a member that stands still for longer than a list waits', async () => {
+  test('a job is found at a member that stands still for longer than a list waits', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     try {
       const net = new Net('abc');
@@ -431,7 +431,7 @@ describe('one job', () => {
     }
   });
 
-  test('is told by its executor where its origin is away; who could not be asked is named', async () => {
+  test('a job is told by its executor where its origin is away; who could not be asked is named', async () => {
     const net = new Net('abc');
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c') })];
     net.node('c').asExecutor = [
@@ -451,7 +451,7 @@ describe('a member that lies', () => {
   const claim = (name: string, changes: Partial<JobRecord> = {}) =>
     jobRecord({ job: J1, ...ofOrigin(name), ...runsOn(name), ...changes });
 
-  test("cannot pass for the origin of another node's job: both claims are told, and nothing is done", async () => {
+  test("a member that lies cannot pass for the origin of another node's job: both claims are told, and nothing is done", async () => {
     const net = new Net('abc');
     net.node('b').asOrigin = [claim('b')];
     net.node('c').asOrigin = [claim('c', { ...ended })];
@@ -467,7 +467,7 @@ describe('a member that lies', () => {
     expect(await net.node('b').directory.find(J1, LIVE)).toMatchObject({ origin: 'b' });
   });
 
-  test('is not heard on jobs that are neither its own nor asked for', async () => {
+  test('a member that lies is not heard on jobs that are neither its own nor asked for', async () => {
     const net = new Net('abc');
     net.node('b').asOrigin = [claim('b')];
     const lies = [claim('b', { attempt: 9 }), jobRecord({ job: J2, ...ofOrigin('c') })];
@@ -479,7 +479,7 @@ describe('a member that lies', () => {
     ).toEqual([1]);
   });
 
-  test('and answers a wait at once, again and again, is asked again after a while only', async () => {
+  test('a member that answers each wait at once is asked again only after a while', async () => {
     const net = new Net('ab');
     net.node('b').asOrigin = [claim('b')];
     let asked = 0;
@@ -492,7 +492,7 @@ describe('a member that lies', () => {
     expect(asked).toBeLessThan(10);
   });
 
-  test('tells no time that is none', () => {
+  test('an invalid time that a member tells is not passed on', () => {
     const answer = (changes: object) => ({
       t: 'query.answer',
       id: 1,
@@ -510,7 +510,7 @@ describe('a member that lies', () => {
 });
 
 describe('a member that floods', () => {
-  test('has so many lists and so many reads, and keeps nobody waiting here', async () => {
+  test('a member that floods gets a bounded number of lists and reads, and keeps nobody waiting here', async () => {
     const net = new Net('ab');
     const a = net.node('a');
     const b = net.node('b');
@@ -561,7 +561,7 @@ test('members may be many: no warning of a leak comes of their questions', async
 });
 
 describe('wait', () => {
-  test('is answered at the end of the job, or as it is then', async () => {
+  test('a wait for a job is answered at the end of the job, or as it is then', async () => {
     const net = new Net('ab');
     const b = net.node('b');
     b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b') })];
@@ -576,7 +576,7 @@ describe('wait', () => {
     expect(await waited).toMatchObject({ state: 'finished', return_code: 0 });
   });
 
-  test('goes on with the executor where the origin goes away', async () => {
+  test('a wait for a job goes on with the executor where the origin goes away', async () => {
     const net = new Net('abc');
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c') })];
     net.node('c').asExecutor = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c') })];
@@ -587,7 +587,7 @@ describe('wait', () => {
     expect(await waited).toMatchObject({ state: 'finished' });
   });
 
-  test('is given up with its client', async () => {
+  test('a wait for a job is given up with its client', async () => {
     const net = new Net('ab');
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b') })];
     const client = new AbortController();
@@ -599,7 +599,7 @@ describe('wait', () => {
 });
 
 describe('cancel', () => {
-  test('goes to the origin', async () => {
+  test('a cancel goes to the origin', async () => {
     const net = new Net('abc');
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c') })];
     expect(await net.node('a').directory.cancel('01ARZ3', LIVE)).toEqual({
@@ -609,7 +609,7 @@ describe('cancel', () => {
     expect(net.node('b').cancelled).toEqual([J1]);
   });
 
-  test('goes to the executor where the origin is away', async () => {
+  test('a cancel goes to the executor where the origin is away', async () => {
     const net = new Net('abc');
     net.node('c').asExecutor = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c') })];
     net.isolate('b');
@@ -624,7 +624,7 @@ describe('cancel', () => {
       { reason: 'lost', return_code: null, error: byDown },
       'was lost on b (the daemon of this node went down); nothing was done',
     ],
-  ])('of one that has ended says how: %j', async (end, message) => {
+  ])('a cancel of a job that has ended says how it ended: %j', async (end, message) => {
     const net = new Net('ab');
     net.node('b').asOrigin = [
       jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b'), ...ended, ...end }),
@@ -637,7 +637,7 @@ describe('cancel', () => {
 });
 
 describe('output', () => {
-  test.each(['a', 'b', 'c'])('is read at node %s from any offset', async (name) => {
+  test.each(['a', 'b', 'c'])('output is read at node %s from any offset', async (name) => {
     const net = new Net('abc');
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c'), ...ended })];
     net.node('c').log = '0123456789';
@@ -661,7 +661,7 @@ describe('output', () => {
   test.each([
     [-1, /negative/],
     [11, /stdout of job .* has 10 bytes/],
-  ])('is refused from offset %s', async (offset, message) => {
+  ])('output is refused from offset %s', async (offset, message) => {
     const net = new Net('ab');
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b'), ...ended })];
     net.node('b').log = '0123456789';
@@ -674,7 +674,7 @@ describe('output', () => {
     }
   });
 
-  test('ends at a gap and goes on behind it', async () => {
+  test('output ends at a gap and goes on behind it', async () => {
     const net = new Net('ab');
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b'), ...ended })];
     net.node('b').log = '0123456789';
@@ -686,7 +686,7 @@ describe('output', () => {
     expect(await read(7)).toMatchObject({ from: 7, next_offset: 10, ended: true });
   });
 
-  test('goes on without gap or repeat after the link was cut', async () => {
+  test('output goes on without gap or repeat after the link was cut', async () => {
     const net = new Net('ab');
     const b = net.node('b');
     b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b') })];
@@ -702,7 +702,7 @@ describe('output', () => {
     expect(b.asked).toEqual(['1@0', '1@6']);
   });
 
-  test('of a job that is run again is that of its newest attempt', async () => {
+  test('output of a job that is run again is that of its newest attempt', async () => {
     const net = new Net('abc');
     const b = net.node('b');
     b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c') })];
@@ -726,7 +726,7 @@ describe('output', () => {
     expect(again).toMatchObject({ attempt: 2, next_offset: 6, ended: true });
   });
 
-  test('stops when its reader leaves', async () => {
+  test('output stops when its reader leaves', async () => {
     const net = new Net('ab');
     const b = net.node('b');
     b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b') })];
@@ -743,22 +743,25 @@ describe('output', () => {
     { state: 'queued', executed_on: null, executed_on_id: null },
     { state: 'syncing', ...runsOn('b') },
     { state: 'preparing', ...runsOn('b') },
-  ] as const)('of a job that is $state is waited for, or is nothing yet', async (waiting) => {
-    const net = new Net('ab');
-    const b = net.node('b');
-    b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), attempt: 0, ...waiting })];
-    const none = await net.node('a').output.read(PLAIN, reader().sink, LIVE);
-    expect(none).toMatchObject({ next_offset: 0, ended: false });
-    const { sink, text } = reader();
-    const read = net.node('a').output.read({ ...PLAIN, follow: true }, sink, LIVE);
-    await vi.waitFor(() => expect(b.waiting.length).toBeGreaterThan(0), { timeout: 60_000 });
-    b.log = 'now';
-    b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b'), ...ended })];
-    expect(await read).toMatchObject({ next_offset: 3, ended: true });
-    await vi.waitFor(() => expect(text()).toBe('now'), { timeout: 60_000 });
-  });
+  ] as const)(
+    'output of a job that is $state is waited for, or is nothing yet',
+    async (waiting) => {
+      const net = new Net('ab');
+      const b = net.node('b');
+      b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), attempt: 0, ...waiting })];
+      const none = await net.node('a').output.read(PLAIN, reader().sink, LIVE);
+      expect(none).toMatchObject({ next_offset: 0, ended: false });
+      const { sink, text } = reader();
+      const read = net.node('a').output.read({ ...PLAIN, follow: true }, sink, LIVE);
+      await vi.waitFor(() => expect(b.waiting.length).toBeGreaterThan(0), { timeout: 60_000 });
+      b.log = 'now';
+      b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b'), ...ended })];
+      expect(await read).toMatchObject({ next_offset: 3, ended: true });
+      await vi.waitFor(() => expect(text()).toBe('now'), { timeout: 60_000 });
+    },
+  );
 
-  test('of an executor that is away says where it is', async () => {
+  test('output of an executor that is away says where it is', async () => {
     const net = new Net('abc');
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c'), ...ended })];
     net.isolate('c');
@@ -773,7 +776,7 @@ describe('a link that is replaced by another', () => {
   const A = idOf('a');
   const B = idOf('b');
 
-  test('loses no question: it is asked again', async () => {
+  test('a link that is replaced by another loses no question: it is asked again', async () => {
     const net = new Net('ab');
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b') })];
     const found = net.node('a').directory.find(J1, LIVE);
@@ -803,14 +806,14 @@ describe('a link that is replaced by another', () => {
     return { net, read, text };
   }
 
-  test('loses no output, also where it is not followed', async () => {
+  test('a link that is replaced by another loses no output, also where it is not followed', async () => {
     const { net, read, text } = await halfRead();
     net.link(A, B);
     expect(await read).toMatchObject({ from: 0, next_offset: 10, ended: true });
     await vi.waitFor(() => expect(text()).toBe('0123456789'), { timeout: 60_000 });
   });
 
-  test('and a link that does not come back ends what was asked over it', async () => {
+  test('a link that does not come back ends what was asked over it', async () => {
     const { net, read } = await halfRead();
     await expect(read).rejects.toMatchObject({ code: 'job_unreachable' });
     await expect(net.node('a').directory.find(J1, LIVE)).rejects.toMatchObject({
@@ -823,7 +826,7 @@ describe('a member that is not linked yet when this node starts', () => {
   const A = idOf('a');
   const B = idOf('b');
 
-  test('is asked once it is', async () => {
+  test('a member that is not linked yet when this node starts is asked once it is', async () => {
     const net = new Net('ab');
     net.unlink(A, B);
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b') })];
@@ -833,7 +836,7 @@ describe('a member that is not linked yet when this node starts', () => {
     expect(await listed).toMatchObject({ jobs: [{ job: J1 }], notices: [] });
   });
 
-  test('and is unreachable where it is not after a moment', async () => {
+  test("a member that is not linked a moment after this node's start is unreachable", async () => {
     const net = new Net('ab');
     net.unlink(A, B);
     net.node('a').questions.linkExpected(B);

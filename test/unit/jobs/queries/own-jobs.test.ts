@@ -53,7 +53,7 @@ function jobsTold(only: MeshId | null) {
 describe('other members', () => {
   const { ask, read, cancelled } = jobsTold(NOW ?? null);
 
-  it('are told of the jobs of the present mesh', async () => {
+  it('other members are told of the jobs of the present mesh', async () => {
     const list = await ask({ kind: 'list', all: true });
     expect(list.kind === 'records' && list.records.map(({ job }) => job)).toEqual([
       jobId(2),
@@ -64,7 +64,7 @@ describe('other members', () => {
     expect(cancelled).toEqual([jobId(2)]);
   });
 
-  it.each([1, 3])('and know no job of an earlier one: %i', async (number) => {
+  it.each([1, 3])('other members are told of no job of an earlier mesh: %i', async (number) => {
     const job = jobId(number);
     const unknown = { kind: 'error', code: 'job_unknown' };
     expect(await ask({ kind: 'find', prefix: job })).toMatchObject({
@@ -79,7 +79,7 @@ describe('other members', () => {
   });
 });
 
-it("the node's own user is told of all", async () => {
+it("the node's own user is told of all jobs", async () => {
   const { ask, read } = jobsTold(null);
   const list = await ask({ kind: 'list', all: true });
   expect(list.kind === 'records' && list.records).toHaveLength(4);

@@ -5,7 +5,7 @@ import {
   type LocalSteeringOptions,
 } from '../../../../src/jobs/queries/own-steering.ts';
 
-it('learns from the runner which commands were stopped under an earlier daemon', async () => {
+it('a daemon learns from the runner which commands were stopped under an earlier daemon', async () => {
   const kept = ['stopped', 'running', 'ended'].map((job) => ({ job: job as JobId, attempt: 1 }));
   const steer = async ({ job }: AttemptKey) =>
     job === 'ended' ? 'ended' : { offset: 0, modes: null, stopped: job === 'stopped' };

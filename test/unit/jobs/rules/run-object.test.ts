@@ -166,7 +166,7 @@ test.each<[string, JobResult, object]>([
     { ...COMMON, kind: 'cancelled' },
     { return_code: 130, success: false, reason: 'cancelled', executed_on: null },
   ],
-])('the run object of %s', (_what, result, expected) => {
+])('the run object describes %s', (_what, result, expected) => {
   const object = runObjectOf(recordOf(result, CONTEXT));
   expect(object).toMatchObject({
     state: 'finished',
@@ -303,7 +303,7 @@ describe('a job whose files are on their way', () => {
   const record = (state: JobView['state']) =>
     jobRecordSchema.parse(liveRecordOf({ ...view, state }, { ...CONTEXT, received: null }, 20));
 
-  test('names the node and how long it has taken; nothing was started there, and its directory is not known', () => {
+  test('a job whose files are on their way names the node and how long it has taken; nothing was started there, and its directory is not known', () => {
     const told = {
       state: 'syncing',
       executed_on: 'desk',
@@ -317,7 +317,7 @@ describe('a job whose files are on their way', () => {
     expect(record('preparing').state).toBe('preparing');
   });
 
-  test('once it runs, the time that they took stays', () => {
+  test('a running job keeps the time that its files took', () => {
     const running = liveRecordOf(
       { ...view, state: 'running', isSent: true, startedAtMs: 15 },
       { ...CONTEXT, received: null },
@@ -332,7 +332,7 @@ describe('a job whose files are on their way', () => {
     });
   });
 
-  test('and is told in the end', () => {
+  test('the result of a job tells the time that its files took', () => {
     expect(runObjectOf(recordOf(ended({ kind: 'exited', code: 0 }), CONTEXT))).toMatchObject({
       sync_ms: 3,
     });
@@ -362,7 +362,7 @@ test('a late outcome takes the place of the unknown one', () => {
   expect(runObjectOf(late)).toMatchObject({ late: true, reason: 'exited' });
 });
 
-test('what of the project kept it here is a notice, where that alone did', () => {
+test('a notice says what of the project kept a job here, if that alone did', () => {
   const staysHere = {
     code: 'too_large',
     text: 'the project has 9 files. Its largest folders: a (8)',

@@ -94,13 +94,13 @@ const TAMPERED: readonly [
 ];
 
 describe('checking the audit log', () => {
-  test.each(TAMPERED)('finds %s', (_what, tamper, faults) => {
+  test.each(TAMPERED)('checking the audit log finds %s', (_what, tamper, faults) => {
     const path = written(8);
     edit(path, tamper);
     expect(faultsOf(path)).toEqual(faults.map(([line, kind]) => ['audit.log', line, kind]));
   });
 
-  test('finds every changed bit of every byte', () => {
+  test('checking the audit log finds every changed bit of every byte', () => {
     const path = written(3);
     const whole = readFileSync(path);
     const unseen = [...whole.keys()].filter((at) => {
@@ -111,7 +111,7 @@ describe('checking the audit log', () => {
     expect(unseen).toEqual([]);
   });
 
-  test('finds changes in what the first release wrote, and goes on with its chain', () => {
+  test('checking the audit log finds changes in what the first release wrote, and goes on with its chain', () => {
     const path = writtenByFirstRelease(5);
     const audit = openAuditLog(path, LARGE, silentLogger);
     audit.append({ event: 'end' });
@@ -124,7 +124,7 @@ describe('checking the audit log', () => {
     ]);
   });
 
-  test('follows the chain from one segment to the next; the oldest may be gone, no other one', () => {
+  test('checking the audit log follows the chain from one segment to the next; the oldest may be gone, no other one', () => {
     const path = written(30, SMALL);
     const names = readdirSync(dirname(path)).sort();
     expect(names.length).toBeGreaterThan(5);
@@ -142,7 +142,7 @@ describe('checking the audit log', () => {
     expect(faultsOf(path)).toEqual([['audit.log.1', 1, 'missing']]);
   });
 
-  test('finds lines removed from the end where the daemon tells what it wrote last', () => {
+  test('checking the audit log finds lines removed from the end where the daemon tells what it wrote last', () => {
     const path = written(5);
     const { last } = checkAudit(path);
     expect(checkAudit(path, { written: last }).faults).toEqual([]);
@@ -156,25 +156,28 @@ describe('checking the audit log', () => {
     ['half a line', (lines: string[]) => (lines[4] ?? '').slice(0, 40)],
     ['a line without the end of its hash', (lines: string[]) => (lines[4] ?? '').slice(0, -20)],
     ['zeros, as a power failure leaves', () => '\0'.repeat(100)],
-  ])('tells %s at the end from a change, also after the next start', (_what, left) => {
-    const path = written(5);
-    edit(path, (lines) => [...lines.slice(0, 4), left(lines)]);
-    expect(checkAudit(path)).toMatchObject({
-      faults: [],
-      cut: ['audit.log, line 5'],
-      endsCut: true,
-    });
-    const audit = openAuditLog(path, LARGE, silentLogger);
-    audit.append({ event: 'end' });
-    audit.close();
-    expect(audit.notice).toBeNull();
-    expect(checkAudit(path)).toMatchObject({
-      lines: 6,
-      faults: [],
-      cut: ['audit.log, line 5'],
-      endsCut: false,
-    });
-  });
+  ])(
+    'checking the audit log tells %s at the end from a change, also after the next start',
+    (_what, left) => {
+      const path = written(5);
+      edit(path, (lines) => [...lines.slice(0, 4), left(lines)]);
+      expect(checkAudit(path)).toMatchObject({
+        faults: [],
+        cut: ['audit.log, line 5'],
+        endsCut: true,
+      });
+      const audit = openAuditLog(path, LARGE, silentLogger);
+      audit.append({ event: 'end' });
+      audit.close();
+      expect(audit.notice).toBeNull();
+      expect(checkAudit(path)).toMatchObject({
+        lines: 6,
+        faults: [],
+        cut: ['audit.log, line 5'],
+        endsCut: false,
+      });
+    },
+  );
 
   test('the start of a daemon finds a fault in the newest segment', () => {
     const path = written(5);
@@ -196,7 +199,7 @@ describe('checking the audit log', () => {
     expect(faultsOf(path)).toEqual([]);
   });
 
-  test('counts a very long line once', () => {
+  test('checking the audit log counts a very long line once', () => {
     const path = written(4);
     edit(path, (lines) => lines.with(1, `${'x'.repeat(5_000_000)}\n`));
     expect(checkAudit(path)).toMatchObject({ lines: 4, faults: [{ line: 2, kind: 'changed' }] });
@@ -204,7 +207,7 @@ describe('checking the audit log', () => {
     expect(faultsOf(path)).toEqual([2, 4].map((line) => ['audit.log', line, 'changed']));
   });
 
-  test('names the first faults and counts the others', () => {
+  test('checking the audit log names the first faults and counts the others', () => {
     const path = written(200);
     edit(path, (lines) => lines.map((line) => changed(line)));
     const { faults, more } = checkAudit(path);
@@ -214,7 +217,7 @@ describe('checking the audit log', () => {
     expect(more).toEqual({ faults: 180, cut: 0, gaps: 0 });
   });
 
-  test('takes no command for a gap', () => {
+  test('checking the audit log takes no command for a gap', () => {
     const path = join(folder(), 'audit.log');
     const audit = openAuditLog(path, LARGE, silentLogger);
     audit.append({
@@ -228,7 +231,7 @@ describe('checking the audit log', () => {
   test.each([
     ['a folder', (path: string) => void mkdirSync(path)],
     ['a FIFO', (path: string) => void execFileSync('mkfifo', [path])],
-  ])('%s in its place is refused by its path, with what to do', (what, make) => {
+  ])('%s in the place of the audit log is refused by its path, with what to do', (what, make) => {
     const path = join(folder(), 'audit.log');
     make(path);
     const refusal = expect.objectContaining({
@@ -241,7 +244,7 @@ describe('checking the audit log', () => {
     expect(() => openAuditLog(path, LARGE, silentLogger)).toThrow(refusal);
   });
 
-  test('says that there is no log', () => {
+  test('checking the audit log says that there is no log', () => {
     const path = written(1);
     renameSync(path, `${path}.old`);
     expect(() => checkAudit(path)).toThrow(`there is no ${path}`);

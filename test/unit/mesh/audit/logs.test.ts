@@ -46,7 +46,7 @@ function brokenAt(lines: readonly string[]): number {
 }
 
 describe('the audit log', () => {
-  test('chains its lines from a first one without a predecessor, across restarts and segments', () => {
+  test('the audit log chains its lines from a first one without a predecessor, across restarts and segments', () => {
     const path = join(folder(), 'audit.log');
     const first = openAuditLog(path, { bytesMax: 100_000, segmentsMax: 3 }, silentLogger);
     write(first, 2);
@@ -68,7 +68,7 @@ describe('the audit log', () => {
     expect(statSync(path).mode & 0o777).toBe(0o600);
   });
 
-  test('keeps each segment and their number within bounds; what is left is one chain', () => {
+  test('the audit log keeps each segment and their number within bounds; what is left is one chain', () => {
     const path = join(folder(), 'audit.log');
     const audit = openAuditLog(path, SMALL, silentLogger);
     write(audit, 100);
@@ -96,7 +96,7 @@ describe('the audit log', () => {
     ['removed', (lines: string[]) => lines.toSpliced(3, 1), 3],
     ['inserted', (lines: string[]) => lines.toSpliced(3, 0, lines[2] ?? ''), 3],
     ['swapped', (lines: string[]) => lines.with(3, lines[4] ?? '').with(4, lines[3] ?? ''), 3],
-  ])('shows that a line was %s', (_what, tamper, at) => {
+  ])('the audit log shows that a line was %s', (_what, tamper, at) => {
     const path = join(folder(), 'audit.log');
     const audit = openAuditLog(path, { bytesMax: 100_000, segmentsMax: 1 }, silentLogger);
     write(audit, 8);
@@ -104,7 +104,7 @@ describe('the audit log', () => {
     expect(brokenAt(tamper(linesOf(path)))).toBe(at);
   });
 
-  test('goes on behind half a line that a crash left', () => {
+  test('the audit log goes on behind half a line that a crash left', () => {
     const path = join(folder(), 'audit.log');
     const audit = openAuditLog(path, SMALL, silentLogger);
     write(audit, 2);
@@ -119,7 +119,7 @@ describe('the audit log', () => {
     expect(JSON.parse(lines[3] ?? '')).toMatchObject({ job: 'job 2' });
   });
 
-  test('says once, loudly, that it cannot turn over, stops nothing, and goes on when it can', () => {
+  test('the audit log says once, loudly, that it cannot turn over, stops nothing, and goes on when it can', () => {
     const path = join(folder(), 'audit.log');
     const { log, errors } = errorsOf();
     const audit = openAuditLog(path, SMALL, log);
@@ -136,7 +136,7 @@ describe('the audit log', () => {
     expect(linesOf(path).at(-1)).toContain('job 10');
   });
 
-  test('keeps only the beginning and the end of a long command', () => {
+  test('the audit log keeps only the beginning and the end of a long command', () => {
     const path = join(folder(), 'audit.log');
     const audit = openAuditLog(path, { bytesMax: 100_000, segmentsMax: 1 }, silentLogger);
     audit.append({ event: 'start', command: `first ${'x'.repeat(100_000)} last` });
@@ -150,7 +150,7 @@ describe("the daemon's log", () => {
   const open = (path: string, level: 'debug' | 'info' = 'info') =>
     openDaemonLog({ path, level, bytesMax: 2000, alsoStderr: false });
 
-  test('is JSON lines of its level, twice its bound at most, and silent once closed', () => {
+  test("the daemon's log is JSON lines of its level, twice its bound at most, and silent once closed", () => {
     const path = join(folder(), 'daemon.log');
     const { log, close } = open(path);
     log.debug('unheard');
@@ -168,7 +168,7 @@ describe("the daemon's log", () => {
     expect(statSync(path).mode & 0o777).toBe(0o600);
   });
 
-  test('appends to what a run before wrote', () => {
+  test("the daemon's log appends to what a run before wrote", () => {
     const path = join(folder(), 'daemon.log');
     for (const message of ['one', 'two']) {
       const { log, close } = open(path);
@@ -181,7 +181,7 @@ describe("the daemon's log", () => {
     ]);
   });
 
-  test('tells stderr once that it cannot be written, and goes on', () => {
+  test("the daemon's log tells stderr once that it cannot be written, and goes on", () => {
     const path = join(folder(), 'daemon.log');
     const { log, close } = open(path);
     const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);

@@ -43,11 +43,11 @@ describe('DatagramGate', () => {
       Buffer.concat([datagram('response', TYPE), Buffer.alloc(DATAGRAM_BYTES_MAX)]),
       'excess',
     ],
-  ])('judges %s', (_what, bytes, verdict) => {
+  ])('DatagramGate judges %s', (_what, bytes, verdict) => {
     expect(new DatagramGate(OWN, 0).check(bytes, '10.0.0.2', 0).kind).toBe(verdict);
   });
 
-  it('holds a flooding source back, and not the others', () => {
+  it('DatagramGate holds a flooding source back, and not the others', () => {
     const gate = new DatagramGate(OWN, 0);
     const answer = datagram('response', [PEER, ...TYPE]);
     const verdicts = Array.from({ length: 10_000 }, () => gate.check(answer, '10.0.0.66', 0).kind);
@@ -56,7 +56,7 @@ describe('DatagramGate', () => {
     expect(gate.check(answer, '10.0.0.66', 60_000).kind).toBe('response');
   });
 
-  it('holds all back when the sources are forged', () => {
+  it('DatagramGate holds all back when the sources are forged', () => {
     const gate = new DatagramGate(OWN, 0);
     const answer = datagram('response', [PEER, ...TYPE]);
     const verdicts = Array.from(

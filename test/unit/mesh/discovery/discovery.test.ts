@@ -67,7 +67,7 @@ describe('Discovery', () => {
     await Promise.all(running.splice(0).map(async (discovery) => discovery.stop()));
   });
 
-  it('passes hints and states on, and stops', async () => {
+  it('Discovery passes hints and states on, and stops', async () => {
     const hint = { t: 'hint', host: '10.0.0.2', port: 47_470, claimed_id: PEER };
     const { discovery, states, hints } = run(
       threadOf(
@@ -86,7 +86,7 @@ describe('Discovery', () => {
     expect(states.map((state) => state.kind)).toEqual(['starting', 'running', 'off']);
   });
 
-  it('tells the thread what to announce, all addresses for an unspecified host', async () => {
+  it('Discovery tells the thread what to announce, all addresses for an unspecified host', async () => {
     const { logged } = run(
       threadOf(`answer(); console.log(JSON.stringify(workerData));`),
       '0.0.0.0',
@@ -97,7 +97,7 @@ describe('Discovery', () => {
     );
   });
 
-  it('logs what the thread prints, and lets none of it out', async () => {
+  it('Discovery logs what the thread prints, and lets none of it out', async () => {
     const { logged } = run(
       threadOf(`answer(); console.log('name conflict'); console.error('to stderr');`),
     );
@@ -125,12 +125,17 @@ describe('Discovery', () => {
       /memory|did not (start in time|answer)/,
       100,
     ],
-  ])('says so when the thread %s, and starts it again', async (_what, code, reason, pingMs) => {
-    const { states } = run(threadOf(code), null, pingMs);
-    await until(() => expect(states.map(messageOf)).toContainEqual(expect.stringMatching(reason)));
-  });
+  ])(
+    'Discovery says so when the thread %s, and starts it again',
+    async (_what, code, reason, pingMs) => {
+      const { states } = run(threadOf(code), null, pingMs);
+      await until(() =>
+        expect(states.map(messageOf)).toContainEqual(expect.stringMatching(reason)),
+      );
+    },
+  );
 
-  it('goes on after a failure', async () => {
+  it('Discovery goes on after a failure', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'meshwork-mdns-'));
     const marker = JSON.stringify(join(folder, 'failed-once'));
     const { states } = run(
@@ -144,12 +149,12 @@ describe('Discovery', () => {
     rmSync(folder, { recursive: true });
   });
 
-  it('reports a missing thread file as a state', async () => {
+  it('Discovery reports a missing thread file as a state', async () => {
     const { states } = run(new URL('file:///nowhere/mdns-worker.js'));
     await until(() => expect(messageOf(states.at(-1))).toContain('nowhere'));
   });
 
-  it('keeps a failure that the thread reports, without restarting it', async () => {
+  it('Discovery keeps a failure that the thread reports, without restarting it', async () => {
     const { states } = run(
       threadOf(`answer(); say({ t: 'failed', message: 'eth0: port 5353 is held' });`),
     );
@@ -159,7 +164,7 @@ describe('Discovery', () => {
 });
 
 describe('RestartBudget', () => {
-  it('backs off with jitter and is bounded per hour', () => {
+  it('RestartBudget backs off with jitter and is bounded per hour', () => {
     const budget = new RestartBudget(1000);
     expect(budget.next(0, 0)).toBe(500);
     expect(budget.next(1000, 0.5)).toBe(2000);

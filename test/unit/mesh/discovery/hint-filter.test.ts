@@ -25,7 +25,7 @@ const sighting = (over: Partial<Sighting> = {}): Sighting => ({
 });
 
 describe('HintFilter', () => {
-  it('passes a new announcement on, its packet source first, with no name', () => {
+  it('HintFilter passes a new announcement on, its packet source first, with no name', () => {
     const hints = new HintFilter(OWN, 0).offer(
       sighting({ addresses: ['192.168.1.2', '10.0.0.2', 'fd00::2'] }),
       0,
@@ -53,13 +53,13 @@ describe('HintFilter', () => {
       'no usable address',
       { source: '127.0.0.1', addresses: ['0.0.0.0', '224.0.0.1', 'fe80::1', '::1', 'x', ''] },
     ],
-  ])('drops %s', (_what, over) => {
+  ])('HintFilter drops %s', (_what, over) => {
     const filter = new HintFilter(OWN, 0);
     expect(filter.offer(sighting(over), 0)).toEqual([]);
     expect(filter.size).toBe(0);
   });
 
-  it('says the same once per interval, and a changed address at once', () => {
+  it('HintFilter says the same once per interval, and a changed address at once', () => {
     const filter = new HintFilter(OWN, 0);
     expect(filter.offer(sighting(), 0)).toHaveLength(1);
     expect(filter.offer(sighting(), REPEAT_MS - 1)).toEqual([]);
@@ -68,12 +68,12 @@ describe('HintFilter', () => {
     expect(filter.offer(sighting({ source: '10.0.0.9' }), 2 * REPEAT_MS)).toHaveLength(2);
   });
 
-  it('cuts the addresses of one announcement', () => {
+  it('HintFilter cuts the addresses of one announcement', () => {
     const addresses = Array.from({ length: 50 }, (_, n) => `10.0.1.${n}`);
     expect(new HintFilter(OWN, 0).offer(sighting({ addresses }), 0)).toHaveLength(ADDRESSES_MAX);
   });
 
-  it('takes few names from one source, so that a forger there leaves room for others', () => {
+  it('HintFilter takes few names from one source, so that a forger there leaves room for others', () => {
     const filter = new HintFilter(OWN, 0);
     let passed = 0;
     for (let n = 0; n < 5000; n++) passed += filter.offer(sighting({ id: idOf(n) }), n).length;
@@ -81,7 +81,7 @@ describe('HintFilter', () => {
     expect(filter.offer(sighting({ source: '10.0.0.3', addresses: [] }), 5000)).toHaveLength(1);
   });
 
-  it('is bounded in number and rate when the sources are forged too, and works again afterwards', () => {
+  it('HintFilter is bounded in number and rate when the sources are forged too, and works again afterwards', () => {
     const filter = new HintFilter(OWN, 0);
     let passed = 0;
     const seconds = 10;
@@ -97,7 +97,7 @@ describe('HintFilter', () => {
     expect(filter.offer(sighting(), LATER_MS)).toHaveLength(1);
   });
 
-  it('offers again what the rate held back', () => {
+  it('HintFilter offers again what the rate held back', () => {
     const filter = new HintFilter(OWN, 0);
     const all = Array.from({ length: FORWARDED_BURST_MAX + 1 }, (_, n) =>
       sighting({ id: idOf(n), source: `10.2.0.${n}`, addresses: [] }),

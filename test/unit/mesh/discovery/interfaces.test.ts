@@ -31,7 +31,7 @@ const keyOf = (info: NetworkInterfaceInfo): string | undefined =>
   listInterfaces({ eth0: [info] })[0]?.key;
 
 describe('listInterfaces', () => {
-  it('takes what has an IPv4 address and is not loopback, real ones first', () => {
+  it('listInterfaces takes what has an IPv4 address and is not loopback, real ones first', () => {
     const links = listInterfaces({
       lo: [ipv4('127.0.0.1', { internal: true })],
       docker0: [ipv4('172.17.0.1')],
@@ -44,7 +44,7 @@ describe('listInterfaces', () => {
     expect(links[0]?.addresses).toEqual(['fd00::5', '192.168.1.5', '10.0.0.5']);
   });
 
-  it('is bounded and keeps the real ones', () => {
+  it('listInterfaces is bounded and keeps the real ones', () => {
     const bridges = Object.fromEntries(
       Array.from({ length: 50 }, (_, n) => [`br-${n}`, [ipv4(`172.18.${n}.1`)]]),
     );
@@ -53,14 +53,14 @@ describe('listInterfaces', () => {
     expect(links[0]?.name).toBe('eth0');
   });
 
-  it('knows its subnets', () => {
+  it('listInterfaces knows its subnets', () => {
     const [link] = listInterfaces({ eth0: [ipv4('192.168.1.5'), ipv4('10.0.0.5')] });
     expect(
       ['192.168.1.77', '10.0.0.1', '10.0.1.1', '::1', 'x'].map((one) => link?.contains(one)),
     ).toEqual([true, true, false, false, false]);
   });
 
-  it('gives another key to another address and to another device', () => {
+  it('listInterfaces gives another key to another address and to another device', () => {
     const keys = [
       ipv4('10.0.0.1'),
       ipv4('10.0.0.2'),
@@ -79,7 +79,7 @@ describe('isLoopback', () => {
     ['localhost', true],
     ['192.168.127.1', false],
     ['0.0.0.0', false],
-  ])('%s: %s', (host, expected) => {
+  ])('whether %s is a loopback address is %s', (host, expected) => {
     expect(isLoopback(host)).toBe(expected);
   });
 });

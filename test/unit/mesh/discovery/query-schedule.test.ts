@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { QuerySchedule, WAIT_MS_MAX } from '../../../../src/mesh/discovery/interface-presence.ts';
 
 describe('QuerySchedule', () => {
-  it('doubles every wait at least, however late the looks are, up to an hour', () => {
+  it('QuerySchedule doubles every wait at least, however late the looks are, up to an hour', () => {
     const schedule = new QuerySchedule();
     const asked: number[] = [];
     // Looks at uneven times, up to 30 s apart.
@@ -21,7 +21,7 @@ describe('QuerySchedule', () => {
     expect(waits.length).toBeGreaterThan(24);
   });
 
-  it('does not wait less after a question that was asked too early', () => {
+  it('QuerySchedule does not wait less after a question that was asked too early', () => {
     const schedule = new QuerySchedule();
     for (const atMs of [0, 1000, 3000, 3001]) schedule.noteQuery(atMs);
     expect(schedule.waitMs).toBe(8000);

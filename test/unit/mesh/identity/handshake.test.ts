@@ -80,7 +80,7 @@ async function handshake(): Promise<Handshake> {
 }
 
 describe('a mutual TLS handshake with these identities', () => {
-  it('is TLS 1.3, shows each side the other id, and gives both the same exporter', async () => {
+  it('a mutual TLS handshake with these identities is TLS 1.3, shows each side the other id, and gives both the same exporter', async () => {
     const { protocol, client, server } = await handshake();
     expect(protocol).toBe('TLSv1.3');
     expect(client.peer).toBe(inviter.identity.nodeId);
@@ -89,7 +89,7 @@ describe('a mutual TLS handshake with these identities', () => {
     expect(client.exporter.equals(server.exporter)).toBe(true);
   });
 
-  it('carries a proof that holds in this session alone', async () => {
+  it('a mutual TLS handshake with these identities carries a proof that holds in this session alone', async () => {
     const first = await handshake();
     const second = await handshake();
     const { id: invite, secret } = makeInviteSecret();
@@ -101,7 +101,7 @@ describe('a mutual TLS handshake with these identities', () => {
 });
 
 describe('a pairing proof', () => {
-  it('fails for another secret, node, inviter or invitation, and for an unknown one', () => {
+  it('a pairing proof fails for another secret, node, inviter or invitation, and for an unknown one', () => {
     const { id: invite, secret } = makeInviteSecret();
     const input = {
       exporter: new Uint8Array(PAIR_EXPORTER_BYTES).fill(7),

@@ -44,7 +44,7 @@ async function refusal(): Promise<MeshError> {
 }
 
 describe('identity', () => {
-  it('is made once, private, and the same when loaded again', async () => {
+  it('an identity is made once, private, and the same when loaded again', async () => {
     const made = await loadOrCreateIdentity(directory, NOW_WALL_MS);
     expect(made.created).toBe(true);
     expect(isNodeId(made.identity.nodeId)).toBe(true);
@@ -58,7 +58,7 @@ describe('identity', () => {
     expect(loaded).toMatchObject({ keyPem: made.keyPem, certPem: made.certPem });
   });
 
-  it('fills an empty folder that is there already, also under a wide umask', async () => {
+  it('an identity fills an empty folder that is there already, also under a wide umask', async () => {
     const umask = process.umask(0);
     try {
       mkdirSync(directory, { mode: 0o777 });
@@ -70,14 +70,14 @@ describe('identity', () => {
     expect(statSync(join(directory, 'key.pem')).mode & 0o777).toBe(0o600);
   });
 
-  it('makes one identity when two daemons start at once', async () => {
+  it('two daemons that start at once make one identity', async () => {
     const both = await Promise.all([1, 2].map(() => loadOrCreateIdentity(directory, NOW_WALL_MS)));
     expect(both[0]?.identity.nodeId).toBe(both[1]?.identity.nodeId);
     expect(both.filter(({ created }) => created)).toHaveLength(1);
     expect(readdirSync(home)).toEqual(['identity']);
   });
 
-  it('shows its key in a long-lived self-signed certificate named by the id', async () => {
+  it('an identity shows its key in a long-lived self-signed certificate named by the id', async () => {
     const { certPem, identity } = await loadOrCreateIdentity(directory, NOW_WALL_MS);
     const certificate = new X509Certificate(certPem);
     expect(certificate.subject).toBe(`CN=${identity.nodeId}`);
@@ -89,7 +89,7 @@ describe('identity', () => {
     expect(certificate.ca).toBe(false);
   });
 
-  it('signs what the verifier accepts, and nothing else passes', async () => {
+  it('an identity signs what the verifier accepts, and nothing else passes', async () => {
     const { identity } = await loadOrCreateIdentity(directory, NOW_WALL_MS);
     const bytes = new Uint8Array([1, 2, 3]);
     const signature = identity.sign(bytes);
@@ -105,7 +105,7 @@ describe('identity', () => {
     expect(isValidSignature(p256, bytes, signature)).toBe(false);
   });
 
-  it('is renewed with another key', async () => {
+  it('an identity is renewed with another key', async () => {
     const old = await loadOrCreateIdentity(directory, NOW_WALL_MS);
     const renewed = await renewIdentity(directory, NOW_WALL_MS);
     expect(renewed.identity.nodeId).not.toBe(old.identity.nodeId);
@@ -115,7 +115,7 @@ describe('identity', () => {
     expect(readdirSync(home)).toEqual(['identity']);
   });
 
-  it.runIf(thorough)('prints nothing while an identity is made', async () => {
+  it.runIf(thorough)('nothing is printed while an identity is made', async () => {
     const bundle = join(home, 'probe.mjs');
     await build({
       entryPoints: [resolve('src/mesh/identity/identity.ts')],
@@ -221,7 +221,7 @@ describe('a damaged identity', () => {
   };
 
   it.each(Object.keys(damages))(
-    '%s: refused by name with a remedy, nothing changed',
+    'a damaged identity (%s) is refused by name with a remedy, and nothing is changed',
     async (name) => {
       await loadOrCreateIdentity(directory, NOW_WALL_MS);
       const { damage, names, says } = damages[name] ?? {
@@ -242,13 +242,13 @@ describe('a damaged identity', () => {
     },
   );
 
-  it('in the place of a file: refused', async () => {
+  it('a file in the place of the identity is refused', async () => {
     writeFileSync(directory, 'not a folder');
     expect((await refusal()).code).toBe('identity_corrupt');
     expect(readFileSync(directory, 'utf8')).toBe('not a folder');
   });
 
-  it('a home that cannot be written: home_not_writable, nothing left behind', async () => {
+  it('a home that cannot be written gives home_not_writable, and nothing is left behind', async () => {
     writeFileSync(join(home, 'file'), '');
     directory = join(home, 'file', 'identity');
     const outcome: unknown = await loadOrCreateIdentity(directory, NOW_WALL_MS).catch(

@@ -55,7 +55,7 @@ function pairOfNodes() {
 }
 
 describe('signed statements', () => {
-  it('pass the wire and make a trust set', () => {
+  it('signed statements pass the wire and make a trust set', () => {
     const { meshId, genesis, grant } = pairOfNodes();
     const received = [grant, genesis].map(({ statement }) =>
       statementSchema.parse(JSON.parse(JSON.stringify(statement))),
@@ -67,7 +67,7 @@ describe('signed statements', () => {
     ]);
   });
 
-  it('changed in any field are no longer genuine', () => {
+  it('signed statements that are changed in any field are no longer genuine', () => {
     const { meshId, genesis, grant } = pairOfNodes();
     const left = signRevoke(guest, {
       kind: 'revoke',
@@ -101,7 +101,7 @@ describe('signed statements', () => {
 });
 
 describe('the roster file', () => {
-  it('is private and comes back as it was', () => {
+  it('the roster file is private and comes back as it was', () => {
     expect(loadRoster(path)).toBeNull();
     const { meshId, genesis, grant } = pairOfNodes();
     saveRoster(path, meshId, [genesis.statement], false);
@@ -111,7 +111,7 @@ describe('the roster file', () => {
     expect(loadRoster(path)).toEqual({ meshId, statements: [genesis, grant], submitOnly: null });
   });
 
-  it('that cannot be written stays as it was', () => {
+  it('the roster file that cannot be written stays as it was', () => {
     const { meshId, genesis } = pairOfNodes();
     expect(() =>
       saveRoster(join(home, 'nowhere', 'trust.json'), meshId, [genesis.statement], false),
@@ -138,7 +138,7 @@ describe('the roster file', () => {
     },
   };
   it.each(Object.keys(damages))(
-    'with %s is refused by name with a remedy and left alone',
+    'the roster file with %s is refused by name with a remedy and left alone',
     (name) => {
       const { meshId, genesis, grant } = pairOfNodes();
       saveRoster(path, meshId, [genesis.statement, grant.statement], false);
@@ -154,7 +154,7 @@ describe('the roster file', () => {
     },
   );
 
-  it('that is a folder is refused', () => {
+  it('the roster file that is a folder is refused', () => {
     mkdirSync(path);
     expect(() => loadRoster(path)).toThrow(/cannot be read/);
   });

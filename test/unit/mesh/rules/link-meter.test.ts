@@ -17,7 +17,7 @@ test.each([
     [1, ...Array.from({ length: 15 }, () => 60)],
     { rttMs: 60 },
   ],
-])('the round trip: %s', (_, rttsMs, speed) => {
+])('the round trip of a link is measured: %s', (_, rttsMs, speed) => {
   expect(meterWith(rttsMs).speedAt(0)).toEqual(speed);
 });
 
@@ -37,7 +37,7 @@ test.each([
   ['the same although the receiver stalls once', 5, [50, 50, 2000, 0, 50, 50], 20 * METERED_BYTES],
   ['none if the sender is slower than the link', 55, [50, 50, 50, 50, 50], undefined],
   ['none after few bytes', 5, [50, 50, 50], undefined],
-])('the rate: %s', (_, sendMs, linkMs, bytesPerS) => {
+])('the rate of a link is measured: %s', (_, sendMs, linkMs, bytesPerS) => {
   expect(afterSending(sendMs, linkMs).speedAt(3000).bytesPerS).toBe(bytesPerS);
 });
 

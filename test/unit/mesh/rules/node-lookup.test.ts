@@ -9,7 +9,7 @@ describe('lookup by name and id prefix', () => {
     ['alpha', 'alpha'],
     ['beta', 'beta'],
     [nodes[2]?.id ?? '', 'beta'],
-  ])('%s is %s', (typed, name) => {
+  ])('looking up %s finds %s', (typed, name) => {
     const found = lookupNode(typed, nodes);
     expect(found.ok && found.value.name).toBe(name);
   });
@@ -41,7 +41,7 @@ describe('lookup by name and id prefix', () => {
     expect(found.ok ? '' : found.error.message).toMatch(/alpha \(alpha.{3}\), alphb \(alphb.{3}\)/);
   });
 
-  test('of two with one name, the one that is there', () => {
+  test('of two nodes with one name, the one that is there is found', () => {
     const gone = { ...candidate('old'), name: 'alpha', state: 'dead' as const };
     const found = lookupNode('alpha', [gone, ...nodes]);
     expect(found.ok && found.value.state).toBe('alive');

@@ -41,14 +41,14 @@ function fill(
 }
 
 describe('the admission gate', () => {
-  test('holds at most so many connections of an address, young ones not giving way', () => {
+  test('the admission gate holds at most so many connections of an address, young ones not giving way', () => {
     const gate = new AdmissionGate();
     expect(fill(gate, '10.0.0.1', 0)).toHaveLength(PENDING_PER_ADDRESS_MAX);
     expect(gate.admit('10.0.0.1', PENDING_YIELDS_AFTER_MS - 1, never)).toBeNull();
     expect(gate.admit('10.0.0.2', 0, never)).not.toBeNull();
   });
 
-  test('the oldest gives way once it has had its time, and counts as a failure', () => {
+  test('the oldest connection gives way once it has had its time, and counts as a failure', () => {
     const gate = new AdmissionGate();
     const evicted: number[] = [];
     for (let i = 0; i < PENDING_PER_ADDRESS_MAX; i++)
@@ -93,7 +93,7 @@ describe('the admission gate', () => {
     expect(gate.pendingCount).toBe(0);
   });
 
-  test('that lane is bounded too', () => {
+  test('the lane for those who knock is bounded, too', () => {
     const gate = new AdmissionGate();
     let admitted = 0;
     for (let ms = 0; ms < 10_000; ms++) {
@@ -107,7 +107,7 @@ describe('the admission gate', () => {
     expect(later.filter((ticket) => ticket !== null)).toHaveLength(MEMBER_PENDING_PER_ADDRESS_MAX);
   });
 
-  test('bounds all connections together; the oldest gives way to another address', () => {
+  test('the admission gate bounds all connections together; the oldest gives way to another address', () => {
     const gate = new AdmissionGate();
     let evictions = 0;
     for (let i = 0; i < PENDING_MAX; i++) gate.admit(`10.0.${i}.1`, 0, () => evictions++);
@@ -117,7 +117,7 @@ describe('the admission gate', () => {
     expect(gate.pendingCount).toBe(PENDING_MAX);
   });
 
-  test('remembers a bounded number of addresses, those in use for certain', () => {
+  test('the admission gate remembers a bounded number of addresses, those in use for certain', () => {
     const gate = new AdmissionGate();
     const held = gate.admit('9.9.9.9', 0, never);
     for (let i = 0; i < ADDRESSES_MAX + 500; i++) {
@@ -138,11 +138,11 @@ describe('addresses', () => {
     ['2001:db8::1', '2001:db8:0:0::/64'],
     ['::1', '0:0:0:0::/64'],
     ['fe80::1%eth0', 'fe80::1%eth0'],
-  ])('%s counts as %s', (host, group) => {
+  ])('the address %s counts as %s', (host, group) => {
     expect(addressGroup(host)).toBe(group);
   });
 
-  test('are shown as people write them', () => {
+  test('addresses are shown as people write them', () => {
     expect(formatAddress('::1', 1)).toBe('[::1]:1');
     expect(formatAddress('fe80::1%eth0', 1)).toBe('[fe80::1%eth0]:1');
     expect(formatAddress('node.local', 1)).toBe('node.local:1');
@@ -153,7 +153,7 @@ describe('addresses', () => {
 describe('the bounds of a trusted peer', () => {
   const peer = base32(new Uint8Array(32)) as NodeId;
 
-  test('hold its sockets that are in no link, its rate and its links', () => {
+  test('the bounds of a trusted peer hold its sockets that are in no link, its rate and its links', () => {
     const bounds = new PeerLimits();
     const releases = Array.from({ length: PEER_PENDING_MAX }, () => bounds.admitSocket(peer, 0));
     expect(releases.every((release) => release !== null)).toBe(true);
@@ -168,7 +168,7 @@ describe('the bounds of a trusted peer', () => {
     expect(bounds.canLink(peer)).toBe(true);
   });
 
-  test('the rate', () => {
+  test("the rate of a trusted peer's connections is bounded", () => {
     const bounds = new PeerLimits();
     for (let i = 0; i < PEER_SOCKETS_BURST; i++) bounds.admitSocket(peer, 0)?.();
     expect(bounds.admitSocket(peer, 0)).toBeNull();

@@ -70,7 +70,7 @@ async function linkedPair(): Promise<{
 }
 
 describe('a link', () => {
-  test('tells each side who the other is', async () => {
+  test('a link tells each side who the other is', async () => {
     const { a, b, ours, theirs } = await linkedPair();
     expect(ours).toMatchObject({
       peer: b.identity.nodeId,
@@ -90,7 +90,7 @@ describe('a link', () => {
     expect(Buffer.from(theirs.peerSpki)).toEqual(Buffer.from(a.identity.spki));
   });
 
-  test('works between an Ed25519 and a P-256 key, over IPv6, without knowing the peer beforehand', async () => {
+  test('a link works between an Ed25519 and a P-256 key, over IPv6, without knowing the peer beforehand', async () => {
     const a = await startPeer(ids[0], cleanup, { host: '::1' });
     const b = await startPeer(ids[2], cleanup, { host: '::1' });
     trustEachOther(a, b);
@@ -103,7 +103,7 @@ describe('a link', () => {
     expect(dialled.ok && dialled.value.remoteAddress).toBe(`[::1]:${b.listening.port}`);
   });
 
-  test('is made over IPv4 where every interface is listened on, and shows the IPv4 address', async () => {
+  test('a link is made over IPv4 where every interface is listened on, and shows the IPv4 address', async () => {
     const a = await startPeer(ids[0], cleanup);
     const hasIpv6 = Object.values(networkInterfaces()).some((all) =>
       all?.some(({ family }) => family === 'IPv6'),
@@ -115,7 +115,7 @@ describe('a link', () => {
     expect(theirs.remoteAddress).toMatch(/^127\.0\.0\.1:\d+$/);
   });
 
-  test('outlives the listening it came through; the port is free at once', async () => {
+  test('a link outlives the listening it came through; the port is free at once', async () => {
     const { b, ours, theirs } = await linkedPair();
     await b.listening.close();
     const options = {
@@ -130,7 +130,7 @@ describe('a link', () => {
     await until('the message', () => there.control[0] === '{"still":"here"}');
   });
 
-  test('carries control and bulk both ways, in order, what came before attach included', async () => {
+  test('a link carries control and bulk both ways, in order, what came before attach included', async () => {
     const { ours, theirs } = await linkedPair();
     for (let i = 0; i < 50; i++) {
       expect(theirs.sendControl(JSON.stringify({ i }))).toBe(true);
@@ -152,7 +152,7 @@ describe('a link', () => {
   });
 
   test.runIf(thorough)(
-    'carries 50 MiB each way under credit-based flow, equal by hash',
+    'a link carries 50 MiB each way under credit-based flow, equal by hash',
     async () => {
       const { ours, theirs } = await linkedPair();
       const here = new StreamMux(ours.sendBulk.bind(ours), 'first');
@@ -181,7 +181,7 @@ describe('a link', () => {
     },
   );
 
-  test('gives the reason of a close to both sides, once, and ends both sockets', async () => {
+  test('a link gives the reason of a close to both sides, once, and ends both sockets', async () => {
     const { ours, theirs } = await linkedPair();
     const here = record(ours);
     const there = record(theirs);
@@ -207,7 +207,7 @@ describe('a link', () => {
     expect(here.closed[0]).toMatch(/^\?\[31mé{50,}$/);
   });
 
-  test('is closed by closePeer, and when the transport ends', async () => {
+  test('a link is closed by closePeer, and when the transport ends', async () => {
     const { a, b, ours, theirs } = await linkedPair();
     const here = record(ours);
     b.transport.closePeer(a.identity.nodeId, 'revoked');
@@ -219,7 +219,7 @@ describe('a link', () => {
     expect(theirs.sendControl('{}')).toBe(false);
   });
 
-  test('is closed when the peer does not read its control messages', async () => {
+  test('a link is closed when the peer does not read its control messages', async () => {
     const { ours, proxy } = await linkedThroughProxy();
     const here = record(ours);
     proxy.freeze();
@@ -229,13 +229,13 @@ describe('a link', () => {
     expect(here.closed).toEqual(['the peer reads control messages too slowly']);
   });
 
-  test('measures its round trip at both ends', async () => {
+  test('a link measures its round trip at both ends', async () => {
     const { ours, theirs } = await linkedPair();
     await until('the pongs', () => [ours, theirs].every(({ speed }) => speed.rttMs !== undefined));
     expect(ours.speed).toEqual({ rttMs: expect.any(Number) });
   });
 
-  test('is closed at both ends when nothing is heard any more (half-open)', async () => {
+  test('a link is closed at both ends when nothing is heard any more (half-open)', async () => {
     const { ours, theirs, proxy } = await linkedThroughProxy({ pingMs: 100, silenceMs: 1000 });
     const here = record(ours);
     const there = record(theirs);
@@ -249,7 +249,7 @@ describe('a link', () => {
     expect(there.closed[0]).toMatch(/^nothing heard/);
   });
 
-  test('is closed as a pair when one of its connections breaks', async () => {
+  test('a link is closed as a pair when one of its connections breaks', async () => {
     const { ours, theirs, proxy } = await linkedThroughProxy();
     const here = record(ours);
     const there = record(theirs);
@@ -262,13 +262,13 @@ describe('a link', () => {
 });
 
 describe('a dial fails with', () => {
-  test('refused, where nobody listens', async () => {
+  test('a dial fails with refused, where nobody listens', async () => {
     const { a, b } = await twoPeers();
     await b.listening.close();
     expect(await dialError(a, b)).toMatchObject({ kind: 'refused' });
   });
 
-  test('wrong_key, before a byte is sent, where another key answers', async () => {
+  test('a dial fails with wrong_key, before a byte is sent, where another key answers', async () => {
     const { a, b } = await twoPeers();
     const dialled = await a.transport.dial({
       host: '127.0.0.1',
@@ -280,7 +280,7 @@ describe('a dial fails with', () => {
     expect(b.logged.filter(({ fields }) => fields['kind'] !== 'flood')).toEqual([]);
   });
 
-  test('untrusted, where we do not trust its key, or it ours', async () => {
+  test('a dial fails with untrusted, where we do not trust its key, or it ours', async () => {
     const { a, b } = await twoPeers();
     a.trust.set(b.identity.nodeId, 'revoked');
     expect(await dialError(a, b)).toMatchObject({ kind: 'untrusted' });
@@ -295,7 +295,7 @@ describe('a dial fails with', () => {
     );
   });
 
-  test('untrusted, where it is in another mesh', async () => {
+  test('a dial fails with untrusted, where it is in another mesh', async () => {
     const { a, b } = await twoPeers();
     b.hello = { ...b.hello, mesh: OTHER_MESH };
     expect(await dialError(a, b)).toMatchObject({
@@ -305,7 +305,7 @@ describe('a dial fails with', () => {
     expect(b.refusals).toMatchObject([{ peer: a.identity.nodeId, fault: { kind: 'wrong_mesh' } }]);
   });
 
-  test('other, where it is this node itself', async () => {
+  test('a dial fails with other, where it is this node itself', async () => {
     const { a } = await twoPeers();
     a.trust.set(a.identity.nodeId, 'trusted');
     const dialled = await a.transport.dial({
@@ -316,7 +316,7 @@ describe('a dial fails with', () => {
     expect(!dialled.ok && dialled.error.message).toMatch(/this node itself/);
   });
 
-  test('timeout, where a connection is taken and nothing is said', async () => {
+  test('a dial fails with timeout, where a connection is taken and nothing is said', async () => {
     const { a } = await twoPeers();
     const silent = createServer(() => undefined).listen(0, '127.0.0.1');
     cleanup.add(() => silent.close());
@@ -330,7 +330,7 @@ describe('a dial fails with', () => {
     expect(!dialled.ok && dialled.error.kind).toBe('timeout');
   });
 
-  test('other, at once, where it is called off', async () => {
+  test('a dial fails with other, at once, where it is called off', async () => {
     const { a } = await twoPeers();
     const silent = createServer(() => undefined).listen(0, '127.0.0.1');
     cleanup.add(() => silent.close());
@@ -347,7 +347,7 @@ describe('a dial fails with', () => {
     expect(!dialled.ok && dialled.error.message).toMatch(/called off/);
   });
 
-  test('other, where something else answers', async () => {
+  test('a dial fails with other, where something else answers', async () => {
     const { a } = await twoPeers();
     const chatty = createServer((socket) => socket.end('SSH-2.0-OpenSSH_9.2\r\n')).listen(
       0,

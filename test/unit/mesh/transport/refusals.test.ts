@@ -227,16 +227,19 @@ describe('an upgrade is refused with a plain HTTP status', () => {
         'X-Meshwork-Link': LINK_ID,
       }),
     ],
-  ])('for %s: %i, even to a trusted key', async (_what, status, kind, text) => {
-    const peer = await target();
-    const answer = await say(peer, friend, text);
-    expect(answer).toMatch(new RegExp(`^HTTP/1.1 ${status} `));
-    expect(answer.length).toBeLessThan(300);
-    expect(kinds(peer)).toEqual([kind]);
-    expect(peer.links).toEqual([]);
-  });
+  ])(
+    'an upgrade for %s is refused with HTTP %i, even to a trusted key',
+    async (_what, status, kind, text) => {
+      const peer = await target();
+      const answer = await say(peer, friend, text);
+      expect(answer).toMatch(new RegExp(`^HTTP/1.1 ${status} `));
+      expect(answer.length).toBeLessThan(300);
+      expect(kinds(peer)).toEqual([kind]);
+      expect(peer.links).toEqual([]);
+    },
+  );
 
-  test('for a key that is unknown, revoked, our own, or missing', async () => {
+  test('an upgrade is refused with a plain HTTP status for a key that is unknown, revoked, our own, or missing', async () => {
     const peer = await target();
     const text = upgradeText('/meshwork', UPGRADE_HEADERS);
     const pair = upgradeText('/meshwork', {
@@ -252,7 +255,7 @@ describe('an upgrade is refused with a plain HTTP status', () => {
     expect(kinds(peer)).toEqual(['untrusted', 'revoked', 'self', 'no_certificate']);
   });
 
-  test('for a bulk socket that names the link of another key', async () => {
+  test('an upgrade is refused with a plain HTTP status for a bulk socket that names the link of another key', async () => {
     const peer = await target();
     const { socket, messages } = await openWebSocket(peer, friend, 'meshwork.control.1');
     socket.send(hello());
@@ -266,14 +269,14 @@ describe('an upgrade is refused with a plain HTTP status', () => {
 });
 
 describe('TLS is refused', () => {
-  test('of version 1.2', async () => {
+  test('TLS 1.2 is refused', async () => {
     const peer = await target();
     const tls12 = { minVersion: 'TLSv1.2', maxVersion: 'TLSv1.2' } as const;
     await expect(connectTls(peer.listening.port, friend, cleanup, tls12)).rejects.toThrow();
     await until('the log line', () => kinds(peer).includes('tls_failed'));
   });
 
-  test('to a key that is neither Ed25519 nor P-256: it cannot even be shown', async () => {
+  test('TLS is refused to a key that is neither Ed25519 nor P-256: it cannot even be shown', async () => {
     const peer = await target();
     peer.trust.set(rsa.nodeId, 'trusted');
     expect(await say(peer, rsa, upgradeText('/meshwork', UPGRADE_HEADERS))).toMatch(
@@ -281,7 +284,7 @@ describe('TLS is refused', () => {
     );
   });
 
-  test('to bytes that are no TLS', async () => {
+  test('TLS is refused to bytes that are no TLS', async () => {
     const peer = await target();
     const socket = connectTcp(peer.listening.port, '127.0.0.1');
     cleanup.add(() => socket.destroy());
@@ -291,7 +294,7 @@ describe('TLS is refused', () => {
     expect(kinds(peer)).toEqual(['tls_failed']);
   });
 
-  test('never resumed: every connection shows its key', async () => {
+  test('no TLS session is resumed, so every connection shows its key', async () => {
     const peer = await target();
     const first = await connectTls(peer.listening.port, friend, cleanup);
     let session: Buffer | undefined;
@@ -311,7 +314,7 @@ describe('TLS is refused', () => {
 });
 
 describe('a hello is refused', () => {
-  test('of another protocol version: both sides learn which', async () => {
+  test('a hello of another protocol version is refused, and both sides learn which', async () => {
     const peer = await target();
     const { socket, messages, closed } = await openWebSocket(peer, friend, 'meshwork.control.1');
     socket.send(hello({ protocol: 3, more: true }));
@@ -328,7 +331,7 @@ describe('a hello is refused', () => {
     ]);
   });
 
-  test('by the dialled side: the dial fails with its version', async () => {
+  test('a dial whose hello is refused fails with the version of the other side', async () => {
     const peer = await target();
     const dialler = await startPeer(friend, cleanup);
     trustEachOther(peer, dialler);
@@ -365,7 +368,7 @@ describe('a hello is refused', () => {
     ['that is no JSON', 'hello'],
     ['without a name', hello({ name: undefined })],
     ['that is empty', ''],
-  ])('%s', async (_what, text) => {
+  ])('a hello %s is refused', async (_what, text) => {
     const peer = await target();
     const { socket, messages, closed } = await openWebSocket(peer, friend, 'meshwork.control.1');
     socket.send(text);
@@ -447,7 +450,7 @@ describe('a link is closed, and memory stays flat, on', () => {
       'Invalid WebSocket frame: invalid opcode 3',
       () => [frame(0x83, Buffer.alloc(0))],
     ],
-  ])('%s', async (_what, which, reason, frames) => {
+  ])('a link is closed, and memory stays flat, on %s', async (_what, which, reason, frames) => {
     const peer = await target();
     const bytes = frames();
     const link = await rawLink(peer, bytes.length === 1);
@@ -475,7 +478,7 @@ describe('a link is closed, and memory stays flat, on', () => {
     expect(process.memoryUsage().rss - beforeBytes).toBeLessThan(20 * MIB);
   });
 
-  test('a message trickled in tiny TLS records', async () => {
+  test('a link is closed, and memory stays flat, on a message trickled in tiny TLS records', async () => {
     const peer = await target();
     const link = await rawLink(peer);
     const reasons: string[] = [];
@@ -502,7 +505,7 @@ describe('pairing', () => {
     return joiner;
   }
 
-  test('is one request and one reply between strangers, bound to their connection', async () => {
+  test('pairing is one request and one reply between strangers, bound to their connection', async () => {
     const peer = await target();
     const joiner = await joinerOf(peer);
     let there: Uint8Array | undefined;
@@ -529,7 +532,7 @@ describe('pairing', () => {
     expect(there).toEqual(here);
   });
 
-  test('asks for no request where the key is not the one in the token', async () => {
+  test('pairing asks for no request where the key is not the one in the token', async () => {
     const peer = await target();
     const joiner = await joinerOf(peer);
     const reply = await joiner.transport.pair({
@@ -541,7 +544,7 @@ describe('pairing', () => {
     expect(reply).toMatchObject({ ok: false, error: { kind: 'wrong_key' } });
   });
 
-  test('that fails inside says so without details', async () => {
+  test('pairing that fails inside says so without details', async () => {
     const peer = await target();
     const joiner = await joinerOf(peer);
     peer.onPair = async () => {
@@ -564,7 +567,7 @@ describe('pairing', () => {
     ['over 4 KiB', JSON.stringify('x'.repeat(4096))],
     ['that is no JSON', '{'],
     ['in binary', Buffer.from('{}')],
-  ])('closes on a request %s', async (_what, data) => {
+  ])('pairing closes on a request %s', async (_what, data) => {
     const peer = await target();
     const { socket, messages, closed } = await openWebSocket(peer, stranger, 'meshwork.pair.1');
     socket.send(data);
@@ -573,7 +576,7 @@ describe('pairing', () => {
     expect(kinds(peer)).toEqual(['bad_pairing']);
   });
 
-  test('takes one request per connection', async () => {
+  test('pairing takes one request per connection', async () => {
     const peer = await target();
     let asked = 0;
     peer.onPair = async () => ++asked;
@@ -585,7 +588,7 @@ describe('pairing', () => {
 });
 
 describe('who never finishes', () => {
-  test('is cut within the deadline, at every stage, and keeps nobody else out', async () => {
+  test('a client that never finishes is cut within the deadline, at every stage, and keeps nobody else out', async () => {
     const peer = await target();
     const dialler = await startPeer(friend, cleanup);
     dialler.trust.set(own.nodeId, 'trusted');

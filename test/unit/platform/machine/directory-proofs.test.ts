@@ -56,7 +56,7 @@ const machine = (home: string, bootId: string | null) =>
   new LocalDirectories({ home, env, bootId, timeoutMs });
 
 describe('evidence', () => {
-  it('names the directory as given, its numbers and its place in the home', async () => {
+  it('the evidence of a directory names the directory as given, its numbers and its place in the home', async () => {
     const home = folder();
     mkdirSync(join(home, 'p/q'), { recursive: true });
     const stats = statSync(join(home, 'p/q'), { bigint: true });
@@ -75,7 +75,7 @@ describe('evidence', () => {
     expect((await machine('/', 'boot').evidence(home)).home_relative).toBeNull();
   });
 
-  it('knows a home behind a symbolic link', async () => {
+  it('the evidence of a directory knows a home behind a symbolic link', async () => {
     const root = folder();
     mkdirSync(join(root, 'real/p'), { recursive: true });
     symlinkSync(join(root, 'real'), join(root, 'link'));
@@ -97,7 +97,7 @@ describe('evidence', () => {
     });
   });
 
-  it('holds the commit of a clean checkout, and can leave git out', async () => {
+  it('the evidence of a directory holds the commit of a clean checkout, and can leave git out', async () => {
     const root = folder();
     const commit = repository(join(root, 'repo'));
     const directories = machine('/nonexistent', 'boot');
@@ -153,15 +153,18 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     ['a broken repository', (repo) => writeFileSync(join(repo, '.git/HEAD'), 'x'), 'failed'],
   ];
 
-  it.each(spoilers)('%s', async (_, spoil, named) => {
-    const repo = join(folder(), 'repo');
-    repository(repo);
-    spoil(repo);
-    const checkout = await createGitCheckouts({ env, home: '/nonexistent', timeoutMs }).inspect(
-      repo,
-    );
-    expect(checkout).toMatchObject({ commit: null, why: expect.stringContaining(named) });
-  });
+  it.each(spoilers)(
+    'a checkout is clean only if its files are those of the commit: %s',
+    async (_, spoil, named) => {
+      const repo = join(folder(), 'repo');
+      repository(repo);
+      spoil(repo);
+      const checkout = await createGitCheckouts({ env, home: '/nonexistent', timeoutMs }).inspect(
+        repo,
+      );
+      expect(checkout).toMatchObject({ commit: null, why: expect.stringContaining(named) });
+    },
+  );
 
   it('ignored files do not count, but a directory without tracked files proves nothing', async () => {
     const repo = join(folder(), 'repo');
@@ -210,7 +213,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     ).toBeNull();
   });
 
-  it('follows no redirection of the environment', async () => {
+  it('the check of a checkout follows no redirection of the environment', async () => {
     const root = folder();
     const commit = repository(join(root, 'repo'));
     const other = join(root, 'other');
@@ -225,7 +228,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     expect(await checkouts.inspect(join(root, 'repo'))).toMatchObject({ commit });
   });
 
-  it('gives up on a git that hangs or is missing', async () => {
+  it('the check of a checkout gives up on a git that hangs or is missing', async () => {
     const root = folder();
     repository(join(root, 'repo'));
     writeScript(join(root, 'bin/git'), 'sleep 95');
@@ -243,7 +246,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     });
   });
 
-  it('shares one look among many that ask at once, and never an earlier one', async () => {
+  it('the check of a checkout shares one look among many that ask at once, and never an earlier one', async () => {
     const root = folder();
     const repo = join(root, 'repo');
     repository(repo);
@@ -274,7 +277,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
 });
 
 describe('automatic routing', () => {
-  it('takes the same inode of the same boot, and nothing less', async () => {
+  it('automatic routing takes the same inode of the same boot, and nothing less', async () => {
     const root = folder();
     const evidence = await machine('/nonexistent', 'boot').evidence(root);
     expect(await machine('/other', 'boot').resolve(evidence, false)).toEqual({
@@ -296,7 +299,7 @@ describe('automatic routing', () => {
     }
   });
 
-  it('takes clean checkouts of one commit, at the same path or in the same place of the home', async () => {
+  it('automatic routing takes clean checkouts of one commit, at the same path or in the same place of the home', async () => {
     const here = folder();
     const there = folder();
     const commit = repository(join(here, 'repo'));
@@ -314,7 +317,7 @@ describe('automatic routing', () => {
     });
   });
 
-  it('says what is different', async () => {
+  it('automatic routing says what is different', async () => {
     const here = folder();
     repository(join(here, 'repo'));
     const evidence = await machine('/nonexistent', 'boot 1').evidence(join(here, 'repo/src'));
@@ -338,7 +341,7 @@ describe('automatic routing', () => {
 });
 
 describe('an explicit target', () => {
-  it('maps below the home, else keeps the path', async () => {
+  it('an explicit target maps below the home, else keeps the path', async () => {
     const here = folder();
     const there = folder();
     mkdirSync(join(here, 'p'));
@@ -368,7 +371,7 @@ describe('an explicit target', () => {
     });
   });
 
-  it('is refused where the directory is missing, naming both paths, or would leave the home', async () => {
+  it('an explicit target is refused where the directory is missing, naming both paths, or would leave the home', async () => {
     const here = folder();
     const there = folder();
     mkdirSync(join(here, 'p'));

@@ -44,7 +44,7 @@ const MEASURED: MeasuredLoad = {
 };
 
 describe('MESHWORK_FACTS_FILE', () => {
-  it('overrides any subset, and says so', () => {
+  it('MESHWORK_FACTS_FILE overrides any subset, and says so', () => {
     const facts = factsFile(
       '{"os":"darwin","tools":{"node":"22.1.0"},"labels":{"disk":"hdd"},"cpu_percent":95}',
     ).open();
@@ -62,7 +62,7 @@ describe('MESHWORK_FACTS_FILE', () => {
     });
   });
 
-  it('makes free memory agree with the percentage', () => {
+  it('MESHWORK_FACTS_FILE makes free memory agree with the percentage', () => {
     expect(overrideLoad(MEASURED, { memory_percent: 75 }, 1000)).toEqual({
       ...MEASURED,
       memory_percent: 75,
@@ -70,7 +70,7 @@ describe('MESHWORK_FACTS_FILE', () => {
     });
   });
 
-  it('is marked even where it changes nothing', () => {
+  it('MESHWORK_FACTS_FILE is marked even where it changes nothing', () => {
     expect(overrideFacts(DETECTED, factsFile('{}').open().current())).toEqual({
       ...DETECTED,
       overridden: true,
@@ -85,7 +85,7 @@ describe('MESHWORK_FACTS_FILE', () => {
     ['[]', 'a list'],
     ['{"os": ', 'not JSON'],
     ['', 'not JSON'],
-  ])('at the start, %s is an error that names it', (content, named) => {
+  ])('at the start, %s in the facts file is an error that names it', (content, named) => {
     const { open, path } = factsFile(content);
     expect(open).toThrow(
       expect.objectContaining({ code: 'bad_config', message: expect.stringContaining(named) }),
@@ -93,11 +93,11 @@ describe('MESHWORK_FACTS_FILE', () => {
     expect(open).toThrow(path);
   });
 
-  it('at the start, a missing file is an error', () => {
+  it('at the start, a missing facts file is an error', () => {
     expect(() => openFactsFile('/nowhere/facts.json', silentLogger, () => 0)).toThrow('ENOENT');
   });
 
-  it('is read again when it changes, in place or by rename', () => {
+  it('MESHWORK_FACTS_FILE is read again when it changes, in place or by rename', () => {
     const { open, path } = factsFile('{"cores": 1}');
     const facts = open();
     expect(facts.poll()).toBe(false);
@@ -110,7 +110,7 @@ describe('MESHWORK_FACTS_FILE', () => {
     expect(facts.current()).toEqual({ cores: 3 });
   });
 
-  it('notices a change that keeps size and time, while the file is young', () => {
+  it('a change of the facts file that keeps size and time is noticed while the file is young', () => {
     const { open, path } = factsFile('{"cores": 1}');
     const soon = Date.now() / 1000 + 60;
     utimesSync(path, soon, soon);
@@ -120,7 +120,7 @@ describe('MESHWORK_FACTS_FILE', () => {
     expect(facts.poll()).toBe(true);
   });
 
-  it('keeps the last good content while the file is broken or gone, warns once a minute, and recovers', () => {
+  it('MESHWORK_FACTS_FILE keeps the last good content while the file is broken or gone, warns once a minute, and recovers', () => {
     const { open, path, warnings, clock } = factsFile('{"cores": 1}');
     const facts = open();
     writeFileSync(path, '{"cor');

@@ -10,7 +10,7 @@ const folder = temporaryFolders();
 const env = { PATH: '/usr/bin:/bin' };
 
 describe('GPUs', () => {
-  it('names those of NVIDIA whose device is here', async () => {
+  it('the search for GPUs names those of NVIDIA whose device is here', async () => {
     const root = folder();
     writeTree(root, {
       'proc/driver/nvidia/gpus/0000:01:00.0/information': 'Model: \t\t NVIDIA L4\nIRQ: 1\n',
@@ -21,7 +21,7 @@ describe('GPUs', () => {
     expect(await look()).toEqual(['NVIDIA L4']);
   });
 
-  it('asks nvidia-smi where only that is there, and takes its failure for none', async () => {
+  it('the search for GPUs asks nvidia-smi where only that is there, and takes its failure for none', async () => {
     const root = folder();
     const good = writeScript(join(root, 'nvidia-smi'), 'echo "NVIDIA A100"; echo "NVIDIA A100"');
     const bad = writeScript(join(root, 'broken'), 'echo "has failed because"; exit 9');
@@ -33,7 +33,7 @@ describe('GPUs', () => {
   });
 
   it.runIf(process.platform === 'linux')(
-    'names others, and waits for no program in this thread',
+    'the search for GPUs names those of other makers, and waits for no program in this thread',
     async () => {
       const root = folder();
       writeTree(root, { 'dev/dri/renderD128': '' });
@@ -57,7 +57,7 @@ describe('GPUs', () => {
 });
 
 describe('available memory of macOS', () => {
-  it('is what programs do not hold', () => {
+  it('available memory of macOS is what programs do not hold', () => {
     const lines = [
       'Mach Virtual Memory Statistics: (page size of 16384 bytes)',
       'Pages free:                               50000.',
@@ -111,7 +111,7 @@ describe('battery', () => {
       false,
     ],
     ['charging', { 'BAT0/type': 'Battery\n', 'BAT0/status': 'Charging\n' }, false],
-  ])('%s', async (_, files, expected) => {
+  ])('the probe tells whether a machine runs on battery: %s', async (_, files, expected) => {
     expect(await supplies(files)).toBe(expected);
   });
 });

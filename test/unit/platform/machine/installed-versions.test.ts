@@ -7,7 +7,7 @@ import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folde
 const temporaryFolder = temporaryFolders();
 
 it.each(['.local/share/fnm', 'Library/Application Support/fnm', '.fnm'])(
-  'finds the versions of fnm in ~/%s',
+  'the probe finds the versions of fnm in ~/%s',
   async (place) => {
     const home = temporaryFolder();
     const programs = join(home, place, 'node-versions/v22.1.0/installation/bin');

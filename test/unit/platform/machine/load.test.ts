@@ -46,7 +46,7 @@ function machine(files: Readonly<Record<string, string>> = {}) {
 }
 
 describe('load on Linux', () => {
-  it('starts from the load average, since one reading of counters says nothing', () => {
+  it('the sampler of load on Linux starts from the load average, since one reading of counters says nothing', () => {
     const { sampler } = machine();
     expect(sampler.sample()).toEqual({
       cpu_percent: 50,
@@ -57,7 +57,7 @@ describe('load on Linux', () => {
     });
   });
 
-  it('gives the share of busy time between two readings; waiting for disks is not busy, steal is', () => {
+  it('the sampler of load on Linux gives the share of busy time between two readings; waiting for disks is not busy, steal is', () => {
     const { sampler, clock, write } = machine();
     clock.nowMs = 1000;
     write({
@@ -71,14 +71,14 @@ describe('load on Linux', () => {
     expect(sampler.sample().cpu_percent).toBe(25);
   });
 
-  it('counts guest time once', () => {
+  it('the sampler of load on Linux counts guest time once', () => {
     const { sampler, clock, write } = machine();
     clock.nowMs = 1000;
     write({ 'proc/stat': stat([[50, 0, 0, 50, 0, 0, 0, 0, 50, 0]]) });
     expect(sampler.sample().cpu_percent).toBe(50);
   });
 
-  it('repeats the last share where two samples are too close or no tick passed', () => {
+  it('the sampler of load on Linux repeats the last share where two samples are too close or no tick passed', () => {
     const { sampler, clock, write } = machine();
     clock.nowMs = 1000;
     write({ 'proc/stat': stat([core(80, 20)]) });
@@ -91,14 +91,14 @@ describe('load on Linux', () => {
     expect(sampler.sample().cpu_percent).toBe(80);
   });
 
-  it('never leaves 0 to 100 when counters step back', () => {
+  it('the sampler of load on Linux never leaves 0 to 100 when counters step back', () => {
     const { sampler, clock, write } = machine({ 'proc/stat': stat([core(500, 500), core(0, 0)]) });
     clock.nowMs = 1000;
     write({ 'proc/stat': stat([core(0, 2000), core(0, 0)]) });
     expect(sampler.sample().cpu_percent).toBe(0);
   });
 
-  it('looks only at the cores it may use, and takes its share of the load', () => {
+  it('the sampler of load on Linux looks only at the cores it may use, and takes its share of the load', () => {
     const { sampler, clock, write } = machine({ 'proc/self/status': 'Cpus_allowed_list:\t0,2\n' });
     expect(sampler.cores()).toBe(2);
     clock.nowMs = 1000;
@@ -106,7 +106,7 @@ describe('load on Linux', () => {
     expect(sampler.sample()).toMatchObject({ cpu_percent: 50, load_1m: 1 });
   });
 
-  it('does without pressure information', () => {
+  it('the sampler of load on Linux does without pressure information', () => {
     const { sampler } = machine({ 'proc/pressure/cpu': '' });
     expect(sampler.sample().psi_cpu_some_avg10).toBeNull();
   });
@@ -127,7 +127,7 @@ const V2 = {
 };
 
 describe('load in a container', () => {
-  it('takes the tightest limits on the way to the root (cgroup v2)', () => {
+  it('the sampler of load in a container takes the tightest limits on the way to the root (cgroup v2)', () => {
     const { sampler, clock, write } = machine(V2);
     expect(sampler.cores()).toBe(1.5);
     expect(sampler.memoryBytes()).toBe(4 * GIB);
@@ -145,14 +145,14 @@ describe('load in a container', () => {
     });
   });
 
-  it('sees limits that change', () => {
+  it('the sampler of load in a container sees limits that change', () => {
     const { sampler, write } = machine(V2);
     write({ 'sys/fs/cgroup/user.slice/job.scope/cpu.max': '50000 100000\n' });
     sampler.refreshLimits();
     expect(sampler.cores()).toBe(0.5);
   });
 
-  it('reads cgroup v1, mounted as a container has it', () => {
+  it('the sampler of load in a container reads cgroup v1, mounted as a container has it', () => {
     const { sampler, clock, write } = machine({
       'proc/self/mountinfo': [
         '31 30 0:27 /docker/abc /sys/fs/cgroup/cpu,cpuacct ro - cgroup cgroup rw,cpu,cpuacct',
@@ -175,7 +175,7 @@ describe('load in a container', () => {
     expect(sampler.sample()).toMatchObject({ cpu_percent: 50, memory_percent: 50 });
   });
 
-  it('takes "unlimited" of either version as no limit', () => {
+  it('the sampler of load in a container takes "unlimited" of either version as no limit', () => {
     const { sampler } = machine({
       'proc/self/mountinfo': `${MOUNTS_V2}32 30 0:28 / /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory\n`,
       'proc/self/cgroup': '6:memory:/\n0::/../../elsewhere\n',
@@ -187,7 +187,7 @@ describe('load in a container', () => {
 });
 
 describe('load elsewhere', () => {
-  it('uses what Node.js offers, and the measured available memory', () => {
+  it('the sampler of load on other systems uses what Node.js offers, and the measured available memory', () => {
     const sampler = createLoadSampler({
       hasProc: false,
       root: folder(),

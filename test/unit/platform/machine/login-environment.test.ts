@@ -19,7 +19,7 @@ function userWith(home: string, shell: string): ExecUser {
 }
 
 describe('the login environment', () => {
-  it('is what the login shell sets, without secrets and without the noise of shells', async () => {
+  it('the login environment is what the login shell sets, without secrets and without the noise of shells', async () => {
     const home = folder();
     writeTree(home, {
       '.profile': [
@@ -44,7 +44,7 @@ describe('the login environment', () => {
     }
   });
 
-  it('comes from a shell that knows other words, and shows the last value alone', async () => {
+  it('the login environment comes from a shell that knows other words, and shows the last value alone', async () => {
     const home = folder();
     // As Nushell does: of `a; b` only b is seen. Its quotes hold anything, and its one command is
     // found by its path.
@@ -72,64 +72,73 @@ describe('the login environment', () => {
     ['fish', { '.config/fish/config.fish': 'status is-login; and set -gx SEEN login' }],
     ['nu', { '.config/nushell/login.nu': "$env.SEEN = 'login'" }],
     ['xonsh', { '.xonshrc': "$SEEN = 'login' if $XONSH_LOGIN else 'no'" }],
-  ])('is that of %s as a login shell, where it is installed', async (name, files) => {
-    const shell = (process.env['PATH'] ?? '')
-      .split(':')
-      .map((path) => join(path, name))
-      .find(existsSync);
-    if (shell === undefined) return;
-    const home = folder();
-    writeTree(home, files);
-    const login = await captureLoginEnvironment({
-      user: userWith(home, shell),
-      daemonEnv: {},
-      timeoutMs: 60_000,
-    });
-    expect(login).toMatchObject({ warning: null, env: { SEEN: 'login', HOME: home } });
-  });
+  ])(
+    'the login environment is that of %s as a login shell, where it is installed',
+    async (name, files) => {
+      const shell = (process.env['PATH'] ?? '')
+        .split(':')
+        .map((path) => join(path, name))
+        .find(existsSync);
+      if (shell === undefined) return;
+      const home = folder();
+      writeTree(home, files);
+      const login = await captureLoginEnvironment({
+        user: userWith(home, shell),
+        daemonEnv: {},
+        timeoutMs: 60_000,
+      });
+      expect(login).toMatchObject({ warning: null, env: { SEEN: 'login', HOME: home } });
+    },
+  );
 
   it.each([
     ['hangs', 'sleep 96', 'did not end within', 400],
     ['fails', 'exit 7', 'ended with 7', 60_000],
     ['prints without end', 'yes', 'printed more than', 60_000],
-  ])('is a minimal one where the shell %s', async (_, line, why, timeoutMs) => {
-    const home = folder();
-    const shell = writeScript(join(home, 'shell'), line);
-    const login = await captureLoginEnvironment({
-      user: userWith(home, shell),
-      daemonEnv: { PATH: '/opt/x:/usr/bin' },
-      timeoutMs,
-    });
-    expect(login.warning).toContain(why);
-    expect(login.warning).toContain(shell);
-    expect(login.env).toMatchObject({ HOME: home, SHELL: shell, LANG: 'C.UTF-8' });
-    expect(login.env['PATH']).toMatch(/^\/usr\/local\/sbin:.*:\/bin:\/opt\/x$/);
-  });
+  ])(
+    'the login environment is a minimal one where the shell %s',
+    async (_, line, why, timeoutMs) => {
+      const home = folder();
+      const shell = writeScript(join(home, 'shell'), line);
+      const login = await captureLoginEnvironment({
+        user: userWith(home, shell),
+        daemonEnv: { PATH: '/opt/x:/usr/bin' },
+        timeoutMs,
+      });
+      expect(login.warning).toContain(why);
+      expect(login.warning).toContain(shell);
+      expect(login.env).toMatchObject({ HOME: home, SHELL: shell, LANG: 'C.UTF-8' });
+      expect(login.env['PATH']).toMatch(/^\/usr\/local\/sbin:.*:\/bin:\/opt\/x$/);
+    },
+  );
 
-  it.each(['/usr/sbin/nologin', '/no/such/shell'])('uses /bin/sh for %s', async (shell) => {
-    const login = await captureLoginEnvironment({
-      user: userWith('/nonexistent', shell),
-      daemonEnv: {},
-      timeoutMs: 60_000,
-    });
-    expect(login.warning).toBeNull();
-    expect(login.env['SHELL']).toBe('/bin/sh');
-  });
+  it.each(['/usr/sbin/nologin', '/no/such/shell'])(
+    'the login environment uses /bin/sh for %s',
+    async (shell) => {
+      const login = await captureLoginEnvironment({
+        user: userWith('/nonexistent', shell),
+        daemonEnv: {},
+        timeoutMs: 60_000,
+      });
+      expect(login.warning).toBeNull();
+      expect(login.env['SHELL']).toBe('/bin/sh');
+    },
+  );
 
-  it('gives another user nothing of the PATH of the daemon', async () => {
+  it('the login environment gives another user nothing of the PATH of the daemon', async () => {
     const home = folder();
     const user = { ...userWith(home, '/bin/sh'), own: false };
     const login = await captureLoginEnvironment({ user, daemonEnv: { PATH: '/root/bin' } });
     expect(login.env['PATH']).not.toContain('/root/bin');
   });
 
-  it('joins paths without duplicates and without relative entries', () => {
+  it('the login environment joins paths without duplicates and without relative entries', () => {
     expect(joinPaths('/a:.:/b', '/b::/c:bin')).toBe('/a:/b:/c');
   });
 });
 
 describe('exec.user', () => {
-  it('reads passwd(5)', () => {
+  it('exec.user reads passwd(5)', () => {
     const text =
       '# comment\nroot:x:0:0:root:/root:/bin/bash\nci:x:1001:1002::/srv/ci:\nbad:x:a:b::/:\n';
     expect(parsePasswd(text, 'ci')).toEqual({
@@ -143,21 +152,24 @@ describe('exec.user', () => {
     expect(parsePasswd(text, 'nobody')).toBeNull();
   });
 
-  it('is the own user by default, whose HOME counts', async () => {
+  it('exec.user is the own user by default, whose HOME counts', async () => {
     expect(await resolveExecUser('', { HOME: '/elsewhere' })).toMatchObject({
       own: true,
       home: '/elsewhere',
     });
   });
 
-  it.each(['no-such-account-here', '-G', 'a b', '../x'])('refuses %j, naming it', async (name) => {
-    await expect(resolveExecUser(name, {})).rejects.toMatchObject({
-      code: 'bad_config',
-      message: expect.stringContaining(`exec.user "${name}"`),
-    });
-  });
+  it.each(['no-such-account-here', '-G', 'a b', '../x'])(
+    'exec.user refuses %j, naming it',
+    async (name) => {
+      await expect(resolveExecUser(name, {})).rejects.toMatchObject({
+        code: 'bad_config',
+        message: expect.stringContaining(`exec.user "${name}"`),
+      });
+    },
+  );
 
-  it('looks another account up where it may become it', async () => {
+  it('exec.user looks another account up where it may become it', async () => {
     const asked = resolveExecUser('nobody', {});
     if (process.getuid?.() === 0)
       await expect(asked).resolves.toMatchObject({ name: 'nobody', own: false });
@@ -165,7 +177,7 @@ describe('exec.user', () => {
   });
 
   it.skipIf(lacks('root'))(
-    'needs setpriv for the groups of an account, as macOS has none',
+    'exec.user needs setpriv for the groups of an account, as macOS has none',
     async () => {
       const { gid } = await resolveExecUser('nobody', {});
       const inOneGroup = resolveExecUser('nobody', {}, () => Promise.resolve(`${gid}\n`));

@@ -27,7 +27,7 @@ function probeOf(bin: string, factsFile: string | null = null): NodeProbe {
 }
 
 describe('the probe of this machine', () => {
-  it('detects facts and measures load that the wire accepts', async () => {
+  it('the probe of this machine detects facts and measures load that the wire accepts', async () => {
     const bin = folder();
     writeScript(join(bin, 'ninja'), 'echo 1.99.0');
     const probe = probeOf(bin);
@@ -54,7 +54,7 @@ describe('the probe of this machine', () => {
     expect(loadSchema.parse(load)).toEqual(load);
   });
 
-  it('finds any executable for a requirement', async () => {
+  it('the probe of this machine finds any executable for a requirement', async () => {
     const bin = folder();
     writeScript(join(bin, 'house-tool'));
     const probe = probeOf(bin);
@@ -64,7 +64,7 @@ describe('the probe of this machine', () => {
     expect(await probe.hasTool('no-such-tool')).toBe(false);
   });
 
-  it("finds the tools of a caller's PATH, and speaks for its own", async () => {
+  it("the probe of this machine finds the tools of a caller's PATH, and speaks for its own", async () => {
     const bin = folder();
     const theirs = folder();
     const path = join(folder(), 'facts.json');
@@ -90,7 +90,7 @@ describe('the probe of this machine', () => {
     });
   });
 
-  it('lets a facts file speak for the tools, and tells of its changes', async () => {
+  it('the probe of this machine lets a facts file speak for the tools, and tells of its changes', async () => {
     const bin = folder();
     writeScript(join(bin, 'git'), 'echo git version 2.1.0');
     const path = join(bin, 'facts.json');
@@ -109,7 +109,7 @@ describe('the probe of this machine', () => {
     rmSync(path);
   });
 
-  it('refuses a bad facts file before anything starts', () => {
+  it('the probe of this machine refuses a bad facts file before anything starts', () => {
     const path = join(folder(), 'facts.json');
     writeFileSync(path, '{"cpu": 1}');
     expect(() => probeOf('/usr/bin', path)).toThrow(

@@ -32,7 +32,7 @@ const asking = (env: Record<string, string> = {}) =>
   });
 
 describe('tools on PATH', () => {
-  it('finds the first executable of each known name, and nothing that is none', async () => {
+  it('the search for tools finds the first executable of each known name, and nothing that is none', async () => {
     const root = folder();
     writeScript(join(root, 'a/git'));
     writeScript(join(root, 'b/git'));
@@ -51,7 +51,7 @@ describe('tools on PATH', () => {
     ]);
   });
 
-  it('finds any executable by name, as a shell would', async () => {
+  it('the search for tools finds any executable by name, as a shell would', async () => {
     const root = folder();
     writeScript(join(root, 'bin/odd-tool'));
     expect(await findExecutable('odd-tool', `/nowhere:${root}/bin`)).toBe(`${root}/bin/odd-tool`);
@@ -61,7 +61,7 @@ describe('tools on PATH', () => {
     }
   });
 
-  it('is bounded', () => {
+  it('the search for tools is bounded', () => {
     expect(
       pathDirectories(Array.from({ length: 200 }, (_, index) => `/d${index}`).join(':')),
     ).toHaveLength(64);
@@ -96,12 +96,12 @@ describe('versions', () => {
     ['tsc', 'Version 5.3.3', '5.3.3'],
     ['swift', 'swift-driver version: 1.90.11 Apple Swift version 5.10 (swiftlang)', '5.10'],
     ['git', 'nonsense', null],
-  ])('of %s out of %j', (tool, output, version) => {
+  ])('the version of %s is read from %j', (tool, output, version) => {
     const question = VERSION_PROBES.get(tool);
     expect(question && parseVersion(output, question)).toBe(version);
   });
 
-  it('asks once per file, in the environment of jobs, and again when the file changed', async () => {
+  it('the reader of versions asks once per file, in the environment of jobs, and again when the file changed', async () => {
     const root = folder();
     const count = join(root, 'count');
     const tool = writeScript(
@@ -128,7 +128,7 @@ describe('versions', () => {
     expect(seen[3]).toBe('git 2.0.1');
   });
 
-  it('runs nothing but what it knows to ask, and takes a failing tool for one without a version', async () => {
+  it('the reader of versions runs nothing but what it knows to ask, and takes a failing tool for one without a version', async () => {
     const root = folder();
     const trace = join(root, 'ran');
     const gradle = writeScript(join(root, 'gradle'), `touch ${trace}`, 'echo 8.0');
@@ -145,7 +145,7 @@ describe('versions', () => {
     expect(() => readFileSync(trace)).toThrow('ENOENT');
   });
 
-  it('reads what lies beside a tool instead of running it', async () => {
+  it('the reader of versions reads what lies beside a tool instead of running it', async () => {
     const root = folder();
     writeTree(root, {
       'lib/npm/package.json': JSON.stringify({ name: 'npm', version: '11.1.2' }),
@@ -169,7 +169,7 @@ describe('versions', () => {
     });
   });
 
-  it("are asked for as a caller's shell runs the tool, once, and by shims for each project", async () => {
+  it("versions are asked for as a caller's shell runs the tool, once, and by shims for each project", async () => {
     const root = folder();
     const log = join(root, 'log');
     const plain = writeScript(join(root, 'node'), `echo plain >> ${log}`, 'echo "v$MAJOR.0.0"');
@@ -197,7 +197,7 @@ describe('versions', () => {
     expect(await versions.versionFor('node', join(root, 'gone'), caller)).toBe('');
   });
 
-  it('are asked for again after `forget`, since the default of a version manager may have changed', async () => {
+  it('versions are asked for again after `forget`, since the default of a version manager may have changed', async () => {
     const root = folder();
     const setting = join(root, 'version');
     const shim = writeScript(join(root, 'shims/ruby'), `echo "ruby $(cat ${setting})"`);

@@ -44,7 +44,7 @@ describe('a machine', () => {
     ['linux', 'systemd-inhibit', '--what=sleep:idle'],
     ['darwin', 'caffeinate', '-i -s'],
   ] as const)(
-    'on %s is kept awake by one %s, until that is no longer wanted',
+    'a machine on %s is kept awake by one %s, until that is no longer wanted',
     async (platform, program, words) => {
       const { lock, warnings, seen } = machine(platform, program, 'exec cat');
       lock.keepAwake(false);
@@ -63,7 +63,7 @@ describe('a machine', () => {
     },
   );
 
-  it('that refuses is asked again later, and the reason is logged once', async () => {
+  it('a machine that refuses is asked again later, and the reason is logged once', async () => {
     const { lock, warnings, clock, seen } = machine(
       'linux',
       'systemd-inhibit',
@@ -83,7 +83,7 @@ describe('a machine', () => {
     lock.keepAwake(false);
   });
 
-  it('without the program is left as it is, and the log says so', async () => {
+  it('a machine without the program is left as it is, and the log says so', async () => {
     const { lock, warnings } = machine('darwin', 'another-program');
     lock.keepAwake(true);
     const expected = [{ program: 'caffeinate', why: expect.stringContaining('ENOENT') as string }];

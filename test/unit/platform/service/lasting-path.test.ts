@@ -52,13 +52,19 @@ const PLACES: readonly (readonly [
 ];
 
 describe('the path of a program that a service starts', () => {
-  it.each(PLACES)('of %s survives its upgrades', (_who, path, lasting, ofOneVersion) => {
-    expect(stablePath(path, (link) => (link === lasting ? path : null))).toBe(lasting);
-    expect(isVersionedPath(lasting)).toBe(ofOneVersion);
-  });
+  it.each(PLACES)(
+    'the path of a program that a service starts of %s survives its upgrades',
+    (_who, path, lasting, ofOneVersion) => {
+      expect(stablePath(path, (link) => (link === lasting ? path : null))).toBe(lasting);
+      expect(isVersionedPath(lasting)).toBe(ofOneVersion);
+    },
+  );
 
-  it.each(PLACES)('of %s stays as it is where a link leads elsewhere', (_who, path) => {
-    expect(stablePath(path, () => '/another')).toBe(path);
-    expect(stablePath(path, () => null)).toBe(path);
-  });
+  it.each(PLACES)(
+    'the path of a program that a service starts of %s stays as it is where a link leads elsewhere',
+    (_who, path) => {
+      expect(stablePath(path, () => '/another')).toBe(path);
+      expect(stablePath(path, () => null)).toBe(path);
+    },
+  );
 });

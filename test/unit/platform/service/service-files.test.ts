@@ -64,7 +64,7 @@ function readBySystemd(line: string, hasVariables: boolean): string[] {
 
 describe('a systemd unit', () => {
   it.each(cases)(
-    'with %s, for the %s, starts just this command in just this environment',
+    'a systemd unit with %s, for the %s, starts just this command in just this environment',
     (_what, scope, of) => {
       const text = systemdUnit(of, scope, 'meshwork.service');
       const values = (key: string): string[] =>
@@ -83,7 +83,7 @@ describe('a systemd unit', () => {
   );
 
   it.skipIf(!thorough || lacks('systemd-analyze')).each(cases)(
-    'with %s, for the %s, is what systemd accepts',
+    'a systemd unit with %s, for the %s, is what systemd accepts',
     (_what, scope, of) => {
       const file = join(folder(), 'meshwork.service');
       writeFileSync(file, systemdUnit(of, scope, 'meshwork.service'));
@@ -103,7 +103,7 @@ describe('a systemd unit', () => {
 
 describe('a property list of launchd', () => {
   it.skipIf(lacks('python3')).each(cases)(
-    'with %s, for the %s, holds just this command and environment',
+    'a property list of launchd with %s, for the %s, holds just this command and environment',
     (_what, scope, of) => {
       const script =
         'import json, plistlib, sys; print(json.dumps(plistlib.loads(sys.stdin.buffer.read())))';

@@ -8,7 +8,7 @@ import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folde
 const folder = temporaryFolders();
 afterEach(() => vi.unstubAllEnvs());
 
-it('names the user to loginctl, which would otherwise take the owner of the login session', async () => {
+it('the service names the user to loginctl, which would otherwise take the owner of the login session', async () => {
   const bin = folder();
   writeScript(join(bin, 'loginctl'), `echo "$*" >> '${bin}/calls'`, 'echo Linger=no');
   vi.stubEnv('PATH', bin);

@@ -32,7 +32,7 @@ describe.runIf(thorough)('a journal that was cut', () => {
   /** A record is whole without its newline. */
   const keptAt = (cut: number): number => ends.filter((end) => end - 1 <= cut).length;
 
-  it('at any byte of its last 4 KiB: every whole record is there, the rest is told', () => {
+  it('a journal that was cut at any byte of its last 4 KiB has every whole record, and tells of the rest', () => {
     for (const cut of CUTS) {
       const found = decodeJournal(whole.subarray(0, cut));
       const kept = keptAt(cut);
@@ -42,7 +42,7 @@ describe.runIf(thorough)('a journal that was cut', () => {
     }
   });
 
-  it('goes on whole behind what was kept', async () => {
+  it('a journal that was cut goes on whole behind what was kept', async () => {
     const path = join(folder(), 'a.journal');
     for (const cut of CUTS.filter((_, index) => index % 13 === 0)) {
       writeFileSync(path, whole);
@@ -69,37 +69,40 @@ describe('a journal with flipped bits', () => {
   const lineOf = (offset: number): number => ends.findIndex((end) => offset < end);
   const bit = fc.integer({ min: 0, max: whole.byteLength * 8 - 1 });
 
-  it.runIf(thorough)('loses at most the records that were touched, and tells each of them', () => {
-    fc.assert(
-      fc.property(fc.uniqueArray(bit, { minLength: 1, maxLength: 12 }), (bits) => {
-        const { entries: found, damage } = decodeJournal(flip(bits));
-        const touched = new Set(bits.map((at) => lineOf(at >> 3)));
-        const numbers = textsOf(found).map((text) => texts.indexOf(text));
-        const missed = texts.flatMap((_, index) =>
-          touched.has(index) || numbers.includes(index) ? [] : [index],
-        );
-        expect(missed).toEqual([]);
-        // Nothing is made up, and the order stays.
-        expect(numbers).toEqual([...new Set(numbers)].sort((a, b) => a - b));
-        expect(numbers).not.toContain(-1);
-        if (found.length < entries.length) expect(damage.length).toBeGreaterThan(0);
-        const reported = damage.map(({ offset, bytes }) => ({ offset, end: offset + bytes }));
-        const lost = entries.flatMap((_, index) => (numbers.includes(index) ? [] : [index]));
-        for (const index of lost) {
-          const end = ends[index] ?? 0;
-          expect(
-            reported.some(
-              (one) => one.offset < end && one.end > end - (lines[index]?.byteLength ?? 0),
-            ),
-          ).toBe(true);
-        }
-      }),
-      RUNS,
-    );
-  });
+  it.runIf(thorough)(
+    'a journal with flipped bits loses at most the records that were touched, and tells each of them',
+    () => {
+      fc.assert(
+        fc.property(fc.uniqueArray(bit, { minLength: 1, maxLength: 12 }), (bits) => {
+          const { entries: found, damage } = decodeJournal(flip(bits));
+          const touched = new Set(bits.map((at) => lineOf(at >> 3)));
+          const numbers = textsOf(found).map((text) => texts.indexOf(text));
+          const missed = texts.flatMap((_, index) =>
+            touched.has(index) || numbers.includes(index) ? [] : [index],
+          );
+          expect(missed).toEqual([]);
+          // Nothing is made up, and the order stays.
+          expect(numbers).toEqual([...new Set(numbers)].sort((a, b) => a - b));
+          expect(numbers).not.toContain(-1);
+          if (found.length < entries.length) expect(damage.length).toBeGreaterThan(0);
+          const reported = damage.map(({ offset, bytes }) => ({ offset, end: offset + bytes }));
+          const lost = entries.flatMap((_, index) => (numbers.includes(index) ? [] : [index]));
+          for (const index of lost) {
+            const end = ends[index] ?? 0;
+            expect(
+              reported.some(
+                (one) => one.offset < end && one.end > end - (lines[index]?.byteLength ?? 0),
+              ),
+            ).toBe(true);
+          }
+        }),
+        RUNS,
+      );
+    },
+  );
 
   it.runIf(thorough)(
-    'and cut, and grown by noise: never throws, and opens clean the second time but for what is told',
+    'a journal with flipped bits, a cut and added noise never throws, and opens clean the second time but for what is told',
     async () => {
       const path = join(folder(), 'a.journal');
       await fc.assert(
@@ -122,7 +125,7 @@ describe('a journal with flipped bits', () => {
     },
   );
 
-  it('whose newline is damaged, and that was cut behind: the record before it stays', () => {
+  it('a record stays if its newline is damaged and the journal was cut behind it', () => {
     const path = join(folder(), 'a.journal');
     const [first = 0, second = 0] = ends;
     const damaged = Buffer.from(whole.subarray(0, second - 5));
@@ -135,7 +138,7 @@ describe('a journal with flipped bits', () => {
     expect(openJournal(path).entries).toEqual([entries[0], { after: 'damage' }]);
   });
 
-  it('whose newline is damaged: both records beside it are there', () => {
+  it('both records beside a damaged newline are read', () => {
     const damaged = Buffer.from(whole);
     damaged[(lines[0]?.byteLength ?? 0) - 1] = 0x1a;
     const found = decodeJournal(damaged);
@@ -143,7 +146,7 @@ describe('a journal with flipped bits', () => {
     expect(found.damage).toEqual([expect.objectContaining({ line: 1, offset: 0 })]);
   });
 
-  it('lists only so much damage, and says how much more there is', () => {
+  it('a journal with flipped bits lists only so much damage, and says how much more there is', () => {
     const found = decodeJournal(Buffer.from('rubbish\n'.repeat(1000)));
     expect(found.damage).toHaveLength(DAMAGE_LISTED_MAX);
     expect(found.damage.at(-1)?.what).toContain('900 more like it');

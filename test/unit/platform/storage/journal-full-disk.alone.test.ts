@@ -29,7 +29,7 @@ vi.mock('node:fs', async (original) => {
 const folder = temporaryFolders();
 
 describe('a journal on a full disk', () => {
-  it('refuses the record, stays whole, and goes on once there is room', async () => {
+  it('a journal on a full disk refuses the record, stays whole, and goes on once there is room', async () => {
     const path = join(folder(), 'a.journal');
     const { journal } = openJournal(path);
     journal.append({ n: 1 });
@@ -43,7 +43,7 @@ describe('a journal on a full disk', () => {
     await journal.close();
   });
 
-  it('leaves no gap where a record was cut off after a rewrite', async () => {
+  it('a journal on a full disk leaves no gap where a record was cut off after a rewrite', async () => {
     const path = join(folder(), 'a.journal');
     const { journal } = openJournal(path);
     await journal.rewrite([{ n: 1 }]);
@@ -56,7 +56,7 @@ describe('a journal on a full disk', () => {
     await journal.close();
   });
 
-  it('cuts the torn record off before the next one where it could not at once', () => {
+  it('a journal on a full disk cuts the torn record off before the next one where it could not at once', () => {
     const path = join(folder(), 'a.journal');
     const { journal } = openJournal(path);
     journal.append({ n: 1 });

@@ -11,7 +11,7 @@ const file = (): string => join(folder(), 'a.journal');
 const entriesOf = (path: string): readonly unknown[] => openJournal(path).entries;
 
 describe('a journal', () => {
-  it('gives back what was appended, in order, and is readable by its owner alone', async () => {
+  it('a journal gives back what was appended, in order, and is readable by its owner alone', async () => {
     const path = file();
     const { journal, entries, damage } = openJournal(path);
     expect({ entries, damage, bytes: journal.bytes }).toEqual({
@@ -28,7 +28,7 @@ describe('a journal', () => {
     expect(entriesOf(path)).toEqual([{ n: 1, text: 'a\nb\0 \u2028 ü' }, [2]]);
   });
 
-  it('cuts a torn end off, tells it, and appends whole lines behind', () => {
+  it('a journal cuts a torn end off, tells it, and appends whole lines behind', () => {
     const path = file();
     openJournal(path).journal.append({ n: 1 });
     appendFileSync(path, '0badf00d {"n":');
@@ -41,7 +41,7 @@ describe('a journal', () => {
     expect(openJournal(path)).toMatchObject({ entries: [{ n: 1 }, { n: 2 }], damage: [] });
   });
 
-  it('keeps a last record that lacks only its newline', () => {
+  it('a journal keeps a last record that lacks only its newline', () => {
     const path = file();
     openJournal(path).journal.append({ n: 1 });
     writeFileSync(path, readFileSync(path).subarray(0, -1));
@@ -52,7 +52,7 @@ describe('a journal', () => {
     expect(entriesOf(path)).toEqual([{ n: 1 }, { n: 2 }]);
   });
 
-  it('refuses a record or a journal beyond its bound and stays as it was', () => {
+  it('a journal refuses a record or a journal beyond its bound and stays as it was', () => {
     const path = file();
     const { journal } = openJournal(path, { bytesMax: 40 });
     journal.append({ n: 1 });
@@ -63,7 +63,7 @@ describe('a journal', () => {
     expect(entriesOf(path)).toEqual([{ n: 1 }, { n: 2 }]);
   });
 
-  it('reads only as far as a journal may go and tells the rest', () => {
+  it('a journal reads only as far as a journal may go and tells the rest', () => {
     const path = file();
     const { journal } = openJournal(path);
     for (let n = 0; n < 10; n += 1) journal.append({ n });
@@ -73,7 +73,7 @@ describe('a journal', () => {
     expect(statSync(path).size).toBe(34);
   });
 
-  it('answers many syncs at once', async () => {
+  it('a journal answers many syncs at once', async () => {
     const { journal } = openJournal(file());
     const syncs = Array.from({ length: 200 }, (_, n) => {
       journal.append({ n });
@@ -86,7 +86,7 @@ describe('a journal', () => {
 });
 
 describe('a rewrite', () => {
-  it('replaces what was there and keeps what is appended while it goes on', async () => {
+  it('the rewrite of a journal replaces what was there and keeps what is appended while it goes on', async () => {
     const path = file();
     const { journal } = openJournal(path);
     for (let n = 0; n < 100; n += 1) journal.append({ n });
@@ -106,7 +106,7 @@ describe('a rewrite', () => {
     expect(entriesOf(path)).toEqual([{ n: 98 }, { n: 99 }, { n: 100 }, { n: 101 }]);
   });
 
-  it('writes more than a slice, is waited for by close, and loses nothing to a busy appender', async () => {
+  it('the rewrite of a journal writes more than a slice, is waited for by close, and loses nothing to a busy appender', async () => {
     const path = file();
     const { journal } = openJournal(path);
     const text = 'x'.repeat(10_000);
@@ -123,7 +123,7 @@ describe('a rewrite', () => {
     expect(numbers).toEqual(Array.from({ length: appended }, (_, n) => n));
   });
 
-  it('that died midway leaves the old content, and its rest is removed', () => {
+  it('the rewrite of a journal that died midway leaves the old content, and its rest is removed', () => {
     const path = file();
     openJournal(path).journal.append({ n: 1 });
     writeFileSync(`${path}.new`, 'half');
@@ -131,7 +131,7 @@ describe('a rewrite', () => {
     expect(existsSync(`${path}.new`)).toBe(false);
   });
 
-  it('that fails leaves the old content in use', async () => {
+  it('the rewrite of a journal that fails leaves the old content in use', async () => {
     const path = file();
     const { journal } = openJournal(path);
     journal.append({ n: 1 });

@@ -46,27 +46,30 @@ const groups = (home: string): string[] => {
 };
 
 describe.skipIf('why' in trial)('what clears its environment and leaves its session', () => {
-  it('is ended when the command exits', async () => {
+  it('a process that clears its environment and leaves its session is ended when the command exits', async () => {
     const { line, file } = escape();
     const result = await run(rig.runner, `${line}; exit 3`).result;
     expect(result).toMatchObject({ outcome: { kind: 'exited', code: 3 }, left_running: 1 });
     expect(isAlive(await pidIn(file))).toBe(false);
   });
 
-  it.runIf(thorough)('is ended when the command is cancelled, and by a time limit', async () => {
-    const one = escape();
-    const two = escape();
-    const cancelled = run(rig.runner, `${one.line}; sleep 98765`);
-    // Long enough that it has escaped by then, also where the machine stands still for a while.
-    const limited = run(rig.runner, `${two.line}; sleep 98765`, { timeout_ms: 10_000 });
-    const pid = await pidIn(one.file);
-    cancelled.cancel();
-    expect((await cancelled.result).outcome.kind).toBe('cancelled');
-    expect((await limited.result).outcome.kind).toBe('timeout');
-    expect([pid, await pidIn(two.file)].filter(isAlive)).toEqual([]);
-  });
+  it.runIf(thorough)(
+    'a process that clears its environment and leaves its session is ended when the command is cancelled, and by a time limit',
+    async () => {
+      const one = escape();
+      const two = escape();
+      const cancelled = run(rig.runner, `${one.line}; sleep 98765`);
+      // Long enough that it has escaped by then, also where the machine stands still for a while.
+      const limited = run(rig.runner, `${two.line}; sleep 98765`, { timeout_ms: 10_000 });
+      const pid = await pidIn(one.file);
+      cancelled.cancel();
+      expect((await cancelled.result).outcome.kind).toBe('cancelled');
+      expect((await limited.result).outcome.kind).toBe('timeout');
+      expect([pid, await pidIn(two.file)].filter(isAlive)).toEqual([]);
+    },
+  );
 
-  it('is ended on a terminal, and as the child of one that made a group of its own', async () => {
+  it('a process that clears its environment and leaves its session is ended on a terminal, and as the child of one that made a group of its own', async () => {
     const one = escape();
     const two = escape();
     const terminal = { columns: 80, rows: 24 };
@@ -81,7 +84,7 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
   });
 
   it.runIf(thorough)(
-    'is killed with KILL where TERM does not end it, however fast it forks',
+    'a process that clears its environment and leaves its session is killed with KILL where TERM does not end it, however fast it forks',
     async () => {
       const { line, file } = escape();
       const storm = line.replace(
@@ -98,7 +101,7 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
   );
 
   it.runIf(thorough)(
-    'is ended by the next runner where runner and daemon were killed',
+    'a process that clears its environment and leaves its session is ended by the next runner where runner and daemon were killed',
     async () => {
       const { line, file } = escape();
       const daemon = await makeDaemon(`${line}; sleep 98765`);
@@ -115,7 +118,7 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
     },
   );
 
-  it('is ended by the daemon where the runner was killed', async () => {
+  it('a process that clears its environment and leaves its session is ended by the daemon where the runner was killed', async () => {
     const other = await makeRig();
     const { line, file } = escape();
     const job = run(other.runner, `${line}; sleep 98765`);
@@ -126,7 +129,7 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
     await other.close();
   });
 
-  it('escapes where that is switched off', async () => {
+  it('a process that clears its environment and leaves its session escapes if control groups are switched off', async () => {
     const off = await makeRig(undefined, { contain: false });
     const { line, file } = escape();
     const result = await run(off.runner, `${line}; cat /proc/self/cgroup`).result;
@@ -140,7 +143,7 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
 });
 
 describe.skipIf('why' in trial)('a command in a control group', () => {
-  it('sees and does what it would without', async () => {
+  it('a command in a control group sees and does what it would without', async () => {
     const off = await makeRig(undefined, { contain: false });
     const job = newJob();
     const line =
@@ -156,32 +159,35 @@ describe.skipIf('why' in trial)('a command in a control group', () => {
     await off.close();
   });
 
-  it.runIf(thorough)('was born there, many at once, and nothing stays of the groups', async () => {
-    const all = Array.from({ length: 60 }, () =>
-      run(rig.runner, 'sed -n s/^0:://p /proc/self/cgroup'),
-    );
-    for (const each of all) {
-      const { stdout, outcome, left_running } = await each.result;
-      expect({ outcome, left_running }).toEqual({
-        outcome: { kind: 'exited', code: 0 },
-        left_running: 0,
-      });
-      expect(stdout).toContain(`/${each.job}.1\n`);
-    }
-    await until('all groups are gone', () => groups(rig.home).length === 0);
-    const runner = readFileSync(`/proc/${rig.runner.pid}/cgroup`, 'utf8');
-    expect(runner).toBe(readFileSync('/proc/self/cgroup', 'utf8'));
-  });
+  it.runIf(thorough)(
+    'a command in a control group was born there, many at once, and nothing stays of the groups',
+    async () => {
+      const all = Array.from({ length: 60 }, () =>
+        run(rig.runner, 'sed -n s/^0:://p /proc/self/cgroup'),
+      );
+      for (const each of all) {
+        const { stdout, outcome, left_running } = await each.result;
+        expect({ outcome, left_running }).toEqual({
+          outcome: { kind: 'exited', code: 0 },
+          left_running: 0,
+        });
+        expect(stdout).toContain(`/${each.job}.1\n`);
+      }
+      await until('all groups are gone', () => groups(rig.home).length === 0);
+      const runner = readFileSync(`/proc/${rig.runner.pid}/cgroup`, 'utf8');
+      expect(runner).toBe(readFileSync('/proc/self/cgroup', 'utf8'));
+    },
+  );
 
   // A measurement: time is printed, not judged.
 
-  it('leaves no group where nothing could be started', async () => {
+  it('a command in a control group leaves no group where nothing could be started', async () => {
     const result = await run(rig.runner, ['/no/such/program']).result;
     expect(result.outcome).toEqual({ kind: 'exited', code: 127 });
     await until('all groups are gone', () => groups(rig.home).length === 0);
   });
 
-  it('leaves the runner nothing to keep when it ends', async () => {
+  it('a command in a control group leaves the runner nothing to keep when it ends', async () => {
     const other = await makeRig();
     await run(other.runner, 'true').result;
     const base = path.join(ownGroup() ?? '', path.basename('folder' in trial ? trial.folder : ''));
@@ -207,7 +213,7 @@ describe('where this process’s group is', () => {
     [PLAIN, '3:cpu:/x\n', null],
     ['41 31 0:38 / /sys/fs/cgroup rw - tmpfs tmpfs rw\n', '0::/\n', null],
     ['24 18 0:22 / /a\\040b rw - cgroup2 cgroup2 rw\n', '0::/x\n', '/a b/x'],
-  ])('%s %s', (mountinfo, own, expected) => {
+  ])('the control group of this process is found from %s %s', (mountinfo, own, expected) => {
     const found = groupFolder(mountinfo, own);
     expect(found === null ? null : path.normalize(`${found}/`)).toBe(
       expected === null ? null : `${expected}/`,

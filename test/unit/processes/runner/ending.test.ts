@@ -88,7 +88,7 @@ function start(line: string, timeout_ms: number | null = null): { job: Run; outp
 }
 
 describe('a cancelled command leaves nothing', () => {
-  it.each(TREES)('%s', async (_, line) => {
+  it.each(TREES)('a cancelled command leaves nothing: %s', async (_, line) => {
     const { job, output } = start(line);
     const pids = await standing(job, output);
     job.cancel();
@@ -117,7 +117,7 @@ describe('a cancelled command leaves nothing', () => {
     );
   });
 
-  it('one that TERM lets end well says how', async () => {
+  it('a command that ends well at TERM says how it ended', async () => {
     const { job, output } = start('trap "echo bye; exit 7" TERM; echo ready; sleep 98765 & wait');
     await standing(job, output);
     job.cancel();
@@ -127,14 +127,14 @@ describe('a cancelled command leaves nothing', () => {
     });
   });
 
-  it('cancelled before it has a process', async () => {
+  it('a command that is cancelled before it has a process leaves nothing', async () => {
     const job = run(rig.runner, 'sleep 98765');
     job.cancel();
     expect((await job.result).outcome.kind).toBe('cancelled');
     expect(alive(job.job)).toEqual([]);
   });
 
-  it('a storm of forks', async () => {
+  it('a cancelled storm of forks leaves nothing', async () => {
     const storm = `f() { n=0; while [ $n -lt 60 ]; do sleep 98765 & n=$((n+1)); done; echo ready; while :; do setsid sleep 98765 & sleep 0.02; done; }; f`;
     const { job, output } = start(storm);
     await standing(job, output);
@@ -145,7 +145,7 @@ describe('a cancelled command leaves nothing', () => {
 });
 
 describe('a time limit', () => {
-  it('ends the tree and is the reason', async () => {
+  it('a time limit ends the tree and is the reason', async () => {
     const { job } = start('sleep 98765 & wait', 300);
     const result = await job.result;
     expect(result.outcome).toEqual({ kind: 'timeout', code: null, signal: 'SIGTERM' });
@@ -153,7 +153,7 @@ describe('a time limit', () => {
     expect(alive(job.job)).toEqual([]);
   });
 
-  it('the first cause is the one that counts', async () => {
+  it('the first cause of an end is the one that counts', async () => {
     const go = path.join(folder, 'go');
     const { job, output } = start(
       `trap "echo told" TERM; until [ -e ${go} ]; do sleep 0.05; done`,
@@ -179,7 +179,7 @@ describe('what a command leaves running', () => {
     ['sleep 98765 & sleep 98765 & exit 4', 2],
     ['setsid sleep 98765 & exit 0', 1],
     ['(setsid sleep 98765 >/dev/null 2>&1 &); exit 0', 1],
-  ])('%s', async (line, count) => {
+  ])('what a command leaves running is ended: %s', async (line, count) => {
     const job = run(rig.runner, line);
     const result = await job.result;
     expect(result.outcome.kind).toBe('exited');
@@ -187,7 +187,7 @@ describe('what a command leaves running', () => {
     expect(alive(job.job)).toEqual([]);
   });
 
-  it('may finish by itself if it is quick', async () => {
+  it('what a command leaves running may finish by itself if it is quick', async () => {
     // It notices when the runner has seen the command's exit, and has little to do from then on.
     const job = run(
       rig.runner,
@@ -197,7 +197,7 @@ describe('what a command leaves running', () => {
   });
 
   it.runIf(thorough && process.platform === 'linux')(
-    'may finish what it computes from a pipe, however long that takes',
+    'what a command leaves running may finish what it computes from a pipe, however long that takes',
     async () => {
       const job = run(
         rig.runner,
@@ -211,7 +211,7 @@ describe('what a command leaves running', () => {
     },
   );
 
-  it('may finish as long as it writes', async () => {
+  it('what a command leaves running may finish as long as it writes', async () => {
     const job = run(
       rig.runner,
       'exec > >(while read line; do sleep .05; echo "$line"; done); seq 1 40',
@@ -224,7 +224,7 @@ describe('what a command leaves running', () => {
     });
   });
 
-  it('ends where it would write for ever, by its time limit or a cancellation', async () => {
+  it('what a command leaves running ends where it would write for ever, by its time limit or a cancellation', async () => {
     const endless = '(while echo x; do sleep .02; done) & exit 3';
     const limited = run(rig.runner, endless, { timeout_ms: 700 });
     expect(await limited.result).toMatchObject({
@@ -239,7 +239,7 @@ describe('what a command leaves running', () => {
     expect(alive(cancelled.job)).toEqual([]);
   });
 
-  it('one out of reach that holds the pipe does not hold the end', async () => {
+  it('a process out of reach that holds the pipe does not hold up the end', async () => {
     const file = path.join(folder, 'pid');
     const line = `(env -i setsid bash -c 'echo $$ > ${file}; exec sleep 98765' &); while ! [ -s ${file} ]; do sleep 0.01; done; echo end`;
     const job = run(rig.runner, line);
@@ -252,7 +252,7 @@ describe('what a command leaves running', () => {
 
 describe('the runner', () => {
   it.runIf(thorough)(
-    'outlives its daemon; foreground attempts do so for a grace time, and an idle runner for another',
+    'the runner outlives its daemon; foreground attempts do so for a grace time, and an idle runner for another',
     async () => {
       const line = 'setsid sleep 98765 & nohup sleep 98765 & echo ready; wait';
       const graceMs = 700;
@@ -270,7 +270,7 @@ describe('the runner', () => {
   );
 
   it.runIf(thorough)(
-    'killed together with its daemon: the next one ends what they left',
+    'if runner and daemon are killed together, the next runner ends what they left',
     async () => {
       const daemon = await makeDaemon('setsid sleep 98765 & echo ready; wait');
       await until('the tree stands', () => alive(daemon.job).length >= 2);
@@ -285,7 +285,7 @@ describe('the runner', () => {
   );
 
   it.runIf(thorough)(
-    'killed: outcomes are unknown, trees are gone, another can start',
+    'after a runner is killed, outcomes are unknown, trees are gone, and another can start',
     async () => {
       const other = await makeRig();
       const job = run(other.runner, 'setsid sleep 98765 & echo ready; sleep 98765');
@@ -307,19 +307,19 @@ describe('the runner', () => {
     },
   );
 
-  it('is the only one on its MESHWORK_HOME', async () => {
+  it('the runner is the only one on its MESHWORK_HOME', async () => {
     const file = path.join(rig.home, 'runner.lock');
     expect(readFileSync(file, 'utf8')).toMatch(new RegExp(`^${rig.runner.pid} `));
     expect(takeLock(file)).toEqual({ ok: false, holder: rig.runner.pid });
     expect(await run(rig.runner, 'echo still').result).toMatchObject({ stdout: 'still\n' });
   });
 
-  it('leaves no way in for commands', () => {
+  it('the runner leaves no way in for commands', () => {
     expect(readdirSync(rig.home).filter((name) => name.endsWith('.sock'))).toEqual([]);
     expect(statSync(path.join(rig.home, 'runner.key')).mode & 0o777).toBe(0o600);
   });
 
-  it('takes over the lock of a runner that was killed', () => {
+  it('the runner takes over the lock of a runner that was killed', () => {
     const file = path.join(folder, 'lock');
     writeFileSync(file, '2147483000 12345\n');
     const lock = takeLock(file);
@@ -329,7 +329,7 @@ describe('the runner', () => {
     expect(readdirSync(folder).filter((name) => name.startsWith('lock'))).toEqual([]);
   });
 
-  it('serves nobody but who has the key, and nobody is in that one’s way', async () => {
+  it('the runner serves nobody but who has the key, and nobody is in that one’s way', async () => {
     const home = mkdtempSync(path.join(folder, 'raw-'));
     const socketPath = path.join(home, 'runner.sock');
     const child = spawn(process.execPath, [rig.runnerPath, socketPath], { stdio: 'ignore' });
@@ -369,7 +369,7 @@ describe('the runner', () => {
     idle.destroy();
   });
 
-  it('asked to end by a signal, ends its trees and tells', async () => {
+  it('a runner that gets a signal to end ends its trees, and tells so', async () => {
     const other = await makeRig();
     const job = run(other.runner, 'setsid sleep 98765 & sleep 98765');
     await job.started;
@@ -380,7 +380,7 @@ describe('the runner', () => {
     await other.close();
   });
 
-  it('that cannot start says so', async () => {
+  it('the runner that cannot start says so', async () => {
     const options = {
       runnerPath: '/no/such/runner.js',
       logPath: path.join(folder, 'log'),

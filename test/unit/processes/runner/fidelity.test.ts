@@ -114,7 +114,7 @@ describe('what a command does is what comes back', () => {
       '\xff\0\xfe\r\n',
       '',
     ],
-  ])('%s', async (_, command, outcome, stdout, stderr) => {
+  ])('the runner reports what a command does: %s', async (_, command, outcome, stdout, stderr) => {
     const result = await run(rig.runner, command).result;
     expect(result.stdout).toBe(stdout);
     if (typeof stderr === 'string') expect(result.stderr).toBe(stderr);
@@ -180,14 +180,14 @@ describe('what a command does is what comes back', () => {
     expect(stdout).toBe('0\n1\n2\n3\n');
   });
 
-  it.each([0o027, 0o077, 0o002])('umask %o', async (umask) => {
+  it.each([0o027, 0o077, 0o002])('a command gets the umask %o', async (umask) => {
     const file = path.join(folder, `umask-${umask}`);
     const result = await run(rig.runner, `umask; : > ${file}`, { umask }).result;
     expect(result.stdout).toBe(`${umask.toString(8).padStart(4, '0')}\n`);
     expect(statSync(file).mode & 0o777).toBe(0o666 & ~umask);
   });
 
-  it('runs in its directory, and says so where there is none', async () => {
+  it('a command runs in its directory, and says so where there is none', async () => {
     expect(await run(rig.runner, 'pwd', { cwd: folder }).result).toMatchObject({
       stdout: `${folder}\n`,
     });
@@ -224,21 +224,24 @@ describe('what a command does is what comes back', () => {
 const MEGABYTES = sized(1000, 200);
 
 describe('output', () => {
-  it.runIf(thorough)(`${MEGABYTES} MB arrive unchanged, through flat memory`, async () => {
-    const job = run(rig.runner, `yes 0123456789abcde | head -c ${MEGABYTES}000000`);
-    let peak = 0;
-    const timer = setInterval(() => (peak = Math.max(peak, residentBytes(rig.runner.pid))), 20);
-    const result = await job.result;
-    clearInterval(timer);
-    const expected = createHash('sha256');
-    const block = Buffer.from('0123456789abcde\n'.repeat(62_500));
-    for (let i = 0; i < MEGABYTES; i++) expected.update(block);
-    expect(result.stdout_bytes).toBe(MEGABYTES * 1_000_000);
-    expect(result.stdoutSha256).toBe(expected.digest('hex'));
-    expect(peak).toBeLessThan(150 * 1024 * 1024);
-  });
+  it.runIf(thorough)(
+    `${MEGABYTES} MB of output arrive unchanged, through flat memory`,
+    async () => {
+      const job = run(rig.runner, `yes 0123456789abcde | head -c ${MEGABYTES}000000`);
+      let peak = 0;
+      const timer = setInterval(() => (peak = Math.max(peak, residentBytes(rig.runner.pid))), 20);
+      const result = await job.result;
+      clearInterval(timer);
+      const expected = createHash('sha256');
+      const block = Buffer.from('0123456789abcde\n'.repeat(62_500));
+      for (let i = 0; i < MEGABYTES; i++) expected.update(block);
+      expect(result.stdout_bytes).toBe(MEGABYTES * 1_000_000);
+      expect(result.stdoutSha256).toBe(expected.digest('hex'));
+      expect(peak).toBeLessThan(150 * 1024 * 1024);
+    },
+  );
 
-  it('beyond its bound is counted and dropped', async () => {
+  it('output beyond its bound is counted and dropped', async () => {
     const result = await run(rig.runner, 'head -c 5000000 /dev/zero; echo end >&2', {
       output_bytes_max: 1000,
     }).result;
@@ -271,7 +274,7 @@ describe('output', () => {
 });
 
 describe('stdin', () => {
-  it.runIf(thorough)('50 MB arrive unchanged, with their end', async () => {
+  it.runIf(thorough)('50 MB of stdin arrive unchanged, with their end', async () => {
     const block = Buffer.alloc(1_000_000, 'meshwork');
     let left = 50;
     let waiting = 0;
@@ -298,7 +301,7 @@ describe('stdin', () => {
   });
 
   it.each(['cat', 'cat /dev/stdin', 'sleep 0.05; cat /dev/stdin', 'sleep 0.05; cat'])(
-    'short, read by %s',
+    'a short stdin can be read by %s',
     async (line) => {
       const job = run(rig.runner, line, { stdin: true });
       job.stdin?.write(Buffer.from('hello\n'));
@@ -311,13 +314,13 @@ describe('stdin', () => {
     },
   );
 
-  it('at its end from the start', async () => {
+  it('stdin may be at its end from the start', async () => {
     const job = run(rig.runner, 'cat; echo end', { stdin: true });
     job.stdin?.end();
     expect(await job.result).toMatchObject({ stdout: 'end\n' });
   });
 
-  it('an answer can depend on what came before', async () => {
+  it('what is written to stdin can depend on earlier output', async () => {
     const job = run(rig.runner, 'while read -r x; do echo "got $x"; done', {
       stdin: true,
       onStdout: (text) =>
@@ -327,7 +330,7 @@ describe('stdin', () => {
     expect(await job.result).toMatchObject({ stdout: 'got 1\ngot 2\n' });
   });
 
-  it('a command that does not read it stops the source', async () => {
+  it('a command that does not read stdin stops its source', async () => {
     let aborted = 0;
     const job = run(rig.runner, 'exec 0<&-; sleep 0.1; echo end', {
       stdin: true,
@@ -355,31 +358,34 @@ describe("a command does not read bash's start-up files", () => {
     ['a socket', () => socketRig, {}, {}],
     ['a socket, with stderr merged', () => socketRig, { merge: true }, { SHLVL: '0' }],
     ['a pipe, below sshd', () => rig, {}, { SSH_CLIENT: '127.0.0.1 1 22' }],
-  ])('where stdin is %s', async (_what, by, options, more) => {
-    for (const command of [
-      'cat',
-      'bash -c cat',
-      ['bash', '-c', 'cat'],
-      ['sh', '-c', 'bash -c cat; true'],
-    ]) {
-      const job = run(by().runner, command, {
-        ...options,
-        stdin: true,
-        env: { ...BASE_ENV, HOME: folder, ...more },
-      });
-      job.stdin?.end();
-      expect(await job.result).toMatchObject({ stdout: '', outcome: { code: 0 } });
-    }
-  });
+  ])(
+    "a command does not read bash's start-up files where stdin is %s",
+    async (_what, by, options, more) => {
+      for (const command of [
+        'cat',
+        'bash -c cat',
+        ['bash', '-c', 'cat'],
+        ['sh', '-c', 'bash -c cat; true'],
+      ]) {
+        const job = run(by().runner, command, {
+          ...options,
+          stdin: true,
+          env: { ...BASE_ENV, HOME: folder, ...more },
+        });
+        job.stdin?.end();
+        expect(await job.result).toMatchObject({ stdout: '', outcome: { code: 0 } });
+      }
+    },
+  );
 
-  it('and that runner really gives sockets', async () => {
+  it('the runner that is set up to give sockets really gives them', async () => {
     const job = run(socketRig.runner, 'test -S /dev/stdin', { stdin: true });
     expect((await job.result).outcome).toEqual({ kind: 'exited', code: 0 });
   });
 });
 
 describe.runIf(thorough)('many commands', () => {
-  it('at once, each its own output; no descriptor stays open', async () => {
+  it('many commands at once each get their own output, and no descriptor stays open', async () => {
     const open = (): number => readdirSync(`/proc/${rig.runner.pid}/fd`).length;
     const jobs = Array.from({ length: 60 }, (_, index) => {
       const job = run(rig.runner, `cat; echo ${index}`, { stdin: index % 2 === 0 });
@@ -409,21 +415,24 @@ describe.runIf(thorough)('many commands', () => {
 });
 
 describe.skipIf(lacks('root'))('another user', () => {
-  it('has its ids, and no group of root', async () => {
+  it('a command of another user has its ids, and no group of root', async () => {
     const user = { uid: 65_534, gid: 65_534, groups: [65_534] };
     const { stdout } = await run(rig.runner, 'id -u; id -g; id -G; echo x > /dev/stderr', { user })
       .result;
     expect(stdout).toBe('65534\n65534\n65534\n');
   });
 
-  it.skipIf(lacks('setpriv'))('has its supplementary groups', async () => {
-    const user = { uid: 65_534, gid: 65_534, groups: [65_534, 12_345] };
-    const job = run(rig.runner, 'id -G; echo $0; echo x > /dev/stderr', { user });
-    expect(await job.result).toMatchObject({ stdout: '65534 12345\nbash\n', stderr: 'x\n' });
-  });
+  it.skipIf(lacks('setpriv'))(
+    'a command of another user has its supplementary groups',
+    async () => {
+      const user = { uid: 65_534, gid: 65_534, groups: [65_534, 12_345] };
+      const job = run(rig.runner, 'id -G; echo $0; echo x > /dev/stderr', { user });
+      expect(await job.result).toMatchObject({ stdout: '65534 12345\nbash\n', stderr: 'x\n' });
+    },
+  );
 
   it.skipIf(lacks('setpriv'))(
-    'gets its loader variables, and nothing that is root still does',
+    'a command of another user gets its loader variables, and nothing that is root still does',
     async () => {
       const user = { uid: 65_534, gid: 65_534, groups: [65_534, 12_345] };
       const traces = mkdtempSync(path.join(tmpdir(), 'mw-loader-'));

@@ -62,7 +62,7 @@ describe.each([
     return ends;
   }
 
-  it('tells the end and the output of each item', async () => {
+  it('a group in the runner tells the end and the output of each item', async () => {
     const items = [
       'printf a; printf b >&2; exit 139',
       'kill -SEGV $$',
@@ -79,12 +79,12 @@ describe.each([
     ]);
   });
 
-  it('merges the outputs if it is asked to', async () => {
+  it('a group in the runner merges the outputs if it is asked to', async () => {
     const ends = await all(['echo a; echo b >&2', 'echo c >&2'], { merge: true });
     expect(ends.map(({ stdout }) => stdout)).toEqual(['a\nb\n', 'c\n']);
   });
 
-  it('gives an item the variables, signals and descriptors that it would have alone, and an id of its own', async () => {
+  it('a group in the runner gives an item the variables, signals and descriptors that it would have alone, and an id of its own', async () => {
     const env = { LC_ALL: 'xx_YY', 'BASH_FUNC_f%%': '() { :; }' };
     const lookAround =
       'env | sort | grep -v ^MESHWORK_JOB_ID; ls /dev/fd/; trap -p; grep ^Sig[BI] /proc/self/status; exit 0';
@@ -108,12 +108,12 @@ describe.each([
   it.each([
     ['fails in a batch that may halt', 'exit 3', { halts: true }],
     ['writes much', 'head -c 3000000 /dev/zero', {}],
-  ])('begins no item after one that %s', async (_what, item, options) => {
+  ])('a group in the runner begins no item after one that %s', async (_what, item, options) => {
     const { items, stderr } = await start([item, 'echo later >&2'], options).result;
     expect([items?.length, stderr]).toEqual([1, '']);
   });
 
-  it('gives an item what its leftovers write, ends these, and begins no other', async () => {
+  it('a group in the runner gives an item what its leftovers write, ends these, and begins no other', async () => {
     const group = start(['sleep 600 & echo late > >(cat)', 'echo next']);
     expect(await group.result).toMatchObject({
       stdout: 'late\n',
@@ -126,23 +126,26 @@ describe.each([
   it.each([
     ['SIGINT', 'INT'],
     ['SIGTERM', 'TERM'],
-  ] as const)('says that a slow item is the last one, and ends it by %s', async (signal, name) => {
-    let isReported = false;
-    const slow = `trap 'trap "" TERM; echo ${name}; exit 7' ${name}; echo on; while :; do sleep 0.05; done 2>/dev/null`;
-    const group = start([slow, 'echo next'], { onLastItemRuns: () => (isReported = true) });
-    await until('it is told', () => isReported && group.output() > 0);
-    rig.runner.cancel(group.job, 1, signal);
-    const { items, outcome, stdout } = await group.result;
-    expect([outcome.kind, stdout]).toEqual(['cancelled', `on\n${name}\n`]);
-    expect(items).toMatchObject([{ outcome: { kind: 'cancelled', code: 7 } }]);
-  });
+  ] as const)(
+    'a group in the runner says that a slow item is the last one, and ends it by %s',
+    async (signal, name) => {
+      let isReported = false;
+      const slow = `trap 'trap "" TERM; echo ${name}; exit 7' ${name}; echo on; while :; do sleep 0.05; done 2>/dev/null`;
+      const group = start([slow, 'echo next'], { onLastItemRuns: () => (isReported = true) });
+      await until('it is told', () => isReported && group.output() > 0);
+      rig.runner.cancel(group.job, 1, signal);
+      const { items, outcome, stdout } = await group.result;
+      expect([outcome.kind, stdout]).toEqual(['cancelled', `on\n${name}\n`]);
+      expect(items).toMatchObject([{ outcome: { kind: 'cancelled', code: 7 } }]);
+    },
+  );
 
-  it('ends an item at its time limit', async () => {
+  it('a group in the runner ends an item at its time limit', async () => {
     const { items } = await start(['exec sleep 600', 'true'], { timeout_ms: 1500 }).result;
     expect(items).toMatchObject([{ outcome: { kind: 'timeout', signal: 'SIGTERM' } }]);
   });
 
-  it('tells of a directory that an earlier item has removed', async () => {
+  it('a group in the runner tells of a directory that an earlier item has removed', async () => {
     const ends = await all(['rmdir "$PWD"', 'true'], { cwd: mkdtempSync(join(rig.home, 'cwd-')) });
     expect(ends[1]?.outcome).toEqual({
       kind: 'spawn_failed',
@@ -150,7 +153,7 @@ describe.each([
     });
   });
 
-  it('tells of a missing program as it does of one that runs alone', async () => {
+  it('a group in the runner tells of a missing program as it does of one that runs alone', async () => {
     expect(await all([['no-such-program'], 'echo next'])).toMatchObject([
       {
         outcome: { kind: 'exited', code: 127 },
@@ -161,7 +164,7 @@ describe.each([
   });
 });
 
-it('orders only as many items as fit into a message, and at least one', () => {
+it('a group in the runner orders only as many items as fit into a message, and at least one', () => {
   const group = { commands: Array.from({ length: 128 }, () => commandOf('true')), halts: false };
   const countWith = (bytes: number): number =>
     groupRequest(group, () => commandOf('x'.repeat(bytes))).items.commands.length;
@@ -172,6 +175,9 @@ it.each([
   [128, undefined, 250, 1000],
   [128, 2, 250, 1000],
   [30, 100, 400, 4500],
-])('gives %i items of %s ms each %i ms, and %i ms to begin', (items, itemMs, slowMs, groupMs) => {
-  expect(groupLimits(items, itemMs)).toEqual({ slowMs, groupMs });
-});
+])(
+  'a group in the runner gives %i items of %s ms each %i ms, and %i ms to begin',
+  (items, itemMs, slowMs, groupMs) => {
+    expect(groupLimits(items, itemMs)).toEqual({ slowMs, groupMs });
+  },
+);

@@ -82,7 +82,7 @@ function isTaken(json: string): boolean {
 }
 
 describe('orders are read by hand as the schema says', () => {
-  it('takes what the schema takes, unchanged', () => {
+  it("the runner's reader of orders takes what the schema takes, unchanged", () => {
     const text = fc
       .string({ unit: 'grapheme', minLength: 1, maxLength: 50 })
       .filter((each) => !each.includes('\0'));
@@ -133,7 +133,7 @@ describe('orders are read by hand as the schema says', () => {
       expect(parseOrder(JSON.stringify(other))).toEqual(toRunnerSchema.parse(other));
   });
 
-  it('refuses what the schema refuses', () => {
+  it("the runner's reader of orders refuses what the schema refuses", () => {
     for (const [field, values] of Object.entries({ ...bad, ...more, ...streams })) {
       for (const value of [undefined, ...values]) {
         const order = { ...run, [field]: value };
@@ -168,7 +168,7 @@ describe('orders are read by hand as the schema says', () => {
     }
   });
 
-  it('answers what it does not understand with what that was about, as the schema says', () => {
+  it("the runner's reader of orders answers what it does not understand with what that was about, as the schema says", () => {
     const about = { order: 'runner.later', job, attempt: 2, stream_id: 7 };
     const { order, ...rest } = about;
     const refusal = parseOrder(JSON.stringify({ t: order, ...rest, colour: 'red' }));

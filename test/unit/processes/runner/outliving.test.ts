@@ -36,7 +36,7 @@ function isLogged(home: string, job: string): boolean {
 }
 
 describe('a runner that outlives its daemon', () => {
-  it('refuses orders that it does not understand, as of a later build, and goes on with all else', async () => {
+  it('a runner that outlives its daemon refuses orders that it does not understand, as of a later build, and goes on with all else', async () => {
     const rig = await makeRig();
     const { runner } = rig;
     const gate = path.join(rig.home, 'go');
@@ -66,28 +66,31 @@ describe('a runner that outlives its daemon', () => {
     await rig.close();
   });
 
-  it.runIf(thorough)('goes on, and the next daemon takes over what runs', async () => {
-    const daemon = await makeDaemon('while ! [ -e go ]; do sleep 0.05; done');
-    await until('the tree stands', () => alive(daemon.job).length >= 1);
-    await daemon.kill();
-    const rig = await makeRig(daemon.home);
-    expect(rig.runner.pid).toBe(daemon.runnerPid);
-    expect(kept(rig.runner)).toEqual({
-      ...first(daemon.job),
-      kind: 'running',
-      durable: false,
-      stdinBytes: 0,
-    });
-    expect(alive(daemon.job).length).toBeGreaterThan(0);
-    const ended = adopted(rig.runner, kept(rig.runner));
-    rig.runner.cancel(daemon.job, 1);
-    expect((await ended).outcome.kind).toBe('cancelled');
-    await rig.close();
-    expect(isAlive(daemon.runnerPid)).toBe(false);
-  });
+  it.runIf(thorough)(
+    'a runner that outlives its daemon goes on, and the next daemon takes over what runs',
+    async () => {
+      const daemon = await makeDaemon('while ! [ -e go ]; do sleep 0.05; done');
+      await until('the tree stands', () => alive(daemon.job).length >= 1);
+      await daemon.kill();
+      const rig = await makeRig(daemon.home);
+      expect(rig.runner.pid).toBe(daemon.runnerPid);
+      expect(kept(rig.runner)).toEqual({
+        ...first(daemon.job),
+        kind: 'running',
+        durable: false,
+        stdinBytes: 0,
+      });
+      expect(alive(daemon.job).length).toBeGreaterThan(0);
+      const ended = adopted(rig.runner, kept(rig.runner));
+      rig.runner.cancel(daemon.job, 1);
+      expect((await ended).outcome.kind).toBe('cancelled');
+      await rig.close();
+      expect(isAlive(daemon.runnerPid)).toBe(false);
+    },
+  );
 
   it.runIf(thorough)(
-    'tells a result until it is acknowledged, also after it has ended itself',
+    'a runner that outlives its daemon tells a result until it is acknowledged, also after it has ended itself',
     async () => {
       const folder = mkdtempSync(path.join(tmpdir(), 'mw-outliving-'));
       const go = path.join(folder, 'go');
@@ -130,7 +133,7 @@ describe('a runner that outlives its daemon', () => {
   );
 
   it.runIf(thorough)(
-    'goes on byte-exactly for a reader that comes back over another connection',
+    'a runner that outlives its daemon goes on byte-exactly for a reader that comes back over another connection',
     async () => {
       const rig = await makeRig();
       const job = newJob();
@@ -167,7 +170,7 @@ describe('a runner that outlives its daemon', () => {
   );
 
   it.runIf(thorough)(
-    'killed together with its daemon: the next one ends what they left and says that the outcome is unknown',
+    'if runner and daemon are killed together, the next runner ends what they left, and calls the outcome unknown',
     async () => {
       const daemon = await makeDaemon('echo out; setsid sleep 98765 & wait');
       await until('the tree stands', () => alive(daemon.job).length >= 2);
@@ -188,7 +191,7 @@ describe('a runner that outlives its daemon', () => {
     },
   );
 
-  it('that was stopped goes on with its attempts', async () => {
+  it('a runner that was stopped goes on with its attempts', async () => {
     const daemon = await makeDaemon('sleep 98765 & wait');
     await until('the tree stands', () => alive(daemon.job).length >= 2);
     await daemon.kill();
@@ -199,31 +202,34 @@ describe('a runner that outlives its daemon', () => {
     expect(alive(daemon.job)).toEqual([]);
   });
 
-  it.runIf(thorough)('is ended, and its attempts with it, where it does not answer', async () => {
-    const daemon = await makeDaemon('sleep 98765 & wait');
-    await until('the tree stands', () => alive(daemon.job).length >= 2);
-    await daemon.kill();
-    const socket = path.join(daemon.home, 'runner.sock');
-    await until('it listens again', () => existsSync(socket));
-    rmSync(socket);
-    // Told to go on, it stops again before anybody asks it to end.
-    const stopping = spawn('sh', ['-c', `while kill -STOP ${daemon.runnerPid}; do :; done`], {
-      stdio: 'ignore',
-    });
-    const rig = await makeRig(daemon.home);
-    expect(rig.runner.pid).not.toBe(daemon.runnerPid);
-    await until('nothing is left to stop', () => stopping.exitCode !== null);
-    const attempt = kept(rig.runner);
-    const result = attempt.kind === 'ended' ? attempt.result : await adopted(rig.runner, attempt);
-    expect(result.outcome.kind).toBe('unknown');
-    await until('the tree is gone', () => alive(daemon.job).length === 0);
-    expect(readFileSync(path.join(daemon.home, 'runner.lock'), 'utf8')).toMatch(
-      new RegExp(`^${rig.runner.pid} `),
-    );
-    await rig.close();
-  });
+  it.runIf(thorough)(
+    'a runner that outlives its daemon is ended, and its attempts with it, where it does not answer',
+    async () => {
+      const daemon = await makeDaemon('sleep 98765 & wait');
+      await until('the tree stands', () => alive(daemon.job).length >= 2);
+      await daemon.kill();
+      const socket = path.join(daemon.home, 'runner.sock');
+      await until('it listens again', () => existsSync(socket));
+      rmSync(socket);
+      // Told to go on, it stops again before anybody asks it to end.
+      const stopping = spawn('sh', ['-c', `while kill -STOP ${daemon.runnerPid}; do :; done`], {
+        stdio: 'ignore',
+      });
+      const rig = await makeRig(daemon.home);
+      expect(rig.runner.pid).not.toBe(daemon.runnerPid);
+      await until('nothing is left to stop', () => stopping.exitCode !== null);
+      const attempt = kept(rig.runner);
+      const result = attempt.kind === 'ended' ? attempt.result : await adopted(rig.runner, attempt);
+      expect(result.outcome.kind).toBe('unknown');
+      await until('the tree is gone', () => alive(daemon.job).length === 0);
+      expect(readFileSync(path.join(daemon.home, 'runner.lock'), 'utf8')).toMatch(
+        new RegExp(`^${rig.runner.pid} `),
+      );
+      await rig.close();
+    },
+  );
 
-  it('does not take an attempt twice', async () => {
+  it('a runner that outlives its daemon does not take an attempt twice', async () => {
     const rig = await makeRig();
     const job = newJob();
     const go = path.join(rig.home, 'go');

@@ -105,7 +105,7 @@ const diskBytes = (log: OutputLog): number =>
   );
 
 describe('an output log', () => {
-  it('costs nothing before the first byte, and one file for a result alone', () => {
+  it('an output log costs nothing before the first byte, and one file for a result alone', () => {
     const log = newLog(MIB);
     expect(() => statSync(log.folder)).toThrow('ENOENT');
     log.end('{"a":1}');
@@ -117,7 +117,7 @@ describe('an output log', () => {
   });
 
   it.runIf(thorough)(
-    'gives every stream from any offset, while it is written, after its end and when it is read back',
+    'an output log gives every stream from any offset, while it is written, after its end and when it is read back',
     () => {
       const writes = fc.array(
         fc.record({
@@ -154,7 +154,7 @@ describe('an output log', () => {
     },
   );
 
-  it('keeps its head and its tail within its bound, and says where the gap is', () => {
+  it('an output log keeps its head and its tail within its bound, and says where the gap is', () => {
     const log = newLog(MIB);
     const model = new Model();
     for (let round = 0; round < 600; round++)
@@ -179,7 +179,7 @@ describe('an output log', () => {
     }
   });
 
-  it('drops nothing that somebody needs, and does so once it is needed no more', () => {
+  it('an output log drops nothing that somebody needs, and does so once it is needed no more', () => {
     let needed = true;
     const log = newLog(MIB, () => !needed);
     const model = new Model();
@@ -191,7 +191,7 @@ describe('an output log', () => {
     expect(diskBytes(log)).toBeLessThan(1.15 * MIB);
   });
 
-  it('passes over segments without a byte of the stream', () => {
+  it('an output log passes over segments without a byte of the stream', () => {
     const log = newLog(64 * MIB);
     const model = new Model();
     model.write(log, 'stderr', 5);
@@ -201,7 +201,7 @@ describe('an output log', () => {
     expect(expectTrue(log, model, 'stderr', 6)).toHaveLength(1);
   });
 
-  it('is read back from a tail torn at any byte, and goes on with the right offsets', () => {
+  it('an output log is read back from a tail torn at any byte, and goes on with the right offsets', () => {
     const log = newLog(MIB);
     const model = new Model();
     for (let round = 0; round < 12; round++)
@@ -235,7 +235,7 @@ describe('an output log', () => {
     }
   });
 
-  it('with garbage behind its last record is read up to there', () => {
+  it('an output log with garbage behind its last record is read up to there', () => {
     const log = newLog(MIB);
     const model = new Model();
     model.write(log, 'stdout', 100);

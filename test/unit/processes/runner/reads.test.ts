@@ -40,7 +40,7 @@ const lines = (from: number, to: number): string => {
 };
 
 describe('reads of an output log', () => {
-  it('at any offset, during and after the run, by several at once', async () => {
+  it('an output log can be read at any offset, during and after the run, by several at once', async () => {
     const go = path.join(folder, 'go');
     const text = lines(1, 20_000);
     const job = run(
@@ -87,7 +87,7 @@ describe('reads of an output log', () => {
     expect(after.bytes().toString()).toBe('20000\n');
   });
 
-  it('are refused past the end, and where there is no log', async () => {
+  it('reads of an output log are refused past the end, and where there is no log', async () => {
     const job = run(rig.runner, 'echo hello');
     await job.result;
     expect(await read(rig.runner, job.job, { offset: 7 }).end).toMatchObject({
@@ -107,7 +107,7 @@ describe('reads of an output log', () => {
     expect(readdirSync(path.join(rig.home, 'jobs'))).not.toContain(`${job.job}.1`);
   });
 
-  it('of a durable attempt that nobody read in time: head and tail, and it says where the gap is', async () => {
+  it('the log of a durable attempt that nobody read in time has head and tail, and says where the gap is', async () => {
     const streams = { stdout_stream: null, stderr_stream: null };
     const job = run(rig.runner, 'seq 1 1000000', { durable: true, ...streams });
     const result = await job.ended;
@@ -137,7 +137,7 @@ describe('reads of an output log', () => {
     expect(inGap.bytes().byteLength).toBe(0);
   });
 
-  it('of a foreground attempt is within its bound once its reader has all of it', async () => {
+  it('the log of a foreground attempt is within its bound once its reader has all of it', async () => {
     const job = run(rig.runner, 'head -c 12000000 /dev/zero');
     expect(await job.result).toMatchObject({ stdout_bytes: 12_000_000, truncated: false });
     rig.runner.acknowledge({ job: job.job, attempt: 1 });
@@ -151,7 +151,7 @@ describe('reads of an output log', () => {
   });
 
   it.runIf(thorough)(
-    'of a foreground attempt lose nothing, however small the log and slow the reader',
+    'reads of a foreground attempt lose nothing, however small the log and slow the reader',
     async () => {
       const job = run(rig.runner, 'seq 1 2000000; seq 1 9 >&2');
       const result = await job.result;
@@ -181,7 +181,7 @@ describe('a reader that loses its link', () => {
   };
 
   it.runIf(thorough)(
-    'goes on byte-exactly from where it was, again and again, and the command waits for it',
+    'a reader that loses its link goes on byte-exactly from where it was, again and again, and the command waits for it',
     async () => {
       const job = newJob();
       const name = { job, attempt: 1 };
@@ -215,23 +215,26 @@ describe('a reader that loses its link', () => {
     },
   );
 
-  it.runIf(thorough)('may ask again for what was under way', async () => {
-    const job = newJob();
-    const numbers = gated(3_000_000);
-    const ran = run(rig.runner, numbers.line, { job, stdout_stream: null, stderr_stream: null });
-    const first = read(rig.runner, job, { holds: true, stopAfter: 12 * MIB });
-    await numbers.open(first);
-    await until('much came', () => first.bytes().byteLength >= 12 * MIB);
-    rig.runner.park({ job, attempt: 1 });
-    await first.end;
-    const from = first.bytes().byteLength - 2 * 4 * STREAM_WINDOW_BYTES;
-    const second = read(rig.runner, job, { holds: true, offset: from });
-    expect(await second.end).toMatchObject({ ok: true, from, ended: true });
-    expect(second.bytes().toString()).toBe(lines(1, 3_000_000).slice(from));
-    await ran.ended;
-  });
+  it.runIf(thorough)(
+    'a reader that loses its link may ask again for what was under way',
+    async () => {
+      const job = newJob();
+      const numbers = gated(3_000_000);
+      const ran = run(rig.runner, numbers.line, { job, stdout_stream: null, stderr_stream: null });
+      const first = read(rig.runner, job, { holds: true, stopAfter: 12 * MIB });
+      await numbers.open(first);
+      await until('much came', () => first.bytes().byteLength >= 12 * MIB);
+      rig.runner.park({ job, attempt: 1 });
+      await first.end;
+      const from = first.bytes().byteLength - 2 * 4 * STREAM_WINDOW_BYTES;
+      const second = read(rig.runner, job, { holds: true, offset: from });
+      expect(await second.end).toMatchObject({ ok: true, from, ended: true });
+      expect(second.bytes().toString()).toBe(lines(1, 3_000_000).slice(from));
+      await ran.ended;
+    },
+  );
 
-  it('is not told as gone; one that closes is, by SIGPIPE; and after detach neither', async () => {
+  it('a reader that loses its link is not told as gone; one that closes is, by SIGPIPE; and after detach neither', async () => {
     const start = (): ReturnType<typeof run> =>
       run(rig.runner, 'while :; do echo x || exit 9; sleep 0.01; done');
     const parked = start();
@@ -250,7 +253,7 @@ describe('a reader that loses its link', () => {
     }
   });
 
-  it('has stdin go on with what follows the bytes that arrived', async () => {
+  it('a reader that loses its link has stdin go on with what follows the bytes that arrived', async () => {
     let sentBytes = 0;
     const onSent = (bytes: number): void => void (sentBytes += bytes);
     const job = run(rig.runner, 'sha256sum', { stdin: true, onStdinSent: onSent });
@@ -286,7 +289,7 @@ describe('a reader that loses its link', () => {
 });
 
 describe('merged output', () => {
-  it('is one pipe, in the order of the writes', async () => {
+  it('merged output is one pipe, in the order of the writes', async () => {
     const line = 'for i in $(seq 1 300); do echo o$i; echo e$i >&2; done; echo x > /dev/stderr';
     const { stdout, stderr, stdout_bytes, stderr_bytes } = await run(rig.runner, line, {
       merge: true,
@@ -305,7 +308,7 @@ describe('merged output', () => {
 });
 
 describe('the attempt mark', () => {
-  it('is carried by later attempts only, and tells their processes apart', async () => {
+  it('the attempt mark is carried by later attempts only, and tells their processes apart', async () => {
     const job = newJob();
     const other = await makeRig();
     const print = async (attempt: number) =>
@@ -331,7 +334,7 @@ describe('the attempt mark', () => {
 
 describe.skipIf(lacks('mount namespaces'))('a full disk', () => {
   it.runIf(thorough)(
-    'cuts the output of a command in the background, which is marked, and nothing else',
+    'a full disk cuts the output of a command in the background, which is marked, and nothing else',
     async () => {
       const home = mkdtempSync(path.join(folder, 'home-'));
       const jobs = path.join(home, 'jobs');
@@ -390,7 +393,7 @@ describe.skipIf(lacks('mount namespaces'))('a full disk', () => {
   );
 
   it.each([4000, 33_000, 65_536])(
-    'keeps half of its reserve at the least, also where %i bytes come at a time',
+    'a full disk keeps half of its reserve at the least, also where %i bytes come at a time',
     (size) => {
       const small = mkdtempSync(path.join(folder, 'small-'));
       execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=3m', 'none', small]);

@@ -19,7 +19,7 @@ const terminal = { columns: 77, rows: 33 };
 const env = { ...BASE_ENV, TERM: 'vt100' };
 
 describe('a command on a pseudo-terminal', () => {
-  it('has one, of that size and kind, and its output is stdout', async () => {
+  it('a command on a pseudo-terminal finds the size and kind that were asked for, and its output is stdout', async () => {
     const line =
       'test -t 0 && test -t 1 && test -t 2 && stty size && echo $TERM && echo e >&2 && exit 3';
     const result = await run(rig.runner, line, { terminal, env }).result;
@@ -31,7 +31,7 @@ describe('a command on a pseudo-terminal', () => {
     expect(result.streams).toEqual(['ended', 'ended']);
   });
 
-  it('reads what is typed, and the end of it', async () => {
+  it('a command on a pseudo-terminal reads what is typed, and the end of it', async () => {
     const job = run(rig.runner, 'stty -echo; echo ready; read -r line; echo "got $line"; cat', {
       terminal,
       env,
@@ -46,14 +46,14 @@ describe('a command on a pseudo-terminal', () => {
     expect(outcome).toEqual({ kind: 'exited', code: 0 });
   });
 
-  it('is interrupted by Ctrl-C, and says by which signal it ended', async () => {
+  it('a command on a pseudo-terminal is interrupted by Ctrl-C, and says by which signal it ended', async () => {
     const job = run(rig.runner, 'echo ready; exec sleep 98765', { terminal, env, stdin: true });
     await until('it is ready', () => job.output() > 0);
     job.stdin?.write(new Uint8Array([3]));
     expect((await job.result).outcome).toEqual({ kind: 'signaled', signal: 'SIGINT' });
   });
 
-  it('is told of another size', async () => {
+  it('a command on a pseudo-terminal is told of another size', async () => {
     const line = 'trap "stty size; exit" WINCH; echo ready; while :; do sleep 0.05; done';
     const job = run(rig.runner, line, { terminal, env });
     await until('it is ready', () => job.output() > 0);
@@ -61,7 +61,7 @@ describe('a command on a pseudo-terminal', () => {
     expect((await job.result).stdout).toBe('ready\r\n50 120\r\n');
   });
 
-  it('loses no byte of much output', async () => {
+  it('a command on a pseudo-terminal loses no byte of much output', async () => {
     const result = await run(rig.runner, 'stty -opost; seq 1 300000', { terminal, env }).result;
     let text = '';
     for (let line = 1; line <= 300_000; line++) text += `${line}\n`;
@@ -72,7 +72,7 @@ describe('a command on a pseudo-terminal', () => {
     expect(result.stdout).toBe(text.slice(0, result.stdout.length));
   });
 
-  it('is ended with its whole tree', async () => {
+  it('a command on a pseudo-terminal is ended with its whole tree', async () => {
     const job = run(rig.runner, 'setsid sleep 98765 & sleep 98765 & echo ready; wait', {
       terminal,
       env,
@@ -83,7 +83,7 @@ describe('a command on a pseudo-terminal', () => {
     expect(alive(job.job)).toEqual([]);
   });
 
-  it('gets all of a paste that is larger than a terminal holds', async () => {
+  it('a command on a pseudo-terminal gets all of a paste that is larger than a terminal holds', async () => {
     const line = 'stty raw -echo; echo ready; head -c 200000 | wc -c';
     const job = run(rig.runner, line, { terminal, env, stdin: true });
     await until('it is ready', () => job.output() > 0);
@@ -92,7 +92,7 @@ describe('a command on a pseudo-terminal', () => {
   });
 
   it.runIf(thorough && process.platform === 'linux')(
-    'leaves no terminal and no descriptor open, however it ends',
+    'a command on a pseudo-terminal leaves no terminal and no descriptor open, however it ends',
     async () => {
       const descriptors = `/proc/${rig.runner.pid}/fd`;
       // The runner keeps some pipes ready, whatever runs.
@@ -125,7 +125,7 @@ describe('a command on a pseudo-terminal', () => {
   );
 
   it.skipIf(lacks('root'))(
-    'of another user has none of root’s groups, and may open it by its name',
+    'a command of another user has none of root’s groups, and may open its terminal by name',
     async () => {
       const user = { uid: 65_534, gid: 65_534, groups: [] };
       // It is given to the user in the moment after the start.
@@ -135,7 +135,7 @@ describe('a command on a pseudo-terminal', () => {
     },
   );
 
-  it('is refused where the library is missing', async () => {
+  it('a command on a pseudo-terminal is refused where the library is missing', async () => {
     const home = mkdtempSync(path.join(tmpdir(), 'mw-bare-'));
     const runnerPath = path.join(home, 'runner.mjs');
     copyFileSync(rig.runnerPath, runnerPath);

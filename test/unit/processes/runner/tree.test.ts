@@ -40,22 +40,22 @@ const pids = (rows: readonly ProcessRow[]): number[] =>
   rows.map((each) => each.pid).sort((a, b) => a - b);
 
 describe('who belongs to a tree', () => {
-  it('group, session, cookie and descendants', () => {
+  it('processes belong to a tree by group, session, cookie and descendants', () => {
     expect(pids(membersOf(TABLE, 100, none, (each) => each.pid === 104))).toEqual([
       100, 101, 102, 103, 104, 105,
     ]);
   });
 
-  it('the cookie alone, where the leader is not known', () => {
+  it('the cookie alone tells the processes of a tree whose leader is not known', () => {
     expect(pids(membersOf(TABLE, null, none, (each) => each.pid === 101))).toEqual([101, 103]);
   });
 
-  it('who was seen before, unless the pid was given to another', () => {
+  it('a process that was seen in a tree stays in it, unless its pid was given to another', () => {
     expect(pids(membersOf(TABLE, null, new Map([[106, 't106']]), () => false))).toEqual([106]);
     expect(pids(membersOf(TABLE, null, new Map([[106, 'older']]), () => false))).toEqual([]);
   });
 
-  it('never init and never this process', () => {
+  it('init and this process never belong to a tree', () => {
     const table = [...TABLE, row(process.pid, 100, 100, 100), row(107, process.pid)];
     const members = pids(membersOf(table, 100, new Map([[1, 't1']]), () => true));
     expect(members).not.toContain(1);
@@ -81,7 +81,7 @@ it('who may still end by itself has the time for it, also where this process was
 });
 
 describe('the table', () => {
-  it('holds this process as the system knows it', async () => {
+  it('the table of processes holds this process as the system knows it', async () => {
     const own = system.process(process.pid);
     expect(own).toMatchObject({ pid: process.pid, ppid: process.ppid });
     expect((await system.processes()).rows).toContainEqual(own);
@@ -100,11 +100,14 @@ describe('what the system says when it starts no process', () => {
     ['ENOMEM', 'not enough memory'],
     ['EMFILE', 'too many open files'],
     ['EIO', 'cannot start a process'],
-  ])('%s', (code, text) => {
+  ])('the error %s at the start of a process is explained', (code, text) => {
     expect(failure(code)).toMatchObject({ kind: 'failed', message: expect.stringContaining(text) });
   });
 
-  it.each(['EACCES', 'ENOENT', 'ENOEXEC'])('%s is 126', (code) => {
-    expect(failure(code)).toMatchObject({ kind: 'not_executable', code: 126 });
-  });
+  it.each(['EACCES', 'ENOENT', 'ENOEXEC'])(
+    'the error %s at the start of a process gives 126',
+    (code) => {
+      expect(failure(code)).toMatchObject({ kind: 'not_executable', code: 126 });
+    },
+  );
 });

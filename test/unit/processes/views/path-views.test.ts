@@ -64,7 +64,7 @@ function saidIn(
 
 const { problem: trouble } = await madeFor(null);
 describe.skipIf(lacksViews(trouble))('a view', () => {
-  it('ends when the node goes down, which would wait for it', async () => {
+  it('a view ends when the node goes down, which would wait for it', async () => {
     const views = await madeFor(null);
     const path = temporaryFolder();
     const trees = [temporaryTree(), temporaryTree()];
@@ -74,7 +74,7 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
     await expect.poll(() => opened.map((view) => view?.isAlive)).toEqual([false, false]);
   });
 
-  it('that a command made for itself leaves no folder, although the daemon restarts', async () => {
+  it('a view that a command made for itself leaves no folder, although the daemon restarts', async () => {
     const elsewhere = { whyNoViews: () => null, onViews: () => undefined };
     const folder = temporaryFolder();
     const options = { user: null, madeList: join(folder, 'list'), elsewhere, log: silentLogger };
@@ -88,7 +88,7 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
   });
 
   it.skipIf(lacks('root'))(
-    'shows an ordinary user the tree in the home, too, unless no folder can be there',
+    'a view shows an ordinary user the tree in the home, too, unless no folder can be there',
     async () => {
       const views = await madeFor(NOBODY);
       const tree = temporaryTree();
@@ -120,7 +120,7 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
     },
   );
 
-  it('is one for commands that begin in a tree at once', async () => {
+  it('a view is one for commands that begin in a tree at once', async () => {
     const views = await madeFor(null);
     const tree = temporaryTree();
     const path = temporaryFolder();
@@ -132,7 +132,7 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
     views.close();
   });
 
-  it('is left to its servers by a sweep until half an hour after its last command', async () => {
+  it('a view is left to its servers by a sweep until half an hour after its last command', async () => {
     const views = await madeFor(null);
     expect(views.isLongUnused).toBe(true);
     const view = await views.open(temporaryTree(), [{ folder: '', path: temporaryFolder() }]);
@@ -146,7 +146,7 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
     views.close();
   });
 
-  it('forgets commands that have ended, and none that runs', async () => {
+  it('a view forgets commands that have ended, and none that runs', async () => {
     const views = await madeFor(null);
     const path = temporaryFolder();
     const view = await views.open(temporaryTree(), [{ folder: '', path }]);
@@ -157,7 +157,7 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
     views.close();
   });
 
-  it('runs a command whose PATH has nothing of the system', async () => {
+  it('a view runs a command whose PATH has nothing of the system', async () => {
     const views = await madeFor(null);
     const tree = temporaryTree();
     const path = temporaryFolder();
@@ -196,7 +196,7 @@ describe.skipIf(isSkipped)(
       return listed;
     }
 
-    it('can be made by the command itself, as on a cluster, which then has no more rights than before', async () => {
+    it("a view for an account that may not make the project's path can be made by the command itself, as on a cluster, which then has no more rights than before", async () => {
       const elsewhere = { whyNoViews: () => null, onViews: () => undefined };
       const views = new PathViews({
         user: NOBODY,
@@ -225,18 +225,23 @@ describe.skipIf(isSkipped)(
       ]);
     });
 
-    it.runIf(thorough)('has all else that lies beside it', async () => {
-      const beside = ['/', '/etc/'].flatMap((folder) =>
-        readdirSync(folder).map((name) => `${folder}${name}`),
-      );
-      const listed = (await opened('/etc/not-here/project'))?.split('\n');
-      expect(listed).toContain('/etc/not-here');
-      expect(listed).toEqual(
-        expect.arrayContaining(beside.filter((path) => lstatSync(path, { throwIfNoEntry: false }))),
-      );
-    });
+    it.runIf(thorough)(
+      "a view for an account that may not make the project's path has all else that lies beside it",
+      async () => {
+        const beside = ['/', '/etc/'].flatMap((folder) =>
+          readdirSync(folder).map((name) => `${folder}${name}`),
+        );
+        const listed = (await opened('/etc/not-here/project'))?.split('\n');
+        expect(listed).toContain('/etc/not-here');
+        expect(listed).toEqual(
+          expect.arrayContaining(
+            beside.filter((path) => lstatSync(path, { throwIfNoEntry: false })),
+          ),
+        );
+      },
+    );
 
-    it('shows a tree that lies on a file system of its own', async () => {
+    it("a view for an account that may not make the project's path shows a tree that lies on a file system of its own", async () => {
       const tree = mkdtempSync('/dev/shm/mw-tree-');
       onTestFinished(() =>
         [tree, serverFolderOf(tree)].forEach((folder) => rmSync(folder, { recursive: true })),
@@ -256,18 +261,21 @@ describe.skipIf(isSkipped)(
       ['that it may list', 0o755, 'beside\nnew\n'],
       ['that is closed to it', 0o700, 'new\n'],
       ['that it may enter but not list, and so could not show whole', 0o711, null],
-    ])('is tried below a folder of another account %s', async (_, mode, listed) => {
-      const folder = temporaryFolder();
-      const tree = temporaryTree();
-      mkdirSync(join(folder, 'beside'));
-      chmodSync(folder, mode);
-      chmodSync(tree, 0o755);
-      const views = await madeFor(NOBODY);
-      const path = join(folder, 'new/project');
-      const view = await views.open(tree, [{ folder: '', path }]);
-      expect(view && saidIn(view, line(`ls ${folder}`), path, undefined, NOBODY)).toBe(listed);
-      expect(readdirSync(folder)).toEqual(['beside']);
-      views.close();
-    });
+    ])(
+      "a view for an account that may not make the project's path is tried below a folder of another account %s",
+      async (_, mode, listed) => {
+        const folder = temporaryFolder();
+        const tree = temporaryTree();
+        mkdirSync(join(folder, 'beside'));
+        chmodSync(folder, mode);
+        chmodSync(tree, 0o755);
+        const views = await madeFor(NOBODY);
+        const path = join(folder, 'new/project');
+        const view = await views.open(tree, [{ folder: '', path }]);
+        expect(view && saidIn(view, line(`ls ${folder}`), path, undefined, NOBODY)).toBe(listed);
+        expect(readdirSync(folder)).toEqual(['beside']);
+        views.close();
+      },
+    );
   },
 );

@@ -11,7 +11,7 @@ import {
 
 const MINIMAL = '[core]\n\tbare = "false"\n\trepositoryformatversion = "0"\n';
 
-test('keeps data, drops what names a program or a file', () => {
+test("of git's settings, data is kept, and what names a program or a file is dropped", () => {
   const text = `; comment
 [core]
 	repositoryformatversion = 0
@@ -75,7 +75,7 @@ test.each([
   ['transport-helper::https://a/b', null],
   ['-oProxyCommand=x', null],
   ['foo://host/x', null],
-])('the address %s', (url, kept) => {
+])('the address %s of a remote is sanitised', (url, kept) => {
   const written = writeGitConfig([{ key: 'remote.o.url', value: url }]);
   expect(written).toBe(kept === null ? MINIMAL : `${MINIMAL}[remote "o"]\n\turl = "${kept}"\n`);
 });
@@ -88,13 +88,13 @@ test('of settings with one value the last one counts, and without a value it is 
 });
 
 test.each(['[core', 'a = b', '[core]\n\tname = "open', '[core] x = \\q', '\0', '[a "b\n"]'])(
-  'what git refuses: %j',
+  'settings that git refuses are not taken: %j',
   (text) => {
     expect(sanitiseGitConfig(text)).toBe(MINIMAL);
   },
 );
 
-test('what was sanitised is its own, whatever it was', () => {
+test('sanitising any settings a second time changes nothing', () => {
   const word = fc.constantFrom(
     'core',
     'remote',
@@ -179,6 +179,6 @@ test.each([
   ['[user]\nname = " a;" \\\n b\\t\\\\', ' a;  b\t\\'],
   ['[user]\nname = l\xc3\xa0', 'l\xc3\xa0'],
   ['[user]\nname =', ''],
-])('the value in %j', (text, value) => {
+])('the value in %j is read as git reads it', (text, value) => {
   expect(parseGitConfig(text)).toEqual([{ key: 'user.name', value }]);
 });

@@ -43,7 +43,7 @@ describe('paths of a tree', () => {
     `.git/objects/pack/pack-${'a'.repeat(40)}.idx`,
     '.git/objects/info/commit-graphs/commit-graph-chain',
     '.git/info/exclude',
-  ])('has %j', (text) => {
+  ])('a tree may have the path %j', (text) => {
     expect(allowed(text)).toBe(true);
   });
 
@@ -79,11 +79,11 @@ describe('paths of a tree', () => {
     '.git/HEAD/x',
     '.git/modules/sub/HEAD',
     'sub/.git/hooks/x',
-  ])('never has %j', (text) => {
+  ])('a tree never has the path %j', (text) => {
     expect(allowed(text)).toBe(false);
   });
 
-  it('refuses with the name and the reason, without control characters', () => {
+  it('the check of paths refuses with the name and the reason, without control characters', () => {
     expect(parseTreePath('a/../b\x1b')).toEqual({
       ok: false,
       error: String.raw`a/../b\u001b has '..' as a part`,
@@ -92,13 +92,13 @@ describe('paths of a tree', () => {
     expect(parseTreePath('\u0100').ok).toBe(false);
   });
 
-  it('lets a job change what does not travel, within .git, but no names that are taken for it', () => {
+  it('the check of paths lets a job change what does not travel, within .git, but no names that are taken for it', () => {
     expect(parseChangedPath('.git/hooks/pre-commit').ok).toBe(true);
     expect(parseChangedPath('.GIT/hooks/pre-commit').ok).toBe(false);
     expect(parseChangedPath('../x').ok).toBe(false);
   });
 
-  it('has no links within .git, and no files where git has folders', () => {
+  it('a tree has no links within .git, and no files where git has folders', () => {
     expect(kindProblem('.git/HEAD', 'link')).not.toBeNull();
     expect(kindProblem('.git/refs', 'file')).not.toBeNull();
     expect(allowed('.git/hooks')).toBe(true);
@@ -128,18 +128,18 @@ describe('paths of a tree', () => {
     'CLAUDE.md',
     'docs/Agents.md',
     'GEMINI.md',
-  ])('protects %j', (text) => {
+  ])('the check of paths protects %j', (text) => {
     expect(isProtected(path(text))).toBe(true);
   });
 
   it.each(['.env', 'mcp.json', 'src/claude/x', '.gitignore', 'envrc'])(
-    'does not protect %j',
+    'the check of paths does not protect %j',
     (text) => {
       expect(isProtected(path(text))).toBe(false);
     },
   );
 
-  it('folds case and normalisation, and leaves what is not UTF-8 alone', () => {
+  it('the check of paths folds case and normalisation, and leaves what is not UTF-8 alone', () => {
     expect(foldedPath(bytesOfText('Straße'))).toBe(foldedPath(bytesOfText('STRASSE')));
     expect(foldedPath(bytesOfText('caf\u00e9'))).toBe(foldedPath(bytesOfText('CAFE\u0301')));
     expect(foldedPath('a\xe9')).not.toBe(foldedPath('a\xea'));
@@ -155,7 +155,7 @@ describe('paths of a tree', () => {
     ['a/b', './/x/..', true],
     ['a', 'x/../../y', false],
     ['a', '', false],
-  ])('says of the link %j to %j: portable is %j', (from, target, portable) => {
+  ])('the check of paths says of the link %j to %j: portable is %j', (from, target, portable) => {
     expect(isPortableLink(path(from), target)).toBe(portable);
   });
 });

@@ -169,7 +169,7 @@ async function failure(...args: Parameters<typeof run>) {
 }
 
 describe('a step', () => {
-  it('is run once, and not again while nothing changed', async () => {
+  it('a step of an install is run once, and not again while nothing changed', async () => {
     const first = await run();
     expect(first).toMatchObject({ ok: true });
     expect(first.ok && first.value.notices).toEqual([
@@ -181,7 +181,7 @@ describe('a step', () => {
     expect(runs()).toHaveLength(1);
   });
 
-  it('runs in the environment of the job, without what would make other packages of it', async () => {
+  it('a step of an install runs in the environment of the job, without what would make other packages of it', async () => {
     await run([STEP], { env: { HOUSE: 'x' } });
     const env = readFileSync(`${log}.env`, 'utf8').split('\n');
     expect(env).toEqual(expect.arrayContaining(['HOUSE=x', 'CI=true', `PWD=${tree}`]));
@@ -216,7 +216,7 @@ describe('a step', () => {
     ['the note is damaged', () => (note = '{"v":1,"entries":[{}]}')],
     ['the note is of another form', () => (note = '{"v":2}')],
     ['the note is torn', () => (note = '{"v":1,"ent')],
-  ])('is run again where %s', async (_, change) => {
+  ])('a step of an install is run again where %s', async (_, change) => {
     await run();
     change();
     expect(await run()).toMatchObject({ ok: true });
@@ -225,7 +225,7 @@ describe('a step', () => {
     expect(runs()).toHaveLength(2);
   });
 
-  it('is not run again for a version that became known only after the node had started', async () => {
+  it('a step of an install is not run again for a version that became known only after the node had started', async () => {
     const known = facts;
     facts = { ...facts, tools: { npm: '', node: '' } };
     whenProbed = () => {
@@ -238,7 +238,7 @@ describe('a step', () => {
     expect(runs()).toHaveLength(1);
   });
 
-  it('is run again where a tool whose version nobody asks for is another file', async () => {
+  it('a step of an install is run again where a tool whose version nobody asks for is another file', async () => {
     facts = { ...facts, tools: {} };
     await run();
     await run();
@@ -248,7 +248,7 @@ describe('a step', () => {
     expect(runs()).toHaveLength(2);
   });
 
-  it('that makes less than there is here says so, and is not run for that every time', async () => {
+  it('a step of an install that makes less than there is here says so, and is not run for that every time', async () => {
     const step = { ...STEP, makes: ['node_modules', 'packages/a/node_modules'] };
     const first = await run([step]);
     expect(first.ok && first.value.notices[1]).toBe(
@@ -258,7 +258,7 @@ describe('a step', () => {
     expect(runs()).toHaveLength(1);
   });
 
-  it('of several lines or a long one is reported in short', async () => {
+  it('a step of an install of several lines or a long one is reported in short', async () => {
     const lines = ['echo one', `echo ${'x'.repeat(200)}`];
     const first = await run([{ ...STEP, run: ['set -e', ...lines].join('\n'), makes: [] }]);
     expect(first.ok && first.value.notices[0]).toMatch(
@@ -266,7 +266,7 @@ describe('a step', () => {
     );
   });
 
-  it('runs below its folder, after those before it', async () => {
+  it('a step of an install runs below its folder, after those before it', async () => {
     put('a b/package-lock.json', 'x');
     const below = {
       ...STEP,
@@ -281,7 +281,7 @@ describe('a step', () => {
     expect(runs()).toEqual([`${tree} ci`, `${tree}/a b ci`, `${tree}/a b ci`]);
   });
 
-  it('is reported as it begins, so that the origin sees progress between two long silent steps', async () => {
+  it('a step of an install is reported as it begins, so that the origin sees progress between two long silent steps', async () => {
     const quiet = { ...STEP, run: 'sleep 0', tool: '', inputs: [], makes: ['none'] };
     const lines: string[] = [];
     mkdirSync(join(tree, 'b\u001b'));
@@ -306,7 +306,7 @@ describe('another work tree of the repository', () => {
     return sibling;
   }
 
-  it('gives a new one what it has, which is then as if made there', async () => {
+  it('another work tree of the repository gives a new one what it has, which is then as if made there', async () => {
     await prepareSibling();
     const copied = await run();
     expect(copied.ok && copied.value.notices).toEqual([
@@ -334,15 +334,18 @@ describe('another work tree of the repository', () => {
     ],
     ['has no note', () => (siblings = siblings.map((one) => ({ ...one, note: null })))],
     ['has a damaged note', () => (siblings = siblings.map((one) => ({ ...one, note: '{"v":1' })))],
-  ])('gives nothing where it %s: the step runs', async (_, change) => {
-    change(await prepareSibling());
-    expect(await run()).toMatchObject({ ok: true });
-    expect(runs()).toHaveLength(2);
-    expect(existsSync(join(tree, 'node_modules/.locked'))).toBe(true);
-    expect(existsSync(join(tree, 'node_modules/bin/tool'))).toBe(false);
-  });
+  ])(
+    'another work tree of the repository gives nothing where it %s: the step runs',
+    async (_, change) => {
+      change(await prepareSibling());
+      expect(await run()).toMatchObject({ ok: true });
+      expect(runs()).toHaveLength(2);
+      expect(existsSync(join(tree, 'node_modules/.locked'))).toBe(true);
+      expect(existsSync(join(tree, 'node_modules/bin/tool'))).toBe(false);
+    },
+  );
 
-  it('gives nothing if a command begins there meanwhile', async () => {
+  it('another work tree of the repository gives nothing if a command begins there meanwhile', async () => {
     await prepareSibling();
     const onProgress = (): unknown =>
       (siblings = siblings.map((one) => ({ ...one, isInUse: true })));
@@ -351,7 +354,7 @@ describe('another work tree of the repository', () => {
     expect(existsSync(join(tree, 'node_modules/bin/tool'))).toBe(false);
   });
 
-  it('leaves no half copy to the next one if it is cancelled', async () => {
+  it('another work tree of the repository leaves no half copy to the next one if it is cancelled', async () => {
     await prepareSibling();
     const half = join(tree, 'node_modules/half');
     writeFileSync(
@@ -371,7 +374,7 @@ describe('another work tree of the repository', () => {
     expect(readdirSync(join(tree, 'node_modules'))).toEqual(['.locked']);
   });
 
-  it('gives its build folder, older than any source file, unless a command uses it', async () => {
+  it('another work tree of the repository gives its build folder, older than any source file, unless a command uses it', async () => {
     const sibling = tree;
     put('target/CACHEDIR.TAG', 'Signature');
     put('target/debug/lib', 'built');
@@ -392,7 +395,7 @@ describe('another work tree of the repository', () => {
     expect(await build()).toMatchObject({ ok: true, value: { notices: [] } });
   });
 
-  it('gives no environment that works at its own path alone', async () => {
+  it('another work tree of the repository gives no environment that works at its own path alone', async () => {
     const venv = { ...STEP, run: 'npm venv', tool: 'uv', makes: ['node_modules'] };
     await prepareSibling(venv);
     await run([venv]);
@@ -410,7 +413,7 @@ describe('an environment of Python', () => {
   };
   const lines = (): string => readFileSync(join(tree, '.venv/log'), 'utf8');
 
-  it('is made anew where it was made in another folder, and else brought up to date', async () => {
+  it('an environment of Python is made anew where it was made in another folder, and else brought up to date', async () => {
     put('.venv/log', 'of another folder\n');
     await run([VENV]);
     expect(lines()).toBe('x\n');
@@ -425,7 +428,7 @@ describe('an environment of Python', () => {
 });
 
 describe('a failure', () => {
-  it('is reported with the command, its exit code and its last lines; the next job tries again', async () => {
+  it('a failed install is reported with the command, its exit code and its last lines; the next job tries again', async () => {
     await run();
     put('package-lock.json', 'second');
     const error = await failure([STEP], { env: { FAIL: '3' } });
@@ -436,20 +439,20 @@ describe('a failure', () => {
     expect(runs()).toHaveLength(3);
   });
 
-  it('holds what comes after it', async () => {
+  it('a failed install holds what comes after it', async () => {
     const after = { ...STEP, run: 'npm after' };
     await failure([STEP, after], { env: { FAIL: '1' } });
     expect(runs()).toEqual([`${tree} ci`]);
   });
 
-  it('shows both ends of long output, without control characters', async () => {
+  it('a failed install shows both ends of long output, without control characters', async () => {
     tool('npm', '#!/bin/sh\nseq 1 5000; printf "bell\\007\\n"; exit 1\n');
     const { message } = await failure();
     expect(message).toMatch(/\n1\n2\n.*\n8\n…\n4990\n.*\n5000\nbell\\u0007$/s);
     expect(message.split('\n')).toHaveLength(22);
   });
 
-  it('leaves warnings out, unless there is nothing else', async () => {
+  it('a failed install leaves warnings out, unless there is nothing else', async () => {
     tool('npm', '#!/bin/sh\necho "npm warn old"; [ "$MORE" ] && echo "npm error E"; exit 1\n');
     expect((await failure([STEP], { env: { MORE: '1' } })).message).toMatch(
       / after [^\n]*\nnpm error E$/,
@@ -457,7 +460,7 @@ describe('a failure', () => {
     expect((await failure()).message).toMatch(/\nnpm warn old$/);
   });
 
-  it('where the folder is not there', async () => {
+  it('an install fails where its folder is not there', async () => {
     const error = await failure([{ ...STEP, folder: 'gone' }]);
     expect(error).toMatchObject({
       code: 'prepare_failed',
@@ -465,7 +468,7 @@ describe('a failure', () => {
     });
   });
 
-  it('of this node, where the tool is missing: another may do better', async () => {
+  it('a missing tool is a failure of this node, and another may do better', async () => {
     hasTool = false;
     const error = await failure();
     expect(error).toEqual({
@@ -475,7 +478,7 @@ describe('a failure', () => {
     expect(runs()).toEqual([]);
   });
 
-  it('of this node, where its policy forbids the command', async () => {
+  it('an install that its policy forbids is a failure of this node', async () => {
     const error = await failure([STEP], {}, ['npm']);
     expect(error).toEqual({
       code: 'needs_prepare',
@@ -486,7 +489,7 @@ describe('a failure', () => {
 });
 
 describe('a running preparation', () => {
-  it('tells its last line, and is ended with all it started when it is cancelled', async () => {
+  it('a running preparation tells its last line, and is ended with all it started when it is cancelled', async () => {
     const cancel = new AbortController();
     const lines: string[] = [];
     const result = failure([STEP], {
@@ -516,7 +519,7 @@ describe('a running preparation', () => {
     expect(existsSync(join(tree, 'target/debug/lib'))).toBe(true);
   });
 
-  it('of an earlier daemon is ended before another begins, but not that of a copied folder', async () => {
+  it('a running preparation of an earlier daemon is ended before another begins, but not that of a copied folder', async () => {
     const cancel = new AbortController();
     const result = failure([STEP], { env: { HANG: '1' }, signal: cancel.signal });
     await until('it runs', () => existsSync(`${log}.env`) && runs().length === 1);
@@ -533,7 +536,7 @@ describe('a running preparation', () => {
     expect(runs()).toHaveLength(2);
   });
 
-  it('does not begin where it is cancelled already', async () => {
+  it('a running preparation does not begin where it is cancelled already', async () => {
     expect(await failure([STEP], { signal: AbortSignal.abort() })).toMatchObject({
       code: 'prepare_failed',
     });

@@ -9,7 +9,7 @@ import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
 
-it("makes a job's directory, never through a link", () => {
+it("an executor makes a job's directory, never through a link", () => {
   const outside = temporary();
   const tree = join(temporary(), 'tree');
   mkdirSync(join(tree, 'a'), { recursive: true });
@@ -39,7 +39,7 @@ it("makes a job's directory, never through a link", () => {
   expect(ensureFolder(join(outside, 'tree'), 'x', null)).toMatchObject({ ok: false });
 });
 
-it('translates the words that lead through the home to the project, where no view can be made', async () => {
+it('an executor translates the words that lead through the home to the project, where no view can be made', async () => {
   const home = temporary();
   const tree = temporary();
   const accountHome = temporary();
@@ -59,7 +59,7 @@ it('translates the words that lead through the home to the project, where no vie
   expect(readdirSync(accountHome)).toEqual([]);
 });
 
-it('finds what a preparation must not name', () => {
+it('an executor finds what a preparation must not name', () => {
   const step = {
     folder: '',
     run: 'true',

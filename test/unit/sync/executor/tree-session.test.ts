@@ -5,7 +5,7 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 
 const temporary = temporaryFolders();
 
-it('tells an origin whose commands are restricted of no path but the Python of the system', async () => {
+it('an executor tells an origin whose commands are restricted of no path but the Python of the system', async () => {
   const folder = temporary();
   writeTree(folder, { 'bin/python3': '', notes: '' });
   const own = join(folder, 'bin/python3');

@@ -40,23 +40,26 @@ function chunksOf(bytes: Buffer): string[] {
 }
 
 describe('chunkEnd', () => {
-  it('cuts where earlier releases do, so that their chunks stay valid', () => {
+  it('chunkEnd cuts where earlier releases do, so that their chunks stay valid', () => {
     expect(sizesOf(noise(4 * MIB, 7)).join(' ')).toBe(
       '323600 147821 324892 127105 282454 455863 266457 282382 364811 265956 472343 258887 326931 271668 23134',
     );
   });
 
-  it.runIf(thorough)('keeps sizes within their bounds, near the average, and loses nothing', () => {
-    const sizes = sizesOf(noise(64 * MIB, 7));
-    expect(sizes.reduce((sum, size) => sum + size, 0)).toBe(64 * MIB);
-    expect(Math.max(...sizes)).toBeLessThanOrEqual(CHUNK_BYTES_MAX);
-    expect(Math.min(...sizes.slice(0, -1))).toBeGreaterThan(CHUNK_BYTES_MIN);
-    const average = (64 * MIB) / sizes.length;
-    expect(average).toBeGreaterThan(CHUNK_BYTES_AVERAGE / 2);
-    expect(average).toBeLessThan(CHUNK_BYTES_AVERAGE * 2);
-  });
+  it.runIf(thorough)(
+    'chunkEnd keeps sizes within their bounds, near the average, and loses nothing',
+    () => {
+      const sizes = sizesOf(noise(64 * MIB, 7));
+      expect(sizes.reduce((sum, size) => sum + size, 0)).toBe(64 * MIB);
+      expect(Math.max(...sizes)).toBeLessThanOrEqual(CHUNK_BYTES_MAX);
+      expect(Math.min(...sizes.slice(0, -1))).toBeGreaterThan(CHUNK_BYTES_MIN);
+      const average = (64 * MIB) / sizes.length;
+      expect(average).toBeGreaterThan(CHUNK_BYTES_AVERAGE / 2);
+      expect(average).toBeLessThan(CHUNK_BYTES_AVERAGE * 2);
+    },
+  );
 
-  it('ends, and bounds chunks of bytes that are all the same', () => {
+  it('chunkEnd ends, and bounds chunks of bytes that are all the same', () => {
     for (const value of [0, 1, 0x20, 0xff]) {
       const sizes = sizesOf(Buffer.alloc(8 * MIB, value));
       expect(Math.max(...sizes)).toBeLessThanOrEqual(CHUNK_BYTES_MAX);
@@ -64,26 +67,29 @@ describe('chunkEnd', () => {
     }
   });
 
-  it.runIf(thorough)('finds the same chunks again around an edit: less than 4 MiB is new', () => {
-    const base = noise(24 * MIB, 3);
-    const known = new Set(chunksOf(base));
-    const edit = fc.record({
-      at: fc.nat(base.length),
-      bytes: fc.uint8Array({ maxLength: 40 }),
-      cut: fc.nat(40),
-    });
-    fc.assert(
-      fc.property(edit, ({ at, bytes, cut }) => {
-        const edited = Buffer.concat([base.subarray(0, at), bytes, base.subarray(at + cut)]);
-        const fresh = chunksOf(edited).filter((chunk) => !known.has(chunk));
-        expect(fresh.reduce((sum, chunk) => sum + chunk.length, 0)).toBeLessThan(4 * MIB);
-      }),
-      { numRuns: 12 },
-    );
-  });
+  it.runIf(thorough)(
+    'chunkEnd finds the same chunks again around an edit: less than 4 MiB is new',
+    () => {
+      const base = noise(24 * MIB, 3);
+      const known = new Set(chunksOf(base));
+      const edit = fc.record({
+        at: fc.nat(base.length),
+        bytes: fc.uint8Array({ maxLength: 40 }),
+        cut: fc.nat(40),
+      });
+      fc.assert(
+        fc.property(edit, ({ at, bytes, cut }) => {
+          const edited = Buffer.concat([base.subarray(0, at), bytes, base.subarray(at + cut)]);
+          const fresh = chunksOf(edited).filter((chunk) => !known.has(chunk));
+          expect(fresh.reduce((sum, chunk) => sum + chunk.length, 0)).toBeLessThan(4 * MIB);
+        }),
+        { numRuns: 12 },
+      );
+    },
+  );
 });
 
-it('cuts what comes in parts as it cuts the whole', () => {
+it('the chunker cuts what comes in parts as it cuts the whole', () => {
   const bytes = noise(11 * MIB + 12, 9);
   const chunks = new Chunker();
   for (let at = 0; at < bytes.length; at += MIB) chunks.add(bytes.subarray(at, at + MIB));

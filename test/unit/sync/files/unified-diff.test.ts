@@ -66,31 +66,31 @@ describe('unifiedDiff', () => {
     ['git', 'apply'],
     ['patch', '-p1'],
   ])('is taken by %s %s', (...tool) => {
-    it.each(CHANGES)('%j', (name, before, after) =>
+    it.each(CHANGES)('a unified diff can be applied as a patch: %j', (name, before, after) =>
       expect(patched(tool, name, before, after)).toEqual(after),
     );
   });
 
-  it('keeps carriage returns', () => {
+  it('unifiedDiff keeps carriage returns', () => {
     expect(patched(['git', 'apply'], 'dos', file('a\r\nb\r\n'), file('a\r\nc\r\n'))).toEqual(
       file('a\r\nc\r\n'),
     );
   });
 
-  it('is empty for equal versions', () =>
+  it('unifiedDiff is empty for equal versions', () =>
     expect(unifiedDiff('a', file('x'), file('x', 0o600))).toBe(''));
 
   it.each([
     file('a\0'),
     file(Buffer.from([0xe4, 10])),
     { kind: 'file', mode: 0o644, content: null } as const,
-  ])('says only that binary files differ', (after) =>
+  ])('unifiedDiff says only that binary files differ', (after) =>
     expect(unifiedDiff('a', file('x'), after)).toBe(
       'diff --git a/a b/a\nBinary files a/a and b/a differ\n',
     ),
   );
 
-  it('fits into a frame, however large the texts are as JSON', () => {
+  it('unifiedDiff fits into a frame, however large the texts are as JSON', () => {
     const patch = unifiedDiff('a', file('\x01\n'.repeat(200_000)), file('\x02\n'.repeat(200_000)));
     expect(JSON.stringify(patch).length).toBeLessThan(FRAME_BYTES_MAX);
   });

@@ -13,7 +13,7 @@ it.each([
   ['cat /p/.zed/x /elsewhere/CLAUDE.md ../GEMINI.md', ['.zed/x']],
   ['prettier --write . docs', []],
   ['npm run format', []],
-])('%s', (line, paths) => {
+])('the paths to which a command consents are found in %s', (line, paths) => {
   expect(consented(line).named).toEqual(paths);
 });
 
@@ -23,11 +23,11 @@ it.each([
   ['rm -f a; rmdir b; unlink c; rm -vR d', ['a', 'b', 'c', 'd'], ['d']],
   ['rm -rf . /p .. "$DIR" /', [], []],
   ['cd "$DIR" && rm -rf src', [], []],
-])('%s', (line, removed, cleared) => {
+])('the paths to which a command consents are found in %s', (line, removed, cleared) => {
   expect(consented(line)).toEqual({ named: [], removed, cleared });
 });
 
-it('are relative to the command, and to the root of its project', () => {
+it('consented paths are relative to the command, and to the root of its project', () => {
   expect(consented('touch CLAUDE.md ../AGENTS.md', 'a/b').named).toEqual([
     'a/b/CLAUDE.md',
     'a/AGENTS.md',
@@ -50,7 +50,7 @@ it.each([
   },
 );
 
-it('count for each item of a group as they would alone', () => {
+it('consented paths count for each item of a group as they would alone', () => {
   const line = Array.from({ length: 128 }, (_, at) => `(rm ${at}.a ${at}.b)`).join('; ');
   expect(consentedPaths(typed(line), '/p', '', 128).removed).toHaveLength(256);
 });

@@ -23,13 +23,16 @@ it.each([
   ['FEED_PASSWORD', 'no such package'],
   ['UV_INDEX_PRIVATE_PASSWORD', 'no such package'],
   ['npm_config_registry', 'no such package'],
-])('names %s after a failed install, and no other secret', async (name, output) => {
-  expect(await hint(output, { [name]: 'abc', AWS_SECRET: 'abc' })).toMatch(
-    `failed; ${name} was not sent: `,
-  );
-});
+])(
+  'the advice on an install names %s after a failed install, and no other secret',
+  async (name, output) => {
+    expect(await hint(output, { [name]: 'abc', AWS_SECRET: 'abc' })).toMatch(
+      `failed; ${name} was not sent: `,
+    );
+  },
+);
 
-it('names the home folder only if a registry has refused, and other secrets only if the output does', async () => {
+it('the advice on an install names the home folder only if a registry has refused, and other secrets only if the output does', async () => {
   expect(await hint('disk full', { AWS_SECRET: 'abc' })).toBe('failed\ndisk full');
   expect(await hint('403', { AWS_SECRET: 'abc' })).toMatch(
     /^failed; settings .*~\/\.npmrc.*\n403$/,
@@ -39,13 +42,13 @@ it('names the home folder only if a registry has refused, and other secrets only
   );
 });
 
-it("never names an agent's key", async () => {
+it("the advice on an install never names an agent's key", async () => {
   expect(await hint('no OPENAI_API_KEY', { OPENAI_API_KEY: 'abc' })).toBe(
     'failed\nno OPENAI_API_KEY',
   );
 });
 
-it('names a file with passwords that stayed here', async () => {
+it('the advice on an install names a file with passwords that stayed here', async () => {
   expect(await hint('404', {}, ['.env', 'web/.npmrc'])).toMatch(
     /^failed; web\/\.npmrc was not sent: .* project\n404$/,
   );

@@ -109,7 +109,7 @@ test('changes in a tree that is gone are said to be lost, and are not asked for 
   expect(rig.jobs.all).toEqual([]);
 });
 
-test('frees the tree of a second copy that lost at a later sweep, if its node was away when it ended', async () => {
+test('the origin frees the tree of a second copy that lost at a later sweep, if its node was away when it ended', async () => {
   const rig = newRig();
   await rig.start(1, 'beta', { clean: true });
   for (const job of rig.jobs.all)

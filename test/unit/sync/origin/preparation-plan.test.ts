@@ -28,7 +28,7 @@ async function planned(
   return plan.ok ? plan.value.map((step) => step.run) : [plan.error.code];
 }
 
-it('tells the versions of yarn apart by the header of the lockfile', async () => {
+it('the plan of a preparation tells the versions of yarn apart by the header of the lockfile', async () => {
   expect(await planned({ 'yarn.lock': '# yarn lockfile v1\n' }, ['yarn.lock'])).toEqual([
     'yarn install --frozen-lockfile',
   ]);
@@ -37,7 +37,7 @@ it('tells the versions of yarn apart by the header of the lockfile', async () =>
   ]);
 });
 
-it('checks what filled node_modules where there are several lockfiles', async () => {
+it('the plan of a preparation checks what filled node_modules where there are several lockfiles', async () => {
   const locks = { 'yarn.lock': '# yarn lockfile v1\n', 'package-lock.json': '{}' };
   const by = (mark: string) =>
     planned({ ...locks, [`node_modules/${mark}`]: '' }, Object.keys(locks));
@@ -47,7 +47,7 @@ it('checks what filled node_modules where there are several lockfiles', async ()
   expect(await planned(locks, Object.keys(locks))).toEqual(['needs_prepare']);
 });
 
-it('makes a vendor folder of Go again when another list of packages lies in the one here', async () => {
+it('the plan of a preparation makes a vendor folder of Go again when another list of packages lies in the one here', async () => {
   const root = folder();
   const inputs = async (): Promise<readonly string[]> => {
     const scan = { dependencies: [{ folder: 'svc/vendor' }], lockfiles: ['svc/go.mod'] };
@@ -68,18 +68,18 @@ it('makes a vendor folder of Go again when another list of packages lies in the 
   expect(await inputs()).toEqual(first);
 });
 
-it('does without a lockfile that is gone since', async () => {
+it('the plan of a preparation does without a lockfile that is gone since', async () => {
   expect(await planned({}, ['yarn.lock'])).toEqual(['yarn install --frozen-lockfile']);
 });
 
-it('takes paths as text, and looks for their bytes', async () => {
+it('the plan of a preparation takes paths as text, and looks for their bytes', async () => {
   const locks = { 'ä/yarn.lock': '__metadata:\n' };
   expect(await planned(locks, Object.keys(locks), 'ä/node_modules')).toEqual([
     'yarn install --immutable',
   ]);
 });
 
-it('is not held up by a FIFO in the place of a lockfile', async () => {
+it('the plan of a preparation is not held up by a FIFO in the place of a lockfile', async () => {
   const root = folder();
   execFileSync('mkfifo', [join(root, 'yarn.lock')]);
   const scan = { dependencies: [{ folder: 'node_modules' }], lockfiles: ['yarn.lock'] };

@@ -150,7 +150,7 @@ test.each([
 });
 
 test.each(['cd ~/NAME && make', 'cc "$HOME/NAME/a.c"'])(
-  'so does one that names it by the home: %s',
+  'a command needs the project at its own path if it names it by the home: %s',
   async (line) => {
     const rig = new Rig();
     rig.scan = ok({ ...SURVEY, home: dirname(rig.root) });
@@ -196,7 +196,7 @@ test('a large build folder counts only for nodes to which it passes, and a resti
   expect([terms?.bytesTo(COLD), terms?.whyAvoided(COLD)]).toEqual([3000, null]);
 });
 
-test('bytes are those that a node lacks; the node with the products is reported', async () => {
+test('the bytes to send are those that a node lacks, and the node with the products is reported', async () => {
   const rig = new Rig();
   rig.scan = ok({ ...SURVEY, warm: [lacking(7)] });
   rig.registry.noteSent(rig.project, WARM);
@@ -302,7 +302,7 @@ test('a scan that took long is sent, since each later one would outlast the leas
   expect(rig.scans).toHaveLength(2);
 });
 
-test('undecided secrets keep it here and say how to decide; what cannot be sent refuses every other node', async () => {
+test('undecided secrets keep a command here and say how to decide; what cannot be sent refuses every other node', async () => {
   const rig = new Rig();
   rig.scan = ok({ ...SURVEY, undecided: ['.env'] });
   const undecided = await rig.terms();

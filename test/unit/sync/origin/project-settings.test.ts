@@ -43,7 +43,7 @@ describe('config/meshwork-project.example.toml', () => {
     'utf8',
   );
 
-  it('has the defaults for values, and names every setting', async () => {
+  it('config/meshwork-project.example.toml has the defaults for values, and names every setting', async () => {
     expect(await read(text)).toEqual(DEFAULTS);
     const whole = parse(text.replace(/^# (?=\w+ = )/gm, ''));
     const named = Object.entries(whole).flatMap(([key, value]) =>
@@ -54,7 +54,7 @@ describe('config/meshwork-project.example.toml', () => {
     expect(named.sort()).toEqual([...PROJECT_SETTING_NAMES].sort());
   });
 
-  it('is accepted with what it shows behind a #', async () => {
+  it('config/meshwork-project.example.toml is accepted with what it shows behind a #', async () => {
     const shown = await read(text.replace(/^# (?=\w+ = )/gm, ''));
     expect(shown.prepare.run).toEqual(['npm ci', 'npm run generate']);
   });
@@ -62,7 +62,7 @@ describe('config/meshwork-project.example.toml', () => {
 
 describe('.meshwork.toml', () => {
   it.each(['outputs = ["../x"]', '[ship]\nignored = ["a/../../b"]', '[ship]\nexclude = ["!../c"]'])(
-    'refuses a glob that leads out of the project: %s',
+    '.meshwork.toml refuses a glob that leads out of the project: %s',
     async (toml) => {
       expect(await failure(toml)).toMatch(
         /(outputs|ship\.\w+) = \[.*\]: must be a list of .*globs.*without "\.\."/,
@@ -70,11 +70,11 @@ describe('.meshwork.toml', () => {
     },
   );
 
-  it('may be absent', async () => {
+  it('.meshwork.toml may be absent', async () => {
     expect(await readProjectSettings(folder())).toEqual(DEFAULTS);
   });
 
-  it('takes one line, several, or none', async () => {
+  it('.meshwork.toml takes one line, several, or none', async () => {
     expect((await read('[prepare]\nrun = "make deps"')).prepare.run).toEqual(['make deps']);
     expect((await read('[prepare]\nrun = ["a", "b"]')).prepare.run).toEqual(['a', 'b']);
     expect((await read('[prepare]\nrun = false')).prepare.run).toBe(false);
@@ -103,11 +103,11 @@ describe('.meshwork.toml', () => {
     ['[prepare]\nmakes = ["x"]', /prepare\.makes = \["x"\] needs prepare\.run/],
     ['outputs = [""]', /outputs = \[""\]: must be/],
     ['[prepare\n', /line \d+, column \d+/],
-  ])('refuses %j', async (toml, message) => {
+  ])('.meshwork.toml refuses %j', async (toml, message) => {
     expect(await failure(toml)).toMatch(message);
   });
 
-  it.each(SAVED_FORMS)('is read where it was saved as %s', async (_, saved) => {
+  it.each(SAVED_FORMS)('.meshwork.toml is read where it was saved as %s', async (_, saved) => {
     const toml = '# für Entwürfe\noutputs = ["Entwürfe/**"]\n[ship]\ngit = false\n';
     expect(await read(saved(toml))).toMatchObject({
       outputs: ['Entwürfe/**'],
@@ -115,15 +115,15 @@ describe('.meshwork.toml', () => {
     });
   });
 
-  it.each(UNCLEAR_FORMS)('is refused in %s', async (_, saved) => {
+  it.each(UNCLEAR_FORMS)('.meshwork.toml is refused in %s', async (_, saved) => {
     expect(await failure(saved('outputs = ["Entwürfe/**"]\n'))).toContain('is not saved as UTF-8');
   });
 
-  it('may have any letters in its comments', async () => {
+  it('.meshwork.toml may have any letters in its comments', async () => {
     expect((await read(Buffer.from('# für\noutputs = ["a"]\n', 'latin1'))).outputs).toEqual(['a']);
   });
 
-  it('is read only where it is a file: a FIFO holds nobody up', async () => {
+  it('.meshwork.toml is read only where it is a file: a FIFO holds nobody up', async () => {
     const root = folder();
     execFileSync('mkfifo', [join(root, '.meshwork.toml')]);
     await expect(readProjectSettings(root)).rejects.toThrow(/is no file/);

@@ -104,7 +104,7 @@ test.each([
   { code: 0, queued: 0, waitsMs: 0 },
   { code: 1, queued: 5, waitsMs: 0 },
 ])(
-  'with $queued items behind it, one that exits with $code waits $waitsMs ms for their ends',
+  'with $queued items behind it, an item that exits with $code waits $waitsMs ms for their ends',
   async ({ code, queued, waitsMs }) => {
     const rig = newRig();
     rig.batch = jobId(5000);

@@ -111,7 +111,7 @@ test('a standing notice of a project is shown with its first job, to whoever ask
   expect(due(7, 41 * MINUTE_MS)).toEqual([]);
 });
 
-test('remembers a bounded number', () => {
+test('a bounded number of standing notices is remembered', () => {
   const recurring = new RepeatedNotices();
   for (let project = 0; project < 300; project++)
     recurring.dueFor(jobId(1), make, `${project}`, ['x'], 0);

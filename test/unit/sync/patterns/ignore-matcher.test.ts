@@ -128,7 +128,7 @@ function matcherOf(gitignores: Iterable<readonly [string, string]>): IgnoreMatch
   return matcher;
 }
 
-test('matches as git does, in trees with ignore files at any depth', () => {
+test('the matcher of patterns matches as git does, in trees with ignore files at any depth', () => {
   fc.assert(
     fc.property(
       fc.array(path, { minLength: 3, maxLength: 12 }),
@@ -224,7 +224,7 @@ test('very many rules in many folders are not written down for each of them', ()
   expect(matcher.isIgnored(`${deepest}/ax200`, false)).toBe(false);
 });
 
-test('globs of outputs', () => {
+test('globs of outputs match the paths that they name', () => {
   const globs = new OutputGlobs([
     'dist/**',
     '*.tgz',

@@ -42,30 +42,36 @@ describe('a repository that goes there', () => {
       `${UPSTREAM}; git clone -q ../up .; git sparse-checkout set --sparse-index none`,
     ],
     ['a linked work tree', `${UPSTREAM}; git -C ../up worktree add -q -b side ../here`],
-  ])('is the same there, and takes commits from both sides: %s', async (_, line) => {
-    const two = await TwoFolders.after(line);
-    await two.expectAlike();
-    const made = await two.job('echo there > t; git add -u; git add t; git commit -qm there');
-    expect([made.isSettled, two.log()[0]]).toEqual([true, 'there']);
-    two.here('echo here > h; git add h; git commit -qm here');
-    await two.round({ files: 'here' });
-    await two.expectAlike();
-    for (const side of [two.here, two.there]) side('git diff-index --quiet HEAD');
-  });
+  ])(
+    'a repository that goes there is the same there, and takes commits from both sides: %s',
+    async (_, line) => {
+      const two = await TwoFolders.after(line);
+      await two.expectAlike();
+      const made = await two.job('echo there > t; git add -u; git add t; git commit -qm there');
+      expect([made.isSettled, two.log()[0]]).toEqual([true, 'there']);
+      two.here('echo here > h; git add h; git commit -qm here');
+      await two.round({ files: 'here' });
+      await two.expectAlike();
+      for (const side of [two.here, two.there]) side('git diff-index --quiet HEAD');
+    },
+  );
 
-  it.runIf(thorough)('keeps what a partial clone lacks missing', async () => {
-    const two = await TwoFolders.after(
-      `${UPSTREAM}; git clone -q --filter=blob:none file://$PWD/../up .; mv ../up ../away`,
-    );
-    await two.job('echo 4 > a; git commit -qam there');
-    two.here('echo 5 > a; git commit -qam here; git tag old HEAD~4');
-    await two.round({ files: 'here' });
-    expect(two.log().slice(0, 2)).toEqual(['here', 'there']);
-    await two.expectAlike();
-  });
+  it.runIf(thorough)(
+    'a repository that goes there keeps what a partial clone lacks missing',
+    async () => {
+      const two = await TwoFolders.after(
+        `${UPSTREAM}; git clone -q --filter=blob:none file://$PWD/../up .; mv ../up ../away`,
+      );
+      await two.job('echo 4 > a; git commit -qam there');
+      two.here('echo 5 > a; git commit -qam here; git tag old HEAD~4');
+      await two.round({ files: 'here' });
+      expect(two.log().slice(0, 2)).toEqual(['here', 'there']);
+      await two.expectAlike();
+    },
+  );
 
   it.each(['here', 'there'] as const)(
-    'follows a shallow history that is deepened %s',
+    'a repository that goes there follows a shallow history that is deepened %s',
     async (side) => {
       const two = await TwoFolders.after(`${UPSTREAM}; git clone -q --depth 1 file://$PWD/../up .`);
       for (const [how, commits] of [
@@ -83,19 +89,22 @@ describe('a repository that goes there', () => {
     },
   );
 
-  it.runIf(thorough)('sends large packs in pieces, both ways', async () => {
-    const two = await TwoFolders.after(
-      `${START}; head -c 5000000 /dev/urandom > big; git add .; git commit -qm big; git gc -q`,
-    );
-    expect(two.calls).toEqual(expect.arrayContaining(['put', 'store']));
-    await two.job(
-      'head -c 5000000 /dev/urandom > big; for i in $(seq 150); do echo $i > f$i; done; git add .; git commit -qm more',
-    );
-    expect(two.calls).toContain('get');
-    await two.expectAlike();
-  });
+  it.runIf(thorough)(
+    'a repository that goes there sends large packs in pieces, both ways',
+    async () => {
+      const two = await TwoFolders.after(
+        `${START}; head -c 5000000 /dev/urandom > big; git add .; git commit -qm big; git gc -q`,
+      );
+      expect(two.calls).toEqual(expect.arrayContaining(['put', 'store']));
+      await two.job(
+        'head -c 5000000 /dev/urandom > big; for i in $(seq 150); do echo $i > f$i; done; git add .; git commit -qm more',
+      );
+      expect(two.calls).toContain('get');
+      await two.expectAlike();
+    },
+  );
 
-  it("has the user's own patterns and settings, but no password and no program", async () => {
+  it("a repository that goes there has the user's own patterns and settings, but no password and no program", async () => {
     const two =
       await TwoFolders.after(`${START}; mkdir -p ~/.config/git; echo '*.mine' > ~/.config/git/ignore; echo '*.own' > .git/info/exclude
       git config --global user.name Me; git remote add origin https://me:secret@example.invalid/x; git config alias.x '!true'`);
@@ -117,20 +126,23 @@ describe('a repository that goes there', () => {
   it.each([
     ['echo true > .git/hooks/pre-commit; touch .git/hooks/x.sample', /\.git\/hooks\/pre-commit$/],
     ['rmdir .git/hooks; ln -s ../../home .git/hooks', /\.git\/hooks$/],
-  ])('names a hook that a job installs, and leaves it there: %s', async (line, name) => {
-    const two = await TwoFolders.after();
-    await two.job(line);
-    expect([two.here('ls .git/hooks | grep -v sample || true'), two.told]).toEqual([
-      '',
-      [expect.stringMatching(name)],
-    ]);
-    two.here('git commit -q --allow-empty -m two');
-    await two.round();
-    await two.expectAlike([/^hooks of git never come back/]);
-  });
+  ])(
+    'a repository that goes there names a hook that a job installs, and leaves it there: %s',
+    async (line, name) => {
+      const two = await TwoFolders.after();
+      await two.job(line);
+      expect([two.here('ls .git/hooks | grep -v sample || true'), two.told]).toEqual([
+        '',
+        [expect.stringMatching(name)],
+      ]);
+      two.here('git commit -q --allow-empty -m two');
+      await two.round();
+      await two.expectAlike([/^hooks of git never come back/]);
+    },
+  );
 
   it.runIf(thorough).each(['true', 'git gc -q'])(
-    'gets objects again that it has lost, after `%s`',
+    'a repository that goes there gets objects again that it has lost, after `%s`',
     async (line) => {
       const two = await TwoFolders.after(`${START}; ${line}`);
       await two.job('rm -rf .git/objects/??/ .git/objects/pack/*.pack');
@@ -138,7 +150,7 @@ describe('a repository that goes there', () => {
     },
   );
 
-  it('needs no call after `git status`, and sees a branch that is written by hand at once', async () => {
+  it('a round needs no call after `git status`, and sees a branch that is written by hand at once', async () => {
     const two = await TwoFolders.after(`${START}; git commit -q --allow-empty -m two`);
     for (const side of [two.here, two.there]) side('touch a; git status');
     await two.round();
@@ -149,7 +161,7 @@ describe('a repository that goes there', () => {
     expect(two.sides.here.fingerprints([''])).not.toEqual(marks);
   });
 
-  it('tells the index about files that were placed', async () => {
+  it('a round tells the index about files that were placed', async () => {
     const two = await TwoFolders.after();
     two.here('touch -d 2020-01-01 a; ! git diff-index --quiet HEAD; touch .git/index.lock');
     await two.sides.here.refresh(['']);
@@ -158,7 +170,7 @@ describe('a repository that goes there', () => {
     two.here('git diff-index --quiet HEAD');
   });
 
-  it('overwrites a tree whose .git was copied, and brings nothing home', async () => {
+  it('a round overwrites a tree whose .git was copied, and brings nothing home', async () => {
     const two = new TwoFolders();
     two.here(`${START}; ${CLASH}; cp -a . ../there`);
     two.there('git tag old; git rebase side || true');
@@ -168,7 +180,7 @@ describe('a repository that goes there', () => {
     await two.expectAlike();
   });
 
-  it('overwrites a tree that has a commit of its own without sending the history again', async () => {
+  it('a round overwrites a tree that has a commit of its own without sending the history again', async () => {
     const two = await TwoFolders.after(
       `${START}; head -c 3000000 /dev/urandom > big; git add .; git commit -qm big`,
     );
@@ -181,7 +193,7 @@ describe('a repository that goes there', () => {
     await two.expectAlike();
   });
 
-  it.runIf(thorough)('goes on after both sides were started anew', async () => {
+  it.runIf(thorough)('a round goes on after both sides were started anew', async () => {
     const two = await TwoFolders.after();
     two.sides = { here: two.side('here'), there: two.side('there') };
     await two.round();
@@ -200,7 +212,7 @@ describe('a repository that goes there', () => {
 
 describe('work on both sides', () => {
   it.runIf(thorough)(
-    'puts the second of two commits on top, and merges a file that both changed',
+    'a round puts the second of two commits on top, and merges a file that both changed',
     async () => {
       const two = await TwoFolders.after();
       two.here('sed -i s/1/one/ a; git commit -qam here');
@@ -217,7 +229,7 @@ describe('work on both sides', () => {
     },
   );
 
-  it('moves a tag made there along with its commit, and names a signed one that stays', async () => {
+  it('a round moves a tag made there along with its commit, and names a signed one that stays', async () => {
     const two = await TwoFolders.after();
     two.here('git commit -q --allow-empty -m here');
     await two.job(`git tag before; echo 2 > b; git commit -qam there; git tag plain; git tag -a -m words told
@@ -237,7 +249,7 @@ describe('work on both sides', () => {
   it.runIf(thorough).each([
     ['dropped', 'git reset -q --hard HEAD~', ['there', 'start']],
     ['amended', 'echo 3 > b; git commit -q --amend -am amended', ['there', 'amended', 'start']],
-  ])('does not bring back a commit that was %s here', async (_, line, log) => {
+  ])('a round does not bring back a commit that was %s here', async (_, line, log) => {
     const two = await TwoFolders.after(`${START}; echo 2 > b; git commit -qam two`);
     two.here(line);
     two.there('echo 1 > t; git add t; git commit -qm there');
@@ -259,7 +271,7 @@ describe('work on both sides', () => {
       'put a folder in the place of a file',
       'echo 1 > t; mkdir new; echo 1 > new/x; git add .; git commit -qm there',
     ],
-  ])('keeps commits that %s in a branch with the name of the node', async (_, line) => {
+  ])('a round keeps commits that %s in a branch with the name of the node', async (_, line) => {
     const two = await TwoFolders.after(`${START}; git branch main.n1`);
     two.here('echo y > b; echo 1 > new; git add .; git commit -qm here');
     two.there(line);
@@ -269,7 +281,7 @@ describe('work on both sides', () => {
   });
 
   it.runIf(thorough)(
-    'keeps both of two branches of which one would be the folder of the other',
+    'a round keeps both of two branches of which one would be the folder of the other',
     async () => {
       const two = await TwoFolders.after();
       two.here('git branch x');
@@ -282,7 +294,7 @@ describe('work on both sides', () => {
     },
   );
 
-  it('keeps the stashes of both, brings new ones before the files, and drops what one side dropped', async () => {
+  it('a round keeps the stashes of both, brings new ones before the files, and drops what one side dropped', async () => {
     const two = await TwoFolders.after(`${START}; echo 0 >> a; git stash push -qm old`);
     two.here('echo 1 >> a; git stash push -qm here');
     two.there('git stash drop -q; echo 2 >> a; git stash push -qm there');
@@ -293,7 +305,7 @@ describe('work on both sides', () => {
     expect(two.here('git stash list')).toBe('');
   });
 
-  it.runIf(thorough)('lets a merge that stopped there be finished here', async () => {
+  it.runIf(thorough)('a round lets a merge that stopped there be finished here', async () => {
     const two = await TwoFolders.after(`${START}; ${CLASH}`);
     await two.job('git merge side || true');
     await two.expectAlike();
@@ -302,7 +314,7 @@ describe('work on both sides', () => {
     expect(two.there('git rev-list --count HEAD; ls .git | grep -c MERGE_ || true')).toBe('4\n0\n');
   });
 
-  it('does not move a branch under another work tree', async () => {
+  it('a round does not move a branch under another work tree', async () => {
     const two = await TwoFolders.after(`${START}; git worktree add -q -b side ../wt`);
     two.there('git checkout -q side; git commit -q --allow-empty -m there');
     await two.round();
@@ -310,7 +322,7 @@ describe('work on both sides', () => {
     await two.expectAlike([/another work tree/, /side\.n1/]);
   });
 
-  it('leaves changes there in an outward round, and while git is at work here', async () => {
+  it('a round leaves changes there in an outward round, and while git is at work here', async () => {
     const two = await TwoFolders.after();
     two.there('git tag v1');
     expect((await two.round({ mode: 'outward' })).isSettled).toBe(false);
@@ -323,7 +335,7 @@ describe('work on both sides', () => {
     expect(two.here('git tag')).toBe('v1\n');
   });
 
-  it('leaves a commit that was made there after the scan to the next round', async () => {
+  it('a round leaves a commit that was made there after the scan to the next round', async () => {
     const two = await TwoFolders.after();
     two.there('git tag v1');
     two.wrap = (call) => (args, body) => {
@@ -333,7 +345,7 @@ describe('work on both sides', () => {
     expect(await two.round()).toEqual({ isSettled: false, hasMovedHere: false });
   });
 
-  it('sends the state of a rebase here, and removes dead locks there', async () => {
+  it('a round sends the state of a rebase here, and removes dead locks there', async () => {
     const two = await TwoFolders.after(`${START}; ${CLASH}`);
     two.here('git rebase side || true');
     two.there('touch .git/index.lock .git/HEAD.lock .git/refs/heads/main.lock');
@@ -346,7 +358,7 @@ describe('work on both sides', () => {
   });
 
   it.runIf(thorough)(
-    'takes commits to their branch if the user went to another one, and shelves what was staged',
+    'a round takes commits to their branch if the user went to another one, and shelves what was staged',
     async () => {
       const two = await TwoFolders.after(`${START}; git branch other`);
       two.there(
@@ -370,7 +382,7 @@ describe('work on both sides', () => {
   );
 
   it.runIf(thorough).each([1, 2, 3, 4, 5])(
-    'loses nothing if the answer to call %i is lost',
+    'a round loses nothing if the answer to call %i is lost',
     async (lost) => {
       const two = await TwoFolders.after();
       two.here('git commit -q --allow-empty -m here');
@@ -393,7 +405,7 @@ describe('work on both sides', () => {
     },
   );
 
-  it('takes the newer commits without an agreed state', async () => {
+  it('a round takes the newer commits without an agreed state', async () => {
     const two = await TwoFolders.after();
     two.here('rm ../agreed');
     await two.job('git rm -q b; git commit -qm there');
@@ -408,7 +420,7 @@ describe('repositories that come and go', () => {
     ['clone', 'git clone -q ../up sub'],
     ['a shallow clone', 'git clone -q --depth 1 file://$PWD/../up sub'],
     ['submodule add', 'git submodule -q add ../up sub; git commit -qm sub'],
-  ])('makes one here that %s made there', async (_, line) => {
+  ])('a round makes a repository here that %s made there', async (_, line) => {
     const two = await TwoFolders.after(`${UPSTREAM}; ${START}`);
     two.repositories = ['', 'sub'];
     await two.job(line);
@@ -416,23 +428,26 @@ describe('repositories that come and go', () => {
     await two.expectAlike();
   });
 
-  it.runIf(thorough)('brings a commit in a submodule, and the one that takes it in', async () => {
-    const two = new TwoFolders();
-    two.repositories = ['', 'sub'];
-    two.here(`${UPSTREAM}; ${START}; git submodule -q add ../up sub; git commit -qm sub`);
-    await two.round({ files: 'here' });
-    await two.job('cd sub; echo 4 > a; git commit -qam four; cd ..; git commit -qam newer');
-    expect(two.here('git -C sub log -1 --format=%s; git status -s')).toBe('four\n');
-    await two.expectAlike();
-    two.there('rm -rf sub; mkdir sub; git config --remove-section submodule.sub');
-    await two.round({ files: 'there', between: () => two.here('rmdir sub/d') });
-    expect(two.told).toEqual([expect.stringContaining('submodule sub was removed')]);
-    expect(
-      two.here('git status -s; git submodule -q update --init; git -C sub log -1 --format=%s'),
-    ).toBe('four\n');
-  });
+  it.runIf(thorough)(
+    'a round brings a commit in a submodule, and the one that takes it in',
+    async () => {
+      const two = new TwoFolders();
+      two.repositories = ['', 'sub'];
+      two.here(`${UPSTREAM}; ${START}; git submodule -q add ../up sub; git commit -qm sub`);
+      await two.round({ files: 'here' });
+      await two.job('cd sub; echo 4 > a; git commit -qam four; cd ..; git commit -qam newer');
+      expect(two.here('git -C sub log -1 --format=%s; git status -s')).toBe('four\n');
+      await two.expectAlike();
+      two.there('rm -rf sub; mkdir sub; git config --remove-section submodule.sub');
+      await two.round({ files: 'there', between: () => two.here('rmdir sub/d') });
+      expect(two.told).toEqual([expect.stringContaining('submodule sub was removed')]);
+      expect(
+        two.here('git status -s; git submodule -q update --init; git -C sub log -1 --format=%s'),
+      ).toBe('four\n');
+    },
+  );
 
-  it('says once that a work tree made there is none here, and brings its branch', async () => {
+  it('a round says once that a work tree made there is none here, and brings its branch', async () => {
     const two = await TwoFolders.after();
     two.repositories = ['', 'wt'];
     await two.job('git worktree add -q wt; git -C wt commit -q --allow-empty -m there');
@@ -450,14 +465,14 @@ describe('repositories that come and go', () => {
       'rm -rf .git; git init -q -b main; git add .; git commit -qm anew; git tag new',
       [/took the place/],
     ],
-  ])('keeps the commits of one that was %s there', async (_, line, notices) => {
+  ])('a round keeps the commits of a repository that was %s there', async (_, line, notices) => {
     const two = await TwoFolders.after(`${START}; git branch side`);
     await two.job(line);
     expect([two.log(), two.log('side')]).toEqual([['start'], ['start']]);
     await two.expectAlike([...notices, ...(line.includes('anew') ? [/main\.n1/] : [])]);
   });
 
-  it('deletes one there that was deleted here, unless it has changed there', async () => {
+  it('a round deletes a repository there that was deleted here, unless it has changed there', async () => {
     const two = await TwoFolders.after();
     two.here('rm -rf .git');
     await two.job('git tag v1');
@@ -467,7 +482,7 @@ describe('repositories that come and go', () => {
   });
 
   it.each(['here', 'there'] as const)(
-    'rests with one notice if git is missing %s',
+    'a round rests with one notice if git is missing %s',
     async (side) => {
       const two = new TwoFolders();
       two.here(START);
@@ -480,7 +495,7 @@ describe('repositories that come and go', () => {
 });
 
 describe('the shelf', () => {
-  it('holds changes past `git gc`, makes the tree like here, and applies them later', async () => {
+  it('the shelf holds changes past `git gc`, makes the tree like here, and applies them later', async () => {
     const two = await TwoFolders.after();
     two.there(
       'echo 2 > b; git commit -qam planted; git tag -a -m t v1; echo 3 > b; git stash push -qm kept; echo x > x; git add x',
@@ -509,7 +524,7 @@ describe('the shelf', () => {
     );
   });
 
-  it.runIf(thorough)('undoes what came home, and applies it again', async () => {
+  it.runIf(thorough)('the shelf undoes what came home, and applies it again', async () => {
     const two = await TwoFolders.after(`${START}; echo staged > b; git add b`);
     await two.job('git checkout -qb side; echo 2 > b; git commit -qam there');
     two.here('git reflog expire --expire=now HEAD side; git gc -q --prune=now');

@@ -23,48 +23,51 @@ function claim(two: TwoFolders, delta: GitDelta): void {
 }
 
 describe('what a node answers', () => {
-  it.runIf(thorough)('is not taken if its names or values are wrong', async () => {
-    const two = await TwoFolders.after();
-    const [commit = '', blob = ''] = two.here('git rev-parse HEAD HEAD:a').split('\n');
-    const before = two.here(STATE);
-    const paths = ['.git/hooks/x', '../x', '/x', '.GIT/config', 'git~1/x', 'a\0b', 'x//y'];
-    const refs = [
-      'refs/replace/x',
-      'refs/meshwork/shelf',
-      'refs/stash',
-      'refs/heads/../../config',
-      'refs/heads/a\0b',
-      'refs/heads/x.lock',
-    ];
-    claim(two, [
-      ...paths.map((path) => [`index:${path}`, `100644 ${blob} 0 `] as const),
-      ...refs.map((ref) => [ref, commit] as const),
-      ['index:mode', `104755 ${blob} 0 `],
-      ['index:stages', `100644 ${blob} 0 ,100644 ${blob} 1 `],
-      ['refs/heads/option', '--all'],
-      ['refs/heads/link', 'ref: refs/meshwork/shelf'],
-      ['HEAD', 'ref: refs/heads/../x'],
-      ['file:hooks/pre-commit', 'true'],
-      ['file:MERGE_HEAD', '--all'],
-      ['stash', `${commit} no name`],
-      ['config:core.fsmonitor', 'true'],
-      ['config:remote.x.url', 'ext::true'],
-      ['config:remote.x.promisor', 'true'],
-      ['excludes', '*'],
-    ]);
-    expect(await two.round()).toEqual({ isSettled: true, hasMovedHere: false });
-    expect([two.here(STATE), two.told]).toEqual([
-      before,
-      [expect.stringContaining('must not take')],
-    ]);
-  });
+  it.runIf(thorough)(
+    'what a node answers is not taken if its names or values are wrong',
+    async () => {
+      const two = await TwoFolders.after();
+      const [commit = '', blob = ''] = two.here('git rev-parse HEAD HEAD:a').split('\n');
+      const before = two.here(STATE);
+      const paths = ['.git/hooks/x', '../x', '/x', '.GIT/config', 'git~1/x', 'a\0b', 'x//y'];
+      const refs = [
+        'refs/replace/x',
+        'refs/meshwork/shelf',
+        'refs/stash',
+        'refs/heads/../../config',
+        'refs/heads/a\0b',
+        'refs/heads/x.lock',
+      ];
+      claim(two, [
+        ...paths.map((path) => [`index:${path}`, `100644 ${blob} 0 `] as const),
+        ...refs.map((ref) => [ref, commit] as const),
+        ['index:mode', `104755 ${blob} 0 `],
+        ['index:stages', `100644 ${blob} 0 ,100644 ${blob} 1 `],
+        ['refs/heads/option', '--all'],
+        ['refs/heads/link', 'ref: refs/meshwork/shelf'],
+        ['HEAD', 'ref: refs/heads/../x'],
+        ['file:hooks/pre-commit', 'true'],
+        ['file:MERGE_HEAD', '--all'],
+        ['stash', `${commit} no name`],
+        ['config:core.fsmonitor', 'true'],
+        ['config:remote.x.url', 'ext::true'],
+        ['config:remote.x.promisor', 'true'],
+        ['excludes', '*'],
+      ]);
+      expect(await two.round()).toEqual({ isSettled: true, hasMovedHere: false });
+      expect([two.here(STATE), two.told]).toEqual([
+        before,
+        [expect.stringContaining('must not take')],
+      ]);
+    },
+  );
 
   it.runIf(thorough).each([
     ['refs/heads/x', (): string => 'a'.repeat(40)],
     ['refs/heads/x', (blob: string): string => blob],
     ['index:x', (_: string, commit: string): string => `100644 ${commit} 0 `],
   ])(
-    'moves nothing if %s names an object that is missing or of another type',
+    'what a node answers moves nothing if %s names an object that is missing or of another type',
     async (key, valueOf) => {
       const two = await TwoFolders.after();
       const [commit = '', blob = ''] = two.here('git rev-parse HEAD HEAD:a').split('\n');
@@ -79,7 +82,7 @@ describe('what a node answers', () => {
   );
 
   it.runIf(thorough).each([1, 150])(
-    'is refused if a commit with %i files holds a .git folder',
+    'what a node answers is refused if a commit with %i files holds a .git folder',
     async (files) => {
       const two = await TwoFolders.after();
       two.there(`for i in $(seq ${files}); do echo x$i > f$i; done; git add .; tree=$(printf '40000 tree %s\\t.git\\n' $(git write-tree) | git mktree)
@@ -92,31 +95,34 @@ describe('what a node answers', () => {
     },
   );
 
-  it.runIf(thorough)("can't cut off a history that is whole here", async () => {
+  it.runIf(thorough)("what a node answers can't cut off a history that is whole here", async () => {
     const two = await TwoFolders.after(`${START}; git commit -q --allow-empty -m two`);
     await two.job('git rev-parse HEAD > .git/shallow');
     expect(two.log()).toEqual(['two', 'start']);
     await two.expectAlike();
   });
 
-  it.runIf(thorough)('completes a commit that an interrupted round has left here', async () => {
-    const two = await TwoFolders.after();
-    two.there(
-      'echo 2 > b; git commit -qam two; git cat-file commit HEAD | git -C ../here hash-object -w -t commit --stdin',
-    );
-    await two.round({ files: 'there' });
-    await two.expectAlike();
-    expect(two.log()).toEqual(['two', 'start']);
-  });
+  it.runIf(thorough)(
+    'what a node answers completes a commit that an interrupted round has left here',
+    async () => {
+      const two = await TwoFolders.after();
+      two.there(
+        'echo 2 > b; git commit -qam two; git cat-file commit HEAD | git -C ../here hash-object -w -t commit --stdin',
+      );
+      await two.round({ files: 'there' });
+      await two.expectAlike();
+      expect(two.log()).toEqual(['two', 'start']);
+    },
+  );
 
-  it('brings no more bytes than are allowed', async () => {
+  it('what a node answers brings no more bytes than are allowed', async () => {
     const two = await TwoFolders.after();
     two.there('head -c 9000 /dev/urandom > big; git add big');
     expect((await two.round({ bytesMax: 5000 })).isSettled).toBe(false);
     expect(two.told).toEqual([expect.stringContaining('at most 5000')]);
   });
 
-  it('makes no repository through a link or outside the project', async () => {
+  it('what a node answers makes no repository through a link or outside the project', async () => {
     const two = await TwoFolders.after(`${START}; mkdir ../outside; ln -s ../outside sub`);
     two.repositories = ['', 'sub'];
     two.there('rm sub; git init -q sub; git -C sub commit -q --allow-empty -m x');
@@ -130,7 +136,7 @@ describe('what a node answers', () => {
 });
 
 describe('programs', () => {
-  it('are not run here: no hook, filter, merge driver or monitor', async () => {
+  it('programs that a repository names are not run here: no hook, filter, merge driver or monitor', async () => {
     const two = await TwoFolders.after();
     two.here(`perl -pi -e s/1/one/ a; git commit -qam here; printf '#!/bin/sh\\ntouch ${two.top}/ran; cat\\n' > ../run; chmod +x ../run
       for hook in reference-transaction post-index-change; do cp ../run .git/hooks/$hook; done
@@ -147,7 +153,7 @@ describe('programs', () => {
 
   const recentGit = toolFolder('git-254');
   it.skipIf(recentGit === null)(
-    'are not run on either side if the settings define them as hooks',
+    'programs that a repository names are not run on either side if the settings define them as hooks',
     async () => {
       const two = await TwoFolders.after();
       const env = { ...two.env, PATH: `${recentGit}:${two.env.PATH}` };
@@ -163,7 +169,7 @@ describe('programs', () => {
     },
   );
 
-  it('are named if they lie in the project, also if they are missing yet', async () => {
+  it('programs that a repository names are named if they lie in the project, also if they are missing yet', async () => {
     const two =
       await TwoFolders.after(`${START}; mkdir real; ln -s real linked; ln -s ../../scripts/check .git/hooks/pre-commit
       git config core.hooksPath linked/hooks; git config include.path ../team.cfg; git config includeIf.onbranch:x.path ../x.cfg`);
@@ -180,7 +186,7 @@ describe('programs', () => {
 });
 
 describe("a job's tree", () => {
-  it('is neither read nor written through links in .git', async () => {
+  it("a job's tree is neither read nor written through links in .git", async () => {
     const two = await TwoFolders.after(
       `${START}; mkdir ../outside; echo private > ../outside/file`,
     );
@@ -194,7 +200,7 @@ describe("a job's tree", () => {
     ]);
   });
 
-  it.skipIf(!thorough || lacks('root'))('keeps its owner', async () => {
+  it.skipIf(!thorough || lacks('root'))("a job's tree keeps its owner", async () => {
     const two = new TwoFolders();
     two.here(
       `${START}; git gc -q; echo 2 > b; git stash -q; chmod 755 ..; chown ${NOBODY}:${NOBODY} ../there`,

@@ -33,7 +33,7 @@ const ask: CallTree = async (frame) => {
   return answer([{ hash: REWRITTEN, prefixHash: REWRITTEN, isSteady: false }], '');
 };
 
-it('checks an end that was read from the node against the file there, not the one that came with the scan', async () => {
+it('a round checks an end that was read from the node against the file there, not the one that came with the scan', async () => {
   const request = {
     scan: { project: { key: 'key' } },
     tree: '1',

@@ -25,7 +25,7 @@ test('a name decides for itself, the nearest folder for what lies in it', () => 
   expect(decided.sent).toEqual(['.env', 'conf/', 'conf/local/deep/']);
 });
 
-test('nothing is decided about', () => {
+test('a secret that no decision covers is undecided', () => {
   const decided = new DecidedSecrets({});
   expect([decided.ofName('a/.env'), decided.ofFolders('a/.env')]).toEqual([null, null]);
 });

@@ -4,7 +4,7 @@ import { largestFolders, whyTooLarge } from '../../../../src/sync/rules/largest-
 const spread = (folder: string, count: number, weight: number) =>
   Array.from({ length: count }, (_, index) => ({ path: `${folder}/${index}`, weight }));
 
-test('none within another, the largest first, at most ten', () => {
+test('at most ten of the largest folders are listed, the largest first and none within another', () => {
   const files = [
     ...spread('data/raw', 50, 100),
     ...spread('data/small', 2, 1),

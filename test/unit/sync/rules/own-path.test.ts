@@ -18,7 +18,9 @@ describe('a project is shown at its own path', () => {
     '/work',
     '/opt/app',
     '/root/app',
-  ])('%s', (path) => expect(whyNotShown(path, ['/home/bob', '/home/bob/.meshwork'])).toBeNull());
+  ])('a project is shown at its own path: %s', (path) =>
+    expect(whyNotShown(path, ['/home/bob', '/home/bob/.meshwork'])).toBeNull(),
+  );
 
   it.each([
     '/',
@@ -33,15 +35,17 @@ describe('a project is shown at its own path', () => {
     'app',
     '/a/../etc',
     '/tmp',
-  ])('but not over the system: %s', (path) => expect(whyNotShown(path, [])).not.toBeNull());
+  ])('a project is not shown over the system: %s', (path) =>
+    expect(whyNotShown(path, [])).not.toBeNull(),
+  );
 
-  it('nor over what commands here need', () => {
+  it('a project is not shown over what commands here need', () => {
     expect(whyNotShown('/home/bob', ['/home/bob'])).toMatch(/\/home\/bob lies there/);
     expect(whyNotShown('/data', ['/data/meshwork'])).toMatch(/\/data\/meshwork lies there/);
     expect(whyNotShown('/home/bob/app', ['/home/bob'])).toBeNull();
   });
 
-  it('also where a symbolic link leads to it', () => {
+  it('a project is shown at its own path also where a symbolic link leads to it', () => {
     const own = { folder: '', path: '/data/app' };
     expect(shownFolders('/data/app', 'src', '/data/app/src')).toEqual([own]);
     expect(shownFolders('/data/app', 'src', '/home/ann/app/src')).toEqual([

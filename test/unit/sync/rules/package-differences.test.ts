@@ -8,6 +8,9 @@ it.each([
   [ms('2.0.0'), ms('2.1.3'), 'ms is 2.0.0 here and 2.1.3 there'],
   [ms('2.0.0', '2.1.3'), ms('2.1.3'), 'ms 2.0.0 is missing there'],
   [ms('2.1.3'), ms('2.0.0', '2.1.3'), 'ms 2.0.0 is missing here'],
-])('names the version that a side lacks, since it may have another one', (here, there, text) => {
-  expect(differencesText(differencesOf(here, there))).toBe(text);
-});
+])(
+  'a difference of packages names the version that a side lacks, since it may have another one',
+  (here, there, text) => {
+    expect(differencesText(differencesOf(here, there))).toBe(text);
+  },
+);

@@ -6,7 +6,7 @@ const part = (scripts: Readonly<Record<string, string>>, more = {}): string =>
     JSON.stringify({ name: 'app', scripts, dependencies: { a: '1' }, ...more }, null, 2),
   );
 
-it('leaves out only scripts that an install does not run', () => {
+it('the comparison of package.json leaves out only scripts that an install does not run', () => {
   const plain = part({ test: 'vitest', prepare: 'husky' });
   expect(part({ test: 'vitest run', lint: 'oxlint', prepare: 'husky' })).toBe(plain);
   expect(part({ test: 'vitest', prepare: 'husky install' })).not.toBe(plain);
@@ -15,6 +15,6 @@ it('leaves out only scripts that an install does not run', () => {
   expect(part({ ...building, build: 'tsc -b' })).not.toBe(part(building));
 });
 
-it('keeps a text that is no package.json', () => {
+it('the comparison of package.json keeps a text that is no package.json', () => {
   for (const text of ['{', 'null', '']) expect(installPartOf(text)).toBe(text);
 });

@@ -130,7 +130,7 @@ describe('recipes', () => {
       'bundle',
       'bundle config set --local path vendor/bundle && BUNDLE_FROZEN=true bundle install',
     ],
-  ])('%s', (_, folder, files, tool, run) => {
+  ])('the right recipe is chosen for %s', (_, folder, files, tool, run) => {
     expect(steps([folder], files)).toEqual([
       { folder: '', run, tool, inputs: expect.any(Array), makes: [folder] },
     ]);
@@ -141,7 +141,7 @@ describe('recipes', () => {
     expect(below).toMatchObject([{ folder: 'a/b', run, tool, makes: [`a/b/${folder}`] }]);
   });
 
-  it('takes as inputs what decides, as far as it is sent', () => {
+  it('a recipe takes as inputs what decides, as far as it is sent', () => {
     const files = ['package.json', 'package-lock.json', '.npmrc', 'sub/package.json', 'uv.lock'];
     expect(steps(['node_modules'], files)[0]?.inputs).toEqual([
       'package.json',
@@ -153,20 +153,20 @@ describe('recipes', () => {
     ).toEqual(['constraints.txt', 'requirements.txt', 'pyproject.toml']);
   });
 
-  it('prepares nothing where this side has nothing', () => {
+  it('a recipe prepares nothing where this side has nothing', () => {
     expect(steps([], ['package.json', 'package-lock.json', 'uv.lock', 'requirements.txt'])).toEqual(
       [],
     );
   });
 
-  it('leaves products to the build', () => {
+  it('a recipe leaves products to the build', () => {
     expect(steps(['target', 'crates/x/target'], ['Cargo.toml', 'Cargo.lock'])).toEqual([]);
     expect(steps(['deps', 'ios/Pods'], ['package.json'])).toEqual([]);
   });
 });
 
 describe('the table', () => {
-  it('has each lockfile among the inputs, and folders that are recognised by it', () => {
+  it('the table of recipes has each lockfile among the inputs, and folders that are recognised by it', () => {
     for (const { tool, locks, inputs, makes, onlyBesideLock } of RECIPES) {
       const isInput = (lock: string): boolean =>
         inputs.some((input) => (typeof input === 'string' ? input === lock : input.test(lock)));
@@ -195,12 +195,15 @@ describe('the table', () => {
     ['bundle', 'vendor/bundle', 'ruby', 'is made again'],
     ['npm', 'gen', 'node', 'works'],
     ['make', 'node_modules', undefined, undefined],
-  ])('knows what %s runs on, and what a copy of %s needs', (tool, folder, runtime, copy) => {
-    const recipe = recipeOf({ tool, makes: [folder] });
-    expect([recipe?.runtime, recipe?.copy]).toEqual([runtime, copy]);
-  });
+  ])(
+    'the table of recipes knows what %s runs on, and what a copy of %s needs',
+    (tool, folder, runtime, copy) => {
+      const recipe = recipeOf({ tool, makes: [folder] });
+      expect([recipe?.runtime, recipe?.copy]).toEqual([runtime, copy]);
+    },
+  );
 
-  it('says what a project without git leaves out', () => {
+  it('the table of recipes says what a project without git leaves out', () => {
     const excludes = (PLAIN_IGNORED + PLAIN_EXCLUDES).split('\n');
     expect(excludes).toEqual(
       expect.arrayContaining(['node_modules/', '.venv/', '__pycache__', '.terraform/']),
@@ -214,7 +217,7 @@ describe('the table', () => {
 });
 
 describe('a monorepo', () => {
-  it('makes nested node_modules by the install of the root, once', () => {
+  it('the plan for a monorepo makes nested node_modules by the install of the root, once', () => {
     const folders = ['packages/a/node_modules', 'packages/b/node_modules', 'node_modules'];
     expect(steps(folders, ['package.json', 'pnpm-lock.yaml', 'packages/a/package.json'])).toEqual([
       {
@@ -227,7 +230,7 @@ describe('a monorepo', () => {
     ]);
   });
 
-  it('has a step for each lockfile, outer folders first', () => {
+  it('the plan for a monorepo has a step for each lockfile, outer folders first', () => {
     const files = ['z/yarn.lock', 'package-lock.json', 'a/b/package-lock.json', 'py/uv.lock'];
     const planned = steps(
       ['a/b/node_modules', 'z/node_modules', 'node_modules', 'py/.venv'],
@@ -241,7 +244,7 @@ describe('a monorepo', () => {
     ]);
   });
 
-  it('refuses more steps than a message holds', () => {
+  it('the plan for a monorepo refuses more steps than a message holds', () => {
     const names = Array.from({ length: PREPARE_STEPS_MAX + 1 }, (_, at) => `p${at}`);
     const message = refusal(
       names.map((name) => `${name}/node_modules`),
@@ -258,21 +261,27 @@ describe('which package manager', () => {
       makes.includes('node_modules') && both.some((lock) => locks.includes(lock)),
   );
 
-  it.each(rivals)('is recognised by its marks where there are several lockfiles: $run', (used) => {
-    expect(steps(['node_modules'], both, {}, { '': used })[0]?.run).toBe(used.run);
-  });
+  it.each(rivals)(
+    'the package manager is recognised by its marks where there are several lockfiles: $run',
+    (used) => {
+      expect(steps(['node_modules'], both, {}, { '': used })[0]?.run).toBe(used.run);
+    },
+  );
 
-  it.each(rivals)('is the one of the lockfile where the marks are of another: $run', (used) => {
-    expect(steps(['node_modules'], ['pnpm-lock.yaml'], {}, { '': used })[0]?.tool).toBe('pnpm');
-  });
+  it.each(rivals)(
+    'the package manager is the one of the lockfile where the marks are of another: $run',
+    (used) => {
+      expect(steps(['node_modules'], ['pnpm-lock.yaml'], {}, { '': used })[0]?.tool).toBe('pnpm');
+    },
+  );
 
-  it('is not guessed', () => {
+  it('the package manager is not guessed', () => {
     expect(refusal(['node_modules'], both)).toMatch(/^node_modules is ignored/);
   });
 });
 
 describe('a refusal', () => {
-  it('names the folder and how to say it', () => {
+  it('the refusal of a preparation names the folder and how to say it', () => {
     const message = refusal(
       ['examples/x/node_modules', 'node_modules'],
       ['examples/package-lock.json'],
@@ -283,14 +292,14 @@ describe('a refusal', () => {
     expect(message).toContain('[ship] ignored = ["node_modules"]');
   });
 
-  it('shows a few of many, as text', () => {
+  it('the refusal of a preparation shows a few of many, as text', () => {
     const folders = Array.from({ length: 9 }, (_, at) => `p${at}/venv`);
     expect(refusal(folders, [])).toMatch(/^p0\/venv, .*p4\/venv and 4 more are ignored/);
     expect(refusal(['\u00c3\u00a4/venv'], [])).toMatch(/^ä\/venv is/);
   });
 
   it.each([['bower_components'], ['vendor'], ['vendor/bundle'], ['.venv']])(
-    'is given for %s alone',
+    'the refusal of a preparation is given for %s alone',
     (folder) => {
       expect(refusal([folder], ['package-lock.json'])).toContain(folder);
     },
@@ -300,11 +309,11 @@ describe('a refusal', () => {
 describe('[prepare]', () => {
   const files = ['package.json', 'package-lock.json'];
 
-  it('run = false turns it off', () => {
+  it('`run = false` in [prepare] turns the preparation off', () => {
     expect(steps(['node_modules', 'vendor'], files, { run: false })).toEqual([]);
   });
 
-  it('run is what is run instead, with the first tool of its words', () => {
+  it('`run` of [prepare] replaces the recipe, with the first tool of its words', () => {
     expect(steps(['node_modules', 'target'], files, { run: ['CI=1 pnpm i && make gen'] })).toEqual([
       {
         folder: '',
@@ -319,11 +328,11 @@ describe('[prepare]', () => {
     ]);
   });
 
-  it('several lines are one step, up to the first that fails', () => {
+  it('several lines of [prepare] are one step, up to the first that fails', () => {
     expect(steps([], [], { run: ['a', 'b'] })[0]?.run).toBe('set -e\na\nb');
   });
 
-  it('inputs are the ones of run, or are added to those of recipes', () => {
+  it('`inputs` of [prepare] are those of `run`, or are added to those of recipes', () => {
     expect(steps([], files, { run: ['a'], inputs: ['x'] })[0]?.inputs).toEqual(['x']);
     expect(steps(['node_modules'], files, { inputs: ['patches/a.patch'] })[0]?.inputs).toEqual([
       'patches/a.patch',
@@ -340,7 +349,7 @@ describe('a command that installs', () => {
   const line = (text: string, folder = '') =>
     withoutTypedInstall(planned, typed(text), folder).map((step) => step.folder);
 
-  it('needs no preparation of its own folder', () => {
+  it('a command that installs needs no preparation of its own folder', () => {
     expect(line('npm ci')).toEqual(['a']);
     expect(line('NODE_ENV=x npm install --no-audit && npm test')).toEqual(['a']);
     expect(line('npm install-clean')).toEqual(['a']);
@@ -351,7 +360,7 @@ describe('a command that installs', () => {
   });
 
   it.each(['npm test', 'npm run install', 'echo npm ci', 'yarn', 'cd a && npm ci'])(
-    '%s needs it',
+    '%s needs a preparation',
     (text) => {
       expect(line(text)).toEqual(['', 'a']);
     },

@@ -21,7 +21,7 @@ it.each([
     src/.deps/a.Po .libs/a.la .nyc_output/a.json html/.buildinfo .tsbuildinfo .pytest_cache/README.md
     .data/out.json .cache/a/b.json .results/junit.xml .tmp/report.txt`,
   ),
-])('classifies %s as %s', (path, verdict) => {
+])('the rule for the settings of tools classifies %s as %s', (path, verdict) => {
   expect(classifyToolConfig(path)).toBe(verdict);
 });
 
@@ -36,6 +36,6 @@ it.each([
   ['Sat Dec 26 16:18:00 UTC 2026\n', false],
   ['1,2\n-3,4\n', false],
   ['SQLite format 3\0a=b', false],
-])('takes %j for settings: %s', (text, isSettings) => {
+])('the rule for the settings of tools takes %j for settings: %s', (text, isSettings) => {
   expect(readsLikeSettings(text)).toBe(isSettings);
 });

@@ -26,7 +26,7 @@ function world(files: Readonly<Record<string, string>>) {
   };
 }
 
-test('the nearest top of a work tree, or folder with .meshwork.toml', () => {
+test('the root of a project is the nearest top of a work tree, or folder with .meshwork.toml', () => {
   const made = world({
     'p/a/b/x': '',
     'p/a/.meshworkignore': '',

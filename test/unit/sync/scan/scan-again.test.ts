@@ -163,59 +163,62 @@ async function tick(): Promise<void> {
   await vi.waitUntil(() => performance.now() > beganMs + TICK_MS, { timeout: 60_000, interval: 2 });
 }
 
-test.runIf(thorough)('watched and remembering looks find what a first look finds', async () => {
-  const files = fc.array(fc.tuple(fc.constant('write' as const), path, text), {
-    minLength: 8,
-    maxLength: 20,
-  });
-  const rounds = fc.array(fc.array(step, { minLength: 1, maxLength: 4 }), {
-    minLength: 6,
-    maxLength: 12,
-  });
-  const property = fc.asyncProperty(
-    fc.boolean(),
-    fc.boolean(),
-    files,
-    rounds,
-    async (isGit, isCalm, first, later) => {
-      const made = new Bench(temporary(), { '.gitignore': '*.o\nout/\n' }, isGit ? [] : null);
-      const remembering = made.newScanner();
-      const there = scannerThere({ root: made.root, memory: join(made.home, 'there') });
-      vi.useRealTimers();
-      if (isCalm) vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
-      let asked: Asked = {};
-      try {
-        for (const steps of [first, ...later]) {
-          for (const one of steps) asked = take(made, one, asked);
-          if (isCalm) await tick();
-          const fresh = await made.fresh(asked);
-          expectComplete(made.root, fresh);
-          expect(comparable(await made.scan(asked, 'watched'))).toEqual(comparable(fresh));
-          expect(
-            comparable(valueOf(await remembering.scan(made.request(asked), 'thorough'))),
-          ).toEqual(comparable(fresh));
-          const rules = {
-            rules: fresh.treeRules,
-            outputs: ['**/x.c'],
-            prepared: ['b/b'],
-            installed: ['node_modules', 'deps'],
-            filesMax: 1000,
-          };
-          const freshThere = await made.asThere(fresh, rules);
-          expectComplete(made.root, freshThere);
-          expect(comparable(valueOf(await there.scan(rules, 'watched')))).toEqual(
-            comparable(freshThere),
-          );
-          const sources = sourcesOf(fresh).filter((at) => !isWithin(at, new Set(rules.prepared)));
-          expect(sourcesOf(freshThere)).toEqual(expect.arrayContaining(sources));
+test.runIf(thorough)(
+  'scans that use the watcher or the cache find what a first scan finds',
+  async () => {
+    const files = fc.array(fc.tuple(fc.constant('write' as const), path, text), {
+      minLength: 8,
+      maxLength: 20,
+    });
+    const rounds = fc.array(fc.array(step, { minLength: 1, maxLength: 4 }), {
+      minLength: 6,
+      maxLength: 12,
+    });
+    const property = fc.asyncProperty(
+      fc.boolean(),
+      fc.boolean(),
+      files,
+      rounds,
+      async (isGit, isCalm, first, later) => {
+        const made = new Bench(temporary(), { '.gitignore': '*.o\nout/\n' }, isGit ? [] : null);
+        const remembering = made.newScanner();
+        const there = scannerThere({ root: made.root, memory: join(made.home, 'there') });
+        vi.useRealTimers();
+        if (isCalm) vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
+        let asked: Asked = {};
+        try {
+          for (const steps of [first, ...later]) {
+            for (const one of steps) asked = take(made, one, asked);
+            if (isCalm) await tick();
+            const fresh = await made.fresh(asked);
+            expectComplete(made.root, fresh);
+            expect(comparable(await made.scan(asked, 'watched'))).toEqual(comparable(fresh));
+            expect(
+              comparable(valueOf(await remembering.scan(made.request(asked), 'thorough'))),
+            ).toEqual(comparable(fresh));
+            const rules = {
+              rules: fresh.treeRules,
+              outputs: ['**/x.c'],
+              prepared: ['b/b'],
+              installed: ['node_modules', 'deps'],
+              filesMax: 1000,
+            };
+            const freshThere = await made.asThere(fresh, rules);
+            expectComplete(made.root, freshThere);
+            expect(comparable(valueOf(await there.scan(rules, 'watched')))).toEqual(
+              comparable(freshThere),
+            );
+            const sources = sourcesOf(fresh).filter((at) => !isWithin(at, new Set(rules.prepared)));
+            expect(sourcesOf(freshThere)).toEqual(expect.arrayContaining(sources));
+          }
+        } finally {
+          for (const scanner of [made.scanner, there]) scanner.stopWatching();
         }
-      } finally {
-        for (const scanner of [made.scanner, there]) scanner.stopWatching();
-      }
-    },
-  );
-  await fc.assert(property, { numRuns: sized(100, 10) });
-});
+      },
+    );
+    await fc.assert(property, { numRuns: sized(100, 10) });
+  },
+);
 
 test('a watched look misses nothing after more changes than the system can report', async () => {
   const made = new Bench(temporary(), { 'noise/a': '', 'noise/b': '' });

@@ -19,7 +19,7 @@ function committed(more: Readonly<Record<string, string>> = {}): Bench {
   return made;
 }
 
-test('sources, ignored files with their tops, and what is out', async () => {
+test('a scan lists sources, ignored files with their ignored roots, and what is left out', async () => {
   const made = committed();
   made.write({
     'new/c.c': '',
@@ -186,7 +186,7 @@ test('submodules and other repositories within have their own rules, also in a t
   expect([there.entries, there.repositories]).toEqual([scan.entries, []]);
 });
 
-test('indexes of every form, and that of a linked work tree', async () => {
+test('a scan reads indexes of every form, and that of a linked work tree', async () => {
   const made = committed({ 'kept.o': '' });
   for (const args of [['--index-version', '4'], ['--split-index']]) {
     made.git('update-index', ...args);
@@ -335,7 +335,7 @@ test('of joined folders only the parts are scanned, and a missing part is no del
 });
 
 test.runIf(thorough)(
-  'random work trees: the sources are exactly what git lists, on both sides',
+  'in random work trees the sources are exactly what git lists, on both sides',
   async () => {
     const name = fc.constantFrom('a', 'b', 'c.o', 'd.log', 'out', 'x y');
     const path = fc.array(name, { minLength: 1, maxLength: 4 }).map((parts) => parts.join('/'));

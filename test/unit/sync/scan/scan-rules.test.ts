@@ -397,7 +397,7 @@ test('the limits count sources only, and a refusal names the largest folders', a
   );
 });
 
-test('patterns that a regular expression would try for years', async () => {
+test('a scan gets through patterns that a regular expression would try for years', async () => {
   const evil = `${'*a'.repeat(60)}b`;
   const name = 'a'.repeat(250);
   const made = project({ [name]: '', [`${name}b`]: '', '.meshworkignore': evil });

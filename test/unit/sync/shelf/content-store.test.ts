@@ -17,7 +17,7 @@ function withBoth(): { folder: string; contents: ContentStore } {
   return { folder, contents };
 }
 
-it('loses nothing if a pack cannot be written anew', () => {
+it('the content store loses nothing if a pack cannot be written anew', () => {
   const { folder, contents } = withBoth();
   const compact = (): void => contents.keepOnly((hash) => hash === hashOf(needed));
   mkdirSync(join(folder, 'pack-1'));
@@ -30,7 +30,7 @@ it('loses nothing if a pack cannot be written anew', () => {
   ]);
 });
 
-it('keeps an only copy again if a power cut has shortened its pack', () => {
+it('the content store keeps an only copy again if a power cut has shortened its pack', () => {
   const { folder } = withBoth();
   truncateSync(join(folder, 'pack-0'), 2);
   const contents = new ContentStore(folder);

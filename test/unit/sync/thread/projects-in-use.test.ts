@@ -20,7 +20,7 @@ function unloadAmong(projects: Record<string, { agoMs: number; paths: number } |
   return { nextExpiryMs: unloadUnused(loaded, NOW_MS), unloaded: unloaded.toSorted() };
 }
 
-it('keeps the projects that were scanned lately, and says when the first of them expires', () => {
+it('the sync thread keeps the projects that were scanned lately, and says when the first of them expires', () => {
   const projects = {
     fresh: { agoMs: 1000, paths: 10 },
     older: { agoMs: IN_USE_MS - 5, paths: 10 },
@@ -28,12 +28,12 @@ it('keeps the projects that were scanned lately, and says when the first of them
   expect(unloadAmong(projects)).toEqual({ nextExpiryMs: 5, unloaded: [] });
 });
 
-it('unloads a project that is no longer in use, and one that was never scanned', () => {
+it('the sync thread unloads a project that is no longer in use, and one that was never scanned', () => {
   const projects = { expired: { agoMs: IN_USE_MS, paths: 10 }, unscanned: null };
   expect(unloadAmong(projects)).toEqual({ nextExpiryMs: null, unloaded: ['expired', 'unscanned'] });
 });
 
-it('keeps the project that was used last, however large it is', () => {
+it('the sync thread keeps the project that was used last, however large it is', () => {
   const projects = {
     small: { agoMs: 2000, paths: 10 },
     huge: { agoMs: 1000, paths: 2 * KEPT_PATHS_MAX },
@@ -41,7 +41,7 @@ it('keeps the project that was used last, however large it is', () => {
   expect(unloadAmong(projects).unloaded).toEqual(['small']);
 });
 
-it('unloads the projects that would exceed the bound on paths, the longest unused first', () => {
+it('the sync thread unloads the projects that would exceed the bound on paths, the longest unused first', () => {
   const paths = 0.4 * KEPT_PATHS_MAX;
   const projects = {
     third: { agoMs: 3, paths },

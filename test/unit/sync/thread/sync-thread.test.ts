@@ -50,7 +50,7 @@ describe('WorkspaceThread', () => {
     await Promise.all(started.splice(0).map(async (thread) => thread.stop()));
   });
 
-  it('carries arguments, values and byte arrays, and leaves the caller its bytes', async () => {
+  it('WorkspaceThread carries arguments, values and byte arrays, and leaves the caller its bytes', async () => {
     const thread = threadWith(`reply({ ok: true, value: message.args })`);
     const big = new Uint8Array(1000).map((_, index) => index);
     const slice = big.subarray(10, 20);
@@ -59,14 +59,14 @@ describe('WorkspaceThread', () => {
     expect(slice.length).toBe(10);
   });
 
-  it('hands a call over without a copy if it has its memory to itself', async () => {
+  it('WorkspaceThread hands a call over without a copy if it has its memory to itself', async () => {
     const thread = threadWith(`reply(message.args[1])`);
     const call = new Uint8Array(10).fill(7);
     expect(await thread.files.serve(ORIGIN, call)).toEqual(new Uint8Array(10).fill(7));
     expect(call.buffer.byteLength).toBe(0);
   });
 
-  it('calls the function that was given, and tells the thread its result or its error', async () => {
+  it('WorkspaceThread calls the function that was given, and tells the thread its result or its error', async () => {
     const thread = threadWith(`
       if (message.t === 'call') parentPort.postMessage({ t: 'call', id: message.id, op: message.id, args: [Uint8Array.of(1), null], callback: -1 });
       else parentPort.postMessage({ t: 'done', id: message.id, value: message });`);
@@ -84,7 +84,7 @@ describe('WorkspaceThread', () => {
     });
   });
 
-  it('rejects with the code and the text of the thread', async () => {
+  it('WorkspaceThread rejects with the code and the text of the thread', async () => {
     const thread = threadWith(
       `parentPort.postMessage({ t: 'failed', id: message.id, code: 'io', message: 'disk trouble' })`,
     );
@@ -100,7 +100,7 @@ describe('WorkspaceThread', () => {
     ['throws', `throw new Error('a fault')`, 'a fault'],
     ['eats memory', `const all = []; for (;;) all.push(new Array(1e6).fill(message));`, 'memory'],
   ])(
-    'rejects what is open where the thread %s, and starts another at the next call',
+    'WorkspaceThread rejects what is open where the thread %s, and starts another at the next call',
     async (_, fault, text) => {
       const thread = threadWith(
         `if (message.op === 'close') { ${fault} } else if (message.op === 'readNote') reply('x')`,
@@ -150,7 +150,7 @@ describe('WorkspaceThread', () => {
     });
   }
 
-  it('ends when it is idle and no project is in use, and starts again', async () => {
+  it('WorkspaceThread ends when it is idle and no project is in use, and starts again', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     const thread = threadWithProjects([]);
     const first = await thread.files.list();
@@ -158,7 +158,7 @@ describe('WorkspaceThread', () => {
     expect(await thread.files.list()).not.toBe(first);
   });
 
-  it('does not end while a call is open', async () => {
+  it('WorkspaceThread does not end while a call is open', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     const thread = threadWithProjects([]);
     const open = expect(thread.files.close('here')).rejects.toMatchObject({ code: 'internal' });
@@ -170,7 +170,7 @@ describe('WorkspaceThread', () => {
     await open;
   });
 
-  it('stays for as long as a project is in use', async () => {
+  it('WorkspaceThread stays for as long as a project is in use', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     const inUseMs = 123 * IDLE_MS;
     const thread = threadWithProjects([inUseMs, inUseMs, null]);
@@ -183,7 +183,7 @@ describe('WorkspaceThread', () => {
     expect(await thread.files.list()).not.toBe(first);
   });
 
-  it('bounds the calls that are open', async () => {
+  it('WorkspaceThread bounds the calls that are open', async () => {
     const thread = threadWith('');
     const open = Array.from({ length: CALLS_OPEN_MAX }, async () =>
       thread.files.close('here').catch(() => 'rejected'),
@@ -193,7 +193,7 @@ describe('WorkspaceThread', () => {
     expect(new Set(await Promise.all(open))).toEqual(new Set(['rejected']));
   });
 
-  it('stops: what is open rejects, and nothing more is taken', async () => {
+  it('WorkspaceThread stops: what is open rejects, and nothing more is taken', async () => {
     const thread = threadWith('');
     const open = expect(thread.files.list()).rejects.toMatchObject({ code: 'internal' });
     await thread.stop();
@@ -204,7 +204,7 @@ describe('WorkspaceThread', () => {
 });
 
 describe('detachable', () => {
-  it('copies slices, and takes whole buffers where they are given away', () => {
+  it('detachable copies slices, and takes whole buffers where they are given away', () => {
     const whole = new Uint8Array([1, 2, 3]);
     const transfer: ArrayBuffer[] = [];
     const value = detachable(

@@ -31,32 +31,35 @@ function opened() {
 }
 
 describe('the channel for calls about a tree', () => {
-  it.runIf(thorough)('keeps the bytes of calls apart', async () => {
-    const { wire, channel, asked } = opened();
-    const served = serveChannel(
-      wire.second,
-      asked,
-      async (call) => Uint8Array.from(call),
-      silentLogger,
-    );
-    const calls = [MIB, 3, MIB + 7, 0, MIB - 1].map((bytes, at) => numbered(at * 1000, bytes));
-    const answers: Uint8Array[] = [];
-    for (const some of [calls.slice(0, 3), calls.slice(3)]) {
-      const count = answers.length + some.length;
-      void Promise.all(some.map((call) => channel.call(call, PATIENCE_MS))).then((got) =>
-        answers.push(...got),
+  it.runIf(thorough)(
+    'the channel for calls about a tree keeps the bytes of calls apart',
+    async () => {
+      const { wire, channel, asked } = opened();
+      const served = serveChannel(
+        wire.second,
+        asked,
+        async (call) => Uint8Array.from(call),
+        silentLogger,
       );
-      await vi.waitFor(() => (wire.deliverAll(), expect(answers).toHaveLength(count)), {
-        timeout: 60_000,
-        interval: 1,
-      });
-    }
-    expect(answers.map(hashOf)).toEqual(calls.map(hashOf));
-    expect(wire.violations).toEqual([]);
-    served.close();
-  });
+      const calls = [MIB, 3, MIB + 7, 0, MIB - 1].map((bytes, at) => numbered(at * 1000, bytes));
+      const answers: Uint8Array[] = [];
+      for (const some of [calls.slice(0, 3), calls.slice(3)]) {
+        const count = answers.length + some.length;
+        void Promise.all(some.map((call) => channel.call(call, PATIENCE_MS))).then((got) =>
+          answers.push(...got),
+        );
+        await vi.waitFor(() => (wire.deliverAll(), expect(answers).toHaveLength(count)), {
+          timeout: 60_000,
+          interval: 1,
+        });
+      }
+      expect(answers.map(hashOf)).toEqual(calls.map(hashOf));
+      expect(wire.violations).toEqual([]);
+      served.close();
+    },
+  );
 
-  it('is closed if a node answers a call that it has not taken yet', async () => {
+  it('the channel for calls about a tree is closed if a node answers a call that it has not taken yet', async () => {
     const { wire, channel, asked } = opened();
     const answer = channel.call(new Uint8Array(MIB), PATIENCE_MS);
     wire.second.openOutgoing(asked.down, MIB, {}).write(Uint8Array.of(0, 0, 0, 1, 0, 0, 0, 1, 42));
@@ -81,6 +84,6 @@ it.each([
     false,
     { isHere: false, speed: () => ({ rttMs: 8, bytesPerS: 110e6 }) },
   ],
-])('whether files are compressed for a link that %s: %s', (_, isCompressed, link) => {
+])('whether files are compressed for a link that %s is %s', (_, isCompressed, link) => {
   expect(isWorthCompressing(link as TreeLink)).toBe(isCompressed);
 });

@@ -95,7 +95,7 @@ test('a proxy on this machine is not sent, another one is', () => {
   expect(passed.everywhere).toEqual({ https_proxy: 'http://proxy.example.org:3128' });
 });
 
-test('long values take no longer than they are long', () => {
+test('very long values are searched for ports to their end', () => {
   const patterns = [
     'x',
     '/',

@@ -34,7 +34,7 @@ const sent = (variables: Record<string, string>, more: Partial<Submitter> = {}) 
 };
 
 describe('what goes to another node', () => {
-  test('is what the session has beyond its own login', () => {
+  test('the variables that are sent are those that the session has beyond its own login', () => {
     expect(sent({ MODE: 'fast', LANG: 'C', EDITOR: 'emacs', EMPTY: '' })).toEqual({
       MODE: 'fast',
       EDITOR: 'emacs',
@@ -42,7 +42,7 @@ describe('what goes to another node', () => {
     });
   });
 
-  test('is also what a login shell sets, if somebody decided to send it', () => {
+  test('a variable that a login shell sets is sent if somebody decided so', () => {
     const more = {
       login: { NPM_TOKEN: 'x', MODE: 'slow' },
       decisions: { NPM_TOKEN: 'send' },
@@ -50,7 +50,7 @@ describe('what goes to another node', () => {
     expect(sent({ NPM_TOKEN: 'x', MODE: 'slow' }, more)).toEqual({ NPM_TOKEN: 'x' });
   });
 
-  test('describes no machine, session, terminal or agent', () => {
+  test('no variable is sent that describes a machine, session, terminal or agent', () => {
     const names =
       'XONSH_HISTORY_FILE NU_VERSION HOME DISPLAY SSH_AUTH_SOCK DBUS_SESSION_BUS_ADDRESS XDG_RUNTIME_DIR TMPDIR TMUX CLAUDECODE GIT_INDEX_FILE';
     expect(sent(Object.fromEntries(names.split(' ').map((name) => [name, 'x'])))).toEqual({});
@@ -65,7 +65,7 @@ describe('what goes to another node', () => {
     ['what is no path here', 'BASE_PATH', '/api/v1'],
     ['a place on another host', 'BACKUP', 'me@nas:/srv/backup'],
     ['a connection', 'DATABASE_URL', 'postgres://db.example.org:5432/tmp'],
-  ])('may name %s', (_, name, value) => {
+  ])('a variable that is sent may name %s', (_, name, value) => {
     expect(sent({ [name]: value })).toEqual({ [name]: value });
   });
 
@@ -77,13 +77,13 @@ describe('what goes to another node', () => {
     ['CFLAGS', '-I/srv/include', '/srv/include'],
     ['SITE', 'file:///srv/www', '/srv/www'],
     ['JAVA_OPTS', '-cp=/usr/x.jar:/srv/y.jar', '/srv/y.jar'],
-  ])('is not %s=%s, which names a place outside of the project', (name, value, path) => {
+  ])('%s=%s is not sent, since it names a place outside of the project', (name, value, path) => {
     const passed = filterEnv(submitter({ [name]: value }));
     expect(passed).toMatchObject({ everywhere: {}, inProject: {}, outside: [{ name, path }] });
     expect(noticesOf(passed).notices.join()).toContain(`${name} (${path})`);
   });
 
-  test('is where tools keep their things only within the project, without a word of it', () => {
+  test('a variable for the store of a tool is sent only if that lies in the project, and no notice names it', () => {
     const places = { CARGO_HOME: `${ROOT}/.cargo`, GOPATH: '/home/me/go', PYENV_VERSION: '3.11' };
     const passed = filterEnv(submitter(places));
     expect(passed).toMatchObject({
@@ -93,7 +93,7 @@ describe('what goes to another node', () => {
     expect(passed.outside).toEqual([]);
   });
 
-  test('of a list of paths is each entry that may go', () => {
+  test('of a list of paths, each entry is sent that may go', () => {
     const passed = filterEnv(
       submitter({
         LD_LIBRARY_PATH: `${ROOT}/lib:/srv/lib:/usr/lib/x:own`,
@@ -111,7 +111,7 @@ describe('what goes to another node', () => {
     ]);
   });
 
-  test('is no secret that nobody let go, and a failed command is told which', () => {
+  test('no secret is sent without consent, and a failed command is told which stayed', () => {
     const secrets = {
       NPM_TOKEN: 't',
       AWS_ACCESS_KEY_ID: 'k',
@@ -143,12 +143,12 @@ describe('what goes to another node', () => {
     ['CODEX_API_KEY', {}],
     ['GEMINI_API_KEY', {}],
     ['AWS_SECRET_ACCESS_KEY', { CLAUDE_CODE_USE_BEDROCK: '1' }],
-  ])("is not an agent's %s, and no notice names it", (name, more) => {
+  ])("an agent's %s is not sent, and no notice names it", (name, more) => {
     const passed = filterEnv(submitter({ [name]: 'hush', ...more }));
     expect([passed.everywhere, noticesOf(passed)]).toEqual([{}, { notices: [], onFailure: [] }]);
   });
 
-  test('is always what is named', () => {
+  test('a variable that the user names is always sent', () => {
     const named = { NPM_TOKEN: 'n', HOME: '/x', DATA: '/srv/data', PATH: '/only' };
     const passed = filterEnv(
       submitter({ NPM_TOKEN: 't', DATA: '/srv/other', PATH: `${ROOT}/bin` }, { named }),
@@ -156,7 +156,7 @@ describe('what goes to another node', () => {
     expect(passed).toMatchObject({ everywhere: named, path: [], outside: [], secrets: [] });
   });
 
-  test('is bounded, in names and in characters, and says what is missing', () => {
+  test('the environment that is sent is bounded, in names and in characters, and says what is missing', () => {
     const many = Object.fromEntries(Array.from({ length: 300 }, (_, at) => [`V${at}`, 'x']));
     const passed = filterEnv(submitter(many, { named: { A: '1' } }));
     expect(Object.keys(passed.everywhere)).toHaveLength(ENV_NAMES_MAX);
@@ -171,7 +171,7 @@ describe('what goes to another node', () => {
 });
 
 describe('PATH there', () => {
-  test('begins with what is in the project, in its order, then what the system has beyond a login', () => {
+  test('PATH there begins with what is in the project, in its order, then what the system has beyond a login', () => {
     const PATH = `/usr/lib/ccache:${ROOT}/node_modules/.bin:/home/me/.nvm/bin:./bin:/usr/bin:${ROOT}/.venv/bin:../up`;
     expect(filterEnv(submitter({ PATH })).path).toEqual([
       `${ROOT}/node_modules/.bin`,
@@ -183,7 +183,7 @@ describe('PATH there', () => {
 });
 
 describe('what names the project', () => {
-  test('names the tree there', () => {
+  test('a variable that names the project names the tree there', () => {
     const variables = { VIRTUAL_ENV: `${ROOT}/.venv`, PATH: `${ROOT}/.venv/bin`, MODE: 'x' };
     const there = variablesThere(filterEnv(submitter(variables)), '/tree');
     expect(there).toEqual({
@@ -200,7 +200,7 @@ describe('what names the project', () => {
     ['/a/b:/x:/a', '/t/b:/x:/t'],
     ['-I/a/i -L/link/a', '-I/t/i -L/t'],
     ['/ab:/x/a:https://h/a', '/ab:/x/a:https://h/a'],
-  ])('%s becomes %s', (value, expected) => {
+  ])('in a tree, the value %s becomes %s', (value, expected) => {
     expect(translatePaths(value, ['/a', '/link/a'], '/t')).toBe(expected);
     expect(translatePaths(value, ['/a'], '/a')).toBe(value);
   });

@@ -5,7 +5,7 @@ import {
   withPlaces,
 } from '../../../../../src/commands/rules/environment/server-tools.ts';
 
-it("leaves out what leads to a submitter's servers, and keeps what turns them off", () => {
+it("the environment of a job leaves out what leads to a submitter's servers, and keeps what turns them off", () => {
   const variables = {
     SCCACHE_SERVER_PORT: '4300',
     NX_DAEMON: 'true',
@@ -19,7 +19,7 @@ it.each([
   ['', {}],
   ['-Xmx1g ', { GRADLE_OPTS: '-Xmx1g' }],
 ])(
-  'takes the words of a view off the options "%s" of a command that is submitted in it',
+  'the environment of a job takes the words of a view off the options "%s" of a command that is submitted in it',
   (before, left) => {
     const own = '/proc/7/cwd';
     const words = APPENDED_WORDS.map(([, text]) =>

@@ -29,7 +29,7 @@ describe('compatible', () => {
     ['tool', 'git-abcdefg', 'git-abcdefg', true],
     ['tool', 'stable', 'nightly', false],
     ['constructor', '1.2', '1.2', true],
-  ])('%s %j and %j: %s', (tool, here, there, expected) => {
+  ])('whether the versions of %s %j and %j are compatible is %s', (tool, here, there, expected) => {
     expect(compatible(tool, here, there)).toBe(expected);
     expect(compatible(tool, there, here)).toBe(expected);
   });
@@ -95,7 +95,7 @@ describe('the pins of a project', () => {
     [{ '.tool-versions': 'terraform 1.8.2' }, { terraform: '1.8.2' }],
     [{ 'package.json': '{"engines":{"node":"18"}}' }, {}],
     [{ '.nvmrc': '' }, {}],
-  ])('%j', (files, expected) => {
+  ])('the pins of a project are read from %j', (files, expected) => {
     expect(pins(files)).toEqual(expected);
   });
 
@@ -115,7 +115,7 @@ describe('the pins of a project', () => {
   });
 });
 
-it('reads the tools of a mise.toml, and takes the nearest file first', () => {
+it('the reader of pins reads the tools of a mise.toml, and takes the nearest file first', () => {
   const text =
     '[env]\ngo = "1"\n[tools]\nnode = ["22", "20"]\n"core:python" = { version = "3.12" }\n[tasks]\njava = "8"';
   expect(

@@ -172,7 +172,7 @@ class World {
 }
 
 describe('cpus and memory that a job asks for', () => {
-  test('are reserved from the lease to the end, and the refusal says how much is', () => {
+  test('cpus and memory that a job asks for are reserved from the lease to the end, and the refusal says how much is', () => {
     const world = new World(4);
     world.run(1, { requires: { cpus: 3 } });
     expect(world.ask(2, { requires: { cpus: 2 } })).toBe(
@@ -184,7 +184,7 @@ describe('cpus and memory that a job asks for', () => {
     expect(world.ask(2, { requires: { cpus: 2 } })).toBe('yes');
   });
 
-  test('hold nobody up who asks for none, and a free slot is not offered to who waits for cpus', () => {
+  test('cpus and memory that a job asks for hold nobody up who asks for none, and a free slot is not offered to who waits for cpus', () => {
     const world = new World(2);
     world.run(1, { requires: { cpus: 4 } });
     expect(world.ask(2, { from: B, requires: { cpus: 1 } })).toMatch(/^full/);
@@ -194,7 +194,7 @@ describe('cpus and memory that a job asks for', () => {
     expect(world.end(3)).toEqual([B]);
   });
 
-  test('memory is reserved likewise, also before the job has used it', () => {
+  test('memory is reserved as cpus are, also before the job has used it', () => {
     const world = new World(4);
     world.run(1, { requires: { memory_bytes: 7 * GIB } });
     world.load = { ...LOAD, memory_available_bytes: 2 * GIB };
@@ -207,7 +207,7 @@ describe('cpus and memory that a job asks for', () => {
     );
   });
 
-  test('a lease that is not used gives them back', () => {
+  test('a lease that is not used gives its cpus and memory back', () => {
     const world = new World(4);
     expect(world.ask(1, { requires: { cpus: 4 } })).toBe('yes');
     expect(world.ask(2, { requires: { cpus: 1 } })).toMatch(/^full/);
@@ -219,7 +219,7 @@ describe('cpus and memory that a job asks for', () => {
 describe('a command whose earlier runs took much memory', () => {
   const hungry = { memoryPeakBytes: 6 * GIB };
 
-  test('waits while another one is yet to take what is free, and is told when that has ended', () => {
+  test('a command whose earlier runs took much memory waits while another one is yet to take what is free, and is told when that has ended', () => {
     const world = new World(4);
     world.run(1, hungry);
     expect(world.ask(2, hungry)).toBe(
@@ -235,7 +235,7 @@ describe('a command whose earlier runs took much memory', () => {
     expect(world.end(1)).toContain(B);
   });
 
-  test('starts where nothing else of ours needs memory, however little is free', () => {
+  test('a command whose earlier runs took much memory starts where nothing else of ours needs memory, however little is free', () => {
     const world = new World(4);
     world.load = { ...LOAD, memory_available_bytes: 1 };
     world.run(1);
@@ -245,7 +245,7 @@ describe('a command whose earlier runs took much memory', () => {
     expect(world.executor.usableMemory(1)).toBe(0);
   });
 
-  test('does not wait for the end of one that takes little of what is free, which may run for days', () => {
+  test('a command whose earlier runs took much memory does not wait for the end of one that takes little of what is free, which may run for days', () => {
     const world = new World(4);
     world.load = { ...LOAD, memory_available_bytes: 5 * GIB };
     world.run(1);
@@ -253,7 +253,7 @@ describe('a command whose earlier runs took much memory', () => {
     expect(world.ask(2, hungry)).toBe('yes');
   });
 
-  test('does not wait for the job that waits for it', () => {
+  test('a command whose earlier runs took much memory does not wait for the job that waits for it', () => {
     const world = new World(4);
     world.run(1, hungry);
     expect(world.ask(2, { ...hungry, parent: 1 })).toBe('yes');
@@ -261,7 +261,7 @@ describe('a command whose earlier runs took much memory', () => {
 });
 
 describe('a nested job', () => {
-  test("borrows its parent's slot where none is free, one at a time", () => {
+  test("a nested job borrows its parent's slot where none is free, one at a time", () => {
     const world = new World(1);
     world.run(1);
     world.run(2, { parent: 1 });
@@ -272,7 +272,7 @@ describe('a nested job', () => {
     expect(world.ask(3, { parent: 1 })).toBe('yes');
   });
 
-  test('takes a free slot first', () => {
+  test('a nested job takes a free slot first', () => {
     const world = new World(2);
     world.run(1);
     world.run(2, { parent: 1 });
@@ -281,7 +281,7 @@ describe('a nested job', () => {
     expect(world.executor.slotsFree).toBe(1);
   });
 
-  test('of a nested job borrows of it in turn; each knows how deep it is', () => {
+  test('a nested job of a nested job borrows of it in turn; each knows how deep it is', () => {
     const world = new World(1);
     world.run(1);
     world.run(2, { parent: 1 }, 1);
@@ -295,7 +295,7 @@ describe('a nested job', () => {
     ]);
   });
 
-  test('borrows three levels deep and no deeper, whatever its origin says of its depth', () => {
+  test('a nested job borrows three levels deep and no deeper, whatever its origin says of its depth', () => {
     const world = new World(1);
     world.run(1);
     for (const number of [2, 3, 4]) world.run(number, { parent: number - 1 });
@@ -303,7 +303,7 @@ describe('a nested job', () => {
     expect(world.executor.jobsRunning).toBe(4);
   });
 
-  test('keeps the slot when its parent ends before it', () => {
+  test('a nested job keeps the slot when its parent ends before it', () => {
     const world = new World(1);
     world.run(1);
     world.run(2, { parent: 1 });
@@ -314,7 +314,7 @@ describe('a nested job', () => {
     expect(world.executor.slotsFree).toBe(1);
   });
 
-  test("uses its parent's cpus; what it wants beyond them must be free", () => {
+  test("a nested job uses its parent's cpus; what it wants beyond them must be free", () => {
     const world = new World(4);
     world.run(1, { requires: { cpus: 3 } });
     world.run(2, { parent: 1, requires: { cpus: 3 } });
@@ -325,7 +325,7 @@ describe('a nested job', () => {
     );
   });
 
-  test('borrows only of a job of its own node, or for a job of this one', () => {
+  test('a nested job borrows only of a job of its own node, or for a job of this one', () => {
     const world = new World(1);
     world.run(1);
     expect(world.ask(2, { from: B, parent: 1 })).toMatch(/^full/);
@@ -334,7 +334,7 @@ describe('a nested job', () => {
 });
 
 describe('another attempt of a job that still runs here', () => {
-  test('ends the earlier one, and waits for its end', () => {
+  test('another attempt of a job that still runs here ends the earlier one, and waits for its end', () => {
     const world = new World(2);
     world.run(1);
     const cwd = {
@@ -386,7 +386,7 @@ test('an origin that lets slots go unused gets one at a time for a while, and is
 });
 
 describe('a lease for which files are sent', () => {
-  test('lasts while it is renewed, however long that is, and is not held against its origin', () => {
+  test('a lease for which files are sent lasts while it is renewed, however long that is, and is not held against its origin', () => {
     const world = new World(4);
     const numbers = [1, 2, 3];
     for (const number of numbers) expect(world.ask(number, { workspace: true })).toBe('yes');
@@ -403,7 +403,7 @@ describe('a lease for which files are sent', () => {
     expect([world.ask(4), world.ask(5)]).toEqual(['yes', 'yes']);
   });
 
-  test('is not made shorter, and not brought back', () => {
+  test('a lease for which files are sent is not made shorter, and not brought back', () => {
     const world = new World(1);
     expect(world.ask(1, { workspace: true })).toBe('yes');
     world.step({ kind: 'renew', ...world.leaseOf(1), ttlMs: 1 });
@@ -414,7 +414,7 @@ describe('a lease for which files are sent', () => {
     expect(world.executor.slotsFree).toBe(1);
   });
 
-  test('of another job is left alone', () => {
+  test('a lease for which files are sent of another job is left alone', () => {
     const world = new World(1);
     expect(world.ask(1)).toBe('yes');
     for (const kind of ['renew', 'unlease'] as const)
@@ -428,7 +428,7 @@ describe('a lease for which files are sent', () => {
     expect(world.executor.nextDeadlineMs()).toBe(LEASE_TTL_MS);
   });
 
-  test('whose origin falls silent counts as unused, one that fails here does not', () => {
+  test('a lease for which files are sent whose origin falls silent counts as unused, one that fails here does not', () => {
     const world = new World(4);
     const give = (from: number, wasted: boolean): void => {
       for (let number = from; number < from + 3; number++) {
@@ -446,7 +446,7 @@ describe('a lease for which files are sent', () => {
 describe('the owner of this machine', () => {
   const BUSY: Load = { ...LOAD, cpu_percent: 100, load_1m: 4, psi_cpu_some_avg10: 40 };
 
-  test('on battery gives others nothing, and says so; its own jobs run', () => {
+  test('a machine on battery gives others nothing, and says so; its own jobs run', () => {
     const world = new World(2);
     world.facts = { ...FACTS, on_battery: true };
     expect(world.ask(1)).toBe('is on battery and takes no jobs of others then (share.on_battery)');
@@ -456,7 +456,7 @@ describe('the owner of this machine', () => {
     expect(sharing.ask(1)).toBe('yes');
   });
 
-  test('who is busy keeps slots; one is lent in any case, and waiting nodes are told when it is quiet again', () => {
+  test('a busy owner keeps slots; one is lent in any case, and waiting nodes are told when it is quiet again', () => {
     const world = new World(4);
     world.load = BUSY;
     world.run(1);
@@ -473,13 +473,13 @@ describe('the owner of this machine', () => {
     expect(world.ask(2, { from: B })).toBe('yes');
   });
 
-  test('may give all of it all the time', () => {
+  test('the owner of this machine may give all of it all the time', () => {
     const world = new World(4, { onBattery: false, yieldToOwner: false });
     world.load = BUSY;
     for (const number of [1, 2, 3, 4]) world.run(number);
   });
 
-  test("is not seen in the load of this node's jobs, running or just ended, nor where nothing waits for a cpu", () => {
+  test("the owner of this machine is not seen in the load of this node's jobs, running or just ended, nor where nothing waits for a cpu", () => {
     const share = new OwnerShare();
     const machine = { slots: 4, cores: 4 };
     expect(share.slotsForOthers(machine, BUSY, 4, 0)).toBe(4);
@@ -496,7 +496,7 @@ describe('the owner of this machine', () => {
 describe('jobs without a slot', () => {
   const slotless = true;
 
-  test('run beside the slots up to their bound, then take a slot, then wait', () => {
+  test('jobs without a slot run beside the slots up to their bound, then take a slot, then wait', () => {
     const world = new World(1);
     for (let number = 1; number <= SLOTLESS_MAX; number++) world.run(number, { slotless });
     expect([world.executor.slotsFree, world.executor.jobsSlotless]).toEqual([1, SLOTLESS_MAX]);
@@ -504,7 +504,7 @@ describe('jobs without a slot', () => {
     expect(world.ask(101, { slotless })).toBe('full: has no free slot: 1 of 1 taken');
   });
 
-  test('take a slot if they reserve cpus, and are refused on battery or without any slot', () => {
+  test('jobs without a slot take a slot if they reserve cpus, and are refused on battery or without any slot', () => {
     const world = new World(1);
     world.run(1, { slotless, requires: { cpus: 1 } });
     expect(world.executor.slotsFree).toBe(0);
@@ -513,7 +513,7 @@ describe('jobs without a slot', () => {
     expect(new World(0).ask(1, { slotless })).toContain('full');
   });
 
-  test('have no slot to lend, but pass on that of the job above them', () => {
+  test('jobs without a slot have no slot to lend, but pass on that of the job above them', () => {
     const world = new World(1);
     world.run(1);
     world.run(2, { from: SELF, slotless });

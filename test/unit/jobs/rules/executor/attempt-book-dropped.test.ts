@@ -10,7 +10,7 @@ const JOB = '01J00000000000000000000000' as JobId;
 const FROM = 'a'.repeat(52) as NodeId;
 const BOUNDS = { ageMsMax: 1e9, bytesMax: 1e9, attemptsMax: 10, logBytesMax: 1e6 };
 
-it('what was dropped was given to a runner all the same, in every attempt up to the last', () => {
+it('a dropped job is still known to have been given to a runner, in every attempt up to the last', () => {
   const book = new AttemptRecords(BOUNDS);
   const key = { job: JOB, attempt: 2 };
   const grant = { cpus: 0, memoryBytes: 0, parent: null, lender: null };

@@ -56,27 +56,27 @@ describe('what is kept of ended attempts', () => {
   const endedAt = (...list: readonly { bytes?: number; atMs?: number }[]): AttemptRecords =>
     bookOf(...list.flatMap((how, index) => [started(index + 1), ended(index + 1, how)]));
 
-  test('is bounded by number, the oldest first', () => {
+  test('what is kept of ended attempts is bounded by number, the oldest first', () => {
     expect(numbers(endedAt({}, {}, {}, {}, {}).expired(0))).toEqual([1, 2]);
   });
 
-  test('by bytes, of which one attempt takes no more than its log may', () => {
+  test('what is kept of ended attempts is bounded by bytes, of which one attempt takes no more than its log may', () => {
     expect(numbers(endedAt({ bytes: 40 }, { bytes: 40 }, { bytes: 30 }).expired(0))).toEqual([1]);
     expect(numbers(endedAt({ bytes: 4000 }, { bytes: 50 }).expired(0))).toEqual([]);
   });
 
-  test('by age', () => {
+  test('what is kept of ended attempts is bounded by age', () => {
     expect(numbers(endedAt({ atMs: 0 }, { atMs: 600 }).expired(1001))).toEqual([1]);
   });
 
-  test('and what runs is never dropped', () => {
+  test('an attempt that runs is never dropped', () => {
     const book = bookOf(...[1, 2, 3, 4, 5, 6].map((number) => started(number)));
     expect(book.expired(1e12)).toEqual([]);
     book.apply(dropped(1));
     expect(book.find(jobId(1))).toHaveLength(1);
   });
 
-  test('is gone when it was dropped, but for the time of that', () => {
+  test('of a dropped attempt only the time of its dropping is kept', () => {
     const book = endedAt({ bytes: 40 }, { bytes: 40 }, { bytes: 30 });
     for (const { job, attempt } of book.expired(7))
       book.apply({ e: 'dropped', job, attempt, at_ms: 7 });
@@ -86,7 +86,7 @@ describe('what is kept of ended attempts', () => {
     expect(book.droppedAt('ZZZZ')).toBeNull();
   });
 
-  test('of dropped ones, a bounded number is remembered', () => {
+  test('a bounded number of dropped attempts is remembered', () => {
     const book = bookOf();
     for (let number = 0; number <= DROPPED_MAX; number++) book.apply(dropped(number, number));
     expect(book.droppedAt(jobId(0))).toBeNull();
@@ -94,7 +94,7 @@ describe('what is kept of ended attempts', () => {
   });
 });
 
-test('its entries, applied to an empty book, make the same book', () => {
+test('the entries of a book of attempts, applied to an empty one, make the same book', () => {
   const book = bookOf(
     started(1),
     started(2),
@@ -127,7 +127,7 @@ test('entries of which the beginning is missing, or that come twice, change noth
 describe('after a restart of the daemon', () => {
   const key = (number: number) => ({ job: jobId(number), attempt: 1 });
 
-  test('what still runs at the runner runs on, with what it holds', () => {
+  test('after a restart, what still runs at the runner runs on, with what it holds', () => {
     const book = bookOf(started(1));
     const restored = book.restore([{ ...key(1), kind: 'running' }], 9);
     expect(restored).toMatchObject({ entries: [], given: [] });
@@ -136,7 +136,7 @@ describe('after a restart of the daemon', () => {
     ]);
   });
 
-  test('what ended meanwhile has its result, from the runner', () => {
+  test('after a restart, what ended meanwhile has its result, from the runner', () => {
     const restored = bookOf(started(1)).restore(
       [{ ...key(1), kind: 'ended', result: result(4) }],
       9,
@@ -145,7 +145,7 @@ describe('after a restart of the daemon', () => {
     expect(restored.attempts).toMatchObject([{ kind: 'ended', result: { stdout_bytes: 4 } }]);
   });
 
-  test('what the runner does not know has an unknown outcome', () => {
+  test('after a restart, what the runner does not know has an unknown outcome', () => {
     const book = bookOf(started(1));
     const restored = book.restore([], 9);
     expect(restored.entries).toMatchObject([{ e: 'ended', outcome: { kind: 'unknown' } }]);
@@ -155,13 +155,13 @@ describe('after a restart of the daemon', () => {
     expect(book.restore([], 9).entries).toEqual([]);
   });
 
-  test('results wait for their origin until it has them', () => {
+  test('after a restart, results wait for their origin until it has them', () => {
     const restored = bookOf(started(1), ended(1), started(2), ended(2), acked(2)).restore([], 9);
     expect(numbers(restored.attempts)).toEqual([1]);
     expect(numbers(restored.given)).toEqual([2]);
   });
 
-  test('what the runner has and the journal has not is a stranger, and was given to a runner', () => {
+  test('after a restart, what the runner has and the journal has not is a stranger, and was given to a runner', () => {
     const restored = bookOf().restore([{ ...key(1), kind: 'running' }], 9);
     expect(restored.given).toEqual([key(1)]);
     expect(restored.attempts).toEqual([]);

@@ -517,16 +517,19 @@ const FREES: Partial<Record<State, readonly Event[]>> = {
 };
 
 describe.each(Object.keys(TABLE) as State[])('an attempt that is %s', (state) => {
-  test.each(Object.entries(TABLE[state]) as [Event, string][])('%s: %s', (event, expected) => {
-    const world = new World();
-    REACH[state](world);
-    expect(HAPPEN[event](world)).toBe(expected);
-    const frees = FREES[state];
-    const becomesLeased = state === 'checking' && event === 'checked: yes';
-    const taken =
-      event === 'no slots any more' ||
-      becomesLeased ||
-      (frees !== undefined && !frees.includes(event));
-    expect(world.executor.slotsFree).toBe(taken ? 0 : 1);
-  });
+  test.each(Object.entries(TABLE[state]) as [Event, string][])(
+    'the executor answers the input %s as its table says: %s',
+    (event, expected) => {
+      const world = new World();
+      REACH[state](world);
+      expect(HAPPEN[event](world)).toBe(expected);
+      const frees = FREES[state];
+      const becomesLeased = state === 'checking' && event === 'checked: yes';
+      const taken =
+        event === 'no slots any more' ||
+        becomesLeased ||
+        (frees !== undefined && !frees.includes(event));
+      expect(world.executor.slotsFree).toBe(taken ? 0 : 1);
+    },
+  );
 });

@@ -133,7 +133,7 @@ test('a node works for others while one of them has a job or a lease here', () =
 });
 
 describe('slots', () => {
-  test('are counted at the grant, not when the request came', () => {
+  test('slots are counted at the grant, not when the request came', () => {
     const world = new World(1);
     for (const number of [1, 2])
       world.step({ kind: 'message', from: A, message: world.message(number) });
@@ -205,7 +205,7 @@ test("a job that runs for one origin is not started for another: its end ends al
 });
 
 describe('requirements are compared again', () => {
-  test('all failed ones are told, whatever the slots', () => {
+  test('all requirements that fail are told, whatever the slots', () => {
     const world = new World(0);
     expect(world.reserve(A, 1, { os: 'darwin', cpus: 99, memory_bytes: 2 ** 50 })).toEqual([
       'A os cpus memory',
@@ -221,7 +221,7 @@ describe('requirements are compared again', () => {
 });
 
 describe('who waits for a slot', () => {
-  test('is told in turn, one for each free slot', () => {
+  test('an origin that waits for a slot is told in turn, one for each free slot', () => {
     const world = new World(2);
     world.reserve(A, 1);
     world.reserve(A, 2);
@@ -236,7 +236,7 @@ describe('who waits for a slot', () => {
     expect(world.cancel(A, 2)).toEqual(['C slot_free']);
   });
 
-  test('finds the slot kept, though others ask before', () => {
+  test('an origin that waits for a slot finds the slot kept, though others ask before', () => {
     const world = new World(1);
     world.reserve(A, 1);
     world.reserve(B, 2);
@@ -246,7 +246,7 @@ describe('who waits for a slot', () => {
     expect(world.cancel(B, 2)).toEqual(['A slot_free']);
   });
 
-  test('loses it when it does not come: the next is told', () => {
+  test('an origin that waits for a slot loses it when it does not come: the next is told', () => {
     const world = new World(1);
     world.reserve(A, 1);
     world.reserve(B, 2);
@@ -260,7 +260,7 @@ describe('who waits for a slot', () => {
     expect(world.reserve(A, 4)).toEqual(['A reserved']);
   });
 
-  test('is forgotten with its link', () => {
+  test('an origin that waits for a slot is forgotten with its link', () => {
     const world = new World(1);
     world.reserve(A, 1);
     world.reserve(B, 2);
@@ -268,7 +268,7 @@ describe('who waits for a slot', () => {
     expect(world.cancel(A, 1)).toEqual([]);
   });
 
-  test('is one of a bounded number', () => {
+  test('an origin that waits for a slot is one of a bounded number', () => {
     const waiters = new WaitingOrigins();
     for (let number = 0; number < WAITERS_MAX + 5; number++) waiters.add(nodeId(number), 'slot');
     expect(waiters.takeToNotify(() => 10_000, 0)).toHaveLength(WAITERS_MAX);

@@ -25,7 +25,7 @@ describe('the key of a command', () => {
       'deploy --id 1c1e7a62-3f9e-4f0e-9d0a-6e1f0c0b8a22',
     ],
     ['git archive 03a187b', 'git archive e40ad23'],
-  ])('is the same for %s and %s', (one, other) => {
+  ])('the key of a command is the same for %s and %s', (one, other) => {
     expect(keyOf(one)).toEqual(keyOf(other));
   });
 
@@ -34,7 +34,7 @@ describe('the key of a command', () => {
     ['python2 t.py', 'python3 t.py'],
     ['make -j8', 'make -j4'],
     ['npm test', 'npm run build'],
-  ])('is another for %s than for %s', (one, other) => {
+  ])('the key of a command is another for %s than for %s', (one, other) => {
     expect(keyOf(one).general).not.toBe(keyOf(other).general);
     expect(keyOf(one).exact).not.toBe(keyOf(other).exact);
   });
@@ -43,31 +43,31 @@ describe('the key of a command', () => {
     ['sleep 1', 'sleep 90'],
     ['test --shard 3/8', 'test --shard 4/8'],
     ['./work part-3.txt 0.25', './work part-17.txt 1'],
-  ])('tells %s from %s, but knows that they are alike', (one, other) => {
+  ])('the key of a command tells %s from %s, but knows that they are alike', (one, other) => {
     expect(keyOf(one).exact).not.toBe(keyOf(other).exact);
     expect(keyOf(one).general).toBe(keyOf(other).general);
   });
 
-  it('is of a project and a directory in it, wherever a work tree of it lies', () => {
+  it('the key of a command is of a project and a directory in it, wherever a work tree of it lies', () => {
     const linked: ProjectLocation = { id: '/home/u/p', root: '/home/u/p-feature', prefix: '' };
     expect(keyOf('make /home/u/p-feature/x', linked)).toEqual(keyOf('make /home/u/p/x'));
     expect(keyOf('make', { ...PLACE, prefix: 'sub' })).not.toEqual(keyOf('make'));
     expect(keyOf('make', { ...PLACE, id: '/home/u/q' })).not.toEqual(keyOf('make'));
   });
 
-  it('takes an argv for the line that people would type', () => {
+  it('the key of a command takes an argv for the line that people would type', () => {
     expect(commandKey(PLACE, { kind: 'argv', argv: ['cargo', 'test'] })).toEqual(
       keyOf('cargo test'),
     );
   });
 
-  it('holds none of the words and is short, whatever the command', () => {
+  it('the key of a command holds none of the words and is short, whatever the command', () => {
     for (const line of ['x', 'a '.repeat(60_000), '🦀\u0000"']) {
       expect(keyOf(line).exact).toMatch(/^[0-9a-f]{16}$/);
     }
   });
 
-  it('hardly ever meets another', () => {
+  it('the key of a command hardly ever meets another', () => {
     const keys = new Set(Array.from({ length: 50_000 }, (_, n) => keyOf(`job x${n}y`).exact));
     expect(keys.size).toBe(50_000);
   });
@@ -79,7 +79,7 @@ const B = node('b');
 const key = (exact: string, general = exact): CommandKey => ({ exact, general: `~${general}` });
 
 describe('an estimate', () => {
-  it('is null of what never ran, and the median of the last runs of what did', () => {
+  it('an estimate is null of what never ran, and the median of the last runs of what did', () => {
     const history = new DurationHistory();
     expect(history.estimate(key('make'))).toBeNull();
     history.record(key('make'), A, 10);
@@ -90,7 +90,7 @@ describe('an estimate', () => {
     expect(history.estimate(key('make'))).toBe(2);
   });
 
-  it('is taken from commands that differ in numbers where these are alike, and only then', () => {
+  it('an estimate is taken from commands that differ in numbers where these are alike, and only then', () => {
     const history = new DurationHistory();
     const shard = (n: number) => key(`shard ${n}`, 'shard #');
     history.record(shard(1), A, 20);
@@ -103,7 +103,7 @@ describe('an estimate', () => {
     expect(history.estimate(key('sleep 5', 'sleep #'))).toBeNull();
   });
 
-  it('does not mistake a slow node for a long command', () => {
+  it('an estimate does not mistake a slow node for a long command', () => {
     const history = new DurationHistory();
     for (let n = 0; n < 10; n += 1) {
       history.record(key(`c${n}`), A, 4);
@@ -116,7 +116,7 @@ describe('an estimate', () => {
 });
 
 describe('the slowness of a node', () => {
-  it('is not told after a run or two, nor of runs that are mostly start-up', () => {
+  it('the slowness of a node is not told after a run or two, nor of runs that are mostly start-up', () => {
     const history = new DurationHistory();
     for (const name of ['c1', 'c2']) {
       history.record(key(name), A, 4);
@@ -130,7 +130,7 @@ describe('the slowness of a node', () => {
     expect(history.slownessOf(B)).toBeNull();
   });
 
-  it('comes out of a batch whose jobs are all different', () => {
+  it('the slowness of a node comes out of a batch whose jobs are all different', () => {
     const random = seededRandom(7);
     const history = new DurationHistory();
     for (let n = 0; n < 120; n += 1) {
@@ -145,7 +145,7 @@ describe('the slowness of a node', () => {
 });
 
 describe('what is kept', () => {
-  it('is bounded, and the longest unused goes first', () => {
+  it('the history of durations is bounded, and the longest unused goes first', () => {
     const history = new DurationHistory();
     history.record(key('first'), A, 1);
     history.record(key('second'), A, 1);
@@ -159,7 +159,7 @@ describe('what is kept', () => {
     expect(history.snapshot().nodes.length).toBeLessThanOrEqual(NODES_MAX);
   });
 
-  it('is the same after it was stored', () => {
+  it('the history of durations is the same after it was stored', () => {
     const history = new DurationHistory();
     for (let n = 0; n < 20; n += 1) {
       history.record(key(`c${n}`), A, 3);

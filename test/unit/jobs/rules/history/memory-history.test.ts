@@ -39,7 +39,7 @@ test('a new command is taken for one that differs in numbers, where those are al
   expect(history.estimate(key('shard 3', 'shard #'))).toBeNull();
 });
 
-test('what is kept is bounded, and the same after it was stored', () => {
+test('the history of memory is bounded, and the same after it was stored', () => {
   const history = new MemoryHistory();
   for (let at = 0; at < KEYS_MAX; at++) history.record(key(`c${at}`), GIB + at, true);
   expect(history.snapshot()).toHaveLength(KEYS_MAX);

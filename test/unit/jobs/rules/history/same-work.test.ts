@@ -16,6 +16,6 @@ test.each([
   ['a silent make with nothing to be done', work(20, 0), [work(9000, 0), work(10_000, 0)], null],
   ['a part of the build', work(4000, 2000), [work(9000), work(10_000)], null],
   ['runs that differ much', work(4000), [work(5000), work(20_000)], null],
-])('the time here after %s', (_, run, here, expected) => {
+])('the time here is estimated after %s', (_, run, here, expected) => {
   expect(timeHereMs(run, here)).toBe(expected);
 });

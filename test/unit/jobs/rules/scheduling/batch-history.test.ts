@@ -101,7 +101,7 @@ describe.runIf(thorough)(
       [24, 1.3],
       [60, 1.2],
     ])(
-      'of %i jobs: the last ones do not wait for it, which an earlier batch told',
+      'the last of %i jobs do not wait for a node that an earlier batch has shown to be slow',
       (count, limit) => {
         const known: number[] = [];
         const unknown: number[] = [];

@@ -19,7 +19,7 @@ describe('placement', () => {
     ...nodes: Parameters<typeof place>[1]['nodes']
   ) => place(request(asked), { nodes, rules: RULES, random: seededRandom(1) });
 
-  test('passes a drained node over and says why', () => {
+  test('placement passes a drained node over and says why', () => {
     const beta = candidate('beta', DRAINED);
     const placement = decide({}, self(), beta, candidate('gamma'));
     expect(placement).toMatchObject({
@@ -39,7 +39,7 @@ describe('placement', () => {
     ).toMatchObject([{ name: 'beta', reasons: [toAdmin] }]);
   });
 
-  test('tells an admin once that a node is drained, which the node says in other words', () => {
+  test('placement tells an admin once that a node is drained, which the node says in other words', () => {
     const beta = candidate('beta', { ...DRAINED, node: { mayUndrain: true } });
     const refusals = new Map([[beta.id, [drainedReason(null)]]]);
     const nodes = [self(), beta];
@@ -52,12 +52,12 @@ describe('placement', () => {
     expect(rejected.map(({ reasons }) => reasons)).toEqual([[drainedReason('beta')]]);
   });
 
-  test('refuses a drained node that was named', () => {
+  test('placement refuses a drained node that was named', () => {
     const placement = decide(ON_BETA, self(), candidate('beta', DRAINED));
     expect(placement).toMatchObject({ kind: 'impossible', code: 'refused' });
   });
 
-  test('goes on to place what was submitted at the drained node there', () => {
+  test('placement goes on to place what was submitted at the drained node there', () => {
     expect(decide({ target: { kind: 'local' } }, self(DRAINED))).toMatchObject({
       kind: 'candidates',
     });
@@ -73,7 +73,7 @@ describe('a job that waits for a node that is drained', () => {
   const set = (world: OriginWorld, load: object) =>
     world.set('beta', { load: { ...LOAD, ...load }, loadAtMs: world.nowMs + 1 });
 
-  test('waits, also while the node is restarted, and runs there once it is undrained', () => {
+  test('a job that waits for a node that is drained waits, also while the node is restarted, and runs there once it is undrained', () => {
     const { world, job } = waiting();
     world.refuse('beta', job, 'full');
     set(world, { ...FULL, draining: true });
@@ -89,7 +89,7 @@ describe('a job that waits for a node that is drained', () => {
     expect(world.asked()).toEqual(['1@beta', '1@beta']);
   });
 
-  test('waits as long where the node itself told of it, in its refusal', () => {
+  test('a job that waits for a node that is drained waits as long where the node itself told of it, in its refusal', () => {
     const { world, job } = waiting();
     world.refuse('beta', job, 'draining', { draining: true });
     world.waitFor(world.nowMs + LONG_MS);
@@ -98,13 +98,13 @@ describe('a job that waits for a node that is drained', () => {
     expect(world.asked()).toHaveLength(2);
   });
 
-  test('is refused for good by a node that goes down', () => {
+  test('a job that waits for a node that is drained is refused for good by a node that goes down', () => {
     const { world, job } = waiting();
     world.refuse('beta', job, 'draining');
     expect(world.result(job)).toMatchObject({ kind: 'refused' });
   });
 
-  test('goes to another node that can take it', () => {
+  test('a job that waits for a node that is drained goes to another node that can take it', () => {
     const { world, job } = waiting(one('gamma', { load: FULL }));
     world.refuse('beta', job, 'full');
     set(world, { slots_free: 1, draining: true });

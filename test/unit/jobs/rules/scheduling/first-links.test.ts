@@ -34,7 +34,7 @@ describe('a moment after this node has started', () => {
     ['names a member that is not linked yet', onNode('beta')],
     ['names it by what it is called now', onNode('gamma')],
     ['only such a member could take', { target: { kind: 'any' } as const }],
-  ])('a job that %s waits for it', (_, asked) => {
+  ])('just after a start, a job that %s waits for the link', (_, asked) => {
     const young = new YoungWorld();
     const job = young.submit(1, asked);
     expect(young.world.result(job)).toBeUndefined();
@@ -46,7 +46,7 @@ describe('a moment after this node has started', () => {
     expect(young.world.asked()).toHaveLength(1);
   });
 
-  test('it waits no longer than for what was there to be linked', () => {
+  test('a job waits for a member only as long as the first links may take', () => {
     const young = new YoungWorld();
     const job = young.submit(1, onNode('beta'));
     young.world.waitFor(SETTLED_AT_MS + 2000);
@@ -60,7 +60,7 @@ describe('a moment after this node has started', () => {
     });
   });
 
-  test('what its node says is the end of waiting', () => {
+  test('a job stops waiting for the first links once its node has answered', () => {
     const young = new YoungWorld();
     const job = young.submit(1, {
       ...onNode('beta'),

@@ -49,7 +49,7 @@ describe('a command that is known to be short', () => {
     candidate('beta', { facts: { cores: 64, slots: 64 }, load: { slots_free: 64 } }),
   ];
 
-  test('stays here under the rules of cluster_bash, and the route says why', () => {
+  test('a command that is known to be short stays here under the rules of cluster_bash, and the route says why', () => {
     const placement = decide({ ...HEAVY, target: { kind: 'bash' } }, nodes, { durationS: 0.3 });
     expect(names(placement)).toEqual(['here']);
     expect(route(placement)).toBe(
@@ -64,7 +64,7 @@ describe('a command that is known to be short', () => {
     ['nothing is known', {}, {}],
     ['this node is overloaded', { durationS: 0.3 }, { load: { overloaded: true } }],
     ['no slot is free here', { durationS: 0.3 }, FULL],
-  ])('goes to the best node where %s', (_, known, here) => {
+  ])('a command that is known to be short goes to the best node where %s', (_, known, here) => {
     const placement = decide(
       { ...HEAVY, target: { kind: 'bash' } },
       [self(here), ...nodes.slice(1)],
@@ -73,7 +73,7 @@ describe('a command that is known to be short', () => {
     expect(names(placement)[0]).toBe('beta');
   });
 
-  test('goes to the best node where all are asked for', () => {
+  test('a command that is known to be short goes to the best node where all are asked for', () => {
     const busy = self({ load: { cpu_percent: 90 } });
     expect(
       names(
@@ -93,7 +93,7 @@ describe('the score', () => {
   ];
   const any = { ...HEAVY, target: { kind: 'any' } } as const;
 
-  test('believes earlier runs rather than the number of cores, with or without a known duration', () => {
+  test('the score believes earlier runs rather than the number of cores, with or without a known duration', () => {
     expect(names(decide(any, nodes, {}))[0]).toBe('slow');
     for (const known of [{}, { durationS: 40 }]) {
       expect(names(decide(any, nodes, { ...known, slowness: { slow: 5, quick: 1 } }))[0]).toBe(
@@ -102,7 +102,7 @@ describe('the score', () => {
     }
   });
 
-  test('counts with the known duration', () => {
+  test('the score counts with the known duration', () => {
     const placement = decide(any, nodes, { durationS: 125, slowness: { slow: 2, quick: 1 } });
     expect(route(placement)).toBe(
       'quick: `make` is heavy, and should end soonest there, of the 3 nodes that can take it',
@@ -124,7 +124,7 @@ describe('late in a batch', () => {
   const slowness = { here: 1, quick: 1, slow: 5 };
   const last: Backlog = { jobs: 0, passedOverMs: 0 };
 
-  test('a slow node is passed over where waiting for a faster one ends sooner', () => {
+  test('late in a batch, a slow node is passed over where waiting for a faster one ends sooner', () => {
     const placement = decide(any, nodes, { durationS: 10, slowness, backlog: last });
     expect(names(placement).sort()).toEqual(['here', 'quick']);
     expect(why(placement, 'slow')).toMatch(
@@ -142,7 +142,7 @@ describe('late in a batch', () => {
     ['it is not known to be slow', { slowness: { here: 1, quick: 1 } }],
     ['the faster ones are not known to be fast', { slowness: { slow: 5 } }],
     ['it is hardly slower', { slowness: { here: 1, quick: 1, slow: 1.2 } }],
-  ])('but taken where %s', (_, changed) => {
+  ])('late in a batch, a slow node is taken where %s', (_, changed) => {
     const placement = decide(any, nodes, { durationS: 10, slowness, backlog: last, ...changed });
     expect(names(placement)[0]).toBe('slow');
     expect(placement).toMatchObject({ passedOver: [] });
@@ -168,7 +168,7 @@ describe('late in a batch', () => {
 describe('nodes to avoid', () => {
   const nodes = [self(), candidate('beta'), candidate('gamma')];
 
-  test('are left out by automatic routing, this one included, and only by that', () => {
+  test('nodes to avoid are left out by automatic routing, this one included, and only by that', () => {
     const avoid = [self().id, idOf('beta')];
     const placement = decide({ ...HEAVY, target: { kind: 'any' }, avoid }, nodes, {});
     expect(names(placement)).toEqual(['gamma']);
@@ -178,7 +178,7 @@ describe('nodes to avoid', () => {
     ).toEqual(['beta']);
   });
 
-  test('leave nothing where they are all', () => {
+  test('nodes to avoid leave nothing where they are all', () => {
     const avoid = nodes.map(({ id }) => id);
     expect(names(decide({ ...HEAVY, target: { kind: 'any' }, avoid }, nodes, {}))).toEqual([
       'no_capable_node',

@@ -117,7 +117,7 @@ test('age alone does not put one submitter before another of the same priority',
   expect(names(queue, 4, 100 * AGING_MS)).toBe('baaa');
 });
 
-test('jobs leave it from any place', () => {
+test('jobs leave the queue from any place', () => {
   const jobs = [waiting('a'), waiting('b'), waiting('a')];
   const queue = queueOf(...jobs);
   for (const job of jobs) queue.remove(job);

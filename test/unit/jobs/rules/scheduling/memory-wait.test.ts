@@ -13,7 +13,7 @@ describe('placement of a command whose earlier runs took 6 GB', () => {
   const decide = (...nodes: Parameters<typeof place>[1]['nodes']) =>
     place(request(HUNGRY), { nodes, rules: RULES, random: seededRandom(1) });
 
-  test('prefers a node with that much memory to a faster one where 4 are free', () => {
+  test('placement of a command whose earlier runs took 6 GB prefers a node with that much memory to a faster one where 4 are free', () => {
     const fast = { facts: { cores: 64, slots: 64 }, load: { ...tight.load, slots_free: 64 } };
     const placement = decide(self({ load: { cpu_percent: 80 } }), candidate('beta', fast));
     expect(placement).toMatchObject({
@@ -24,7 +24,7 @@ describe('placement of a command whose earlier runs took 6 GB', () => {
     });
   });
 
-  test('takes a node on which nothing else needs memory, however little it has', () => {
+  test('placement of a command whose earlier runs took 6 GB takes a node on which nothing else needs memory, however little it has', () => {
     const small = { load: { memory_available_bytes: GIB } };
     expect(decide(self(small))).toMatchObject({
       ordered: [{ score: { usableMemoryBytes: null } }],
@@ -43,7 +43,7 @@ describe('in the queue', () => {
     return { world, job };
   };
 
-  test('it waits until there is room, says why, and lets others pass', () => {
+  test('a job waits in the queue until there is memory, says why, and lets others pass', () => {
     const { world, job } = waiting();
     expect(world.asked()).toEqual([]);
     expect(world.origin.view(job, world.nowMs)).toMatchObject({
@@ -59,7 +59,7 @@ describe('in the queue', () => {
     expect(world.asked()).toEqual(['2@beta', '1@beta']);
   });
 
-  test('the node is told how much it needs', () => {
+  test('the node is told how much memory a job needs', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     world.submit(1, {}, HUNGRY);
     expect(world.effects).toContainEqual(
@@ -67,7 +67,7 @@ describe('in the queue', () => {
     );
   });
 
-  test('it does not wait for ever', () => {
+  test('a job does not wait for memory for ever', () => {
     const { world } = waiting();
     world.waitFor(world.nowMs + MEMORY_WAIT_MS_MAX - 2000);
     expect(world.asked()).toEqual([]);
@@ -75,7 +75,7 @@ describe('in the queue', () => {
     expect(world.asked()[0]).toBe('1@beta');
   });
 
-  test('a job that another one waits for does not wait at all', () => {
+  test('a job that another one waits for does not wait for memory at all', () => {
     const { world } = waiting({ parent: jobId(9) });
     expect(world.asked()).toEqual(['1@beta']);
   });

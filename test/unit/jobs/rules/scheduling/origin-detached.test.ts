@@ -35,7 +35,7 @@ function detachedWorld(terms = {}, ...others: string[]) {
 }
 
 describe('a job whose executor is unreachable', () => {
-  test('goes on where it was once the link is back', () => {
+  test('a job whose executor is unreachable goes on where it was once the link is back', () => {
     const { world, job } = detachedWorld();
     world.waitFor(world.nowMs + 30_000);
     expect(world.result(job)).toBeUndefined();
@@ -48,7 +48,7 @@ describe('a job whose executor is unreachable', () => {
     expect(world.origin.nextDeadlineMs()).toBeNull();
   });
 
-  test('is unknown soon where the node is dead and nobody listens there', () => {
+  test('a job whose executor is unreachable is unknown soon where the node is dead and nobody listens there', () => {
     const { world, job } = detachedWorld();
     const sinceMs = world.nowMs;
     world.set('beta', { refusedSinceMs: sinceMs });
@@ -60,7 +60,7 @@ describe('a job whose executor is unreachable', () => {
     expect(world.result(job)).toMatchObject({ kind: 'unknown' });
   });
 
-  test('is waited for where the node is dead but only silent', () => {
+  test('a job whose executor is unreachable is waited for where the node is dead but only silent', () => {
     const { world, job } = detachedWorld();
     const sinceMs = world.nowMs;
     world.set('beta', { state: 'dead' });
@@ -70,7 +70,7 @@ describe('a job whose executor is unreachable', () => {
     expect(world.result(job)).toMatchObject({ kind: 'unknown' });
   });
 
-  test('is unknown at once where the node left or is no member any more', () => {
+  test('a job whose executor is unreachable is unknown at once where the node left or is no member any more', () => {
     const { world, job } = detachedWorld();
     world.set('beta', { state: 'left' });
     expect(world.result(job)).toMatchObject({ kind: 'unknown' });
@@ -85,7 +85,7 @@ describe('a job whose executor is unreachable', () => {
     expect(revoked.result(other)).toMatchObject({ kind: 'unknown' });
   });
 
-  test('is unknown where the node is back and does not answer', () => {
+  test('a job whose executor is unreachable is unknown where the node is back and does not answer', () => {
     const { world, job } = detachedWorld();
     world.link('beta', 'link_up');
     world.waitFor(world.nowMs + ATTACH_TIMEOUT_MS - 1);
@@ -94,7 +94,7 @@ describe('a job whose executor is unreachable', () => {
     expect(world.result(job)).toMatchObject({ kind: 'unknown' });
   });
 
-  test('is asked after again over the next link', () => {
+  test('a job whose executor is unreachable is asked after again over the next link', () => {
     const { world, job } = detachedWorld();
     world.link('beta', 'link_up');
     world.link('beta', 'link_down');
@@ -103,7 +103,7 @@ describe('a job whose executor is unreachable', () => {
     expect(world.origin.view(job, world.nowMs)?.state).toBe('running');
   });
 
-  test('is ended when its end was asked for meanwhile', () => {
+  test('a job whose executor is unreachable is ended when its end was asked for meanwhile', () => {
     const { world, job } = detachedWorld();
     world.step({ kind: 'cancel', job });
     expect(world.sent(world.link('beta', 'link_up'))).toEqual([
@@ -116,7 +116,7 @@ describe('a job whose executor is unreachable', () => {
     expect(world.result(job)).toMatchObject({ kind: 'ended' });
   });
 
-  test('is known to be ended where its executor stood still for some seconds meanwhile', () => {
+  test('a job whose executor is unreachable is known to be ended where its executor stood still for some seconds meanwhile', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = world.submit(1);
     world.grant('beta', job);
@@ -141,7 +141,7 @@ describe('a job whose executor is unreachable', () => {
 });
 
 describe('an outcome that was unknown', () => {
-  test('comes late', () => {
+  test('an outcome that was unknown may come late', () => {
     const { world, job } = detachedWorld();
     world.waitFor(world.nowMs + DEFAULT_TIMINGS.reconnectMs);
     expect(world.result(job)).toMatchObject({ kind: 'unknown' });
@@ -153,7 +153,7 @@ describe('an outcome that was unknown', () => {
     expect(world.link('beta', 'link_up')).toEqual([]);
   });
 
-  test('is not asked after once its executor cannot know', () => {
+  test('an outcome that was unknown is not asked after once its executor cannot know', () => {
     const { world, job } = detachedWorld();
     world.waitFor(world.nowMs + DEFAULT_TIMINGS.reconnectMs);
     const gone = {
@@ -188,7 +188,7 @@ describe('a job of unknown outcome whose node says that it runs', () => {
   const finishes = (world: OriginWorld) =>
     world.effects.filter(({ kind }) => kind === 'finish').length;
 
-  test('is resumed until its result comes late, and is not finished again', () => {
+  test('a job of unknown outcome whose node says that it runs is resumed until its result comes late, and is not finished again', () => {
     const { world, job } = resumedWorld();
     expect(world.origin.resumedJobs).toEqual([job]);
     expect(world.origin.nextDeadlineMs()).toBeNull();
@@ -199,7 +199,7 @@ describe('a job of unknown outcome whose node says that it runs', () => {
     expect([finishes(world), world.asked()]).toEqual([1, ['1@beta']]);
   });
 
-  test('stays resumed through another lost link, but not through one of more than a minute', () => {
+  test('a job of unknown outcome whose node says that it runs stays resumed through another lost link, but not through one of more than a minute', () => {
     const { world, job } = resumedWorld();
     for (const awayMs of [DEFAULT_TIMINGS.reconnectMs - 1, DEFAULT_TIMINGS.reconnectMs]) {
       world.set('beta', AWAY);
@@ -218,7 +218,7 @@ describe('a job of unknown outcome whose node says that it runs', () => {
     expect(world.end('beta', job)).toMatchObject([{ kind: 'late' }]);
   });
 
-  test('is lost again once nobody listens at its node', () => {
+  test('a job of unknown outcome whose node says that it runs is lost again once nobody listens at its node', () => {
     const { world, job } = resumedWorld();
     const sinceMs = world.nowMs;
     world.set('beta', { ...AWAY, refusedSinceMs: sinceMs });
@@ -231,7 +231,7 @@ describe('a job of unknown outcome whose node says that it runs', () => {
     expect(world.origin.resumedJobs).toEqual([]);
   });
 
-  test('can be cancelled, also while its node is away once more', () => {
+  test('a job of unknown outcome whose node says that it runs can be cancelled, also while its node is away once more', () => {
     const { world, job } = resumedWorld();
     expect(world.sent(world.step({ kind: 'cancel', job }))).toEqual(['job.cancel beta']);
     expect(world.step({ kind: 'cancel', job })).toEqual([]);
@@ -248,7 +248,7 @@ describe('a job of unknown outcome whose node says that it runs', () => {
     ]);
   });
 
-  test('is not resumed where it is to be ended, because its client is gone', () => {
+  test('a job of unknown outcome whose node says that it runs is not resumed where it is to be ended, because its client is gone', () => {
     const { world, job } = resumedWorld({ endsWithClient: () => true });
     expect(world.origin.resumedJobs).toEqual([]);
     expect(world.end('beta', job)).toMatchObject([
@@ -258,7 +258,7 @@ describe('a job of unknown outcome whose node says that it runs', () => {
 });
 
 describe('a job that may be run again', () => {
-  test('is, elsewhere, once its first attempt is lost; that one is ended when it is found', () => {
+  test('a job with retries runs again elsewhere once its first attempt is lost; that one is ended when it is found', () => {
     const { world, job, first } = detachedWorld({ retries: 1 }, 'gamma');
     const other = first === 'beta' ? 'gamma' : 'beta';
     world.waitFor(world.nowMs + DEFAULT_TIMINGS.reconnectMs);
@@ -278,7 +278,7 @@ describe('a job that may be run again', () => {
     expect(world.result(job)?.reruns).toHaveLength(1);
   });
 
-  test('is when the runner died, and only so often', () => {
+  test('a job with retries runs again when the runner died, and only so often', () => {
     const world = new OriginWorld([slotless, one('beta'), one('gamma')]);
     const job = world.submit(1, { retries: 1 });
     const first = world.asked()[0]?.slice(2) ?? '';
@@ -296,7 +296,7 @@ describe('a job that may be run again', () => {
     });
   });
 
-  test('is not where it was to be ended, cannot be repeated, or has nowhere to go', () => {
+  test('a job with retries is not run again if it was to be ended, cannot be repeated, or has nowhere to go', () => {
     const cancelled = detachedWorld({ retries: 1 }, 'gamma');
     cancelled.world.step({ kind: 'cancel', job: cancelled.job });
     cancelled.world.waitFor(cancelled.world.nowMs + DEFAULT_TIMINGS.reconnectMs);
@@ -315,7 +315,7 @@ describe('a job that may be run again', () => {
     expect(once.result(job)).toMatchObject({ kind: 'ended', attempts: 1 });
   });
 
-  test('stays unknown where it then cannot be placed after all', () => {
+  test('a job that may be run again stays unknown where it then cannot be placed after all', () => {
     const { world, job } = detachedWorld({ retries: 1 }, 'gamma');
     world.waitFor(world.nowMs + DEFAULT_TIMINGS.reconnectMs);
     world.nodes = [slotless];
@@ -337,7 +337,7 @@ describe('jobs of an earlier daemon', () => {
     ...more,
   });
 
-  test('that waited are placed, once nodes are found', () => {
+  test('jobs of an earlier daemon that waited are placed, once nodes are found', () => {
     const world = new OriginWorld([slotless]);
     world.step({ kind: 'restore', job: restored({}) });
     world.waitFor(world.nowMs + DEFAULT_TIMINGS.restoreMs / 2);
@@ -347,14 +347,14 @@ describe('jobs of an earlier daemon', () => {
     expect(world.asked()).toEqual(['1@beta']);
   });
 
-  test('that no node can take are refused after a while', () => {
+  test('jobs of an earlier daemon that no node can take are refused after a while', () => {
     const world = new OriginWorld([slotless]);
     world.step({ kind: 'restore', job: restored({}) });
     world.waitFor(world.nowMs + DEFAULT_TIMINGS.restoreMs + 2000);
     expect(world.result(jobId(1))).toMatchObject({ kind: 'refused' });
   });
 
-  test('that ran are asked after, at once where their node is in reach', () => {
+  test('jobs of an earlier daemon that ran are asked after, at once where their node is in reach', () => {
     const world = new OriginWorld([slotless, one('beta', { node: AWAY }), one('gamma')]);
     expect(world.sent(world.step({ kind: 'restore', job: restored({ place: PLACE }) }))).toEqual(
       [],
@@ -371,7 +371,7 @@ describe('jobs of an earlier daemon', () => {
     expect(world.result(jobId(1))).toMatchObject({ kind: 'ended', queueMs: 5 });
   });
 
-  test('that were restored after the link came up, and before anything is known of its node, are asked after', () => {
+  test('jobs of an earlier daemon that were restored after the link came up, and before anything is known of its node, are asked after', () => {
     const world = new OriginWorld([slotless]);
     world.link('beta', 'link_up');
     const asked = world.step({ kind: 'restore', job: restored({ place: PLACE }) });
@@ -381,7 +381,7 @@ describe('jobs of an earlier daemon', () => {
     expect(world.sent(world.step({ kind: 'restore', job: second }))).toEqual([]);
   });
 
-  test('of unknown outcome are asked after too', () => {
+  test('jobs of an earlier daemon of unknown outcome are asked after too', () => {
     const world = new OriginWorld([slotless, one('beta', { node: AWAY })]);
     world.step({
       kind: 'restore_loose',
@@ -393,7 +393,7 @@ describe('jobs of an earlier daemon', () => {
 });
 
 describe('a nested job', () => {
-  test('asks its own node for the slot of its parent although that is full', () => {
+  test('a nested job asks its own node for the slot of its parent although that is full', () => {
     const world = new OriginWorld([
       one('beta', { node: { isSelf: true }, load: { slots_free: 0, jobs_running: 1 } }),
     ]);
@@ -415,7 +415,7 @@ describe('a nested job', () => {
 });
 
 describe('what a waiting job is told', () => {
-  test('its place, of how many, and why', () => {
+  test('a waiting job is told its place, of how many, and why', () => {
     const world = new OriginWorld([slotless, one('beta'), one('gamma')]);
     for (let number = 1; number <= 4; number++) world.submit(number, { submitter: `s${number}` });
     world.grant('beta', jobId(1));
@@ -430,7 +430,7 @@ describe('what a waiting job is told', () => {
     );
   });
 
-  test('in the words of the only node that can run it, also while that is asked again', () => {
+  test('a waiting job is told why in the words of the only node that can run it, also while that is asked again', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = world.submit(1);
     const detail = (): string | undefined => world.origin.view(job, world.nowMs)?.detail;

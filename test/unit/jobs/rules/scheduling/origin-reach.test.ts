@@ -79,7 +79,7 @@ describe('a node with a job that falls silent', () => {
       60_000,
     ],
   ])(
-    'is told after two seconds, with the time at which the job ends: %s',
+    'a node with a job that falls silent is told after two seconds, with the time at which the job ends: %s',
     (_, setting, fate, afterMs) => {
       const { world, link, told, pass, close, endedAtMs } = running(setting);
       const cutAtMs = world.nowMs;
@@ -93,7 +93,7 @@ describe('a node with a job that falls silent', () => {
     },
   );
 
-  test('is told to be back, and the job goes on', () => {
+  test('a node with a job that falls silent is told to be back, and the job goes on', () => {
     const { world, job, link, told, pass } = running();
     link.isCut = true;
     pass(10_000);
@@ -109,7 +109,7 @@ describe('a node with a job that falls silent', () => {
     expect(world.origin.awayOf(job, world.nowMs)).toBeNull();
   });
 
-  test('is told anew once the job is cancelled', () => {
+  test('a node with a job that falls silent is told anew once the job is cancelled', () => {
     const { world, job, link, told, pass, endedAtMs } = running();
     link.isCut = true;
     pass(3000);
@@ -119,7 +119,7 @@ describe('a node with a job that falls silent', () => {
     expect(endedAtMs()).toBe(told[1]?.endsAtMs);
   });
 
-  test('gets more time if its machine is crowded', () => {
+  test('a node with a job that falls silent gets more time if its machine is crowded', () => {
     const { link, told, pass } = running({ beta: { load: { load_1m: 1000 } } });
     link.isCut = true;
     pass(4500);
@@ -152,13 +152,13 @@ test('a daemon that was killed is told with the shorter wait for it', () => {
 });
 
 describe('nothing is told', () => {
-  test('of a link that only answers probes', () => {
+  test('nothing is told of a link that only answers probes', () => {
     const { told, pass } = running();
     pass(600_000);
     expect(told).toEqual([]);
   });
 
-  test('because this process stood still, however often', () => {
+  test('no loss of a node is told because this process stood still, however often', () => {
     const { world, link } = running();
     link.isCut = true;
     for (let round = 0; round < 20; round += 1) {

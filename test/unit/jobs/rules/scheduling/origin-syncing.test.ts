@@ -25,7 +25,7 @@ const states = (effects: readonly OriginEffect[]): string[] =>
 const kinds = (effects: readonly OriginEffect[]): string[] =>
   effects.flatMap((effect) => (effect.kind === 'state' ? [] : effect.kind));
 
-test('a node that falls silent while files are sent: the job is told by when it is back in the queue', () => {
+test('a job whose node falls silent while files are sent is told by when it is back in the queue', () => {
   const world = new OriginWorld([slotless, one('beta')], { heardAtMs: () => 0 });
   const job = syncing(world);
   world.waitFor(5000);
@@ -37,7 +37,7 @@ test('a node that falls silent while files are sent: the job is told by when it 
 });
 
 describe('whose files are sent', () => {
-  test('another node: it is told so in the reservation, and they are sent with the lease', () => {
+  test('another node is told of files in the reservation, and they are sent with the lease', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = world.submit(1, {}, ANY);
     expect(world.effects.at(-1)).toMatchObject({
@@ -51,7 +51,7 @@ describe('whose files are sent', () => {
     expect(kinds(world.effects)).not.toContain('start');
   });
 
-  test('this node: it runs in the project itself', () => {
+  test('a job on this node runs in the project itself', () => {
     const world = new OriginWorld([self({ facts: { slots: 1 }, load: { slots_free: 1 } })]);
     const job = world.submit(1, {}, ANY);
     expect(world.effects.at(-1)).toMatchObject({
@@ -63,7 +63,7 @@ describe('whose files are sent', () => {
     expect(kinds(world.effects)).not.toContain('sync');
   });
 
-  test('no project: nothing is sent', () => {
+  test('nothing is sent for a job without a project', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = world.submit(1);
     expect(world.effects.at(-1)).toMatchObject({
@@ -76,7 +76,7 @@ describe('whose files are sent', () => {
 });
 
 describe('while files are on their way', () => {
-  test('what came is told once, with its phase', () => {
+  test('the progress of a sync is told once, with its phase', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = syncing(world);
     const say = (phase: 'syncing' | 'preparing', detail: string): string[] =>
@@ -99,7 +99,7 @@ describe('while files are on their way', () => {
     expect(view?.place?.name).toBe('beta');
   });
 
-  test('each word of it pushes the deadline', () => {
+  test('each report of progress pushes the deadline of a sync', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = syncing(world);
     for (let i = 0; i < 5; i++) {
@@ -128,7 +128,7 @@ describe('while files are on their way', () => {
 });
 
 describe('files that are in place', () => {
-  test('the job starts in their directory; how long they took is told, apart from the rest', () => {
+  test('a job starts in the directory of its files, and the time that they took is told apart from the rest', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = syncing(world);
     world.nowMs += 700;
@@ -168,7 +168,7 @@ describe('files that are in place', () => {
 describe('files that do not get there', () => {
   const reason = { code: 'sync', text: 'has no room for them' } as const;
 
-  test('cancelled meanwhile: it never ran', () => {
+  test('a job that is cancelled while its files are sent never ran', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = syncing(world);
     world.nowMs += 200;
@@ -183,7 +183,7 @@ describe('files that do not get there', () => {
     });
   });
 
-  test('the link goes down: nothing is sent after it, the job keeps its attempt and waits', () => {
+  test('if the link goes down during a sync, nothing more is sent, and the job keeps its attempt and waits', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = syncing(world);
     world.set('beta', { state: 'suspect', reachable: false });
@@ -198,7 +198,7 @@ describe('files that do not get there', () => {
     expect(kinds(world.effects)).not.toContain('requeued');
   });
 
-  test('its only node is silent for so long that it is held dead: it is waited for, as it would be for a running job', () => {
+  test('a job waits for its only node if that is held dead during the sync, as a running job would', () => {
     const world = new OriginWorld([self(), one('beta')]);
     const job = syncing(world, BETA);
     world.set('beta', { state: 'dead', reachable: false });
@@ -220,7 +220,7 @@ describe('files that do not get there', () => {
     });
   });
 
-  test('its only node comes back and refuses it for good: it is not waited for', () => {
+  test('a job does not wait for its only node once that comes back and refuses it for good', () => {
     const world = new OriginWorld([self(), one('beta')]);
     const job = syncing(world, BETA);
     world.link('beta', 'link_down');
@@ -228,7 +228,7 @@ describe('files that do not get there', () => {
     expect(world.result(job)).toMatchObject({ kind: 'refused', attempts: 0 });
   });
 
-  test('for good: the next node, and in the end this one', () => {
+  test('a job whose sync fails for good goes to the next node, and in the end to this one', () => {
     const world = new OriginWorld([
       self({ facts: { slots: 1 }, load: { slots_free: 1, cpu_percent: 90 } }),
       one('beta'),
@@ -239,7 +239,7 @@ describe('files that do not get there', () => {
     expect(world.origin.view(job, world.nowMs)?.route).toContain('beta has no room for them');
   });
 
-  test('for good on a named node: refused with the reason', () => {
+  test('a job whose sync to a named node fails for good is refused with the reason', () => {
     const world = new OriginWorld([self(), one('beta')]);
     const job = syncing(world, BETA);
     world.step({ kind: 'sync_failed', ...key(job), reason, final: true });
@@ -249,7 +249,7 @@ describe('files that do not get there', () => {
     });
   });
 
-  test('for reasons that pass: asked again after a pause, and not for ever', () => {
+  test('a sync that fails for a passing reason is tried again after a pause, and not for ever', () => {
     const world = new OriginWorld([self(), one('beta')]);
     const job = syncing(world, BETA);
     for (let failures = 1; failures < SYNC_FAILURES_MAX; failures++) {
@@ -273,7 +273,7 @@ describe('files that do not get there', () => {
     expect(world.origin.view(job, world.nowMs)?.state).toBe('syncing');
   });
 
-  test('a job that waited behind it is not held up', () => {
+  test('a job that waits behind a failing sync is not held up', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = syncing(world);
     const next = world.submit(2);

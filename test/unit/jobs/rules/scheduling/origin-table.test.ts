@@ -508,9 +508,12 @@ const TABLE: Record<State, Record<Event, string>> = {
 };
 
 describe.each(Object.keys(TABLE) as State[])('a job that is %s', (state) => {
-  test.each(Object.entries(TABLE[state]) as [Event, string][])('%s: %s', (event, expected) => {
-    const world = new World();
-    REACH[state](world);
-    expect(HAPPEN[event](world)).toBe(expected);
-  });
+  test.each(Object.entries(TABLE[state]) as [Event, string][])(
+    'the origin answers the input %s as its table says: %s',
+    (event, expected) => {
+      const world = new World();
+      REACH[state](world);
+      expect(HAPPEN[event](world)).toBe(expected);
+    },
+  );
 });

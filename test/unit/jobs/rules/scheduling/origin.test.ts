@@ -18,7 +18,7 @@ const one = (name: string, overrides: Overrides = {}): Candidate =>
   });
 
 describe('one job', () => {
-  test('what its result tells', () => {
+  test('the result of a job tells where and how it ran', () => {
     const world = worldOf(slotless, one('beta'));
     const job = world.submit(1);
     world.nowMs = 1010;
@@ -55,7 +55,7 @@ describe('one job', () => {
     expect(world.asked()).toEqual(['1@beta', '2@here']);
   });
 
-  test('an impossible one is refused at once', () => {
+  test('an impossible job is refused at once', () => {
     const world = worldOf(self(), one('beta'));
     const job = world.submit(1, {}, { requires: { capabilities: ['gpu'] } });
     expect(world.result(job)).toMatchObject({
@@ -66,7 +66,7 @@ describe('one job', () => {
     expect(world.asked()).toEqual([]);
   });
 
-  test('refused for its files everywhere, it runs here and says why', () => {
+  test('a job that all other nodes refuse for its files runs here, and says why', () => {
     const world = worldOf(
       self({ load: { overloaded: true, cpu_percent: 95 } }),
       one('beta'),
@@ -87,7 +87,7 @@ describe('one job', () => {
     expect(route).toContain('gamma is files');
   });
 
-  test('a named node that refuses is the end', () => {
+  test('a job ends if its named node refuses it', () => {
     const world = worldOf(self(), one('beta'));
     const job = world.submit(1, {}, { target: { kind: 'node', node: 'beta' } });
     world.refuse('beta', job, 'cwd_missing');
@@ -107,7 +107,7 @@ describe('one job', () => {
     expect(world.asked()).toEqual(['1@beta', '1@beta']);
   });
 
-  test('not started again and again ends in a refusal', () => {
+  test('a job that is again and again not started ends in a refusal', () => {
     const world = worldOf(slotless, one('beta'));
     const job = world.submit(1);
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
@@ -126,7 +126,7 @@ describe('one job', () => {
     });
   });
 
-  test('at most once: a link that goes down after start asks no other node', () => {
+  test('no other node is asked if the link goes down after the start', () => {
     const world = worldOf(slotless, one('beta'), one('gamma'));
     const job = world.submit(1);
     const first = world.asked()[0]?.slice(2) ?? '';
@@ -138,14 +138,14 @@ describe('one job', () => {
     expect(world.asked()).toHaveLength(1);
   });
 
-  test('replies to dry runs are nobody here', () => {
+  test('the scheduler ignores replies to dry runs', () => {
     const world = worldOf(slotless, one('beta'));
     const terms = { instance: 'i', ttl_ms: 1, cwd: '/', load: LOAD };
     world.receive('beta', { t: 'job.reserved', job: jobId(9), attempt: 1, lease: null, ...terms });
     expect(world.effects).toEqual([]);
   });
 
-  test('a job id comes once', () => {
+  test('a job id is taken only once', () => {
     const world = worldOf(slotless, one('beta'));
     world.submit(1);
     expect(() => world.submit(1)).toThrow(/twice/);
@@ -166,7 +166,7 @@ describe('the queue', () => {
     expect(world.origin.jobsQueued).toBe(1);
   });
 
-  test('is first in, first out for the same slots', () => {
+  test('the queue is first in, first out for the same slots', () => {
     const world = worldOf(slotless, one('beta'));
     for (const number of [1, 2, 3, 4]) world.submit(number);
     expect(world.asked()).toEqual(['1@beta']);
@@ -198,7 +198,7 @@ describe('the queue', () => {
     expect(world.asked()).toEqual(['1@beta', '2@beta', '3@gamma', '3@gamma']);
   });
 
-  test('no more is asked than is free, but one that finds out', () => {
+  test('no more slots are asked for than are free, except for one request that finds out', () => {
     const world = worldOf(slotless, candidate('beta'));
     for (let number = 1; number <= 20; number++) world.submit(number);
     expect(world.asked()).toHaveLength(4);
@@ -209,7 +209,7 @@ describe('the queue', () => {
     expect(world.asked()).toHaveLength(5);
   });
 
-  test('many at once go evenly to equal nodes, before any of these has said a word', () => {
+  test('many jobs at once go evenly to equal nodes, before any of these has said a word', () => {
     const calm = { facts: { slots: 8 }, load: { slots_free: 8, jobs_running: 0 } };
     const world = worldOf(self(calm), candidate('beta', calm), candidate('gamma', calm));
     for (let number = 1; number <= 12; number++)
@@ -219,7 +219,7 @@ describe('the queue', () => {
     for (const name of nodes) expect(nodes.filter((other) => other === name)).toHaveLength(4);
   });
 
-  test('is tried again even if no hint comes', () => {
+  test('the queue is tried again even if no hint comes', () => {
     const world = worldOf(slotless, one('beta'));
     const job = world.submit(1);
     world.refuse('beta', job, 'full');
@@ -234,7 +234,7 @@ describe('the queue', () => {
     expect(new Set(world.asked())).toEqual(new Set(['1@beta', '1@gamma']));
   });
 
-  test.runIf(thorough)('is bounded', () => {
+  test.runIf(thorough)('the queue is bounded', () => {
     const world = worldOf(slotless, one('beta', { load: { slots_free: 0 } }));
     for (let number = 0; number <= QUEUED_JOBS_MAX; number++) world.submit(number);
     expect(world.origin.jobsQueued).toBe(QUEUED_JOBS_MAX);
@@ -243,7 +243,7 @@ describe('the queue', () => {
     expect(world.origin.jobsKept).toBe(QUEUED_JOBS_MAX + 1);
   });
 
-  test('waits a while for its only node to come back, not for one that is gone', () => {
+  test('the queue waits a while for its only node to come back, not for one that is gone', () => {
     const suspect = one('beta', { node: { state: 'suspect', reachable: false } });
     for (const state of ['suspect', 'dead'] as const) {
       const world = worldOf(slotless, one('beta'));

@@ -41,7 +41,7 @@ describe('classes and targets', () => {
     ['any', 'heavy', ['beta', 'gamma', 'here']],
     ['local', 'bound', ['here']],
     ['local', 'heavy', ['here']],
-  ] as const)('%s, %s: %s', (kind, jobClass, expected) => {
+  ] as const)('class and target decide the place (%s, %s): %s', (kind, jobClass, expected) => {
     expect(sorted(decide({ jobClass, target: { kind } }, nodes))).toEqual(expected);
   });
 
@@ -63,7 +63,7 @@ describe('classes and targets', () => {
     ]);
   });
 
-  test('other leaves an overloaded node for one that is not overloaded and has a free slot', () => {
+  test('a command of the class `other` leaves an overloaded node for one that is not overloaded and has a free slot', () => {
     const other = { jobClass: 'other' } as const;
     expect(names(decide(other, [self(BUSY), candidate('beta')]))).toEqual(['beta', 'here']);
     expect(
@@ -118,11 +118,14 @@ describe('requirements', () => {
     [{ memory_bytes: 2 ** 33 + 1 }, ['impossible: no_capable_node']],
     [{ memory_bytes: 2 ** 40 }, ['impossible: no_capable_node']],
     [{ capabilities: ['teleport'] }, ['impossible: no_capable_node']],
-  ] satisfies [Partial<Requirements>, string[]][])('%j', (requires, expected) => {
-    expect(sorted(decide({ requires }, nodes))).toEqual(expected);
-  });
+  ] satisfies [Partial<Requirements>, string[]][])(
+    'the requirements %j select the nodes that meet them',
+    (requires, expected) => {
+      expect(sorted(decide({ requires }, nodes))).toEqual(expected);
+    },
+  );
 
-  test('send a light command away, keep a bound one from leaving, bind a named node and this one', () => {
+  test('requirements send a light command away, keep a bound one from leaving, bind a named node and this one', () => {
     const requires = { capabilities: ['gpu'] };
     expect(names(decide({ jobClass: 'light', requires }, nodes))).toEqual(['big']);
     expect(names(decide({ jobClass: 'other', requires }, nodes))).toEqual(['big']);
@@ -137,7 +140,7 @@ describe('requirements', () => {
     ]);
   });
 
-  test('met nowhere: every node with all its reasons', () => {
+  test('a requirement that is met nowhere names every node with all its reasons', () => {
     const placement = decide(
       { requires: { os: 'windows', cpus: 64, capabilities: ['gpu', 'tool:docker'] } },
       nodes,
@@ -236,7 +239,7 @@ describe('the same platform', () => {
 });
 
 describe('own tools', () => {
-  test('one that is missing is a reason against a node, named or not', () => {
+  test('a missing tool is a reason against a node, named or not', () => {
     const nodes = [
       self({ facts: { tools: {} } }),
       candidate('beta'),
@@ -249,7 +252,7 @@ describe('own tools', () => {
     ]);
   });
 
-  test('missing everywhere: it runs here, where the shell says so', () => {
+  test('a command whose tool is missing everywhere runs here, where the shell says so', () => {
     const nodes = [self(), candidate('beta')];
     const placement = decide({ tools: ['cargo'] }, nodes);
     expect(names(placement)).toEqual(['here']);
@@ -262,7 +265,7 @@ describe('own tools', () => {
     ).toEqual(['impossible: no_capable_node']);
   });
 
-  test('one in no catalogue may be anywhere until a node lists it or says no', () => {
+  test('a tool in no catalogue may be anywhere until a node lists it or says no', () => {
     const nodes = [self(), candidate('beta')];
     expect(sorted(decide({ tools: ['x-tool'], toolsHere: ['x-tool'] }, nodes))).toEqual([
       'beta',
@@ -298,7 +301,7 @@ describe('nodes that are no candidates', () => {
     ['without load', { load: null }, ['state']],
     ['not accepting', { node: { acceptsOurs: false } }, ['not_accepted']],
     ['without slots', { facts: { slots: 0 }, load: { slots_free: 0 } }, ['full']],
-  ] as const)('%s', (_what, overrides, expected) => {
+  ] as const)('a node is no candidate, and has its reason: %s', (_what, overrides, expected) => {
     const nodes = [self(), candidate('beta', overrides)];
     const placement = decide({}, nodes);
     expect(names(placement)).toEqual(['here']);
@@ -308,7 +311,7 @@ describe('nodes that are no candidates', () => {
     expect(reasons(named, 'beta')).toEqual(expected);
   });
 
-  test('codes of a named node that cannot', () => {
+  test('the error code says why a named node cannot take a job', () => {
     const named = { target: { kind: 'node', node: 'beta' } } as const;
     const suspect = [self(), candidate('beta', { node: { state: 'suspect' } })];
     expect(names(decide(named, suspect))).toEqual(['impossible: node_unreachable']);
@@ -390,12 +393,12 @@ describe('the route names what has decided', () => {
       [self(), ...['a', 'b', 'c', 'd'].map((name) => candidate(name, gone))],
       'only this node can take it, since a is unreachable, b is unreachable, c is unreachable, and 1 more is left out',
     ],
-  ])('in one sentence: %#', (nodes, end) => {
+  ])('the route names what has decided in one sentence: %#', (nodes, end) => {
     const sentence = route(decide({ tools: ['make', 'git'] }, nodes)).replace(/^\w+: /, '');
     expect(sentence).toBe(`\`make\` is heavy, and ${end}`);
   });
 
-  test('and does not call a node the best that is only the second choice', () => {
+  test('the route does not call a node the best that is only the second choice', () => {
     const placement = decide({}, [self(), candidate('beta', { facts: { cores: 64 } })]);
     expect(placement).toMatchObject({
       ordered: [

@@ -13,7 +13,7 @@ const order = (nodes: readonly Candidate[], seed = 1): string[] =>
   rank('heavy', nodes, expected('heavy'), seededRandom(seed)).map(({ node }) => node.name);
 
 describe('the score', () => {
-  test('each further job raises it, whether running, leased or asked for, up to a job for each core', () => {
+  test('each further job raises the score, whether running, leased or asked for, up to a job for each core', () => {
     for (const cores of [1, 2, 8, 64]) {
       let before = 0;
       for (let jobs = 0; jobs <= Math.min(12, 2 * cores); jobs++) {
@@ -46,12 +46,12 @@ describe('the score', () => {
     ['its owner has taken slots back', { cpu_percent: 100, load_1m: 4, slots_free: 1 }, 1.25],
     ['threads wait', { cpu_percent: 100, load_1m: 11 }, 3],
     ['the load average is beyond belief', { cpu_percent: 100, load_1m: 400 }, 4.25],
-  ])('counts the load of four cores once, where %s', (_, load, factor) => {
+  ])('the score counts the load of four cores once, where %s', (_, load, factor) => {
     const { runS, loadFactor } = score('other', candidate('a', { load }));
     expect([runS / expected('other').hereS, loadFactor]).toEqual([factor, factor]);
   });
 
-  test('is the sum of its named terms', () => {
+  test('the score is the sum of its named terms', () => {
     const node = candidate('a', {
       load: { slots_free: 0, jobs_running: 4, cpu_percent: 50 },
       node: { rttMs: 500 },
@@ -74,7 +74,7 @@ describe('the score', () => {
       0.004,
       2.3,
     ],
-  ])('counts the delay and the rate of the link: %s', (_, speed, bytes, rttS, syncS) => {
+  ])('the score counts the delay and the rate of the link: %s', (_, speed, bytes, rttS, syncS) => {
     const { rttMs: _assumed, ...node } = candidate('a');
     const expectation = { ...expected('other'), bytesTo: bytes === null ? null : () => bytes };
     const terms = scoreOf('other', { ...node, ...speed }, expectation);
@@ -85,7 +85,7 @@ describe('the score', () => {
     ['a short command', 0.5, 0, 'near'],
     ['a long command', 60, 0, 'far'],
     ['a long command with many files', 60, 200e6, 'near'],
-  ])('weighs a faster node against its slow link: %s', (_, hereS, bytes, best) => {
+  ])('the score weighs a faster node against its slow link: %s', (_, hereS, bytes, best) => {
     const near = candidate('near', { node: { rttMs: 0.5 } });
     const far = candidate('far', { facts: { cores: 32 }, node: { rttMs: 150, bytesPerS: 2e6 } });
     const expectation = { ...expected('heavy'), hereS, bytesTo: () => bytes };
@@ -107,7 +107,7 @@ describe('the score', () => {
 });
 
 describe('the order', () => {
-  test('near ties: the least share of slots taken, then chance', () => {
+  test('near ties are decided by the least share of slots taken, then by chance', () => {
     const many = { facts: { cores: 64, slots: 64 } };
     const used = { ...many, load: { jobs_running: 2, slots_free: 62 } };
     for (let seed = 0; seed < 20; seed++) {
@@ -123,7 +123,7 @@ describe('the order', () => {
     expect(firsts).toEqual(new Set(['a', 'b', 'c']));
   });
 
-  test('not overloaded with a free slot first; the others compete as usual', () => {
+  test('nodes that are not overloaded and have a free slot come first, and the others compete as usual', () => {
     const overloaded = candidate('o', {
       load: { overloaded: true, cpu_percent: 10 },
       facts: { cores: 64 },

@@ -44,7 +44,7 @@ describe('a requirement that this machine does not meet', () => {
     { arch: 'x64' },
     { capabilities: ['tool:docker'] },
   ] satisfies Partial<Requirements>[])(
-    '%j sends a bound command as naming a node does',
+    'the requirement %j, which this machine does not meet, sends a bound command as naming a node does',
     (requires) => {
       const asked = { jobClass: 'bound', mustLeave: 'requirement', requires } as const;
       expect(decide(asked, { ...SECRET, whyAvoided: () => 'lacks data' }).nodes).toEqual([
@@ -53,7 +53,7 @@ describe('a requirement that this machine does not meet', () => {
     },
   );
 
-  test('takes a node of this platform before another', () => {
+  test('a requirement that this machine does not meet takes a node of this platform before another', () => {
     const nodes = [
       ...MESH,
       candidate('mini', { facts: { ...MAC, tools: { make: '4.3', docker: '27.0' } } }),
@@ -67,7 +67,7 @@ describe('a container command whose tool this machine lacks', () => {
   const asked = { ...DOCKER, mustLeave: 'containers' } as const;
   const two = [...MESH, linux('tower', { facts: { cores: 64 } })];
 
-  test('goes to the node that has it, unless it would miss something there', () => {
+  test('a container command whose tool this machine lacks goes to the node that has it, unless it would miss something there', () => {
     expect(decide(asked).nodes).toEqual(['builder']);
     expect(decide(asked, SECRET)).toEqual({
       nodes: [],
@@ -81,12 +81,12 @@ describe('a container command whose tool this machine lacks', () => {
     expect(decide(asked, {}, MESH.slice(0, 2)).nodes).toEqual(['here']);
   });
 
-  test('has one node only, from the first command on', () => {
+  test('a container command whose tool this machine lacks has one node only, from the first command on', () => {
     expect(decide(asked, {}, two).nodes).toEqual(['tower']);
     expect(decide(asked, { imagesAt: idOf('builder') }, two).nodes).toEqual(['builder']);
   });
 
-  test('does not go elsewhere while the node with the images is away, but once that has left or lacks the tool', () => {
+  test('a container command whose tool this machine lacks does not go elsewhere while the node with the images is away, but once that has left or lacks the tool', () => {
     const required = { ...DOCKER, mustLeave: 'requirement', requires: { os: 'linux' } } as const;
     const withBuilder = (how: Overrides) =>
       decide(required, { imagesAt: idOf('builder') }, [
@@ -102,7 +102,7 @@ describe('a container command whose tool this machine lacks', () => {
     expect(withBuilder({ facts: { tools: {} } }).nodes).toEqual(['tower']);
   });
 
-  test('does not go elsewhere if nothing was heard of the node with the images since the start', () => {
+  test('a container command whose tool this machine lacks does not go elsewhere if nothing was heard of the node with the images since the start', () => {
     const workspace = { ...SENT_ANYWHERE, imagesAt: idOf('away') };
     const context = {
       nodes: MESH,

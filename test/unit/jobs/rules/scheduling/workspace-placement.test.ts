@@ -59,7 +59,7 @@ describe('bytes to send', () => {
       Object.entries(bytes).find(([name]) => idOf(name) === node)?.[1] ?? 0,
   });
 
-  test('are part of the score of other nodes, and of this one never', () => {
+  test('bytes to send are part of the score of other nodes, and of this one never', () => {
     const placement = decide(to({ beta: 100 * MB, here: 100 * MB }), [
       self(),
       candidate('beta'),
@@ -74,7 +74,7 @@ describe('bytes to send', () => {
     expect(beta?.finishS).toBeCloseTo((beta?.runS ?? 0) + (beta?.syncS ?? 0) + (beta?.rttS ?? 0));
   });
 
-  test('no files are sent, none are counted', () => {
+  test('no bytes are counted if no files are sent', () => {
     const nodes = [self(), candidate('beta')];
     const placement = place(request(), { nodes, rules: RULES, random: seededRandom(1) });
     expect(scoreAt(placement, 'beta')).toMatchObject({ syncS: 0, syncBytes: null });
@@ -117,7 +117,7 @@ describe('what keeps a command here', () => {
   const nodes = [self(), candidate('beta'), candidate('gamma', FULL)];
 
   test.each(['bash', 'any'] as const)(
-    '%s: it runs here, the route says why, and so do the others',
+    'a command that its project keeps here (%s) runs here, and the route and the other nodes say why',
     (kind) => {
       const placement = decide({ staysHere }, nodes, { target: { kind } });
       expect(names(placement)).toEqual(['here']);
@@ -136,18 +136,18 @@ describe('what keeps a command here', () => {
     );
   });
 
-  test('also where this node is overloaded or full', () => {
+  test('a project keeps a command here also where this node is overloaded or full', () => {
     for (const state of [BUSY, FULL])
       expect(names(decide({ staysHere }, [self(state), candidate('beta')]))).toEqual(['here']);
   });
 
-  test('a named node takes it all the same', () => {
+  test('a named node takes a command that its project would keep here', () => {
     const placement = decide({ staysHere }, nodes, { target: { kind: 'node', node: 'beta' } });
     expect(names(placement)).toEqual(['beta']);
     expect(reasons(placement, 'here')).toEqual(['other']);
   });
 
-  test('a requirement that only others meet: refused with both reasons', () => {
+  test('a command that is kept here, with a requirement that only others meet, is refused with both reasons', () => {
     const gpu = candidate('beta', { facts: { gpus: ['a gpu'] } });
     const placement = decide({ staysHere }, [self(), gpu], { requires: { capabilities: ['gpu'] } });
     expect(names(placement)).toEqual(['impossible: no_capable_node']);
@@ -157,7 +157,7 @@ describe('what keeps a command here', () => {
     expect(message(placement)).toContain(`beta: ${staysHere.text}`);
   });
 
-  test('its program is missing here: here the shell says so', () => {
+  test('a command that is kept here runs here although its program is missing', () => {
     const placement = decide(
       { staysHere },
       [self(), candidate('beta', { facts: { tools: { go: '1' } } })],
@@ -176,7 +176,7 @@ describe('what refuses every other node', () => {
     text: 'the project has 3 GiB, 2 GiB are sent at most',
   } as const;
 
-  test('automatic routing keeps it here', () => {
+  test('automatic routing keeps a project here that cannot be sent', () => {
     const placement = decide({ refused }, [self(), candidate('beta')]);
     expect(names(placement)).toEqual(['here']);
     expect(reasons(placement, 'beta')).toEqual(['too_large']);
@@ -185,14 +185,21 @@ describe('what refuses every other node', () => {
   test.each([
     ['too_large', 'too_large'],
     ['needs_prepare', 'needs_prepare'],
-  ] as const)('%s: a named node is refused with it, and nothing runs', (code, expected) => {
-    const asked = { target: { kind: 'node', node: 'beta' } } as const;
-    const placement = decide({ refused: { ...refused, code } }, [self(), candidate('beta')], asked);
-    expect(names(placement)).toEqual([`impossible: ${expected}`]);
-    expect(message(placement)).toContain(refused.text);
-  });
+  ] as const)(
+    'a project that cannot be sent (%s) is refused for a named node, and nothing runs',
+    (code, expected) => {
+      const asked = { target: { kind: 'node', node: 'beta' } } as const;
+      const placement = decide(
+        { refused: { ...refused, code } },
+        [self(), candidate('beta')],
+        asked,
+      );
+      expect(names(placement)).toEqual([`impossible: ${expected}`]);
+      expect(message(placement)).toContain(refused.text);
+    },
+  );
 
-  test('what keeps it here for the same cause is told once', () => {
+  test('a cause that both refuses other nodes and keeps a command here is told once', () => {
     const placement = decide({ refused, staysHere: refused }, [self(), candidate('beta')]);
     expect(reasons(placement, 'beta')).toEqual(['too_large']);
   });
@@ -209,7 +216,7 @@ describe('large ignored files', () => {
     node === idOf('gamma') ? 'data (9 GiB) is too large' : null;
   const nodes = [self({ load: { overloaded: true } }), candidate('beta'), candidate('gamma')];
 
-  test('automatic routing leaves out the nodes that lack them; a named one gets them', () => {
+  test('automatic routing leaves out the nodes that lack large ignored files, and a named one gets them', () => {
     const placement = decide({ whyAvoided: lackedBy }, nodes);
     expect(names(placement)).toEqual(['beta', 'here']);
     expect(reasons(placement, 'gamma')).toEqual(['products']);
@@ -232,7 +239,7 @@ describe('the newest products', () => {
     ['bash', 'other'],
     ['any', 'heavy'],
     ['any', 'other'],
-  ] as const)('%s, %s: goes where they are', (kind, jobClass) => {
+  ] as const)('a command (%s, %s) goes where the newest products are', (kind, jobClass) => {
     const placement = decide({ productsAt }, nodes, { jobClass, target: { kind } });
     expect(names(placement)).toEqual(['beta']);
     expect(route(placement)).toBe(
@@ -242,11 +249,11 @@ describe('the newest products', () => {
     expect(reasons(placement, 'gamma')).toEqual(['products']);
   });
 
-  test('also where that node is full: it waits there', () => {
+  test('a command waits for the node with the newest products if that is full', () => {
     expect(names(decide({ productsAt }, [self(), candidate('beta', FULL)]))).toEqual(['beta']);
   });
 
-  test('light and bound commands stay here', () => {
+  test('light and bound commands stay here wherever the newest products are', () => {
     expect(names(decide({ productsAt }, nodes, { jobClass: 'light' }))).toEqual(['here']);
     expect(
       names(decide({ productsAt }, nodes, { jobClass: 'bound', target: { kind: 'any' } })),
@@ -257,16 +264,19 @@ describe('the newest products', () => {
     ['dead', candidate('beta', { node: { state: 'dead', reachable: false } }), 'is unreachable'],
     ['another platform', candidate('beta', { facts: { os: 'darwin' } }), 'runs darwin'],
     ['without the tool', candidate('beta', { facts: { tools: {} } }), 'has no make'],
-  ] as const)('%s: as usual, and the route says what is missing', (_what, beta, why) => {
-    const placement = decide({ productsAt }, [self(), beta, candidate('gamma')]);
-    expect(names(placement).sort()).toEqual(['gamma', 'here']);
-    expect(route(placement)).toContain(
-      "the project's newest products (build/) are on beta, which ",
-    );
-    expect(route(placement)).toContain(why);
-  });
+  ] as const)(
+    'without the node of the newest products (%s), a command is placed as usual, and the route says what is missing',
+    (_what, beta, why) => {
+      const placement = decide({ productsAt }, [self(), beta, candidate('gamma')]);
+      expect(names(placement).sort()).toEqual(['gamma', 'here']);
+      expect(route(placement)).toContain(
+        "the project's newest products (build/) are on beta, which ",
+      );
+      expect(route(placement)).toContain(why);
+    },
+  );
 
-  test('a node that is not known any more', () => {
+  test('products on a node that is not known any more bind no command', () => {
     const placement = decide({ productsAt }, [self(), candidate('gamma')], { jobClass: 'other' });
     expect(names(placement)).toEqual(['here']);
     expect(route(placement)).toContain(
@@ -274,7 +284,7 @@ describe('the newest products', () => {
     );
   });
 
-  test('it refused: as usual', () => {
+  test('a command is placed as usual if the node with the newest products has refused', () => {
     const refusals = new Map([[idOf('beta'), [{ code: 'sync', text: 'has no room' } as const]]]);
     const placement = decide({ productsAt }, nodes, {}, refusals);
     expect(names(placement)).not.toContain('beta');
@@ -289,14 +299,14 @@ describe('the newest products', () => {
     expect(shown).toMatch(/since for beta, `npm ci` failed$/);
   });
 
-  test('what keeps a command here is stronger', () => {
+  test('what keeps a command here is stronger than the place of the newest products', () => {
     const staysHere = { code: 'secrets', text: 'nobody decided about .env' } as const;
     expect(names(decide({ productsAt, staysHere }, nodes))).toEqual(['here']);
   });
 });
 
 describe('the same platform', () => {
-  test('binds with files sent as without', () => {
+  test('the rule of the same platform binds with files sent as without', () => {
     const placement = decide({}, [self(), candidate('beta', { facts: { arch: 'arm64' } })]);
     expect(names(placement)).toEqual(['here']);
     expect(reasons(placement, 'beta')).toEqual(['arch']);

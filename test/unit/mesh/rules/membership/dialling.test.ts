@@ -19,13 +19,13 @@ test.each([
   { failures: 5, min: 2000, max: 4000 },
   { failures: 8, min: 15_000, max: 30_000 },
   { failures: 1000, min: 15_000, max: 30_000 },
-])('after $failures failures: $min to $max ms', ({ failures, min, max }) => {
+])('after $failures failures the next dial waits $min to $max ms', ({ failures, min, max }) => {
   expect(dialBackoffMs(failures, 0)).toBe(min);
   expect(dialBackoffMs(failures, 0.999_999)).toBe(max);
 });
 
 describe('a target', () => {
-  test('is dialled at once, then backed off, and given out once at a time', () => {
+  test('a target is dialled at once, then backed off, and given out once at a time', () => {
     const dials = schedule();
     dials.want('b', at(2), 0);
     expect(dials.nextDeadlineMs()).toBe(0);
@@ -40,7 +40,7 @@ describe('a target', () => {
     expect(dials.takeDue(next)).toHaveLength(1);
   });
 
-  test('is left alone while linked, and dialled at once when the link closes', () => {
+  test('a target is left alone while linked, and dialled at once when the link closes', () => {
     const dials = schedule();
     dials.want('b', at(2), 0);
     dials.linked('b');
@@ -83,7 +83,7 @@ describe('a target', () => {
     expect(dials.takeDue(2000)).toHaveLength(1);
   });
 
-  test('is gone once unwanted, even while being dialled', () => {
+  test('a target is gone once unwanted, even while being dialled', () => {
     const dials = schedule();
     dials.want('b', at(2), 0);
     dials.takeDue(0);
@@ -92,7 +92,7 @@ describe('a target', () => {
     expect(dials.nextDeadlineMs()).toBeNull();
   });
 
-  test('without addresses waits for some', () => {
+  test('a target without addresses waits for some', () => {
     const dials = schedule();
     dials.want('b', [], 0);
     expect(dials.nextDeadlineMs()).toBeNull();
@@ -157,7 +157,7 @@ test('a link that carried nothing for a while gives way, and so does one that it
 const local = [{ address: '192.168.1.5', prefixBits: 24 }];
 const hint = (host: string) => ({ host, port: 1, source: 'hint' as const });
 
-test('packet source, known-good, same subnet, others; each once', () => {
+test("addresses are tried once each: the packet's source, known-good ones, the same subnet, then others", () => {
   const ordered = orderAddresses(
     [
       hint('172.17.0.1'),
@@ -185,7 +185,7 @@ test('the same subnet comes before others, whatever is no IPv4 address after', (
   expect(hosts.map(({ host }) => host)).toEqual(['192.168.1.77', '999.1.1.1', 'box.local']);
 });
 
-test('at most 16 are kept, the best of them', () => {
+test('at most 16 addresses are kept, the best of them', () => {
   const many = Array.from({ length: 40 }, (_, i) => hint(`10.9.0.${i}`));
   const ordered = orderAddresses([...many, hint('192.168.1.2')], local);
   expect(ordered).toHaveLength(16);

@@ -18,7 +18,7 @@ const linkedRig = (): { rig: Rig; link: number } => {
 };
 
 describe('a peer that goes', () => {
-  test('link closed and redial refused: suspect at once, dead 4 s later, redialled all the while', () => {
+  test('a peer that closes its link and refuses a redial is suspect at once, dead 4 s later, and redialled all the while', () => {
     const { rig, link } = linkedRig();
     rig.step({ kind: 'link_down', peer: B, link });
     expect(rig.state(B)).toBe('alive');
@@ -33,7 +33,7 @@ describe('a peer that goes', () => {
     expect(rig.kinds('dial_unwanted')).toHaveLength(0);
   });
 
-  test('silence: suspect after 5 s, dead 4 s after, and the quiet link is closed', () => {
+  test('a silent peer is suspect after 5 s and dead 4 s later, and its link is closed', () => {
     const { rig } = linkedRig();
     rig.pass(4999);
     expect(rig.state(B)).toBe('alive');
@@ -44,7 +44,7 @@ describe('a peer that goes', () => {
     expect(rig.kinds('close_link')).toHaveLength(1);
   });
 
-  test('heartbeats keep it alive; a late end of a replaced link changes nothing', () => {
+  test('heartbeats keep a peer alive, and a late end of a replaced link changes nothing', () => {
     const { rig, link } = linkedRig();
     const newer = rig.link(B);
     expect(newer).not.toBe(link);
@@ -58,7 +58,7 @@ describe('a peer that goes', () => {
     expect(rig.core.member(B)?.reachable).toBe(true);
   });
 
-  test('a restart of a dead one: its new record brings it back, the old one does not', () => {
+  test('the new record of a dead peer brings it back, and the old one does not', () => {
     const { rig, link } = linkedRig();
     rig.step({ kind: 'link_down', peer: B, link });
     rig.step({ kind: 'dial_refused', peer: B });
@@ -71,7 +71,7 @@ describe('a peer that goes', () => {
     expect(rig.state(B)).toBe('alive');
   });
 
-  test('forgotten after 24 h, and then no longer dialled', () => {
+  test('a dead peer is forgotten after 24 h, and then no longer dialled', () => {
     const { rig, link } = linkedRig();
     rig.step({ kind: 'link_down', peer: B, link });
     rig.step({ kind: 'dial_refused', peer: B });
@@ -89,7 +89,7 @@ describe('load and facts', () => {
     expect(rig.core.member(B)?.load?.cpu_percent).toBe(50);
   });
 
-  test('a heartbeat every 2 s, and early but not within 1 s when the load changed much', () => {
+  test('a heartbeat goes every 2 s, and early but not within 1 s when the load changed much', () => {
     const { rig } = linkedRig();
     rig.step({ kind: 'load', load: load() });
     rig.pass(10_000);
@@ -137,7 +137,7 @@ const entry = (
 });
 
 describe('this node accused', () => {
-  test('refutes by a higher incarnation, which is stored before it is said', () => {
+  test('an accused node refutes by a higher incarnation, which is stored before it is said', () => {
     const { rig } = linkedRig();
     rig.answers.persist = false;
     rig.from(B, { t: 'member.accuse', incarnation: 1, state: 'suspect' });
@@ -154,7 +154,7 @@ describe('this node accused', () => {
     });
   });
 
-  test('once for all accusers of one incarnation, and not for old ones', () => {
+  test('an accused node refutes once for all accusers of one incarnation, and not for old ones', () => {
     const { rig } = linkedRig();
     rig.link(C);
     rig.take();
@@ -176,7 +176,7 @@ describe('this node accused', () => {
     expect(rig.kinds('persist_incarnation')).toHaveLength(2);
   });
 
-  test('a claim about an incarnation that it never had moves it only with its own signature', () => {
+  test('a claim about an incarnation that a node never had moves it only with its own signature', () => {
     const { rig } = linkedRig();
     rig.answers.verify = false;
     rig.from(B, { t: 'member.accuse', incarnation: 900, state: 'dead' });
@@ -193,14 +193,14 @@ describe('this node accused', () => {
 });
 
 describe('what others say', () => {
-  test('does not count against a member that is linked here and speaks', () => {
+  test('what others say does not count against a member that is linked here and speaks', () => {
     const { rig } = linkedRig();
     rig.link(C);
     rig.from(C, { t: 'member.digest', reply: false, entries: [entry(B, 1, { state: 'dead' })] });
     expect(rig.state(B)).toBe('alive');
   });
 
-  test('makes an unlinked member suspect at once, dead 4 s later, with the age that they gave', () => {
+  test('what others say makes an unlinked member suspect at once, dead 4 s later, with the age that they gave', () => {
     const rig = new Rig();
     rig.link(C);
     rig.records(C, item(B, 1, {}, { state: 'dead', age_ms: TOMBSTONE_MS - 10_000 }));
@@ -213,7 +213,7 @@ describe('what others say', () => {
     expect(rig.state(B)).toBe('unknown');
   });
 
-  test('does not make a member leave: its own record does', () => {
+  test('what others say does not make a member leave: its own record does', () => {
     const rig = new Rig();
     rig.link(C);
     rig.records(C, item(B, 1));
@@ -248,7 +248,7 @@ describe('what others say', () => {
 });
 
 describe('records', () => {
-  test('of strangers, other meshes and wrong signatures make no row', () => {
+  test('records of strangers, other meshes and wrong signatures make no row', () => {
     const { rig } = linkedRig();
     rig.records(B, item(nodeId('x'), 1), item(C, 1, { mesh: 'n'.repeat(52) as MeshId }));
     expect(rig.kinds('verify')).toEqual([]);
@@ -272,7 +272,7 @@ describe('records', () => {
     expect(rig.state(C)).toBe('unknown');
   });
 
-  test('waiting for their check are bounded, one signature once', () => {
+  test('records waiting for their check are bounded, one signature once', () => {
     const ids = Array.from({ length: 200 }, (_, i) =>
       `${i}`.padStart(52, 'a').replaceAll(/[0189]/g, 'z'),
     );
@@ -328,7 +328,7 @@ describe('records', () => {
 });
 
 describe('anti-entropy', () => {
-  test('on connect: both digests, then what the other lacks', () => {
+  test('newly linked nodes exchange digests, and then what the other lacks', () => {
     const { rig } = linkedRig();
     rig.link(C);
     expect(rig.sent('member.digest', C)[0]?.entries.map(({ id }) => id)).toEqual([A, B]);
@@ -339,7 +339,7 @@ describe('anti-entropy', () => {
     ).toEqual([B]);
   });
 
-  test('every 10 s with one linked peer, which answers with its own digest', () => {
+  test('a digest goes every 10 s to one linked peer, which answers with its own', () => {
     const { rig } = linkedRig();
     for (let i = 0; i < 20; i++) {
       rig.pass(2000);
@@ -369,7 +369,7 @@ describe('anti-entropy', () => {
 });
 
 describe('trust', () => {
-  test('whoever loses it loses the link and the row, and is not read again', () => {
+  test('a member that loses trust loses the link and the row, and is not read again', () => {
     const { rig } = linkedRig();
     rig.step({ kind: 'trust_changed', trusted: new Set([C]) });
     expect(rig.kinds('close_link')).toEqual([
@@ -387,7 +387,7 @@ describe('trust', () => {
 });
 
 describe('a process that did not run', () => {
-  test('a freeze: nobody is accused for what was not heard during it', () => {
+  test('nobody is accused for what was not heard during a freeze', () => {
     const { rig } = linkedRig();
     rig.nowMs += 60_000;
     rig.step({ kind: 'timer' });
@@ -398,7 +398,7 @@ describe('a process that did not run', () => {
     expect(rig.state(B)).toBe('suspect');
   });
 
-  test('a freeze while a suspicion runs: it starts anew', () => {
+  test('a suspicion starts anew after a freeze', () => {
     const { rig, link } = linkedRig();
     rig.step({ kind: 'link_down', peer: B, link });
     rig.step({ kind: 'dial_refused', peer: B });
@@ -412,7 +412,7 @@ describe('a process that did not run', () => {
     expect(rig.state(B)).toBe('dead');
   });
 
-  test('while it catches up a refused dial accuses nobody', () => {
+  test('a refused dial accuses nobody while a node catches up', () => {
     const { rig, link } = linkedRig();
     rig.nowMs += 10_000;
     rig.step({ kind: 'link_down', peer: B, link });
@@ -423,7 +423,7 @@ describe('a process that did not run', () => {
     expect(rig.state(B)).toBe('suspect');
   });
 
-  test('after sleep: links closed, incarnation raised, no accusation before a digest or 10 s', () => {
+  test('after sleep, links are closed, the incarnation is raised, and nobody is accused before a digest or 10 s', () => {
     const { rig, link } = linkedRig();
     rig.step({ kind: 'woke', gapMs: 3_600_000 });
     expect(rig.kinds('close_link')).toHaveLength(1);
@@ -436,7 +436,7 @@ describe('a process that did not run', () => {
     expect(rig.state(B)).toBe('suspect');
   });
 
-  test('after sleep a freeze longer than the wait: it still catches up before a refused dial accuses', () => {
+  test('after sleep and a freeze longer than the wait, a node still catches up before a refused dial accuses', () => {
     const { rig, link } = linkedRig();
     rig.step({ kind: 'woke', gapMs: 20_000 });
     rig.step({ kind: 'link_down', peer: B, link });
@@ -463,7 +463,7 @@ describe('a process that did not run', () => {
 });
 
 describe('leaving', () => {
-  test('is announced in a signed record, once, and is final', () => {
+  test('leaving is announced in a signed record, once, and is final', () => {
     const { rig } = linkedRig();
     rig.step({ kind: 'leave' });
     expect(rig.sent('member.records')[0]?.items[0]).toMatchObject({

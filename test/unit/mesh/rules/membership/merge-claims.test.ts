@@ -139,13 +139,13 @@ const viewOf = (state: View): VersionedState | null =>
   state === 'unknown' ? null : { incarnation: INCARNATION, version: VERSION, state };
 
 describe.each(Object.entries(HEARSAY))('a member that is %s', (state, row) => {
-  test.each(Object.entries(row))('%s -> %s', (event, expected) => {
+  test.each(Object.entries(row))('the claim %s about a member leads to %s', (event, expected) => {
     expect(cell(mergeClaim(viewOf(state as View), EVENTS[event as Event], false))).toBe(expected);
   });
 });
 
 test.each(Object.entries(FIRST_HAND_ALIVE))(
-  'alive and heard just now: %s -> %s',
+  'the claim %s about a member that was heard just now leads to %s',
   (event, expected) => {
     expect(cell(mergeClaim(viewOf('alive'), EVENTS[event as Event], true))).toBe(expected);
   },

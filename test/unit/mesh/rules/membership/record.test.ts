@@ -35,15 +35,18 @@ test.each([
   expect(recordText(record(B, 1, changes))).not.toBe(recordText(record(B, 1)));
 });
 
-test('newer is by incarnation, then by version', () => {
+test('records are ordered by incarnation, then by version', () => {
   expect(isNewer({ incarnation: 2, version: 1 }, { incarnation: 1, version: 9 })).toBe(true);
   expect(isNewer({ incarnation: 1, version: 2 }, { incarnation: 1, version: 1 })).toBe(true);
   expect(isNewer({ incarnation: 1, version: 1 }, { incarnation: 1, version: 1 })).toBe(false);
 });
 
-test.each(['', 'abc', 'äöü', '€', '😀', 'a😀ü€'])('UTF-8 length of %j', (text) => {
-  expect(utf8Bytes(text)).toBe(new TextEncoder().encode(text).byteLength);
-});
+test.each(['', 'abc', 'äöü', '€', '😀', 'a😀ü€'])(
+  'the length of %j is counted in bytes of UTF-8',
+  (text) => {
+    expect(utf8Bytes(text)).toBe(new TextEncoder().encode(text).byteLength);
+  },
+);
 
 test('records are paged by size, and the pages are bounded', () => {
   const tools = Object.fromEntries(

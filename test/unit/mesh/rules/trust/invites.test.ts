@@ -31,7 +31,7 @@ const codeOf = (result: ReturnType<InviteTable['redeem']>): string =>
   result.ok ? 'ok' : result.error.code;
 
 describe('an invitation', () => {
-  it('binds to the first right proof; that node may repeat it and gets the same grant, others are refused', () => {
+  it('an invitation binds to the first right proof; that node may repeat it and gets the same grant, others are refused', () => {
     const book = bookWith();
     const first = book.redeem(inviteId(0), nodeId(1), true, 10);
     expect(first).toEqual({ ok: true, value: { roles: ['submit', 'run'], grant: null } });
@@ -42,7 +42,7 @@ describe('an invitation', () => {
     expect(codeOf(book.redeem(inviteId(0), nodeId(2), true, 20))).toBe('token_used');
   });
 
-  it('keeps no grant of another node', () => {
+  it('an invitation keeps no grant of another node', () => {
     const book = bookWith();
     book.redeem(inviteId(0), nodeId(1), true, 10);
     book.granted(inviteId(0), { kind: 'grant', node: nodeId(2) } as unknown as Grant);
@@ -50,13 +50,13 @@ describe('an invitation', () => {
     expect(again.ok && again.value.grant).toBeNull();
   });
 
-  it('expires', () => {
+  it('an invitation expires', () => {
     const book = bookWith();
     expect(codeOf(book.redeem(inviteId(0), nodeId(1), true, TTL_MS))).toBe('token_expired');
     expect(book.openCount(TTL_MS)).toBe(0);
   });
 
-  it('stands five wrong proofs, and refuses the sixth try even if right', () => {
+  it('an invitation stands five wrong proofs, and refuses the sixth try even if right', () => {
     const book = bookWith(2);
     for (let n = 0; n < INVITE_TRIES_MAX; n++) {
       expect(codeOf(book.redeem(inviteId(0), nodeId(n + 1), false, 1))).toBe('bad_token');
@@ -65,13 +65,13 @@ describe('an invitation', () => {
     expect(codeOf(book.redeem(inviteId(1), nodeId(1), true, 1))).toBe('ok');
   });
 
-  it('stands four wrong proofs', () => {
+  it('an invitation stands four wrong proofs', () => {
     const book = bookWith();
     for (let n = 1; n < INVITE_TRIES_MAX; n++) book.redeem(inviteId(0), nodeId(n), false, 1);
     expect(codeOf(book.redeem(inviteId(0), nodeId(1), true, 1))).toBe('ok');
   });
 
-  it('answers a wrong proof as an unknown id, in every state', () => {
+  it('an invitation answers a wrong proof as an unknown id, in every state', () => {
     const book = bookWith(4);
     book.redeem(inviteId(1), nodeId(1), true, 1);
     for (let n = 0; n < INVITE_TRIES_MAX; n++) book.redeem(inviteId(2), nodeId(1), false, 1);
@@ -86,7 +86,7 @@ describe('an invitation', () => {
     expect(book.secretOf(inviteId(0))).toBe(SECRET);
   });
 
-  it('lasts a bounded time', () => {
+  it('an invitation lasts a bounded time', () => {
     for (const ttlMs of [0, -1, 999, INVITE_TTL_MS_MAX + 1, Number.NaN]) {
       const made = new InviteTable().create(
         { id: inviteId(0), secret: SECRET, roles: ['submit'], ttlMs },
@@ -98,7 +98,7 @@ describe('an invitation', () => {
 });
 
 describe('the book of invitations', () => {
-  it('bounds the open ones, and takes more when some ended', () => {
+  it('the book of invitations bounds the open ones, and takes more when some ended', () => {
     const book = bookWith(INVITES_OPEN_MAX);
     const one = { id: inviteId(900), secret: SECRET, roles: ['submit'] as const, ttlMs: TTL_MS };
     expect(book.create(one, 1)).toMatchObject({ ok: false, error: { code: 'limit' } });
@@ -107,7 +107,7 @@ describe('the book of invitations', () => {
     expect(book.create({ ...one, id: inviteId(901) }, TTL_MS).ok).toBe(true);
   });
 
-  it('forgets the oldest closed ones beyond its bound, never an open one', () => {
+  it('the book of invitations forgets the oldest closed ones beyond its bound, never an open one', () => {
     const book = new InviteTable();
     const create = (n: number): void => {
       expect(

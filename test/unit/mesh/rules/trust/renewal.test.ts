@@ -26,7 +26,7 @@ const signed = ({ by, node, roles, at, expires, name }: UnsignedGrant): Verified
   });
 
 describe('an admin', () => {
-  it('renews the grant of a linked member once half of its time is over, for as long again', () => {
+  it('an admin renews the grant of a linked member once half of its time is over, for as long again', () => {
     const machine = machineOf(G, forTerm(A));
     expect(machine.renewalsDue([A], TERM_MS / 2 - 1)).toEqual([]);
     const atMs = TERM_MS / 2 + 5;
@@ -45,7 +45,7 @@ describe('an admin', () => {
     expect(machine.renewalsDue([A], atMs)).toEqual([]);
   });
 
-  it('renews nothing of members without an end, of revoked ones and of those that are away', () => {
+  it('an admin renews nothing of members without an end, of revoked ones and of those that are away', () => {
     const machine = machineOf(
       G,
       forTerm(A),
@@ -56,7 +56,7 @@ describe('an admin', () => {
     expect(machine.renewalsDue([B, C], TERM_MS)).toEqual([]);
   });
 
-  it('is who signs: other members renew nothing', () => {
+  it('only an admin renews grants', () => {
     expect(machineOf(B, forTerm(A), makeGrant(mesh, G, B)).renewalsDue([A], TERM_MS)).toEqual([]);
     expect(
       machineOf(B, forTerm(A), makeGrant(mesh, G, B, ADMIN)).renewalsDue([A], TERM_MS),

@@ -3,7 +3,7 @@ import { StatementStore } from '../../../../../src/mesh/rules/trust/statement-st
 import { KEPT_MAX } from '../../../../../src/protocol/trust.ts';
 import { makeGenesis, makeGrant, makeRevoke, nodeAt } from './statements.ts';
 
-it('takes the revocation that all nodes keep in place of another one, however full the store is', () => {
+it('the store of statements takes the revocation that all nodes keep in place of another one, however full the store is', () => {
   const admin = nodeAt(0);
   const { mesh, genesis } = makeGenesis(admin);
   const nodes = Array.from({ length: 16 }, (_, n) => nodeAt(n + 1));

@@ -68,7 +68,7 @@ function settle(machine: TrustMachine, input: TrustInput, clock = CLOCK): TrustE
 }
 
 describe('a link', () => {
-  it('starts with a digest, and what the other side lacks follows', () => {
+  it('a link starts with a digest, and what the other side lacks follows', () => {
     const machine = machineOf(G, toA, toB);
     const [first] = ofKind(machine.step({ kind: 'link_up', peer: A }, CLOCK), 'send');
     expect(first).toMatchObject({ peer: A, message: { t: 'trust.digest', mesh, exchange: false } });
@@ -82,7 +82,7 @@ describe('a link', () => {
     ).toEqual([]);
   });
 
-  it('of a digest that lists more asks for it, once', () => {
+  it('a digest that lists more statements is asked for them once', () => {
     const machine = machineOf(A, toA);
     machine.step({ kind: 'link_up', peer: G }, CLOCK);
     const asked = { ...digest(genesis, toA, toB), exchange: true } as TrustMessage;
@@ -94,7 +94,7 @@ describe('a link', () => {
     expect(machine.step({ kind: 'message', peer: G, message: notAsked }, CLOCK)).toEqual([]);
   });
 
-  it('that is gone or never was brings nothing', () => {
+  it('a link that is gone or never was brings nothing', () => {
     const machine = machineOf(G);
     expect(machine.step({ kind: 'message', peer: A, message: page(toA) }, CLOCK)).toEqual([]);
     expect(machine.step({ kind: 'sync', peer: A }, CLOCK)).toEqual([]);
@@ -108,7 +108,7 @@ describe('a link', () => {
 });
 
 describe('a statement', () => {
-  it('of this node counts at once and is sent when it is on the disk', () => {
+  it('a statement of this node counts at once and is sent when it is on the disk', () => {
     const machine = machineOf(G, toA);
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
     const effects = machine.step({ kind: 'add', entry: toB }, CLOCK);
@@ -120,7 +120,7 @@ describe('a statement', () => {
     expect(machine.step({ kind: 'persisted' }, CLOCK)).toEqual([]);
   });
 
-  it('that comes while the disk is busy is written and sent after', () => {
+  it('a statement that comes while the disk is busy is written and sent after', () => {
     const machine = machineOf(G, toA);
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
     machine.step({ kind: 'add', entry: toB }, CLOCK);
@@ -136,7 +136,7 @@ describe('a statement', () => {
     ]);
   });
 
-  it('of a peer is checked, then passed on to all but that peer', () => {
+  it('a statement of a peer is checked, then passed on to all but that peer', () => {
     const machine = machineOf(B, toA, toB);
     for (const peer of [G, A]) machine.step({ kind: 'link_up', peer }, CLOCK);
     const toC = makeGrant(mesh, A, C);
@@ -157,7 +157,7 @@ describe('a statement', () => {
     expect(machine.step({ kind: 'message', peer: G, message: page(toC) }, CLOCK)).toEqual([]);
   });
 
-  it('may come in one page with the grant of its signer', () => {
+  it('a statement may come in one page with the grant of its signer', () => {
     const machine = machineOf(B, toB);
     machine.step({ kind: 'link_up', peer: G }, CLOCK);
     const toC = makeGrant(mesh, A, C);
@@ -165,7 +165,7 @@ describe('a statement', () => {
     expect(machine.trust.members.has(C)).toBe(true);
   });
 
-  it('by a stranger or by a member without admin is not stored', () => {
+  it('a statement by a stranger or by a member without admin is not stored', () => {
     const machine = machineOf(G, toA, toB);
     machine.step({ kind: 'link_up', peer: B }, CLOCK);
     const before = machine.statementCount;
@@ -182,7 +182,7 @@ describe('a statement', () => {
     expect(machine.statementCount).toBe(before);
   });
 
-  it('that was forged is reported', () => {
+  it('a statement that was forged is reported', () => {
     const machine = machineOf(G, toA);
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
     const effects = machine.step({ kind: 'verified', peer: A, genuine: [], forged: 2 }, CLOCK);
@@ -191,7 +191,7 @@ describe('a statement', () => {
     ]);
   });
 
-  it('of another mesh is reported', () => {
+  it('a statement of another mesh is reported', () => {
     const machine = machineOf(G, toA);
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
     const message = { ...page(toB), mesh: 'a'.repeat(52) as MeshId } as TrustMessage;
@@ -202,7 +202,7 @@ describe('a statement', () => {
 });
 
 describe('a revocation', () => {
-  it('says who lost membership, those whose grants are void included', () => {
+  it('a revocation says who lost membership, those whose grants are void included', () => {
     const toC = makeGrant(mesh, A, C);
     const machine = machineOf(G, toA, toB, toC);
     const [changed] = ofKind(
@@ -213,7 +213,7 @@ describe('a revocation', () => {
     expect(changed?.trust).toBe(machine.trust);
   });
 
-  it('that keeps the grants listed by keptGrants removes one node alone', () => {
+  it('a revocation that keeps the grants listed by keptGrants removes one node alone', () => {
     const toC = makeGrant(mesh, A, C);
     const machine = machineOf(G, toA, toB, toC);
     const entry = makeRevoke(mesh, G, A, machine.keptGrants(A));
@@ -223,7 +223,7 @@ describe('a revocation', () => {
 });
 
 describe('time', () => {
-  it('ends a grant on a tick', () => {
+  it('time ends a grant on a tick', () => {
     const ends = 1_000_000_000;
     const machine = machineOf(G, makeGrant(mesh, G, A, { expires: ends }));
     const dueMs = machine.trust.nextExpiryWallMs ?? 0;
@@ -374,7 +374,7 @@ describe.runIf(thorough)('a network of machines', () => {
     return [...machines.values()];
   }
 
-  it('agrees on members and revocations after loss, repetition and reordering', () => {
+  it('a network of machines agrees on members and revocations after loss, repetition and reordering', () => {
     fc.assert(
       fc.property(fc.integer(), (seed) => {
         const [first, ...others] = converge(seed).map(({ trust }) => ({

@@ -39,14 +39,14 @@ const expectMembers = (statements: readonly VerifiedStatement[], ...nodes: NodeI
 };
 
 describe('grants', () => {
-  it('count from the genesis on, through admins', () => {
+  it('grants count from the genesis on, through admins', () => {
     expectMembers([], G);
     expectMembers([grant(G, A)], G, A);
     expectMembers([grant(G, A, ADMIN), grant(A, B)], G, A, B);
     expectMembers([grant(A, B), grant(G, A, ADMIN)], G, A, B);
   });
 
-  it('count for nothing when signed by a member without admin, by a stranger or in another mesh', () => {
+  it('grants count for nothing when signed by a member without admin, by a stranger or in another mesh', () => {
     const other = makeGenesis(A);
     expectMembers([grant(G, A), grant(A, B)], G, A);
     expectMembers([grant(Z, B), grant(B, Z)], G);
@@ -61,7 +61,7 @@ describe('grants', () => {
     expect(evaluateTrust([genesis, grant(G, A)], other.mesh, 0).members.size).toBe(0);
   });
 
-  it('add up; the newest name counts', () => {
+  it('grants add up; the newest name counts', () => {
     const trust = evaluated([
       genesis,
       grant(G, A, { roles: ['submit'], name: 'old', at: 1 }),
@@ -76,7 +76,7 @@ describe('grants', () => {
     expect(trust.members.get(G)).toMatchObject({ roles: ['submit', 'run', 'admin'], name: null });
   });
 
-  it("end on the receiver's clock, a day late, and with them what hangs on them", () => {
+  it("grants end on the receiver's clock, a day late, and with them what hangs on them", () => {
     const ends = 1_000_000_000;
     const statements = [genesis, grant(G, A, { ...ADMIN, expires: ends }), grant(A, B)];
     const at = (wallMs: number): NodeId[] => [...evaluated(statements, wallMs).members.keys()];
@@ -91,20 +91,20 @@ describe('grants', () => {
 });
 
 describe('revocations', () => {
-  it('win over any grant, older or newer', () => {
+  it('revocations win over any grant, older or newer', () => {
     expectMembers([grant(G, A), revoke(G, A), grant(G, A, { at: 99 })], G);
     expect(evaluated([genesis, grant(G, A), revoke(G, A)]).revoked).toEqual(new Set([A]));
   });
 
-  it('count for nothing when signed without admin', () => {
+  it('revocations count for nothing when signed without admin', () => {
     expectMembers([grant(G, A), grant(G, B), revoke(A, B), revoke(Z, A), revoke(Z, G)], G, A, B);
   });
 
-  it('of oneself need no admin', () => {
+  it('revocations of oneself need no admin', () => {
     expectMembers([grant(G, A), revoke(A, A)], G);
   });
 
-  it('of an admin keep the grants that they list and void the others', () => {
+  it('revocations of an admin keep the grants that they list and void the others', () => {
     const toB = grant(A, B);
     const toC = grant(A, C);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(G, A, toB)], G, B);
@@ -112,21 +112,21 @@ describe('revocations', () => {
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(A, A)], G);
   });
 
-  it('of an admin by several keep what all of them keep', () => {
+  it('revocations of an admin by several keep what all of them keep', () => {
     const toB = grant(A, B);
     const toC = grant(A, C);
     const admins = [grant(G, A, ADMIN), grant(G, D, ADMIN), toB, toC];
     expectMembers([...admins, revoke(G, A, toB, toC), revoke(D, A, toC)], G, D, C);
   });
 
-  it("by others overrule the leaver's own list", () => {
+  it("revocations by others overrule the leaver's own list", () => {
     const toB = grant(A, B);
     const toC = grant(A, C);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(A, A), revoke(G, A, toB)], G, B);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(A, A, toB, toC), revoke(G, A, toB)], G, B);
   });
 
-  it('void a whole branch; a kept grant under a void one is void too', () => {
+  it('revocations void a whole branch; a kept grant under a void one is void too', () => {
     const toB = grant(A, B, ADMIN);
     const toC = grant(B, C);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(G, A)], G);
@@ -134,7 +134,7 @@ describe('revocations', () => {
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(G, A), revoke(G, B, toC)], G);
   });
 
-  it('hold when their signer is revoked or leaves later', () => {
+  it('revocations hold when their signer is revoked or leaves later', () => {
     const admins = [grant(G, A, ADMIN), grant(G, B, ADMIN), grant(G, C)];
     expectMembers([...admins, revoke(A, C), revoke(G, A)], G, B);
     expectMembers([...admins, revoke(A, C), revoke(A, A)], G, B);
@@ -150,31 +150,31 @@ describe('revocations', () => {
 });
 
 describe('two admins that revoke each other', () => {
-  it('the shorter chain to the genesis wins', () => {
+  it('between two admins that revoke each other, the shorter chain to the genesis wins', () => {
     const toB = grant(G, B, ADMIN);
     const toA = grant(B, A, ADMIN);
     expectMembers([toB, toA, revoke(A, B, toA), revoke(B, A)], G, B);
     expectMembers([grant(G, A, ADMIN), revoke(A, G), revoke(G, A)], G);
   });
 
-  it('then the smaller id', () => {
+  it('between two admins with equal chains that revoke each other, the smaller id wins', () => {
     expectMembers([grant(G, A, ADMIN), grant(G, B, ADMIN), revoke(A, B), revoke(B, A)], G, A);
   });
 
-  it('a revoked one reaches neither its revoker nor those above, only those below', () => {
+  it('a revoked admin reaches neither its revoker nor those above, only those below', () => {
     const admins = [grant(G, B, ADMIN), grant(B, A, ADMIN), grant(G, C)];
     expectMembers([...admins, revoke(B, A), revoke(A, B), revoke(A, G)], G, B, C);
     expectMembers([...admins, revoke(B, A), revoke(A, C)], G, B);
   });
 
-  it('a revoked one cannot act through new admins that it makes', () => {
+  it('a revoked admin cannot act through new admins that it makes', () => {
     const admins = [grant(G, B, ADMIN), grant(B, A, ADMIN), revoke(B, A)];
     expectMembers([...admins, grant(A, Z, ADMIN), revoke(Z, B), revoke(Z, G), grant(Z, C)], G, B);
   });
 });
 
 describe('keptGrants', () => {
-  it('lists what would be lost with an issuer', () => {
+  it('keptGrants lists what would be lost with an issuer', () => {
     const toB = grant(A, B);
     const toC = grant(A, C);
     const toD = grant(A, D);
@@ -233,7 +233,7 @@ const summary = (trust: TrustSet) => ({
 describe('for any set of statements', () => {
   const shuffledOf = fc.tuple(statements, fc.infiniteStream(fc.nat()));
 
-  it.runIf(thorough)('order and duplicates change nothing', () => {
+  it.runIf(thorough)('the order of statements and their duplicates change nothing', () => {
     fc.assert(
       fc.property(shuffledOf, ([list, keys]) => {
         const shuffled = [...list, ...list.slice(0, 3)]

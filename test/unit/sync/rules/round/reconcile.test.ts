@@ -98,12 +98,12 @@ describe('the table', () => {
       file('theirs', 3, 0o755),
       [],
     ],
-  ])('%s', (_, agreed, here, there, rules, result, lost) => {
+  ])('reconcile follows its table: %s', (_, agreed, here, there, rules, result, lost) => {
     const decided = decide({ a: agreed }, { a: here }, { a: there }, rules);
     expect([decided.result['a'], decided.lost]).toEqual([result, lost]);
   });
 
-  it('gives a build folder to one side as a whole', () => {
+  it('reconcile gives a build folder to one side as a whole', () => {
     const agreed = { build: FOLDER, 'build/a': old, 'build/b': old };
     const here = { ...agreed, 'build/a': mine };
     const there = { ...agreed, 'build/a': theirs, 'build/b': theirs };
@@ -139,7 +139,7 @@ describe('the table', () => {
       { 'build/a': undefined, 'build/b': undefined },
       'whole',
     ],
-  ])('in a build folder: %s', (_, ofHere, ofThere, outcome) => {
+  ])('reconcile follows its table in a build folder: %s', (_, ofHere, ofThere, outcome) => {
     const agreed = {
       build: FOLDER,
       'build/x': FOLDER,
@@ -151,7 +151,7 @@ describe('the table', () => {
     expect(result).toEqual({ ...agreed, ...ofHere, ...(outcome === 'joined' ? ofThere : {}) });
   });
 
-  it('keeps a change that waits out of a unit that wins', () => {
+  it('reconcile keeps a change that waits out of a unit that wins', () => {
     const agreed = { build: FOLDER, 'build/a': old };
     const there = { ...agreed, 'build/a': theirs, 'build/waits': theirs };
     const { result } = decide(agreed, { build: FOLDER }, there, {
@@ -160,12 +160,12 @@ describe('the table', () => {
     expect(result).toEqual({ ...agreed, 'build/a': theirs });
   });
 
-  it('never mixes a database with the journal of another version', () => {
+  it('reconcile never mixes a database with the journal of another version', () => {
     const { result, lost } = decide({ db: old }, { db: mine }, { db: old, 'db-wal': theirs });
     expect([result, lost]).toEqual([{ db: mine }, ['db there', 'db-wal there']]);
   });
 
-  it('keeps a folder that was deleted there for a file that is new in it here', () => {
+  it('reconcile keeps a folder that was deleted there for a file that is new in it here', () => {
     const agreed = { d: FOLDER, 'd/old': old };
     expect(decide(agreed, { ...agreed, 'd/new': mine }, {}).result).toEqual({
       d: FOLDER,
@@ -190,29 +190,32 @@ describe('any three states', () => {
     return [agreed, sound({ ...agreed, ...mine }), sound({ ...agreed, ...theirs })] as const;
   });
 
-  it.runIf(thorough)('give a tree in which every new content is, or is among the losers', () => {
-    fc.assert(
-      fc.property(
-        anyStates,
-        fc.constantFrom('here' as const, null),
-        ([agreed, here, there], winner) => {
-          const { result, losers } = decide(agreed, here, there, { winnerAt: () => winner });
-          expect(result).toEqual(sound(result));
-          for (const [path, entry] of [...Object.entries(here), ...Object.entries(there)]) {
-            if (!isFileOrLink(entry) || hasSameContent(entry, agreed[path])) continue;
-            const kept = [
-              result[path],
-              ...losers.filter((one) => one.path === path).map((one) => one.entry),
-            ];
-            expect(kept.some((one) => hasSameContent(one, entry))).toBe(true);
-          }
-        },
-      ),
-      { numRuns: 3000 },
-    );
-  });
+  it.runIf(thorough)(
+    'any three states give a tree in which every new content is, or is among the losers',
+    () => {
+      fc.assert(
+        fc.property(
+          anyStates,
+          fc.constantFrom('here' as const, null),
+          ([agreed, here, there], winner) => {
+            const { result, losers } = decide(agreed, here, there, { winnerAt: () => winner });
+            expect(result).toEqual(sound(result));
+            for (const [path, entry] of [...Object.entries(here), ...Object.entries(there)]) {
+              if (!isFileOrLink(entry) || hasSameContent(entry, agreed[path])) continue;
+              const kept = [
+                result[path],
+                ...losers.filter((one) => one.path === path).map((one) => one.entry),
+              ];
+              expect(kept.some((one) => hasSameContent(one, entry))).toBe(true);
+            }
+          },
+        ),
+        { numRuns: 3000 },
+      );
+    },
+  );
 
-  it('give the one side that changed', () => {
+  it('any three states give the one side that changed', () => {
     fc.assert(
       fc.property(anyStates, ([agreed, changed]) => {
         expect(decide(agreed, changed, agreed)).toMatchObject({ lost: [] });
