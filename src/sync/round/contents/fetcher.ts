@@ -1,22 +1,26 @@
-// A round downloads all that it needs before it changes the project. Contents wait as "staged"
-// files in a private folder, from which they are placed, merged or put on the shelf. An entry
-// without a `top` (ignored root) is a source.
+// A round downloads all that it needs before it changes the project. The contents wait in a staging
+// folder, from which they are placed, merged or put on the shelf.
 import { readFileSync, rmSync, statfsSync } from 'node:fs';
+import { type Entries, type FileEntry, isProductEntry } from '../../../protocol/sync/file-entry.ts';
+import type { Piece, Placing } from '../../../protocol/sync/tree-calls.ts';
 import { formatSize } from '../../../util/index.ts';
-import { isText, TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
-import { type FileAt, fileOf } from '../../rules/round/path-states.ts';
-import type { Entries, FileEntry } from '../../../protocol/sync/file-entry.ts';
-import type { Placing } from '../../../protocol/sync/tree-calls.ts';
+import { resumableName } from '../../endpoint/folder-endpoint.ts';
 import { hashOf } from '../../files/file-content.ts';
 import { writeFileWithHoles } from '../../files/sparse-files.ts';
-import { resumableName } from '../../endpoint/folder-endpoint.ts';
-import { BATCH_BYTES, batchesOf, Pipeline } from './pipeline.ts';
+import { isText, TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
+import { type FileAt, sizeOf } from '../../rules/round/path-states.ts';
 import type { RoundParts } from '../situation.ts';
-import { copyLarge } from './large-files.ts';
+import { copyLarge, type ReusableFile } from './large-files.ts';
+import { BATCH_BYTES, batchesOf, Pipeline } from './pipeline.ts';
 
 export interface Wanted extends FileAt {
   /** The file here already has this many bytes. Only the rest is fetched, and appended. */
   readonly offset?: number;
+}
+
+interface StagedFile extends Pick<Placing, 'appends'> {
+  /** The file's name in the staging folder. */
+  readonly content: string;
 }
 
 /**
@@ -26,8 +30,8 @@ export interface Wanted extends FileAt {
 export class Fetcher {
   readonly #parts: RoundParts;
   readonly #here: Entries;
-  readonly #staged = new Map<string, Pick<Placing, 'appends'> & { readonly content: string }>();
-  #bytes = 0;
+  readonly #staged = new Map<string, StagedFile>();
+  #reservedBytes = 0;
 
   constructor(parts: RoundParts, here: Entries) {
     this.#parts = parts;
@@ -38,35 +42,16 @@ export class Fetcher {
    * @returns the paths of the files that have changed there since they were hashed, or for which
    *   there is no room
    */
-  async fetch(all: readonly Wanted[]): Promise<string[]> {
-    const missing = all.filter(({ path }) => !this.#staged.has(path));
-    // If not everything fits on the disk, at least the sources are fetched.
-    const wanted =
-      [missing, missing.filter(({ entry }) => entry.top === undefined)].find((some) =>
-        this.#reserveRoom(some),
-      ) ?? [];
-    const { tree, store } = this.#parts;
-    const calls = new Pipeline();
-    const small = wanted.filter((one) => sizeOf(one) <= BATCH_BYTES);
-    for (const batch of batchesOf(small, sizeOf)) {
-      const pieces = batch.map((one) => ({
-        path: one.path,
-        offset: one.offset ?? 0,
-        size: sizeOf(one),
-      }));
-      await calls.add(tree.read(pieces), (contents) => {
-        for (const [at, one] of batch.entries()) {
-          const bytes = contents[at] ?? null;
-          if (bytes !== null && (one.offset !== undefined || hashOf(bytes) === one.entry.hash))
-            this.put(one, bytes);
-        }
-        store.contents.flush();
-      });
-    }
-    await calls.end();
-    for (const one of wanted) if (sizeOf(one) > BATCH_BYTES) await this.#fetchLarge(one);
-    await this.#dropRewritten(wanted);
-    return missing.filter(({ path }) => !this.#staged.has(path)).map(({ path }) => path);
+  async fetch(files: readonly Wanted[]): Promise<string[]> {
+    const isMissing = ({ path }: Wanted): boolean => !this.#staged.has(path);
+    const missing = files.filter(isMissing);
+    const fitting = this.#reserveWhatFits(missing);
+
+    await this.#fetchSmall(fitting.filter((file) => !isLarge(file)));
+    for (const file of fitting.filter(isLarge)) await this.#fetchLarge(file);
+    await this.#dropOutdatedAppends(fitting);
+
+    return missing.filter(isMissing).map(({ path }) => path);
   }
 
   /**
@@ -78,14 +63,18 @@ export class Fetcher {
     const content = endpoint.newStagedName();
     writeFileWithHoles(endpoint.stagedPath(content), bytes);
     this.#staged.set(path, offset === undefined ? { content } : { content, appends: true });
-    const isWanted = entry.top === undefined && offset === undefined && contents.acceptsTexts;
-    if (isWanted && entry.hash !== null && isText(bytes)) contents.keep(entry.hash, bytes);
+
+    const isWholeSource = !isProductEntry(entry) && offset === undefined;
+    if (isWholeSource && contents.acceptsTexts && entry.hash !== null && isText(bytes))
+      contents.keep(entry.hash, bytes);
   }
 
+  /** What a placing needs to take the staged content. It is empty if none was fetched. */
   contentOf(path: string): Pick<Placing, 'content' | 'appends'> {
     return this.#staged.get(path) ?? {};
   }
 
+  /** The content of a file, or null unless it was fetched whole. */
   bytesOf(path: string): Uint8Array | null {
     const staged = this.#staged.get(path);
     if (staged === undefined || staged.appends) return null;
@@ -105,33 +94,70 @@ export class Fetcher {
    * An appended part has no hash to check. So the node hashes the file again, and the part is
    * dropped if that differs.
    */
-  async #dropRewritten(wanted: readonly Wanted[]): Promise<void> {
-    const ends = wanted.filter(
+  async #dropOutdatedAppends(wanted: readonly Wanted[]): Promise<void> {
+    const appended = wanted.filter(
       ({ path, offset }) => offset !== undefined && this.#staged.has(path),
     );
-    const asked = ends.map(({ path, entry }) => ({
+    const asked = appended.map(({ path, entry }) => ({
       path,
       size: entry.size,
       timeUs: entry.timeUs,
       prefixBytes: 0,
     }));
     const hashed = await this.#parts.tree.hash(asked);
-    for (const [at, { path, entry }] of ends.entries())
+    for (const [at, { path, entry }] of appended.entries())
       if (hashed[at]?.hash !== entry.hash) this.#staged.delete(path);
   }
 
-  async #fetchLarge({ path, entry, offset }: Wanted): Promise<void> {
-    const { tree, store } = this.#parts;
-    const content = resumableName(path, offset ?? 0, entry.hash);
-    const like = offset === undefined ? reusableOf(path, entry, this.#here) : null;
-    const piece = { path, offset: offset ?? 0, size: entry.size - (offset ?? 0) };
-    const ends = { from: tree, to: store.endpoint, onBytes: () => undefined };
-    const copied = await copyLarge({ ...piece, ...ends, name: content, like });
+  async #fetchSmall(files: readonly Wanted[]): Promise<void> {
+    const calls = new Pipeline();
+    for (const batch of batchesOf(files, bytesToFetch)) {
+      const call = this.#parts.tree.read(batch.map(pieceToFetch));
+      await calls.add(call, (contents) => this.#stageBatch(batch, contents));
+    }
+    await calls.end();
+  }
+
+  #stageBatch(batch: readonly Wanted[], contents: readonly (Uint8Array | null)[]): void {
+    for (const [at, file] of batch.entries()) {
+      const bytes = contents[at] ?? null;
+      if (bytes === null) continue;
+      const isAppend = file.offset !== undefined;
+      if (isAppend || hashOf(bytes) === file.entry.hash) this.put(file, bytes);
+    }
+    this.#parts.store.contents.flush();
+  }
+
+  async #fetchLarge(file: Wanted): Promise<void> {
+    const { path, entry, offset } = file;
+    const { endpoint } = this.#parts.store;
+    const isAppend = offset !== undefined;
+    const name = resumableName(path, offset ?? 0, entry.hash);
+
+    const copied = await copyLarge({
+      ...pieceToFetch(file),
+      from: this.#parts.tree,
+      to: endpoint,
+      name,
+      like: isAppend ? null : reusableOf(path, entry, this.#here),
+      onBytes: () => undefined,
+    });
     if (copied === null) return;
-    if (offset !== undefined) this.#staged.set(path, { content, appends: true });
-    else if ((copied.hash ?? (await store.endpoint.hashOfStaged(content))) === entry.hash)
-      this.#staged.set(path, { content });
-    else rmSync(store.endpoint.stagedPath(content));
+    if (isAppend) {
+      this.#staged.set(path, { content: name, appends: true });
+      return;
+    }
+
+    const hash = copied.hash ?? (await endpoint.hashOfStaged(name));
+    if (hash === entry.hash) this.#staged.set(path, { content: name });
+    else rmSync(endpoint.stagedPath(name));
+  }
+
+  /** If not all of the files fit on the disk, at least the sources are fetched. */
+  #reserveWhatFits(files: readonly Wanted[]): readonly Wanted[] {
+    if (this.#reserveRoom(files)) return files;
+    const sources = files.filter(({ entry }) => !isProductEntry(entry));
+    return this.#reserveRoom(sources) ? sources : [];
   }
 
   /**
@@ -139,26 +165,43 @@ export class Fetcher {
    * disk.
    */
   #reserveRoom(files: readonly Wanted[]): boolean {
-    const { request, store, report } = this.#parts;
-    const bytes = files.reduce((sum, one) => sum + sizeOf(one), 0);
+    const bytes = files.reduce((sum, file) => sum + bytesToFetch(file), 0);
     if (bytes === 0) return true;
-    if (this.#bytes + bytes > request.bytesMax) {
-      const limit = `workspaces.quota_bytes (${formatSize(request.bytesMax)}) here`;
-      report.whyNoRoom ??= `it has ${formatSize(this.#bytes + bytes)}, more than ${limit}`;
-      return false;
+
+    const whyNoRoom = this.#whyNoRoomFor(bytes);
+    if (whyNoRoom === null) this.#reservedBytes += bytes;
+    else this.#parts.report.whyNoRoom ??= whyNoRoom;
+    return whyNoRoom === null;
+  }
+
+  #whyNoRoomFor(bytes: number): string | null {
+    const { request, store } = this.#parts;
+    const totalBytes = this.#reservedBytes + bytes;
+    if (totalBytes > request.bytesMax) {
+      const quota = `workspaces.quota_bytes (${formatSize(request.bytesMax)})`;
+      return `it has ${formatSize(totalBytes)}, more than ${quota} here`;
     }
+
     for (const folder of [store.folder, store.project.root]) {
       const { bavail, bsize } = statfsSync(folder);
-      if (bytes <= bavail * bsize) continue;
-      report.whyNoRoom ??= `it needs ${formatSize(bytes)}, and the disk of ${folder} has ${formatSize(bavail * bsize)} free: make room there`;
-      return false;
+      const freeBytes = bavail * bsize;
+      if (bytes <= freeBytes) continue;
+      return (
+        `it needs ${formatSize(bytes)}, ` +
+        `and the disk of ${folder} has ${formatSize(freeBytes)} free: make room there`
+      );
     }
-    this.#bytes += bytes;
-    return true;
+    return null;
   }
 }
 
-const sizeOf = ({ entry, offset = 0 }: Wanted): number => entry.size - offset;
+const bytesToFetch = ({ entry, offset = 0 }: Wanted): number => entry.size - offset;
+
+const isLarge = (file: Wanted): boolean => bytesToFetch(file) > BATCH_BYTES;
+
+function pieceToFetch(file: Wanted): Piece {
+  return { path: file.path, offset: file.offset ?? 0, size: bytesToFetch(file) };
+}
 
 /**
  * Finds a file in `entries` whose chunks a large transfer can reuse: one with the same content, or
@@ -168,9 +211,10 @@ export function reusableOf(
   path: string,
   { hash }: FileEntry,
   entries: Entries,
-): { path: string; isSame: boolean } | null {
-  for (const [other, entry] of hash === null ? [] : entries) {
-    if (entry.kind === 'file' && entry.hash === hash) return { path: other, isSame: true };
+): ReusableFile | null {
+  if (hash !== null) {
+    for (const [other, entry] of entries)
+      if (entry.kind === 'file' && entry.hash === hash) return { path: other, isSame: true };
   }
-  return (fileOf(entries.get(path))?.size ?? 0) > BATCH_BYTES ? { path, isSame: false } : null;
+  return sizeOf(entries.get(path)) > BATCH_BYTES ? { path, isSame: false } : null;
 }

@@ -1,6 +1,5 @@
-// Merges a text that both endpoints have changed, for a round, `undo` or `apply`. The "base" is the
-// content from which both versions started: the agreed one at that path, or that of a file which
-// was moved there.
+// Merges a text that both endpoints have changed, for a round, `undo` or `apply`. It is merged on
+// the agreed content at its path, or on that of a file which was moved there.
 import { writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import {
@@ -59,26 +58,30 @@ export async function mergeFile(
   writing: Writing = UNKNOWN_WRITING,
 ): Promise<Merged | 'changed' | null> {
   const kind = mergeKindOf(states, path, writing);
-  const mine = fileOf(states.here.get(path));
-  if (kind === null || mine === undefined) return null;
-  const [here = null] = await store.endpoint.read([{ path, offset: 0, size: mine.size }]);
-  if (here === null || hashOf(here) !== mine.hash) return 'changed';
+  const entryHere = fileOf(states.here.get(path));
+  if (kind === null || entryHere === undefined) return null;
+
+  const [here = null] = await store.endpoint.read([{ path, offset: 0, size: entryHere.size }]);
+  if (here === null || hashOf(here) !== entryHere.hash) return 'changed';
   if (!isText(here) || !isText(there)) return null;
+
   const base = fileOf(states.agreed.get(path));
   const texts = { path, here, there };
-  const text = await (base === undefined
-    ? mergeNew(store, states, texts, writing)
-    : mergeOn(store, base, kind, texts));
+  const text =
+    base === undefined
+      ? await mergeWithoutAgreedVersion(store, states, texts, writing)
+      : await mergeOnBase(store, base, kind, texts);
   if (text === null) return null;
+
   const hash = hashOf(text);
   // Equal texts to which nothing was appended are left to the rule for equal contents.
-  if (hash === mine.hash && hasSameContent(mine, states.there.get(path))) return null;
-  const timeUs = Math.max(mine.timeUs, timeOf(states.there.get(path)));
-  return { entry: { ...mine, size: text.length, hash, timeUs }, text };
+  if (hash === entryHere.hash && hasSameContent(entryHere, states.there.get(path))) return null;
+  const timeUs = Math.max(entryHere.timeUs, timeOf(states.there.get(path)));
+  return { entry: { ...entryHere, size: text.length, hash, timeUs }, text };
 }
 
-/** If both sides only appended, keeps both additions; else merges `lines` by git. */
-async function mergeOn(
+/** Keeps both additions if both sides only appended. Other changes are merged by git, if at all. */
+async function mergeOnBase(
   store: ProjectStore,
   base: FileEntry,
   kind: 'lines' | 'ends',
@@ -90,43 +93,49 @@ async function mergeOn(
     const ends = mergeEnds(base.size, here, there);
     if (ends !== null) return ends;
   }
-  const old = kind === 'ends' ? null : store.contents.read(base.hash ?? '');
+
+  const baseText = kind === 'lines' ? store.contents.read(base.hash ?? '') : null;
+  if (baseText !== null)
+    return isText(baseText) ? mergeByGit(store, [here, baseText, there]) : null;
+
   // A merge may have added lines here while the file grew again there. The agreed lines are then
   // still here, in order.
-  if (old === null && hasAppended(there) && hasLinesOf(here, there.subarray(0, base.size)))
-    return mergeEnds(base.size, here, there);
-  return old === null || !isText(old) ? null : mergeByGit(store, [here, old, there]);
+  const hasOnlyGrown = hasAppended(there) && hasLinesOf(here, there.subarray(0, base.size));
+  return hasOnlyGrown ? mergeEnds(base.size, here, there) : null;
 }
 
 /**
  * Merges a file that has no agreed version. Its two texts are joined as lists only if nothing shows
  * that they once had a base. If they had one, they merge on it, or conflict if it is lost.
  */
-async function mergeNew(
+async function mergeWithoutAgreedVersion(
   store: ProjectStore,
   states: States,
   texts: Texts,
   writing: Writing,
 ): Promise<Uint8Array | null> {
   const { path, here, there } = texts;
-  const moved = movedBase(store, states, texts);
+  const moved = findMovedBase(store, states, texts);
   if (moved !== null) {
-    const isOfBoth = isMadeFrom(here, moved.text) && isMadeFrom(there, moved.text);
-    return isOfBoth ? mergeOn(store, moved.entry, 'lines', texts) : null;
+    const isBaseOfBoth = isMadeFrom(here, moved.text) && isMadeFrom(there, moved.text);
+    return isBaseOfBoth ? mergeOnBase(store, moved.entry, 'lines', texts) : null;
   }
+
+  const wasAppendedThere = writing.there === 'appended';
   const isAlike = hasSameContent(states.here.get(path), states.there.get(path));
-  if (writing.there === 'appended' && (writing.isFromJob || isAlike))
-    return mergeEnds(0, here, there);
-  // Two runs of one program log mostly the same lines.
+  if (wasAppendedThere && (writing.isFromJob || isAlike)) return mergeEnds(0, here, there);
+
+  // Similar texts had a base that is lost, but two runs of one program log mostly the same lines.
   if (!isLog(path) && areVersionsOfOneText(here, there)) return null;
-  return mergeEnds(writing.there === 'appended' ? 0 : commonLinesLength(here, there), here, there);
+  const sharedBytes = wasAppendedThere ? 0 : commonLinesLength(here, there);
+  return mergeEnds(sharedBytes, here, there);
 }
 
 /**
  * Finds a vanished file from which either text was made: one with the same content or name, else
  * any.
  */
-function movedBase(
+function findMovedBase(
   { contents }: ProjectStore,
   states: States,
   { path, here, there }: Texts,
@@ -136,8 +145,10 @@ function movedBase(
     if (hasSameContent(entry, states.here.get(path))) return { entry, text: here };
     if (hasSameContent(entry, states.there.get(path))) return { entry, text: there };
   }
+
   const namesakes = vanished.filter((one) => nameOf(one.path) === nameOf(path));
-  for (const { entry } of [...new Set([...namesakes, ...vanished])].slice(0, BASES_READ_MAX)) {
+  const namesakesFirst = [...new Set([...namesakes, ...vanished])];
+  for (const { entry } of namesakesFirst.slice(0, BASES_READ_MAX)) {
     const text = contents.read(entry.hash ?? '');
     if (text !== null && (isMadeFrom(here, text) || isMadeFrom(there, text)))
       return { entry, text };
@@ -145,24 +156,18 @@ function movedBase(
   return null;
 }
 
-/**
- * @param texts the version here, the base and the version there
- * @returns null if they conflict
- */
+/** @returns null if the changes conflict */
 async function mergeByGit(
   { endpoint, env }: ProjectStore,
-  texts: readonly Uint8Array[],
+  texts: readonly [here: Uint8Array, base: Uint8Array, there: Uint8Array],
 ): Promise<Uint8Array | null> {
   const files = texts.map((text) => {
     const path = endpoint.stagedPath();
     writeFileSync(path, text, { mode: 0o600 });
     return path;
   });
-  const merged = await createGit(dirname(endpoint.stagedPath()), env).run([
-    'merge-file',
-    '-p',
-    '-q',
-    ...files,
-  ]);
+
+  const git = createGit(dirname(endpoint.stagedPath()), env);
+  const merged = await git.run(['merge-file', '-p', '-q', ...files]);
   return merged.ok ? merged.value.stdout : null;
 }

@@ -36,7 +36,7 @@ const UNKNOWN_START: StartScan = { atMs: 0, entries: new Map(), excluded: new Ma
 /** The oldest scan comes first. */
 const startScans = new WeakMap<SyncState, readonly StartScan[]>();
 
-const scanAt = (syncState: SyncState, sinceMs: number): StartScan =>
+const lastScanUpTo = (syncState: SyncState, sinceMs: number): StartScan =>
   startScans.get(syncState)?.findLast(({ atMs }) => atMs <= sinceMs) ?? UNKNOWN_START;
 
 /**
@@ -48,12 +48,18 @@ export function keepStartScan(
   { scans: { there }, jobs }: Situation,
   atMs: number,
 ): void {
-  const neededSinceMs = jobs.length === 0 ? atMs : scanAt(syncState, firstStartMs(jobs)).atMs;
+  const neededSinceMs = jobs.length === 0 ? atMs : lastScanUpTo(syncState, firstStartMs(jobs)).atMs;
   const needed = (startScans.get(syncState) ?? []).filter(
     (one) => one.atMs >= neededSinceMs && one.atMs !== atMs,
   );
   const { entries, excluded } = there;
   startScans.set(syncState, [...needed.slice(0, START_SCANS_MAX - 1), { atMs, entries, excluded }]);
+}
+
+/** When the first of some jobs started, by the executor's clock, and what the tree held then. */
+interface JobsStart {
+  readonly sinceMs: number;
+  readonly scan: StartScan;
 }
 
 export interface LeftInTree {
@@ -75,30 +81,45 @@ export async function findLeft(
   decided: Decided,
   outputs: Outputs,
 ): Promise<LeftInTree> {
-  const { states, scans, jobs } = situation;
+  const { scans, jobs } = situation;
   const ended = jobs.filter(({ stage }) => stage !== 'running');
-  const start = scanAt(parts.syncState, firstStartMs(ended));
-  const sinceMs = Math.floor(firstStartMs(ended) + scans.skewMs);
-  const isDealtWith = (path: string): boolean =>
-    outputs.isTaken(path) || outputs.belowLinks.has(path);
-  const listed = writtenAndPassedOver(
-    states,
-    scans.here,
-    { sinceUs: sinceMs * 1000, entries: start.entries },
-    isDealtWith,
-  );
-  const unlisted = await writtenUnlisted(parts, scans, start, sinceMs);
-  const refused = [...outputs.belowLinks].map(([path, link]): LeftFiles => {
-    return { path: link, why: 'outward', files: 1, bytes: sizeOf(scans.there.entries.get(path)) };
-  });
+  const start = {
+    sinceMs: Math.floor(firstStartMs(ended) + scans.skewMs),
+    scan: lastScanUpTo(parts.syncState, firstStartMs(ended)),
+  };
+
+  const listed = writtenListed(situation, start, outputs);
+  const unlisted = await writtenUnlisted(parts, scans, start);
   // While other jobs run, what is still being written counts as theirs, and is named when the last
   // of them ends.
   const postponed = ended.length === jobs.length ? postponedWrites(parts, situation, decided) : [];
   const excluded = await withPreciseReasons(parts, scans, summedUp([...listed, ...unlisted.left]));
+
   return {
-    left: summedUp([...refused, ...excluded, ...postponed]),
+    left: summedUp([...outputsBelowLinks(scans, outputs), ...excluded, ...postponed]),
     unsearched: unlisted.unsearched,
   };
+}
+
+/** What the tree's scan shows as written, and neither the round nor `--out` has seen to. */
+function writtenListed(
+  { states, scans }: Situation,
+  start: JobsStart,
+  outputs: Outputs,
+): LeftFiles[] {
+  const since = { sinceUs: start.sinceMs * 1000, entries: start.scan.entries };
+  const isOutput = (path: string): boolean => outputs.isTaken(path) || outputs.belowLinks.has(path);
+  return writtenAndPassedOver(states, scans.here, since, isOutput);
+}
+
+/** Each such file is put down to the link here that kept it from coming. */
+function outputsBelowLinks({ there }: Scans, { belowLinks }: Outputs): LeftFiles[] {
+  return [...belowLinks].map(([path, link]) => ({
+    path: link,
+    why: 'outward',
+    files: 1,
+    bytes: sizeOf(there.entries.get(path)),
+  }));
 }
 
 /**
@@ -108,21 +129,21 @@ export async function findLeft(
 async function writtenUnlisted(
   { tree }: RoundParts,
   { there }: Scans,
-  start: StartScan,
-  sinceMs: number,
+  start: JobsStart,
 ): Promise<LeftInTree> {
   const roots = [...there.excluded].flatMap(([path, why]) =>
     isRemade(why) ? [] : [{ path, why }],
   );
   const askable = roots.map(({ path }) => path).filter((path) => filePathProblem(path) === null);
-  const answers = await tree.countWritten(askable, sinceMs);
+  const answers = await tree.countWritten(askable, start.sinceMs);
   const counts = new Map(askable.map((path, at) => [path, answers[at]]));
+
   const left: LeftFiles[] = [];
   const unsearched: string[] = [];
   for (const { path, why } of roots) {
     const { files = 0, bytes = 0, isPartial = false } = counts.get(path) ?? {};
     const isNewAndUncounted =
-      (why === 'special' || why === 'unreadable') && !start.excluded.has(path);
+      (why === 'special' || why === 'unreadable') && !start.scan.excluded.has(path);
     if (files > 0 || isNewAndUncounted) left.push({ path, why, files: Math.max(files, 1), bytes });
     else if (isPartial || why === 'unreadable') unsearched.push(path);
   }
@@ -138,23 +159,23 @@ function postponedWrites(
   { states }: Situation,
   { postponed }: Decided,
 ): LeftFiles[] {
-  return [...postponed].flatMap((path) => {
+  const isNewThere = (path: string): boolean => {
     const entry = states.there.get(path);
-    if (!isFileOrLink(entry) || report.held.has(path)) return [];
-    if (
-      isEquivalent(entry, syncState.agreed.get(path)) ||
-      isEquivalent(entry, states.here.get(path))
-    )
-      return [];
-    return [
-      {
-        path: states.ignoredRootOf(path) ?? path,
-        why: 'postponed',
-        files: 1,
-        bytes: sizeOf(entry),
-      },
-    ];
-  });
+    return (
+      isFileOrLink(entry) &&
+      !isEquivalent(entry, syncState.agreed.get(path)) &&
+      !isEquivalent(entry, states.here.get(path))
+    );
+  };
+
+  return [...postponed]
+    .filter((path) => !report.held.has(path) && isNewThere(path))
+    .map((path) => ({
+      path: states.ignoredRootOf(path) ?? path,
+      why: 'postponed',
+      files: 1,
+      bytes: sizeOf(states.there.get(path)),
+    }));
 }
 
 /**
@@ -166,23 +187,26 @@ async function withPreciseReasons(
   { store }: RoundParts,
   { here, there }: Scans,
   all: readonly LeftFiles[],
-): Promise<LeftFiles[]> {
-  const upFrom = (path: string): string[] => [path, ...foldersAbove(path)];
-  const doubtful = all.filter(({ why }) => why === 'ignore_file' || why === 'outward');
-  if (doubtful.length === 0) return [...all];
-  const onDisk = await store.endpoint.entriesAt(
-    new Set(doubtful.flatMap(({ path }) => upFrom(path))),
-  );
-  const excluding = patternsOf(here.treeRules.exclude);
+): Promise<readonly LeftFiles[]> {
+  const vaguePaths = all.filter(hasVagueReason).map(({ path }) => path);
+  if (vaguePaths.length === 0) return all;
+  const onDisk = await store.endpoint.entriesAt(new Set(vaguePaths.flatMap(withFoldersAbove)));
+  const excludePatterns = patternsOf(here.treeRules.exclude);
+
   return all.flatMap((left): LeftFiles[] => {
-    const { path, why } = left;
-    if (why !== 'ignore_file' && why !== 'outward') return [left];
-    const link = upFrom(path).find((one) => onDisk.get(one)?.kind === 'link');
-    if (link !== undefined)
-      return isEquivalent(onDisk.get(link), there.entries.get(link))
-        ? []
-        : [{ ...left, path: link, why: 'outward' }];
-    if (excluding?.match(path, true) === true) return [{ ...left, why: 'option' }];
-    return [here.excluded.get(path) === 'secret' ? { ...left, why: 'secret' } : left];
+    if (!hasVagueReason(left)) return [left];
+
+    const link = withFoldersAbove(left.path).find((path) => onDisk.get(path)?.kind === 'link');
+    if (link !== undefined) {
+      const isSameLink = isEquivalent(onDisk.get(link), there.entries.get(link));
+      return isSameLink ? [] : [{ ...left, path: link, why: 'outward' }];
+    }
+    if (excludePatterns?.match(left.path, true) === true) return [{ ...left, why: 'option' }];
+    if (here.excluded.get(left.path) === 'secret') return [{ ...left, why: 'secret' }];
+    return [left];
   });
 }
+
+const hasVagueReason = ({ why }: LeftFiles): boolean => why === 'ignore_file' || why === 'outward';
+
+const withFoldersAbove = (path: string): string[] => [path, ...foldersAbove(path)];

@@ -1,6 +1,6 @@
 // A file that was sent before it was left out stays in the tree, and later edits don't reach it. It
 // is not deleted, since people leave out large data on purpose once it has arrived. But no command
-// may read an old version untold.
+// may read an old version without a notice.
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { isRemade, rootAmong } from '../../rules/round/left-there.ts';
 import {
@@ -27,21 +27,29 @@ export async function outdatedCopyNotices(
   parts: RoundParts,
   situation: Situation,
 ): Promise<string[]> {
-  const node = parts.request.nodeName;
-  const copies = sentAndLeftOut(parts, situation);
-  if (copies.size === 0) return [];
-  const paths = [...copies.keys()];
-  const outdated = await stillInTree(
-    parts,
-    await changedHere(parts, paths.slice(0, CHECKED_FILES_MAX)),
-  );
-  const unchecked = [...new Set([...copies.values()].slice(CHECKED_FILES_MAX))];
+  const leftOutRoots = sentAndLeftOut(parts, situation);
+  if (leftOutRoots.size === 0) return [];
+  const checked = [...leftOutRoots.keys()].slice(0, CHECKED_FILES_MAX);
+  const uncheckedRoots = new Set([...leftOutRoots.values()].slice(CHECKED_FILES_MAX));
+
+  const changed = await changedHere(parts, checked);
+  const outdated = await stillInTree(parts, changed);
+  return noticesOf(parts.request.nodeName, outdated, [...uncheckedRoots]);
+}
+
+function noticesOf(
+  node: string,
+  outdated: readonly string[],
+  unchecked: readonly string[],
+): string[] {
   const report = new Report();
-  const remedy = `--include sends what .meshworkignore names, and ${quotedCommand(`run --on ${node} -- rm PATH`)} removes a copy`;
-  const isLeftOut = `${pluralize(outdated, 'is', 'are')} left out now`;
+  const remove = quotedCommand(`run --on ${node} -- rm PATH`);
+  const remedy = `--include sends what .meshworkignore names, and ${remove} removes a copy`;
   report.notifyOf(
     outdated,
-    (names) => `${names} changed here and ${isLeftOut}, so ${node} has another version: ${remedy}`,
+    (names) =>
+      `${names} changed here and ${pluralize(outdated, 'is', 'are')} left out now, ` +
+      `so ${node} has another version: ${remedy}`,
   );
   report.notifyOf(
     unchecked,
@@ -58,19 +66,22 @@ function sentAndLeftOut(
   { syncState, request }: RoundParts,
   { states, scans: { here, there } }: Situation,
 ): Map<string, string> {
-  const copies = new Map<string, string>();
-  if (states.passedOver.length === 0) return copies;
-  const remade = new Set([here, there].flatMap(({ excluded }) => pathsWhere(excluded, isRemade)));
+  const leftOutRoots = new Map<string, string>();
+  if (states.passedOver.length === 0) return leftOutRoots;
+  const remadeByTools = new Set(
+    [here, there].flatMap(({ excluded }) => pathsWhere(excluded, isRemade)),
+  );
   const isHandedOver = handedOverIn(request);
+
   for (const path of states.passedOver) {
-    if (!isFileOrLink(syncState.agreed.get(path)) || isWithin(path, remade) || isHandedOver(path))
-      continue;
-    const rootThere = rootAmong(path, there.excluded);
-    const root =
-      rootThere ?? (there.entries.has(path) ? rootAmong(path, here.excluded) : undefined);
-    if (root !== undefined) copies.set(path, root);
+    const wasSent = isFileOrLink(syncState.agreed.get(path));
+    if (!wasSent || isWithin(path, remadeByTools) || isHandedOver(path)) continue;
+
+    let root = rootAmong(path, there.excluded);
+    if (root === undefined && there.entries.has(path)) root = rootAmong(path, here.excluded);
+    if (root !== undefined) leftOutRoots.set(path, root);
   }
-  return copies;
+  return leftOutRoots;
 }
 
 async function changedHere(

@@ -27,29 +27,45 @@ export async function reportLeft(
   decided: Decided,
   outputs: Outputs,
 ): Promise<void> {
-  const { request, report, syncState } = parts;
-  const { scans, jobs } = situation;
-  const ended = jobs.filter(({ stage }) => stage !== 'running');
-  if (ended.length === 0) return;
+  if (situation.jobs.every(({ stage }) => stage === 'running')) return;
+  const doProductsTravel = parts.request.budget !== null;
 
   reportOpenHere(parts, situation, decided);
   const { left, unsearched } = await findLeft(parts, situation, decided, outputs);
+  reportLeftFiles(parts, left);
+  keepExcludedPending(parts, left);
+
+  reportOpenThere(parts, decided, left);
+  reportUnsearched(parts, unsearched);
+  if (doProductsTravel) reportInstalls(parts, situation.scans);
+  reportInterruptedAmongOthers(parts, situation);
+}
+
+function reportLeftFiles({ request, report }: RoundParts, left: readonly LeftFiles[]): void {
   const isHandedOver = handedOverIn(request);
   const missed = left.filter(({ path }) => !isHandedOver(path));
   report.leftThere = missed.map(({ path, files, bytes }) => ({ path, files, bytes }));
   for (const notice of leftNotices(request, missed)) report.notify(notice);
-  // Otherwise a command without that option would hold these files back, as changes that no job has
-  // made.
+}
+
+/**
+ * What `--exclude` kept there stays due. Otherwise a command without that option would hold these
+ * files back, as changes that no job has made.
+ */
+function keepExcludedPending({ syncState }: RoundParts, left: readonly LeftFiles[]): void {
   for (const { path, why } of left) if (why === 'option') syncState.pending.set(path, true);
-  reportOpenThere(parts, decided, left);
-  reportUnsearched(parts, unsearched);
-  if (request.budget !== null) reportInstalls(parts, scans);
-  const wasCut =
-    jobs.length > 1 && ended.some(({ stage, isLive }) => stage === 'interrupted' && !isLive);
-  if (wasCut && report.returned.size + report.deleted.size > 0)
+}
+
+/** The changes of an interrupted job can't be held if they are mixed with those of other jobs. */
+function reportInterruptedAmongOthers({ request, report }: RoundParts, { jobs }: Situation): void {
+  const wasAnyInterrupted = jobs.some(({ stage, isLive }) => stage === 'interrupted' && !isLive);
+  const didAnythingCome = report.returned.size + report.deleted.size > 0;
+  if (jobs.length > 1 && wasAnyInterrupted && didAnythingCome) {
     report.notify(
-      `a command was cut off on ${request.nodeName} while others ran in the project there, so all that they changed came here`,
+      `a command was cut off on ${request.nodeName} while others ran in the project there, ` +
+        'so all that they changed came here',
     );
+  }
 }
 
 /** Whether the round has postponed a change that is due to come home. */
@@ -66,11 +82,14 @@ function reportOpenHere(
     isPending(syncState, decided, path),
   );
   for (const path of blocked) report.held.add(path);
-  const once = `once it is closed, ${quotedCommand(`apply ${jobs[0]?.job ?? ''}`)} or the next command there brings the change`;
-  const isMissing = `so what was changed in it on ${request.nodeName} is not here`;
+
+  const apply = quotedCommand(`apply ${jobs[0]?.job ?? ''}`);
   report.notifyOf(
     blocked,
-    (names) => `a program here is writing to ${names}, ${isMissing}: ${once}`,
+    (names) =>
+      `a program here is writing to ${names}, ` +
+      `so what was changed in it on ${request.nodeName} is not here: ` +
+      `once it is closed, ${apply} or the next command there brings the change`,
   );
 }
 
@@ -82,11 +101,13 @@ function reportOpenThere(
   const unclosed = decided.open.there.filter((path) => isPending(syncState, decided, path));
   if (unclosed.length === 0) return;
   const waiting = left.filter(({ why }) => why === 'postponed').map(({ path }) => path);
-  const stay = `${pluralize(waiting, 'stays', 'stay')} on ${request.nodeName} for now`;
-  const why = `a program there is still writing to ${namesOfPaths(unclosed)}`;
+
   report.notifyOf(
     waiting,
-    (names) => `${names} ${stay}, since ${why}: the next command there brings it`,
+    (names) =>
+      `${names} ${pluralize(waiting, 'stays', 'stay')} on ${request.nodeName} for now, ` +
+      `since a program there is still writing to ${namesOfPaths(unclosed)}: ` +
+      'the next command there brings it',
   );
 }
 
@@ -94,12 +115,17 @@ function reportUnsearched(
   { request, report, syncState }: RoundParts,
   unsearched: readonly string[],
 ): void {
-  const news = unsearched.filter((path) => lastUnsearched.get(syncState)?.includes(path) !== true);
+  const unreported = unsearched.filter(
+    (path) => lastUnsearched.get(syncState)?.includes(path) !== true,
+  );
   lastUnsearched.set(syncState, unsearched);
-  const isLarge = `${pluralize(news, 'is', 'are')} left out, and too large to search or unreadable on ${request.nodeName}`;
+
   report.notifyOf(
-    news,
-    (names) => `${names} ${isLarge}: what commands write into that may stay there unnamed`,
+    unreported,
+    (names) =>
+      `${names} ${pluralize(unreported, 'is', 'are')} left out, ` +
+      `and too large to search or unreadable on ${request.nodeName}: ` +
+      'what commands write into that may stay there unnamed',
   );
 }
 
@@ -116,12 +142,14 @@ function reportInstalls({ request, report, syncState }: RoundParts, scans: Scans
     scans.there.excluded,
     (why, path) => why === 'dependency' && !isExpected(path),
   );
-  const news = all.filter((path) => !syncState.dependenciesOnlyThere.includes(path));
+  const unreported = all.filter((path) => !syncState.dependenciesOnlyThere.includes(path));
   syncState.dependenciesOnlyThere = all;
-  const only = `${pluralize(news, 'is', 'are')} installed only on ${request.nodeName}, and might not work here`;
+
   report.notifyOf(
-    news,
-    (names) => `${names} ${only}: commands here need an install here`,
+    unreported,
+    (names) =>
+      `${names} ${pluralize(unreported, 'is', 'are')} installed only on ${request.nodeName}, ` +
+      'and might not work here: commands here need an install here',
     INSTALLS_NAMED_MAX,
   );
 }
@@ -145,15 +173,15 @@ export function reportPendingGit(
   { request, report, syncState }: RoundParts,
   { jobs, git }: Situation,
 ): void {
+  if (!syncState.facts.hasPendingGitChanges) return;
   const ended = jobs.find(({ stage }) => stage !== 'running');
-  if (
-    !syncState.facts.hasPendingGitChanges ||
-    (ended === undefined && (request.isPeriodic || request.starting.length > 0))
-  )
-    return;
-  const then =
+  const isAskedFor = !request.isPeriodic && request.starting.length === 0;
+  if (ended === undefined && !isAskedFor) return;
+
+  const remedy =
     ended === undefined ? 'try again' : `${quotedCommand(`apply ${ended.job}`)} brings it`;
   report.notify(
-    `what changed in git on ${request.nodeName} is not here yet, since ${git.whyChangesStayedThere}: ${then} afterwards`,
+    `what changed in git on ${request.nodeName} is not here yet, ` +
+      `since ${git.whyChangesStayedThere}: ${remedy} afterwards`,
   );
 }

@@ -1,14 +1,15 @@
-import { namesOf, cliCommand, pathWord, textOfBytes } from '../../../util/index.ts';
-import { type MaybeEntry, isFileOrLink, isNewFolderMode } from '../../rules/round/path-states.ts';
-import { hasDependencyName } from '../../rules/sent-dependencies.ts';
 import { cappedChanges, type Changes, type LeftThere } from '../../../protocol/sync/changes.ts';
+import { type Entry, ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
 import { folderOf } from '../../../protocol/sync/tree-path.ts';
+import { cliCommand, namesOf, pathWord, textOfBytes } from '../../../util/index.ts';
+import { isFileOrLink, isNewFolderMode, type MaybeEntry } from '../../rules/round/path-states.ts';
+import { hasDependencyName } from '../../rules/sent-dependencies.ts';
 
 const NOTICES_MAX = 16;
+const NAMED_PATHS_MAX = 8;
 const ADVISED_PATHS_MAX = 8;
 /**
- * If more paths change in a folder of dependencies (their `top`), only it is listed, so they crowd
- * out no source.
+ * If more paths change in a folder of dependencies, only it is listed, so they crowd out no source.
  */
 const PATHS_PER_INSTALL_MAX = 20;
 
@@ -17,6 +18,7 @@ const PATHS_PER_INSTALL_MAX = 20;
  * come as bytes.
  */
 export class Report {
+  /** The paths that were made or changed here. */
   readonly returned = new Set<string>();
   readonly deleted = new Set<string>();
   readonly conflicts = new Set<string>();
@@ -27,15 +29,15 @@ export class Report {
   readonly notices = new Set<string>();
   /** The notices that ask the user to run `apply`. They are outdated as soon as it has run. */
   readonly advice: string[] = [];
-  readonly #filled = new Set<string>();
-  readonly #emptied = new Set<string>();
+  readonly #foldersWithWrites = new Set<string>();
+  readonly #foldersWithDeletions = new Set<string>();
   /**
    * Whether each placed path existed before. A path that was created and deleted again is not
    * reported.
    */
   readonly #existed = new Map<string, boolean>();
-  readonly #withNewMode = new Set<string>();
-  readonly #placedByTop = new Map<string, Set<string>>();
+  readonly #foldersWithNewMode = new Set<string>();
+  readonly #placedByIgnoredRoot = new Map<string, Set<string>>();
 
   notify = (notice: string): void => {
     if (this.notices.size < NOTICES_MAX) this.notices.add(notice);
@@ -54,33 +56,38 @@ export class Report {
    * is listed.
    */
   notePlaced(path: string, before: MaybeEntry, after: MaybeEntry): void {
-    const top = (after ?? before)?.top;
-    if (top !== undefined)
-      this.#placedByTop.set(top, (this.#placedByTop.get(top) ?? new Set<string>()).add(path));
-    for (const list of [this.returned, this.deleted]) list.delete(path);
-    const existed = this.#existed.get(path) ?? before !== undefined;
-    this.#existed.set(path, existed);
-    if (after !== undefined) {
-      if (isNewFolderMode(before, after)) this.#withNewMode.add(path);
-      if (!this.#withNewMode.has(folderOf(path))) this.returned.delete(folderOf(path));
-      if (!this.#filled.has(path) || after.kind !== 'folder' || this.#withNewMode.has(path))
-        this.returned.add(path);
-      this.#filled.add(folderOf(path));
-    } else if (existed && (isFileOrLink(before) || !this.#emptied.has(path)))
-      this.deleted.add(path);
-    if (after === undefined) this.#emptied.add(folderOf(path));
+    const ignoredRoot = ignoredRootOfEntry(after ?? before);
+    if (ignoredRoot !== null) {
+      const placed = this.#placedByIgnoredRoot.get(ignoredRoot) ?? new Set<string>();
+      this.#placedByIgnoredRoot.set(ignoredRoot, placed.add(path));
+    }
+    if (!this.#existed.has(path)) this.#existed.set(path, before !== undefined);
+
+    this.returned.delete(path);
+    this.deleted.delete(path);
+    if (after === undefined) this.#noteDeleted(path, before);
+    else this.#noteWritten(path, before, after);
+  }
+
+  #noteWritten(path: string, before: MaybeEntry, after: Entry): void {
+    const parent = folderOf(path);
+    if (isNewFolderMode(before, after)) this.#foldersWithNewMode.add(path);
+    if (!this.#foldersWithNewMode.has(parent)) this.returned.delete(parent);
+
+    const isImplied = after.kind === 'folder' && this.#foldersWithWrites.has(path);
+    if (!isImplied || this.#foldersWithNewMode.has(path)) this.returned.add(path);
+    this.#foldersWithWrites.add(parent);
+  }
+
+  #noteDeleted(path: string, before: MaybeEntry): void {
+    const isImplied = !isFileOrLink(before) && this.#foldersWithDeletions.has(path);
+    if (this.#existed.get(path) === true && !isImplied) this.deleted.add(path);
+    this.#foldersWithDeletions.add(folderOf(path));
   }
 
   get changes(): Changes {
     const sorted = (paths: ReadonlySet<string>): string[] => [...paths].sort().map(textOfBytes);
-    const returned = new Set(this.returned);
-    const deleted = new Set(this.deleted);
-    for (const [top, paths] of this.#placedByTop) {
-      if (paths.size <= PATHS_PER_INSTALL_MAX || !hasDependencyName(top)) continue;
-      const isGone = paths.has(top) && [...paths].every((path) => !returned.has(path));
-      for (const path of paths) for (const list of [returned, deleted]) list.delete(path);
-      (isGone ? deleted : returned).add(top);
-    }
+    const { returned, deleted } = this.#withInstallsSummedUp();
     return cappedChanges({
       returned: sorted(returned),
       deleted: sorted(deleted),
@@ -89,12 +96,31 @@ export class Report {
       left_there: this.leftThere.map((left) => ({ ...left, path: textOfBytes(left.path) })),
     });
   }
+
+  /** The placed paths, with each much changed folder of dependencies in the place of its files. */
+  #withInstallsSummedUp(): Pick<Report, 'returned' | 'deleted'> {
+    const returned = new Set(this.returned);
+    const deleted = new Set(this.deleted);
+    for (const [folder, paths] of this.#placedByIgnoredRoot) {
+      if (paths.size <= PATHS_PER_INSTALL_MAX || !hasDependencyName(folder)) continue;
+
+      const isRemoved = paths.has(folder) && [...paths].every((path) => !returned.has(path));
+      for (const path of paths) {
+        returned.delete(path);
+        deleted.delete(path);
+      }
+      if (isRemoved) deleted.add(folder);
+      else returned.add(folder);
+    }
+    return { returned, deleted };
+  }
 }
 
-export function namesOfPaths(paths: readonly string[], shownMax = 8): string {
+export function namesOfPaths(paths: readonly string[], shownMax = NAMED_PATHS_MAX): string {
   return namesOf(paths.slice(0, shownMax).map(textOfBytes), paths.length, shownMax);
 }
 
+/** A command of meshwork with these arguments, in backticks, as notices show it. */
 export const quotedCommand = (words: string): string => `\`${cliCommand(words)}\``;
 
 /**

@@ -1,9 +1,14 @@
 // Tells a starting job which files it does not get in their newest version. The outcome of the
 // round says which files these are; the causes that are known only choose the words.
 import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
-import { formatDuration } from '../../../util/index.ts';
+import { append, formatDuration } from '../../../util/index.ts';
 import { newestUnportable } from '../../rules/round/carried-products.ts';
-import { pathsWhere, type States, withWholeUnits } from '../../rules/round/path-states.ts';
+import {
+  type EndpointName,
+  pathsWhere,
+  type States,
+  withWholeUnits,
+} from '../../rules/round/path-states.ts';
 import { undeliveredPaths } from '../../rules/round/undelivered.ts';
 import type { RoundOutcome } from '../../thread/origin-interface.ts';
 import type { RoundParts, Situation } from '../situation.ts';
@@ -19,100 +24,121 @@ interface Cause {
   readonly text: string;
 }
 
-/**
- * Call this once the round has placed its files. `boundHere` are the unportable builds that are
- * newer here.
- */
+const UNKNOWN_CAUSE: Cause = {
+  explains: () => true,
+  text: 'files changed or could not be read while they were sent',
+};
+
+/** Call this once the round has placed its files. */
 export function startNoticesOf(
   parts: RoundParts,
   situation: Situation,
   decided: Decided,
 ): Pick<RoundOutcome, 'startNotices' | 'boundHere'> {
-  const { states } = situation;
-  const mine = newestUnportable(states, 'here');
-  const theirs = newestUnportable(states, 'there');
-  const newer = pathsWhere(mine, (timeUs, top) => timeUs > (theirs.get(top) ?? -1));
   return {
     startNotices: undeliveredNotices(parts, situation, decided),
-    boundHere: newer.map((top) => shownPath(top)),
+    boundHere: unportableBuildsNewerHere(situation).map((folder) => shownPath(folder)),
   };
 }
 
+/**
+ * The builds that would not work on the node, and that it has only in an older version, if at all.
+ */
+function unportableBuildsNewerHere({ states }: Situation): string[] {
+  const timesHere = newestUnportable(states, 'here');
+  const timesThere = newestUnportable(states, 'there');
+  return pathsWhere(timesHere, (timeUs, folder) => timeUs > (timesThere.get(folder) ?? -1));
+}
+
+/** One notice for each cause. */
 function undeliveredNotices(parts: RoundParts, situation: Situation, decided: Decided): string[] {
-  const { request, syncState } = parts;
-  const { states, scans } = situation;
+  const missed = missedPaths(parts, situation, decided);
+  if (missed.length === 0) return [];
+
+  const causes = causesOf(parts, situation, decided);
+  const pathsByCause = new Map<Cause, string[]>();
+  for (const path of missed) {
+    const cause = causes.find(({ explains }) => explains(path)) ?? UNKNOWN_CAUSE;
+    append(pathsByCause, cause, path);
+  }
+
+  return [...pathsByCause].map(([cause, paths]) => {
+    const names = namesToShow(situation.states, paths);
+    return (
+      `${namesOfPaths(names)} ${pluralize(names, 'is', 'are')} missing or older ` +
+      `on ${parts.request.nodeName}, since ${cause.text}`
+    );
+  });
+}
+
+function missedPaths(
+  { request, syncState }: RoundParts,
+  { states, scans }: Situation,
+  { plan, postponed }: Decided,
+): string[] {
   const undelivered = undeliveredPaths({
     states,
     agreed: syncState.agreed.all,
-    isPlaced: (path) => decided.plan.has(path) && !decided.postponed.has(path),
+    isPlaced: (path) => plan.has(path) && !postponed.has(path),
     excludedThere: scans.there.excluded,
   });
+  if (request.budget !== null) return undelivered;
   // Without a budget, the user has asked that no ignored file travels.
-  const missed = undelivered.filter(
-    (path) => request.budget !== null || states.ignoredRootOf(path) === null,
-  );
-  if (missed.length === 0) return [];
-  const causes = causesOf(parts, situation, decided);
-  const byCause = new Map<Cause | undefined, string[]>();
-  for (const path of missed) {
-    const cause = causes.find(({ explains }) => explains(path));
-    const paths = byCause.get(cause) ?? [];
-    paths.push(path);
-    byCause.set(cause, paths);
-  }
-  return [...byCause].map(([cause, paths]) => {
-    const names = summedUp(states, paths);
-    const what = `${namesOfPaths(names)} ${pluralize(names, 'is', 'are')} missing or older on ${request.nodeName}`;
-    return `${what}, since ${cause?.text ?? 'files changed or could not be read while they were sent'}`;
-  });
+  return undelivered.filter((path) => states.ignoredRootOf(path) === null);
 }
 
+/** The first cause that explains a path counts. */
 function causesOf(
   { request }: RoundParts,
   { states, scans }: Situation,
-  { open, units }: Decided,
+  decided: Decided,
 ): Cause[] {
-  const among = (paths: Iterable<string>): Cause['explains'] => {
-    const set = new Set(paths);
-    return (path) => isWithin(path, set);
-  };
-  const offBy = formatDuration(Math.abs(scans.skewMs));
-  const overBudget =
-    scans.skewMs === 0
-      ? 'only so many ignored files go along unasked (sync.ignored_bytes_max): name the node to send all'
-      : `ignored files do not travel while the clock of ${request.nodeName} is off by ${offBy}: set the clocks`;
-  const onceClosed = 'run the command again when it is done';
+  const overBudget = states.overBudget.flatMap(({ paths }) => paths);
   return [
-    {
-      explains: among(states.collidingNames),
-      text: 'the disk there takes each for another name of the project',
-    },
-    { explains: among(states.overBudget.flatMap(({ paths }) => paths)), text: overBudget },
-    {
-      explains: among(withWholeUnits(open.there, units)),
-      text: `a program there is writing to ${namesOfPaths(open.there, NAMED_PER_FOLDER_MAX)}: ${onceClosed}`,
-    },
-    {
-      explains: among(withWholeUnits(open.here, units)),
-      text: `a program here is writing to ${namesOfPaths(open.here, NAMED_PER_FOLDER_MAX)}: ${onceClosed}`,
-    },
-    {
-      explains: among(scans.there.excluded.keys()),
-      text: 'something that does not travel is in the way there',
-    },
+    causeAt(states.collidingNames, 'the disk there takes each for another name of the project'),
+    causeAt(overBudget, whyOverBudget(request.nodeName, scans.skewMs)),
+    openFilesCause(decided, 'there'),
+    openFilesCause(decided, 'here'),
+    causeAt(scans.there.excluded.keys(), 'something that does not travel is in the way there'),
   ];
+}
+
+/** A cause that explains these paths and all below them. */
+function causeAt(paths: Iterable<string>, text: string): Cause {
+  const roots = new Set(paths);
+  return { explains: (path) => isWithin(path, roots), text };
+}
+
+function openFilesCause({ open, units }: Decided, side: EndpointName): Cause {
+  const names = namesOfPaths(open[side], NAMED_PER_FOLDER_MAX);
+  return causeAt(
+    withWholeUnits(open[side], units),
+    `a program ${side} is writing to ${names}: run the command again when it is done`,
+  );
+}
+
+function whyOverBudget(node: string, skewMs: number): string {
+  if (skewMs === 0) {
+    return (
+      'only so many ignored files go along unasked (sync.ignored_bytes_max): ' +
+      'name the node to send all'
+    );
+  }
+  const skew = formatDuration(Math.abs(skewMs));
+  return `ignored files do not travel while the clock of ${node} is off by ${skew}: set the clocks`;
 }
 
 /**
  * The paths with sources first, and with one name for an ignored folder that holds many of them.
  */
-function summedUp({ ignoredRootOf }: States, paths: readonly string[]): string[] {
+function namesToShow({ ignoredRootOf }: States, paths: readonly string[]): string[] {
   const counts = new Map<string | null, number>();
-  for (const top of paths.map(ignoredRootOf)) counts.set(top, (counts.get(top) ?? 0) + 1);
+  for (const root of paths.map(ignoredRootOf)) counts.set(root, (counts.get(root) ?? 0) + 1);
+
   const ignored = paths.flatMap((path) => {
-    const top = ignoredRootOf(path);
-    if (top === null) return [];
-    return (counts.get(top) ?? 0) > NAMED_PER_FOLDER_MAX ? [top] : [path];
+    const root = ignoredRootOf(path);
+    if (root === null) return [];
+    return (counts.get(root) ?? 0) > NAMED_PER_FOLDER_MAX ? [root] : [path];
   });
   return [...paths.filter((path) => ignoredRootOf(path) === null), ...new Set(ignored)];
 }

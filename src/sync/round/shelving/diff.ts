@@ -1,7 +1,7 @@
 // Shows a job's changes as patches, for `meshwork diff`. They are read from the job's sets on the
 // shelf, which have each file's version before and after.
 import type { DiffFile, DiffReport } from '../../../protocol/control-socket.ts';
-import { ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
+import { isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import { KIB, textOfBytes } from '../../../util/index.ts';
 import { NO_BYTES } from '../../endpoint/call-frame.ts';
 import { unifiedDiff, type Version } from '../../files/unified-diff.ts';
@@ -131,7 +131,7 @@ function replacedIgnoredFiles(sets: readonly ShelfSet[]): string[] {
   return sets
     .filter(({ why }) => why === 'came home')
     .flatMap(({ files }) => files)
-    .filter(({ before }) => isFileOrLink(before) && ignoredRootOfEntry(before) !== null)
+    .filter(({ before }) => isFileOrLink(before) && isProductEntry(before))
     .map(({ path }) => path);
 }
 

@@ -2,31 +2,31 @@
 // another platform. They are fetched one way after the round, through the same checks as other
 // changes. Whatever they replace is on the shelf first, and none is written through a link here, or
 // in the place of one that has files below it there.
+import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
+import type { Placed } from '../../../protocol/sync/tree-calls.ts';
+import { isWithin } from '../../../protocol/sync/tree-path.ts';
+import { literalGlob, textOfBytes } from '../../../util/index.ts';
+import { OutputGlobs } from '../../patterns/output-globs.ts';
+import { OLDEST_US } from '../../rules/round/file-times.ts';
+import { heldChanges } from '../../rules/round/held-changes.ts';
 import {
-  type MaybeEntry,
   fileOf,
   filesOf,
   FOLDER,
   foldersAbove,
   hasSameContent,
   isEquivalent,
+  type MaybeEntry,
   pathsWhere,
   timeOf,
 } from '../../rules/round/path-states.ts';
-import { OLDEST_US } from '../../rules/round/file-times.ts';
-import { heldChanges } from '../../rules/round/held-changes.ts';
-import type { Placed } from '../../../protocol/sync/tree-calls.ts';
-import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
-import { isWithin } from '../../../protocol/sync/tree-path.ts';
-import { literalGlob, textOfBytes } from '../../../util/index.ts';
-import { OutputGlobs } from '../../patterns/output-globs.ts';
-import { writeHere, expendableByShelf, shelve } from './shelve-changes.ts';
-import { type Compared, firstStartMs, type RoundParts, type Situation } from '../situation.ts';
-import { holdRulesOf } from './decide.ts';
+import { fillInHashes } from '../contents/agreed-texts.ts';
 import { Fetcher } from '../contents/fetcher.ts';
 import { pluralize } from '../notices/report.ts';
 import type { ShelfWriter } from '../shelving/shelf-writer.ts';
-import { fillInHashes } from '../contents/agreed-texts.ts';
+import { type Compared, firstStartMs, type RoundParts, type Situation } from '../situation.ts';
+import { type Decided, holdRulesOf } from './decide.ts';
+import { expendableByShelf, shelve, writeHere } from './shelve-changes.ts';
 
 export interface Outputs {
   /** The files that were to come and could not be written here, and why. */
@@ -39,6 +39,11 @@ export interface Outputs {
   readonly isTaken: (path: string) => boolean;
 }
 
+type DecidedOutputs = Pick<
+  Decided,
+  'plan' | 'holdReasons' | 'losers' | 'fetcher' | 'units' | 'postponed'
+>;
+
 const NO_OUTPUTS: Outputs = {
   unplaced: new Map(),
   unmatched: [],
@@ -47,40 +52,42 @@ const NO_OUTPUTS: Outputs = {
 };
 
 /**
- * Brings the files that `--out` names and that the round did not sync: builds that work only there
- * ("unportable"), files over the size budget, left-out files, or dependencies. They replace what is
- * here.
+ * Brings the files that `--out` names and that the round did not sync: builds that work only there,
+ * files over the size budget, left-out files, or dependencies. They replace what is here.
  */
 export async function bringOutputs(
   parts: RoundParts,
-  ofRound: Situation,
+  roundSituation: Situation,
   shelfWriter: ShelfWriter,
 ): Promise<Outputs> {
-  const { scans, jobs, states } = ofRound;
+  const { scans, jobs, states } = roundSituation;
   const globs = new OutputGlobs(
     jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)),
   );
   if (globs.isEmpty) return NO_OUTPUTS;
-  const all = pathsWhere(scans.there.entries, ({ kind }) => kind !== 'folder');
-  const spared = sparedPaths(ofRound);
-  const matching = all.filter((path) => globs.matches(path) && !isWithin(path, spared));
+
+  const filesThere = pathsWhere(scans.there.entries, ({ kind }) => kind !== 'folder');
+  const spared = sparedPaths(roundSituation);
+  const matching = filesThere.filter((path) => globs.matches(path) && !isWithin(path, spared));
   const unsynced = matching.filter(
     (path) =>
       !states.changed.has(path) && !isEquivalent(states.here.get(path), states.there.get(path)),
   );
   const belowLinks = await linksAbove(parts, unsynced);
+
   const coming = unsynced.filter((path) => !belowLinks.has(path));
   const situation = {
-    ...ofRound,
-    states: await statesOf(parts, ofRound, coming),
+    ...roundSituation,
+    states: await statesOfOutputs(parts, roundSituation, coming),
     reasonToHoldAll: null,
     isOnOtherBranch: false,
   };
   const unplaced = await placeOutputs(parts, situation, shelfWriter);
+
   const taken = new Set(matching.filter((path) => !belowLinks.has(path) && !unplaced.has(path)));
   return {
     unplaced,
-    unmatched: globs.unmatchedBy(all),
+    unmatched: globs.unmatchedBy(filesThere),
     belowLinks,
     isTaken: (path) => taken.has(path),
   };
@@ -92,11 +99,11 @@ export async function bringOutputs(
  * may have committed the project's settings.
  */
 function sparedPaths({ scans, states, jobs }: Situation): Set<string> {
-  const spelt = new Set(
+  const globsOfOptions = new Set(
     jobs.flatMap(({ stage, asked = [] }) => (stage === 'running' ? [] : asked)),
   );
   const isSpared = (why: string, path: string): boolean =>
-    why === 'secret' && !spelt.has(literalGlob(textOfBytes(path)));
+    why === 'secret' && !globsOfOptions.has(literalGlob(textOfBytes(path)));
   return new Set([...pathsWhere(scans.here.excluded, isSpared), ...states.collidingNames]);
 }
 
@@ -121,35 +128,40 @@ async function linksAbove(
  * Builds states in which the outputs that differ, and their folders, are ignored files that only
  * the node changed.
  */
-async function statesOf(
+async function statesOfOutputs(
   parts: RoundParts,
   situation: Situation,
   outputs: readonly string[],
 ): Promise<Compared> {
   const { states, scans } = situation;
-  const { store, tree, report, request } = parts;
-  const changed = new Set([...outputs, ...outputs.flatMap(foldersAbove)]);
-  const here = await store.endpoint.entriesAt(changed);
-  const there = new Map<string, Entry>();
-  for (const path of changed) {
-    const entry = scans.there.entries.get(path) ?? FOLDER;
-    there.set(path, entry.kind === 'file' ? { ...entry, twin: undefined } : entry);
-  }
-  await Promise.all([
-    fillInHashes(store.endpoint, here, changed),
-    fillInHashes(tree, there, changed),
-  ]);
-  for (const path of changed)
-    if (hasSameContent(there.get(path), here.get(path))) changed.delete(path);
+  const { store, tree } = parts;
+  const paths = [...new Set([...outputs, ...outputs.flatMap(foldersAbove)])];
+  const here = await store.endpoint.entriesAt(paths);
+  const there = new Map(
+    paths.map((path) => [path, withoutHardLink(scans.there.entries.get(path) ?? FOLDER)]),
+  );
+  await Promise.all([fillInHashes(store.endpoint, here, paths), fillInHashes(tree, there, paths)]);
+
+  const changed = new Set(paths.filter((path) => !hasSameContent(there.get(path), here.get(path))));
   const outdated = await olderAndUnwritten(parts, situation, changed, here);
   for (const path of outdated) changed.delete(path);
-  const isNew = `${pluralize(outdated, 'is', 'are')} as new here as on ${request.nodeName}, or newer`;
-  report.notifyOf(
-    outdated,
-    (names) => `${names} ${isNew}, and the command wrote nothing to that: it was not replaced`,
-  );
+  reportNotReplaced(parts, outdated);
+
   const ignoredRootOf = (path: string): string => states.ignoredRootOf(path) ?? path;
   return { ...states, agreed: here, here, there, changed, ignoredRootOf, unsteady: new Set() };
+}
+
+function withoutHardLink(entry: Entry): Entry {
+  return entry.kind === 'file' ? { ...entry, twin: undefined } : entry;
+}
+
+function reportNotReplaced({ report, request }: RoundParts, paths: readonly string[]): void {
+  report.notifyOf(
+    paths,
+    (names) =>
+      `${names} ${pluralize(paths, 'is', 'are')} as new here as on ${request.nodeName}, ` +
+      'or newer, and the command wrote nothing to that: it was not replaced',
+  );
 }
 
 /**
@@ -167,6 +179,7 @@ async function olderAndUnwritten(
     .filter(({ path, entry }) => entry.timeUs < Math.min(sinceMs * 1000, timeOf(here.get(path))))
     .map(({ path }) => path)
     .filter((path) => !isWithin(path, states.unportable));
+
   const counts = await tree.countWritten(older, sinceMs);
   // The round before the job has written what it sent.
   const isAsSent = (path: string): boolean =>
@@ -184,32 +197,42 @@ async function placeOutputs(
   shelfWriter: ShelfWriter,
 ): Promise<Outputs['unplaced']> {
   const { store, report } = parts;
-  const { states, scans } = situation;
-  const holdReasons = new Map(heldChanges(states, await holdRulesOf(parts, situation)).holdReasons);
+  const decided = await decideOutputs(parts, situation);
+  const { plan, fetcher, postponed } = decided;
+  await shelve(parts, situation, decided, shelfWriter, 'all');
+
+  const unplaced = await writeHere(store, report, {
+    plan,
+    here: situation.states.here,
+    contentOf: (path) => fetcher.contentOf(path),
+    areClocksApart: situation.scans.skewMs !== 0,
+    whyExpendable: expendableByShelf(store),
+  });
+
+  shelfWriter.removeFromUndoSet(new Set(unplaced.keys()));
+  for (const path of plan.keys()) if (!unplaced.has(path)) updateIfAgreed(parts, situation, path);
+  for (const path of postponed) unplaced.set(path, 'EBUSY');
+  return unplaced;
+}
+
+/** Each changed path is postponed if it is open here or can't be fetched, else held or planned. */
+async function decideOutputs(parts: RoundParts, situation: Situation): Promise<DecidedOutputs> {
+  const { states } = situation;
+  const holdRules = await holdRulesOf(parts, situation);
+  const holdReasons = new Map(heldChanges(states, holdRules).holdReasons);
+
   const fetcher = new Fetcher(parts, states.here);
   const wanted = filesOf(states.there, states.changed);
-  const postponed = new Set([
-    ...(await store.endpoint.beingWritten(wanted.map(({ path }) => path))),
-    ...(await fetcher.fetch(wanted)),
-  ]);
+  const openHere = await parts.store.endpoint.beingWritten(wanted.map(({ path }) => path));
+  const unfetched = await fetcher.fetch(wanted);
+  const postponed = new Set([...openHere, ...unfetched]);
+
   const plan = new Map<string, MaybeEntry>();
   for (const path of states.changed) {
     if (postponed.has(path)) holdReasons.delete(path);
     else if (!holdReasons.has(path)) plan.set(path, entryToPlace(situation, path));
   }
-  const decided = { plan, holdReasons, losers: [], fetcher, units: new Map(), postponed };
-  await shelve(parts, situation, decided, shelfWriter, 'all');
-  const unplaced = await writeHere(store, report, {
-    plan,
-    here: states.here,
-    contentOf: (path) => fetcher.contentOf(path),
-    areClocksApart: scans.skewMs !== 0,
-    whyExpendable: expendableByShelf(store),
-  });
-  shelfWriter.removeFromUndoSet(new Set(unplaced.keys()));
-  for (const path of plan.keys()) if (!unplaced.has(path)) renewAgreed(parts, situation, path);
-  for (const path of postponed) unplaced.set(path, 'EBUSY');
-  return unplaced;
+  return { plan, holdReasons, losers: [], fetcher, units: new Map(), postponed };
 }
 
 function entryToPlace({ states, scans }: Situation, path: string): MaybeEntry {
@@ -218,6 +241,8 @@ function entryToPlace({ states, scans }: Situation, path: string): MaybeEntry {
   // An old time keeps build tools here from taking a file built for another platform or path for up
   // to date.
   if (isWithin(path, states.unportable)) return { ...entry, timeUs: OLDEST_US };
+
+  // A secret keeps the permissions that it has here.
   const secret =
     scans.here.excluded.get(path) === 'secret' ? fileOf(states.here.get(path)) : undefined;
   return secret === undefined ? entry : { ...entry, mode: secret.mode };
@@ -227,7 +252,7 @@ function entryToPlace({ states, scans }: Situation, path: string): MaybeEntry {
  * Outputs don't enter the agreed state. But one that travelled before it was left out is in it, and
  * now alike again.
  */
-function renewAgreed(
+function updateIfAgreed(
   { syncState, store }: RoundParts,
   { scans, states }: Situation,
   path: string,
