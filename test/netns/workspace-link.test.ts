@@ -7,8 +7,6 @@ import { BATCH_BYTES } from '../../src/sync/round/contents/pipeline.ts';
 import { unreachable } from '../../src/util/assert.ts';
 import { seededRandom, type Random } from '../../src/util/random.ts';
 import { PIECES_AHEAD_MAX } from '../../src/sync/round/contents/large-files.ts';
-    mkdirSync(join(root, `src/${folder}`), { recursive: true });
-    write(`src/${i % 30}/${i}.c`, Math.floor(random.next() * SMALL_BYTES_MAX));
 import { LanPair } from '../fixtures/lan-pair.ts';
 import { until } from '../fixtures/mesh-nodes.ts';
 import type { LanHost } from '../fixtures/netns.ts';
