@@ -105,7 +105,7 @@ describe.skipIf(!thorough || lacks('make'))('round trips', () => {
   });
 
   // The sizes of groups depend on measured times, so a busy machine changes them, and
-  // `dispatch.test.ts` holds them exactly. The bound here is one that holds for any sizes.
+  // `dispatch.test.ts` holds them exactly. The bound here leaves room for that.
   it('`map` waits for fewer round trips than its items would as single commands', async () => {
     const items = 8;
     const tripsMax = 2 * items;

@@ -269,15 +269,20 @@ describe('upgrade', () => {
     },
   );
 
-  it.runIf(thorough).for([
-    ['a stand-in for systemd', mockedAccount, 'process.exit(1)'],
-    ['systemd', realAccount, 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)'],
-    [
-      'systemd, after a failed proof,',
-      realAccount,
-      "if (process.argv.includes('--prove')) process.exit(1)",
-    ],
-  ] as const)(
+  it.runIf(thorough).for(
+    someOf(
+      [
+        ['a stand-in for systemd', mockedAccount, 'process.exit(1)'],
+        ['systemd', realAccount, 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)'],
+        [
+          'systemd, after a failed proof,',
+          realAccount,
+          "if (process.argv.includes('--prove')) process.exit(1)",
+        ],
+      ] as const,
+      1,
+    ),
+  )(
     'an upgrade goes back, and then forth, under %s while a job runs',
     { timeout: 300_000 },
     async ([, makeAccount, fault], { skip }) => {

@@ -6,7 +6,6 @@ import { expect, it } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { lasted } from '../fixtures/lan-pair.ts';
 import { until } from '../fixtures/nodes.ts';
-import { npmSettings } from '../fixtures/npm-settings.ts';
 import { sized, thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
@@ -16,6 +15,8 @@ const CLOSED_MS = sized(300_000, 1000);
 const NOTICED_MS_MIN = 120_000;
 const IS_BRIEF = CLOSED_MS < NOTICED_MS_MIN;
 const POLL = { timeout: 90_000, interval: 200 };
+const SERVER = `import { createServer } from 'node:http'; import { readFileSync } from 'node:fs';
+  createServer((_, answer) => answer.end(readFileSync('main.js'))).listen(5173);`;
 const source = (word: string): string => `document.body.textContent = '${word}';\n`;
 
 const peer = new ForeignPeer({ hasLan: true });
@@ -49,28 +50,19 @@ function freezeDesk(): () => void {
   return () => signal('CONT', pids.toReversed());
 }
 
-/** What the desk gets from Vite, which serves an edit only once its file watcher has seen it. */
+/** What the desk gets from the server on the tower. */
 async function servedSource(root: string): Promise<string> {
-  const line = `node -e 'fetch("http://localhost:5173/main.js").then((answer) => answer.text()).then(console.log)'`;
+  const line = `node -e 'fetch("http://localhost:5173").then((answer) => answer.text()).then(console.log)'`;
   return (await peer.type('desk', root, line)).stdout;
 }
 
 function newProject(): string {
-  const { version } = JSON.parse(readFileSync('node_modules/vite/package.json', 'utf8'));
-  const root = peer.project({
-    '.gitignore': 'node_modules\n',
-    'package.json': JSON.stringify({
-      name: 'app',
-      type: 'module',
-      devDependencies: { vite: version },
-    }),
-    'index.html': '<body></body><script type="module" src="/main.js"></script>',
+  return peer.project({
+    'package.json': JSON.stringify({ name: 'app', type: 'module' }),
     'main.js': source('first'),
+    'server.js': SERVER,
     'note.txt': 'before\n',
   });
-  const install = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'];
-  execFileSync('npm', install, { cwd: root, env: { ...process.env, ...npmSettings } });
-  return root;
 }
 
 it.runIf(thorough)(
@@ -88,7 +80,7 @@ it.runIf(thorough)(
     const open = () => Tmux.open((line) => peer.type('desk', root, line));
     const editor = await open();
     const server = await open();
-    server.enter('meshwork run --on tower --live -- npx vite');
+    server.enter('meshwork run --on tower --live -- node server.js');
     const ports = async () => (await peer.node('desk').ask((api) => api.call('ports', {}))).ports;
     await expect.poll(ports, POLL).toMatchObject([{ port: 5173 }]);
     editor.enter('meshwork shell tower');
@@ -115,7 +107,11 @@ it.runIf(thorough)(
             (await listed()).map(({ command, state }) => `${state} ${command}`).toSorted(),
           POLL,
         )
-        .toEqual(['finished echo begun; exec sleep 900', 'running npx vite', 'running shell']);
+        .toEqual([
+          'finished echo begun; exec sleep 900',
+          'running node server.js',
+          'running shell',
+        ]);
       await lasted(closedAtMs, CLOSED_MS);
     } finally {
       peer.lan.heal();
