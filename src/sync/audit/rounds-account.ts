@@ -4,7 +4,8 @@ import { isTemporary } from '../files/byte-files.ts';
 import type { RoundsAccount } from '../rules/audit/reasons.ts';
 import { CLONES_MAX, repositoriesOfRound } from '../round/steps/clones.ts';
 import type { RoundParts } from '../round/situation.ts';
-import { scanBoth, scopeOfScans } from '../round/steps/compare.ts';
+import { scopeOfScans } from '../round/steps/differences.ts';
+import { scanBoth } from '../round/steps/scan-both.ts';
 
 interface Account {
   readonly account: RoundsAccount;

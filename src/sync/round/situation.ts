@@ -42,7 +42,7 @@ export interface Scans {
 export interface Compared extends RoundScope {
   /** There was no agreed state with this tree, so nothing merges. */
   readonly lacksAgreedState: boolean;
-  /** Files that could not be read as the scan saw them. */
+  /** Files that could not be read as the scan saw them. Later steps add those that they find. */
   readonly unsteady: Set<string>;
   /** Files that were only appended to: they begin with their agreed content. */
   readonly grewHere: ReadonlySet<string>;
@@ -53,14 +53,28 @@ export interface Compared extends RoundScope {
   readonly isInDoubt: (path: string) => boolean;
 }
 
+export interface RoundRepositories {
+  /** Of all repositories that take part in the round, clones included. */
+  readonly fingerprints: { readonly here: GitFingerprints; readonly there: GitFingerprints };
+  /** The clones that take part. */
+  readonly clones: ReadonlySet<string>;
+  /** The clones that the round leaves as they are on both sides, with their agreed state. */
+  readonly skippedClones: ReadonlySet<string>;
+}
+
 /** All that a pass knows before it decides. */
 export interface Situation extends Pick<HoldRules, 'reasonToHoldAll' | 'isOnOtherBranch'> {
   readonly scans: Scans;
   readonly states: Compared;
   /** The jobs since the last full round. None is `lost`, since the scan has shown which run. */
   readonly jobs: readonly RoundJob[];
+  readonly repositories: RoundRepositories;
   readonly git: GitRound;
 }
+
+/** Whether no job runs in the tree, as far as either node knows. */
+export const isTreeIdle = ({ jobs, scans }: Situation): boolean =>
+  scans.there.running.length === 0 && jobs.every(({ stage }) => stage !== 'running');
 
 /** When the oldest of these jobs began; Infinity if there are none. */
 export const firstStartMs = (jobs: readonly RoundJob[]): number =>

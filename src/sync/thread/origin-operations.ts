@@ -27,7 +27,8 @@ import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { identityOf } from '../scan/disk-facts.ts';
 import { findProject, homeFolders } from '../scan/project-root.ts';
 import { diffOf } from '../round/shelving/diff.ts';
-import { confirmCount, recoverHere } from '../round/state/intentions.ts';
+import { recoverHere } from '../round/state/intentions.ts';
+import { confirmCount } from '../round/state/round-counts.ts';
 import {
   identitiesIn,
   PROJECT_FILE,

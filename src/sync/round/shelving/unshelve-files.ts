@@ -19,7 +19,8 @@ import { type ShelfFile, shelvedIgnoredRoot } from '../../shelf/shelf.ts';
 import { backUpHere } from '../contents/agreed-texts.ts';
 import { quotedCommand, type Report } from '../notices/report.ts';
 import type { ProjectStore } from '../state/project-store.ts';
-import { expendableByShelf, writeHere } from '../steps/shelve-changes.ts';
+import { expendableByShelf } from '../steps/expendable.ts';
+import { writeHere } from '../steps/place-here.ts';
 import {
   planUnshelving,
   type UnshelvePlan,

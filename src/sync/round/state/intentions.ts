@@ -1,38 +1,31 @@
 // A write-ahead log that keeps the agreed state and the shelf correct if a round, `undo` or `apply`
-// is interrupted. A "placing" changes one path from `seen` to `entry`. Before each call with
-// placings, its intention is stored: what will hold for each path once it is placed. The call's
-// answer concludes the intention; without an answer, the next round reads the endpoint's receipt
-// (`endpoint/receipts.ts`). The `holder` of an intention is the `SyncState` (the stored state of
-// project and tree) if it is about the tree, and the project's store if it is about files here. Of
-// a placed path, `provenance` notes that its content came from a node, and `shelfFile` is its new
-// record on the shelf after `undo` or `apply`. A path with an unknown outcome becomes `doubted`.
-import { randomBytes, randomUUID } from 'node:crypto';
+// is interrupted. Before each call that places files, its intention is stored: what will hold for
+// each path once it is placed. The call's answer concludes the intention. Without an answer, the
+// next round reads the endpoint's receipt (`endpoint/receipts.ts`).
+import { randomUUID } from 'node:crypto';
+import type { Entries, FileEntry } from '../../../protocol/sync/file-entry.ts';
+import { type Placed, type Placing, RECEIPT } from '../../../protocol/sync/tree-calls.ts';
+import { NO_BYTES } from '../../endpoint/call-frame.ts';
+import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
 import { hasLinesOf, TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
 import {
-  type MaybeEntry,
   fileOf,
   isEquivalent,
+  type MaybeEntry,
   seemsTheSame,
   sizeOf,
 } from '../../rules/round/path-states.ts';
-import type { Entries } from '../../../protocol/sync/file-entry.ts';
-import {
-  type RoundCounts,
-  type Placed,
-  type Placing,
-  RECEIPT,
-} from '../../../protocol/sync/tree-calls.ts';
 import type { ShelfFile } from '../../shelf/shelf.ts';
-import { NO_BYTES } from '../../endpoint/call-frame.ts';
-import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
 import type { Intent, Intention } from './intention-log.ts';
-import type { SyncState } from './sync-state.ts';
 import type { ProjectStore } from './project-store.ts';
-import { CLOCK_SKEW_MS_MAX } from '../../../platform/disk-clock.ts';
-import type { ScanCall, ScanThere, TreeClient } from '../tree-client.ts';
+import type { SyncState } from './sync-state.ts';
 
-/** Whether a placing happened; null if that is unknown. */
-type Outcome = boolean | null;
+type Outcome = 'placed' | 'not placed' | 'unknown';
+
+/** The project's store has the log about files here, and a sync state that about its tree. */
+type LogOwner = ProjectStore | SyncState;
+
+const placedIf = (isPlaced: boolean): Outcome => (isPlaced ? 'placed' : 'not placed');
 
 /**
  * The tree or shelf set that a call serves, and what is to be stored about each path once it is
@@ -49,32 +42,28 @@ export interface IntendedCall {
   readonly conclude: (placings: readonly Placing[], results: readonly Placed[]) => void;
 }
 
-export function intendedCall(
-  store: ProjectStore,
-  holder: ProjectStore | SyncState,
-  purpose: Purpose,
-): IntendedCall {
+export function intendedCall(store: ProjectStore, owner: LogOwner, purpose: Purpose): IntendedCall {
   const id = randomUUID();
   const { resultOf, ...about } = purpose;
-  const intentOf = (one: Placing): Intent => ({
-    path: one.path,
-    seen: one.seen,
-    entry: one.entry,
-    ...resultOf?.(one),
+  const intentOf = (placing: Placing): Intent => ({
+    path: placing.path,
+    seen: placing.seen,
+    entry: placing.entry,
+    ...resultOf?.(placing),
   });
+
   return {
     id,
     intend: (placings) => {
-      holder.intentions.set(id, { ...about, intents: placings.map(intentOf) });
-      holder.intentions.flush();
+      owner.intentions.set(id, { ...about, intents: placings.map(intentOf) });
+      owner.intentions.flush();
     },
-    conclude: (placings, results) =>
-      conclude(
-        store,
-        holder,
-        id,
-        new Map(placings.map(({ path }, at) => [path, results[at] === true])),
-      ),
+    conclude: (placings, results) => {
+      const outcomes = new Map(
+        placings.map(({ path }, at) => [path, placedIf(results[at] === true)]),
+      );
+      conclude(store, owner, id, outcomes);
+    },
   };
 }
 
@@ -84,30 +73,51 @@ export function intendedCall(
  */
 function conclude(
   store: ProjectStore,
-  holder: ProjectStore | SyncState,
+  owner: LogOwner,
   id: string,
-  outcomes: Map<string, Outcome>,
+  outcomes: ReadonlyMap<string, Outcome>,
 ): void {
-  const { intents = [], tree: name, set } = holder.intentions.get(id) ?? {};
-  const syncState = 'agreed' in holder ? holder : name && store.syncState(...name);
-  const turned = new Array<ShelfFile>();
-  const doubted = new Set<string>();
+  const { intentions } = owner;
+  const intention = intentions.get(id) ?? { intents: [] };
+  storeOutcomes(store, syncStateOf(store, owner, intention), intention, outcomes);
+
+  intentions.set(id, null);
+  if (intentions.all.size === 0) intentions.clear();
+  else intentions.flush();
+}
+
+/** The sync state that an intention changes. Those of `undo` and `apply` change none. */
+function syncStateOf(store: ProjectStore, owner: LogOwner, { tree }: Intention): SyncState | null {
+  if ('agreed' in owner) return owner;
+  return tree === undefined ? null : store.syncState(...tree);
+}
+
+function storeOutcomes(
+  store: ProjectStore,
+  syncState: SyncState | null,
+  { intents, set }: Intention,
+  outcomes: ReadonlyMap<string, Outcome>,
+): void {
+  const newShelfFiles: ShelfFile[] = [];
+  const pathsInDoubt = new Set<string>();
+
   for (const { path, entry, agreed = entry ?? null, provenance, shelfFile } of intents) {
-    if (outcomes.get(path) === true) {
+    const outcome = outcomes.get(path);
+    if (outcome === 'placed') {
       syncState?.agreed.set(path, agreed);
       if (provenance !== undefined) store.provenance.set(path, provenance);
-      if (shelfFile !== undefined) turned.push(shelfFile);
-    } else if (outcomes.get(path) === null) {
-      doubted.add(path);
+      if (shelfFile !== undefined) newShelfFiles.push(shelfFile);
+    } else if (outcome === 'unknown') {
+      pathsInDoubt.add(path);
       if (entry !== undefined) syncState?.pathsInDoubt.set(path, true);
       syncState?.agreed.set(path, null);
     }
   }
-  if (set !== undefined) store.shelf.updateFiles(set, turned, doubted);
-  for (const map of [syncState?.pathsInDoubt, syncState?.agreed, store.provenance]) map?.flush();
-  holder.intentions.set(id, null);
-  if (holder.intentions.all.size === 0) holder.intentions.clear();
-  else holder.intentions.flush();
+
+  if (set !== undefined) store.shelf.updateFiles(set, newShelfFiles, pathsInDoubt);
+  syncState?.pathsInDoubt.flush();
+  syncState?.agreed.flush();
+  store.provenance.flush();
 }
 
 /**
@@ -122,10 +132,15 @@ export async function recoverHere(store: ProjectStore): Promise<void> {
   const paths = [...intentions.all.values()].flatMap(({ intents }) =>
     intents.map(({ path }) => path),
   );
-  await recover(store, store, { endpoint, entries: await endpoint.entriesAt(paths), receipts });
+  await recoverIntentions(store, store, {
+    endpoint,
+    entries: await endpoint.entriesAt(paths),
+    receipts,
+  });
 }
 
-interface Found {
+/** What an endpoint shows after an interruption. */
+interface Evidence {
   readonly endpoint: Endpoint;
   readonly entries: Entries;
   /** One for each open intention, in their order. A node before protocol 4 has none. */
@@ -133,130 +148,71 @@ interface Found {
 }
 
 /** Concludes the open intentions by the endpoint's receipts, or else by its files. */
-async function recover(
+export async function recoverIntentions(
   store: ProjectStore,
-  holder: ProjectStore | SyncState,
-  found: Found,
+  owner: LogOwner,
+  evidence: Evidence,
 ): Promise<void> {
-  for (const [nth, [id, { intents, hasNoReceipt }]] of [...holder.intentions.all].entries()) {
-    const receipt = hasNoReceipt ? undefined : found.receipts?.[nth];
+  const openIntentions = [...owner.intentions.all];
+
+  for (const [nth, [id, { intents, hasNoReceipt }]] of openIntentions.entries()) {
+    const receipt = hasNoReceipt ? undefined : evidence.receipts?.[nth];
     const outcomes = new Map<string, Outcome>();
     for (const [at, intent] of intents.entries()) {
-      const mark = receipt === '' ? RECEIPT.unplaced : receipt?.[at];
-      const isKnown = mark === RECEIPT.placed || mark === RECEIPT.unplaced;
-      outcomes.set(
-        intent.path,
-        isKnown ? mark === RECEIPT.placed : await inferPlaced(store, found, intent),
-      );
+      let outcome = outcomeByReceipt(receipt, at);
+      if (outcome === 'unknown') outcome = await outcomeByFile(store, evidence, intent);
+      outcomes.set(intent.path, outcome);
     }
-    conclude(store, holder, id, outcomes);
+    conclude(store, owner, id, outcomes);
   }
 }
 
-/**
- * Without a receipt, the file shows whether it was placed: no if it is untouched, yes if it has the
- * new content.
- */
-async function inferPlaced(
-  { contents }: ProjectStore,
-  { endpoint, entries }: Found,
+/** A receipt has one character for each path of its call. It is empty if the call never began. */
+function outcomeByReceipt(receipt: string | undefined, at: number): Outcome {
+  if (receipt === '' || receipt?.[at] === RECEIPT.unplaced) return 'not placed';
+  return receipt?.[at] === RECEIPT.placed ? 'placed' : 'unknown';
+}
+
+/** A file was not placed if it is untouched, and it was if it has the new content. */
+async function outcomeByFile(
+  store: ProjectStore,
+  { endpoint, entries }: Evidence,
   intent: Intent,
 ): Promise<Outcome> {
-  const { path, seen, entry } = intent;
+  const { path, seen: before, entry: planned } = intent;
+  if (isEquivalent(before, planned)) return 'not placed';
+
   const now = entries.get(path);
-  const isAs = (one: MaybeEntry): boolean =>
-    seemsTheSame(now, one) || (now?.kind !== 'file' && isEquivalent(now, one));
-  if (isEquivalent(seen, entry)) return false;
-  if (isAs(seen) !== isAs(entry)) return isAs(entry);
-  if (now?.kind !== 'file' || entry?.kind !== 'file') return null;
+  const looksLike = (entry: MaybeEntry): boolean =>
+    now?.kind === 'file' ? seemsTheSame(now, entry) : isEquivalent(now, entry);
+  if (looksLike(before) !== looksLike(planned)) return placedIf(looksLike(planned));
+  if (now?.kind !== 'file' || planned?.kind !== 'file') return 'unknown';
+
   const [hashed] = await endpoint.hash([
-    { path, size: now.size, timeUs: now.timeUs, prefixBytes: entry.size },
+    { path, size: now.size, timeUs: now.timeUs, prefixBytes: planned.size },
   ]);
-  if (hashed?.hash === entry.hash)
-    return entry.hash !== fileOf(seen)?.hash || now.mode === entry.mode;
-  if (isAs(seen)) return false;
-  if (hashed?.prefixHash === entry.hash && entry.size > sizeOf(seen)) return true;
-  const old = seen === undefined ? NO_BYTES : contents.read(fileOf(seen)?.hash ?? '');
-  const planned = now.size > TEXT_BYTES_MAX ? null : contents.read(entry.hash ?? '');
-  if (old === null || planned === null || hasLinesOf(old, planned)) return null;
+  if (hashed?.hash === planned.hash) {
+    const changesOnlyMode = planned.hash === fileOf(before)?.hash;
+    return changesOnlyMode ? placedIf(now.mode === planned.mode) : 'placed';
+  }
+  if (looksLike(before)) return 'not placed';
+
+  const hasGrownFromPlanned = hashed?.prefixHash === planned.hash && planned.size > sizeOf(before);
+  return hasGrownFromPlanned ? 'placed' : outcomeByLines(store, endpoint, intent, now);
+}
+
+/** A text that was edited since was placed if it has the planned lines, and the old one had not. */
+async function outcomeByLines(
+  { contents }: ProjectStore,
+  endpoint: Endpoint,
+  { path, seen, entry }: Intent,
+  now: FileEntry,
+): Promise<Outcome> {
+  const oldText = seen === undefined ? NO_BYTES : contents.read(fileOf(seen)?.hash ?? '');
+  const plannedText = now.size > TEXT_BYTES_MAX ? null : contents.read(fileOf(entry)?.hash ?? '');
+  if (oldText === null || plannedText === null || hasLinesOf(oldText, plannedText))
+    return 'unknown';
+
   const [text] = await endpoint.read([{ path, offset: 0, size: now.size }]);
-  return text && hasLinesOf(text, planned) ? true : null;
-}
-
-// The tree's scan concludes the open intentions. Both nodes also count their rounds, to detect that
-// one was restored from a backup. The next count is stored before it is sent, so the tree must have
-// either the last count or the next.
-
-const COUNT_DIGITS = 12;
-
-interface Parts {
-  readonly store: ProjectStore;
-  readonly syncState: SyncState;
-  readonly tree: TreeClient;
-}
-
-function storeNextCount(syncState: SyncState): RoundCounts {
-  const { count: last = null, nextCount: unconfirmed } = syncState.facts;
-  const number = String(Number.parseInt(last ?? '0', 10) + 1).padStart(COUNT_DIGITS, '0');
-  const next = unconfirmed ?? `${number}-${randomBytes(4).toString('hex')}`;
-  syncState.update({ nextCount: next });
-  syncState.flush();
-  return { last, next };
-}
-
-/**
- * Stores the round counter that the tree confirmed after a round's end, unless a later round has
- * done so.
- */
-export function confirmCount(syncState: SyncState, count: string | null): void {
-  if (count !== syncState.facts.nextCount) return;
-  syncState.update({ count, nextCount: undefined });
-  syncState.flush();
-}
-
-/** Scans the tree, and finds out what an interrupted round had placed. */
-export async function scanThere(parts: Parts, call: ScanCall, isAgain = false): Promise<ScanThere> {
-  const { store, syncState, tree } = parts;
-  const unconfirmed = syncState.facts.nextCount;
-  const { last, next } = storeNextCount(syncState);
-  const seen = await tree.scan({
-    ...call,
-    counts: { last, next },
-    open: [...syncState.intentions.all.keys()],
-  });
-  const { count = null, entries, receipts } = seen;
-  // A tree that was restored by copying is a new folder, and all its files look as if a job had
-  // just written them.
-  const isCopy =
-    entries.size > 0 && (syncState.facts.identities?.there ?? seen.identity) !== seen.identity;
-  const isOtherCount = count !== last && count !== next;
-  const isRestored =
-    syncState.facts.isRestored === true ||
-    (count !== null && last !== null && (isOtherCount || isCopy));
-  syncState.update({ count, nextCount: undefined, isRestored });
-  await recover(store, syncState, { endpoint: tree, entries, receipts });
-  // After an unconfirmed or unexpected count, a backup could hold the same value and go unnoticed.
-  // So count once more.
-  const isCounted = unconfirmed === undefined && (count === null || !isOtherCount);
-  return isCounted || isAgain ? seen : scanThere(parts, call, true);
-}
-
-/**
- * Returns the scan that the node sent unasked when a job ended. Null if there is none, or if
- * anything is unusual: an interrupted round, another tree or round counter, or a time far from
- * `nowMs` (an old scan, or clocks that differ).
- */
-export async function scanSentAhead(
-  { syncState, tree }: Parts,
-  call: ScanCall,
-  nowMs: number,
-): Promise<ScanThere | null> {
-  const { count, nextCount } = syncState.facts;
-  if (nextCount !== undefined || syncState.intentions.all.size > 0) return null;
-  const seen = await tree.scanSentAhead(call);
-  if (seen?.identity !== call.identity || seen.count !== count) return null;
-  if (seen.nowMs < nowMs - CLOCK_SKEW_MS_MAX || seen.nowMs > Date.now() + CLOCK_SKEW_MS_MAX)
-    return null;
-  tree.advanceCount(storeNextCount(syncState));
-  return seen;
+  return text && hasLinesOf(text, plannedText) ? 'placed' : 'unknown';
 }

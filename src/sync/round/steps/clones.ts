@@ -1,30 +1,20 @@
 // A clone is a repository in an ignored folder, such as `ext/lib` or CMake's `build/_deps/fmt-src`.
 // Its `.git` takes part in a round when its files do. Where the files arrive without it, git would
 // find the repository around them and act on that one, so commands are told.
+import { childPath, isWithin } from '../../../protocol/sync/tree-path.ts';
+import { describeFailure } from '../../repository/failure.ts';
 import { INDEX } from '../../rules/git-state.ts';
 import type { RoundScope } from '../../rules/round/carried-products.ts';
 import { foldersAbove, pathsWhere } from '../../rules/round/path-states.ts';
-import type { GitFingerprints } from '../../../protocol/sync/git-calls.ts';
-import { childPath, isWithin } from '../../../protocol/sync/tree-path.ts';
-import { describeFailure } from '../../repository/failure.ts';
-import type { RoundParts, Scans, Situation } from '../situation.ts';
-import type { Decided } from './decide.ts';
 import { namesOfPaths } from '../notices/report.ts';
+import type { RoundParts, RoundRepositories, Scans, Situation } from '../situation.ts';
+import type { Decided } from './decide.ts';
 
 /**
  * Each clone costs every round a look at its `.git`, and its first round about twenty git
  * processes.
  */
 export const CLONES_MAX = 64;
-
-export interface RoundRepositories {
-  /** Of all repositories that take part in the round, clones included. */
-  readonly fingerprints: { readonly here: GitFingerprints; readonly there: GitFingerprints };
-  /** The clones that take part. */
-  readonly clones: ReadonlySet<string>;
-  /** The clones that the round leaves as they are on both sides, with their agreed state. */
-  readonly resting: ReadonlySet<string>;
-}
 
 /** Adds to the repositories of the scans those clones whose `.git` travels in this round. */
 export async function repositoriesOfRound(
@@ -33,30 +23,33 @@ export async function repositoriesOfRound(
   states: RoundScope,
 ): Promise<RoundRepositories> {
   const agreed = new Set(parts.syncState.repositories);
-  const isClone = (folder: string): boolean =>
-    folder !== '' &&
-    !scans.here.repositories.includes(folder) &&
-    states.ignoredRootOf(folder) !== null;
-  // Those that have travelled before come first, so that the bound never drops one of them.
-  const known = new Set([
-    ...agreed,
-    ...scans.here.clones,
-    ...Object.keys(scans.allFingerprintsThere),
-  ]);
-  const all = [...known].filter((folder) => scans.here.clones.includes(folder) || isClone(folder));
+  const allClones = knownClones(agreed, scans, states);
+
   const clones = new Set<string>();
-  for (const folder of all.filter(travelCheck(parts, scans, states))) {
+  for (const folder of allClones.filter(travelCheck(parts, scans, states))) {
     if (clones.size === CLONES_MAX) break;
-    if (agreed.has(folder) || (await mayBegin(parts, scans, states, folder))) clones.add(folder);
+    if (agreed.has(folder) || (await mayTravelFirstTime(parts, scans, states, folder)))
+      clones.add(folder);
   }
-  const resting = new Set(all.filter((folder) => !clones.has(folder)));
+  const skippedClones = new Set(allClones.filter((folder) => !clones.has(folder)));
+
   const takesPart = (folder: string): boolean =>
-    clones.has(folder) || (folder in scans.there.marks && !resting.has(folder));
+    clones.has(folder) || (folder in scans.there.marks && !skippedClones.has(folder));
   const here = { ...scans.fingerprintsHere, ...parts.store.git.fingerprints([...clones]) };
   const there = Object.fromEntries(
     Object.entries(scans.allFingerprintsThere).filter(([folder]) => takesPart(folder)),
   );
-  return { fingerprints: { here, there }, clones, resting };
+  return { fingerprints: { here, there }, clones, skippedClones };
+}
+
+/** Those that have travelled before come first, so that CLONES_MAX never drops one of them. */
+function knownClones(agreed: ReadonlySet<string>, scans: Scans, states: RoundScope): string[] {
+  const { clones, repositories } = scans.here;
+  const isIgnored = (folder: string): boolean =>
+    folder !== '' && !repositories.includes(folder) && states.ignoredRootOf(folder) !== null;
+
+  const known = new Set([...agreed, ...clones, ...Object.keys(scans.allFingerprintsThere)]);
+  return [...known].filter((folder) => clones.includes(folder) || isIgnored(folder));
 }
 
 /** Returns a test of whether a clone's files travel, and the rules here let its `.git` go along. */
@@ -67,10 +60,10 @@ function travelCheck(
 ): (folder: string) => boolean {
   // The nodes that a mirror stands for get `.git` as files, and none of an ignored folder.
   if (request.isMirror === true || !here.treeRules.git) return () => false;
-  const large = new Set(states.overBudget.map(({ name }) => name));
+  const overBudget = new Set(states.overBudget.map(({ name }) => name));
   const stays = (folder: string): boolean =>
     states.unportable.has(folder) ||
-    large.has(folder) ||
+    overBudget.has(folder) ||
     here.excluded.has(folder) ||
     there.excluded.has(folder);
   return (folder) => {
@@ -84,7 +77,7 @@ function travelCheck(
  * Whether a clone without an agreed state may travel: its folder does, and its history gives away
  * no withheld secret.
  */
-async function mayBegin(
+async function mayTravelFirstTime(
   { store }: RoundParts,
   { here }: Scans,
   states: RoundScope,
@@ -117,19 +110,19 @@ export function noticesOfMissingGit(
   { request, store, syncState }: RoundParts,
   { scans, states }: Situation,
   { plan }: Decided,
-  { resting }: RoundRepositories,
+  { skippedClones }: RoundRepositories,
 ): string[] {
-  const made = syncState.repositories.filter((folder) => !resting.has(folder));
-  const there = new Set([...Object.keys(scans.allFingerprintsThere), ...made]);
+  const synced = syncState.repositories.filter((folder) => !skippedClones.has(folder));
+  const there = new Set([...Object.keys(scans.allFingerprintsThere), ...synced]);
   const isFolderThere = (path: string): boolean =>
     (plan.has(path) ? plan : states.there).get(path)?.kind === 'folder';
-  const bare = scans.here.foldersWithGit
+  const withoutGit = scans.here.foldersWithGit
     .filter(
       (folder) => !there.has(folder) && isFolderThere(folder) && hasRepositoryAround(folder, there),
     )
     .filter((folder) => store.git.repositories.find(folder) !== null);
-  if (bare.length === 0) return [];
-  const what = `the .git of ${namesOfPaths(bare)} did not go to ${request.nodeName}`;
+  if (withoutGit.length === 0) return [];
+  const what = `the .git of ${namesOfPaths(withoutGit)} did not go to ${request.nodeName}`;
   return [
     `${what}, so git in such a folder there acts on the repository around it: run git commands for it here`,
   ];
@@ -139,11 +132,11 @@ export function noticesOfMissingGit(
 export function reportClonesLeft(
   { request, store, report }: RoundParts,
   { scans, jobs }: Situation,
-  { resting }: RoundRepositories,
+  { skippedClones }: RoundRepositories,
 ): void {
   if (jobs.every(({ stage }) => stage === 'running')) return;
   const { repositories } = store.git;
-  const left = [...resting]
+  const left = [...skippedClones]
     .filter((folder) => folder in scans.allFingerprintsThere)
     .filter(
       (folder) => repositories.pathOfFolder(folder) !== null && !repositories.hasDotGit(folder),

@@ -2,20 +2,23 @@
 // replaces the products but not the record, the tool would trust the wrong files. So the round
 // deletes such records, and the tool rebuilds.
 import { readdirSync } from 'node:fs';
-import { bytesOfText } from '../../../util/index.ts';
-import { outdatedRecords } from '../../rules/round/carried-products.ts';
-import { fileOf, pathsWhere, type EndpointName, timeOf } from '../../rules/round/path-states.ts';
-import { recordOf } from '../../rules/tool-caches.ts';
 import { ifThere, NO_ACCESS } from '../../../platform/if-there.ts';
-import type { Entry } from '../../../protocol/sync/file-entry.ts';
-import { nativePath } from '../../files/byte-files.ts';
+import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
+import { bytesOfText } from '../../../util/index.ts';
 import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
 import { clearOn } from '../../endpoint/only-copy.ts';
-import { writeHere, expendableByShelf, shelve } from './shelve-changes.ts';
-import type { RoundParts, Situation } from '../situation.ts';
-import type { Decided } from './decide.ts';
-import type { ShelfWriter } from '../shelving/shelf-writer.ts';
+import { nativePath } from '../../files/byte-files.ts';
+import { outdatedRecords, type OutdatedRecords } from '../../rules/round/carried-products.ts';
+import { type EndpointName, fileOf, pathsWhere, timeOf } from '../../rules/round/path-states.ts';
+import { recordOf } from '../../rules/tool-caches.ts';
 import { fillInHashes } from '../contents/agreed-texts.ts';
+import type { Round } from '../running-round.ts';
+import type { RoundParts, Situation } from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+import type { Decided } from './decide.ts';
+import { expendableByShelf } from './expendable.ts';
+import { writeHere } from './place-here.ts';
+import { shelve, withoutConflicts } from './shelve-versions.ts';
 
 /** A tool writes its record after its products, or at most this long before them. */
 const RECORD_EARLIER_US_MAX = 60_000_000;
@@ -25,58 +28,79 @@ const RECORD_EARLIER_US_MAX = 60_000_000;
  * none stale.
  */
 export async function dropToolRecords(
-  parts: RoundParts,
+  round: Round,
   situation: Situation,
   decided: Decided,
-  shelfWriter: ShelfWriter,
-) {
-  const { store, tree, report } = parts;
-  const { states, scans } = situation;
-  const outdatedOn = (side: EndpointName) => {
-    const dependencies = pathsWhere(scans[side].excluded, (why) => why === 'dependency');
-    return outdatedRecords(states, decided.plan, side, dependencies);
-  };
-  const mine = outdatedOn('here');
-  const theirs = outdatedOn('there');
-  await clearOn(
-    tree,
-    [...(await notInUse(tree, theirs.files)), ...theirs.folders],
-    () => 'remakeable',
-  );
-  await clearOn(store.endpoint, await notInUse(store.endpoint, mine.files), () => 'remakeable');
+): Promise<void> {
+  const { store, tree } = round;
+  const here = outdatedOn('here', situation, decided);
+  const there = outdatedOn('there', situation, decided);
 
-  // A tool's folder may hold other files. So only those as new as the replaced products that were
-  // built here (no node sent them, by `provenance`) are deleted, after being shelved.
-  const built = mine.replaced.filter(
-    (path) => store.provenance.get(path)?.hash !== fileOf(states.here.get(path))?.hash,
-  );
-  if (built.length === 0 || mine.folders.length === 0) return;
-  const builtUs = built.reduce(
-    (oldest, path) => Math.min(oldest, timeOf(states.here.get(path))),
-    Infinity,
-  );
-  const here = await entriesBelow(parts, mine.folders);
+  const filesThere = await notInUse(tree, there.files);
+  await clearOn(tree, [...filesThere, ...there.folders], () => 'remakeable');
+
+  const filesHere = await notInUse(store.endpoint, here.files);
+  await clearOn(store.endpoint, filesHere, () => 'remakeable');
+  await dropFromToolFoldersHere(round, situation, decided, here);
+}
+
+function outdatedOn(
+  side: EndpointName,
+  { states, scans }: Situation,
+  { plan }: Decided,
+): OutdatedRecords {
+  const dependencies = pathsWhere(scans[side].excluded, (why) => why === 'dependency');
+  return outdatedRecords(states, plan, side, dependencies);
+}
+
+/**
+ * A tool's folder may hold other files than records. So only those are deleted that are as new as
+ * the replaced products that were built here, and they go on the shelf first.
+ */
+async function dropFromToolFoldersHere(
+  round: Round,
+  situation: Situation,
+  { fetcher }: Decided,
+  outdated: OutdatedRecords,
+): Promise<void> {
+  const { store, report, shelfWriter } = round;
+  const builtUs = oldestBuiltHereUs(store, situation.states.here, outdated.replaced);
+  if (builtUs === null || outdated.folders.length === 0) return;
+
+  const here = await entriesBelow(round, outdated.folders);
   const files = pathsWhere(here, (entry) => timeOf(entry) > builtUs - RECORD_EARLIER_US_MAX);
   await fillInHashes(store.endpoint, here, files);
+
+  // No scan lists these files, so they are shelved as ignored ones that were never agreed.
   const plan = new Map(files.map((path) => [path, undefined]));
-  const ofFolders = { ...states, here, agreed: new Map(), ignoredRootOf: (path: string) => path };
-  const only = {
-    ...decided,
-    plan,
-    holdReasons: new Map(),
-    losers: [],
-    units: new Map(),
-    postponed: new Set<string>(),
+  const states = {
+    ...situation.states,
+    here,
+    agreed: new Map(),
+    ignoredRootOf: (path: string) => path,
   };
-  await shelve(parts, { ...situation, states: ofFolders }, only, shelfWriter);
-  const whyExpendable = expendableByShelf(store);
+  await shelve(round, { ...situation, states }, withoutConflicts(plan, fetcher), shelfWriter);
+
   await writeHere(store, report, {
     plan,
     here,
     contentOf: () => ({}),
     areClocksApart: false,
-    whyExpendable,
+    whyExpendable: expendableByShelf(store),
   });
+}
+
+/** The time of the oldest of these products that no node has sent; null if there is none. */
+function oldestBuiltHereUs(
+  { provenance }: ProjectStore,
+  here: Entries,
+  products: readonly string[],
+): number | null {
+  const builtHere = products.filter(
+    (path) => provenance.get(path)?.hash !== fileOf(here.get(path))?.hash,
+  );
+  if (builtHere.length === 0) return null;
+  return builtHere.reduce((oldest, path) => Math.min(oldest, timeOf(here.get(path))), Infinity);
 }
 
 /** Leaves out the records that a tool is writing right now. */

@@ -2,15 +2,15 @@
 // the node itself, never both. The scan here lists all such folders; this file hides from a round
 // those that its tree installs itself. In a request, `installed` names the folders that are synced,
 // and `prepared` the paths that the node installs. An entry's `top` is its topmost ignored folder.
-import { bytesOfText } from '../../../util/index.ts';
-import { hasDependencyName, PNPM_STATE } from '../../rules/sent-dependencies.ts';
-import { filesOf, pathsWhere } from '../../rules/round/path-states.ts';
-import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { childPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
-import type { ScanHere } from '../../scan/scan-types.ts';
-import { clearOn } from '../../endpoint/only-copy.ts';
+import { bytesOfText } from '../../../util/index.ts';
 import { readPnpmStates, readUvRecords } from '../../endpoint/install-records.ts';
+import { clearOn } from '../../endpoint/only-copy.ts';
+import { filesOf, pathsWhere } from '../../rules/round/path-states.ts';
+import { hasDependencyName, PNPM_STATE } from '../../rules/sent-dependencies.ts';
+import type { ScanHere } from '../../scan/scan-types.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import type { ScanThere, TreeClient } from '../tree-client.ts';
 
@@ -120,7 +120,7 @@ export async function clearOtherInstalls(
  * Sends the state files of uv and pnpm, so that they take the sent packages as up to date if they
  * do so here.
  */
-export function sendUvRecords({ request, tree }: Parts, here: ScanHere): Promise<void> {
+export function sendInstallRecords({ request, tree }: Parts, here: ScanHere): Promise<void> {
   const caches = pathsWhere(here.excluded, (why) => why === 'cache');
   const root = bytesOfText(request.scan.project.root);
   const tops = request.isSamePlace || !tree.speaks(4) ? [] : installedIn(here);

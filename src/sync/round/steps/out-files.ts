@@ -25,8 +25,11 @@ import { Fetcher } from '../contents/fetcher.ts';
 import { pluralize } from '../notices/report.ts';
 import type { ShelfWriter } from '../shelving/shelf-writer.ts';
 import { type Compared, firstStartMs, type RoundParts, type Situation } from '../situation.ts';
-import { type Decided, holdRulesOf } from './decide.ts';
-import { expendableByShelf, shelve, writeHere } from './shelve-changes.ts';
+import type { Decided } from './decide.ts';
+import { expendableByShelf } from './expendable.ts';
+import { holdRulesOf } from './hold-changes.ts';
+import { writeHere } from './place-here.ts';
+import { shelve } from './shelve-versions.ts';
 
 export interface Outputs {
   /** The files that were to come and could not be written here, and why. */

@@ -1,133 +1,200 @@
-// Changes the files of the tree. A "placing" writes or deletes one path, if that is still as the
-// scan saw it (`seen`). Small files go in the body of the call that places them. Large ones are
-// first copied to a "staged" file on the node. A file's `twin` is another path of the same
-// hard-linked file, and its `top` the ignored folder that it lies in.
+// Writes a plan into the tree. Small files go in the body of the call that places them. Large ones
+// are first copied to a staged file on the node.
 import { closeSync } from 'node:fs';
+import { readAt } from '../../../platform/descriptors.ts';
+import { isSettled } from '../../../platform/disk-clock.ts';
+import type { FileEntry } from '../../../protocol/sync/file-entry.ts';
+import { BODY_BYTES_MAX, type Placed, type Placing } from '../../../protocol/sync/tree-calls.ts';
 import { systemCodeOf } from '../../../util/index.ts';
+import { type FileOpener, isUnchanged, type OpenFile } from '../../endpoint/folder-endpoint.ts';
+import { placeOn, type WhyExpendable } from '../../endpoint/only-copy.ts';
+import { hashOf } from '../../files/file-content.ts';
 import { isText } from '../../rules/round/merge-kinds.ts';
-import { hasDependencyName } from '../../rules/sent-dependencies.ts';
-import { inPlacingOrder } from '../../rules/round/reconcile.ts';
 import {
-  type MaybeEntry,
+  entryAfter,
   fileOf,
   hasSameContent,
   isLog,
   isSame,
+  type MaybeEntry,
+  type Plan,
   seemsTheSame,
   sizeOf,
 } from '../../rules/round/path-states.ts';
-import type { FileEntry } from '../../../protocol/sync/file-entry.ts';
-import { BODY_BYTES_MAX, type Placed, type Placing } from '../../../protocol/sync/tree-calls.ts';
-import { isSettled } from '../../../platform/disk-clock.ts';
-import { hashOf } from '../../files/file-content.ts';
-import { readAt } from '../../../platform/descriptors.ts';
-import { timeUsOf } from '../../scan/disk-facts.ts';
-import {
-  isUnchanged,
-  type OpenFile,
-  type FileOpener,
-  resumableName,
-} from '../../endpoint/folder-endpoint.ts';
-import { placeOn, type WhyExpendable } from '../../endpoint/only-copy.ts';
+import { inPlacingOrder } from '../../rules/round/reconcile.ts';
 import { BATCH_BYTES, batchesOf, Pipeline } from '../contents/pipeline.ts';
 import type { Compared, RoundParts } from '../situation.ts';
-import { reusableOf } from '../contents/fetcher.ts';
-import { type IntendedCall, intendedCall } from '../state/intentions.ts';
-import { copyLarge, sendLarge } from '../contents/large-files.ts';
+import { intendedCall, type IntendedCall } from '../state/intentions.ts';
+import { currentEntry, type FileToSend, stageLargeFile } from './stage-there.ts';
 
 /** A file that changes while it is read is read up to this many times, to get a consistent copy. */
 const READS_MAX = 3;
+
 /**
  * A buffer that all calls share. That is safe, since a call copies its body before any other code
  * runs.
  */
 let body: Buffer | null = null;
 
-export interface SendOptions {
+/** What an endpoint answers for a path that is no longer as the scan saw it. */
+export const CHANGED_MEANWHILE = false;
+
+/** Why each of these paths was not placed: CHANGED_MEANWHILE, or the code of the system's error. */
+export type Unplaced = Map<string, Exclude<Placed, true>>;
+
+interface SendOptions {
   readonly areClocksApart: boolean;
   /** No job runs in the tree, so the order of files does not matter. */
-  readonly isQuiet: boolean;
+  readonly isTreeIdle: boolean;
   readonly whyExpendable: WhyExpendable;
 }
 
-/** One path at which the tree changes. */
-interface Step {
+export interface SendResult {
+  /** The paths at which the tree has changed. */
+  readonly sent: readonly string[];
+  readonly unplaced: Unplaced;
+  /** Those of the unplaced files that can't be read here, with the system's code. */
+  readonly unreadable: ReadonlyMap<string, string>;
+}
+
+/** A deletion, a folder, a link, or a file whose content the tree has. */
+interface ChangeWithoutContent {
+  readonly kind: 'no content';
   readonly path: string;
   readonly entry: MaybeEntry;
   readonly seen: MaybeEntry;
-  /**
-   * The tree lacks `size` bytes of the file from this offset on. It is null if the path needs no
-   * content.
-   */
-  readonly offset: number | null;
-  readonly size: number;
-  /** The placing of a large file, once its content is staged there. */
-  staged: Placing | null;
 }
-type StepWithContent = Step & { readonly entry: FileEntry; readonly offset: number };
-const needsContent = (step: Step): step is StepWithContent => step.offset !== null;
+
+type Change = ChangeWithoutContent | FileToSend;
+
+const bytesInBody = (change: Change): number => (change.kind === 'small file' ? change.size : 0);
 
 /**
- * Whether a hard link needs no content of its own, since the file that it links to will have that
- * content.
+ * Whether a hard link needs no content of its own, since the file that it links to will have it.
  */
 export function comesAsHardLink(
   entry: FileEntry,
-  plan: ReadonlyMap<string, MaybeEntry>,
+  plan: Plan,
   entries: ReadonlyMap<string, MaybeEntry>,
 ): boolean {
   if (entry.twin === undefined) return false;
-  const twin = (plan.has(entry.twin) ? plan : entries).get(entry.twin);
-  return seemsTheSame(twin, entry) && fileOf(twin)?.hash === entry.hash;
+  const target = entryAfter(plan, entries, entry.twin);
+  return seemsTheSame(target, entry) && fileOf(target)?.hash === entry.hash;
 }
 
 /**
- * Writes the plan into the tree. Each file is opened, read and hashed once, and is sent as it is at
- * that moment.
+ * Sends one plan. Each file is opened, read and hashed once, and is sent as it is at that moment.
  */
 export class Sender {
-  /** What was not placed: `false` if it changed meanwhile, else the code of the system's error. */
-  readonly unplaced = new Map<string, Exclude<Placed, true>>();
-  /** Files here that can't be read, with the system's code. */
-  readonly unreadable = new Map<string, string>();
   readonly progress = { files: 0, bytes: 0, filesInAll: 0, bytesInAll: 0 };
   readonly #parts: RoundParts;
   readonly #states: Compared;
-  readonly #plan: ReadonlyMap<string, MaybeEntry>;
-  /**
-   * Files that other hard links name as their `twin`, each with the entry that it had when it was
-   * read.
-   */
-  readonly #twins = new Map<string, FileEntry | null>();
+  readonly #plan: Plan;
+  readonly #options: SendOptions;
+  readonly #unplaced: Unplaced = new Map();
+  readonly #unreadable = new Map<string, string>();
+  /** The placings of the large files whose content is staged on the node. */
+  readonly #staged = new Map<string, Placing>();
+  /** The files to which hard links lead, each as it was when it was read; null until then. */
+  readonly #hardLinkTargets = new Map<string, FileEntry | null>();
 
-  constructor(parts: RoundParts, states: Compared, plan: ReadonlyMap<string, MaybeEntry>) {
+  constructor(parts: RoundParts, states: Compared, plan: Plan, options: SendOptions) {
     this.#parts = parts;
     this.#states = states;
     this.#plan = plan;
+    this.#options = options;
   }
 
-  /** @returns the paths at which the tree has changed */
-  async send({ areClocksApart, isQuiet, whyExpendable }: SendOptions): Promise<string[]> {
-    const { store, tree, syncState } = this.#parts;
-    const { there } = this.#states;
-    const plan = this.#plan;
-    const steps: Step[] = [];
-    for (const path of inPlacingOrder(plan, isQuiet ? 'by path' : 'by time')) {
-      const entry = plan.get(path);
-      const seen = there.get(path);
-      if (isSame(entry, seen)) syncState.agreed.set(path, entry ?? null);
-      else steps.push(this.#stepOf(path, entry, seen));
-    }
-    syncState.agreed.flush();
-    const unhashed = steps.filter((step) => needsContent(step) && step.entry.hash === null);
+  async send(): Promise<SendResult> {
+    const { store, tree } = this.#parts;
+    const changes = this.#listChanges();
+    const unhashed = changes.filter(
+      (change) => change.kind !== 'no content' && change.entry.hash === null,
+    );
     store.scanner.expectReads(unhashed.map(({ path }) => path));
+
     tree.progress = this.progress;
     // Large files come first: the tree may have their parts in files that are about to be deleted.
-    for (const step of steps)
-      if (needsContent(step) && step.size > BATCH_BYTES) await this.#stage(step);
+    for (const change of changes) {
+      if (change.kind === 'large file')
+        await store.endpoint.withFiles((open) => this.#stage(change, open));
+    }
+    await this.#placeInBatches(changes);
+    tree.progress = null;
+
+    const sent = changes.map(({ path }) => path).filter((path) => !this.#unplaced.has(path));
+    return { sent, unplaced: this.#unplaced, unreadable: this.#unreadable };
+  }
+
+  /** Lists the changes in their order. A path that the tree has as planned is agreed at once. */
+  #listChanges(): Change[] {
+    const { agreed } = this.#parts.syncState;
+    const order = this.#options.isTreeIdle ? 'by path' : 'by time';
+
+    const changes: Change[] = [];
+    for (const path of inPlacingOrder(this.#plan, order)) {
+      const entry = this.#plan.get(path);
+      const seen = this.#states.there.get(path);
+      if (isSame(entry, seen)) agreed.set(path, entry ?? null);
+      else changes.push(this.#registerChange(path, entry, seen));
+    }
+
+    agreed.flush();
+    return changes;
+  }
+
+  /** Finds out what the tree needs for one path, and adds that to the totals of the progress. */
+  #registerChange(path: string, entry: MaybeEntry, seen: MaybeEntry): Change {
+    const { agreed, here, there, grewHere } = this.#states;
+    if (entry?.kind !== 'file') return { kind: 'no content', path, entry, seen };
+
+    if (entry.twin !== undefined) this.#hardLinkTargets.set(entry.twin, null);
+    if (hasSameContent(entry, seen) || comesAsHardLink(entry, this.#plan, there))
+      return { kind: 'no content', path, entry, seen };
+
+    const isGrownLog = grewHere.has(path) && isLog(path) && hasSameContent(entry, here.get(path));
+    const offset = isGrownLog && hasSameContent(seen, agreed.get(path)) ? sizeOf(seen) : 0;
+    const size = entry.size - offset;
+
+    this.progress.filesInAll += 1;
+    this.progress.bytesInAll += size;
+    return {
+      kind: size > BATCH_BYTES ? 'large file' : 'small file',
+      path,
+      entry,
+      seen,
+      offset,
+      size,
+    };
+  }
+
+  async #stage(change: FileToSend, open: FileOpener): Promise<void> {
+    const file = this.#open(open, change.path);
+    if (file === null) return;
+
+    const onBytes = (bytes: number): void => {
+      this.progress.bytes += bytes;
+    };
+    try {
+      const placing = await stageLargeFile(
+        this.#parts,
+        { ...change, file, onBytes },
+        this.#states.there,
+      );
+      if (placing === null) this.#unplaced.set(change.path, CHANGED_MEANWHILE);
+      else this.#staged.set(change.path, placing);
+    } finally {
+      closeSync(file.fd);
+    }
+  }
+
+  async #placeInBatches(changes: readonly Change[]): Promise<void> {
+    const { store, tree, syncState } = this.#parts;
+    const { areClocksApart, whyExpendable } = this.#options;
     const calls = new Pipeline();
+
     await store.endpoint.withFiles(async (open) => {
-      for (const batch of batchesOf(steps, ({ size }) => (size > BATCH_BYTES ? 0 : size))) {
+      for (const batch of batchesOf(changes, bytesInBody)) {
         const { placings, bytes } = this.#pack(batch, open);
         const intended = intendedCall(store, syncState, { hasNoReceipt: !tree.speaks(4) });
         const call = placeOn(
@@ -137,213 +204,137 @@ export class Sender {
         );
         // If this round ends before the answer, the next one asks for the receipt.
         void Promise.allSettled([call]);
-        // Flushing the content store and the hash cache while the node is busy saves time at the
-        // end of the round.
-        for (const stored of [store.contents, store.scanner]) stored.flush();
-        await calls.add(call, (placed) => this.#recordResults(intended, placings, placed));
+
+        // Flushing while the node is busy saves time at the end of the round.
+        store.contents.flush();
+        store.scanner.flush();
+        await calls.add(call, (results) => this.#recordResults(intended, placings, results));
       }
     });
     await calls.end();
-    tree.progress = null;
-    return steps.map(({ path }) => path).filter((path) => !this.unplaced.has(path));
   }
 
-  #stepOf(path: string, entry: MaybeEntry, seen: MaybeEntry): Step {
-    const { agreed, here, there, grewHere } = this.#states;
-    if (entry?.kind === 'file' && entry.twin !== undefined) this.#twins.set(entry.twin, null);
-    if (
-      entry?.kind !== 'file' ||
-      hasSameContent(entry, seen) ||
-      comesAsHardLink(entry, this.#plan, there)
-    )
-      return { path, entry, seen, offset: null, size: 0, staged: null };
-    const isAppended = grewHere.has(path) && isLog(path) && hasSameContent(entry, here.get(path));
-    const offset = isAppended && hasSameContent(seen, agreed.get(path)) ? sizeOf(seen) : 0;
-    this.progress.filesInAll += 1;
-    this.progress.bytesInAll += entry.size - offset;
-    return { path, entry, seen, offset, size: entry.size - offset, staged: null };
-  }
-
-  async #stage(step: StepWithContent): Promise<void> {
-    const { path, entry, seen, offset, size } = step;
-    const { store, tree } = this.#parts;
-    const { there } = this.#states;
-    await store.endpoint.withFiles(async (open) => {
-      const file = this.#open(open, path);
-      if (file === null) return;
-      try {
-        const now = offset > 0 ? entry : this.#entryNow(path, entry, file);
-        const { ino, mtimeMs, ctimeMs } = file.stat;
-        const onBytes = (bytes: number): void => void (this.progress.bytes += bytes);
-        const piece = {
-          path,
-          offset,
-          size: offset > 0 ? size : now.size,
-          from: store.endpoint,
-          to: tree,
-          onBytes,
-        };
-        const like = offset > 0 ? null : reusableOf(path, now, there);
-        let name = resumableName(path, offset, piece.size, ino, mtimeMs, ctimeMs);
-        const isWholeFile = offset === 0 && like?.isSame !== true;
-        const [begun, had] = isWholeFile
-          ? await Promise.all([
-              tree.stagedBytes(name),
-              like === null ? [] : (store.chunkLists.get(fileOf(seen)?.hash) ?? tree.chunks(path)),
-            ])
-          : [null, []];
-        const lists = hasDependencyName(entry.top ?? '') ? null : store.chunkLists;
-        const send = (chunks: typeof had) => sendLarge({ ...piece, name }, file.fd, chunks, lists);
-        let copied = await (begun === 0 ? send(had) : copyLarge({ ...piece, name, like }));
-        let isUnchecked = copied?.hash === null || had.length > 0;
-        // If the file changed here during the copy, the mixed pieces match no known hash. So it is
-        // sent again, whole.
-        if (
-          copied === null
-            ? like !== null
-            : copied.hash === null && offset === 0 && !isUnchanged(file)
-        ) {
-          name = store.endpoint.newStagedName();
-          isUnchecked = false;
-          copied = await send([]);
-        }
-        const known = offset > 0 ? entry.hash : (copied?.hash ?? now.hash);
-        const [hashed] =
-          known === null && copied !== null
-            ? await store.endpoint.hash([{ ...now, path, prefixBytes: 0 }])
-            : [];
-        const hash = known ?? (hashed?.isSteady === true ? hashed.hash : null);
-        if (copied === null || hash === null) return void this.unplaced.set(path, false);
-        if (offset === 0 && isUnchanged(file))
-          store.scanner.note(path, { hash, timeUs: now.timeUs }, file.stat);
-        const appends =
-          offset > 0 ? { appends: true as const } : isUnchecked ? { isUnchecked } : {};
-        step.staged = { path, seen, entry: { ...now, hash }, content: name, ...appends };
-      } finally {
-        closeSync(file.fd);
-      }
-    });
-  }
-
-  /** Reads the small files of one call. */
-  #pack(steps: readonly Step[], open: FileOpener): { placings: Placing[]; bytes: Uint8Array } {
+  /** Makes the placings of one call, and reads their small files into its body. */
+  #pack(changes: readonly Change[], open: FileOpener): { placings: Placing[]; bytes: Uint8Array } {
     body ??= Buffer.allocUnsafeSlow(BODY_BYTES_MAX);
     const placings: Placing[] = [];
     const startedMs = Date.now();
-    let used = 0;
-    for (const step of steps) {
-      const { path } = step;
-      if (this.unplaced.has(path)) continue;
+    let usedBytes = 0;
+
+    for (const change of changes) {
+      const { path } = change;
+      if (this.#unplaced.has(path)) continue;
+
       const placing =
-        step.staged ??
-        (needsContent(step)
-          ? this.#withContent(step, open, body.subarray(used), startedMs)
-          : this.#withoutContent(step));
-      if (placing === null) this.unplaced.set(path, false);
-      if (placing === null) continue;
-      if (typeof placing.content === 'number') used += placing.content;
-      if (placing.entry?.kind === 'file' && this.#twins.has(path))
-        this.#twins.set(path, placing.entry);
+        change.kind === 'no content'
+          ? this.#placingWithoutContent(change)
+          : (this.#staged.get(path) ??
+            this.#readSmallFile(change, open, body.subarray(usedBytes), startedMs));
+      if (placing === null) {
+        this.#unplaced.set(path, CHANGED_MEANWHILE);
+        continue;
+      }
+
       placings.push(placing);
+      if (typeof placing.content === 'number') usedBytes += placing.content;
+      if (placing.entry?.kind === 'file' && this.#hardLinkTargets.has(path))
+        this.#hardLinkTargets.set(path, placing.entry);
     }
-    return { placings, bytes: body.subarray(0, used) };
+    return { placings, bytes: body.subarray(0, usedBytes) };
   }
 
-  /**
-   * Makes a placing that needs no content. A hard link takes the size, time and hash that its twin
-   * had when read.
-   */
-  #withoutContent({ path, entry, seen }: Step): Placing {
-    const twin = this.#twins.get(fileOf(entry)?.twin ?? '') ?? null;
-    if (entry?.kind !== 'file' || twin === null) return { path, seen, entry };
-    return {
-      path,
-      seen,
-      entry: { ...entry, size: twin.size, timeUs: twin.timeUs, hash: twin.hash },
-    };
+  /** A hard link takes the size, time and hash that its target had when it was read. */
+  #placingWithoutContent({ path, entry, seen }: ChangeWithoutContent): Placing {
+    const target = this.#hardLinkTargets.get(fileOf(entry)?.twin ?? '') ?? null;
+    if (entry?.kind !== 'file' || target === null) return { path, seen, entry };
+
+    const { size, timeUs, hash } = target;
+    return { path, seen, entry: { ...entry, size, timeUs, hash } };
   }
 
-  /**
-   * Makes a placing with content, which it reads into `into`. Null if the file is unreadable or
-   * does not fit.
-   */
-  #withContent(
-    step: StepWithContent,
+  /** @returns null if the file is unreadable, or no longer fits into the buffer */
+  #readSmallFile(
+    change: FileToSend,
     open: FileOpener,
     into: Buffer,
     startedMs: number,
   ): Placing | null {
-    const { path, entry, seen, offset, size } = step;
-    const { scanner, contents } = this.#parts.store;
     for (let reads = 1; ; reads++) {
-      const file = this.#open(open, path);
+      const file = this.#open(open, change.path);
       if (file === null) return null;
+
       try {
-        if (offset > 0) {
-          const isWhole =
-            size <= into.length && readAt(file.fd, offset, size, into).length === size;
-          return isWhole ? { path, seen, entry, content: size, appends: true } : null;
-        }
+        if (change.offset > 0) return readAppendedPart(change, file, into);
         if (file.stat.size > into.length) return null;
+
         const bytes = readAt(file.fd, 0, file.stat.size, into);
         // A write to a file that has been idle changes its time, so the next scan sees it without a
         // second `fstat`.
         const isSteady =
           bytes.length === file.stat.size && (isSettled(file.stat, startedMs) || isUnchanged(file));
-        if (!isSteady && reads < READS_MAX) continue;
-        const now = {
-          ...this.#entryNow(path, entry, file),
-          size: bytes.length,
-          hash: hashOf(bytes),
-        };
-        if (isSteady) scanner.note(path, now, file.stat);
-        if (now.top === undefined && contents.acceptsTexts && isText(bytes))
-          contents.keep(now.hash, bytes);
-        this.progress.bytes += bytes.length;
-        return { path, seen, entry: now, content: bytes.length };
+        if (isSteady || reads === READS_MAX)
+          return this.#placingOfBytes(change, file, bytes, isSteady);
       } finally {
         closeSync(file.fd);
       }
     }
   }
 
+  /** Also caches the hash, and keeps the text of a source as the base of later merges. */
+  #placingOfBytes(change: FileToSend, file: OpenFile, bytes: Buffer, isSteady: boolean): Placing {
+    const { store } = this.#parts;
+    const { path, seen } = change;
+    const entry = { ...currentEntry(store, change, file), size: bytes.length, hash: hashOf(bytes) };
+
+    if (isSteady) store.scanner.note(path, entry, file.stat);
+    const isSource = entry.top === undefined;
+    if (isSource && store.contents.acceptsTexts && isText(bytes))
+      store.contents.keep(entry.hash, bytes);
+
+    this.progress.bytes += bytes.length;
+    return { path, seen, entry, content: bytes.length };
+  }
+
+  /** Opens a file here. One that is gone or unreadable is noted as unplaced. */
   #open(open: FileOpener, path: string): OpenFile | null {
     let file: OpenFile | null = null;
     try {
       file = open(path);
     } catch (error) {
       if (systemCodeOf(error) === '') throw error;
-      this.unreadable.set(path, systemCodeOf(error));
+      this.#unreadable.set(path, systemCodeOf(error));
     }
-    if (file === null) this.unplaced.set(path, false);
-    return file;
-  }
 
-  /** The planned entry, updated if the file has changed since the scan. */
-  #entryNow(path: string, entry: FileEntry, { stat, where }: OpenFile): FileEntry {
-    if (stat.size === entry.size && Math.abs(stat.mtimeMs * 1000 - entry.timeUs - 0.5) < 1)
-      return entry;
-    const timeUs =
-      fileOf(this.#parts.store.scanner.known(path, stat) ?? undefined)?.timeUs ??
-      timeUsOf(where, stat);
-    if (timeUs === entry.timeUs && stat.size === entry.size) return entry;
-    return { ...entry, size: stat.size, timeUs, hash: null };
+    if (file === null) this.#unplaced.set(path, CHANGED_MEANWHILE);
+    return file;
   }
 
   #recordResults(
     call: IntendedCall,
     placings: readonly Placing[],
-    placed: readonly Placed[],
+    results: readonly Placed[],
   ): void {
-    for (const [at, { path, content, seen, isUnchecked }] of placings.entries()) {
-      const result = placed[at] ?? false;
-      if (result !== true) this.unplaced.set(path, result);
-      // A file built from the tree's own chunks (`isUnchecked`) has its hash checked there. The
-      // cached chunk list may be damaged, or the file there changed unnoticed. The next try asks
-      // the node for one.
-      if (result !== true && isUnchecked) this.#parts.store.chunkLists.drop(fileOf(seen)?.hash);
-      if (content !== undefined) this.progress.files += 1;
+    for (const [at, placing] of placings.entries()) {
+      if (placing.content !== undefined) this.progress.files += 1;
+      const result = results[at] ?? CHANGED_MEANWHILE;
+      if (result === true) continue;
+
+      this.#unplaced.set(placing.path, result);
+      // The file was built from the tree's own chunks. Their cached list may be damaged, or the
+      // file there changed unnoticed, so the next try asks the node for a new list.
+      if (placing.isUnchecked) this.#parts.store.chunkLists.drop(fileOf(placing.seen)?.hash);
     }
-    call.conclude(placings, placed);
+    call.conclude(placings, results);
   }
+}
+
+function readAppendedPart(
+  { path, seen, entry, offset, size }: FileToSend,
+  file: OpenFile,
+  into: Buffer,
+): Placing | null {
+  if (size > into.length) return null;
+
+  const bytes = readAt(file.fd, offset, size, into);
+  return bytes.length === size ? { path, seen, entry, content: size, appends: true } : null;
 }

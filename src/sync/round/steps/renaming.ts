@@ -41,9 +41,9 @@ import {
   type Situation,
   withheldIn,
 } from '../situation.ts';
-import { holdRulesOf } from './decide.ts';
+import { holdRulesOf } from './hold-changes.ts';
+import { shelve } from './shelve-versions.ts';
 import { Fetcher } from '../contents/fetcher.ts';
-import { shelve } from './shelve-changes.ts';
 import type { ShelfWriter } from '../shelving/shelf-writer.ts';
 
 /**

@@ -7,8 +7,11 @@ import type { LeftThere } from '../../../protocol/sync/changes.ts';
 import type { Entries, Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf, isWithin } from '../../../protocol/sync/tree-path.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
+import { isAboutProducts, isToolCache, recordFoldersIn, recordOf } from '../tool-caches.ts';
 import { OLDEST_US } from './file-times.ts';
 import {
+  deletionsByMove,
+  type EndpointName,
   fileOf,
   filesOf,
   foldersAbove,
@@ -17,15 +20,12 @@ import {
   isLog,
   isSame,
   type MaybeEntry,
-  deletionsByMove,
   pathsWhere,
   roleOf,
   seemsTheSame,
-  type EndpointName,
   sizeOf,
   type States,
 } from './path-states.ts';
-import { isAboutProducts, isToolCache, recordFoldersIn, recordOf } from '../tool-caches.ts';
 
 interface ScannedEndpoint {
   readonly entries: Entries;
@@ -35,7 +35,7 @@ interface ScannedEndpoint {
   readonly repositories: readonly string[];
 }
 
-interface ScannedProject extends ScannedEndpoint {
+export interface ScannedProject extends ScannedEndpoint {
   ignoredRootOf(path: string, isFolder: boolean): string | null;
   leavesOut(path: string, isFolder: boolean): boolean;
   /**
@@ -483,16 +483,25 @@ function unsyncedRecords(states: States, staying: readonly string[]): UnsyncedRe
   return { clashing, holds };
 }
 
+export interface OutdatedRecords {
+  /** The products that the plan replaces or deletes. */
+  readonly replaced: readonly string[];
+  /** The files of the records that would be wrong afterwards. */
+  readonly files: readonly string[];
+  /** Folders that no scan lists, and that may hold more such records. */
+  readonly folders: readonly string[];
+}
+
 /**
- * Finds the build records to delete on one side, and folders that may hold some. `dependencies` are
- * unsent ones.
+ * Finds the build records to delete on one side.
+ * @param dependencies the folders that this side installs by itself
  */
 export function outdatedRecords(
   states: States & { readonly records: UnsyncedRecords },
   plan: ReadonlyMap<string, MaybeEntry>,
   side: EndpointName,
   dependencies: readonly string[],
-) {
+): OutdatedRecords {
   const { records, ignoredRootOf } = states;
   const entries = states[side];
   const replaced = pathsWhere(plan, (entry, path) => {

@@ -7,16 +7,16 @@ import type { Entries, ExclusionReason } from '../../../protocol/sync/file-entry
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { append } from '../../../util/index.ts';
 import {
-  type MaybeEntry,
   type EndpointName,
-  type States,
   fileOf,
   foldersAbove,
   hasSameContent,
   isFileOrLink,
   largestOf,
+  type MaybeEntry,
   pathsWhere,
   roleOf,
+  type States,
   timeOf,
 } from './path-states.ts';
 
@@ -30,7 +30,7 @@ export const AHEAD_US_MAX = 5_000_000;
 
 export interface TimeRules {
   /** The time of each side's newest product that this round does not carry; 0 if there is none. */
-  readonly staying: Readonly<Record<EndpointName, number>>;
+  readonly newestUnsyncedUs: Readonly<Record<EndpointName, number>>;
   /**
    * Later times are disregarded. This is now plus AHEAD_US_MAX, by the clock of the endpoint that
    * is ahead.
@@ -44,14 +44,14 @@ export interface TimeRules {
   /** Whether the file here was made by a person or a command here. */
   readonly isLocalEdit: (path: string) => boolean;
   /** Paths whose change is reverted in the tree, since the change is held on the shelf. */
-  readonly withdrawn: ReadonlySet<string>;
+  readonly held: ReadonlySet<string>;
   /** Sources that an earlier round was to raise above all products, and could not. */
-  readonly renewed: readonly string[];
+  readonly stillToRaise: readonly string[];
   /**
    * Sources that were sent while a job ran that has now ended. The job may have built from their
    * old contents.
    */
-  readonly arrived: readonly string[];
+  readonly sentDuringJobs: readonly string[];
 }
 
 /**
@@ -97,11 +97,14 @@ export function raiseSources(
     : 0;
   for (const side of ['there', 'both', 'here'] as const) {
     const others = incoming.filter((one) => one.side !== side || side === 'both');
-    const staying = [
-      side === 'here' ? 0 : rules.staying.here,
-      side === 'there' ? 0 : rules.staying.there,
+    const newestUnsyncedUs = [
+      side === 'here' ? 0 : rules.newestUnsyncedUs.here,
+      side === 'there' ? 0 : rules.newestUnsyncedUs.there,
     ];
-    const topUs = Math.max(newestOf(others.filter(({ isSource }) => !isSource)), ...staying);
+    const topUs = Math.max(
+      newestOf(others.filter(({ isSource }) => !isSource)),
+      ...newestUnsyncedUs,
+    );
     const sources = incoming.filter((one) => one.side === side && one.isSource);
     for (const { path, isWritten } of sources) if (!isWritten) raiseAlone(plan, path, topUs);
     const written = sources.filter(({ isWritten }) => isWritten);
@@ -115,25 +118,29 @@ export function raiseSources(
   }
   const builtOn = new Set(incoming.filter(({ isSource }) => !isSource).map(({ side }) => side));
   const wasBuiltWithout = (path: string): boolean =>
-    rules.staying.here + rules.staying.there > 0 || builtOn.has(here.has(path) ? 'here' : 'there');
+    rules.newestUnsyncedUs.here + rules.newestUnsyncedUs.there > 0 ||
+    builtOn.has(here.has(path) ? 'here' : 'there');
   const gone = pathsWhere(plan, (entry, path) => {
     if (entry !== undefined || states.ignoredRootOf(path) !== null) return false;
     const wasSource = isFileOrLink(here.get(path)) || isFileOrLink(there.get(path));
-    return wasSource && (rules.withdrawn.has(path) || wasBuiltWithout(path));
+    return wasSource && (rules.held.has(path) || wasBuiltWithout(path));
   });
-  const renewed = [
-    ...rules.renewed,
-    ...[...rules.withdrawn].filter((path) => plan.has(path)),
+  const stillToRaise = [
+    ...rules.stillToRaise,
+    ...[...rules.held].filter((path) => plan.has(path)),
     ...times.siblings(gone),
   ];
-  if (renewed.length + rules.arrived.length === 0) return [];
-  const thereUs = Math.max(newestProduct(states, there, rules.limitUs), rules.staying.there);
-  times.raise(
-    renewed,
-    Math.max(thereUs, newestProduct(states, here, rules.limitUs), rules.staying.here),
+  if (stillToRaise.length + rules.sentDuringJobs.length === 0) return [];
+  const thereUs = Math.max(
+    newestProduct(states, there, rules.limitUs),
+    rules.newestUnsyncedUs.there,
   );
-  times.raise(rules.arrived, thereUs);
-  return renewed;
+  times.raise(
+    stillToRaise,
+    Math.max(thereUs, newestProduct(states, here, rules.limitUs), rules.newestUnsyncedUs.here),
+  );
+  times.raise(rules.sentDuringJobs, thereUs);
+  return stillToRaise;
 }
 
 // Python's `__pycache__`, and caches like it, take a source for unchanged if it has its old size
@@ -146,7 +153,7 @@ const startOfSecond = (timeUs: number): number => Math.floor(timeUs / SECOND_US)
 /** The last microsecond of the second in which this time lies. */
 export const endOfSecond = (timeUs: number): number => startOfSecond(timeUs) + SECOND_US - 1;
 
-interface CacheRules extends Pick<TimeRules, 'limitUs' | 'withdrawn'> {
+interface CacheRules extends Pick<TimeRules, 'limitUs' | 'held'> {
   /** What each side's scan leaves out, which includes its caches. */
   readonly excluded: Readonly<Record<EndpointName, ReadonlyMap<string, ExclusionReason>>>;
   /** When the oldest job in the tree began; Infinity if there is none. */
@@ -185,7 +192,7 @@ export function raisePastCaches(
         continue;
       const endUs = endOfSecond(old.timeUs);
       if (planned.timeUs > endUs || old.timeUs >= rules.limitUs) continue;
-      const isMistakable = rules.withdrawn.has(path)
+      const isMistakable = rules.held.has(path)
         ? planned.timeUs >= startOfSecond(Math.min(old.timeUs, rules.jobsSinceUs))
         : planned.timeUs >= startOfSecond(old.timeUs) &&
           planned.size === old.size &&

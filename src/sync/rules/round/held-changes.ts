@@ -15,17 +15,17 @@ import {
   nameOf,
 } from '../../../protocol/sync/tree-path.ts';
 import { isPortableTarget } from '../own-path.ts';
-import { fromDotName, classifyToolConfig } from '../tool-config-files.ts';
+import { classifyToolConfig, fromDotName } from '../tool-config-files.ts';
 import {
-  type MaybeEntry,
-  type States,
   type AtomicUnits,
-  foldersAbove,
-  isFileOrLink,
-  isEquivalent,
-  modeOf,
   deletionsByMove,
+  foldersAbove,
+  isEquivalent,
+  isFileOrLink,
+  type MaybeEntry,
+  modeOf,
   pathsWhere,
+  type States,
 } from './path-states.ts';
 
 export type HoldReason =
@@ -64,6 +64,9 @@ export function whyAllHeld(jobs: readonly JobInTree[]): 'no job' | 'cut off' | n
   if (only === undefined) return 'no job';
   return others.length === 0 && only.stage === 'interrupted' && !only.isLive ? 'cut off' : null;
 }
+
+/** Whether a change lets files be sent that are withheld now, or possibly future ones, or none. */
+export type Exposure = 'exposes' | 'may expose' | null;
 
 export interface HoldRules {
   /** A reason that applies to the whole tree, not to single paths; null if there is none. */
@@ -104,10 +107,9 @@ export interface HoldRules {
    */
   readonly lostByLfs?: ReadonlySet<string>;
   /**
-   * Ignore and settings files whose change would let withheld files travel: existing ones, or
-   * possibly future ones.
+   * What the changes of ignore files, settings and lockfiles would let travel.
    */
-  readonly loosened?: ReadonlyMap<string, 'exposes' | 'may expose' | null>;
+  readonly exposures?: ReadonlyMap<string, Exposure>;
   /** Sources with a dot name that only their content shows to be settings or scripts. */
   readonly readLikeSettings?: ReadonlySet<string>;
 }
@@ -180,7 +182,7 @@ export function heldChanges(states: States, rules: HoldRules): HeldChanges {
   const alsoRunning = holdReasons.size === 0 ? [] : changesThatRunThings(states, theirs, rules);
   for (const path of [...running, ...alsoRunning])
     if (holdReasons.get(path) !== 'no job') holdReasons.set(path, 'runs things');
-  for (const [path, effect] of rules.loosened ?? []) {
+  for (const [path, effect] of rules.exposures ?? []) {
     const isLooser =
       effect === 'exposes' || (effect === 'may expose' && rules.committed?.has(path) !== true);
     if (isLooser && holdReasons.get(path) !== 'no job' && holdReasons.get(path) !== 'runs things')

@@ -1,6 +1,5 @@
 // The three states that a round compares (agreed, here and there), and the helpers that all its
-// rules use. An entry is a file, folder or symbolic link as a scan lists it. A file's `twin` is
-// another path of the same hard-linked file.
+// rules use.
 import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entry.ts';
 
 /** What lies at a path. It is undefined if nothing does. */
@@ -25,6 +24,19 @@ export interface States {
    */
   readonly builds: ReadonlySet<string>;
 }
+
+/** What each changed path is to hold on both endpoints after a round. */
+export type Plan = ReadonlyMap<string, MaybeEntry>;
+
+export const isDeletedBy = (plan: Plan, path: string): boolean =>
+  plan.has(path) && plan.get(path) === undefined;
+
+/** What a path holds once the plan has been placed on an endpoint that has these entries. */
+export const entryAfter = (
+  plan: Plan,
+  entries: ReadonlyMap<string, MaybeEntry>,
+  path: string,
+): MaybeEntry => (plan.has(path) ? plan.get(path) : entries.get(path));
 
 export const FOLDER: Entry = { kind: 'folder' };
 
@@ -80,11 +92,15 @@ export const isLog = (path: string): boolean => path.endsWith('.log');
  * file.
  */
 export function roleOf(
-  { ignoredRootOf }: Pick<States, 'ignoredRootOf'>,
+  states: Pick<States, 'ignoredRootOf'>,
   path: string,
 ): 'source' | 'log' | 'product' {
-  return ignoredRootOf(path) === null ? 'source' : isLog(path) ? 'log' : 'product';
+  if (isSource(states, path)) return 'source';
+  return isLog(path) ? 'log' : 'product';
 }
+
+export const isSource = (states: Pick<States, 'ignoredRootOf'>, path: string): boolean =>
+  states.ignoredRootOf(path) === null;
 
 /** The folders above a path, the nearest first, without the root. */
 export function foldersAbove(path: string): string[] {

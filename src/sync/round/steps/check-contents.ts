@@ -1,0 +1,180 @@
+// For some changed files there, the content decides whether they are held. A job could edit
+// `.meshworkignore` so that the next round sends a secret, or write a dot file that a tool here
+// runs. So these files are fetched and read before the plan is made.
+import { childPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
+import { RULES_CHARS_MAX } from '../../../protocol/sync/tree-session.ts';
+import { bytesOfText, KIB, normalisedText } from '../../../util/index.ts';
+import { lstatOrNull, readIgnoreFile } from '../../files/byte-files.ts';
+import { mayChooseSentFiles } from '../../origin/project-settings.ts';
+import { ignoreChange, onlyIgnoresMore } from '../../patterns/ignore-matcher.ts';
+import { identifyingLockfiles, isDependencyFolder } from '../../rules/dependency-recipes.ts';
+import { changedThere, type Exposure, type HoldRules } from '../../rules/round/held-changes.ts';
+import {
+  type FileAt,
+  fileOf,
+  filesOf,
+  foldersAbove,
+  isSource,
+  pathsWhere,
+} from '../../rules/round/path-states.ts';
+import { classifyToolConfig, readsLikeSettings } from '../../rules/tool-config-files.ts';
+import { IGNORE_FILE } from '../../scan/folder-contents.ts';
+import type { Fetcher } from '../contents/fetcher.ts';
+import { type RoundParts, type Situation, withheldIn } from '../situation.ts';
+
+const SETTINGS_BYTES_MAX = 64 * KIB;
+
+/** The files that say what is sent. */
+const RULE_FILES: ReadonlySet<string> = new Set(['.gitignore', IGNORE_FILE, '.meshwork.toml']);
+
+const nameInAnyCase = (path: string): string => nameOf(path).toLowerCase();
+
+/** The change of one of the RULE_FILES. A file that is missing has an empty text. */
+interface RuleChange {
+  readonly path: string;
+  readonly before: string;
+  readonly after: string;
+}
+
+/** A file that could not be fetched counts as dangerous. */
+export async function checkContents(
+  parts: RoundParts,
+  situation: Situation,
+  fetcher: Fetcher,
+): Promise<Pick<HoldRules, 'exposures' | 'readLikeSettings'>> {
+  if (parts.request.kind !== 'full') return {};
+
+  const { ruleFiles, possibleSettings, toFetch } = filesToCheck(situation);
+  const unfetched = new Set(toFetch.length === 0 ? [] : await fetcher.fetch(toFetch));
+  const textThere = (path: string): string =>
+    Buffer.from(fetcher.bytesOf(path) ?? []).toString('latin1');
+
+  const withheld = ruleFiles.length === 0 ? [] : withheldAfterRound(situation);
+  const exposures = new Map<string, Exposure>();
+  for (const path of ruleFiles) {
+    const change = readRuleChange(parts, path, textThere(path));
+    exposures.set(
+      path,
+      unfetched.has(path) ? 'exposes' : exposureBy(parts, situation, change, withheld),
+    );
+  }
+  for (const path of exposingLockfiles(situation)) exposures.set(path, 'exposes');
+
+  const settings = possibleSettings.filter(
+    (path) => unfetched.has(path) || readsLikeSettings(textThere(path)),
+  );
+  return { exposures, readLikeSettings: new Set(settings) };
+}
+
+function filesToCheck({ states, scans }: Situation): {
+  ruleFiles: string[];
+  possibleSettings: string[];
+  toFetch: FileAt[];
+} {
+  const changes = changedThere(states);
+  const isFileUpTo = (bytes: number, path: string): boolean =>
+    (fileOf(states.there.get(path))?.size ?? Infinity) <= bytes;
+
+  const ruleFiles = changes.filter(
+    (path) =>
+      RULE_FILES.has(nameInAnyCase(path)) &&
+      !scans.here.isInstalled(states.ignoredRootOf(path) ?? ''),
+  );
+  const possibleSettings = changes.filter(
+    (path) =>
+      classifyToolConfig(path) === 'content' &&
+      isSource(states, path) &&
+      isFileUpTo(SETTINGS_BYTES_MAX, path),
+  );
+
+  const readableRuleFiles = ruleFiles.filter((path) => isFileUpTo(RULES_CHARS_MAX, path));
+  const toFetch = filesOf(states.there, [...possibleSettings, ...readableRuleFiles]);
+  return { ruleFiles, possibleSettings, toFetch };
+}
+
+/**
+ * Dependencies in a folder that a command removes with `rm -r` go too, so they can't be exposed.
+ */
+function withheldAfterRound({ states, scans, jobs }: Situation): string[] {
+  const removedFolders = new Set(jobs.flatMap((job) => job.cleared));
+  return pathsWhere(
+    withheldIn(scans.here, states.agreed),
+    (why, path) => why !== 'dependency' || !isWithin(path, removedFolders),
+  );
+}
+
+function readRuleChange({ store }: RoundParts, path: string, textThere: string): RuleChange {
+  const textHere = readIgnoreFile(`${bytesOfText(store.project.root)}/${path}`);
+  if (nameInAnyCase(path) === '.gitignore') return { path, before: textHere, after: textThere };
+  return { path, before: normalisedText(textHere), after: normalisedText(textThere) };
+}
+
+function exposureBy(
+  { store }: RoundParts,
+  { states }: Situation,
+  change: RuleChange,
+  withheld: readonly string[],
+): Exposure {
+  const { path, before, after } = change;
+  const name = nameInAnyCase(path);
+  if (name === '.meshwork.toml') return [before, after].some(mayChooseSentFiles) ? 'exposes' : null;
+
+  const folder = folderOf(path);
+  const withheldInside = withheld.filter((one) => folder === '' || one.startsWith(`${folder}/`));
+  // Outside of git the file would make its folder a project, in which the rules of the folders
+  // above don't hold.
+  const beginsProject =
+    name === IGNORE_FILE &&
+    store.project.kind === 'plain' &&
+    folder !== '' &&
+    !states.here.has(path);
+  if (beginsProject && withheldInside.length > 0) return 'exposes';
+  if (letsAnyTravel(change, withheldInside, bytesOfText(store.project.root))) return 'exposes';
+
+  const folderStays = folder === '' || states.there.has(folder);
+  if (name === IGNORE_FILE && folderStays && !onlyIgnoresMore(before, after)) return 'may expose';
+  return null;
+}
+
+/** Whether the new patterns of an ignore file would let one of the withheld paths be sent. */
+function letsAnyTravel(change: RuleChange, withheld: readonly string[], root: string): boolean {
+  const ownFolder = folderOf(change.path);
+  const changeAt = ignoreChange(ownFolder, change.before, change.after);
+  const isIgnoredLess = (path: string, isFolder: boolean): boolean => changeAt(path, isFolder) < 0;
+  // A dependency folder that becomes ignored is sent whole, even files in it whose names look like
+  // secrets.
+  const becomesDependencies = (folder: string): boolean =>
+    changeAt(folder, true) > 0 &&
+    (isDependencyFolder(folder) || identifyingLockfiles(folder).length > 0);
+
+  return withheld.some((path) => {
+    const isFolder = lstatOrNull(`${root}/${path}`)?.isDirectory() === true;
+    if (isIgnoredLess(path, isFolder)) return true;
+
+    const foldersBetween = foldersAbove(path).filter((folder) => folder.length > ownFolder.length);
+    return foldersBetween.some(
+      (folder) => isIgnoredLess(folder, true) || becomesDependencies(folder),
+    );
+  });
+}
+
+/**
+ * Some folders count as dependencies only beside a lockfile, so a new lockfile could expose what
+ * they hold.
+ */
+function exposingLockfiles({ states, scans }: Situation): string[] {
+  const withheld = pathsWhere(
+    scans.here.excluded,
+    (why) => why === 'secret' || why === 'ignore_file',
+  );
+  const ignoredFolders = withheld
+    .flatMap(foldersAbove)
+    .filter((folder) => !isSource(states, folder));
+  const lockfiles = ignoredFolders.flatMap((folder) =>
+    identifyingLockfiles(folder).map((name) => childPath(folderOf(folder), name)),
+  );
+
+  return lockfiles.filter(
+    (path) => states.changed.has(path) && !states.here.has(path) && !states.agreed.has(path),
+  );
+}

@@ -1,0 +1,130 @@
+// What follows the six steps of a pass: its state is stored, its jobs are told what they need to
+// know, and both endpoints clean up.
+import type { Placed, TreeCallOf } from '../../../protocol/sync/tree-calls.ts';
+import { textOfBytes } from '../../../util/index.ts';
+import { overBudgetThere } from '../../rules/round/carried-products.ts';
+import { isSame, isSource, pathsWhere } from '../../rules/round/path-states.ts';
+import { keepStartScan } from '../notices/left-there.ts';
+import { outdatedCopyNotices } from '../notices/outdated-copies.ts';
+import { reportLeft, reportPendingGit, unlistedProducts } from '../notices/pending-notices.ts';
+import { namesOfPaths } from '../notices/report.ts';
+import { startNoticesOf } from '../notices/start-notices.ts';
+import type { Round } from '../running-round.ts';
+import { isTreeIdle, type Situation } from '../situation.ts';
+import { newsOfCopies } from '../state/agreed-updates.ts';
+import { type CompletedPass, recordPass } from '../state/record-pass.ts';
+import { noticesOfMissingGit, reportClonesLeft } from './clones.ts';
+import { bringOutputs } from './out-files.ts';
+import { CHANGED_MEANWHILE } from './place-there.ts';
+
+export async function concludePass(round: Round, pass: CompletedPass): Promise<void> {
+  const { kind, starting } = round.request;
+  const { hasPending } = recordPass(round, pass);
+  round.outcome.hasPending = hasPending;
+
+  if (kind === 'full') await concludeEndedJobs(round, pass);
+  if (starting.length > 0) await informStartingJobs(round, pass);
+  await finishEndpoints(round, pass);
+}
+
+/**
+ * Brings the `--out` files of jobs that have ended, and reports which of their changes are not
+ * here.
+ */
+async function concludeEndedJobs(
+  round: Round,
+  { situation, decided, placed }: CompletedPass,
+): Promise<void> {
+  const { outcome } = round;
+  const outputs = await bringOutputs(round, situation, round.shelfWriter);
+  outcome.unmatched = outputs.unmatched;
+  outcome.missing = whyChangesAreMissing(round, [...placed.unplaced, ...outputs.unplaced]);
+
+  reportPendingGit(round, situation);
+  await reportLeft(round, situation, decided, outputs);
+
+  const leftThere = [
+    ...overBudgetThere(situation.states, outputs.isTaken),
+    ...unlistedProducts(round, situation.scans),
+  ];
+  outcome.overBudget = leftThere.map((left) => ({ ...left, path: textOfBytes(left.path) }));
+  reportClonesLeft(round, situation, situation.repositories);
+}
+
+function whyChangesAreMissing(
+  { report }: Round,
+  unplaced: readonly (readonly [path: string, why: Placed])[],
+): string | null {
+  if (report.whyNoRoom !== null) return `it could not be brought here (${report.whyNoRoom})`;
+
+  const failed = unplaced.filter(([, why]) => why !== CHANGED_MEANWHILE);
+  if (failed.length === 0) return null;
+
+  const names = namesOfPaths(failed.map(([path]) => path));
+  const codes = new Set(failed.map(([, code]) => code));
+  return `${names} could not be written here (${[...codes].join(', ')})`;
+}
+
+/**
+ * Tells starting jobs what they do not get, and notes what the tree holds before they write to it.
+ */
+async function informStartingJobs(
+  round: Round,
+  { situation, decided }: CompletedPass,
+): Promise<void> {
+  keepStartScan(round, situation, round.atMs);
+
+  const { startNotices, boundHere } = startNoticesOf(round, situation, decided);
+  round.outcome.boundHere = boundHere;
+  round.outcome.startNotices = [
+    ...noticesOfMissingGit(round, situation, decided, situation.repositories),
+    ...startNotices,
+    ...(await outdatedCopyNotices(round, situation)),
+  ];
+}
+
+/**
+ * Lets both endpoints clean up. Git's index is refreshed where sources have changed, but only when
+ * no git command is likely to run into its lock.
+ */
+async function finishEndpoints(round: Round, pass: CompletedPass): Promise<void> {
+  const { request, store, tree } = round;
+  const refreshesIndexHere = !request.isPeriodic && hasChangedSourcesHere(pass);
+  const lastCall = await lastCallToTree(round, pass);
+
+  await Promise.all([
+    lastCall === null ? null : tree.finish(lastCall),
+    store.endpoint.finish(true),
+    refreshesIndexHere ? store.git.refresh(pass.situation.scans.here.repositories) : null,
+  ]);
+}
+
+function hasChangedSourcesHere({ situation: { states }, decided }: CompletedPass): boolean {
+  const changed = pathsWhere(decided.plan, (entry, path) => !isSame(entry, states.here.get(path)));
+  return changed.some((path) => isSource(states, path));
+}
+
+/** What the tree has to be told; null if the call can be saved. */
+async function lastCallToTree(
+  round: Round,
+  { situation, placed }: CompletedPass,
+): Promise<Omit<TreeCallOf<'finish'>, 'op'> | null> {
+  const { scans, states } = situation;
+  const hasSent = placed.sent.length > 0;
+  const isSettled = isTreeSettled(round, situation);
+  if (!hasSent && !isSettled) return null;
+
+  const copies = await newsOfCopies(round, situation, round.outcome.missing === null);
+  const becomesSettled = isSettled && scans.there.isUnsettled;
+  if (!hasSent && !becomesSettled && copies.agreed === undefined) return null;
+
+  const refreshesIndex =
+    isTreeIdle(situation) && placed.sent.some((path) => isSource(states, path));
+  return { isSettled, repositories: refreshesIndex ? scans.here.repositories : [], ...copies };
+}
+
+/** Whether all changes of jobs have come home, and no job is about to make more. */
+function isTreeSettled({ request, syncState, outcome }: Round, situation: Situation): boolean {
+  if (request.kind === 'outward' || request.starting.length > 0) return false;
+  return isTreeIdle(situation) && !outcome.hasPending && !syncState.facts.mayHaveMissedChanges;
+}

@@ -1,0 +1,250 @@
+// Finds the paths at which the scans differ from the agreed state. Where that state is missing or
+// can't be trusted, it is mended first.
+import type { Entries } from '../../../protocol/sync/file-entry.ts';
+import { isWithin } from '../../../protocol/sync/tree-path.ts';
+import { NO_BYTES } from '../../endpoint/call-frame.ts';
+import { hashOf } from '../../files/file-content.ts';
+import {
+  type Budget,
+  type RoundScope,
+  type ScannedProject,
+  scopeOf,
+} from '../../rules/round/carried-products.ts';
+import { fileOf, isSame, isSource } from '../../rules/round/path-states.ts';
+import type { ScanHere } from '../../scan/scan-types.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
+import { type Compared, firstStartMs, type RoundParts, type Scans } from '../situation.ts';
+import type { SyncState } from '../state/sync-state.ts';
+import type { ScanThere } from '../tree-client.ts';
+import { hashChanges, type HashedEndpoint } from './hash-changes.ts';
+
+/** The mode of a secret in a tree: only its owner may read it. */
+export const SECRET_MODE = 0o600;
+
+const NO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
+
+interface CachedScope {
+  readonly inputs: readonly unknown[];
+  readonly scope: RoundScope;
+}
+
+/** Each tree's last scope, if it had no differences, so that an idle round compares no paths. */
+const idleScopes = new WeakMap<SyncState, CachedScope>();
+
+export async function findDifferences(parts: RoundParts, scans: Scans): Promise<Compared> {
+  const { request, syncState } = parts;
+  const lacksAgreedState =
+    request.kind === 'overwrite' || syncState.facts.identities?.there !== scans.there.identity;
+  if (lacksAgreedState) resetAgreedState(parts, scans);
+  const isInDoubt = doubtCheck(parts);
+  agreeOnEmptyFilesInDoubt(syncState, scans.there);
+
+  const scope = scopeOfScans(parts, scans);
+  if (lacksAgreedState) forgetUnportableBuilds(syncState, scope);
+
+  const { here, there } = await hashChanges(parts, scope);
+  const { changed, unsteady } = confirmChanges(
+    syncState,
+    { ...scope, lacksAgreedState, isInDoubt },
+    here,
+    there,
+  );
+
+  for (const path of changedByInstall(parts, scans, { ...scope, there: there.entries, changed })) {
+    // After the install, the version there counts as the agreed one, so the one here is sent like
+    // any edit.
+    if (request.followsInstall) syncState.agreed.set(path, there.entries.get(path) ?? null);
+    else changed.delete(path);
+    for (const paths of [unsteady, here.grew, there.grew]) paths.delete(path);
+  }
+
+  return {
+    ...scope,
+    here: here.entries,
+    there: there.entries,
+    grewHere: here.grew,
+    grewThere: there.grew,
+    changed,
+    lacksAgreedState,
+    unsteady,
+    isInDoubt,
+  };
+}
+
+/**
+ * Starts an agreed state: the tree's files count as older versions from here, except those that
+ * jobs changed.
+ */
+function resetAgreedState({ request, syncState }: RoundParts, { here, there }: Scans): void {
+  const keepsChangesThere = request.kind !== 'overwrite';
+  const identities = `${here.identity} ${there.identity}`;
+
+  // If a first round was interrupted, the paths that it had placed stay agreed.
+  const isResumed = keepsChangesThere && syncState.facts.unfinishedFirstRound === identities;
+  const placedEarlier = new Map(isResumed ? syncState.agreed.all : []);
+  syncState.clear();
+  syncState.update({ unfinishedFirstRound: identities });
+
+  // The node may have installed dependencies itself, so they don't count as changes of a job.
+  const isDependency = (path: string): boolean =>
+    here.isInstalled(there.entries.get(path)?.top ?? '');
+  const changedByJobs = new Set(
+    keepsChangesThere ? there.newer.filter((path) => !isDependency(path)) : [],
+  );
+  const foldersNewerThere = new Set(keepsChangesThere ? request.newerThere : []);
+
+  for (const folder of foldersNewerThere) syncState.pending.set(folder, true);
+  for (const [path, entry] of there.entries) {
+    const isNewerThere = changedByJobs.has(path) || isWithin(path, foldersNewerThere);
+    syncState.agreed.set(path, isNewerThere ? (placedEarlier.get(path) ?? null) : entry);
+  }
+  syncState.flush();
+}
+
+/**
+ * Returns a test of whether a path is in doubt now. What the pass stores later does not alter it.
+ */
+function doubtCheck({ request, syncState }: RoundParts): Compared['isInDoubt'] {
+  if (request.kind === 'overwrite') return () => false;
+  if (syncState.facts.isRestored === true) return () => true;
+
+  const pathsInDoubt = new Set(syncState.pathsInDoubt.all.keys());
+  return (path) => pathsInDoubt.has(path);
+}
+
+/** A node that dies while it writes a file may leave it empty. That is no version worth keeping. */
+function agreeOnEmptyFilesInDoubt(syncState: SyncState, there: ScanThere): void {
+  for (const path of syncState.pathsInDoubt.all.keys()) {
+    const entry = fileOf(there.entries.get(path));
+    if (entry?.size === 0) syncState.agreed.set(path, { ...entry, hash: hashOf(NO_BYTES) });
+  }
+}
+
+/** A build that can't travel did not come from here, although a new agreed state assumes so. */
+function forgetUnportableBuilds(syncState: SyncState, { there, unportable }: RoundScope): void {
+  if (unportable.size === 0) return;
+  for (const [path, entry] of there) {
+    if (unportable.has(entry.top ?? '')) syncState.agreed.set(path, null);
+  }
+}
+
+/** Finds the paths that may take part in a round. It reads no file, and stores nothing. */
+export function scopeOfScans({ request, syncState }: RoundParts, scans: Scans): RoundScope {
+  const project = scannedProjectOf(scans.here);
+  const rules = { isSamePlace: request.isSamePlace, budget: budgetOf(request, scans) };
+  const inputs = [
+    project.entries,
+    project.excluded,
+    scans.here.treeRules,
+    scans.there.entries,
+    scans.there.excluded,
+    syncState.agreed.revision,
+    JSON.stringify([rules, request.installed, request.prepared]),
+  ];
+
+  const cached = idleScopes.get(syncState);
+  if (cached !== undefined && inputs.every((input, at) => input === cached.inputs[at]))
+    return cached.scope;
+
+  // A clone that a job has made needs its folder here, even if it has no file yet.
+  const repositories = [...scans.there.repositories, ...Object.keys(scans.allFingerprintsThere)];
+  const scope = scopeOf(syncState.agreed.all, project, { ...scans.there, repositories }, rules);
+
+  if (scope.changed.size === 0) idleScopes.set(syncState, { inputs, scope });
+  else idleScopes.delete(syncState);
+  return scope;
+}
+
+/** While the clocks are apart, products travel only if the user has lifted their limit. */
+function budgetOf({ budget }: RoundRequest, { skewMs }: Scans): Budget | null {
+  if (budget === null || skewMs === 0) return budget;
+  return budget.bytesMax === Number.MAX_SAFE_INTEGER ? budget : NO_BUDGET;
+}
+
+function scannedProjectOf(scan: ScanHere): ScannedProject {
+  return {
+    entries: withPrivateSecrets(scan),
+    excluded: scan.excluded,
+    repositories: scan.repositories,
+    foldsNames: scan.foldsNames,
+    ignoredRootOf: scan.ignoredRootOf.bind(scan),
+    leavesOut: scan.leavesOut.bind(scan),
+    isInstalled: scan.isInstalled.bind(scan),
+  };
+}
+
+/** Gives secrets the mode that they get there, where only their owner may read them. */
+function withPrivateSecrets({ entries, secrets }: ScanHere): Entries {
+  if (secrets.size === 0) return entries;
+  const sent = new Map(entries);
+  for (const path of secrets) {
+    const entry = fileOf(entries.get(path));
+    if (entry !== undefined) sent.set(path, { ...entry, mode: SECRET_MODE });
+  }
+  return sent;
+}
+
+/**
+ * Finds the paths that still differ now that their hashes are known, and mends their agreed state.
+ */
+function confirmChanges(
+  syncState: SyncState,
+  scope: RoundScope & Pick<Compared, 'lacksAgreedState' | 'isInDoubt'>,
+  here: HashedEndpoint,
+  there: HashedEndpoint,
+): { changed: Set<string>; unsteady: Set<string> } {
+  const changed = new Set<string>();
+  const unsteady = new Set(there.unsteady);
+
+  for (const path of scope.changed) {
+    const entryThere = there.entries.get(path);
+    const wasAgreedUnhashed =
+      scope.lacksAgreedState && scope.there.get(path) === scope.agreed.get(path);
+    if (wasAgreedUnhashed) syncState.agreed.set(path, entryThere ?? null);
+
+    const agreed = syncState.agreed.get(path);
+    if (isSame(entryThere, agreed)) {
+      if (!isSame(here.entries.get(path), agreed)) changed.add(path);
+      continue;
+    }
+
+    changed.add(path);
+    // A version there that is in doubt must be held back, even if it has the outdated agreed
+    // content.
+    if (entryThere !== undefined && scope.isInDoubt(path)) syncState.agreed.set(path, null);
+    // A file that keeps changing here is postponed only if it changed there, too. Otherwise it is
+    // sent as it is when read.
+    if (here.unsteady.has(path)) unsteady.add(path);
+  }
+  return { changed, unsteady };
+}
+
+/**
+ * Finds the sources that a dependency install may have changed or deleted there. Such changes never
+ * come home. If commands may have changed the tree, too, only paths in the folders that the install
+ * makes are counted.
+ */
+function changedByInstall(
+  { request, syncState }: RoundParts,
+  scans: Scans,
+  scope: RoundScope,
+): string[] {
+  const installing = request.jobs.filter(({ isPreparing }) => isPreparing).map(({ job }) => job);
+  if (installing.length === 0) return [];
+
+  const { agreed, there, changed } = scope;
+  const allJobs = [...request.jobs.map(({ job }) => job), ...scans.there.running];
+  const noCommandHasRun = allJobs.every((job) => installing.includes(job));
+  const madeByInstall = new Set(request.prepared);
+  const pendingFromEarlierJobs = new Set(syncState.pending.all.keys());
+  const startUs = (firstStartMs(request.jobs) + scans.skewMs) * 1000;
+  const mayBeFromEarlierJob = (path: string): boolean =>
+    syncState.facts.mayHaveMissedChanges && (fileOf(there.get(path))?.timeUs ?? startUs) < startUs;
+
+  return [...changed].filter((path) => {
+    if (!agreed.has(path) || !isSource(scope, path)) return false;
+    if (isSame(there.get(path), agreed.get(path))) return false;
+    if (isWithin(path, pendingFromEarlierJobs)) return false;
+    return (noCommandHasRun && !mayBeFromEarlierJob(path)) || isWithin(path, madeByInstall);
+  });
+}

@@ -1,0 +1,154 @@
+// Hashes changed files on both endpoints, but only those whose content decides something.
+import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entry.ts';
+import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
+import type { RoundScope } from '../../rules/round/carried-products.ts';
+import {
+  type EndpointName,
+  fileOf,
+  filesOf,
+  isLog,
+  isSame,
+  seemsTheSame,
+  sizeOf,
+} from '../../rules/round/path-states.ts';
+import { stampOf } from '../../rules/round/renames.ts';
+import { hasDependencyName } from '../../rules/sent-dependencies.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
+import { BATCH_BYTES } from '../contents/pipeline.ts';
+import type { RoundParts } from '../situation.ts';
+
+export interface HashedEndpoint {
+  /** The scan's entries, with the hashes that were found. */
+  readonly entries: Entries;
+  /** Files that could not be read as the scan saw them. */
+  readonly unsteady: Set<string>;
+  /** Files that were only appended to: they begin with their agreed content. */
+  readonly grew: Set<string>;
+}
+
+export async function hashChanges(
+  { request, store, tree }: RoundParts,
+  scope: RoundScope,
+): Promise<Record<EndpointName, HashedEndpoint>> {
+  const [here, there] = await Promise.all([
+    hashOn(store.endpoint, scope, scope.here, toHashHere(scope)),
+    hashOn(tree, scope, scope.there, toHashThere(scope, request)),
+  ]);
+  return { here, there };
+}
+
+/**
+ * Picks the files to hash here. A new file, or a large one that changed only here, is instead
+ * hashed while it is sent, unless the tree may have its content already.
+ */
+function toHashHere({ agreed, here, there, changed }: RoundScope): string[] {
+  const deletedStamps = new Set(
+    [...changed].flatMap((path) => (here.has(path) ? [] : stampOf(agreed.get(path)))),
+  );
+  const mayBeRenamed = (entry: FileEntry): boolean =>
+    deletedStamps.size > 0 && deletedStamps.has(stampOf(entry));
+
+  let sizesThere: ReadonlySet<number> | undefined;
+  const treeHasFileOfSize = (size: number): boolean => {
+    sizesThere ??= new Set(Array.from(there.values(), sizeOf));
+    return sizesThere.has(size);
+  };
+
+  return [...changed].filter((path) => {
+    const entry = fileOf(here.get(path));
+    const old = agreed.get(path);
+    if (entry === undefined) return false;
+    if (entry.hash !== null) return isLog(path) && hasGrown(entry, old);
+    // A file that is open for writing has no cached hash, and only its content shows whether it has
+    // changed.
+    if (seemsTheSame(entry, old)) return true;
+
+    const isNew = old === undefined && !there.has(path);
+    const isLarge = entry.size > BATCH_BYTES;
+    const canHashWhileSending = isNew || (isLarge && !isLog(path) && isSame(there.get(path), old));
+    if (!canHashWhileSending) return true;
+    return mayBeRenamed(entry) || (isLarge && treeHasFileOfSize(entry.size));
+  });
+}
+
+/**
+ * Picks the files to hash there. An outward round skips those that it would not bring home anyway.
+ */
+function toHashThere(
+  { agreed, here, there, changed }: RoundScope,
+  { kind, jobs }: RoundRequest,
+): string[] {
+  const mayBeOpen =
+    kind === 'full' && jobs.some(({ stage }) => stage !== 'done' && stage !== 'interrupted');
+  return [...changed].filter((path) => {
+    const entry = fileOf(there.get(path));
+    const old = agreed.get(path);
+    if (entry === undefined) return false;
+    if (entry.hash !== null) return (isLog(path) || mayBeOpen) && hasGrown(entry, old);
+    // A new agreed state has taken this entry over unread. It may spare sending the file from here.
+    if (entry === old) return entry.size === fileOf(here.get(path))?.size;
+    return kind !== 'outward' || isLog(path) || seemsTheSame(entry, old);
+  });
+}
+
+/** Such a file may be read although its hash is known, to see whether it was only appended to. */
+const hasGrown = (entry: Entry, old: Entry | undefined): boolean =>
+  old?.kind === 'file' && sizeOf(entry) > old.size;
+
+async function hashOn(
+  endpoint: Endpoint,
+  scope: RoundScope,
+  scanned: Entries,
+  paths: readonly string[],
+): Promise<HashedEndpoint> {
+  const files = filesOf(scanned, paths);
+  const requests = files.map(({ path, entry }) => ({
+    path,
+    size: entry.size,
+    timeUs: entry.timeUs,
+    prefixBytes: sizeOf(scope.agreed.get(path)),
+  }));
+  const answers = requests.length === 0 ? [] : await endpoint.hash(requests);
+
+  const updated = new Map<string, Entry>();
+  const unsteady = new Set<string>();
+  const grew = new Set<string>();
+  for (const [at, { path, entry }] of files.entries()) {
+    const answer = answers[at] ?? null;
+    if (answer === null) {
+      unsteady.add(path);
+      continue;
+    }
+
+    const old = fileOf(scope.agreed.get(path));
+    // Appending to a file of a package would also change it in the store that it is linked to.
+    const mayBeAppended =
+      hasGrown(entry, old) && !hasDependencyName(scope.ignoredRootOf(path) ?? '');
+    if (mayBeAppended && answer.prefixHash === old?.hash) grew.add(path);
+
+    const onlyGrows = grew.has(path) || (isLog(path) && old === undefined);
+    if (answer.isSteady || onlyGrows) updated.set(path, { ...entry, hash: answer.hash });
+    else unsteady.add(path);
+  }
+
+  detachFromUnsyncedHardLinks(scope, scanned, updated);
+  const entries = updated.size === 0 ? scanned : new Map([...scanned, ...updated]);
+  return { entries, unsteady, grew };
+}
+
+/** If the other name of a hard link does not travel, `updated` gets the link as a plain file. */
+function detachFromUnsyncedHardLinks(
+  { changed, agreed }: RoundScope,
+  scanned: Entries,
+  updated: Map<string, Entry>,
+): void {
+  for (const path of changed) {
+    const entry = fileOf(updated.get(path) ?? scanned.get(path));
+    if (entry?.twin === undefined) continue;
+
+    const otherName = entry.twin;
+    const isSynced =
+      changed.has(otherName) || isSame(scanned.get(otherName), agreed.get(otherName));
+    if (!isSynced) updated.set(path, { ...entry, twin: undefined });
+  }
+}

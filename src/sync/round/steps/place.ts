@@ -1,0 +1,163 @@
+// The fifth step of a round carries out the plan, first here and then there.
+import type { Entries, Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
+import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
+import { fileOf, isSame, pathsWhere, type Plan } from '../../rules/round/path-states.ts';
+import type { RoundProgress } from '../../thread/origin-interface.ts';
+import type { Round } from '../running-round.ts';
+import { type Compared, isTreeIdle, type Situation } from '../situation.ts';
+import { RoundError } from '../tree-client.ts';
+import type { Decided } from './decide.ts';
+import { expendableInRound } from './expendable.ts';
+import { sendInstallRecords } from './kept-dependencies.ts';
+import { placeHere } from './place-here.ts';
+import { CHANGED_MEANWHILE, Sender, type SendResult, type Unplaced } from './place-there.ts';
+import { clearRemovedThere } from './removed-folders.ts';
+import { renameFiles } from './renaming.ts';
+
+export interface PlacedFiles {
+  /** The paths that could not be placed here, and those that changed while they were sent. */
+  readonly unplaced: Unplaced;
+  /** The paths at which the tree has changed. */
+  readonly sent: readonly string[];
+}
+
+/**
+ * Places the plan on both endpoints. What fails on either is added to the postponed paths, and what
+ * fails here is also taken out of the plan, so that the tree keeps its version.
+ * @throws RoundError if a job would start without one of its files
+ */
+export async function placeFiles(
+  round: Round,
+  beforeRenames: Situation,
+  decided: Decided,
+): Promise<PlacedFiles> {
+  const { plan, postponed } = decided;
+  const renamed = await renameFiles(round, beforeRenames, plan);
+  const afterRenames = { ...beforeRenames, states: renamed.states };
+
+  const unplacedHere = await placeHere(round, afterRenames, decided);
+  round.shelfWriter.removeFromUndoSet(new Set(unplacedHere.keys()));
+  for (const path of unplacedHere.keys()) plan.delete(path);
+
+  await clearRemovedThere(round, beforeRenames, plan);
+  const there = await placeThere(round, afterRenames, decided, newlyExcluded(round, beforeRenames));
+  for (const path of [...unplacedHere.keys(), ...there.unplaced.keys()]) postponed.add(path);
+
+  if (round.request.starting.length > 0) {
+    refuseIfMissing(beforeRenames, there, round.request.nodeName);
+    await sendInstallRecords(round, beforeRenames.scans.here);
+  }
+
+  const changedWhileSent = [...there.unplaced].filter(
+    ([path, why]) => why === CHANGED_MEANWHILE && !there.unreadable.has(path),
+  );
+  return {
+    unplaced: new Map([...changedWhileSent, ...unplacedHere]),
+    sent: [...renamed.sent, ...there.sent],
+  };
+}
+
+/** Writes the plan into the tree, and deletes the entries of `toWithdraw` there. */
+async function placeThere(
+  round: Round,
+  situation: Situation,
+  decided: Decided,
+  toWithdraw: Entries,
+): Promise<SendResult> {
+  const { states, plan } = withDeletionsThere(situation.states, decided.plan, toWithdraw);
+  const sender = new Sender(round, states, plan, {
+    areClocksApart: situation.scans.skewMs !== 0,
+    isTreeIdle: isTreeIdle(situation),
+    whyExpendable: expendableInRound(round, decided),
+  });
+  const result = await sender.send().finally(() => countAsSent(round, sender.progress));
+
+  // What could not be withdrawn stays there as the tree's own, and keeps no job from starting.
+  for (const path of toWithdraw.keys()) {
+    if (result.unplaced.delete(path)) round.syncState.agreed.set(path, null);
+  }
+  return result;
+}
+
+/** Plans the deletion of entries that the tree's scan may have left out. */
+function withDeletionsThere(
+  states: Compared,
+  plan: Plan,
+  entries: Entries,
+): { states: Compared; plan: Plan } {
+  if (entries.size === 0) return { states, plan };
+
+  const deletions = [...entries.keys()].map((path) => [path, undefined] as const);
+  return {
+    states: { ...states, there: new Map([...states.there, ...entries]) },
+    plan: new Map([...plan, ...deletions]),
+  };
+}
+
+function countAsSent({ outcome }: Round, { files, bytes }: RoundProgress): void {
+  outcome.sent = { files: outcome.sent.files + files, bytes: outcome.sent.bytes + bytes };
+}
+
+/** Finds what was sent earlier but is excluded now, to delete it there before a job starts. */
+function newlyExcluded(round: Round, situation: Situation): Entries {
+  if (round.request.starting.length === 0) return new Map();
+
+  const { agreed, there } = situation.states;
+  const roots = new Set(
+    pathsWhere(situation.scans.here.excluded, (why, path) =>
+      mustLeaveTree(round, situation, path, why),
+    ),
+  );
+  if (roots.size === 0) return new Map();
+
+  const isAsSent = (path: string, sent: Entry): boolean =>
+    !there.has(path) || isSame(there.get(path), sent) || there.get(path)?.kind === 'folder';
+  return new Map(
+    [...agreed].filter(([path, sent]) => isWithin(path, roots) && isAsSent(path, sent)),
+  );
+}
+
+function mustLeaveTree(
+  { store }: Round,
+  situation: Situation,
+  path: string,
+  whyExcluded: ExclusionReason,
+): boolean {
+  const sent = situation.states.agreed.get(path);
+  if (sent === undefined) return false;
+
+  if (whyExcluded === 'secret') {
+    const wasMadeByJob = (store.provenance.get(path)?.hash ?? '') === fileOf(sent)?.hash;
+    return !wasMadeByJob;
+  }
+
+  const isExcludedByOption = whyExcluded === 'option';
+  // After `npm link`, the published package must not stand in for the linked one.
+  const isLinkedPackage =
+    whyExcluded === 'outward' && situation.scans.here.isInstalled(sent.top ?? '');
+  return isTreeIdle(situation) && (isExcludedByOption || isLinkedPackage);
+}
+
+/**
+ * @throws RoundError if a job would start without a source that can't be read here or written there
+ */
+function refuseIfMissing(
+  { states }: Situation,
+  { unreadable, unplaced }: SendResult,
+  node: string,
+): void {
+  const remedy = 'or leave it out (.meshworkignore, --exclude)';
+  for (const [path, code] of unreadable) {
+    if (states.ignoredRootOf(path) !== null) continue;
+    const what = `${shownPath(path)} cannot be read here (${code})`;
+    throw new RoundError(
+      'unreadable_file',
+      `${what}; nothing was run. Make it readable, ${remedy}.`,
+    );
+  }
+  for (const [path, code] of unplaced) {
+    const what = `${shownPath(path)} cannot be written on ${node} (${code})`;
+    if (code !== CHANGED_MEANWHILE)
+      throw new RoundError('refused', `${what}; nothing was run. Rename it, ${remedy}.`);
+  }
+}

@@ -1,0 +1,118 @@
+// Gives sources in the plan later file times, so that build tools don't take outdated products for
+// up to date. `src/sync/rules/round/file-times.ts` has the rules.
+import { mayHaveChangedSince } from '../../../platform/disk-clock.ts';
+import type { Entries } from '../../../protocol/sync/file-entry.ts';
+import { newestUnsyncedProduct } from '../../rules/round/carried-products.ts';
+import {
+  AHEAD_US_MAX,
+  raisePastCaches,
+  raiseSources,
+  type TimeRules,
+} from '../../rules/round/file-times.ts';
+import {
+  fileOf,
+  largestOf,
+  type MaybeEntry,
+  pathsWhere,
+  roleOf,
+  timeOf,
+} from '../../rules/round/path-states.ts';
+import type { RoundJob } from '../../thread/origin-interface.ts';
+import { type Compared, firstStartMs, type RoundParts, type Situation } from '../situation.ts';
+import { winnerOfConflict } from './merge-conflicts.ts';
+
+export type ProductTimes = Pick<TimeRules, 'newestUnsyncedUs' | 'limitUs'>;
+
+export function productTimesOf({ states, scans }: Situation): ProductTimes {
+  const laterClockMs = Date.now() + Math.max(0, scans.skewMs);
+  const limitUs = laterClockMs * 1000 + AHEAD_US_MAX;
+
+  const here = newestUnsyncedProduct(states, 'here', limitUs);
+  const there = newestUnsyncedProduct(states, 'there', limitUs);
+  return { limitUs, newestUnsyncedUs: { here, there } };
+}
+
+/** Counts the tree's postponed products among those that the round does not carry. */
+export function withPostponedProducts(
+  { limitUs, newestUnsyncedUs }: ProductTimes,
+  states: Compared,
+  postponed: ReadonlySet<string>,
+): ProductTimes {
+  const products = [...postponed].filter((path) => roleOf(states, path) === 'product');
+  const newestPostponedUs = largestOf(products.map((path) => timeOf(states.there.get(path))));
+
+  const there = Math.max(newestUnsyncedUs.there, newestPostponedUs);
+  return { limitUs, newestUnsyncedUs: { ...newestUnsyncedUs, there } };
+}
+
+/**
+ * Writes the later times into the plan.
+ * @returns the sources that were to be raised above all products
+ */
+export function raiseTimes(
+  parts: RoundParts,
+  { states, jobs, scans }: Situation,
+  plan: Map<string, MaybeEntry>,
+  rules: ProductTimes & Pick<TimeRules, 'held'>,
+): readonly string[] {
+  const { syncState } = parts;
+  const raisedAboveAllProducts = raiseSources(states, plan, {
+    ...rules,
+    isWritten: (path, side) =>
+      mayHaveChangedSince(timeOf(states[side].get(path)) / 1000, syncState.facts.sinceMs[side]),
+    isLocalEdit: (path) => winnerOfConflict(parts, states, path) === 'here',
+    stillToRaise: [...syncState.timesToRaise.all.keys()],
+    sentDuringJobs: sentDuringEndedJobs(parts, jobs),
+  });
+
+  const excluded = { here: scans.here.excluded, there: scans.there.excluded };
+  raisePastCaches(states, plan, { ...rules, excluded, jobsSinceUs: firstStartMs(jobs) * 1000 });
+  return raisedAboveAllProducts;
+}
+
+function sentDuringEndedJobs(
+  { request, syncState }: RoundParts,
+  jobs: readonly RoundJob[],
+): string[] {
+  if (request.kind !== 'full') return [];
+
+  const startMs = firstStartMs(jobs.filter(({ stage }) => stage !== 'running'));
+  return pathsWhere(syncState.sentDuringJobs.all, (sentMs) => sentMs > startMs);
+}
+
+/**
+ * Hashes new files here that only get a later time, so that the placing step sees that their
+ * content stays the same. The plan gets the hashes, too. A file that is changing keeps its own
+ * time.
+ * @returns the entries here, with these hashes
+ */
+export async function hashRaisedFiles(
+  { store }: RoundParts,
+  here: Entries,
+  plan: Map<string, MaybeEntry>,
+  postponed: Set<string>,
+): Promise<Entries> {
+  const files = [...plan].flatMap(([path, planned]) => {
+    if (planned?.kind !== 'file' || planned.hash !== null) return [];
+    const scanned = fileOf(here.get(path));
+    return scanned === undefined || scanned === planned ? [] : [{ path, scanned, planned }];
+  });
+  if (files.length === 0) return here;
+
+  const answers = await store.endpoint.hash(
+    files.map(({ path, scanned }) => ({ ...scanned, path, prefixBytes: 0 })),
+  );
+
+  const withHashes = new Map(here);
+  for (const [at, { path, scanned, planned }] of files.entries()) {
+    const answer = answers[at];
+    if (answer?.isSteady === true) {
+      withHashes.set(path, { ...scanned, hash: answer.hash });
+      plan.set(path, { ...planned, hash: answer.hash });
+    } else {
+      plan.set(path, scanned);
+    }
+    postponed.delete(path);
+  }
+  return withHashes;
+}

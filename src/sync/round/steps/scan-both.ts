@@ -1,0 +1,211 @@
+// Scans the project and the tree at a moment when git is idle in both, so that the files and the
+// repositories of each endpoint fit together.
+import { pause } from '../../../platform/pause.ts';
+import type { Entries } from '../../../protocol/sync/file-entry.ts';
+import type { GitFingerprints } from '../../../protocol/sync/git-calls.ts';
+import { cliCommand } from '../../../util/index.ts';
+import type { ScanHere } from '../../scan/scan-types.ts';
+import { type RoundRequest, wantedAhead } from '../../thread/origin-interface.ts';
+import type { RoundParts, Scans } from '../situation.ts';
+import { recoverHere } from '../state/intentions.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+import { scanSentAhead, scanThere, seemsMadeSince } from '../state/round-counts.ts';
+import { RoundError, type ScanCall, type ScanThere } from '../tree-client.ts';
+import { withoutUnsyncedDependencies } from './kept-dependencies.ts';
+
+/**
+ * How long a round waits for git to finish. A hook of git that calls meshwork holds the lock until
+ * its job ends.
+ */
+const GIT_WAIT_MS_MAX = 1500;
+
+const GIT_POLL_MS = 50;
+
+/** A scan asks the tree for the fingerprints of this many clones that have no agreed state. */
+const ASKED_CLONES_MAX = 256;
+
+/**
+ * Repeats the scans until git is busy on neither endpoint. A periodic round tries only once.
+ * @throws RoundError if a scan fails, if rounds must pause, or if git stays busy
+ */
+export async function scanBoth(parts: RoundParts): Promise<Scans> {
+  const { isPeriodic, nodeName } = parts.request;
+  const deadlineMs = Date.now() + (isPeriodic ? 0 : GIT_WAIT_MS_MAX);
+
+  let attempt = await scanOnce(parts);
+  while (attempt.gitIsBusy !== 'nowhere' && Date.now() < deadlineMs) {
+    await pause(GIT_POLL_MS);
+    attempt = await scanOnce(parts, attempt.scans);
+  }
+
+  const { scans, gitIsBusy } = attempt;
+  if (gitIsBusy === 'there')
+    throw new RoundError('locked', `git is at work on ${nodeName} (index.lock)`);
+  if (gitIsBusy === 'only here' && isPeriodic)
+    throw new RoundError('locked', 'git is at work here (index.lock)');
+
+  // Files are exchanged even if git stays locked here, since a git hook may be waiting for this
+  // very round.
+  return scans;
+}
+
+interface ScanAttempt {
+  readonly scans: Scans;
+  readonly gitIsBusy: 'nowhere' | 'only here' | 'there';
+}
+
+async function scanOnce(parts: RoundParts, previous?: Scans): Promise<ScanAttempt> {
+  const { request, store } = parts;
+  await store.endpoint.finish();
+
+  const scannedMs = Date.now();
+  const fingerprintsBefore = store.git.fingerprints(store.repositories ?? []);
+  const here = await scanProject(parts);
+  await recoverHere(store);
+  const isNewFolder = startAnewIfFolderWasReplaced(parts, here);
+
+  const { there, allFingerprintsThere, skewMs } = await scanTree(parts, here, scannedMs);
+  const scans: Scans = {
+    fingerprintsHere: store.git.fingerprints(here.repositories),
+    here: forComparison(request, withoutUnsyncedDependencies(parts, here, there)),
+    there: forComparison(request, there),
+    allFingerprintsThere,
+    scannedMs,
+    isNewFolder: isNewFolder || previous?.isNewFolder === true,
+    skewMs,
+  };
+
+  pauseDuringRebaseThere(parts, there);
+  return { scans, gitIsBusy: whereGitIsBusy(request, scans, fingerprintsBefore) };
+}
+
+const usualDepthOf = ({ isPeriodic }: RoundRequest): 'hinted' | 'watched' =>
+  isPeriodic ? 'hinted' : 'watched';
+
+async function scanProject({ request, store }: RoundParts): Promise<ScanHere> {
+  const scanned = await store.scanner.scan(request.scan, usualDepthOf(request));
+  if (!scanned.ok) throw new RoundError(scanned.error.code, scanned.error.message);
+
+  store.repositories = scanned.value.repositories;
+  return scanned.value;
+}
+
+/**
+ * Forgets the agreed state if it belongs to another folder that was at the project's path.
+ * @returns whether it did
+ * @throws RoundError instead, unless a job is about to start from the new folder
+ */
+function startAnewIfFolderWasReplaced({ request, syncState }: RoundParts, here: ScanHere): boolean {
+  const { identities } = syncState.facts;
+  if (identities === null || identities.here === here.identity) return false;
+
+  const { scan, nodeName, starting } = request;
+  if (starting.length === 0)
+    throw new RoundError(
+      'paused',
+      `${scan.project.root} is another folder than the one that was sent to ${nodeName}`,
+    );
+
+  syncState.clear();
+  return true;
+}
+
+async function scanTree(
+  parts: RoundParts,
+  here: ScanHere,
+  scannedMs: number,
+): Promise<Pick<Scans, 'there' | 'allFingerprintsThere' | 'skewMs'>> {
+  const askedMs = Date.now();
+  const knownRepositories = new Set([...here.repositories, ...parts.syncState.repositories]);
+  const call = scanCallOf(parts, here, knownRepositories);
+  const sentAhead = await scanSentAhead(parts, call, scannedMs);
+  const scan = sentAhead ?? (await scanThere(parts, call));
+
+  const accepted = Object.entries(scan.marks).filter(
+    ([folder]) => knownRepositories.has(folder) || acceptsRepository(parts.store, here, folder),
+  );
+  const areClocksApart = sentAhead === null && !seemsMadeSince(scan, askedMs);
+  return {
+    there: { ...scan, marks: Object.fromEntries(accepted) },
+    allFingerprintsThere: scan.marks,
+    skewMs: areClocksApart ? scan.nowMs - askedMs : 0,
+  };
+}
+
+function scanCallOf(
+  { request, syncState }: RoundParts,
+  here: ScanHere,
+  knownRepositories: ReadonlySet<string>,
+): ScanCall {
+  const { jobs, prepared, installed } = request;
+  const notRunning = jobs.filter(({ stage }) => stage !== 'running');
+  const hasEndedJob = jobs.some(({ stage }) => stage === 'done' || stage === 'interrupted');
+
+  return {
+    rules: here.treeRules,
+    outputs: [...new Set(notRunning.flatMap(({ outputs }) => outputs))],
+    prepared,
+    installed,
+    // A node before protocol 5 finds no clone by itself.
+    repositories: [...new Set([...knownRepositories, ...here.clones.slice(0, ASKED_CLONES_MAX)])],
+    depth: request.isThorough ? 'thorough' : usualDepthOf(request),
+    identity: syncState.facts.identities?.there ?? null,
+    // While jobs run, files that are still open or only grow would come whole in every round.
+    wanted: hasEndedJob ? wantedAhead(request) : undefined,
+  };
+}
+
+/**
+ * Drops the modes of folders if the tree is a mirror: the local stand-in for an old node, which
+ * does not know them.
+ */
+function forComparison<Scan extends { readonly entries: Entries }>(
+  { isMirror }: RoundRequest,
+  snapshot: Scan,
+): Scan {
+  if (isMirror !== true) return snapshot;
+  const entries = new Map(snapshot.entries);
+  for (const [path, entry] of entries)
+    if (entry.kind === 'folder') entries.set(path, { ...entry, mode: undefined });
+  return { ...snapshot, entries };
+}
+
+/**
+ * Whether a repository that is new there may be made here. The rules here decide, whatever the node
+ * says.
+ */
+function acceptsRepository({ git }: ProjectStore, here: ScanHere, folder: string): boolean {
+  if (!here.treeRules.git || git.repositories.hasDotGit(folder)) return false;
+  return (
+    folder === '' || (!here.leavesOut(folder, true) && here.ignoredRootOf(folder, true) === null)
+  );
+}
+
+const isAnyBusy = (fingerprints: GitFingerprints, how: 'rebase' | 'locked'): boolean =>
+  Object.values(fingerprints).some(({ busy }) => busy === how);
+
+/** Also stores whether rounds are paused, which the scheduler reads. */
+function pauseDuringRebaseThere({ request, syncState }: RoundParts, there: ScanThere): void {
+  const mustPause = request.kind !== 'overwrite' && isAnyBusy(there.marks, 'rebase');
+  const pauseReason = mustPause ? rebaseText(request.nodeName) : null;
+
+  if (pauseReason !== syncState.facts.pauseReason) syncState.update({ pauseReason });
+  if (pauseReason !== null) throw new RoundError('paused', pauseReason);
+}
+
+const rebaseText = (node: string): string =>
+  `a rebase, a bisect or the like is under way on ${node}: finish or end it there, as \`${cliCommand(`run --on ${node} -- git status`)}\` says`;
+
+function whereGitIsBusy(
+  { kind }: RoundRequest,
+  { there, fingerprintsHere }: Scans,
+  fingerprintsBefore: GitFingerprints,
+): ScanAttempt['gitIsBusy'] {
+  if (!there.isSteady) return 'there';
+  if (kind !== 'overwrite' && isAnyBusy(there.marks, 'locked')) return 'there';
+
+  const movedDuringScans = Object.entries(fingerprintsBefore).some(
+    ([folder, { mark }]) => folder in fingerprintsHere && mark !== fingerprintsHere[folder]?.mark,
+  );
+  return movedDuringScans || isAnyBusy(fingerprintsHere, 'locked') ? 'only here' : 'nowhere';
+}

@@ -1,0 +1,293 @@
+// Puts on the shelf the versions that a plan would destroy: held changes, the losers of conflicts,
+// and the files that are about to be replaced here.
+import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
+import { isWithin } from '../../../protocol/sync/tree-path.ts';
+import { hashOf } from '../../files/file-content.ts';
+import type { GitRound } from '../../repository/git-round.ts';
+import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
+import {
+  type AtomicUnits,
+  type EndpointName,
+  entryAfter,
+  fileOf,
+  filesOf,
+  foldersAboveAll,
+  hasSameContent,
+  isEquivalent,
+  isFileOrLink,
+  isLog,
+  isNewFolderMode,
+  type MaybeEntry,
+  pathsWhere,
+  sizeOf,
+  withWholeUnits,
+} from '../../rules/round/path-states.ts';
+import { recordOf } from '../../rules/tool-caches.ts';
+import type { ShelfFile } from '../../shelf/shelf.ts';
+import { backUpHere } from '../contents/agreed-texts.ts';
+import type { Fetcher } from '../contents/fetcher.ts';
+import type { ShelfWriter } from '../shelving/shelf-writer.ts';
+import { type Compared, provenanceOf, type RoundParts, type Situation } from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+import type { Decided } from './decide.ts';
+import { withRealMode } from './place-here.ts';
+
+/** The mode by which git marks a symbolic link. */
+const LINK_MODE = 0o120_000;
+
+type ToShelve = Pick<
+  Decided,
+  'plan' | 'holdReasons' | 'losers' | 'fetcher' | 'units' | 'postponed'
+>;
+
+/** Which replaced files are kept for `undo`: those that somebody may have made here, or all. */
+type KeptForUndo = 'own work' | 'all';
+
+/** A path whose content here can't be stored is taken out of the plan, and postponed. */
+export async function shelve(
+  parts: RoundParts,
+  situation: Situation,
+  decided: ToShelve,
+  shelfWriter: ShelfWriter,
+  kept: KeptForUndo = 'own work',
+): Promise<void> {
+  const undoPaths = pathsForUndo(parts, situation.states, decided, kept);
+  await storeContents(parts, situation.states, decided, undoPaths);
+
+  await shelveHeldChanges(parts, situation, decided, shelfWriter);
+  shelveLosers(parts, situation, decided, shelfWriter);
+  shelfWriter.add('came home', undoRecords(situation, decided, undoPaths));
+}
+
+/** Describes a plan for `shelve` in which nothing is held, and nothing loses. */
+export function withoutConflicts(plan: Decided['plan'], fetcher: Fetcher): ToShelve {
+  return {
+    plan,
+    fetcher,
+    holdReasons: new Map(),
+    losers: [],
+    units: new Map(),
+    postponed: new Set(),
+  };
+}
+
+function pathsForUndo(
+  parts: RoundParts,
+  states: Compared,
+  { plan, units }: ToShelve,
+  kept: KeptForUndo,
+): Set<string> {
+  const replaced = pathsWhere(plan, (planned, path) => {
+    const entryHere = states.here.get(path);
+    if (isEquivalent(planned, entryHere)) return false;
+    if (kept === 'all' && isFileOrLink(entryHere)) return true;
+    return mayReplaceOwnWork(parts, states, planned, path);
+  });
+
+  const inDatabases = replaced.filter((path) => units.get(path)?.kind === 'database');
+  return new Set([
+    ...replaced,
+    ...withWholeUnits(inDatabases, units),
+    ...inTheWayOfUndo(plan, replaced, states.here),
+  ]);
+}
+
+/**
+ * All changes of sources and of folders' modes count. So does the change of an ignored file that
+ * was made here, unless the file is built, a tool's record or a log that grew.
+ */
+function mayReplaceOwnWork(
+  { store, syncState }: RoundParts,
+  states: Compared,
+  planned: MaybeEntry,
+  path: string,
+): boolean {
+  const entryHere = states.here.get(path);
+  const ignoredRoot = states.ignoredRootOf(path);
+  if (ignoredRoot === null || isNewFolderMode(entryHere, planned)) return true;
+  if (!isFileOrLink(entryHere)) return false;
+  if (isLog(path) && states.grewThere.has(path)) return false;
+
+  // One binary makes any folder count as a build folder, so small files that vanish from it may be
+  // somebody's work.
+  const isSmallDeletion = planned === undefined && sizeOf(entryHere) <= TEXT_BYTES_MAX;
+  const isBuilt = states.builds.has(ignoredRoot) && !isLog(path) && !isSmallDeletion;
+  const isMadeByTool = isBuilt || recordOf(path) !== null;
+  // A file that differs from the agreed one, as one that `--out` replaces, was never on the node.
+  if (isMadeByTool && hasSameContent(entryHere, syncState.agreed.get(path))) return false;
+
+  return entryHere?.kind === 'link' || store.provenance.get(path)?.hash !== fileOf(entryHere)?.hash;
+}
+
+/**
+ * `undo` leaves new products where they are. But a file or link can't come back while a folder with
+ * products is in its place, and a folder's files can't while a product is. So these are recorded
+ * with the paths that they replace.
+ */
+function inTheWayOfUndo(
+  plan: ReadonlyMap<string, MaybeEntry>,
+  replaced: readonly string[],
+  here: Entries,
+): string[] {
+  const nowFolders = new Set(
+    replaced.filter((path) => isFileOrLink(here.get(path)) && plan.get(path)?.kind === 'folder'),
+  );
+  const below =
+    nowFolders.size === 0 ? [] : pathsWhere(plan, (_, path) => isWithin(path, nowFolders));
+  const above = [...foldersAboveAll(replaced)].filter((folder) => isFileOrLink(plan.get(folder)));
+  return [...below, ...above];
+}
+
+async function storeContents(
+  { store }: RoundParts,
+  states: Compared,
+  decided: ToShelve,
+  undoPaths: ReadonlySet<string>,
+): Promise<void> {
+  const { plan, holdReasons, losers, fetcher, units, postponed } = decided;
+  const lostOn = (endpoint: EndpointName): string[] =>
+    losers
+      .filter(({ side, path }) => side === endpoint && !postponed.has(path))
+      .map(({ path }) => path);
+
+  const filesThere = filesOf(states.there, [...holdReasons.keys(), ...lostOn('there')]);
+  for (const file of filesThere) fetcher.keep(file);
+
+  const filesHere = filesOf(states.here, new Set([...undoPaths, ...lostOn('here')]));
+  const unstored = await backUpHere(store, filesHere);
+  for (const path of unstored) states.unsteady.add(path);
+  for (const path of withWholeUnits(unstored, units)) {
+    if (plan.delete(path)) postponed.add(path);
+  }
+}
+
+async function shelveHeldChanges(
+  parts: RoundParts,
+  { states, git }: Situation,
+  { holdReasons, units }: ToShelve,
+  shelfWriter: ShelfWriter,
+): Promise<void> {
+  const onOtherBranch = pathsWhere(holdReasons, (why) => why === 'another branch');
+  const committed = await committedVersions(parts, git, onOtherBranch);
+
+  for (const reason of new Set(holdReasons.values())) {
+    const files = pathsWhere(holdReasons, (why) => why === reason)
+      .map((path) => ({
+        path,
+        before: baseOfHeldChange(states, committed, path),
+        after: states.there.get(path),
+        isApplied: false,
+      }))
+      .filter((change) => !comesWithCommits(change, committed))
+      .map((change) => withRootAndUnit(change, states, units));
+    shelfWriter.add(reason, shelfWriter.notYetShelved(reason, files));
+  }
+}
+
+/** What the node's commits hold at some paths. */
+type CommittedVersions = ReadonlyMap<string, MaybeEntry>;
+
+/** Reads these paths from the node's commits, and stores their contents. */
+async function committedVersions(
+  { store }: RoundParts,
+  git: GitRound,
+  paths: readonly string[],
+): Promise<CommittedVersions> {
+  const files = paths.length === 0 ? [] : await git.committed(paths);
+
+  const entries = new Map<string, MaybeEntry>();
+  for (const [path, file] of files) {
+    entries.set(path, file === null ? undefined : keepBlob(store, file.mode, file.content));
+  }
+
+  store.contents.flush();
+  return entries;
+}
+
+function keepBlob({ contents }: ProjectStore, gitMode: number, content: Uint8Array): Entry {
+  if (gitMode === LINK_MODE)
+    return { kind: 'link', target: Buffer.from(content).toString('latin1') };
+
+  const hash = hashOf(content);
+  contents.keep(hash, content);
+  return { kind: 'file', size: content.length, mode: gitMode & 0o777, timeUs: 0, hash };
+}
+
+/** The version from which `apply` will take a held change to have started. */
+function baseOfHeldChange(
+  states: Compared,
+  committed: CommittedVersions,
+  path: string,
+): MaybeEntry {
+  if (committed.has(path)) return committed.get(path);
+  if (states.lacksAgreedState || states.isInDoubt(path)) return states.here.get(path);
+  return states.agreed.get(path);
+}
+
+/** The commits come home to their branch, so only later edits need to be held. */
+function comesWithCommits(
+  { path, before, after }: ShelfFile,
+  committed: CommittedVersions,
+): boolean {
+  if (committed.has(path) && hasSameContent(before, after)) return true;
+
+  const isFolder = !isFileOrLink(before) && !isFileOrLink(after);
+  return committed.size > 0 && isFolder && !isNewFolderMode(before, after);
+}
+
+function shelveLosers(
+  { request, store }: RoundParts,
+  { states, jobs }: Situation,
+  { plan, losers, units, postponed }: ToShelve,
+  shelfWriter: ShelfWriter,
+): void {
+  // A batch may run a second copy of a slow job, and then cuts the first one off.
+  const wasJobCutOff = jobs.some(({ stage }) => stage === 'interrupted');
+  const losesToSecondCopy = (path: string): boolean =>
+    request.isSecondCopy ||
+    (wasJobCutOff && provenanceOf(store, states, path)?.isSecondCopy === true);
+
+  const files: ShelfFile[] = [];
+  for (const { path, entry, side } of losers) {
+    if (postponed.has(path)) continue;
+
+    shelfWriter.losses.set(path, losesToSecondCopy(path) ? 'first copy' : side);
+    const winner = entryAfter(plan, states.here, path);
+    files.push(
+      withRootAndUnit({ path, before: winner, after: entry, isApplied: false }, states, units),
+    );
+  }
+  shelfWriter.add('conflict', files);
+}
+
+function undoRecords(
+  situation: Situation,
+  { plan, units, postponed }: ToShelve,
+  paths: ReadonlySet<string>,
+): ShelfFile[] {
+  const { states } = situation;
+  return [...paths]
+    .filter((path) => !postponed.has(path))
+    .map((path) => {
+      const before = withRealMode(situation, path, states.here.get(path));
+      const after = withRealMode(situation, path, entryAfter(plan, states.here, path));
+      return withRootAndUnit({ path, before, after, isApplied: true }, states, units);
+    });
+}
+
+/** Adds the ignored root of a file, and the build folder or database to which it belongs. */
+function withRootAndUnit(
+  { path, before, after, isApplied }: ShelfFile,
+  states: Compared,
+  units: AtomicUnits,
+): ShelfFile {
+  const ignoredRoot = states.ignoredRootOf(path) ?? undefined;
+  const unit = units.get(path);
+  return {
+    path,
+    before: before && { ...before, top: ignoredRoot },
+    after: after && { ...after, top: ignoredRoot },
+    isApplied,
+    unit: unit && { name: unit.name, kind: unit.kind },
+  };
+}

@@ -1,0 +1,170 @@
+// Copies a large file to a staged file on the tree's node, from which a later call places it. What
+// the node has already, in an older version or from an interrupted round, is not sent again.
+import type { Entries, FileEntry } from '../../../protocol/sync/file-entry.ts';
+import type { Chunk } from '../../../protocol/sync/manifest.ts';
+import type { Placing } from '../../../protocol/sync/tree-calls.ts';
+import { isUnchanged, type OpenFile, resumableName } from '../../endpoint/folder-endpoint.ts';
+import { fileOf, type MaybeEntry } from '../../rules/round/path-states.ts';
+import { hasDependencyName } from '../../rules/sent-dependencies.ts';
+import { timeUsOf } from '../../scan/disk-facts.ts';
+import { reusableOf } from '../contents/fetcher.ts';
+import { copyLarge, type LargeCopy, sendLarge } from '../contents/large-files.ts';
+import type { RoundParts } from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+
+export interface FileToSend {
+  readonly kind: 'small file' | 'large file';
+  readonly path: string;
+  /** What the path is to hold. */
+  readonly entry: FileEntry;
+  /** What the tree's scan saw at the path. */
+  readonly seen: MaybeEntry;
+  /** Where the part that the tree lacks begins. It is 0, except in a log that has grown. */
+  readonly offset: number;
+  /** The size of that part. */
+  readonly size: number;
+}
+
+interface Upload extends FileToSend, Pick<LargeCopy, 'onBytes'> {
+  readonly file: OpenFile;
+}
+
+interface StagedFile {
+  readonly name: string;
+  /** Null if the copy did not read all of the file here. */
+  readonly hash: string | null;
+  /** Parts of it may come from the node's own disk, so the node must check its hash. */
+  readonly isUnchecked: boolean;
+}
+
+/** @returns the placing that puts the staged file in place; null if the file changed meanwhile */
+export function stageLargeFile(
+  parts: RoundParts,
+  upload: Upload,
+  there: Entries,
+): Promise<Placing | null> {
+  return upload.offset > 0
+    ? stageAppendedPart(parts, upload)
+    : stageWholeFile(parts, upload, there);
+}
+
+async function stageAppendedPart(parts: RoundParts, upload: Upload): Promise<Placing | null> {
+  const { path, seen, entry } = upload;
+  const copy = describeCopy(parts, upload, null);
+  if ((await copyLarge(copy)) === null) return null;
+
+  const hash = entry.hash ?? (await hashIfSteady(parts, path, entry));
+  if (hash === null) return null;
+  return { path, seen, entry: { ...entry, hash }, content: copy.name, appends: true };
+}
+
+async function stageWholeFile(
+  parts: RoundParts,
+  upload: Upload,
+  there: Entries,
+): Promise<Placing | null> {
+  const { path, seen, file } = upload;
+  const entry = currentEntry(parts.store, upload, file);
+  const copy = describeCopy(parts, { ...upload, size: entry.size }, reusableOf(path, entry, there));
+
+  let staged = await sendMissingParts(parts, upload, copy);
+  const hasReuseFailed = staged === null && copy.like !== null;
+  // If the file changed here during the copy, the mixed pieces match no known hash.
+  const mayBeMixed = staged?.hash === null && !isUnchanged(file);
+  if (hasReuseFailed || mayBeMixed)
+    staged = await sendFromStart(
+      parts,
+      upload,
+      { ...copy, name: parts.store.endpoint.newStagedName() },
+      [],
+    );
+  if (staged === null) return null;
+
+  const hash = staged.hash ?? entry.hash ?? (await hashIfSteady(parts, path, entry));
+  if (hash === null) return null;
+  if (isUnchanged(file)) parts.store.scanner.note(path, { hash, timeUs: entry.timeUs }, file.stat);
+
+  const placing = { path, seen, entry: { ...entry, hash }, content: staged.name };
+  return staged.isUnchecked ? { ...placing, isUnchecked: true } : placing;
+}
+
+function describeCopy(
+  { store, tree }: RoundParts,
+  { path, offset, size, file, onBytes }: Upload,
+  like: LargeCopy['like'],
+): LargeCopy {
+  const { ino, mtimeMs, ctimeMs } = file.stat;
+  const name = resumableName(path, offset, size, ino, mtimeMs, ctimeMs);
+  return { path, offset, size, from: store.endpoint, to: tree, name, like, onBytes };
+}
+
+async function sendMissingParts(
+  parts: RoundParts,
+  upload: Upload,
+  copy: LargeCopy,
+): Promise<StagedFile | null> {
+  const { store, tree } = parts;
+  if (copy.like?.isSame === true) return completeFromNode(copy, []);
+
+  const [stagedBytes, chunksThere] = await Promise.all([
+    tree.stagedBytes(copy.name),
+    copy.like === null
+      ? []
+      : (store.chunkLists.get(fileOf(upload.seen)?.hash) ?? tree.chunks(copy.path)),
+  ]);
+  if (stagedBytes === 0) return sendFromStart(parts, upload, copy, chunksThere);
+  return completeFromNode(copy, chunksThere);
+}
+
+/** Builds on what the node has: an equal file at another path, or the start of the staged file. */
+async function completeFromNode(
+  copy: LargeCopy,
+  chunksThere: readonly Chunk[],
+): Promise<StagedFile | null> {
+  const copied = await copyLarge(copy);
+  if (copied === null) return null;
+  return {
+    name: copy.name,
+    hash: copied.hash,
+    isUnchecked: copied.hash === null || chunksThere.length > 0,
+  };
+}
+
+/** Reads the whole file once, and sends all but the chunks that the node has. */
+async function sendFromStart(
+  { store }: RoundParts,
+  { entry, file }: Upload,
+  copy: LargeCopy,
+  chunksThere: readonly Chunk[],
+): Promise<StagedFile | null> {
+  // A dependency is unlikely to be edited, so the list of its chunks is not worth keeping.
+  const chunkLists = hasDependencyName(entry.top ?? '') ? null : store.chunkLists;
+  const sent = await sendLarge(copy, file.fd, chunksThere, chunkLists);
+  if (sent === null) return null;
+  return { name: copy.name, hash: sent.hash, isUnchecked: chunksThere.length > 0 };
+}
+
+async function hashIfSteady(
+  { store }: RoundParts,
+  path: string,
+  entry: FileEntry,
+): Promise<string | null> {
+  const [answer] = await store.endpoint.hash([{ ...entry, path, prefixBytes: 0 }]);
+  return answer?.isSteady === true ? answer.hash : null;
+}
+
+/** The planned entry, updated if the file has changed since the scan. */
+export function currentEntry(
+  { scanner }: ProjectStore,
+  { path, entry }: FileToSend,
+  { stat, where }: OpenFile,
+): FileEntry {
+  const hasSameSize = stat.size === entry.size;
+  // `mtimeMs` is rounded, so it is compared with the middle of the entry's microsecond.
+  const hasSameTime = Math.abs(stat.mtimeMs * 1000 - entry.timeUs - 0.5) < 1;
+  if (hasSameSize && hasSameTime) return entry;
+
+  const timeUs = fileOf(scanner.known(path, stat) ?? undefined)?.timeUs ?? timeUsOf(where, stat);
+  if (hasSameSize && timeUs === entry.timeUs) return entry;
+  return { ...entry, size: stat.size, timeUs, hash: null };
+}
