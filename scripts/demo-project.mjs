@@ -43,28 +43,6 @@ main.o: main.c sieve.h
 sieve.o: sieve.c sieve.h
 `;
 
-const GOLDBACH_JS = `import { readFileSync } from 'node:fs';
-import { parse } from '${PACKAGE}';
-
-const { part_size: size } = parse(readFileSync('settings.toml', 'utf8'));
-
-function isPrime(n) {
-  for (let divisor = 2; divisor * divisor <= n; divisor++) if (n % divisor === 0) return false;
-  return true;
-}
-
-/** The even numbers of this part that are no sum of two primes. */
-export function exceptionsIn(part) {
-  const exceptions = [];
-  for (let even = 4 + part * size; even < 4 + (part + 1) * size; even += 2) {
-    let small = 2;
-    while (small <= even / 2 && !(isPrime(small) && isPrime(even - small))) small++;
-    if (small > even / 2) exceptions.push(even);
-  }
-  return exceptions;
-}
-`;
-
 const testJs = (part) => `import assert from 'node:assert';
 import { test } from 'node:test';
 import { exceptionsIn } from '../goldbach.js';
@@ -111,7 +89,7 @@ export async function testsProject(folder) {
     }),
     'package-lock.json': JSON.stringify({ lockfileVersion: 3, packages }),
     'settings.toml': 'part_size = 20_000\n',
-    'goldbach.js': GOLDBACH_JS,
+    'goldbach.js': await readFile(new URL('demo-goldbach.mjs', import.meta.url), 'utf8'),
     ...Object.fromEntries(files.map((path, part) => [path, testJs(part)])),
   });
   await cp(join(CHECKOUT, installed), join(cwd, installed), { recursive: true, dereference: true });

@@ -14,9 +14,17 @@ const {
 // the option: it installs no package for the build, and puts a link to the clone where the real
 // package is about to be unpacked.
 if (isGlobal === 'true' && gitUrl !== undefined) {
-  const words =
-    'ci --global=false --location=project --prefix=. --include=dev --ignore-scripts --no-audit --no-fund';
-  execFileSync('npm', words.split(' '), { stdio: 'inherit' });
+  const words = [
+    'ci',
+    '--global=false',
+    '--location=project',
+    '--prefix=.',
+    '--include=dev',
+    '--ignore-scripts',
+    '--no-audit',
+    '--no-fund',
+  ];
+  execFileSync('npm', words, { stdio: 'inherit' });
   const place = join(prefix, 'lib/node_modules/meshwork');
   if (
     lstatSync(place, { throwIfNoEntry: false })?.isSymbolicLink() &&

@@ -256,9 +256,17 @@ function directoryOf(given: string | undefined): string {
 }
 
 /** These builtins change the shell that runs them, so they can't be run as programs. */
-const SHELL_BUILTINS: ReadonlySet<string> = new Set(
-  '. alias cd eval exec export set source unset'.split(' '),
-);
+const SHELL_BUILTINS: ReadonlySet<string> = new Set([
+  '.',
+  'alias',
+  'cd',
+  'eval',
+  'exec',
+  'export',
+  'set',
+  'source',
+  'unset',
+]);
 
 /**
  * One word is a line for the shell. Several are a program, or an exported function, with its

@@ -7,8 +7,17 @@ export const ABSENT: readonly string[] = ['ENOENT'];
  * Error codes to tolerate for other people's files, where it does not matter why this process can't
  * see them.
  */
-export const NO_ACCESS: readonly string[] =
-  'ENOENT ENOTDIR EACCES EPERM EISDIR ELOOP ENAMETOOLONG ENXIO ESRCH'.split(' ');
+export const NO_ACCESS: readonly string[] = [
+  'ENOENT',
+  'ENOTDIR',
+  'EACCES',
+  'EPERM',
+  'EISDIR',
+  'ELOOP',
+  'ENAMETOOLONG',
+  'ENXIO',
+  'ESRCH',
+];
 /**
  * Error codes to tolerate when probing the machine: also those of a dead mount or an unusual
  * driver.

@@ -61,8 +61,8 @@ export const destinationWords = ({ host, port }: SshDestination): string[] =>
 
 const CONNECT_S_MAX = 10;
 
-export const sshOptions = (words: string): string[] =>
-  words.split(' ').flatMap((word) => ['-o', word]);
+export const sshOptions = (...settings: string[]): string[] =>
+  settings.flatMap((setting) => ['-o', setting]);
 
 /** Options for every non-interactive call of ssh. They override the user's ssh settings. */
 export const BASE_SSH_OPTIONS: readonly string[] = [
@@ -70,9 +70,15 @@ export const BASE_SSH_OPTIONS: readonly string[] = [
   '-a',
   '-x',
   ...sshOptions(
-    `LogLevel=ERROR ConnectTimeout=${CONNECT_S_MAX} ServerAliveInterval=5 ServerAliveCountMax=3`,
+    'LogLevel=ERROR',
+    `ConnectTimeout=${CONNECT_S_MAX}`,
+    'ServerAliveInterval=5',
+    'ServerAliveCountMax=3',
+    'ClearAllForwardings=yes',
+    'PermitLocalCommand=no',
+    'RemoteCommand=none',
+    'EscapeChar=none',
   ),
-  ...sshOptions('ClearAllForwardings=yes PermitLocalCommand=no RemoteCommand=none EscapeChar=none'),
 ];
 
 /**
@@ -81,7 +87,7 @@ export const BASE_SSH_OPTIONS: readonly string[] = [
  */
 export const UNATTENDED_OPTIONS: readonly string[] = [
   ...BASE_SSH_OPTIONS,
-  ...sshOptions('BatchMode=yes ControlMaster=no ControlPath=none'),
+  ...sshOptions('BatchMode=yes', 'ControlMaster=no', 'ControlPath=none'),
 ];
 
 /**

@@ -19,6 +19,7 @@ import {
 import { Pending } from './pending-requests.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
 import { syncThreadPosition } from './thread-position.ts';
+import ANSWER_CALLS from './user-files.program.cjs' with { type: 'text' };
 
 const IN_POOL_MAX = 2;
 const SPARE_THREADS = 256;
@@ -79,13 +80,7 @@ async function perform(
   }
 }
 
-/** The program of the spare process. It kills itself, because an exit waits for blocked threads. */
-const SPARE = `const perform = ${perform.toString()};
-const end = () => process.kill(process.pid, 'SIGKILL');
-process.on('disconnect', end).on('error', end).on('message', ({ id, operation, args }) =>
-  perform(require('node:fs'), operation, args).then(
-    (value) => process.send({ id, value }),
-    (error) => process.send({ id, fault: { ...error, message: error.message } })));`;
+const SPARE_PROGRAM = `const perform = ${perform.toString()};\n${ANSWER_CALLS}`;
 
 interface Call {
   readonly operation: Operation;
@@ -130,7 +125,7 @@ class SpareProcess {
   }
 
   #start(): ChildProcess {
-    const child = spawn(process.execPath, ['-e', SPARE], {
+    const child = spawn(process.execPath, ['-e', SPARE_PROGRAM], {
       argv0: 'meshwork-files',
       cwd: '/',
       env: { ...process.env, UV_THREADPOOL_SIZE: String(SPARE_THREADS) },

@@ -4,7 +4,7 @@ declare module '*sh' {
   export default text;
 }
 
-/** So are the programs that test runners load during a split run. */
+/** So are the programs that other processes load, such as test runners during a split run. */
 declare module '*.py' {
   const text: string;
   export default text;

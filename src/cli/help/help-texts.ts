@@ -18,10 +18,26 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'ports',
     'ui',
   ],
-  'Machines:':
-    'up down restart service add upgrade invite join rename promote leave uninstall revoke drain undrain doctor audit link'.split(
-      ' ',
-    ),
+  'Machines:': [
+    'up',
+    'down',
+    'restart',
+    'service',
+    'add',
+    'upgrade',
+    'invite',
+    'join',
+    'rename',
+    'promote',
+    'leave',
+    'uninstall',
+    'revoke',
+    'drain',
+    'undrain',
+    'doctor',
+    'audit',
+    'link',
+  ],
   'Files:': ['cp', 'diff', 'undo', 'apply', 'secrets', 'workspaces'],
   'Agents:': ['setup', 'shims', 'unmark', 'mcp', 'hook'],
 };
@@ -59,10 +75,25 @@ export function groupCommands(program: Command): void {
  * Never suggested for a typo, since users follow suggestions blindly: these are hard to undo or
  * skip a prompt.
  */
-const NEVER_SUGGESTED: ReadonlySet<string> = new Set(
-  `revoke leave down cancel stop kill undo apply rm uninstall close promote
-  --purge --force --remove --clean --yes`.split(/\s+/),
-);
+const NEVER_SUGGESTED: ReadonlySet<string> = new Set([
+  'revoke',
+  'leave',
+  'down',
+  'cancel',
+  'stop',
+  'kill',
+  'undo',
+  'apply',
+  'rm',
+  'uninstall',
+  'close',
+  'promote',
+  '--purge',
+  '--force',
+  '--remove',
+  '--clean',
+  '--yes',
+]);
 
 /** Commands of other tools that users may try, each with its equivalent in meshwork. */
 const EQUIVALENTS: ReadonlyMap<string, string> = new Map([

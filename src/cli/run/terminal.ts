@@ -69,12 +69,33 @@ export function withTerminal(spec: JobSpec, stty: string[] = ownSttyWords()): Jo
  * Defaults of a job's terminal, for the settings that users change and that stty(1) names alike on
  * Linux and macOS.
  */
-const NEW_KEYS =
-  'intr=^C quit=^\\ erase=^? kill=^U eof=^D start=^Q stop=^S susp=^Z werase=^W lnext=^V'.split(' ');
-const NEW_FLAGS =
-  '-iutf8 icrnl ixon -ixoff ixany echo echoe echok echoctl echoke iexten -noflsh -tostop'.split(
-    ' ',
-  );
+const NEW_KEYS = [
+  'intr=^C',
+  'quit=^\\',
+  'erase=^?',
+  'kill=^U',
+  'eof=^D',
+  'start=^Q',
+  'stop=^S',
+  'susp=^Z',
+  'werase=^W',
+  'lnext=^V',
+];
+const NEW_FLAGS = [
+  '-iutf8',
+  'icrnl',
+  'ixon',
+  '-ixoff',
+  'ixany',
+  'echo',
+  'echoe',
+  'echok',
+  'echoctl',
+  'echoke',
+  'iexten',
+  '-noflsh',
+  '-tostop',
+];
 
 /** The arguments of `stty` that make a job's terminal like the one that `stty -a` has described. */
 export function sttyWordsOf(settings: string): string[] {

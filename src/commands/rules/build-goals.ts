@@ -26,12 +26,24 @@ const GOAL_TOOLS: ReadonlyMap<string, NamesOf> = byNames<NamesOf>({
  * Tasks that act on this machine and that Gradle also takes in a short form, such as `iD` for
  * installDebug.
  */
-const ABBREVIATED_TASKS =
-  `bootRun bootTestRun bootBuildImage quarkusDev installDebug installRelease uninstallAll
-  connectedCheck connectedAndroidTest connectedDebugAndroidTest publishToMavenLocal publishToMavenCentral publishPlugins
-  publishAllPublicationsToMavenRepository publishAndReleaseToMavenCentral jibDockerBuild`.split(
-    /\s+/,
-  );
+const ABBREVIATED_TASKS = [
+  'bootRun',
+  'bootTestRun',
+  'bootBuildImage',
+  'quarkusDev',
+  'installDebug',
+  'installRelease',
+  'uninstallAll',
+  'connectedCheck',
+  'connectedAndroidTest',
+  'connectedDebugAndroidTest',
+  'publishToMavenLocal',
+  'publishToMavenCentral',
+  'publishPlugins',
+  'publishAllPublicationsToMavenRepository',
+  'publishAndReleaseToMavenCentral',
+  'jibDockerBuild',
+];
 
 const camelWords = (task: string): readonly string[] => task.split(/(?=[A-Z])/);
 

@@ -8,7 +8,7 @@ import {
 } from '../../settings/rules/command-pattern.ts';
 import { classOfScriptName } from './package-runner.ts';
 import { PARALLEL, plainName, unwrap, wrapperOf } from './wrappers.ts';
-import { byNames, wordSet } from './word-lists.ts';
+import { byNames } from './word-lists.ts';
 import { literal } from './word-paths.ts';
 
 /**
@@ -63,8 +63,8 @@ export const SHELLS = new Set(['sh', 'bash', 'zsh', 'dash', 'ksh', 'ash', 'fish'
 const INTERPRETERS = new Set(['python', 'node', 'ruby', 'perl', 'php', 'deno', 'bun']);
 const FETCHERS = new Set(['curl', 'wget', 'http', 'https', 'xh', 'httpie']);
 const FINDERS = byNames({
-  find: wordSet('-exec -execdir -ok -okdir'),
-  'fd fdfind': wordSet('-x --exec -X --exec-batch'),
+  find: new Set(['-exec', '-execdir', '-ok', '-okdir']),
+  'fd fdfind': new Set(['-x', '--exec', '-X', '--exec-batch']),
 });
 
 const bound = (reason: string): Verdict => ({ class: 'bound', reason });

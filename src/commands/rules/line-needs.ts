@@ -1,8 +1,5 @@
 // Works out from a command's arguments which files it reads, writes or removes, and which tools it
-// needs. Each word gets a role. `text` is no path, `code` is source code, and `folder` is the
-// program's working directory. A `search` word is read, but may be a mere pattern; a `name` may be
-// read or written. In the paths that a word may become, a NUL begins a placeholder for what a shell
-// fills in: `\0?` is unknown text, and `\0t` a temporary file.
+// needs.
 import { canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
 import type { Invocation, OtherWord, Walk } from './command-walk.ts';
 import { toolsOf } from './tools/needed-tools.ts';
@@ -156,7 +153,7 @@ function assignmentOf(word: CommandArg): Omit<Use, 'folders'> {
   return { word: value, role: LIKE_INPUT.test(name) || before.startsWith('-D') ? 'read' : 'name' };
 }
 
-const ANY_PROGRAM: Program = { operands: 'name*' };
+const ANY_PROGRAM: Program = { operands: ['name*'] };
 const HERE = literal('.');
 /**
  * Every node has these folders, and only the line itself learns the name of what `mktemp` makes in
@@ -174,8 +171,6 @@ function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): U
   const canonical = canonicalName(invocation.name);
   const name = canonical === 'git' && invocation.args[0]?.text === 'grep' ? 'git:grep' : canonical;
   const own = invocation.args.slice(name === canonical ? 0 : 1).filter(isOwn);
-  // `fed` are the paths that xargs or find hands over. A `transparent` command, such as `env`, only
-  // runs another.
   const args = withFed(name === 'tar' ? withDashes(own) : own, transparent ? null : invocation.fed);
   const itself = argv.slice(0, 1).filter(({ text }) => text.includes('/'));
   const uses = itself.map((word): Use => ({ word, role: 'search', folders }));
@@ -197,7 +192,7 @@ function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): U
   };
   // `ln -s a b` writes into its working directory only if `b` is missing.
   const isHereWritten =
-    program.operands.endsWith('here') && !(name === 'ln' && operands.length > 1);
+    program.operands.includes('writes here') && !(name === 'ln' && operands.length > 1);
   if (isUtility ? isHereWritten : !transparent) uses.push(worksHere);
   if (hereDoc !== null && program.code !== undefined)
     uses.push({ word: literal(hereDoc), role: 'code', folders });
@@ -232,23 +227,19 @@ function usesOfFind(args: readonly CommandArg[], folders: Paths): Use[] {
   ];
 }
 
-const listsOption = (options: string | undefined, option: string): boolean =>
-  ` ${options} `.includes(` ${option} `);
 const OPTION_ROLES: readonly Role[] = ['write', 'owner', 'folder', 'code', 'read', 'text'];
 
 /** The role of an option's value; undefined if the option is not known to take a value. */
 function roleOfOption(option: string, program: Program, isUtility: boolean): Role | undefined {
-  const own = OPTION_ROLES.find((role) => listsOption(program[role], option));
-  const takesOnlyText = program.operands === 'text*' && program.write === undefined;
+  const own = OPTION_ROLES.find((role) => program[role]?.includes(option));
+  const takesOnlyText =
+    program.operands.every((role) => role === 'text*') && program.write === undefined;
   if (own !== undefined || takesOnlyText || (isUtility && !option.startsWith('--'))) return own;
   return COMMON_OPTIONS.find(([pattern]) => pattern.test(option))?.[1];
 }
 
 interface ParsedArgs {
-  /**
-   * The program's entry in program-files.ts, with the overrides that its field `with` has for the
-   * given options.
-   */
+  /** The program's entry in program-files.ts, in its variant for the given options. */
   readonly program: Program;
   readonly operands: readonly Omit<Use, 'folders'>[];
   readonly values: readonly Omit<Use, 'folders'>[];
@@ -290,18 +281,16 @@ function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boole
         );
     }
   }
-  const isGiven = (some: string | undefined): boolean =>
-    options.some(({ option }) => listsOption(some, option));
-  const changes = Object.entries(entry.with ?? {}).flatMap(([some, change]) =>
-    isGiven(some) ? change : [],
-  );
-  const program: Program = Object.assign({}, entry, ...changes);
-  // `here` says that the program writes into its directory. An option of `instead` replaces the
-  // first operand.
+  const isGiven = (some: readonly string[] = []): boolean =>
+    options.some(({ option }) => some.includes(option));
+  const variants = (entry.variants ?? []).filter(({ given }) => isGiven(given));
+  const program: Program = Object.assign({}, entry, ...variants);
   const roles = program.operands
-    .split(' ')
-    .filter((role) => role !== 'here')
-    .slice(isGiven(entry.instead) ? 1 : 0);
+    .filter((role) => role !== 'writes here')
+    .slice(isGiven(entry.insteadOfFirstOperand) ? 1 : 0);
+  const roleOfUnknown: Role = program.operands.some((role) => role.startsWith('name'))
+    ? 'name'
+    : 'read';
   const values = options.flatMap(({ option, value }) => {
     if (value === undefined || PER_NODE_SETTING.test(option)) return [];
     const known = roleOfOption(option, program, isUtility);
@@ -312,7 +301,7 @@ function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boole
       (isUtility || !pathsOf(value).some((path) => /[/\0]|\.\./.test(path)))
     )
       return [];
-    return [{ word: value, role: known ?? (program.operands.includes('name') ? 'name' : 'read') }];
+    return [{ word: value, role: known ?? roleOfUnknown }];
   });
   return {
     program,

@@ -112,7 +112,16 @@ function withoutDashes(rest: readonly CommandArg[]): readonly CommandArg[] {
   return dashes < 0 ? rest : [...rest.slice(0, dashes), ...rest.slice(dashes + 1)];
 }
 
-const LIVE_NAMES = wordSet('dev develop start serve server watch preview storybook');
+const LIVE_NAMES = new Set([
+  'dev',
+  'develop',
+  'start',
+  'serve',
+  'server',
+  'watch',
+  'preview',
+  'storybook',
+]);
 /** Script names that make a command `bound`, as those in LIVE_NAMES (servers and watchers) do. */
 const BOUND_NAMES =
   wordSet(`deploy publish release up down stop restart install migrate seed prepare postinstall

@@ -16,31 +16,36 @@ export type Access = 'search' | 'read' | 'name' | 'write' | 'remove' | 'mode' | 
 export type Role = Access | 'text' | 'code' | 'folder';
 
 /**
+ * A role with `*` takes any number of operands. `writes here` takes none: the program also writes
+ * into its working directory.
+ */
+type OperandRole = Role | `${Role}*` | 'writes here';
+
+/**
  * How a program uses its arguments. A field that is named after a role lists the options whose
  * value has that role. An operand such as `of=x` counts as the option `of`.
  */
-export interface Program extends Partial<Readonly<Record<Role, string>>> {
-  /**
-   * The roles of the operands in order, such as `read* write` for `cp a b c`. The role with `*`
-   * takes any number of operands. A last word `here` says that the program also writes into its
-   * working directory.
-   */
-  readonly operands: string;
+export interface Program extends Partial<Readonly<Record<Role, readonly string[]>>> {
+  /** The roles of the operands in order, such as `read*` and `write` for `cp a b c`. */
+  readonly operands: readonly OperandRole[];
   /** With one of these options, there is no operand for the first role. */
-  readonly instead?: string;
-  /**
-   * What is different if one of the options in a key is given, as with `-i` of sed. Later keys win.
-   */
-  readonly with?: Readonly<Record<string, Partial<Program>>>;
+  readonly insteadOfFirstOperand?: readonly string[];
+  /** Later variants win. */
+  readonly variants?: readonly Variant[];
 }
 
-const READS = { operands: 'read*' } as const;
-const WRITES = { operands: 'write*' } as const;
-const TARGET = '-t --target --target-directory';
+/** What is different if one of some options is given, as with `-i` of sed. */
+interface Variant extends Partial<Program> {
+  readonly given: readonly string[];
+}
+
+const READS = { operands: ['read*'] } as const;
+const WRITES = { operands: ['write*'] } as const;
+const TARGET = ['-t', '--target', '--target-directory'];
 const SEARCH = {
-  operands: 'text search*',
-  instead: '-e -f --regexp --file --files',
-  read: '-f --file',
+  operands: ['text', 'search*'],
+  insteadOfFirstOperand: ['-e', '-f', '--regexp', '--file', '--files'],
+  read: ['-f', '--file'],
 } as const;
 
 /**
@@ -50,160 +55,239 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
   [`echo printf expr tr basename dirname seq sleep true false : set shopt unset shift read exit return wait kill trap
     eval ulimit umask date uname hostname whoami id nproc pwd which type command hash alias printenv ps pgrep getconf
     popd`]: {
-    operands: 'text*',
+    operands: ['text*'],
   },
   [`cat bat tac head tail less more nl wc ls stat file du df readlink realpath test cmp diff diff3 comm join paste
     column fold fmt expand rev md5sum md5 sha1sum sha256sum sha512sum shasum cksum b2sum b3sum base32 hexdump od strings
     nm objdump readelf size ldd otool zcat bzcat xzcat zstdcat zipinfo getfacl lsattr getfattr ffprobe identify cloc
     tokei shellcheck cd pushd source . declare local readonly typeset`]: READS,
-  export: { operands: 'text*' },
-  '[': { operands: 'read* text' },
-  cut: { ...READS, text: '-d -f -c -b' },
-  'sort shuf iconv base64 tree xmllint': { ...READS, write: '-o' },
-  'uniq xxd split': { operands: 'read write*', text: '-f -s -w -l -b -n -a -c -g -C' },
+  export: { operands: ['text*'] },
+  '[': { operands: ['read*', 'text'] },
+  cut: { ...READS, text: ['-d', '-f', '-c', '-b'] },
+  'sort shuf iconv base64 tree xmllint': { ...READS, write: ['-o'] },
+  'uniq xxd split': {
+    operands: ['read', 'write*'],
+    text: ['-f', '-s', '-w', '-l', '-b', '-n', '-a', '-c', '-g', '-C'],
+  },
   'grep egrep fgrep zgrep git:grep': {
     ...SEARCH,
-    text: '-e --regexp -A -B -C -m -d -D --include --exclude --exclude-dir',
+    text: [
+      '-e',
+      '--regexp',
+      '-A',
+      '-B',
+      '-C',
+      '-m',
+      '-d',
+      '-D',
+      '--include',
+      '--exclude',
+      '--exclude-dir',
+    ],
   },
   'rg ag ack': {
     ...SEARCH,
-    text: '-e --regexp -A -B -C -m -g -G -t -T -j -M -r --glob --type --replace',
+    text: [
+      '-e',
+      '--regexp',
+      '-A',
+      '-B',
+      '-C',
+      '-m',
+      '-g',
+      '-G',
+      '-t',
+      '-T',
+      '-j',
+      '-M',
+      '-r',
+      '--glob',
+      '--type',
+      '--replace',
+    ],
   },
-  'fd fdfind': { operands: 'text search*', text: '-e -t -E -d' },
+  'fd fdfind': { operands: ['text', 'search*'], text: ['-e', '-t', '-E', '-d'] },
   sed: {
-    operands: 'text search*',
-    instead: '-e -f --expression --file',
-    text: '-e --expression -l',
-    read: '-f --file',
-    with: { '-i --in-place': { operands: 'text write*' } },
+    operands: ['text', 'search*'],
+    insteadOfFirstOperand: ['-e', '-f', '--expression', '--file'],
+    text: ['-e', '--expression', '-l'],
+    read: ['-f', '--file'],
+    variants: [{ given: ['-i', '--in-place'], operands: ['text', 'write*'] }],
   },
   awk: {
-    operands: 'code search*',
-    instead: '-f',
-    read: '-f',
-    text: '-F -v',
-    with: { '-i': { operands: 'text code write*' } },
+    operands: ['code', 'search*'],
+    insteadOfFirstOperand: ['-f'],
+    read: ['-f'],
+    text: ['-F', '-v'],
+    variants: [{ given: ['-i'], operands: ['text', 'code', 'write*'] }],
   },
-  jq: { ...SEARCH, instead: '-f --from-file', read: '-f --from-file', text: '--indent' },
+  jq: {
+    ...SEARCH,
+    insteadOfFirstOperand: ['-f', '--from-file'],
+    read: ['-f', '--from-file'],
+    text: ['--indent'],
+  },
   yq: {
-    operands: 'text search*',
-    text: '--indent',
-    with: { '-i --inplace': { operands: 'text write*' } },
+    operands: ['text', 'search*'],
+    text: ['--indent'],
+    variants: [{ given: ['-i', '--inplace'], operands: ['text', 'write*'] }],
   },
   'tee sponge mkfifo mknod dos2unix unix2dos': WRITES,
-  mkdir: { ...WRITES, text: '-m --mode' },
-  mktemp: { ...WRITES, write: '-p --tmpdir' },
-  touch: { ...WRITES, read: '-r --reference', text: '-d -t --date' },
-  'truncate fallocate': { ...WRITES, read: '-r --reference', text: '-s --size -l -o' },
-  'rm rmdir unlink shred rimraf trash': { operands: 'remove*' },
-  ditto: { operands: 'read* write' },
-  cp: { operands: 'read* write', write: TARGET, text: '-S --suffix', with: { [TARGET]: READS } },
-  mv: {
-    operands: 'remove* write',
+  mkdir: { ...WRITES, text: ['-m', '--mode'] },
+  mktemp: { ...WRITES, write: ['-p', '--tmpdir'] },
+  touch: { ...WRITES, read: ['-r', '--reference'], text: ['-d', '-t', '--date'] },
+  'truncate fallocate': {
+    ...WRITES,
+    read: ['-r', '--reference'],
+    text: ['-s', '--size', '-l', '-o'],
+  },
+  'rm rmdir unlink shred rimraf trash': { operands: ['remove*'] },
+  ditto: { operands: ['read*', 'write'] },
+  cp: {
+    operands: ['read*', 'write'],
     write: TARGET,
-    text: '-S --suffix',
-    with: { [TARGET]: { operands: 'remove*' } },
+    text: ['-S', '--suffix'],
+    variants: [{ given: TARGET, ...READS }],
+  },
+  mv: {
+    operands: ['remove*', 'write'],
+    write: TARGET,
+    text: ['-S', '--suffix'],
+    variants: [{ given: TARGET, operands: ['remove*'] }],
   },
   // A later part of the line may write to the link's target through the link.
   ln: {
-    operands: 'name* write here',
+    operands: ['name*', 'write', 'writes here'],
     write: TARGET,
-    text: '-S --suffix',
-    with: { [TARGET]: { operands: 'name*' } },
+    text: ['-S', '--suffix'],
+    variants: [{ given: TARGET, operands: ['name*'] }],
   },
   install: {
-    operands: 'read* write',
+    operands: ['read*', 'write'],
     write: TARGET,
-    text: '-m --mode -o --owner -g --group -S --suffix',
-    with: {
-      '-o --owner -g --group': { operands: 'read* owner' },
-      [TARGET]: READS,
-      '-d --directory': WRITES,
-    },
+    text: ['-m', '--mode', '-o', '--owner', '-g', '--group', '-S', '--suffix'],
+    variants: [
+      { given: ['-o', '--owner', '-g', '--group'], operands: ['read*', 'owner'] },
+      { given: TARGET, ...READS },
+      { given: ['-d', '--directory'], ...WRITES },
+    ],
   },
   rsync: {
-    operands: 'read* write',
-    write: '--log-file --backup-dir',
-    read: '--exclude-from --include-from --files-from --link-dest',
-    text: '-e -f --rsh --filter --exclude --include --chmod --chown',
-    with: {
-      '--chown': { operands: 'read* owner' },
-      '--remove-source-files': { operands: 'remove* write' },
-      '-n --dry-run --list-only': READS,
-    },
+    operands: ['read*', 'write'],
+    write: ['--log-file', '--backup-dir'],
+    read: ['--exclude-from', '--include-from', '--files-from', '--link-dest'],
+    text: ['-e', '-f', '--rsh', '--filter', '--exclude', '--include', '--chmod', '--chown'],
+    variants: [
+      { given: ['--chown'], operands: ['read*', 'owner'] },
+      { given: ['--remove-source-files'], operands: ['remove*', 'write'] },
+      { given: ['-n', '--dry-run', '--list-only'], ...READS },
+    ],
   },
-  dd: { operands: 'text*', read: 'if', write: 'of' },
-  chmod: { operands: 'text mode*', instead: '--reference -r -w -x', read: '--reference' },
-  'chown chgrp chcon': { operands: 'text owner*', instead: '--reference', read: '--reference' },
+  dd: { operands: ['text*'], read: ['if'], write: ['of'] },
+  chmod: {
+    operands: ['text', 'mode*'],
+    insteadOfFirstOperand: ['--reference', '-r', '-w', '-x'],
+    read: ['--reference'],
+  },
+  'chown chgrp chcon': {
+    operands: ['text', 'owner*'],
+    insteadOfFirstOperand: ['--reference'],
+    read: ['--reference'],
+  },
   'setfacl setfattr chattr setcap chflags': {
-    operands: 'owner*',
-    text: '-m --modify -x --remove --set -n -v',
-    read: '-M -X --set-file',
-    owner: '--restore',
+    operands: ['owner*'],
+    text: ['-m', '--modify', '-x', '--remove', '--set', '-n', '-v'],
+    read: ['-M', '-X', '--set-file'],
+    owner: ['--restore'],
   },
   tar: {
     ...READS,
-    read: '-f --file -T --files-from -X --exclude-from',
-    write: '-g --listed-incremental',
-    text: '--exclude --transform -I -b',
-    folder: '-C --directory',
-    with: {
-      '-c -r -u -A --create --append --update --delete': {
-        write: '-f --file -g --listed-incremental',
+    read: ['-f', '--file', '-T', '--files-from', '-X', '--exclude-from'],
+    write: ['-g', '--listed-incremental'],
+    text: ['--exclude', '--transform', '-I', '-b'],
+    folder: ['-C', '--directory'],
+    variants: [
+      {
+        given: ['-c', '-r', '-u', '-A', '--create', '--append', '--update', '--delete'],
+        write: ['-f', '--file', '-g', '--listed-incremental'],
       },
-      '-x --extract --get': { operands: 'text* here' },
-      '-t --list -O --to-stdout': { operands: 'text*' },
-      '--remove-files': { operands: 'remove*' },
-    },
+      { given: ['-x', '--extract', '--get'], operands: ['text*', 'writes here'] },
+      { given: ['-t', '--list', '-O', '--to-stdout'], operands: ['text*'] },
+      { given: ['--remove-files'], operands: ['remove*'] },
+    ],
   },
-  zip: { operands: 'write read*', text: '-x -i -P', with: { '-m': { operands: 'write remove*' } } },
+  zip: {
+    operands: ['write', 'read*'],
+    text: ['-x', '-i', '-P'],
+    variants: [{ given: ['-m'], operands: ['write', 'remove*'] }],
+  },
   unzip: {
-    operands: 'read text* here',
-    write: '-d',
-    text: '-P',
-    with: { '-d -l -t -p -v -Z': { operands: 'read text*' } },
+    operands: ['read', 'text*', 'writes here'],
+    write: ['-d'],
+    text: ['-P'],
+    variants: [{ given: ['-d', '-l', '-t', '-p', '-v', '-Z'], operands: ['read', 'text*'] }],
   },
   'gzip gunzip pigz unpigz bzip2 bunzip2 xz unxz zstd unzstd lz4 brotli': {
     ...WRITES,
-    write: '-o',
-    text: '-S -T -p',
-    with: { '-c -t -l -o --stdout --test --list': READS },
+    write: ['-o'],
+    text: ['-S', '-T', '-p'],
+    variants: [{ given: ['-c', '-t', '-l', '-o', '--stdout', '--test', '--list'], ...READS }],
   },
   patch: {
-    operands: 'write read* here',
-    read: '-i --input',
-    write: '-o -r',
-    text: '-p',
-    folder: '-d --directory',
+    operands: ['write', 'read*', 'writes here'],
+    read: ['-i', '--input'],
+    write: ['-o', '-r'],
+    text: ['-p'],
+    folder: ['-d', '--directory'],
   },
-  strip: { ...WRITES, write: '-o', text: '-R -K -N', with: { '-o': READS } },
+  strip: {
+    ...WRITES,
+    write: ['-o'],
+    text: ['-R', '-K', '-N'],
+    variants: [{ given: ['-o'], ...READS }],
+  },
   curl: {
-    operands: 'text*',
-    write: '-o -D -c --dump-header --cookie-jar',
-    read: '-d -F -T -K -b --data --data-binary --upload-file --cacert --cert --key --unix-socket',
-    text: '-H -X -u -A -w',
-    with: { '-O --remote-name': { operands: 'text* here' } },
+    operands: ['text*'],
+    write: ['-o', '-D', '-c', '--dump-header', '--cookie-jar'],
+    read: [
+      '-d',
+      '-F',
+      '-T',
+      '-K',
+      '-b',
+      '--data',
+      '--data-binary',
+      '--upload-file',
+      '--cacert',
+      '--cert',
+      '--key',
+      '--unix-socket',
+    ],
+    text: ['-H', '-X', '-u', '-A', '-w'],
+    variants: [{ given: ['-O', '--remote-name'], operands: ['text*', 'writes here'] }],
   },
   wget: {
-    operands: 'text* here',
-    write: '-O -o -a -P --output-document --directory-prefix',
-    read: '-i',
-    with: { '-O -P --output-document --directory-prefix': { operands: 'text*' } },
+    operands: ['text*', 'writes here'],
+    write: ['-O', '-o', '-a', '-P', '--output-document', '--directory-prefix'],
+    read: ['-i'],
+    variants: [
+      { given: ['-O', '-P', '--output-document', '--directory-prefix'], operands: ['text*'] },
+    ],
   },
   perl: {
-    operands: 'read name*',
-    instead: '-e -E',
-    code: '-e -E',
-    read: '-I',
-    text: '-M',
-    with: { '-i': { operands: 'read write*' } },
+    operands: ['read', 'name*'],
+    insteadOfFirstOperand: ['-e', '-E'],
+    code: ['-e', '-E'],
+    read: ['-I'],
+    text: ['-M'],
+    variants: [{ given: ['-i'], operands: ['read', 'write*'] }],
   },
   // These programs count as only reading, since any path that they change is on another machine or
   // in a container.
   'ssh docker docker-compose podman kubectl adb': READS,
 });
 
-const CHANGES_TO = '-C --directory';
+const CHANGES_TO = ['-C', '--directory'];
 
 /**
  * Programs that also write into their working directory. An unlisted program counts as such, with
@@ -212,37 +296,51 @@ const CHANGES_TO = '-C --directory';
 export const TOOLS: ReadonlyMap<string, Program> = byNames<Program>({
   'gcc g++ cc c++ clang clang++ cpp gfortran nvcc as ld nasm rustc': {
     ...READS,
-    write: '-MF',
-    read: '-B -T -include -iquote -idirafter -isysroot',
+    write: ['-MF'],
+    read: ['-B', '-T', '-include', '-iquote', '-idirafter', '-isysroot'],
   },
-  'javac kotlinc': { ...READS, write: '-d -s -h' },
-  'make ninja': { operands: 'name*', folder: CHANGES_TO, read: '-f --file --makefile', text: '-o' },
-  'go pnpm cargo': { operands: 'name*', folder: '-C', text: '-run -bench -skip -ldflags' },
-  git: { operands: 'name*', folder: '-C', text: '-m -S -G -c' },
+  'javac kotlinc': { ...READS, write: ['-d', '-s', '-h'] },
+  'make ninja': {
+    operands: ['name*'],
+    folder: CHANGES_TO,
+    read: ['-f', '--file', '--makefile'],
+    text: ['-o'],
+  },
+  'go pnpm cargo': {
+    operands: ['name*'],
+    folder: ['-C'],
+    text: ['-run', '-bench', '-skip', '-ldflags'],
+  },
+  git: { operands: ['name*'], folder: ['-C'], text: ['-m', '-S', '-G', '-c'] },
   'cmake idf.py': {
-    operands: 'name*',
-    write: '-B --build --install-prefix',
-    read: '-S -C --toolchain',
-    text: '-G',
+    operands: ['name*'],
+    write: ['-B', '--build', '--install-prefix'],
+    read: ['-S', '-C', '--toolchain'],
+    text: ['-G'],
   },
   configure: READS,
-  xargs: { operands: 'text*', text: '-I -J -d -E', read: '-a --arg-file' },
-  'tsc mypy flake8 pylint': { ...READS, write: '--tsBuildInfoFile' },
-  eslint: { ...READS, with: { '--fix': { operands: 'name*' } } },
-  pytest: { operands: 'name*', text: '-k -m', read: '-c', write: '--basetemp --html' },
-  'jest vitest mocha': { operands: 'name*', text: '-t -g --testNamePattern' },
+  xargs: { operands: ['text*'], text: ['-I', '-J', '-d', '-E'], read: ['-a', '--arg-file'] },
+  'tsc mypy flake8 pylint': { ...READS, write: ['--tsBuildInfoFile'] },
+  eslint: { ...READS, variants: [{ given: ['--fix'], operands: ['name*'] }] },
+  pytest: {
+    operands: ['name*'],
+    text: ['-k', '-m'],
+    read: ['-c'],
+    write: ['--basetemp', '--html'],
+  },
+  'jest vitest mocha': { operands: ['name*'], text: ['-t', '-g', '--testNamePattern'] },
   'python node ruby php': {
-    operands: 'read name*',
-    instead: '-c -e -p -r -m --eval',
-    code: '-c -e -p -r --eval',
-    text: '-m -W -X',
+    operands: ['read', 'name*'],
+    insteadOfFirstOperand: ['-c', '-e', '-p', '-r', '-m', '--eval'],
+    code: ['-c', '-e', '-p', '-r', '--eval'],
+    text: ['-m', '-W', '-X'],
   },
   pip: {
-    operands: 'name*',
-    write: '-t --target --root -d -w --wheel-dir',
-    read: '-r -c -f --requirement --find-links',
+    operands: ['name*'],
+    write: ['-t', '--target', '--root', '-d', '-w', '--wheel-dir'],
+    read: ['-r', '-c', '-f', '--requirement', '--find-links'],
   },
-  'ffmpeg sox convert magick': { operands: 'name*', read: '-i' },
+  'ffmpeg sox convert magick': { operands: ['name*'], read: ['-i'] },
 });
 
 /**

@@ -20,14 +20,37 @@ const COMPILERS =
   ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim cythonize nuitka pyinstaller mypyc cmake cpack configure qmake gn
   node-gyp cmake-js napi prebuildify maturin`);
 /** These tools count as a build, unless all the goals that they are given are checks. */
-const GOAL_BUILDERS = wordSet('make ninja samu scons waf b2 just task');
+const GOAL_BUILDERS = new Set(['make', 'ninja', 'samu', 'scons', 'waf', 'b2', 'just', 'task']);
 /** These tools count as a build, unless their subcommand is a check. */
-const BUILDERS = wordSet('meson bazel bazelisk buck buck2 xmake xcodebuild');
+const BUILDERS = new Set(['meson', 'bazel', 'bazelisk', 'buck', 'buck2', 'xmake', 'xcodebuild']);
 /** These tools count as a build if their subcommand is one of BUILDING. */
-const TOOLCHAINS = wordSet('cargo cross go swift zig stack cabal dune dotnet crystal odin tauri');
-const BUILDING = wordSet(
-  'build b rustc zigbuild clean build-exe build-lib cc c++ v2-build publish',
-);
+const TOOLCHAINS = new Set([
+  'cargo',
+  'cross',
+  'go',
+  'swift',
+  'zig',
+  'stack',
+  'cabal',
+  'dune',
+  'dotnet',
+  'crystal',
+  'odin',
+  'tauri',
+]);
+const BUILDING = new Set([
+  'build',
+  'b',
+  'rustc',
+  'zigbuild',
+  'clean',
+  'build-exe',
+  'build-lib',
+  'cc',
+  'c++',
+  'v2-build',
+  'publish',
+]);
 const BUILD_SCRIPT = /^(?:build|compile|make|bootstrap|autogen)(?:$|[-_.])/;
 
 const CHECK_NAME =
@@ -107,7 +130,18 @@ export function purposeOfAll(parts: readonly Purpose[]): Purpose {
 }
 
 const CONTAINER_TOOLS = new Set([...CONTAINER_CLIENTS, 'buildah']);
-const MAKES_IMAGES = wordSet('build buildx bud bake pull load import commit tag up');
+const MAKES_IMAGES = new Set([
+  'build',
+  'buildx',
+  'bud',
+  'bake',
+  'pull',
+  'load',
+  'import',
+  'commit',
+  'tag',
+  'up',
+]);
 
 export const isContainerTool = ({ name }: Invocation): boolean =>
   CONTAINER_TOOLS.has(canonicalName(name));

@@ -27,7 +27,14 @@ const PRIVATE_KEY = /-----BEGIN [A-Z0-9 ]*PRIVATE KEY/;
 const FIXTURES =
   /(?:^|\/)(?:__tests__|__fixtures__|tests?|testing|testdata|test[-_]data|specs?|fixtures?|mocks?|examples?|samples?)\//i;
 /** Settings of package managers, which are secret only if they hold a token or a password. */
-const MAYBE_SECRET = wordSet('.npmrc .yarnrc.yml .yarnrc pip.conf nuget.config .bowerrc');
+const MAYBE_SECRET = new Set([
+  '.npmrc',
+  '.yarnrc.yml',
+  '.yarnrc',
+  'pip.conf',
+  'nuget.config',
+  '.bowerrc',
+]);
 const TOKEN =
   /(?:_auth(?:token)?|_password|npmauthtoken|npmauthident|\btoken|\bpassword|cleartextpassword)\s*["']?\s*[:=]\s*["']?\S|:\/\/[^\s/@]+:[^\s/@]+@/i;
 /** `token=${NAME}` takes the value from the environment, so it holds no secret. */

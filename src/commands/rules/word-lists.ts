@@ -1,4 +1,5 @@
-// The tables of this folder list names in plain text.
+// Long lists of the names of programs and files are plain text in this folder's tables, as in a
+// dictionary. Options and the words of a command are always arrays.
 
 export const wordsIn = (text: string): string[] => text.trim().split(/\s+/);
 export const wordSet = (text: string): ReadonlySet<string> => new Set(wordsIn(text));

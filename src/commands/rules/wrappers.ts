@@ -2,15 +2,15 @@
 // lists them.
 import { splitAtEquals } from '../../util/index.ts';
 import { type CommandArg, nextOperand } from '../../settings/rules/command-pattern.ts';
-import { byNames, phrasesIn, wordSet } from './word-lists.ts';
+import { byNames, phrasesIn } from './word-lists.ts';
 
 export interface Wrapper {
   /** Options whose value is the next word. */
-  readonly valued?: string;
+  readonly valueOptions?: readonly string[];
   /** Options whose value is a shell line, such as `-c` of su. */
-  readonly lineOptions?: string;
+  readonly lineOptions?: readonly string[];
   /** Options that the inner command follows, such as `-m` of `uv run`. */
-  readonly commandOptions?: string;
+  readonly commandOptions?: readonly string[];
   /** Number of words before the inner command, such as the duration of timeout. */
   readonly operands?: number;
   /**
@@ -35,132 +35,316 @@ export interface Wrapper {
   readonly runsTasks?: boolean;
 }
 
-const SUDO = '-u --user -g --group -h --host -p --prompt -C -r -t -U -D --chdir -R --chroot -T';
+const SUDO = [
+  '-u',
+  '--user',
+  '-g',
+  '--group',
+  '-h',
+  '--host',
+  '-p',
+  '--prompt',
+  '-C',
+  '-r',
+  '-t',
+  '-U',
+  '-D',
+  '--chdir',
+  '-R',
+  '--chroot',
+  '-T',
+];
 /**
  * For `operands`: the inner command follows an option or `--`, and all words before that name the
  * environment.
  */
 const ANY = Number.POSITIVE_INFINITY;
 const UV_RUN = {
-  valued: `-w --with --with-editable --with-requirements -p --python --python-platform --extra --no-extra --group --no-group
-    --only-group --package --directory --project --env-file --config-file --cache-dir --color --index --default-index -i
-    --index-url --extra-index-url -f --find-links -P --upgrade-package --reinstall-package --refresh-package
-    --index-strategy --keyring-provider --resolution --prerelease --exclude-newer --link-mode -C --config-setting
-    --no-binary-package --no-build-package --allow-insecure-host --from -c --constraints -b --overrides`,
+  valueOptions: [
+    '-w',
+    '--with',
+    '--with-editable',
+    '--with-requirements',
+    '-p',
+    '--python',
+    '--python-platform',
+    '--extra',
+    '--no-extra',
+    '--group',
+    '--no-group',
+    '--only-group',
+    '--package',
+    '--directory',
+    '--project',
+    '--env-file',
+    '--config-file',
+    '--cache-dir',
+    '--color',
+    '--index',
+    '--default-index',
+    '-i',
+    '--index-url',
+    '--extra-index-url',
+    '-f',
+    '--find-links',
+    '-P',
+    '--upgrade-package',
+    '--reinstall-package',
+    '--refresh-package',
+    '--index-strategy',
+    '--keyring-provider',
+    '--resolution',
+    '--prerelease',
+    '--exclude-newer',
+    '--link-mode',
+    '-C',
+    '--config-setting',
+    '--no-binary-package',
+    '--no-build-package',
+    '--allow-insecure-host',
+    '--from',
+    '-c',
+    '--constraints',
+    '-b',
+    '--overrides',
+  ],
   privatePath: true,
 } as const;
 const TASKS = { privatePath: true, runsTasks: true } as const;
 const OWN_TOOLS = { privatePath: true, bringsTools: true } as const;
-const CONDA_RUN = { ...OWN_TOOLS, valued: '-n -p --name --prefix --cwd' } as const;
+const CONDA_RUN = {
+  ...OWN_TOOLS,
+  valueOptions: ['-n', '-p', '--name', '--prefix', '--cwd'],
+} as const;
 const NPM_EXEC = {
-  valued: '-p --package -w --workspace',
-  lineOptions: '-c --call',
+  valueOptions: ['-p', '--package', '-w', '--workspace'],
+  lineOptions: ['-c', '--call'],
   privatePath: true,
 } as const;
 
 export const PARALLEL: Wrapper = {
-  valued: `-j --jobs -P --max-procs --joblog --results --res --delay --retries --timeout -a --arg-file -n -N --max-args
-    --max-replace-args -L --max-lines -s --max-chars -d --delimiter -E -I --rpl --colsep -C --halt --halt-on-error --header
-    --block --block-size --recstart --recend --tagstring --tagstr --tmpdir --tempdir --workdir --wd --env --nice --load
-    --memfree --memsuspend --limit --profile -J --trim --id --semaphorename --semaphoretimeout --st --termseq
-    --total-jobs --total --transferfile --tf --return --trc --basefile --bf --arg-sep --arg-file-sep --process-slot-var
-    --compress-program --decompress-program --filter --group-by --template --tmpl -S --sshlogin --slf --sshloginfile`,
+  valueOptions: [
+    '-j',
+    '--jobs',
+    '-P',
+    '--max-procs',
+    '--joblog',
+    '--results',
+    '--res',
+    '--delay',
+    '--retries',
+    '--timeout',
+    '-a',
+    '--arg-file',
+    '-n',
+    '-N',
+    '--max-args',
+    '--max-replace-args',
+    '-L',
+    '--max-lines',
+    '-s',
+    '--max-chars',
+    '-d',
+    '--delimiter',
+    '-E',
+    '-I',
+    '--rpl',
+    '--colsep',
+    '-C',
+    '--halt',
+    '--halt-on-error',
+    '--header',
+    '--block',
+    '--block-size',
+    '--recstart',
+    '--recend',
+    '--tagstring',
+    '--tagstr',
+    '--tmpdir',
+    '--tempdir',
+    '--workdir',
+    '--wd',
+    '--env',
+    '--nice',
+    '--load',
+    '--memfree',
+    '--memsuspend',
+    '--limit',
+    '--profile',
+    '-J',
+    '--trim',
+    '--id',
+    '--semaphorename',
+    '--semaphoretimeout',
+    '--st',
+    '--termseq',
+    '--total-jobs',
+    '--total',
+    '--transferfile',
+    '--tf',
+    '--return',
+    '--trc',
+    '--basefile',
+    '--bf',
+    '--arg-sep',
+    '--arg-file-sep',
+    '--process-slot-var',
+    '--compress-program',
+    '--decompress-program',
+    '--filter',
+    '--group-by',
+    '--template',
+    '--tmpl',
+    '-S',
+    '--sshlogin',
+    '--slf',
+    '--sshloginfile',
+  ],
 };
 
 const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   env: {
-    valued: '-u --unset -C --chdir -a --argv0',
-    lineOptions: '-S --split-string',
+    valueOptions: ['-u', '--unset', '-C', '--chdir', '-a', '--argv0'],
+    lineOptions: ['-S', '--split-string'],
     assignments: true,
   },
-  time: { valued: '-f --format -o --output' },
-  nice: { valued: '-n --adjustment' },
-  ionice: { valued: '-c --class -n --classdata -p' },
+  time: { valueOptions: ['-f', '--format', '-o', '--output'] },
+  nice: { valueOptions: ['-n', '--adjustment'] },
+  ionice: { valueOptions: ['-c', '--class', '-n', '--classdata', '-p'] },
   'chrt, taskset, aws-vault exec': { operands: 1 },
-  numactl: { valued: '-N -m -C -i -l' },
+  numactl: { valueOptions: ['-N', '-m', '-C', '-i', '-l'] },
   [`nohup, setsid, command, builtin, unbuffer, chronic, arch, entr, fakeroot
     bwrap, unshare, valgrind, ccache, sccache, distcc, dbus-run-session, firejail, dotnet exec, git bisect run`]:
     {},
-  stdbuf: { valued: '-i -o -e --input --output --error' },
-  timeout: { valued: '-k --kill-after -s --signal', operands: 1 },
-  exec: { valued: '-a' },
+  stdbuf: { valueOptions: ['-i', '-o', '-e', '--input', '--output', '--error'] },
+  timeout: { valueOptions: ['-k', '--kill-after', '-s', '--signal'], operands: 1 },
+  exec: { valueOptions: ['-a'] },
   eval: { lines: 'joined' },
   trap: { lines: 'first' },
   xargs: {
-    valued: `-I -J -R -S -n -P -L -d -a -E -s --max-args --max-procs --max-lines --delimiter --arg-file --max-chars
-        --process-slot-var`,
+    valueOptions: [
+      '-I',
+      '-J',
+      '-R',
+      '-S',
+      '-n',
+      '-P',
+      '-L',
+      '-d',
+      '-a',
+      '-E',
+      '-s',
+      '--max-args',
+      '--max-procs',
+      '--max-lines',
+      '--delimiter',
+      '--arg-file',
+      '--max-chars',
+      '--process-slot-var',
+    ],
     lines: 'joined',
   },
-  watch: { valued: '-n --interval -q --equexit', lines: 'joined' },
+  watch: { valueOptions: ['-n', '--interval', '-q', '--equexit'], lines: 'joined' },
   flock: {
-    valued: '-w --timeout -E --conflict-exit-code',
-    lineOptions: '-c --command',
+    valueOptions: ['-w', '--timeout', '-E', '--conflict-exit-code'],
+    lineOptions: ['-c', '--command'],
     operands: 1,
   },
-  caffeinate: { valued: '-t -w' },
-  script: { valued: '-I -O -B -T -t', lineOptions: '-c --command' },
-  xcrun: { valued: '-sdk --sdk -toolchain --toolchain' },
-  'systemd-run': { valued: '-p --property --unit --slice -t -u', assignments: false },
-  sudo: { valued: SUDO, assignments: true },
-  doas: { valued: '-u -C' },
-  pkexec: { valued: '--user' },
-  su: { valued: '-s --shell -g -G -w', lineOptions: '-c --command', operands: 1 },
-  runuser: { valued: '-u --user -s -g -G -w', lineOptions: '-c --command' },
-  chroot: { valued: '--userspec --groups', operands: 1 },
-  proot: { valued: '-r -b -w' },
-  strace: { valued: '-o -e -p -s -u -E -P' },
-  ltrace: { valued: '-o -e -p -s -u' },
-  'perf stat': { valued: '-e -o -r -C -p' },
-  'perf record': { valued: '-e -o -F -C -p -c' },
+  caffeinate: { valueOptions: ['-t', '-w'] },
+  script: { valueOptions: ['-I', '-O', '-B', '-T', '-t'], lineOptions: ['-c', '--command'] },
+  xcrun: { valueOptions: ['-sdk', '--sdk', '-toolchain', '--toolchain'] },
+  'systemd-run': {
+    valueOptions: ['-p', '--property', '--unit', '--slice', '-t', '-u'],
+    assignments: false,
+  },
+  sudo: { valueOptions: SUDO, assignments: true },
+  doas: { valueOptions: ['-u', '-C'] },
+  pkexec: { valueOptions: ['--user'] },
+  su: {
+    valueOptions: ['-s', '--shell', '-g', '-G', '-w'],
+    lineOptions: ['-c', '--command'],
+    operands: 1,
+  },
+  runuser: {
+    valueOptions: ['-u', '--user', '-s', '-g', '-G', '-w'],
+    lineOptions: ['-c', '--command'],
+  },
+  chroot: { valueOptions: ['--userspec', '--groups'], operands: 1 },
+  proot: { valueOptions: ['-r', '-b', '-w'] },
+  strace: { valueOptions: ['-o', '-e', '-p', '-s', '-u', '-E', '-P'] },
+  ltrace: { valueOptions: ['-o', '-e', '-p', '-s', '-u'] },
+  'perf stat': { valueOptions: ['-e', '-o', '-r', '-C', '-p'] },
+  'perf record': { valueOptions: ['-e', '-o', '-F', '-C', '-p', '-c'] },
   hyperfine: {
-    valued: '-w -r -m -M -s -p -c -n --warmup --runs --prepare --setup --export-json',
+    valueOptions: [
+      '-w',
+      '-r',
+      '-m',
+      '-M',
+      '-s',
+      '-p',
+      '-c',
+      '-n',
+      '--warmup',
+      '--runs',
+      '--prepare',
+      '--setup',
+      '--export-json',
+    ],
     lines: 'each',
   },
-  bear: { valued: '--output -o' },
-  'scan-build': { valued: '-o' },
-  'xvfb-run': { valued: '-s -n -e -f --server-args' },
+  bear: { valueOptions: ['--output', '-o'] },
+  'scan-build': { valueOptions: ['-o'] },
+  'xvfb-run': { valueOptions: ['-s', '-n', '-e', '-f', '--server-args'] },
   'cross-env': { assignments: true },
   'cross-env-shell': { assignments: true, lines: 'joined' },
-  'env-cmd': { valued: '-f --file -e --environments -r --rc-file' },
-  dotenv: { valued: '-e -c -v -p' },
-  'dotenvx run': { valued: '-f --env-file -e --env' },
-  'doppler run': { valued: '-p -c --project --config' },
-  'op run': { valued: '--env-file' },
-  'infisical run': { valued: '--env --path' },
+  'env-cmd': { valueOptions: ['-f', '--file', '-e', '--environments', '-r', '--rc-file'] },
+  dotenv: { valueOptions: ['-e', '-c', '-v', '-p'] },
+  'dotenvx run': { valueOptions: ['-f', '--env-file', '-e', '--env'] },
+  'doppler run': { valueOptions: ['-p', '-c', '--project', '--config'] },
+  'op run': { valueOptions: ['--env-file'] },
+  'infisical run': { valueOptions: ['--env', '--path'] },
   'direnv exec, rustup run': { operands: 1, privatePath: true },
-  'mise exec, mise x': { ...OWN_TOOLS, operands: ANY, lineOptions: '-c --command' },
+  'mise exec, mise x': { ...OWN_TOOLS, operands: ANY, lineOptions: ['-c', '--command'] },
   'mise run, mise r, mise tasks run, nix run': { ...TASKS, ...OWN_TOOLS },
   'asdf exec, pyenv exec, rbenv exec, nodenv exec, corepack, bundle exec, pnpm exec, yarn exec, bun x':
     {
       privatePath: true,
     },
-  'volta run': { valued: '--node --npm --yarn --pnpm', privatePath: true },
-  'fnm exec': { valued: '--using', privatePath: true },
+  'volta run': { valueOptions: ['--node', '--npm', '--yarn', '--pnpm'], privatePath: true },
+  'fnm exec': { valueOptions: ['--using'], privatePath: true },
   'nvm exec': { mayNameVersion: true, privatePath: true },
   'poetry run, pipenv run, rye run': TASKS,
-  'pdm run': { ...TASKS, valued: '-p --project' },
-  'hatch run': { ...TASKS, mayNameVersion: true, valued: '-e --env' },
-  'hatch env run': { ...TASKS, valued: '-e --env' },
-  'pixi run': { ...TASKS, ...OWN_TOOLS, valued: '-e --environment --manifest-path' },
-  'devbox run': { ...TASKS, ...OWN_TOOLS, valued: '-c --config -e --env --env-file --environment' },
-  'uv run': { ...UV_RUN, commandOptions: '-m --module', runsTasks: true },
+  'pdm run': { ...TASKS, valueOptions: ['-p', '--project'] },
+  'hatch run': { ...TASKS, mayNameVersion: true, valueOptions: ['-e', '--env'] },
+  'hatch env run': { ...TASKS, valueOptions: ['-e', '--env'] },
+  'pixi run': { ...TASKS, ...OWN_TOOLS, valueOptions: ['-e', '--environment', '--manifest-path'] },
+  'devbox run': {
+    ...TASKS,
+    ...OWN_TOOLS,
+    valueOptions: ['-c', '--config', '-e', '--env', '--env-file', '--environment'],
+  },
+  'uv run': { ...UV_RUN, commandOptions: ['-m', '--module'], runsTasks: true },
   'uvx, uv tool run': UV_RUN,
-  'pipx run': { valued: '--spec --python --with --index-url -i --pip-args', privatePath: true },
+  'pipx run': {
+    valueOptions: ['--spec', '--python', '--with', '--index-url', '-i', '--pip-args'],
+    privatePath: true,
+  },
   'conda run, mamba run, micromamba run': CONDA_RUN,
-  'nix develop, nix shell': { ...OWN_TOOLS, commandOptions: '-c --command', operands: ANY },
-  'nix-shell': { ...OWN_TOOLS, lineOptions: '--run --command', operands: ANY },
+  'nix develop, nix shell': { ...OWN_TOOLS, commandOptions: ['-c', '--command'], operands: ANY },
+  'nix-shell': { ...OWN_TOOLS, lineOptions: ['--run', '--command'], operands: ANY },
   'guix shell': { ...OWN_TOOLS, operands: ANY },
-  'flox activate': { ...OWN_TOOLS, lineOptions: '-c --command', operands: ANY },
+  'flox activate': { ...OWN_TOOLS, lineOptions: ['-c', '--command'], operands: ANY },
   'devenv shell': OWN_TOOLS,
   'npx, npm exec, npm x': NPM_EXEC,
-  'pnpx, bunx, pnpm dlx': { valued: '--package', privatePath: true },
-  'yarn dlx': { valued: '-p --package', privatePath: true },
+  'pnpx, bunx, pnpm dlx': { valueOptions: ['--package'], privatePath: true },
+  'yarn dlx': { valueOptions: ['-p', '--package'], privatePath: true },
   concurrently: {
-    valued: '-n --names -c --prefix-colors -p --prefix -s --success',
+    valueOptions: ['-n', '--names', '-c', '--prefix-colors', '-p', '--prefix', '-s', '--success'],
     lines: 'each',
     privatePath: true,
   },
-  'cargo watch': { lineOptions: '-s --shell' },
+  'cargo watch': { lineOptions: ['-s', '--shell'] },
 };
 const WRAPPERS = byNames(BY_NAMES, phrasesIn);
 
@@ -225,13 +409,13 @@ const ASSIGNMENT = /^([A-Za-z_][A-Za-z0-9_]*)=/;
 
 /** Finds the inner command. `args` are the words after the wrapper's name. */
 export function unwrap(wrapper: Wrapper, args: readonly CommandArg[]): Unwrapped {
-  const valued = wordSet(wrapper.valued ?? '');
-  const lineOptions = wordSet(wrapper.lineOptions ?? '');
-  const commandOptions = wordSet(wrapper.commandOptions ?? '');
+  const valueOptions = new Set(wrapper.valueOptions);
+  const lineOptions = new Set(wrapper.lineOptions);
+  const commandOptions = new Set(wrapper.commandOptions);
   const lines: string[] = [];
   const assigned: string[] = [];
   const isKnown = (name: string): boolean =>
-    valued.has(name) || lineOptions.has(name) || commandOptions.has(name);
+    valueOptions.has(name) || lineOptions.has(name) || commandOptions.has(name);
   const commandAt = (at: number): Unwrapped => ({
     ...innerCommandOf(wrapper, args.slice(at), lines),
     assigned,
@@ -244,7 +428,7 @@ export function unwrap(wrapper: Wrapper, args: readonly CommandArg[]): Unwrapped
       const [option, value] = optionOf(text, isKnown);
       if (commandOptions.has(option)) return commandAt(i + 1);
       if (lineOptions.has(option)) lines.push(value ?? args[(i += 1)]?.text ?? '');
-      else if (valued.has(option) && value === undefined) i += 1;
+      else if (valueOptions.has(option) && value === undefined) i += 1;
     } else if (wrapper.assignments === true && ASSIGNMENT.test(text))
       assigned.push(splitAtEquals(text)[0]);
     else if (left > 0) left -= 1;

@@ -69,9 +69,20 @@ const JOINED_OPTIONS = /^-[BbdeikLmnpqRrSstw]*([Cf])(.*)$/;
  * These programs take variables as words: `make CC=clang`, `cmake -DCMAKE_C_COMPILER:STRING=clang`.
  */
 const ACCEPTS_VARIABLES = new Set(['make', 'cmake', 'configure']);
-const ACCEPTS_FOLDER = new Set(
-  'make cargo go git npm pnpm yarn bun uv poetry mvn gradle'.split(' '),
-);
+const ACCEPTS_FOLDER = new Set([
+  'make',
+  'cargo',
+  'go',
+  'git',
+  'npm',
+  'pnpm',
+  'yarn',
+  'bun',
+  'uv',
+  'poetry',
+  'mvn',
+  'gradle',
+]);
 
 /** Caches what each makefile or script runs, by its path and goals. */
 const walks = new RecentMap<string, { readonly of: string; readonly found: Followed }>(

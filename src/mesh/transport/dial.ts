@@ -208,14 +208,26 @@ const isReset = (error: unknown): boolean => ['ECONNRESET', 'EPIPE'].includes(sy
 
 const isTlsFault = (error: unknown): boolean => /^(?:EPROTO|ERR_SSL)/.test(systemCodeOf(error));
 
-const UNREACHABLE =
-  'EHOSTUNREACH EHOSTDOWN ENETUNREACH ENETDOWN EADDRNOTAVAIL EAFNOSUPPORT EINVAL ENOTFOUND EAI_AGAIN EAI_FAIL EACCES EPERM';
+const UNREACHABLE = [
+  'EHOSTUNREACH',
+  'EHOSTDOWN',
+  'ENETUNREACH',
+  'ENETDOWN',
+  'EADDRNOTAVAIL',
+  'EAFNOSUPPORT',
+  'EINVAL',
+  'ENOTFOUND',
+  'EAI_AGAIN',
+  'EAI_FAIL',
+  'EACCES',
+  'EPERM',
+];
 
 function failureOfError(error: unknown, at: string): DialFailure {
   const code = systemCodeOf(error);
   if (code === 'ECONNREFUSED') return { kind: 'refused', message: `nobody listens at ${at}` };
   if (code === 'ETIMEDOUT') return { kind: 'timeout', message: `${at} did not answer` };
-  if (UNREACHABLE.split(' ').includes(code))
+  if (UNREACHABLE.includes(code))
     return { kind: 'unreachable', message: `${at} cannot be reached (${code})` };
   return { kind: 'other', message: `the connection to ${at} failed: ${messageOf(error)}` };
 }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { UNREADABLE, whenThere } from '../if-there.ts';
 import { libraryPath } from '../libraries.ts';
 import { outputOf } from '../run-program.ts';
+import LIST_CARDS_SCRIPT from './list-cards.program.cjs' with { type: 'text' };
 import { system } from '../system/this-system.ts';
 import { GPUS_MAX } from '../../protocol/facts.ts';
 
@@ -66,9 +67,6 @@ async function mayHaveGraphics(options: HardwareOptions): Promise<boolean> {
   if (!system.hasProc) return true;
   return (await namesIn(join(options.root, 'dev/dri'))).some((name) => name.startsWith('renderD'));
 }
-
-const LIST_CARDS_SCRIPT =
-  'require(process.argv[1]).graphics().then((found) => console.log(JSON.stringify(found.controllers)))';
 
 /**
  * `systeminformation` runs programs synchronously here, so it gets its own process instead of

@@ -43,8 +43,32 @@ const ZONE_MS_MAX = 56 * ZONE_STEP_MS;
 const PRESSURE_NORMAL = 1;
 /** At most this many paths are put on a command line of lsof. */
 const PATHS_PER_LSOF_MAX = 256;
-const XCODE_STUBS =
-  'ar as c++ c++filt cc clang clang++ g++ gcc git gnumake gmake ld lldb make nm objdump pip3 python3 strip swift swiftc xcodebuild m4';
+const XCODE_STUBS = [
+  'ar',
+  'as',
+  'c++',
+  'c++filt',
+  'cc',
+  'clang',
+  'clang++',
+  'g++',
+  'gcc',
+  'git',
+  'gnumake',
+  'gmake',
+  'ld',
+  'lldb',
+  'make',
+  'nm',
+  'objdump',
+  'pip3',
+  'python3',
+  'strip',
+  'swift',
+  'swiftc',
+  'xcodebuild',
+  'm4',
+];
 
 /**
  * Implements `System` for macOS, by running `ps`, `lsof` and others. The interface explains the
@@ -232,8 +256,7 @@ export class Macos implements System {
    * when run.
    */
   async stubs(): Promise<ReadonlySet<string>> {
-    const xcode =
-      (await this.#run('/usr/bin/xcode-select', '-p')) === null ? XCODE_STUBS.split(' ') : [];
+    const xcode = (await this.#run('/usr/bin/xcode-select', '-p')) === null ? XCODE_STUBS : [];
     const java = (await this.#run('/usr/libexec/java_home')) === null ? ['java', 'javac'] : [];
     return new Set([...xcode, ...java].map((name) => `/usr/bin/${name}`));
   }

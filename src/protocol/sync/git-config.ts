@@ -95,9 +95,10 @@ export function writeGitConfig(settings: readonly GitSetting[]): string {
     const first = key.indexOf('.');
     const last = key.lastIndexOf('.');
     const section =
-      key.slice(0, first) + (first === last ? '' : ` ${quoted(key.slice(first + 1, last))}`);
+      key.slice(0, first) +
+      (first === last ? '' : ` ${quotedForConfig(key.slice(first + 1, last))}`);
     const lines =
-      kept.get(key)?.map((value) => `\t${key.slice(last + 1)} = ${quoted(value)}\n`) ?? [];
+      kept.get(key)?.map((value) => `\t${key.slice(last + 1)} = ${quotedForConfig(value)}\n`) ?? [];
     sections.set(section, (sections.get(section) ?? '') + lines.join(''));
   }
   return [...FIRST_SECTIONS, ...[...sections.keys()].slice(FIRST_SECTIONS.length).toSorted()]
@@ -107,7 +108,7 @@ export function writeGitConfig(settings: readonly GitSetting[]): string {
     .join('');
 }
 
-const quoted = (text: string): string =>
+const quotedForConfig = (text: string): string =>
   `"${text.replaceAll(/[\\"]/g, '\\$&').replaceAll('\n', '\\n').replaceAll('\t', '\\t')}"`;
 
 /**

@@ -86,44 +86,127 @@ export function lookupTable<T>(entries: Readonly<Record<string, T>>): ReadonlyMa
  * Options before a subcommand that take the next word, by tool, so that `git -C dir push` is seen
  * as `git push`.
  */
-const VALUED_OPTIONS: ReadonlyMap<string, string> = lookupTable({
-  git: '-C -c --git-dir --work-tree --namespace --exec-path --config-env',
-  make: '-C --directory -f --file --makefile -I -o -W',
-  ninja: '-C -f -j -k -l -d -t -w',
-  cargo: '--manifest-path --target-dir --config -Z --color -C',
-  go: '-C',
-  nix: '--extra-experimental-features --experimental-features',
-  npm: '--prefix -C -w --workspace --userconfig --registry --loglevel --cache',
-  yarn: '--cwd',
-  pnpm: '-C --dir --filter -F --loglevel',
-  bun: '--cwd --config -c --filter',
-  mvn: '-f -pl -P -s -gs -T -t -l -b -rf -D --file --projects --settings --threads --log-file --resume-from --color',
-  gradle: `-p -x -b -c -I -g -D -P -F -M --project-dir --exclude-task --build-file --settings-file --init-script
-    --gradle-user-home --project-cache-dir --include-build --console --warning-mode --max-workers --priority --tests
-    --args --configuration --image --task`,
-  sbt: '-mem -jvm-debug -java-home --java-home -sbt-version --sbt-version -sbt-dir -ivy',
-  mill: '-j --jobs',
-  pip: '--python --log --proxy --cache-dir',
-  uv: '--project --directory --config-file --cache-dir -p --python --color',
-  hatch: '-e --env -p --project --config',
-  pdm: '-p --project -c --config',
-  mise: '-C --cd -E --env -j --jobs',
-  poetry: '-C --directory -P --project',
-  bundle: '--gemfile',
-  terraform: '-chdir',
-  cmake: '--preset',
-  just: '-f --justfile -d --working-directory',
-  task: '-t --taskfile -d --dir',
-  rake: '-f --rakefile',
-  php: '-d -c',
-  node: '-r --require --import --loader -C --conditions --env-file --max-old-space-size',
-  python: '-W -X',
-  flask: '--app -A --env-file -e',
-  celery: '--app -A --broker -b --config --workdir',
-  dotnet: '--project',
-  'idf.py': '-C --project-dir -B --build-dir -p --port -b --baud -D -G',
-  west: '-z --zephyr-base',
-  'arduino-cli': '--config-file --config-dir --log-level --format',
+const VALUED_OPTIONS: ReadonlyMap<string, readonly string[]> = lookupTable({
+  git: ['-C', '-c', '--git-dir', '--work-tree', '--namespace', '--exec-path', '--config-env'],
+  make: ['-C', '--directory', '-f', '--file', '--makefile', '-I', '-o', '-W'],
+  ninja: ['-C', '-f', '-j', '-k', '-l', '-d', '-t', '-w'],
+  cargo: ['--manifest-path', '--target-dir', '--config', '-Z', '--color', '-C'],
+  go: ['-C'],
+  nix: ['--extra-experimental-features', '--experimental-features'],
+  npm: [
+    '--prefix',
+    '-C',
+    '-w',
+    '--workspace',
+    '--userconfig',
+    '--registry',
+    '--loglevel',
+    '--cache',
+  ],
+  yarn: ['--cwd'],
+  pnpm: ['-C', '--dir', '--filter', '-F', '--loglevel'],
+  bun: ['--cwd', '--config', '-c', '--filter'],
+  mvn: [
+    '-f',
+    '-pl',
+    '-P',
+    '-s',
+    '-gs',
+    '-T',
+    '-t',
+    '-l',
+    '-b',
+    '-rf',
+    '-D',
+    '--file',
+    '--projects',
+    '--settings',
+    '--threads',
+    '--log-file',
+    '--resume-from',
+    '--color',
+  ],
+  gradle: [
+    '-p',
+    '-x',
+    '-b',
+    '-c',
+    '-I',
+    '-g',
+    '-D',
+    '-P',
+    '-F',
+    '-M',
+    '--project-dir',
+    '--exclude-task',
+    '--build-file',
+    '--settings-file',
+    '--init-script',
+    '--gradle-user-home',
+    '--project-cache-dir',
+    '--include-build',
+    '--console',
+    '--warning-mode',
+    '--max-workers',
+    '--priority',
+    '--tests',
+    '--args',
+    '--configuration',
+    '--image',
+    '--task',
+  ],
+  sbt: [
+    '-mem',
+    '-jvm-debug',
+    '-java-home',
+    '--java-home',
+    '-sbt-version',
+    '--sbt-version',
+    '-sbt-dir',
+    '-ivy',
+  ],
+  mill: ['-j', '--jobs'],
+  pip: ['--python', '--log', '--proxy', '--cache-dir'],
+  uv: ['--project', '--directory', '--config-file', '--cache-dir', '-p', '--python', '--color'],
+  hatch: ['-e', '--env', '-p', '--project', '--config'],
+  pdm: ['-p', '--project', '-c', '--config'],
+  mise: ['-C', '--cd', '-E', '--env', '-j', '--jobs'],
+  poetry: ['-C', '--directory', '-P', '--project'],
+  bundle: ['--gemfile'],
+  terraform: ['-chdir'],
+  cmake: ['--preset'],
+  just: ['-f', '--justfile', '-d', '--working-directory'],
+  task: ['-t', '--taskfile', '-d', '--dir'],
+  rake: ['-f', '--rakefile'],
+  php: ['-d', '-c'],
+  node: [
+    '-r',
+    '--require',
+    '--import',
+    '--loader',
+    '-C',
+    '--conditions',
+    '--env-file',
+    '--max-old-space-size',
+  ],
+  python: ['-W', '-X'],
+  flask: ['--app', '-A', '--env-file', '-e'],
+  celery: ['--app', '-A', '--broker', '-b', '--config', '--workdir'],
+  dotnet: ['--project'],
+  'idf.py': [
+    '-C',
+    '--project-dir',
+    '-B',
+    '--build-dir',
+    '-p',
+    '--port',
+    '-b',
+    '--baud',
+    '-D',
+    '-G',
+  ],
+  west: ['-z', '--zephyr-base'],
+  'arduino-cli': ['--config-file', '--config-dir', '--log-level', '--format'],
 });
 
 const OPTION_OFF = /=(?:false|0|no|off)$/;
@@ -131,8 +214,7 @@ const OPTION_OFF = /=(?:false|0|no|off)$/;
 /** These take a toolchain as their first word: `cargo +nightly test`. */
 const RUSTUP_PROXIES = new Set(['cargo', 'rustc', 'rustdoc', 'rustfmt']);
 
-const valuedOptionsOf = (name: string): ReadonlySet<string> =>
-  new Set((VALUED_OPTIONS.get(name) ?? '').split(/\s+/));
+const valuedOptionsOf = (name: string): ReadonlySet<string> => new Set(VALUED_OPTIONS.get(name));
 
 /**
  * Index of the next argument from `at` on that is no option and no value of VALUED_OPTIONS. May lie
@@ -183,10 +265,24 @@ const fits = (word: string, operand: string | undefined): boolean =>
   (word.startsWith('*') && operand?.endsWith(word.slice(1)) === true);
 
 /** Programs whose names may end with a version: `python3.12`. */
-export const VERSIONED =
-  'python pip pypy gcc g++ clang clang++ cc c++ ruby php perl node lua'.split(' ');
+export const VERSIONED = [
+  'python',
+  'pip',
+  'pypy',
+  'gcc',
+  'g++',
+  'clang',
+  'clang++',
+  'cc',
+  'c++',
+  'ruby',
+  'php',
+  'perl',
+  'node',
+  'lua',
+];
 /** Programs whose names may begin with the machine that they build for: `aarch64-linux-gnu-gcc`. */
-export const CROSS_TOOLS = 'gcc g++ cc c++ clang clang++ ld ar'.split(' ');
+export const CROSS_TOOLS = ['gcc', 'g++', 'cc', 'c++', 'clang', 'clang++', 'ld', 'ar'];
 const anyOf = (names: readonly string[]): string =>
   `(${names.join('|').replaceAll('+', String.raw`\+`)})`;
 const WITH_VERSION = new RegExp(String.raw`^${anyOf(VERSIONED)}-?\d+(?:\.\d+)*$`);

@@ -40,8 +40,8 @@ export function unifiedDiff(path: string, before: Version | null, after: Version
   if (before !== null && after !== null && before.kind !== after.kind) {
     return unifiedDiff(path, before, null) + unifiedDiff(path, null, after);
   }
-  const from = quoted(`a/${path}`);
-  const to = quoted(`b/${path}`);
+  const from = quotedForPatch(`a/${path}`);
+  const to = quotedForPatch(`b/${path}`);
   const modes = modeLines(before, after);
   const body = bodyOf(
     before === null ? '/dev/null' : from,
@@ -141,7 +141,7 @@ function hunkHead(oldStart: number, oldLines: number, newStart: number, newLines
  * Quotes a name with more than printable ASCII as git does, and also one with spaces, which
  * patch(1) would split.
  */
-function quoted(name: string): string {
+function quotedForPatch(name: string): string {
   const escaped = name.replaceAll(
     /[^ -~]|["\\]/g,
     (byte) => ESCAPES[byte] ?? `\\${byte.charCodeAt(0).toString(8).padStart(3, '0')}`,

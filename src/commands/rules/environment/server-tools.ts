@@ -139,9 +139,23 @@ export function withoutServers(
 }
 
 /** These programs pass mount paths to a daemon, which runs outside of every view. */
-export const CONTAINER_CLIENTS = 'docker docker-compose nerdctl podman podman-compose'.split(' ');
+export const CONTAINER_CLIENTS = [
+  'docker',
+  'docker-compose',
+  'nerdctl',
+  'podman',
+  'podman-compose',
+];
 /**
  * These programs switch to other user ids, but a view that a non-root account made maps only that
  * account's id.
  */
-export const USER_SWITCHERS = 'sudo doas su pkexec podman podman-compose buildah'.split(' ');
+export const USER_SWITCHERS = [
+  'sudo',
+  'doas',
+  'su',
+  'pkexec',
+  'podman',
+  'podman-compose',
+  'buildah',
+];

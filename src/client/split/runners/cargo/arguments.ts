@@ -1,10 +1,29 @@
 // Takes the arguments of `cargo test` apart. Parts get all of them, so the table of options below
 // decides only where the command stands, and what the line that runs one test keeps.
-import { wordSet } from '../../../../commands/rules/word-lists.ts';
 
-const OPTIONS_WITH_VALUE =
-  wordSet(`-C -F -Z -j -p --bench --bin --color --config --example --exclude --features --jobs
-  --lockfile-path --manifest-path --message-format --package --profile --target --target-dir --test`);
+const OPTIONS_WITH_VALUE = new Set([
+  '-C',
+  '-F',
+  '-Z',
+  '-j',
+  '-p',
+  '--bench',
+  '--bin',
+  '--color',
+  '--config',
+  '--example',
+  '--exclude',
+  '--features',
+  '--jobs',
+  '--lockfile-path',
+  '--manifest-path',
+  '--message-format',
+  '--package',
+  '--profile',
+  '--target',
+  '--target-dir',
+  '--test',
+]);
 
 export interface Option {
   /** Such as `--features`. It is empty for a filter on the names of tests. */

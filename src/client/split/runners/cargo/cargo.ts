@@ -28,10 +28,19 @@ const MARK = '--meshwork-end-of-arguments';
 const EVERY_TARGET = 'cfg(any(all(), meshwork))';
 /** Cargo is always made quiet, since it would announce the units of other parts, too. */
 const VERBOSITY_OPTIONS = ['-q', '--quiet', '-v', '-vv', '--verbose'];
-const TARGET_OPTIONS =
-  '--all-targets --bench --benches --bin --bins --doc --example --examples --lib --test --tests'.split(
-    ' ',
-  );
+const TARGET_OPTIONS = [
+  '--all-targets',
+  '--bench',
+  '--benches',
+  '--bin',
+  '--bins',
+  '--doc',
+  '--example',
+  '--examples',
+  '--lib',
+  '--test',
+  '--tests',
+];
 /** Bash reports the death of a program by a signal as a higher exit code. */
 const OWN_EXIT_CODE_MAX = 125;
 

@@ -1,15 +1,76 @@
 // Takes the arguments of `go test` apart as go does. Go can't be asked for that, but its grammar
 // makes an unknown flag harmless: it belongs to the tests, and ends the list of packages.
-import { wordSet } from '../../../../commands/rules/word-lists.ts';
 
-const FLAGS_WITH_VALUE =
-  wordSet(`C asmflags bench benchtime blockprofile blockprofilerate buildmode compiler count
-  covermode coverpkg coverprofile cpu cpuprofile exec fuzz fuzzminimizetime fuzztime gccgoflags gcflags installsuffix
-  ldflags list memprofile memprofilerate mod modfile mutexprofile mutexprofilefraction o outputdir overlay p parallel
-  pgo pkgdir run shuffle skip tags timeout toolexec trace vet`);
-const SWITCHES =
-  wordSet(`a artifacts asan benchmem buildvcs c cover failfast fullpath h help json linkshared
-  modcacherw msan n race short trimpath v work x`);
+const FLAGS_WITH_VALUE = new Set([
+  'C',
+  'asmflags',
+  'bench',
+  'benchtime',
+  'blockprofile',
+  'blockprofilerate',
+  'buildmode',
+  'compiler',
+  'count',
+  'covermode',
+  'coverpkg',
+  'coverprofile',
+  'cpu',
+  'cpuprofile',
+  'exec',
+  'fuzz',
+  'fuzzminimizetime',
+  'fuzztime',
+  'gccgoflags',
+  'gcflags',
+  'installsuffix',
+  'ldflags',
+  'list',
+  'memprofile',
+  'memprofilerate',
+  'mod',
+  'modfile',
+  'mutexprofile',
+  'mutexprofilefraction',
+  'o',
+  'outputdir',
+  'overlay',
+  'p',
+  'parallel',
+  'pgo',
+  'pkgdir',
+  'run',
+  'shuffle',
+  'skip',
+  'tags',
+  'timeout',
+  'toolexec',
+  'trace',
+  'vet',
+]);
+const SWITCHES = new Set([
+  'a',
+  'artifacts',
+  'asan',
+  'benchmem',
+  'buildvcs',
+  'c',
+  'cover',
+  'failfast',
+  'fullpath',
+  'h',
+  'help',
+  'json',
+  'linkshared',
+  'modcacherw',
+  'msan',
+  'n',
+  'race',
+  'short',
+  'trimpath',
+  'v',
+  'work',
+  'x',
+]);
 const FLAG = /^--?(?:test\.)?([^-=][^=]*)(?:=(.*))?$/s;
 /** These are all the spellings of false in Go's `strconv.ParseBool`. */
 const FALSE = /^(?:0|f|F|false|FALSE|False)$/;

@@ -29,12 +29,29 @@ import { plainTextOf } from './plain-text.ts';
 
 const FLAGS_THAT_RUN_NO_TEST = ['c', 'h', 'help', 'list', 'n'];
 /** These measure the machine, or write files that can't be merged. */
-const FLAGS_FOR_ONE_RUN =
-  'artifacts bench blockprofile cpuprofile fuzz memprofile mutexprofile o outputdir trace'.split(
-    ' ',
-  );
+const FLAGS_FOR_ONE_RUN = [
+  'artifacts',
+  'bench',
+  'blockprofile',
+  'cpuprofile',
+  'fuzz',
+  'memprofile',
+  'mutexprofile',
+  'o',
+  'outputdir',
+  'trace',
+];
 /** These decide which packages and files there are, so `go list` gets them, too. */
-const FLAGS_THAT_SELECT_FILES = 'asan compiler mod modfile msan overlay race tags'.split(' ');
+const FLAGS_THAT_SELECT_FILES = [
+  'asan',
+  'compiler',
+  'mod',
+  'modfile',
+  'msan',
+  'overlay',
+  'race',
+  'tags',
+];
 /**
  * A part sets these itself. `-v` would turn off the marks by which go tells a test's output from
  * its result.

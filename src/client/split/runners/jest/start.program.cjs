@@ -10,11 +10,29 @@ const { dirname, join, relative, resolve } = require('node:path');
 const { Recorder, replayRunnerOf } = require('./recording.program.cjs');
 
 /** These options choose tests or reports, so a line that runs one test leaves them out. */
-const NOT_FOR_ONE_TEST = new Set(
-  `testNamePattern testPathPattern testPathPatterns runTestsByPath findRelatedTests onlyChanged onlyFailures lastCommit
-  changedSince changedFilesWithAncestor shard coverage collectCoverage json outputFile reporters testResultsProcessor
-  updateSnapshot watch watchAll $0`.split(/\s+/),
-);
+const NOT_FOR_ONE_TEST = new Set([
+  'testNamePattern',
+  'testPathPattern',
+  'testPathPatterns',
+  'runTestsByPath',
+  'findRelatedTests',
+  'onlyChanged',
+  'onlyFailures',
+  'lastCommit',
+  'changedSince',
+  'changedFilesWithAncestor',
+  'shard',
+  'coverage',
+  'collectCoverage',
+  'json',
+  'outputFile',
+  'reporters',
+  'testResultsProcessor',
+  'updateSnapshot',
+  'watch',
+  'watchAll',
+  '$0',
+]);
 
 // jest and the project's settings get to see the command line as it was typed.
 const [, ordersFile] = process.argv.splice(1, 2);

@@ -26,8 +26,17 @@ const doNothing = async () => {};
 /** With these options, vitest does something else than to run its tests once. */
 const OTHER_MODES = ['watch', 'ui', 'standalone', 'mergeReports', 'clearCache', 'listTags'];
 /** These options select tests or make reports, so the line that runs one test does without them. */
-const NOT_FOR_ONE_TEST =
-  'changed coverage lastFailed outputFile project reporter run shard testNamePattern'.split(' ');
+const NOT_FOR_ONE_TEST = [
+  'changed',
+  'coverage',
+  'lastFailed',
+  'outputFile',
+  'project',
+  'reporter',
+  'run',
+  'shard',
+  'testNamePattern',
+];
 /** The method by which vitest 5 records results. Earlier versions do that in `cache.results`. */
 const UPDATE_CACHE = '_update';
 

@@ -1,0 +1,4 @@
+// Prints the graphics cards as JSON. Its argument is the path of the library systeminformation.
+const library = require(process.argv[1]);
+
+library.graphics().then(({ controllers }) => console.log(JSON.stringify(controllers)));

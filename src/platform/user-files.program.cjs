@@ -1,0 +1,14 @@
+// The spare process of user-files.ts, which puts its function `perform` before this text.
+const fs = require('node:fs');
+
+/** An exit would wait for blocked threads. */
+const killSelf = () => process.kill(process.pid, 'SIGKILL');
+
+process.on('disconnect', killSelf);
+process.on('error', killSelf);
+process.on('message', ({ id, operation, args }) =>
+  perform(fs, operation, args).then(
+    (value) => process.send({ id, value }),
+    (error) => process.send({ id, fault: { ...error, message: error.message } }),
+  ),
+);
