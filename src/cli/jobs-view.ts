@@ -1,7 +1,5 @@
 // Formats the table that `meshwork jobs` prints, and the texts for a job's state and age that other
-// commands share. A job is `late` if its outcome came after it was reported as unknown, and
-// `untold` until a command has reported that. `away` is set while its node is out of reach,
-// `stopped` after Ctrl-Z, and `cluster_wait` says why Slurm has it wait.
+// commands share.
 import {
   escapeControls,
   formatDuration,

@@ -181,9 +181,10 @@ export function whyIrreplaceable(root: string, newVersion: string): string | nul
   return `runs from ${root}, which is another account's or cannot be written. ${remedy}`;
 }
 
-/** Tells builds of one version apart. `hash` is that of all files of the package. */
+/** Tells builds of one version apart. */
 export interface Build {
   readonly version: string;
+  /** The hash of all files of the package. */
   readonly hash: string;
 }
 

@@ -25,9 +25,9 @@ export class OutputReader {
   #fault: Fault = null;
   #last: Promise<void> = Promise.resolve();
   #stream: { abort(): void } | null = null;
-  /** Resolves when the latest stream has ended. `#end` is its resolve function. */
+  /** Resolves when the latest stream has ended. */
   #ended: Promise<void> = Promise.resolve();
-  #end = (): void => undefined;
+  #resolveEnded = (): void => undefined;
 
   constructor(handler: OutputHandler, onFault: () => void) {
     this.#handler = handler;
@@ -40,7 +40,7 @@ export class OutputReader {
    */
   open(mux: StreamMux): number {
     const id = mux.nextId();
-    this.#ended = new Promise((resolve) => (this.#end = resolve));
+    this.#ended = new Promise((resolve) => (this.#resolveEnded = resolve));
     const stream = mux.openIncoming(id, STREAM_WINDOW_BYTES, {
       widens: true,
       onData: (bytes) => {
@@ -50,11 +50,11 @@ export class OutputReader {
         if (done === undefined) return stream.consumed(size);
         this.#last = Promise.all([this.#last, done]).then(() => stream.consumed(size));
       },
-      onEnd: this.#end,
-      onAbort: this.#end,
+      onEnd: this.#resolveEnded,
+      onAbort: this.#resolveEnded,
     });
     this.#stream = stream;
-    if (stream.closed) this.#end();
+    if (stream.closed) this.#resolveEnded();
     return id;
   }
 
@@ -68,7 +68,7 @@ export class OutputReader {
   /** Aborts the stream, so that `whenEnded` resolves. */
   drop(): void {
     this.#stream?.abort();
-    this.#end();
+    this.#resolveEnded();
   }
 
   #deliver(bytes: Uint8Array): void | Promise<void> {

@@ -129,7 +129,7 @@ export class SystemService {
    * True if the service file was edited after meshwork wrote it, or was not written by meshwork at
    * all.
    */
-  get isForeign(): boolean {
+  get hasForeignFile(): boolean {
     const text = this.#fileText();
     return text !== null && sumOf(text) !== this.#record?.sum;
   }
@@ -139,7 +139,7 @@ export class SystemService {
    *   somebody's changes
    */
   requireOwnFile(remedy = `\`${cliCommand('service install --force')}\` replaces it`): void {
-    if (!this.isForeign) return;
+    if (!this.hasForeignFile) return;
     const { editCommand } = this.host;
     const apart = editCommand === null ? '' : `; \`${editCommand}\` keeps changes apart from it`;
     const text = `${this.file} was changed by hand, or made by something else, so it stays as it is, and nothing was changed`;
@@ -215,7 +215,7 @@ export class SystemService {
 
   /** Writes the file if it would change, unless somebody changed it by hand. */
   async renew(start: ServiceStart): Promise<void> {
-    if (!this.isForeign && !this.isCurrent(start)) await this.write(start);
+    if (!this.hasForeignFile && !this.isCurrent(start)) await this.write(start);
   }
 
   /** Call this only while the daemon does not run. */

@@ -1,7 +1,5 @@
 // Finds the files outside the project that a command reads or changes, which tie the command to
-// this machine. A file's `access` is `search` if the word may be a mere pattern, and `name` if
-// nobody knows whether the file is read or written. In a path, `*` stands for names that a shell
-// fills in, and a final `…` for any text.
+// this machine.
 import { tmpdir } from 'node:os';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { escapeControls, isAtOrBelow, namesOf } from '../util/index.ts';
@@ -34,13 +32,11 @@ export interface JobFolders {
   readonly cwd: string;
 }
 
-/**
- * Why a command is tied to this machine. `there` warns what happens if another node runs it anyway,
- * or is null.
- */
+/** Why a command is tied to this machine. */
 export interface ReasonToStay {
   readonly reason: StaysHere;
-  readonly there: ((node: string) => string) | null;
+  /** Says what happens if that node runs the command anyway. */
+  readonly warningFor: ((node: string) => string) | null;
 }
 
 /**
@@ -122,9 +118,9 @@ async function nearest(
 
 const changesThere = (node: string): string =>
   `on ${node} it changes the files of ${node}, not those of this machine`;
-const reasonToStay = (text: string, there: ReasonToStay['there']): ReasonToStay => ({
+const reasonToStay = (text: string, warningFor: ReasonToStay['warningFor']): ReasonToStay => ({
   reason: { code: 'files', text: escapeControls(text) },
-  there,
+  warningFor,
 });
 
 export const stayForChange = (text: string): ReasonToStay => reasonToStay(text, changesThere);
@@ -191,7 +187,7 @@ export function whatItSurelyChanges(
 
 /** The reason to stay on this machine for a command that needs something which other nodes lack. */
 export const stayForMissing = (reason: StaysHere | null): ReasonToStay | null =>
-  reason && { reason, there: (node) => `on ${node} that is something else, or missing` };
+  reason && { reason, warningFor: (node) => `on ${node} that is something else, or missing` };
 
 /**
  * The warnings for a user who has named a node for a command that would otherwise have stayed here.
@@ -202,17 +198,13 @@ export function noticesThere(
   node: string,
 ): string[] {
   const { installer } = needs;
-  const reported = tied?.there ? [`${tied.reason.text}: ${tied.there(node)}`] : [];
-  if (installer === null || tied?.there === changesThere) return reported;
+  const reported = tied?.warningFor ? [`${tied.reason.text}: ${tied.warningFor(node)}`] : [];
+  if (installer === null || tied?.warningFor === changesThere) return reported;
   return [
     ...reported,
     `what ${escapeControls(installer)} installs outside the project stays there: ${changesThere(node)}`,
   ];
 }
-
-// Git tells its hooks by variables which repository and index it works with. Another node gets none
-// of these variables, and has only the repository that git finds without them. If the two differ, a
-// check there would test other content than is being committed here.
 
 interface Repository {
   readonly top: string;

@@ -94,17 +94,17 @@ const isUnfinished = (entry: BatchEntry): boolean => entry.outcome.run.state !==
 const nextStep = (unfinished: number, waitS: number): string =>
   `${unfinished === 1 ? '1 command goes' : `${unfinished} commands go`} on in the background; do not start them again. Call job_output with the job_id of an entry, until "end" and wait_s ${waitS} for its output and its end, job_list for all of them; job_cancel ends one.`;
 
-/** An entry while its outputs are being fitted in. `bare` is its JSON without output. */
+/** An entry while its outputs are being fitted in. */
 interface Draft {
   readonly entry: BatchEntry;
-  readonly bare: JsonDocument;
+  readonly withoutOutput: JsonDocument;
   readonly shown: { stdout: string; stderr: string };
   isCut: boolean;
 }
 
-const emptyDraft = (entry: BatchEntry, bare: JsonDocument): Draft => ({
+const emptyDraft = (entry: BatchEntry, withoutOutput: JsonDocument): Draft => ({
   entry,
-  bare,
+  withoutOutput,
   shown: { stdout: '', stderr: '' },
   isCut: false,
 });
@@ -140,10 +140,10 @@ function choose(entries: readonly BatchEntry[], charsMax: number): Draft[] {
   const chosen: Draft[] = [];
   let charsLeft = charsMax;
   for (const entry of [...entries.filter(isFailure), ...entries.filter((one) => !isFailure(one))]) {
-    const bare = { index: entry.index, ...bareEntry(entry, 'minimal') };
-    charsLeft -= jsonChars(bare) + 1;
+    const withoutOutput = { index: entry.index, ...bareEntry(entry, 'minimal') };
+    charsLeft -= jsonChars(withoutOutput) + 1;
     if (charsLeft < 0) break;
-    chosen.push(emptyDraft(entry, bare));
+    chosen.push(emptyDraft(entry, withoutOutput));
   }
   return chosen.sort((a, b) => a.entry.index - b.entry.index);
 }
@@ -151,12 +151,12 @@ function choose(entries: readonly BatchEntry[], charsMax: number): Draft[] {
 const sum = (numbers: readonly number[]): number =>
   numbers.reduce((total, number) => total + number, 0);
 const charsOf = (slots: readonly Draft[]): number =>
-  sum(slots.map(({ bare }) => jsonChars(bare) + 1));
+  sum(slots.map(({ withoutOutput }) => jsonChars(withoutOutput) + 1));
 
 /** The characters that an output would add to its entry as JSON, if shown whole. */
-function needOf({ entry, bare }: Draft, stream: 'stdout' | 'stderr'): number {
+function needOf({ entry, withoutOutput }: Draft, stream: 'stdout' | 'stderr'): number {
   const chars = entry.outcome[stream].escapedChars(RESULT_CHARS_MAX);
-  return chars === 0 || stream in bare ? chars : chars + jsonChars({ [stream]: '' });
+  return chars === 0 || stream in withoutOutput ? chars : chars + jsonChars({ [stream]: '' });
 }
 
 /** Divides the remaining characters among the outputs, those of failures first. */
@@ -259,14 +259,14 @@ export function bareEntry(entry: BatchEntry, form: BatchForm): JsonDocument {
 }
 
 /** An entry with its outputs. In the shortest form, an output without text gets no field. */
-function filledEntry({ bare, shown: outputs, isCut }: Draft): JsonDocument {
+function filledEntry({ withoutOutput, shown: outputs, isCut }: Draft): JsonDocument {
   const included = Object.entries(outputs).filter(
-    ([stream, text]) => stream in bare || text !== '',
+    ([stream, text]) => stream in withoutOutput || text !== '',
   );
   // Without outputs `truncated` is left out: it could come a thousand times, and the batch's notice
   // covers it.
   return {
-    ...bare,
+    ...withoutOutput,
     ...Object.fromEntries(included),
     ...(isCut && included.length > 0 ? { truncated: true } : {}),
   };

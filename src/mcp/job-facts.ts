@@ -1,6 +1,4 @@
-// Describes a job for the MCP tools, and names it as an MCP resource. A job is `late` if its
-// outcome came after it had been reported as unknown. `route` says why it runs where it does, and
-// `detail` why it waits or what it does.
+// Describes a job for the MCP tools, and names it as an MCP resource.
 import { listedCommand } from '../jobs/rules/part-title.ts';
 import type { JobRecord } from '../client/types.ts';
 import { brief, briefChanges, briefError, briefNotices, NOTICES_MAX } from './run-report.ts';

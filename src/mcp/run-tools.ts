@@ -1,6 +1,4 @@
-// The MCP tools that run commands, one at a time or as a batch. With the target `bash` the daemon
-// chooses the node but keeps commands that are not heavy here; `any` sends those, too. A `durable`
-// job goes on without this process.
+// The MCP tools that run commands, one at a time or as a batch.
 import { assert, MeshError, messageOf, MIB } from '../util/index.ts';
 import { endJob, type Halt, enforceHalt, parseHalt } from '../client/batch/halt.ts';
 import { batchDocument } from './batch-report.ts';
@@ -138,7 +136,7 @@ const STREAM_FILES_MAX = 16;
 
 /**
  * Takes a command's output, and says for progress messages what it does, or that its node is out of
- * reach (`away`).
+ * reach.
  */
 class CommandOutput implements JobOutput {
   readonly stdout: OutputCapture;

@@ -10,14 +10,12 @@ import { KnownAddresses, isOwnHost } from './known-addresses.ts';
 import { formatHostPort, parseHostPort } from '../settings/config-schema.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 
-/**
- * A linked peer. `mux` has the byte streams of the link's bulk socket; `send` uses its control
- * socket.
- */
+/** A linked peer. */
 export interface Peer {
   readonly id: NodeId;
   /** Identifies this link; each link of this daemon has another number. */
   readonly number: number;
+  /** The byte streams of the link's bulk socket. */
   readonly mux: StreamMux;
   readonly protocol: number;
   /** Whether commands at the peer see a project at the same path as on its origin. */
@@ -34,8 +32,8 @@ export interface Peer {
   /** When the last message, ping or pong came, on the monotonic clock. */
   heardAtMs(): number;
   /**
-   * Sends a message, without fields too new for the peer. False if nothing was sent: the link is
-   * gone or too slow.
+   * Sends a message on the control socket, without fields too new for the peer. False if nothing
+   * was sent: the link is gone or too slow.
    */
   send(message: object): boolean;
 }

@@ -1,9 +1,10 @@
 import { MeshError, namesOf, type NodeId, cliCommand } from '../util/index.ts';
 import { adminsOf, type TrustSet } from './rules/trust/trust-set.ts';
 
-/** What the checks below need of a mesh. `nameOf` gives the name that a node has now. */
+/** What the checks below need of a mesh. */
 export interface NamedMembers {
   readonly trust: TrustSet;
+  /** The name that a node has now. */
   nameOf(node: NodeId): string;
 }
 

@@ -4,10 +4,9 @@ import type { z } from 'zod';
 import { err, messageOf, ok, type Result, systemCodeOf } from '../util/index.ts';
 import { replaceFile } from './replace-file.ts';
 
-/**
- * Why a JSON file cannot be used. `what` is for people, and follows the file's path in a sentence.
- */
+/** Why a JSON file cannot be used. */
 interface JsonFault {
+  /** Words for people, which follow the file's path in a sentence. */
   readonly what: string;
   readonly cause?: unknown;
 }

@@ -351,6 +351,7 @@ export interface RunObject extends Readonly<
 export type ListedPort = JobPort & {
   readonly job: string;
   readonly command: string;
+  /** Present if `meshwork ports open` has opened it. */
   readonly by_hand?: true;
 };
 

@@ -151,6 +151,7 @@ export const jobRecordSchema = z.object({
   submitted_ms: wallMsSchema,
   finished_ms: wallMsSchema.nullable(),
   ...resultShape,
+  /** One line for people: why the job waits, or what it does. */
   detail: text,
   /** Place in the origin's queue, from 1; null if the job doesn't wait. */
   queue_position: z.int().positive().nullable(),

@@ -19,11 +19,12 @@ import { system } from '../platform/system/this-system.ts';
 /**
  * Makes sure that only one daemon runs on a MESHWORK_HOME. The lock file names its holder by pid,
  * start time, boot and pid namespace, so that a process that got the same pid later is not taken
- * for the holder. L1: A lock file appears whole. It is written under another name and hard-linked,
- * which fails if the name is taken. L2: Only the holder of a second lock, named after the nonce of
- * a dead holder's file, may remove that file (`takeOver`). So nobody removes a file that a newcomer
- * has just put there.
- * L3: A holder releases only its own file (`release`).
+ * for the holder.
+ * - L1: A lock file appears whole. It is written under another name and hard-linked, which fails if
+ *   the name is taken.
+ * - L2: Only the holder of a second lock, named after the nonce of a dead holder's file, may remove
+ *   that file (`takeOver`). So nobody removes a file that a newcomer has just put there.
+ * - L3: A holder releases only its own file (`release`).
  */
 export interface Lock {
   release(): void;

@@ -8,8 +8,10 @@ import { ifThere, NO_ACCESS, UNREADABLE } from '../platform/if-there.ts';
 import { replaceFile } from '../platform/replace-file.ts';
 import { withParents } from '../platform/with-parents.ts';
 
-/** `madeFolders` is the record's file in MESHWORK_HOME, with one absolute path on each line. */
-type WithRecord = { readonly madeFolders: string };
+type WithRecord = {
+  /** The record's file in MESHWORK_HOME, with one absolute path on each line. */
+  readonly madeFolders: string;
+};
 
 const STAYS = [...UNREADABLE, 'ENOTEMPTY', 'EEXIST', 'EBUSY', 'EROFS'];
 

@@ -1,6 +1,4 @@
-// The requests that the page of `meshwork ui` sends, and how its server answers them. A record's
-// `again` has what is needed to repeat its command: the folder, the node if one was named, the time
-// limit, and the `activated` venv.
+// The requests that the page of `meshwork ui` sends, and how its server answers them.
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
 import { KIB, MeshError, namesOf, sharedRuns, withoutShims } from '../util/index.ts';

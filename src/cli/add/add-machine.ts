@@ -43,11 +43,10 @@ interface AddResult {
   readonly notices: readonly string[];
 }
 
-/**
- * The result of all steps. `remote` is the machine that still keeps its earlier version; null if
- * none was replaced.
- */
-type Steps = AddResult & { readonly remote: RemoteNode | null };
+type StepsResult = AddResult & {
+  /** The machine, which still keeps its earlier version; null if none was replaced. */
+  readonly remote: RemoteNode | null;
+};
 
 interface AddState {
   readonly api: ApiClient;
@@ -230,7 +229,7 @@ export async function addMachine(
   }
 }
 
-async function takeSteps(token: string, adding: AddState): Promise<Steps> {
+async function takeSteps(token: string, adding: AddState): Promise<StepsResult> {
   const { to, host, options, before, sshKey, stop } = adding;
   const survey = await checkedSurvey(adding);
   if (survey.meshId === before.mesh_id) return updateMember(survey, adding);
@@ -374,7 +373,7 @@ const hintsAfterAdding = (
  * member's jobs go on. Also starts its node if that is down, and links it again if it can't be
  * reached.
  */
-async function updateMember(survey: MachineSurvey, adding: AddState): Promise<Steps> {
+async function updateMember(survey: MachineSurvey, adding: AddState): Promise<StepsResult> {
   const { ssh, to, host, options, before, stop, say, undo } = adding;
   const own = buildOf(adding.cliPath);
   checkInstalled(survey, own.version, host);

@@ -69,13 +69,13 @@ export function joblogEnd(result: RunReport): {
 }
 
 /**
- * Reads the results in a joblog of meshwork or GNU parallel, by job number. `cut` is an incomplete
- * last line or ''.
+ * Reads the results in a joblog of meshwork or GNU parallel, by job number. `incompleteLine` is an
+ * incomplete last line or ''.
  */
 export function parseJoblog(
   text: string,
   path: string,
-): { jobs: Map<number, JoblogOutcome>; cut: string } {
+): { jobs: Map<number, JoblogOutcome>; incompleteLine: string } {
   const jobs = new Map<number, JoblogOutcome>();
   const [first = '', ...lines] = text.replace(/^\uFEFF/, '').split('\n');
   const lineEnd = first.endsWith('\r') ? '\r' : '';
@@ -85,13 +85,15 @@ export function parseJoblog(
     throw new MeshError('bad_argument', `--joblog ${path} exists and is no joblog; ${remedy}`);
   }
   const last = lines.at(-1) ?? '';
-  const cut = last.split('\t').length < COLUMNS ? last : '';
-  if (cut !== '') lines.pop();
+  const incompleteLine = last.split('\t').length < COLUMNS ? last : '';
+  if (incompleteLine !== '') lines.pop();
   for (const [index, whole] of lines.entries()) {
     const line = lineEnd !== '' && whole.endsWith(lineEnd) ? whole.slice(0, -1) : whole;
     if (line === '') continue;
     const fields = line.split('\t');
-    const [seq, exitCode, signal] = [fields[0], fields[6], fields[7]].map(Number);
+    const seq = Number(fields[0]);
+    const exitCode = Number(fields[6]);
+    const signal = Number(fields[7]);
     if (seq === undefined || !Number.isInteger(seq) || seq < 1 || fields.length < COLUMNS) {
       const remedy = 'nothing was run: correct or remove that line';
       throw new MeshError(
@@ -105,7 +107,7 @@ export function parseJoblog(
       command: words.replaceAll('\0', '\n'),
     });
   }
-  return { jobs, cut };
+  return { jobs, incompleteLine };
 }
 
 /**
@@ -136,8 +138,8 @@ export class Joblog {
         );
       }
       const text = size === 0 ? '' : readFileSync(path, 'utf8');
-      const { jobs, cut } = parseJoblog(text, path);
-      const kept = resume ? text.slice(0, text.length - cut.length) : '';
+      const { jobs, incompleteLine } = parseJoblog(text, path);
+      const kept = resume ? text.slice(0, text.length - incompleteLine.length) : '';
       // Truncate an incomplete last line, left by a killed writer, or the next line would be joined
       // to it.
       if (kept !== text) ftruncateSync(fd, Buffer.byteLength(kept));

@@ -397,7 +397,7 @@ export async function removeNode(context: CliContext): Promise<string> {
   if (await isDaemonRunning(context)) await bringDown(await context.connect(), false);
   const service = await installedService(home);
   await service?.host.stop();
-  const copy = service?.isForeign === true ? copyAside(service.file) : null;
+  const copy = service?.hasForeignFile === true ? copyAside(service.file) : null;
   await service?.remove();
   const stays = removeHome(home);
   const removed =

@@ -1,6 +1,5 @@
 // `meshwork service`: installs, shows and removes the systemd or launchd service that starts the
-// daemon. A service `isForeign` if its file was changed by hand or is not meshwork's, and
-// `requireOwnFile` then throws.
+// daemon.
 import { MeshError, messageOf, cliCommand, countOf } from '../../util/index.ts';
 import {
   checkSettings,
@@ -217,7 +216,7 @@ async function uninstallCommand(
   const service = new SystemService(context.home);
   if (!isForced)
     service.requireOwnFile(`\`${cliCommand('service uninstall --force')}\` removes it`);
-  if (!service.isInstalled && !service.isForeign)
+  if (!service.isInstalled && !service.hasForeignFile)
     return printAnswer(context, { removed: false, daemon_pid: null }, ['no service is installed']);
   const { file } = service;
   const running = await runningDaemon(context, service);
@@ -244,7 +243,7 @@ async function statusCommand(context: CliContext): Promise<void> {
     ? await service.host.state()
     : { enabled: false, pid: null };
   const startsAt = enabled ? await service.startsAt() : null;
-  const isKnown = service.isInstalled && !service.isForeign;
+  const isKnown = service.isInstalled && !service.hasForeignFile;
   const runsThis = isKnown ? service.isCurrent({ cliPath: context.cliPath }) : null;
   const document = {
     ...serviceFacts(service),
@@ -252,7 +251,7 @@ async function statusCommand(context: CliContext): Promise<void> {
     running: pid !== null,
     daemon_pid: pid,
     starts_at: startsAt,
-    changed_by_hand: service.isForeign,
+    changed_by_hand: service.hasForeignFile,
     runs_this_program: runsThis,
   };
   const install = `\`${cliCommand('service install')}\``;
@@ -264,7 +263,7 @@ async function statusCommand(context: CliContext): Promise<void> {
   }
   const renew = `\`${cliCommand(pid === null ? 'up' : 'restart')}\``;
   printAnswer(context, document, [
-    `installed: ${service.file}${service.isForeign ? ', changed by hand' : ''}`,
+    `installed: ${service.file}${service.hasForeignFile ? ', changed by hand' : ''}`,
     enabled
       ? `enabled: starts the daemon at ${startsAt}`
       : `not enabled: ${install} has it start again`,

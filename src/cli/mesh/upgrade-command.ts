@@ -180,11 +180,6 @@ async function upgradeNode(
   return { outcome: 'failed', message };
 }
 
-// Installs a package that this node's daemon has received. The daemon starts this in a process of
-// its own, which runs the old program and outlives the daemon, so going back needs neither the new
-// program nor another node. The package keeps its path. So the link in the PATH, the service, shims
-// and agents' settings all lead to the new one.
-
 /** Leaves time to start the old daemon again before clients and other nodes give their jobs up. */
 const START_MS_MAX = 20_000;
 /** A new daemon counts as started once it has stayed connected for this long. */

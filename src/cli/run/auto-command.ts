@@ -208,7 +208,8 @@ export async function runInPlace(
   // Ctrl-C at the terminal reaches the command by itself.
   onSignal((signal) => signal !== 'SIGINT' && child.kill(signal), options.nohup);
   const [code, signal] = (await once(child, 'close')) as [number | null, string | null];
-  const [took, before] = [performance.now() - startedMs, startedMs].map(formatDuration);
+  const took = formatDuration(performance.now() - startedMs);
+  const before = formatDuration(startedMs);
   if (options.trace === true)
     printRemarks([
       `ran here, as a child of this program and no job, in ${took}; deciding that took ${before}`,

@@ -22,12 +22,11 @@ import { helperJobSpec } from '../job-options.ts';
  */
 const STDERR_BYTES_MAX = MIB;
 
-/**
- * A path on `node`, or here if that is null. The path has a slash, so that no program takes it for
- * an option.
- */
+/** One side of a copy. */
 interface Place {
+  /** Null for this machine. */
   readonly node: NodeReport | null;
+  /** It has a slash, so that no program takes it for an option. */
   readonly path: string;
   readonly typed: string;
   /**
@@ -37,12 +36,13 @@ interface Place {
   readonly mayBeInProject: boolean;
 }
 
-/**
- * The running sender or receiver of a copy. `lines` has its error messages, or its remarks if it
- * succeeded.
- */
+/** The running sender or receiver of a copy. */
 interface CopyProcess {
-  readonly done: Promise<{ readonly ok: boolean; readonly lines: readonly string[] }>;
+  readonly done: Promise<{
+    readonly ok: boolean;
+    /** Its error messages, or its remarks if it succeeded. */
+    readonly lines: readonly string[];
+  }>;
   readonly stop: () => void;
 }
 

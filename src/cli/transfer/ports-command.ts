@@ -1,6 +1,6 @@
 // `meshwork ports`: lists the TCP ports that are forwarded for this node's jobs, and opens or
-// closes one. A port is `by_hand` if `ports open` opened it. Its job is `durable`, so it outlives
-// this process, and only sleeps.
+// closes one. A port that the user opens is held by a job that only sleeps, and that outlives this
+// process.
 import { escapeControls, JOB_ID_CHARS, MeshError, cliCommand, PORT_MAX } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import { SLEEP_ARGV } from '../../commands/rules/own-scripts.ts';

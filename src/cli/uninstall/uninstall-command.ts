@@ -243,15 +243,12 @@ async function leaveMesh(
   return 'already' in left ? [] : [...left.notices];
 }
 
-// What `meshwork uninstall` finds in a node: work that would be lost, and what other nodes keep of
-// it.
-
-/** Each list has lines for people, except `jobs` and `roots`. */
 interface NodeFindings {
   /** The ids of the unfinished jobs that this node submitted or runs. */
   readonly jobs: readonly string[];
   /** The folders of the projects that this node has sent. */
   readonly roots: readonly string[];
+  /** What goes with the node, as lines for people. */
   readonly removes: readonly string[];
   /** Work that may have no other copy, each with the way to save it. Only `--force` gives it up. */
   readonly losses: readonly string[];

@@ -30,11 +30,11 @@ export type Write = (stream: Stream, bytes: Uint8Array) => void | Promise<void>;
 
 /**
  * Collects the output of one job. The job prints its report files to stdout after a random
- * delimiter (`mark`), since a file in the project would count as a change by the user, and would
+ * delimiter, since a file in the project would count as a change by the user, and would
  * not come back under `--no-return`.
  */
 export class PartOutput implements JobOutput {
-  readonly mark = `\u001Emeshwork-files-${randomBytes(8).toString('hex')}\n`;
+  readonly delimiter = `\u001Emeshwork-files-${randomBytes(8).toString('hex')}\n`;
   /** `performance.now()` when the command began; null until then. */
   beganMs: number | null = null;
   job: string | null = null;
@@ -66,11 +66,11 @@ export class PartOutput implements JobOutput {
       return;
     }
     const all = Buffer.concat([this.#held, bytes]);
-    const at = all.indexOf(this.mark);
-    if (at >= 0) this.#packed = [all.subarray(at + this.mark.length)];
+    const at = all.indexOf(this.delimiter);
+    if (at >= 0) this.#packed = [all.subarray(at + this.delimiter.length)];
     const open = all.lastIndexOf(RECORD_SEPARATOR);
-    const mayEndInMark = open >= 0 && all.length - open < this.mark.length;
-    const certainEnd = mayEndInMark ? open : all.length;
+    const mayEndInDelimiter = open >= 0 && all.length - open < this.delimiter.length;
+    const certainEnd = mayEndInDelimiter ? open : all.length;
     const end = at >= 0 ? at : certainEnd;
     this.#held = at >= 0 ? Buffer.alloc(0) : all.subarray(end);
     return this.add('stdout', all.subarray(0, end));
@@ -126,11 +126,11 @@ export class PartOutput implements JobOutput {
  * Wraps a shell line: makes the temporary folder "$mw", then prints the delimiter and the files of
  * "$mw/out".
  */
-function withFiles(text: string, mark: string): string {
+function withFiles(text: string, delimiter: string): string {
   return [
     `mw=$(mktemp -d) && mkdir "$mw/out" || exit 125; trap 'rm -rf "$mw"' EXIT`,
     `({ pwd; pwd -P; } >"$mw/out/folders" && { ${text}\n}); code=$?`,
-    `printf '\\036${mark.slice(1, -1)}\\n'`,
+    `printf '\\036${delimiter.slice(1, -1)}\\n'`,
     `for f in "$mw"/out/*; do [ -f "$f" ] && echo "#\${f##*/}" && gzip -c <"$f" | base64; done; exit $code`,
   ].join('\n');
 }
@@ -190,7 +190,7 @@ export class PartJobs {
   start({ what, text, live, spec: own }: PartRequest): StartedPart {
     const output = new PartOutput(live);
     if (this.#isOver) return { output, ended: Promise.resolve(this.#unsent()) };
-    const body = withFiles(text, output.mark);
+    const body = withFiles(text, output.delimiter);
     const command = {
       kind: 'line',
       line: `${partTitle(lineOf(this.#spec.command), what)}\n${body}`,

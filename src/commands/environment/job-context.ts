@@ -32,21 +32,21 @@ import { type IdentityFiles, identityOf } from './git-identity.ts';
 import { maySet } from './job-environment.ts';
 import { ruleOfZone, zoneOf } from './time-zone.ts';
 
-/**
- * The submitter of a job. `env` is the caller's whole environment, and `login` is what a login sets
- * on that node.
- */
+/** The submitter of a job. */
 interface ContextSource {
   readonly spec: JobSpec;
+  /** The caller's whole environment. */
   readonly env: Variables;
+  /** What a login shell sets on the submitter's node. */
   readonly login: Variables;
   readonly ports?: JobContext['ports'];
   readonly reader: SmallFileReader;
 }
 
-/** The node that is asked to run a command. `env` is what the command gets there so far. */
+/** The node that is asked to run a command. */
 export interface ContextTarget {
   readonly command: Command;
+  /** What the command gets there so far. */
   readonly env: Variables;
   readonly exec: Pick<Config['exec'], 'mode' | 'deny' | 'env_allow'>;
   readonly reader: SmallFileReader;

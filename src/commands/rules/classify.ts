@@ -227,8 +227,13 @@ function purposeOfWalk({ invocations }: Walk, { lists }: ClassContext): Purpose 
   return purposeOfAll(working.map((one) => purposeOf(one, patternOf(one))));
 }
 
-function containersOf({ invocations, unseen }: Walk, { lists }: ClassContext): Containers | null {
-  const used = invocations.filter((one) => isContainerTool(one) && (one.onPath || one.privatePath));
+function containersOf(
+  { invocations, hasHitLimit }: Walk,
+  { lists }: ClassContext,
+): Containers | null {
+  const used = invocations.filter(
+    (one) => isContainerTool(one) && (one.onPath || one.hasOwnSearchPath),
+  );
   if (used.length === 0) return null;
   // If the user's settings list the tool as bound, the user wants it to stay here.
   const binds = (one: Invocation): boolean =>
@@ -237,7 +242,7 @@ function containersOf({ invocations, unseen }: Walk, { lists }: ClassContext): C
   return {
     tools: [...new Set(used.map(({ name }) => name))],
     makesImages: used.some(makesImages),
-    areAllThatBinds: !unseen && !invocations.some(binds),
+    areAllThatBinds: !hasHitLimit && !invocations.some(binds),
   };
 }
 
@@ -250,9 +255,9 @@ function classifyWalk(
   context: ClassContext,
 ): { readonly walk: Walk; readonly verdict: Verdict } {
   const { lists, isAttended = false } = context;
-  const settled: WalkContext['settled'] = (name, args) =>
+  const isClassedBySetting: WalkContext['isClassedBySetting'] = (name, args) =>
     matchClass(lists.settings, name, args) !== null;
-  const walk = walkCommand(command, { ...context, settled });
+  const walk = walkCommand(command, { ...context, isClassedBySetting });
   let verdict: Verdict | null = null;
   for (const invocation of walk.invocations) {
     const next = classifyInvocation(invocation, lists, isAttended);
@@ -267,19 +272,19 @@ function classifyWalk(
 }
 
 function stricterIfUnread(verdict: Verdict, walk: Walk): Verdict {
-  if (walk.unseen && verdict.class !== 'bound') {
+  if (walk.hasHitLimit && verdict.class !== 'bound') {
     return { class: 'bound', reason: 'it runs more commands, or deeper ones, than are looked at' };
   }
-  if (walk.incomplete && verdict.class === 'light') {
+  if (walk.hasSyntaxError && verdict.class === 'light') {
     return { class: 'other', reason: 'a shell would refuse the line as it is' };
   }
   return verdict;
 }
 
 /**
- * The class of one command; null if it is `transparent`, so that the commands which it runs decide,
- * as with `env`. Settings win over all else. Next comes its `verdict`, a class that the walk has
- * derived from its arguments.
+ * The class of one command; null if it is `onlyRunsOthers`, so that the commands which it runs
+ * decide, as with `env`. Settings win over all else. Next comes its `verdict`, a class that the
+ * walk has derived from its arguments.
  */
 function classifyInvocation(
   invocation: Invocation,
@@ -297,7 +302,8 @@ function classifyInvocation(
   if (asksForHelpOrVersion(args))
     return { class: 'light', reason: `\`${name} ${args[0]?.text ?? ''}\` is light` };
   const match = matchClass(lists.builtIn, name, args);
-  if (invocation.transparent && (match === null || !isStricter(match.class, 'other'))) return null;
+  if (invocation.onlyRunsOthers && (match === null || !isStricter(match.class, 'other')))
+    return null;
   if (match?.class === 'heavy' && watches(name, args)) {
     return { class: 'bound', reason: `\`${match.pattern} --watch\` is bound` };
   }

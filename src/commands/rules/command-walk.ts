@@ -25,8 +25,8 @@ import { hasParenthesisAfter, parseShellLine, readWord } from './shell-line.ts';
 import {
   assignedPaths,
   expandWord,
-  type FedPaths,
-  fedBy,
+  type PathsFromInput,
+  pathsFromInputOf,
   capPaths,
   PLACEHOLDER,
   type ShellState,
@@ -39,18 +39,12 @@ import {
   stdinAfter,
   UNKNOWN,
   withAssigned,
-  withFed,
+  withPathsFromInput,
 } from './word-paths.ts';
 
-/**
- * Depth of commands within commands: `bash -c`, `eval`, package scripts, wrappers. Deeper ones
- * count as `unseen`.
- */
+/** Depth of commands within commands: `bash -c`, `eval`, package scripts, wrappers. */
 const UNWRAP_DEPTH_MAX = 24;
-/**
- * Levels of a syntax tree that are followed. Each `$(…)` within another takes five. Deeper ones
- * count as `unseen`.
- */
+/** Levels of a syntax tree that are followed. Each `$(…)` within another takes five. */
 const TREE_LEVELS_MAX = 320;
 /**
  * The most commands that are examined in one line, scripts included. A line without scripts holds
@@ -59,10 +53,7 @@ const TREE_LEVELS_MAX = 320;
 const INVOCATIONS_MAX = 65_536;
 const SCRIPTS_MAX = 64;
 const CALLS_MAX = 16;
-/**
- * The most functions that are tracked for one shell. If a line defines more, the walk sets
- * `unseen`.
- */
+/** The most functions that are tracked for one shell. */
 const FUNCTIONS_MAX = 64;
 /** Longest text that is parsed. Commands are always shorter, package scripts may not be. */
 const LINE_CHARS_MAX = 131_072;
@@ -75,18 +66,16 @@ const VARIABLE_CHARS_MAX = 256;
 
 type Argv = readonly CommandArg[];
 
-/**
- * One call of a program. If `transparent`, the commands that it runs decide the class, as with
- * `env`.
- */
+/** One call of a program. */
 export interface Invocation {
   readonly name: string;
   readonly argv: Argv;
   readonly args: Argv;
   readonly onPath: boolean;
   /** The program may come from node_modules, a virtualenv or the like, so PATH need not have it. */
-  readonly privatePath: boolean;
-  readonly transparent: boolean;
+  readonly hasOwnSearchPath: boolean;
+  /** The commands that it runs decide the class, as with `env`. */
+  readonly onlyRunsOthers: boolean;
   /**
    * A class that follows from its arguments or its script's name, rather than from the class lists.
    */
@@ -97,12 +86,10 @@ export interface Invocation {
   readonly scripts: readonly string[];
   /** The directory that an earlier `cd` chose, as `directoryAt` returns it. */
   readonly directory: string | null;
-  /**
-   * All directories in which it may run, with variables filled in. `fed` has the paths that xargs
-   * or find adds.
-   */
+  /** All directories in which it may run, with variables filled in. */
   readonly folders: Paths;
-  readonly fed: FedPaths | null;
+  /** The paths that xargs or find adds to its words. */
+  readonly pathsFromInput: PathsFromInput | null;
   readonly hereDoc: string | null;
   /**
    * The variables that the line has set for the command. Their values may hold placeholders (see
@@ -131,9 +118,9 @@ export interface Walk {
   readonly invocations: readonly Invocation[];
   readonly otherWords: readonly OtherWord[];
   /** A shell would refuse the line. The lists hold what could be found in it. */
-  readonly incomplete: boolean;
+  readonly hasSyntaxError: boolean;
   /** A limit was reached, so some commands may be missing. */
-  readonly unseen: boolean;
+  readonly hasHitLimit: boolean;
 }
 
 /** What the user has typed: a walk without the parts that package scripts add. */
@@ -157,7 +144,7 @@ export interface WalkContext {
    * Whether a setting decides the class of the command, so that its package script need not be
    * read.
    */
-  readonly settled?: (name: string, args: Argv) => boolean;
+  readonly isClassedBySetting?: (name: string, args: Argv) => boolean;
 }
 
 /** A function that the line defines, with the text that the positions in its body refer to. */
@@ -167,10 +154,7 @@ interface ShellFunction {
   readonly exported?: boolean;
 }
 
-/**
- * The shell's state at a command; subshells copy it. `values` has all that a variable may hold,
- * `stream` stdin.
- */
+/** The shell's state at a command; subshells copy it. */
 interface Scope extends ShellState {
   /**
    * The text that positions in the syntax tree refer to: a line, or the `source` of a script within
@@ -181,16 +165,18 @@ interface Scope extends ShellState {
   readonly via: string | null;
   directory: string | null;
   folders: Paths;
+  /** All that each variable may hold. */
   readonly values: Map<string, Paths>;
-  readonly fed: FedPaths | null;
+  readonly pathsFromInput: PathsFromInput | null;
   /** PATH was changed, or a sourced file may have changed it, so the programs on it are unknown. */
   pathUnknown: boolean;
-  readonly privatePath: boolean;
+  readonly hasOwnSearchPath: boolean;
+  /** The variables that are known to hold one plain text. */
   readonly variables: Map<string, string>;
-  assigned: Invocation['assigned'];
+  assigned: Readonly<Record<string, string>>;
   readonly functions: Map<string, ShellFunction>;
   /** Package scripts being followed, so that one that runs itself is not followed for ever. */
-  readonly active: readonly string[];
+  readonly runningScripts: readonly string[];
   readonly piped: boolean;
 }
 
@@ -203,16 +189,16 @@ export function walkCommand(command: Command, context: WalkContext): Walk {
     directory: null,
     folders: [PLACEHOLDER.start],
     values: new Map(),
-    stream: UNKNOWN,
-    fed: null,
+    stdinLines: UNKNOWN,
+    pathsFromInput: null,
     callerEnv: (name) =>
       context.env !== undefined && Object.hasOwn(context.env, name) ? context.env[name] : undefined,
     pathUnknown: false,
-    privatePath: false,
+    hasOwnSearchPath: false,
     variables: new Map(),
     assigned: {},
     functions: new Map(),
-    active: [],
+    runningScripts: [],
     piped: false,
   };
   try {
@@ -221,7 +207,7 @@ export function walkCommand(command: Command, context: WalkContext): Walk {
   } catch (error) {
     // The parser throws this for lines that nest functions too deeply.
     if (!(error instanceof RangeError)) throw error;
-    walker.unseen = true;
+    walker.hasHitLimit = true;
   }
   return walker;
 }
@@ -243,8 +229,8 @@ class Walker implements Walk {
   tree: ParsedScript | null = null;
   readonly invocations: Invocation[] = [];
   readonly otherWords: OtherWord[] = [];
-  incomplete = false;
-  unseen = false;
+  hasSyntaxError = false;
+  hasHitLimit = false;
   private level = 0;
   private callsLeft = CALLS_MAX;
   private scriptsLeft = SCRIPTS_MAX;
@@ -255,12 +241,12 @@ class Walker implements Walk {
   }
 
   /**
-   * Adds all commands of a shell line. Returns its syntax tree, or null if it is too long (`unseen`
-   * is set then).
+   * Adds all commands of a shell line. Returns its syntax tree, or null if it is too long
+   * (`hasHitLimit` is set then).
    */
   followLine(text: string, scope: Scope): ParsedScript | null {
     const script = text.length > LINE_CHARS_MAX ? null : parseShellLine(text);
-    if (script === null) this.unseen = true;
+    if (script === null) this.hasHitLimit = true;
     else this.followNode(script, { ...scope, source: text });
     return script;
   }
@@ -271,7 +257,7 @@ class Walker implements Walk {
    */
   private followNode(node: SyntaxNode, scope: Scope): void {
     this.level += 1;
-    if (this.level > TREE_LEVELS_MAX) this.unseen = true;
+    if (this.level > TREE_LEVELS_MAX) this.hasHitLimit = true;
     else this.followByType(node, scope);
     this.level -= 1;
   }
@@ -283,7 +269,7 @@ class Walker implements Walk {
       case 'Pipeline':
         return this.followPipeline(node.commands, scope);
       case 'Function':
-        if (scope.functions.size >= FUNCTIONS_MAX) this.unseen = true;
+        if (scope.functions.size >= FUNCTIONS_MAX) this.hasHitLimit = true;
         else define(scope, node.name.value, node.body);
         // The parameters are not known yet. `followCall` follows the body again with those of each
         // call.
@@ -295,7 +281,7 @@ class Walker implements Walk {
         for (const redirect of node.redirects) this.followNode(redirect, scope);
         return this.followNode(node.command, withInput(scope, node.redirects));
       case 'Script':
-        this.incomplete ||= node.errors !== undefined;
+        this.hasSyntaxError ||= node.errors !== undefined;
         return this.followChildren(
           node,
           node.source === undefined ? scope : { ...scope, source: node.source },
@@ -335,7 +321,7 @@ class Walker implements Walk {
     for (const [at, command] of commands.entries()) {
       this.followNode(command, own);
       if (at < commands.length - 1)
-        own = { ...scope, piped: true, stream: printedBy(command, own) };
+        own = { ...scope, piped: true, stdinLines: printedBy(command, own) };
     }
   }
 
@@ -348,8 +334,10 @@ class Walker implements Walk {
     scope: Scope,
     place: OtherWord['place'],
   ): CommandArg[] {
-    const { directory, folders, active: scripts } = scope;
-    const read = words.flatMap((word) => withFed([expandWord(word, scope)], scope.fed).slice(0, 1));
+    const { directory, folders, runningScripts: scripts } = scope;
+    const read = words.flatMap((word) =>
+      withPathsFromInput([expandWord(word, scope)], scope.pathsFromInput).slice(0, 1),
+    );
     for (const word of read) this.otherWords.push({ word, place, directory, folders, scripts });
     return read;
   }
@@ -368,7 +356,7 @@ class Walker implements Walk {
       for (const assignment of assignments) rememberVariable(scope, assignment);
       return;
     }
-    this.incomplete ||= hasParenthesisAfter(scope.source, node.name);
+    this.hasSyntaxError ||= hasParenthesisAfter(scope.source, node.name);
     const input = node.redirects.findLast((redirect) => redirect.type !== 'Redirect');
     const hereDoc = input?.type === 'HereDoc' ? input.body.text : (input?.target?.value ?? null);
     const words = [node.name, ...node.args, ...scriptOnInput(node)].map((word) =>
@@ -395,14 +383,19 @@ class Walker implements Walk {
     const canonical = canonicalName(name);
     const call = scriptCallOf(canonical, args);
     if (call !== null) return this.followScript(call, argv, scope);
-    const insight = seeThroughWrappers(name, args, input);
-    this.addInvocation(argv, scope, insight, input.hereDoc);
+    const innerCommands = seeThroughWrappers(name, args, input);
+    this.addInvocation(argv, scope, innerCommands, input.hereDoc);
     const inner = SETS_FOR_COMMAND.has(name) ? fork(scope) : scope;
     if (inner !== scope || name === 'export') inner.assigned = withAssigned(inner.assigned, args);
-    this.followInnerCommands(name, insight, inner, fedBy(canonical, args, scope) ?? scope.fed);
+    this.followInnerCommands(
+      name,
+      innerCommands,
+      inner,
+      pathsFromInputOf(canonical, args, scope) ?? scope.pathsFromInput,
+    );
     // Some builtins run their command in the same shell, so `builtin cd` changes the directory.
     const [own = first, ...ownArgs] =
-      (IN_SAME_SHELL.has(name) ? insight.argvs[0] : undefined) ?? argv;
+      (IN_SAME_SHELL.has(name) ? innerCommands.argvs[0] : undefined) ?? argv;
     applyBuiltin(baseName(own.text), ownArgs, scope);
     if (name === 'run-s' || name === 'run-p' || name === 'npm-run-all')
       this.followScriptNames(args, scope);
@@ -413,8 +406,8 @@ class Walker implements Walk {
    * arguments are noted.
    */
   private followCall(argv: Argv, scope: Scope): void {
-    const { directory, folders, active: scripts } = scope;
-    const words = withFed(argv, scope.fed);
+    const { directory, folders, runningScripts: scripts } = scope;
+    const words = withPathsFromInput(argv, scope.pathsFromInput);
     const called = scope.functions.get(argv[0]?.text ?? '');
     if (called === undefined || this.callsLeft <= 0) {
       for (const word of words)
@@ -422,7 +415,7 @@ class Walker implements Walk {
       return;
     }
     this.callsLeft -= 1;
-    const inner = { ...withParameters(scope, words), source: called.source, fed: null };
+    const inner = { ...withParameters(scope, words), source: called.source, pathsFromInput: null };
     this.followNode(called.body, inner);
     scope.folders = inner.folders;
     scope.directory = inner.directory;
@@ -435,18 +428,18 @@ class Walker implements Walk {
 
   /**
    * Whether the limit on nesting or on the number of commands is reached. If so, this also sets
-   * `unseen`.
+   * `hasHitLimit`.
    */
   private isTooDeep(scope: Scope): boolean {
     if (scope.depth <= UNWRAP_DEPTH_MAX && this.invocations.length < INVOCATIONS_MAX) return false;
-    this.unseen = true;
+    this.hasHitLimit = true;
     return true;
   }
 
   private addInvocation(
     argv: Argv,
     scope: Scope,
-    insight: InnerCommands,
+    innerCommands: InnerCommands,
     hereDoc: string | null = null,
   ): void {
     const path = argv[0]?.text ?? '';
@@ -455,15 +448,15 @@ class Walker implements Walk {
       name,
       argv,
       args: argv.slice(1),
-      onPath: !path.includes('/') && !scope.pathUnknown && !scope.privatePath,
-      privatePath: scope.privatePath && !path.includes('/') && !scope.pathUnknown,
-      transparent: insight.transparent,
-      verdict: insight.verdict,
+      onPath: !path.includes('/') && !scope.pathUnknown && !scope.hasOwnSearchPath,
+      hasOwnSearchPath: scope.hasOwnSearchPath && !path.includes('/') && !scope.pathUnknown,
+      onlyRunsOthers: innerCommands.onlyRunsOthers,
+      verdict: innerCommands.verdict,
       via: scope.via,
-      scripts: scope.active,
+      scripts: scope.runningScripts,
       directory: scope.directory,
       folders: scope.folders,
-      fed: scope.fed,
+      pathsFromInput: scope.pathsFromInput,
       hereDoc,
       assigned: scope.assigned,
     });
@@ -481,29 +474,32 @@ class Walker implements Walk {
 
   private followInnerCommands(
     name: string,
-    insight: InnerCommands,
+    innerCommands: InnerCommands,
     scope: Scope,
-    fed: FedPaths | null,
+    pathsFromInput: PathsFromInput | null,
   ): void {
-    if (insight.argvs.length === 0 && insight.lines.length === 0) return;
+    if (innerCommands.argvs.length === 0 && innerCommands.lines.length === 0) return;
     const inner: Scope = {
-      ...(insight.parameters === undefined
+      ...(innerCommands.parameters === undefined
         ? fork(scope)
-        : withParameters(scope, withFed(insight.parameters, fed))),
+        : withParameters(scope, withPathsFromInput(innerCommands.parameters, pathsFromInput))),
       depth: scope.depth + 1,
-      via: insight.privatePath ? (scope.via ?? insight.label) : scope.via,
-      privatePath: scope.privatePath || insight.privatePath,
-      pathUnknown: scope.pathUnknown || insight.assignsPath,
+      via: innerCommands.hasOwnSearchPath ? (scope.via ?? innerCommands.label) : scope.via,
+      hasOwnSearchPath: scope.hasOwnSearchPath || innerCommands.hasOwnSearchPath,
+      pathUnknown: scope.pathUnknown || innerCommands.assignsPath,
       piped: false,
       // `xargs sh -c LINE` appends its input as the shell's parameters, so the commands of LINE are
       // not fed with it.
-      fed: insight.parameters !== undefined && fed?.token === null ? null : fed,
+      pathsFromInput:
+        innerCommands.parameters !== undefined && pathsFromInput?.token === null
+          ? null
+          : pathsFromInput,
     };
     if (SHELLS.has(name))
       for (const [own, { exported }] of scope.functions) if (!exported) inner.functions.delete(own);
-    for (const argv of insight.argvs)
+    for (const argv of innerCommands.argvs)
       this.followArgv(argv, inner, NO_INPUT, CALLS_FUNCTIONS.has(name));
-    for (const line of insight.lines) {
+    for (const line of innerCommands.lines) {
       if (this.isTooDeep(inner)) return;
       this.followLine(line, inner);
     }
@@ -514,17 +510,18 @@ class Walker implements Walk {
    * or as a program.
    */
   private followScript(call: ScriptCall, argv: Argv, scope: Scope): void {
-    const settled = this.context.settled?.(baseName(argv[0]?.text ?? ''), argv.slice(1)) === true;
-    if (settled) return this.addInvocation(argv, scope, NOTHING);
+    const isClassedBySetting =
+      this.context.isClassedBySetting?.(baseName(argv[0]?.text ?? ''), argv.slice(1)) === true;
+    if (isClassedBySetting) return this.addInvocation(argv, scope, NOTHING);
     const text = this.scriptText(call, scope);
     const byName = classOfScriptName(call.name);
     if (text === null && byName === 'other') {
       // No such script is known. A word like `jest` may then be an executable of node_modules.
-      this.addInvocation(argv, scope, { ...NOTHING, transparent: call.orExecutable });
+      this.addInvocation(argv, scope, { ...NOTHING, onlyRunsOthers: call.orExecutable });
       const inner = {
         ...fork(scope),
         depth: scope.depth + 1,
-        privatePath: true,
+        hasOwnSearchPath: true,
         via: scope.via ?? call.label,
       };
       return this.followArgv([literal(call.name), ...call.args], inner, NO_INPUT);
@@ -533,14 +530,14 @@ class Walker implements Walk {
       const reason = `\`${call.label}\` is ${byName}, by the script's name`;
       return this.addInvocation(argv, scope, { ...NOTHING, verdict: { class: byName, reason } });
     }
-    this.addInvocation(argv, scope, { ...NOTHING, transparent: true });
-    if (scope.active.includes(call.name)) return;
+    this.addInvocation(argv, scope, { ...NOTHING, onlyRunsOthers: true });
+    if (scope.runningScripts.includes(call.name)) return;
     const inner: Scope = {
       ...fork(scope),
       depth: scope.depth + 1,
       via: call.label,
-      privatePath: true,
-      active: [...scope.active, call.name],
+      hasOwnSearchPath: true,
+      runningScripts: [...scope.runningScripts, call.name],
       functions: new Map(),
       piped: false,
     };
@@ -549,7 +546,7 @@ class Walker implements Walk {
     lines.push(this.scriptText({ ...call, name: `post${call.name}` }, scope));
     for (const line of lines.filter((one) => one !== null)) {
       if (this.scriptsLeft <= 0 || this.isTooDeep(inner)) {
-        this.unseen = true;
+        this.hasHitLimit = true;
         return;
       }
       this.scriptsLeft -= 1;
@@ -631,8 +628,8 @@ function withParameters(scope: Scope, words: Argv): Scope {
 }
 
 function withInput(scope: Scope, redirects: readonly SyntaxNode[]): Scope {
-  const stream = stdinAfter(redirects, scope);
-  return stream === scope.stream ? scope : { ...scope, stream };
+  const stdinLines = stdinAfter(redirects, scope);
+  return stdinLines === scope.stdinLines ? scope : { ...scope, stdinLines };
 }
 
 /** `bash < steps.sh` runs that file, as `bash steps.sh` does. */
@@ -677,7 +674,7 @@ function applyBuiltin(name: string, args: Argv, scope: Scope): void {
     if (to.dynamic || to.text === '-') scope.directory = UNKNOWN_DIRECTORY;
     else if (to.text !== '.') scope.directory = directoryAt(scope.directory, to.text);
   } else if (name === 'read' || name === 'mapfile' || name === 'readarray') {
-    for (const { text } of args) if (/^\w+$/.test(text)) addValue(scope, text, scope.stream);
+    for (const { text } of args) if (/^\w+$/.test(text)) addValue(scope, text, scope.stdinLines);
   } else if (name === 'shift' || (name === 'set' && args[0]?.text === '--')) {
     if (name === 'set') addValue(scope, '@', args.flatMap(pathsOf));
     for (let at = 1; at <= PARAMETERS_MAX; at++)

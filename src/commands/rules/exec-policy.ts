@@ -71,12 +71,13 @@ const refuse = (code: Reason['code'], text: string): Result<never, Reason> =>
   err({ code, text: text.replace(/[\p{C}]/gu, '?').slice(0, REASON_TEXT_CHARS_MAX) });
 
 /**
- * Refuses a command that fits a pattern of `deny`, or that can't be searched whole (`unseen`). Else
- * null.
+ * Refuses a command that fits a pattern of `deny`, or that can't be searched whole (`hasHitLimit`).
+ * Else null.
  */
 function deniedBy(walk: Walk, deny: readonly string[]): Result<never, Reason> | null {
   if (deny.length === 0) return null;
-  if (walk.unseen) return refuse('denied', 'it is nested too deeply to hold against exec.deny');
+  if (walk.hasHitLimit)
+    return refuse('denied', 'it is nested too deeply to hold against exec.deny');
   const all: CommandPattern[] = [];
   for (const source of deny) {
     const pattern = parsePattern(source);
@@ -102,7 +103,7 @@ function deniedBy(walk: Walk, deny: readonly string[]): Result<never, Reason> | 
   )
     return refuse('denied', PIPED_SHELL);
   // The parser may have stopped before the end of such a line, so a denied command could follow.
-  return walk.incomplete
+  return walk.hasSyntaxError
     ? refuse('denied', 'a shell would refuse the line, so it cannot be held against exec.deny')
     : null;
 }
@@ -113,7 +114,7 @@ function checkPlainCommand(
   walk: Walk,
   allow: readonly string[],
 ): Result<null, Reason> {
-  if (walk.unseen || walk.invocations.length === 0) {
+  if (walk.hasHitLimit || walk.invocations.length === 0) {
     return refuse('denied', 'this node runs plain commands only, and this is none');
   }
   if (command.kind === 'line' && (walk.tree === null || !isPlainCommand(command.line, walk.tree))) {

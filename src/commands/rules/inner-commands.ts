@@ -31,7 +31,7 @@ export interface InnerCommands {
    * The inner commands may come from node_modules, a virtualenv or the like, so PATH need not have
    * them.
    */
-  readonly privatePath: boolean;
+  readonly hasOwnSearchPath: boolean;
   /**
    * They get another PATH, by an assignment or from an environment that brings its own basic tools.
    */
@@ -40,7 +40,7 @@ export interface InnerCommands {
    * True if the inner commands decide the class (`env`). The outer one then counts only if it is
    * stricter (`sudo`).
    */
-  readonly transparent: boolean;
+  readonly onlyRunsOthers: boolean;
   readonly verdict: Verdict | null;
 }
 
@@ -48,9 +48,9 @@ export const NOTHING: InnerCommands = {
   argvs: [],
   lines: [],
   label: '',
-  privatePath: false,
+  hasOwnSearchPath: false,
   assignsPath: false,
-  transparent: false,
+  onlyRunsOthers: false,
   verdict: null,
 };
 
@@ -89,12 +89,13 @@ export function seeThroughWrappers(
     if (argv.length > 0 || lines.length > 0) {
       return {
         ...NOTHING,
-        argvs: argv.length === 0 ? [] : [wrapper.privatePath === true ? plainName(argv) : argv],
+        argvs:
+          argv.length === 0 ? [] : [wrapper.hasOwnSearchPath === true ? plainName(argv) : argv],
         lines,
         label: key,
-        privatePath: wrapper.privatePath === true,
+        hasOwnSearchPath: wrapper.hasOwnSearchPath === true,
         assignsPath: wrapper.bringsTools === true || assigned.includes('PATH'),
-        transparent: true,
+        onlyRunsOthers: true,
         verdict: wrapper.runsTasks === true ? taskVerdict(key, argv[0]?.text ?? '') : null,
       };
     }
@@ -134,7 +135,7 @@ function unwrapParallel(name: string, args: readonly CommandArg[]): InnerCommand
   if (options.some(({ text }) => REMOTE_OPTION.test(text))) {
     return { ...NOTHING, verdict: bound(`\`${name}\` runs it on other machines by ssh`) };
   }
-  const found = { ...NOTHING, label: name, transparent: true };
+  const found = { ...NOTHING, label: name, onlyRunsOthers: true };
   if (options.some(({ text }) => text === '-q' || text === '--quote'))
     return { ...found, argvs: [argv] };
   if (argv.length > 0) return { ...found, lines: [argv.map(({ text }) => text).join(' ')] };
@@ -166,17 +167,17 @@ function unwrapShell(name: string, args: readonly CommandArg[], input: Input): I
         lines: [line.text],
         parameters,
         label: `${name} -c`,
-        transparent: !line.dynamic,
+        onlyRunsOthers: !line.dynamic,
       };
     }
     if (/^-[A-Za-z]*s[A-Za-z]*$/.test(text) || text === '-') break;
     if (/^[-+]/.test(text)) continue;
     // A script file. The lists may know its name (`deploy.sh`), but PATH is not searched for it.
     if (text.startsWith('<(')) return { ...NOTHING, verdict: unseenProgram(name) };
-    return { ...NOTHING, argvs: [asPath(args.slice(i))], label: name, transparent: true };
+    return { ...NOTHING, argvs: [asPath(args.slice(i))], label: name, onlyRunsOthers: true };
   }
   if (input.hereDoc !== null)
-    return { ...NOTHING, lines: [input.hereDoc], label: name, transparent: true };
+    return { ...NOTHING, lines: [input.hereDoc], label: name, onlyRunsOthers: true };
   return { ...NOTHING, verdict: pipedProgramVerdict(name, input) };
 }
 
@@ -225,7 +226,7 @@ const DEVICE_SCRIPT = /(?:^|\/)((?:idf|esptool|espefuse)\.py)$/;
  * is bound.
  */
 function unwrapInterpreter(name: string, args: readonly CommandArg[], input: Input): InnerCommands {
-  const startsTool = { ...NOTHING, label: name, privatePath: true, transparent: true };
+  const startsTool = { ...NOTHING, label: name, hasOwnSearchPath: true, onlyRunsOthers: true };
   let i = 0;
   for (; i < args.length; i++) {
     const text = args[i]?.text ?? '';

@@ -62,14 +62,14 @@ export function isLive(
 }
 
 /**
- * A shell that gets a line, a script or a here-document is `transparent`; one that reads a pipe has
- * a `verdict`.
+ * A shell that gets a line, a script or a here-document is `onlyRunsOthers`; one that reads a pipe
+ * has a `verdict`.
  */
 function isInteractiveShell(
-  { name, args, transparent, verdict }: Invocation,
+  { name, args, onlyRunsOthers, verdict }: Invocation,
   hasTerminal: boolean,
 ): boolean {
-  if (!SHELLS.has(canonicalName(name)) || transparent || verdict !== null) return false;
+  if (!SHELLS.has(canonicalName(name)) || onlyRunsOthers || verdict !== null) return false;
   if (args.some(({ text }) => /^-[A-Za-z]*c|^--(?:version|help)$/.test(text))) return false;
   return hasTerminal || args.some(({ text }) => /^-[A-Za-z]*i/.test(text));
 }

@@ -23,7 +23,7 @@ import {
   pathsOf,
   resolvePaths,
   startsOfFind,
-  withFed,
+  withPathsFromInput,
 } from './word-paths.ts';
 
 export interface NamedFile {
@@ -98,8 +98,8 @@ export function needsOf(walk: Walk): LineNeeds {
  */
 const UNKNOWN_PROGRAM = /^\0\?(?:.*\0\?)?$/;
 
-function doubtOf({ invocations, incomplete, unseen }: Walk): string | null {
-  if (incomplete || unseen) return 'the line is not understood, and may change any file';
+function doubtOf({ invocations, hasSyntaxError, hasHitLimit }: Walk): string | null {
+  if (hasSyntaxError || hasHitLimit) return 'the line is not understood, and may change any file';
   const unknown = invocations.find(({ argv: [first] }) =>
     first?.paths?.some((path) => UNKNOWN_PROGRAM.test(path)),
   );
@@ -167,11 +167,14 @@ const IN_TEMPORARY_FOLDER =
  * @param isOwn is false for words of a command that this one starts
  */
 function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): Use[] {
-  const { argv, folders, transparent, hereDoc } = invocation;
+  const { argv, folders, onlyRunsOthers, hereDoc } = invocation;
   const canonical = canonicalName(invocation.name);
   const name = canonical === 'git' && invocation.args[0]?.text === 'grep' ? 'git:grep' : canonical;
   const own = invocation.args.slice(name === canonical ? 0 : 1).filter(isOwn);
-  const args = withFed(name === 'tar' ? withDashes(own) : own, transparent ? null : invocation.fed);
+  const args = withPathsFromInput(
+    name === 'tar' ? withDashes(own) : own,
+    onlyRunsOthers ? null : invocation.pathsFromInput,
+  );
   const itself = argv.slice(0, 1).filter(({ text }) => text.includes('/'));
   const uses = itself.map((word): Use => ({ word, role: 'search', folders }));
   if (name === 'find') return [...uses, ...usesOfFind(args, folders)];
@@ -193,7 +196,7 @@ function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): U
   // `ln -s a b` writes into its working directory only if `b` is missing.
   const isHereWritten =
     program.operands.includes('writes here') && !(name === 'ln' && operands.length > 1);
-  if (isUtility ? isHereWritten : !transparent) uses.push(worksHere);
+  if (isUtility ? isHereWritten : !onlyRunsOthers) uses.push(worksHere);
   if (hereDoc !== null && program.code !== undefined)
     uses.push({ word: literal(hereDoc), role: 'code', folders });
   return [

@@ -39,7 +39,7 @@ export interface ShellState {
   readonly values: ReadonlyMap<string, Paths>;
   readonly folders: Paths;
   /** The lines that come on the standard input. */
-  readonly stream: Paths;
+  readonly stdinLines: Paths;
   readonly callerEnv: (name: string) => string | undefined;
 }
 
@@ -214,7 +214,7 @@ const listed: Printer = (args) => [
 const searched: Printer = (args, known) => {
   if (args.some(({ text }) => /^-[A-Za-z]*[lL]|^--files/.test(text))) return listed(args, known);
   return operandPaths(args).length === 1 && !args.some(({ text }) => /^-\w*[or]/.test(text))
-    ? known.stream
+    ? known.stdinLines
     : UNKNOWN;
 };
 
@@ -243,8 +243,8 @@ const PRINTERS = byNames<Printer>({
   'grep egrep rg': searched,
   find: (args) =>
     startsOfFind(args).flatMap((start) => joined([pathsOf(start), [`/${PLACEHOLDER.names}`]])),
-  'sort uniq head tail tac shuf cat': (args, { stream }) =>
-    args.every(({ text }) => /^-|^\d+$/.test(text)) ? stream : UNKNOWN,
+  'sort uniq head tail tac shuf cat': (args, { stdinLines }) =>
+    args.every(({ text }) => /^-|^\d+$/.test(text)) ? stdinLines : UNKNOWN,
   go: (args, { callerEnv }) =>
     operandPaths(args).join(' ') === 'env GOPATH'
       ? [(callerEnv('GOPATH') ?? `${PLACEHOLDER.home}/go`) + PLACEHOLDER.ofCaller]
@@ -266,19 +266,19 @@ export function printedBy(node: SyntaxNode, known: ShellState): Paths {
     return capPaths(node.commands.flatMap((command) => printedBy(command, known)));
   if (node.type === 'Pipeline')
     return node.commands.reduce(
-      (stream, command) => printedBy(command, { ...known, stream }),
-      known.stream,
+      (stdinLines, command) => printedBy(command, { ...known, stdinLines }),
+      known.stdinLines,
     );
   const name = node.type === 'Command' ? baseName(node.name?.value ?? '') : '';
   if (node.type !== 'Command' || !PRINTERS.has(name)) return UNKNOWN;
   const args = node.args.map((word) => expandWord(word, known));
-  return printedByProgram(name, args, { ...known, stream: stdinAfter(node.redirects, known) });
+  return printedByProgram(name, args, { ...known, stdinLines: stdinAfter(node.redirects, known) });
 }
 
 /** What comes on the standard input of a command with these redirections. */
 export function stdinAfter(redirects: readonly SyntaxNode[], known: ShellState): Paths {
   const input = redirects.findLast((one) => one.type !== 'Redirect' || one.operator === '<');
-  if (input === undefined) return known.stream;
+  if (input === undefined) return known.stdinLines;
   if (input.type === 'HereString' && input.target !== undefined)
     return wordPaths(input.target, known);
   const part = input.type === 'Redirect' ? input.target?.parts?.[0] : undefined;
@@ -288,7 +288,7 @@ export function stdinAfter(redirects: readonly SyntaxNode[], known: ShellState):
 }
 
 /** The paths that a program such as `xargs` or `find` hands to the command that it runs. */
-export interface FedPaths {
+export interface PathsFromInput {
   /**
    * The text that the paths replace, such as `{}`; null if they are added as further words at the
    * end.
@@ -297,11 +297,11 @@ export interface FedPaths {
   readonly paths: Paths;
 }
 
-export function fedBy(
+export function pathsFromInputOf(
   name: string,
   args: readonly CommandArg[],
   known: ShellState,
-): FedPaths | null {
+): PathsFromInput | null {
   const token = args.some(({ text }) => /\{[\d./]*\}/.test(text)) ? '{}' : null;
   const before = (end: number): readonly CommandArg[] => args.slice(0, end < 0 ? undefined : end);
   if (name === 'find') return { token: '{}', paths: printedByProgram(name, args, known) };
@@ -318,14 +318,17 @@ export function fedBy(
   const at = args.findIndex(({ text }) => text === ':::');
   return {
     token: own,
-    paths: at < 0 ? known.stream : capPaths(args.slice(at + 1).flatMap(pathsOf)),
+    paths: at < 0 ? known.stdinLines : capPaths(args.slice(at + 1).flatMap(pathsOf)),
   };
 }
 
 /** Adds the paths that `xargs` or `find` hands to a command to that command's arguments. */
-export function withFed(args: readonly CommandArg[], fed: FedPaths | null): readonly CommandArg[] {
-  if (fed === null) return args;
-  const { token, paths } = fed;
+export function withPathsFromInput(
+  args: readonly CommandArg[],
+  pathsFromInput: PathsFromInput | null,
+): readonly CommandArg[] {
+  if (pathsFromInput === null) return args;
+  const { token, paths } = pathsFromInput;
   if (token === null) return [...args, { text: 'its input', dynamic: true, paths }];
   // `{/}` and `{/.}` of parallel and fd are a file's name alone.
   const filled = (path: string): Paths => {

@@ -28,7 +28,7 @@ export interface Wrapper {
    * The inner command may come from node_modules, a virtualenv or the like, so PATH need not have
    * it.
    */
-  readonly privatePath?: boolean;
+  readonly hasOwnSearchPath?: boolean;
   /** That environment also has its own compilers and other basic tools. */
   readonly bringsTools?: boolean;
   /** The inner word may name a task from the project's settings, as in `poetry run`. */
@@ -108,10 +108,10 @@ const UV_RUN = {
     '-b',
     '--overrides',
   ],
-  privatePath: true,
+  hasOwnSearchPath: true,
 } as const;
-const TASKS = { privatePath: true, runsTasks: true } as const;
-const OWN_TOOLS = { privatePath: true, bringsTools: true } as const;
+const TASKS = { hasOwnSearchPath: true, runsTasks: true } as const;
+const OWN_TOOLS = { hasOwnSearchPath: true, bringsTools: true } as const;
 const CONDA_RUN = {
   ...OWN_TOOLS,
   valueOptions: ['-n', '-p', '--name', '--prefix', '--cwd'],
@@ -119,7 +119,7 @@ const CONDA_RUN = {
 const NPM_EXEC = {
   valueOptions: ['-p', '--package', '-w', '--workspace'],
   lineOptions: ['-c', '--call'],
-  privatePath: true,
+  hasOwnSearchPath: true,
 } as const;
 
 export const PARALLEL: Wrapper = {
@@ -304,16 +304,16 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'doppler run': { valueOptions: ['-p', '-c', '--project', '--config'] },
   'op run': { valueOptions: ['--env-file'] },
   'infisical run': { valueOptions: ['--env', '--path'] },
-  'direnv exec, rustup run': { operands: 1, privatePath: true },
+  'direnv exec, rustup run': { operands: 1, hasOwnSearchPath: true },
   'mise exec, mise x': { ...OWN_TOOLS, operands: ANY, lineOptions: ['-c', '--command'] },
   'mise run, mise r, mise tasks run, nix run': { ...TASKS, ...OWN_TOOLS },
   'asdf exec, pyenv exec, rbenv exec, nodenv exec, corepack, bundle exec, pnpm exec, yarn exec, bun x':
     {
-      privatePath: true,
+      hasOwnSearchPath: true,
     },
-  'volta run': { valueOptions: ['--node', '--npm', '--yarn', '--pnpm'], privatePath: true },
-  'fnm exec': { valueOptions: ['--using'], privatePath: true },
-  'nvm exec': { mayNameVersion: true, privatePath: true },
+  'volta run': { valueOptions: ['--node', '--npm', '--yarn', '--pnpm'], hasOwnSearchPath: true },
+  'fnm exec': { valueOptions: ['--using'], hasOwnSearchPath: true },
+  'nvm exec': { mayNameVersion: true, hasOwnSearchPath: true },
   'poetry run, pipenv run, rye run': TASKS,
   'pdm run': { ...TASKS, valueOptions: ['-p', '--project'] },
   'hatch run': { ...TASKS, mayNameVersion: true, valueOptions: ['-e', '--env'] },
@@ -328,7 +328,7 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'uvx, uv tool run': UV_RUN,
   'pipx run': {
     valueOptions: ['--spec', '--python', '--with', '--index-url', '-i', '--pip-args'],
-    privatePath: true,
+    hasOwnSearchPath: true,
   },
   'conda run, mamba run, micromamba run': CONDA_RUN,
   'nix develop, nix shell': { ...OWN_TOOLS, commandOptions: ['-c', '--command'], operands: ANY },
@@ -337,12 +337,12 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'flox activate': { ...OWN_TOOLS, lineOptions: ['-c', '--command'], operands: ANY },
   'devenv shell': OWN_TOOLS,
   'npx, npm exec, npm x': NPM_EXEC,
-  'pnpx, bunx, pnpm dlx': { valueOptions: ['--package'], privatePath: true },
-  'yarn dlx': { valueOptions: ['-p', '--package'], privatePath: true },
+  'pnpx, bunx, pnpm dlx': { valueOptions: ['--package'], hasOwnSearchPath: true },
+  'yarn dlx': { valueOptions: ['-p', '--package'], hasOwnSearchPath: true },
   concurrently: {
     valueOptions: ['-n', '--names', '-c', '--prefix-colors', '-p', '--prefix', '-s', '--success'],
     lines: 'each',
-    privatePath: true,
+    hasOwnSearchPath: true,
   },
   'cargo watch': { lineOptions: ['-s', '--shell'] },
 };
@@ -356,7 +356,7 @@ const programsThat = (trait: keyof Wrapper): readonly string[] =>
 export const taskRunners = (): readonly string[] => programsThat('runsTasks');
 
 /** Programs that find the inner command in a project's own folders, as `npx` does. */
-export const projectLaunchers = (): readonly string[] => programsThat('privatePath');
+export const projectLaunchers = (): readonly string[] => programsThat('hasOwnSearchPath');
 
 const WRAPPER_WORDS_MAX = 3;
 const TOOL_IN_PACKAGE =

@@ -23,8 +23,9 @@ import { withParents } from '../../platform/with-parents.ts';
  * script.
  */
 export interface ToolCall {
-  /** `name` is the program as the command calls it, and `program` its canonical name. */
+  /** The program as the command calls it. */
   readonly name: string;
+  /** The program's canonical name. */
   readonly program: string;
   readonly words: readonly string[];
   readonly operands: readonly string[];

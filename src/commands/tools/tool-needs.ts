@@ -75,7 +75,7 @@ export function whatLocks({ calls }: Caller): ReasonToStay | null {
   const text = `${escapeControls(call.name)} takes a lock, which holds only on one machine`;
   return {
     reason: { code: 'files', text },
-    there: (node) => `on ${node} it excludes no command that runs here`,
+    warningFor: (node) => `on ${node} it excludes no command that runs here`,
   };
 }
 
@@ -281,8 +281,9 @@ export function toolSettings(
  * Whether a call fails in a view: it needs other accounts, or may bypass the container wrappers on
  * the PATH.
  */
-const failsInView = ({ name, onPath, privatePath }: Invocation): boolean =>
-  USER_SWITCHERS.includes(name) || (CONTAINER_CLIENTS.includes(name) && !onPath && !privatePath);
+const failsInView = ({ name, onPath, hasOwnSearchPath }: Invocation): boolean =>
+  USER_SWITCHERS.includes(name) ||
+  (CONTAINER_CLIENTS.includes(name) && !onPath && !hasOwnSearchPath);
 
 /**
  * Finds the programs of a command that don't work in a view.

@@ -1,14 +1,12 @@
 // Looks up the output paths and the programs that variables and settings choose for the tools of
-// TOOL_READS. Such a "choice" counts only if the call's words match `when` and the project has a
-// file of `needs`. If the words have its `option`, it is skipped, since words are checked
-// elsewhere. `otherwise` is the tool's default.
+// TOOL_READS.
 import { dirname, join, relative, resolve } from 'node:path';
 import { isAtOrBelow, namesOf, type Variables } from '../../util/index.ts';
 import { fitsOnePlatform } from '../rules/environment/variable-tables.ts';
 import { walkCommand } from '../rules/command-walk.ts';
 import { toolsOf } from '../rules/tools/needed-tools.ts';
 import {
-  type ToolOption,
+  type ToolChoice,
   COMPILERS,
   OWN_FOLDER,
   readsOf,
@@ -195,24 +193,24 @@ function programsIn(value: string): string[] {
 }
 
 async function chosenFor(
-  choice: ToolOption,
+  choice: ToolChoice,
   call: ToolCall,
   context: ReadContext,
   isSet: IsSet,
 ): Promise<Chosen[]> {
-  const { when, needs, option, variables, otherwise } = choice;
+  const { onlyForWords, onlyWithFiles, overridingOption, variables, defaultValue } = choice;
   const words = call.words.join(' ');
-  if (when?.test(words) === false || option?.test(words) === true) return [];
+  if (onlyForWords?.test(words) === false || overridingOption?.test(words) === true) return [];
   const by = variables?.split(' ').find(isSet);
   const found =
     by === undefined
       ? await inFiles(choice, call, context)
       : [{ value: context.env[by] ?? '', by, from: call.folder }];
   if (found.length === 0)
-    return otherwise === undefined ? [] : [{ value: otherwise, by: '', from: call.folder }];
-  if (needs === undefined) return found;
+    return defaultValue === undefined ? [] : [{ value: defaultValue, by: '', from: call.folder }];
+  if (onlyWithFiles === undefined) return found;
   for (const folder of withParents(call.folder).filter((one) => isIn(context.roots, one))) {
-    for (const [name, mark] of Object.entries(needs)) {
+    for (const [name, mark] of Object.entries(onlyWithFiles)) {
       const text = await context.reader.text(join(folder, name));
       if (text !== null && mark.test(text)) return found;
     }
@@ -223,11 +221,9 @@ async function chosenFor(
 /**
  * Reads a choice from the nearest settings file. A tool that also has user settings reads on until
  * it finds a value: in all folders above, and then in the user's files.
- * `inherits` finds the files whose value counts if this one has none, and `members` those whose
- * values count as well.
  */
 async function inFiles(
-  choice: ToolOption,
+  choice: ToolChoice,
   { folder, words: all }: ToolCall,
   context: ReadContext,
 ): Promise<Chosen[]> {

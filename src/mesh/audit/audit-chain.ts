@@ -74,10 +74,7 @@ export interface AuditGap extends Gap {
   readonly until: string;
 }
 
-/**
- * The result of verifying the log. Each list has at most `LISTED_MAX` entries, and `more` counts
- * the rest.
- */
+/** The result of verifying the log. */
 export interface AuditCheck {
   readonly segments: number;
   readonly lines: number;
@@ -85,6 +82,7 @@ export interface AuditCheck {
   /** Lines that a crash or a full disk cut off, as `audit.log, line 7`. Nobody changed them. */
   readonly cut: readonly string[];
   readonly gaps: readonly AuditGap[];
+  /** How many entries each list lacks, since it has at most LISTED_MAX. */
   readonly more: { readonly faults: number; readonly cut: number; readonly gaps: number };
   /** The last line is cut off, or the daemon is writing it right now. */
   readonly endsCut: boolean;

@@ -10,13 +10,11 @@ const VERSION_TIMEOUT_MS = 3000;
 const CONCURRENCY = 2;
 const VERSION_CHARS_MAX = 64;
 
-/**
- * The context in which a tool would be run. `pins` has the versions that the project asks for, as
- * in `.nvmrc`.
- */
+/** The context in which a tool would be run. */
 export interface ToolCaller {
   readonly env: Readonly<Record<string, string>>;
   readonly cwd: string;
+  /** The versions that the project asks for, as in `.nvmrc`. */
   readonly pins: Readonly<Record<string, string>>;
 }
 

@@ -26,7 +26,7 @@ export function encodeEntry(entry: object): Uint8Array {
 
 /**
  * Reads all records that are intact; never throws. After `wholeBytes` there is only an incomplete
- * line. `endsOpen` is true if the last record is complete except for its newline.
+ * line. `lacksLastNewline` is true if the last record is complete except for its newline.
  */
 export function decodeJournal(content: Uint8Array) {
   const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
@@ -46,14 +46,14 @@ export function decodeJournal(content: Uint8Array) {
         entries,
         damage: cappedList(damage),
         wholeBytes: at + wholeBytes,
-        endsOpen: wholeBytes > 0,
+        lacksLastNewline: wholeBytes > 0,
       };
     }
     if (found.what !== null)
       damage.push({ line, offset: at, bytes: end + 1 - at, what: found.what });
     at = end + 1;
   }
-  return { entries, damage: cappedList(damage), wholeBytes: at, endsOpen: false };
+  return { entries, damage: cappedList(damage), wholeBytes: at, lacksLastNewline: false };
 }
 
 /**

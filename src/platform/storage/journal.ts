@@ -57,14 +57,14 @@ export function openJournal(path: string, { bytesMax = BYTES_MAX } = {}): Opened
     fchmodSync(fd, FILE_MODE);
     if (isNew) flushPath(dirname(path));
     const { size } = fstatSync(fd);
-    const { entries, damage, wholeBytes, endsOpen } = decodeJournal(
+    const { entries, damage, wholeBytes, lacksLastNewline } = decodeJournal(
       readAt(fd, 0, Math.min(size, bytesMax)),
     );
     const what = `the file is longer than the ${bytesMax} bytes that a journal may have`;
     const excess =
       size > bytesMax ? [{ line: 0, offset: bytesMax, bytes: size - bytesMax, what }] : [];
     if (size > wholeBytes) ftruncateSync(fd, wholeBytes);
-    const bytes = wholeBytes + (endsOpen ? writeSync(fd, '\n') : 0);
+    const bytes = wholeBytes + (lacksLastNewline ? writeSync(fd, '\n') : 0);
     return {
       entries,
       damage: [...damage, ...excess],

@@ -308,13 +308,14 @@ interface MappedFile {
   readonly name: string;
 }
 
-/**
- * What was last read of each living process. `activity` is its start, its page faults and the size
- * of its memory.
- */
+/** What was last read of each living process. */
 const knownMappings = new Map<
   number,
-  { readonly activity: string; readonly files: readonly MappedFile[] }
+  {
+    /** The process's start, its page faults and the size of its memory. */
+    readonly activity: string;
+    readonly files: readonly MappedFile[];
+  }
 >();
 
 /**

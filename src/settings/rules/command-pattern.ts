@@ -8,12 +8,10 @@ import { err, ok, type Result } from '../../util/index.ts';
  */
 export type CommandClass = 'bound' | 'heavy' | 'other' | 'light';
 
-/**
- * One word of a command. It is `dynamic` if a shell would still change it, as it does with `$X` and
- * `*.c`.
- */
+/** One word of a command. */
 export interface CommandArg {
   readonly text: string;
+  /** A shell would still change the word, as it does with `$X` and `*.c`. */
   readonly dynamic: boolean;
   /** The word as it was typed, if it names a program by a variable: `$CC`. */
   readonly written?: string;

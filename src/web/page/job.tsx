@@ -1,6 +1,5 @@
 // The dialog that shows one job: its result, output, changed files and timing, with buttons to
-// cancel, rerun or undo. `record.again` has what is needed to repeat the command. With `digest` the
-// server checks that it runs what was shown.
+// cancel, rerun or undo.
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { formatDuration, formatSize, messageOf } from '../../util/index.ts';

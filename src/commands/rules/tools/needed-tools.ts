@@ -32,14 +32,14 @@ const NEVER_PRIVATE =
   ffmpeg ruby php node npm npx yarn pnpm`);
 
 /**
- * The executables that PATH must have, in order. With `privatePath`, one may come from node_modules
- * or the like.
+ * The executables that PATH must have, in order. With `hasOwnSearchPath`, one may come from
+ * node_modules or the like.
  */
 export function toolsOf(invocations: readonly Invocation[]): string[] {
   const tools = new Set<string>();
-  for (const { name, onPath, privatePath } of invocations) {
+  for (const { name, onPath, hasOwnSearchPath } of invocations) {
     const implied = IMPLIED.get(canonicalName(name)) ?? [];
-    const needed = (onPath && !BUILTINS.has(name)) || (privatePath && NEVER_PRIVATE.has(name));
+    const needed = (onPath && !BUILTINS.has(name)) || (hasOwnSearchPath && NEVER_PRIVATE.has(name));
     for (const tool of needed ? [name, ...implied] : implied) {
       if (tool.length > TOOL_CHARS_MAX || !/^[\w.+@[-]+$/.test(tool)) continue;
       tools.add(tool);

@@ -32,27 +32,27 @@ export interface ToolReads {
    * Which of the tool's stores on this machine to check; see `src/commands/tools/tool-stores.ts`.
    */
   readonly store?: 'node_modules' | 'maven' | 'mavenLocal' | 'lfs' | 'go by ssh';
-  readonly outputs?: readonly ToolOption[];
+  readonly outputs?: readonly ToolChoice[];
   /** The compilers and wrappers of compilers that the tool runs. */
-  readonly programs?: readonly ToolOption[];
+  readonly programs?: readonly ToolChoice[];
 }
 
 /**
- * A "choice": a value from an option, else a variable, else the nearest settings file, else the
- * user's file.
+ * A value that a tool takes from an option, else a variable, else the nearest settings file, else
+ * the user's file.
  */
-export interface ToolOption {
+export interface ToolChoice {
   /** The choice counts only if the words of the call, joined by spaces, match. */
-  readonly when?: RegExp;
+  readonly onlyForWords?: RegExp;
   /**
    * The choice counts only if the project has one of these files, in the tool's folder or above.
    */
-  readonly needs?: Files;
+  readonly onlyWithFiles?: Files;
   /**
    * Finds the option in the call's words. If it is given, the choice is skipped: `needsOf` checks
    * its value.
    */
-  readonly option?: RegExp;
+  readonly overridingOption?: RegExp;
   readonly variables?: string;
   /**
    * Settings files, relative to the tool's folder or a folder above it. Relative paths in a file
@@ -70,7 +70,7 @@ export interface ToolOption {
   readonly inherits?: RegExp;
   /** Finds the files, or their folders, whose values count as well. */
   readonly members?: RegExp;
-  readonly otherwise?: string;
+  readonly defaultValue?: string;
 }
 
 /** File names, each with a pattern that the file's text must match for the file to count. */
@@ -180,11 +180,11 @@ const quotedValueOf = (key: string): RegExp =>
 /** Finds a line `key=value` or `key: value`. */
 const plainValueOf = (key: string): RegExp =>
   new RegExp(String.raw`^[ \t]*${key}[ \t]*[=:][ \t]*(\S.*)`, 'gm');
-const eachVariable = (names: string, more: ToolOption = {}): ToolOption[] =>
+const eachVariable = (names: string, more: ToolChoice = {}): ToolChoice[] =>
   names.split(' ').map((variables) => ({ ...more, variables }));
 
 /** The variables that name a program to makefiles, and to scripts that run `$CC`. */
-export const COMPILERS: readonly ToolOption[] = eachVariable(
+export const COMPILERS: readonly ToolChoice[] = eachVariable(
   'CC CXX CPP FC AS AR LD OBJCOPY RANLIB STRIP PKG_CONFIG',
 );
 const INSTALLS = /(?:^| )(?:--|un|--target=)?install(?![a-z])/;
@@ -192,40 +192,40 @@ const INSTALLS = /(?:^| )(?:--|un|--target=)?install(?![a-z])/;
 const CARGO_BUILDS =
   /^(?!(?:\+\S+ )?(?:fmt|tree|metadata|update|fetch|add|remove|new|init|search|help|version|-V|--version)\b)/;
 const CARGO_FILES = {
-  when: CARGO_BUILDS,
+  onlyForWords: CARGO_BUILDS,
   files: '.cargo/config.toml .cargo/config',
   user: CARGO_SETTINGS,
 };
-const CARGO_OUTPUTS: readonly ToolOption[] = [
+const CARGO_OUTPUTS: readonly ToolChoice[] = [
   {
     ...CARGO_FILES,
-    option: /--target-dir\b|\bbuild\.target-dir\b/,
+    overridingOption: /--target-dir\b|\bbuild\.target-dir\b/,
     variables: 'CARGO_TARGET_DIR CARGO_BUILD_TARGET_DIR',
     finds: quotedValueOf('target-dir'),
   },
   {
     ...CARGO_FILES,
-    option: /\bbuild\.build-dir\b/,
+    overridingOption: /\bbuild\.build-dir\b/,
     variables: 'CARGO_BUILD_BUILD_DIR',
     finds: quotedValueOf('build-dir'),
   },
   {
     ...CARGO_FILES,
-    when: /^(?:\+\S+ )?(?:un)?install (?!--list)/,
-    option: /--root\b/,
+    onlyForWords: /^(?:\+\S+ )?(?:un)?install (?!--list)/,
+    overridingOption: /--root\b/,
     variables: 'CARGO_INSTALL_ROOT',
     finds: quotedValueOf('root'),
-    otherwise: '${CARGO_HOME:-~/.cargo}/bin',
+    defaultValue: '${CARGO_HOME:-~/.cargo}/bin',
   },
 ];
-const CARGO_PROGRAMS: readonly ToolOption[] = [
+const CARGO_PROGRAMS: readonly ToolChoice[] = [
   ...['rustc', 'rustc-wrapper', 'rustc-workspace-wrapper'].map((key) => {
     const name = key.toUpperCase().replaceAll('-', '_');
     return { ...CARGO_FILES, variables: `${name} CARGO_BUILD_${name}`, finds: quotedValueOf(key) };
   }),
   ...eachVariable('CC CXX', {
-    when: CARGO_BUILDS,
-    needs: { 'Cargo.lock': /^name = "cc"$/m, 'build.rs': ANY },
+    onlyForWords: CARGO_BUILDS,
+    onlyWithFiles: { 'Cargo.lock': /^name = "cc"$/m, 'build.rs': ANY },
   }),
 ];
 
@@ -263,8 +263,8 @@ function presetFolder(text: string, words: string): string[] {
 const MAVEN_INPUTS = /<(resources|testResources|filesets|configuration)>[^]*?(?:<\/\1>|$)/g;
 /** Folders named in this element lie within an archive or an image. */
 const MAVEN_ARCHIVE = /<assembly>[^]*?(?:<\/assembly>|$)/g;
-const TSC_FILES: ToolOption = {
-  when: /^(?!.*--noEmit(?! false))/,
+const TSC_FILES: ToolChoice = {
+  onlyForWords: /^(?!.*--noEmit(?! false))/,
   files: 'tsconfig.json',
   fileOption: /(?:^| )(?:-p|--project|-b|--build)[ =]([^-\s]\S*)/,
   inherits: /"extends"\s*:\s*("[^"\n]+"|\[[^[\]]*\])/g,
@@ -325,7 +325,7 @@ export const TOOL_READS: readonly ToolReads[] = [
         variables: 'GOBIN',
         user: GO_SETTINGS,
         finds: plainValueOf('GOBIN'),
-        otherwise: '${GOPATH:-~/go}/bin',
+        defaultValue: '${GOPATH:-~/go}/bin',
       },
     ],
   },
@@ -363,8 +363,8 @@ export const TOOL_READS: readonly ToolReads[] = [
     readBy: 'npm:install npm:i npm:add npm:update npm:uninstall npm:rm npm:link',
     outputs: [
       {
-        when: /^link| (?:-g|--global|--location=global)\b|^-g/,
-        option: /--prefix\b/,
+        onlyForWords: /^link| (?:-g|--global|--location=global)\b|^-g/,
+        overridingOption: /--prefix\b/,
         variables: 'npm_config_prefix NPM_CONFIG_PREFIX',
         files: '.npmrc',
         user: NPM_SETTINGS,
@@ -376,7 +376,7 @@ export const TOOL_READS: readonly ToolReads[] = [
     readBy: 'tsc vue-tsc tsgo',
     outputs: ['outDir', 'outFile', 'declarationDir', 'tsBuildInfoFile'].map((key) => ({
       ...TSC_FILES,
-      option: new RegExp(`--${key}\\b`),
+      overridingOption: new RegExp(`--${key}\\b`),
       finds: quotedValueOf(key),
     })),
   },
@@ -384,7 +384,7 @@ export const TOOL_READS: readonly ToolReads[] = [
     readBy: 'vite:build astro:build',
     outputs: [
       {
-        option: /--outDir\b/,
+        overridingOption: /--outDir\b/,
         files: `${endings('vite.config', SCRIPTS)} ${endings('astro.config', SCRIPTS)}`,
         fileOption: /(?:^| )(?:-c|--config)[ =](\S+)/,
         // A plain path begins at `root`, and one in a call such as `resolve(__dirname, …)` at the
@@ -410,7 +410,9 @@ export const TOOL_READS: readonly ToolReads[] = [
   { readBy: 'react-scripts:build', outputs: eachVariable('BUILD_PATH') },
   {
     readBy: 'mkdocs:build',
-    outputs: [{ option: /-d\b|--site-dir/, files: 'mkdocs.yml', finds: plainValueOf('site_dir') }],
+    outputs: [
+      { overridingOption: /-d\b|--site-dir/, files: 'mkdocs.yml', finds: plainValueOf('site_dir') },
+    ],
   },
   {
     readBy: 'hugo',
@@ -424,7 +426,7 @@ export const TOOL_READS: readonly ToolReads[] = [
   },
   { readBy: 'pip:install', outputs: eachVariable('PIP_TARGET PIP_PREFIX PIP_ROOT') },
   { readBy: 'coverage', outputs: eachVariable('COVERAGE_FILE') },
-  { readBy: 'pytest', outputs: eachVariable('COVERAGE_FILE', { when: /--cov\b/ }) },
+  { readBy: 'pytest', outputs: eachVariable('COVERAGE_FILE', { onlyForWords: /--cov\b/ }) },
   {
     readBy: 'tsc vue-tsc tsx ts-node vite vitest jest esbuild bun',
     above: [nearest('tsconfig.json')],
@@ -499,12 +501,15 @@ export const TOOL_READS: readonly ToolReads[] = [
       },
     },
   },
-  { readBy: 'make ninja cmake meson', outputs: eachVariable('DESTDIR', { when: INSTALLS }) },
+  {
+    readBy: 'make ninja cmake meson',
+    outputs: eachVariable('DESTDIR', { onlyForWords: INSTALLS }),
+  },
   {
     readBy: 'make',
     outputs: [
-      ...eachVariable('PREFIX', { when: INSTALLS }),
-      ...eachVariable('KBUILD_OUTPUT', { needs: named('Kbuild') }),
+      ...eachVariable('PREFIX', { onlyForWords: INSTALLS }),
+      ...eachVariable('KBUILD_OUTPUT', { onlyWithFiles: named('Kbuild') }),
     ],
   },
   { readBy: 'configure autogen.sh meson:setup node-gyp', programs: COMPILERS },
@@ -513,7 +518,7 @@ export const TOOL_READS: readonly ToolReads[] = [
     programs: eachVariable(
       'CC CXX CMAKE_C_COMPILER CMAKE_CXX_COMPILER CMAKE_C_COMPILER_LAUNCHER CMAKE_CXX_COMPILER_LAUNCHER',
       {
-        when: /^(?!-[EP] |--(?:install|version|help))/,
+        onlyForWords: /^(?!-[EP] |--(?:install|version|help))/,
       },
     ),
   },
@@ -521,8 +526,8 @@ export const TOOL_READS: readonly ToolReads[] = [
     readBy: 'cmake ctest cpack',
     outputs: [
       {
-        when: /--preset\b/,
-        option: /(?:^| )-B/,
+        onlyForWords: /--preset\b/,
+        overridingOption: /(?:^| )-B/,
         files: 'CMakeUserPresets.json+CMakePresets.json',
         finds: presetFolder,
       },

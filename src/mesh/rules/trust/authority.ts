@@ -1,6 +1,5 @@
-// Works out from a mesh's signed statements who is an admin (an "authority"), and which revocations
-// count. A statement is a grant (of roles to a node) or a revocation. The "genesis" is the first
-// grant, which the founder gave itself.
+// Works out from a mesh's signed grants and revocations who is or was an admin, and which
+// revocations count.
 import { append, type MeshId, type NodeId, compareTexts } from '../../../util/index.ts';
 import type { Grant, StatementHash, Revoke, Statement } from '../../../protocol/trust.ts';
 
@@ -22,11 +21,13 @@ export interface Authority {
   readonly via: VerifiedStatement<Grant>;
 }
 
+/** Which of a mesh's statements count. */
 export interface Rulings {
+  /** The first grant, which the founder gave itself. */
   readonly genesis: VerifiedStatement<Grant>;
   readonly authorities: ReadonlyMap<NodeId, Authority>;
-  /** Revocations that are in force, by the node they remove. */
-  readonly inForce: ReadonlyMap<NodeId, readonly VerifiedStatement<Revoke>[]>;
+  /** By the node that they remove. */
+  readonly revocationsInForce: ReadonlyMap<NodeId, readonly VerifiedStatement<Revoke>[]>;
   /** A grant is void if a revocation of its signer does not list it under `kept`. */
   isVoid(grant: VerifiedStatement<Grant>): boolean;
   /** The grants, indexed by the node that signed them. The genesis is not among them. */
@@ -61,16 +62,16 @@ export function evaluateStatements(
   );
 
   const authorities = new Map<NodeId, Authority>();
-  const inForce = new Map<NodeId, VerifiedStatement<Revoke>[]>();
+  const revocationsInForce = new Map<NodeId, VerifiedStatement<Revoke>[]>();
   /**
    * For each revoked node the highest-ranking authority that revoked it, the node itself not
    * counted.
    */
   const revokers = new Map<NodeId, Authority>();
-  const isVoid = makeIsVoid(inForce);
+  const isVoid = makeIsVoid(revocationsInForce);
   for (const [signer, revokes] of revokesBy) {
     const ofItself = revokes.get(signer);
-    if (ofItself !== undefined) append(inForce, signer, ofItself);
+    if (ofItself !== undefined) append(revocationsInForce, signer, ofItself);
   }
 
   let frontier: Authority[] = [{ node: genesis.statement.node, depth: 0, via: genesis }];
@@ -87,14 +88,14 @@ export function evaluateStatements(
           (revoker !== undefined && outranksOrIs(authorities.get(node), revoker))
         )
           continue;
-        append(inForce, node, revoke);
+        append(revocationsInForce, node, revoke);
         const best = revokers.get(node);
         if (best === undefined || compareRank(authority, best) < 0) revokers.set(node, authority);
       }
     }
     frontier = nextAuthorities(level, { authorities, grantsBy, isVoid });
   }
-  return { genesis, authorities, inForce, isVoid, grantsBy, revokesBy };
+  return { genesis, authorities, revocationsInForce, isVoid, grantsBy, revokesBy };
 }
 
 const compareRank = (a: Authority, b: Authority): number =>
@@ -129,10 +130,10 @@ function nextAuthorities(
  * Builds `Rulings.isVoid`. If a signer has left and was also revoked by others, only their `kept`
  * lists count.
  */
-function makeIsVoid(inForce: Rulings['inForce']): Rulings['isVoid'] {
+function makeIsVoid(revocationsInForce: Rulings['revocationsInForce']): Rulings['isVoid'] {
   const keptBy = new Map<StatementHash, ReadonlySet<StatementHash>>();
   return (grant) => {
-    const revokes = inForce.get(grant.statement.by) ?? [];
+    const revokes = revocationsInForce.get(grant.statement.by) ?? [];
     const byOthers = revokes.filter(({ statement }) => statement.by !== statement.node);
     return (byOthers.length > 0 ? byOthers : revokes).some(({ statement, hash }) => {
       const kept = keptBy.get(hash) ?? new Set(statement.kept);

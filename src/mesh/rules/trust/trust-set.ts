@@ -1,6 +1,4 @@
-// A signed statement is a grant of roles to a node, or a revocation. `Rulings` says which of them
-// count: `genesis` is the founder's grant to itself, and `inForce` holds revocations, so
-// `inForce.has(node)` means that `node` is revoked.
+// Derives a mesh's members and their roles from the grants and revocations that count.
 import { append, DAY_MS, type MeshId, type NodeId, compareTexts } from '../../../util/index.ts';
 import {
   type Grant,
@@ -63,11 +61,11 @@ export function trustSetOf(rulings: Rulings | null, meshId: MeshId, nowWallMs: n
   if (rulings === null) return { meshId, members, revoked: new Set(), nextExpiryWallMs: null };
   const valid = validGrants(rulings, nowWallMs);
   for (const [node, grants] of valid)
-    if (!rulings.inForce.has(node)) members.set(node, trustedNodeOf(node, grants));
+    if (!rulings.revocationsInForce.has(node)) members.set(node, trustedNodeOf(node, grants));
   const ends = [...valid.values()].flat().flatMap(({ statement }) => statement.expires ?? []);
   const nextExpiryWallMs = ends.length === 0 ? null : Math.min(...ends) + EXPIRY_TOLERANCE_MS;
   const named = grantedNodes(rulings);
-  const revoked = new Set([...rulings.inForce.keys()].filter((node) => named.has(node)));
+  const revoked = new Set([...rulings.revocationsInForce.keys()].filter((node) => named.has(node)));
   return { meshId, members, revoked, nextExpiryWallMs };
 }
 
@@ -116,7 +114,9 @@ function trustedNodeOf(node: NodeId, grants: readonly VerifiedStatement<Grant>[]
  */
 export function keptGrants(rulings: Rulings, node: NodeId): StatementHash[] {
   const hashes = (rulings.grantsBy.get(node) ?? [])
-    .filter((grant) => !rulings.isVoid(grant) && !rulings.inForce.has(grant.statement.node))
+    .filter(
+      (grant) => !rulings.isVoid(grant) && !rulings.revocationsInForce.has(grant.statement.node),
+    )
     .map((grant) => grant.hash);
   return [...new Set(hashes)].toSorted();
 }

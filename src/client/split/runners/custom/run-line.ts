@@ -109,7 +109,7 @@ export class RunLine {
  */
 const innermostWordsIn = (line: string): string =>
   commandsIn(line)
-    .filter(({ transparent }) => !transparent)
+    .filter(({ onlyRunsOthers }) => !onlyRunsOthers)
     .map(({ argv }) =>
       argv.map(({ text, dynamic }) => (dynamic ? `expands ${text}` : text)).join('\0'),
     )

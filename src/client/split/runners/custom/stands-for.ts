@@ -33,7 +33,7 @@ export function standsFor({ run, command: named }: SplitSettings, command: Comma
  */
 export function callsInScripts({ run }: SplitSettings): string[][] {
   const inRun = commandsIn(withAnyUnit(run ?? ''));
-  const [runner, ...others] = inRun.filter(({ transparent }) => !transparent);
+  const [runner, ...others] = inRun.filter(({ onlyRunsOthers }) => !onlyRunsOthers);
   if (runner === undefined || others.length > 0 || neededWordsOf(runner).length > 1) return [];
   const starts = inRun.filter((command) => command === runner || isBareLauncher(command));
   return starts.flatMap((command) => [
@@ -67,12 +67,12 @@ const isOption = (word: string): boolean => word.startsWith('-');
  * there on.
  */
 function runnersAmong(commands: readonly Invocation[]): Invocation[] {
-  const isProgram = ({ transparent, name }: Invocation): boolean =>
-    !transparent && !isBuiltin(name);
+  const isProgram = ({ onlyRunsOthers, name }: Invocation): boolean =>
+    !onlyRunsOthers && !isBuiltin(name);
   const namesUnit = (command: Invocation): boolean => wordsOf(command).some(hasUnit);
   const given = commands.filter(isProgram).filter(namesUnit);
   if (given.length > 0) return given;
-  const entered = commands.findIndex((command) => !command.transparent && namesUnit(command));
+  const entered = commands.findIndex((command) => !command.onlyRunsOthers && namesUnit(command));
   return commands.slice(Math.max(entered, 0)).filter(isProgram);
 }
 
@@ -82,7 +82,8 @@ function runnersAmong(commands: readonly Invocation[]): Invocation[] {
  */
 function isBareLauncher({ name, args }: Invocation): boolean {
   const found = wrapperOf(name, args);
-  if (found?.wrapper.privatePath !== true || found.wrapper.operands !== undefined) return false;
+  if (found?.wrapper.hasOwnSearchPath !== true || found.wrapper.operands !== undefined)
+    return false;
   return !args.slice(0, found.from + 1).some(({ text }) => isOption(text));
 }
 

@@ -12,11 +12,15 @@ const noteSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('refused'), why: z.string() }),
   z.object({
     kind: z.literal('listed'),
-    /**
-     * `functions` has an entry for each test, and `skips` names the tests that a mark skips or
-     * expects to fail.
-     */
-    units: z.array(z.object({ id: z.string(), functions: words, skips: words })),
+    units: z.array(
+      z.object({
+        id: z.string(),
+        /** One entry for each test. */
+        functions: words,
+        /** The tests that a mark skips or expects to fail. */
+        skips: words,
+      }),
+    ),
     files_without_tests: words,
     plugins: words,
     settings: z.string(),
