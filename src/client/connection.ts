@@ -28,7 +28,7 @@ import type {
 import type { ClientEnvironment } from '../protocol/job-spec.ts';
 import type { StreamMux } from '../protocol/stream-mux.ts';
 import { PROTOCOL_VERSION } from '../protocol/version.ts';
-import { socketAddress } from '../settings/home-paths.ts';
+import { socketAddress } from '../settings/socket-address.ts';
 import { deadline } from '../platform/pause.ts';
 import { Pending } from '../platform/pending-requests.ts';
 

@@ -30,10 +30,10 @@ export {
   stayForMissing,
   noticesThere,
   type ReasonToStay,
-  gitReasonToStay,
   whatItChanges,
   whatItSurelyChanges,
 } from './outside-files.ts';
+export { gitReasonToStay } from './git-hook-variables.ts';
 export { callsOf, directoryFrom, readPins, readScripts } from './tools/tool-calls.ts';
 export {
   type Caller,

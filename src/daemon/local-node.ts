@@ -13,7 +13,7 @@ import { ProjectRequests } from './project-requests.ts';
 import { slotCount } from '../settings/load-config.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { settingsOfEnv } from '../settings/daemon-flags.ts';
-import { homeNotice } from '../settings/home-paths.ts';
+import { homeNotice } from '../settings/home-risk.ts';
 import { buildParts, type NodeParts, type NodeSetup } from './node-parts.ts';
 import { cgroupsProblem } from '../processes/index.ts';
 import type { DoctorReport, PeerFindings } from '../protocol/doctor.ts';

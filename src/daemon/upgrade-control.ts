@@ -49,7 +49,7 @@ interface Transfer {
 
 /**
  * The daemon's part of `upgrade`: forwards a client's requests to another node, and receives a
- * package from an admin. A separate process (src/cli/mesh/upgrade-command.ts) installs the package,
+ * package from an admin. A separate process (src/cli/mesh/install-upgrade.ts) installs the package,
  * since it must outlive this daemon.
  */
 export class UpgradeControl {

@@ -14,16 +14,18 @@ import type {
 } from '../protocol/control-socket.ts';
 import type { Facts } from '../protocol/facts.ts';
 import { lookupNode } from './rules/node-lookup.ts';
-import { adminsOf, evaluateTrust, type TrustedNode } from './rules/trust/trust-set.ts';
+import { adminsOf, evaluateTrust } from './rules/trust/trust-set.ts';
 import type { Revoke, Role } from '../protocol/trust.ts';
 import { requireAdmin, secondAdminAdvice } from './require-admin.ts';
-import { type Mesh, type MeshOptions, expiryText } from './mesh.ts';
+import type { Mesh, MeshOptions } from './mesh.ts';
+import { expiryText } from './mesh-notices.ts';
 import { sameNameNotices } from './same-names.ts';
 import { Inviter, joinMesh, readToken } from './pairing.ts';
-import { formatHostPort, parsePeerAddress, type Config } from '../settings/config-schema.ts';
+import { formatHostPort, parsePeerAddress } from '../settings/config-schema.ts';
 import { requireDiskSpace } from '../settings/home-paths.ts';
 import type { ThisNode } from './this-node.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
+import { joinNotice } from './join-notice.ts';
 
 const LINK_MS_MAX = 10_000;
 const LINK_POLL_MS = 20;
@@ -468,42 +470,4 @@ function readPeerOption(text: string): Address {
   if (parsed.ok && (parsed.value.port > 0 || parsed.value.ssh === true)) return parsed.value;
   const what = parsed.ok ? 'needs a port above 0' : parsed.error;
   throw new MeshError('bad_argument', `--peer ${what}; nothing was changed`);
-}
-
-type NoticeMember = Pick<TrustedNode, 'node' | 'roles'> & { readonly name: string };
-
-export interface JoinNoticeOptions {
-  readonly roles: readonly Role[];
-  readonly others: readonly NoticeMember[];
-  readonly exec: Pick<Config['exec'], 'accept' | 'mode' | 'allow'>;
-  readonly slots: Config['slots'];
-  readonly account: string;
-}
-
-const ONLY_SUBMITS = 'nobody may run commands here; this node only submits';
-
-/**
- * Tells people who may run what here now that this node has joined a mesh, and how to limit that.
- */
-export function joinNotice({ roles, others, exec, slots, account }: JoinNoticeOptions): string {
-  const { accept, mode, allow } = exec;
-  if (!roles.includes('run') || accept === 'none' || mode === 'off' || slots === 0)
-    return ONLY_SUBMITS;
-  if (mode === 'commands' && allow.length === 0) {
-    return 'nobody may run commands here yet: exec.mode is "commands" and exec.allow names none';
-  }
-  const listed = (member: NoticeMember): boolean =>
-    accept === 'members' ||
-    accept.includes(member.node) ||
-    member.roles.some((role) => accept.includes(role));
-  const names = others
-    .filter((member) => member.roles.includes('submit') && listed(member))
-    .map(({ name }) => name);
-  const later =
-    accept === 'members'
-      ? 'every later member'
-      : `later members that exec.accept names (${accept.join(', ')})`;
-  const who = [...names, later].join(', ').replace(/, (?=(every )?later )/, ' and ');
-  const what = mode === 'commands' ? 'the commands that exec.allow names' : 'anything';
-  return `${who} can now run ${what} here as user ${account}. To limit that, see docs/security.md`;
 }

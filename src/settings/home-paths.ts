@@ -2,14 +2,10 @@
 // folder safely.
 import {
   accessSync,
-  closeSync,
   constants,
   existsSync,
-  fstatSync,
   mkdirSync,
-  openSync,
   readdirSync,
-  readFileSync,
   realpathSync,
   rmdirSync,
   rmSync,
@@ -17,15 +13,13 @@ import {
   statSync,
 } from 'node:fs';
 import { homedir } from 'node:os';
-import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
+import { dirname, isAbsolute, join, resolve } from 'node:path';
 import envPaths from 'env-paths';
 import { KIB, MeshError, messageOf, namesOf, cliCommand, systemCodeOf } from '../util/index.ts';
 import { currentFolder } from '../platform/current-folder.ts';
 import { explainingFaults, fileFault } from '../platform/file-fault.ts';
-import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
+import { ifThere } from '../platform/if-there.ts';
 import { removePlainPath, restorePlainPath } from '../platform/plain-path.ts';
-import { system } from '../platform/system/this-system.ts';
-import { withParents } from '../platform/with-parents.ts';
 import {
   hasRunIn,
   isTreeOrShelf,
@@ -36,6 +30,7 @@ import {
   writtenPaths,
 } from './home-contents.ts';
 import { missingFolders, noteMadeFolders } from './made-folders.ts';
+import { homeRisk } from './home-risk.ts';
 
 /**
  * A node's files, by their paths within MESHWORK_HOME. `home-contents.ts` has to know each, or it
@@ -293,166 +288,4 @@ function requireAccess(path: string): void {
 function notWritable(home: Home, what: string, cause?: unknown): MeshError {
   const remedy = 'Give a folder of your own with --home or MESHWORK_HOME; nothing was changed.';
   return new MeshError('home_not_writable', `MESHWORK_HOME ${home.path} ${what}. ${remedy}`, cause);
-}
-
-/**
- * Size of `sun_path` (unix(7)) without its closing NUL. Some systems silently cut off a longer
- * path.
- */
-export const SOCKET_PATH_BYTES_MAX = system.socketPathBytesMax;
-
-/**
- * Open descriptors of folders with long socket paths. They stay open while their sockets may be
- * used.
- */
-const openFolders = new Map<string, number>();
-const OPEN_FOLDERS_MAX = 16;
-
-/**
- * The address of a Unix socket. On Linux, a path that is too long is replaced by a descriptor of
- * its folder.
- */
-export function socketAddress(path: string): string {
-  if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return path;
-  const remedy = 'Give a shorter folder with --home or MESHWORK_HOME.';
-  if (!system.hasProc) {
-    throw new MeshError(
-      'limit',
-      `The socket path ${path} is longer than ${SOCKET_PATH_BYTES_MAX} bytes. ${remedy}`,
-    );
-  }
-  const address = `/proc/self/fd/${folderDescriptor(dirname(path))}/${basename(path)}`;
-  if (Buffer.byteLength(address) > SOCKET_PATH_BYTES_MAX) {
-    throw new MeshError('limit', `The socket name ${basename(path)} is too long. ${remedy}`);
-  }
-  return address;
-}
-
-function folderDescriptor(folder: string): number {
-  try {
-    const now = statSync(folder);
-    const open = openFolders.get(folder);
-    if (open !== undefined) {
-      const then = fstatSync(open);
-      if (then.ino === now.ino && then.dev === now.dev) return open;
-      // The folder was removed and made again (`leave --purge`), so the descriptor belongs to the
-      // old one.
-      openFolders.delete(folder);
-      closeSync(open);
-    }
-    if (openFolders.size >= OPEN_FOLDERS_MAX) {
-      throw new MeshError(
-        'limit',
-        `More than ${OPEN_FOLDERS_MAX} folders with long socket paths are in use.`,
-      );
-    }
-    const descriptor = openSync(folder, constants.O_RDONLY | constants.O_DIRECTORY);
-    openFolders.set(folder, descriptor);
-    return descriptor;
-  } catch (error) {
-    if (!['ENOENT', 'ENOTDIR'].includes(systemCodeOf(error))) throw error;
-    throw new MeshError(
-      'daemon_not_running',
-      `The folder ${folder} does not exist: no daemon runs there.`,
-      error,
-    );
-  }
-}
-
-const ROOT_UID = 0;
-/**
- * Linux shows this owner when a container knows no name for the real one, as for folders of its
- * host.
- */
-const UNMAPPED_UID = 65_534;
-const STICKY = 0o1000;
-const BY_GROUP = 0o020;
-const BY_ALL = 0o002;
-
-/** A folder through which another account could replace MESHWORK_HOME. */
-interface HomeRisk {
-  /** Who may do what, as a phrase such as `account 1001 owns /srv`. */
-  readonly what: string;
-  /** The command that removes the risk; null if only choosing another folder does. */
-  readonly remedy: string | null;
-}
-
-/** Warns if another account could replace an existing MESHWORK_HOME; null if none could. */
-export function homeNotice(path: string): string | null {
-  const risk = homeRisk(path);
-  return risk === null ? null : riskNotice(path, risk);
-}
-
-export function riskNotice(path: string, risk: HomeRisk): string {
-  const remedy =
-    risk.remedy === null
-      ? `run \`${cliCommand('down')}\`, move it into a folder of your own, and name that with --home or MESHWORK_HOME`
-      : `run \`${risk.remedy}\``;
-  return `${risk.what}, and so can replace MESHWORK_HOME (${path}) with this node's key and settings: ${remedy}`;
-}
-
-/**
- * Finds another account that could replace MESHWORK_HOME, now or once it is made; null if there is
- * none. Anyone who may write to a parent folder can rename its entries, except in a sticky folder
- * such as /tmp, where only owners can.
- */
-export function homeRisk(path: string): HomeRisk | null {
-  const uid = process.getuid?.() ?? ROOT_UID;
-  const real = realPath(path);
-  for (const folder of new Set([...withParents(path), ...withParents(real)])) {
-    const stats = ifThere(() => statSync(folder), NO_ACCESS);
-    if (stats === null) continue;
-    const isHome = folder === path || folder === real;
-    if (![uid, ROOT_UID, UNMAPPED_UID].includes(stats.uid)) {
-      const remedy = isHome ? `sudo chown -R ${uid} '${folder}'` : null;
-      return { what: `account ${stats.uid} owns ${folder}`, remedy };
-    }
-    if ((stats.mode & STICKY) !== 0 && !isHome) continue;
-    const sudo = stats.uid === uid ? '' : 'sudo ';
-    if ((stats.mode & BY_ALL) !== 0)
-      return {
-        what: `every account may write to ${folder}`,
-        remedy: `${sudo}chmod o-w '${folder}'`,
-      };
-    if ((stats.mode & BY_GROUP) !== 0 && isSharedGroup(stats.gid, uid))
-      return {
-        what: `group ${stats.gid} may write to ${folder}`,
-        remedy: `${sudo}chmod g-w '${folder}'`,
-      };
-  }
-  return null;
-}
-
-/** Resolves symbolic links, also in a path whose last parts do not exist yet. */
-function realPath(path: string): string {
-  const above = dirname(path);
-  return (
-    ifThere(() => realpathSync(path), NO_ACCESS) ??
-    (above === path ? path : join(realPath(above), basename(path)))
-  );
-}
-
-/**
- * Whether the group has other members than this account and root. Outside Linux, that is assumed.
- */
-function isSharedGroup(gid: number, uid: number): boolean {
-  // macOS keeps its accounts elsewhere, and has them all in one group.
-  if (!system.hasAccountFiles) return true;
-  const lines = (file: string): string[][] =>
-    (ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '')
-      .split('\n')
-      .map((line) => line.split(':'));
-  const accounts = lines('/etc/passwd');
-  const trusted = new Set(
-    accounts.filter(([, , id]) => [uid, ROOT_UID].includes(Number(id))).map(([name]) => name),
-  );
-  const group = lines('/etc/group').find(([, , id]) => id === String(gid));
-  // The group may come from a directory service such as LDAP. There, a user's private group has the
-  // user's number.
-  if (group === undefined) return gid !== uid;
-  const members = (group[3] ?? '').split(',').filter((name) => name !== '');
-  return (
-    members.some((name) => !trusted.has(name)) ||
-    accounts.some(([name, , , primary]) => primary === String(gid) && !trusted.has(name))
-  );
 }

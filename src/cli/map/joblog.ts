@@ -69,13 +69,15 @@ export function joblogEnd(result: RunReport): {
 }
 
 /**
- * Reads the results in a joblog of meshwork or GNU parallel, by job number. `incompleteLine` is an
- * incomplete last line or ''.
+ * Reads the results in a joblog of meshwork or GNU parallel, by job number.
  */
 export function parseJoblog(
   text: string,
   path: string,
-): { jobs: Map<number, JoblogOutcome>; incompleteLine: string } {
+): {
+  jobs: Map<number, JoblogOutcome> /** The last line if it was cut off, and else ''. */;
+  incompleteLine: string;
+} {
   const jobs = new Map<number, JoblogOutcome>();
   const [first = '', ...lines] = text.replace(/^\uFEFF/, '').split('\n');
   const lineEnd = first.endsWith('\r') ? '\r' : '';

@@ -17,7 +17,7 @@ import {
 } from '../command-context.ts';
 import { nameAndId, printAnswer, requireYes } from '../output.ts';
 import { quote } from '../argument-bytes.ts';
-import { restartDaemon } from './mesh-commands.ts';
+import { restartDaemon } from './restart-command.ts';
 import { flagWords, NAME_RULE } from './up-flags.ts';
 
 export function addMemberCommands(program: CliCommand): void {

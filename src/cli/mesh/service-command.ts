@@ -18,7 +18,7 @@ import {
   withApi,
 } from '../command-context.ts';
 import { printAnswer } from '../output.ts';
-import { handOver, type HandOver } from './mesh-commands.ts';
+import { handOver, type HandOver } from './restart-command.ts';
 
 type StartedBy = 'its own' | 'detached' | 'elsewhere';
 type StartedWith = Pick<HandOver, 'flags' | 'env'>;

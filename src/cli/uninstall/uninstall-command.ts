@@ -2,16 +2,8 @@
 // asks, and removes it.
 import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import {
-  escapeControls,
-  formatSize,
-  MeshError,
-  messageOf,
-  nullOn,
-  cliCommand,
-} from '../../util/index.ts';
+import { escapeControls, MeshError, messageOf, nullOn, cliCommand } from '../../util/index.ts';
 import { codeCacheFolder } from '../../platform/code-cache.ts';
-import { heldChangesTexts } from '../../protocol/sync/only-copies.ts';
 import {
   bringDown,
   ensureDaemon,
@@ -20,7 +12,8 @@ import {
   stopService,
 } from '../../client/daemon-control.ts';
 import type { CliCommand, CliContext } from '../command-context.ts';
-import { handOver, removeNode, NO_LISTEN_FLAGS } from '../mesh/mesh-commands.ts';
+import { removeNode, NO_LISTEN_FLAGS } from '../mesh/leave-command.ts';
+import { handOver } from '../mesh/restart-command.ts';
 import { printAnswer, printError, printLine, requireConsent } from '../output.ts';
 import type { Trace } from './traces.ts';
 import {
@@ -29,10 +22,15 @@ import {
   readMadeFolders,
   removeEmptyFolders,
   resolveHome,
-  uncheckedWork,
 } from '../../client/home-paths.ts';
-import type { ApiClient, Home } from '../../client/types.ts';
+import type { ApiClient } from '../../client/types.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
+import {
+  type NodeFindings,
+  storedFindings,
+  findingsWithoutKey,
+  nodeFindings,
+} from './node-findings.ts';
 
 interface UninstallOptions {
   readonly yes?: boolean;
@@ -43,8 +41,6 @@ interface UninstallOptions {
 /** A cancelled job's processes are gone within 5 s. Its node may be out of reach, though. */
 const CANCEL_MS_MAX = 15_000;
 const EXIT_INCOMPLETE = 1;
-const NO_MEMBER =
-  'this node is no member of its mesh any more. On another node, `meshwork workspaces` shows whether copies are left';
 
 export function addUninstallCommand(program: CliCommand): void {
   program
@@ -241,114 +237,4 @@ async function leaveMesh(
   await bringDown(api, false);
   // `already` means that the node was alone in its mesh.
   return 'already' in left ? [] : [...left.notices];
-}
-
-interface NodeFindings {
-  /** The ids of the unfinished jobs that this node submitted or runs. */
-  readonly jobs: readonly string[];
-  /** The folders of the projects that this node has sent. */
-  readonly roots: readonly string[];
-  /** What goes with the node, as lines for people. */
-  readonly removes: readonly string[];
-  /** Work that may have no other copy, each with the way to save it. Only `--force` gives it up. */
-  readonly losses: readonly string[];
-  readonly notices: readonly string[];
-}
-
-/**
- * The findings from the node's files alone, without its daemon.
- * @param running jobs that the caller reports itself
- */
-async function storedFindings(home: Home, running: readonly string[] = []): Promise<NodeFindings> {
-  const { projectRecords } = await import('../../client/project-records.ts');
-  const { projects, pending } = projectRecords(home);
-  const changes = pending
-    .filter(({ job }) => !running.includes(job))
-    .map(
-      ({ job, terms }) =>
-        `changes of job ${job} are still on ${terms.nodeName}: ${advice('apply', job)} brings them`,
-    );
-  // `products_at` is set if jobs left a project's newest products on another node.
-  const products = projects.flatMap(({ root, products_at: at }) =>
-    at === null
-      ? []
-      : `${root} lacks ${at.what}: ${advice('cp', 'NODE:PATH PATH')} fetches such files`,
-  );
-  const roots = projects.flatMap(({ root, repository }) => [root, repository ?? root]);
-  return { jobs: [], roots, removes: [], losses: [...changes, ...products], notices: [] };
-}
-
-async function findingsWithoutKey(home: Home): Promise<NodeFindings> {
-  const stored = await storedFindings(home);
-  const unchecked = uncheckedWork(home);
-  return unchecked === null ? stored : { ...stored, losses: [...stored.losses, unchecked] };
-}
-
-const advice = (command: string, words: string): string =>
-  `\`${cliCommand(`${command} ${words}`)}\``;
-
-async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
-  const { nodes, local_node: self } = await api.call('status', {});
-  const known = await api.call('jobs', { all: false });
-  const {
-    workspaces,
-    projects = [],
-    unfetched = [],
-    losses = [],
-  } = await api.call('workspaces', { proves: true });
-  const running = known.jobs.filter(
-    (job) => job.state !== 'finished' && (job.origin_id === self || job.executed_on_id === self),
-  );
-  const jobs = running.map(({ job }) => job);
-  const stored = await storedFindings(home, jobs);
-  // A node has no roles once it was revoked or has left, as by an uninstall that was interrupted.
-  const isMember = nodes.some(({ id, roles }) => id === self && roles.length > 0);
-  const others = nodes.filter(({ id, state }) => isMember && id !== self && state !== 'left');
-  const reached = others.filter(({ reachable }) => reachable).map(({ name }) => name);
-  const admins = nodes.filter(({ roles, state }) => roles.includes('admin') && state !== 'left');
-  const isOnlyAdmin = others.length > 0 && admins.length === 1 && admins[0]?.id === self;
-  return {
-    jobs,
-    roots: [...stored.roots, ...projects.map(({ root }) => root)],
-    removes: [
-      ...(others.length === 0 ? [] : ["this node's membership of its mesh"]),
-      ...reached.map(
-        (name) => `on ${name}: the copies of this node's projects, and the output of its jobs`,
-      ),
-      ...workspaces.map(
-        ({ root, origin, only_copies: paths = [] }) =>
-          `the copy of ${origin}:${root}${paths.length > 0 ? ', with files that jobs left only here' : ''}`,
-      ),
-      ...projects.map(
-        ({ root, bytes }) =>
-          `the shelf of ${root} (${formatSize(bytes)}): the versions that \`undo\` would bring back`,
-      ),
-    ],
-    losses: [
-      ...running.map(
-        ({ job, command }) =>
-          `job ${job} (${command}) has not finished: ${advice('wait', job)} waits for it, and \`cancel\` ends it`,
-      ),
-      ...projects.flatMap(heldChangesTexts),
-      ...unfetched.map(
-        (job) => `the node that submitted job ${job} has not fetched its result: start that node`,
-      ),
-      ...stored.losses,
-      ...losses,
-    ],
-    notices: [
-      ...(isMember ? [] : [NO_MEMBER]),
-      ...others
-        .filter(({ reachable }) => !reachable)
-        .map(
-          ({ name }) =>
-            `${name} cannot be reached, and keeps its copies of this node's projects: run \`meshwork workspaces rm\` there. An admin ends this node's membership by \`meshwork revoke ${self.slice(0, 8)}\``,
-        ),
-      ...(isOnlyAdmin
-        ? [
-            `this is the only admin: the others can invite no node afterwards. ${advice('promote', 'NODE')} avoids that`,
-          ]
-        : []),
-    ],
-  };
 }

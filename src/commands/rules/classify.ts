@@ -282,9 +282,9 @@ function stricterIfUnread(verdict: Verdict, walk: Walk): Verdict {
 }
 
 /**
- * The class of one command; null if it is `onlyRunsOthers`, so that the commands which it runs
- * decide, as with `env`. Settings win over all else. Next comes its `verdict`, a class that the
- * walk has derived from its arguments.
+ * The class of one command; null if it only runs other commands, which then decide, as with `env`.
+ * Settings win over all else. Next comes its `verdict`, a class that the walk has derived from its
+ * arguments.
  */
 function classifyInvocation(
   invocation: Invocation,

@@ -71,7 +71,7 @@ const refuse = (code: Reason['code'], text: string): Result<never, Reason> =>
   err({ code, text: text.replace(/[\p{C}]/gu, '?').slice(0, REASON_TEXT_CHARS_MAX) });
 
 /**
- * Refuses a command that fits a pattern of `deny`, or that can't be searched whole (`hasHitLimit`).
+ * Refuses a command that fits a pattern of `deny`, or that can't be searched whole.
  * Else null.
  */
 function deniedBy(walk: Walk, deny: readonly string[]): Result<never, Reason> | null {

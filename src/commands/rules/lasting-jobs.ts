@@ -62,7 +62,7 @@ export function isLive(
 }
 
 /**
- * A shell that gets a line, a script or a here-document is `onlyRunsOthers`; one that reads a pipe
+ * A shell that gets a line, a script or a here-document only runs others; one that reads a pipe
  * has a `verdict`.
  */
 function isInteractiveShell(

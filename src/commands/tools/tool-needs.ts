@@ -3,15 +3,9 @@
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { escapeControls, familyOf, isAtOrBelow, namesOf } from '../../util/index.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
-import {
-  type Files,
-  type Manifest,
-  type Search,
-  type ToolReads,
-  pathsIn,
-  readsOf,
-  SSH_ADDRESS,
-} from '../rules/tools/tool-reads.ts';
+import { readsOf, SSH_ADDRESS } from '../rules/tools/tool-reads.ts';
+import { pathsIn } from '../rules/tools/setting-values.ts';
+import type { Files, Manifest, Search, ToolReads } from '../rules/tools/tool-entry.ts';
 import type { PlacementRequest, StaysHere } from '../rules/placement-request.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs.ts';

@@ -2,7 +2,7 @@
 // repository.
 import { userInfo } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import type { ToolReads } from '../rules/tools/tool-reads.ts';
+import type { ToolReads } from '../rules/tools/tool-entry.ts';
 import { withoutComments } from '../rules/tools/tool-settings.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import type { SmallFileReader } from '../../platform/small-file-reader.ts';

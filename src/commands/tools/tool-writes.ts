@@ -5,13 +5,9 @@ import { isAtOrBelow, namesOf, type Variables } from '../../util/index.ts';
 import { fitsOnePlatform } from '../rules/environment/variable-tables.ts';
 import { walkCommand } from '../rules/command-walk.ts';
 import { toolsOf } from '../rules/tools/needed-tools.ts';
-import {
-  type ToolChoice,
-  COMPILERS,
-  OWN_FOLDER,
-  readsOf,
-  valuesIn,
-} from '../rules/tools/tool-reads.ts';
+import { COMPILERS, readsOf } from '../rules/tools/tool-reads.ts';
+import { OWN_FOLDER, valuesIn } from '../rules/tools/setting-values.ts';
+import type { ToolChoice } from '../rules/tools/tool-entry.ts';
 import { withoutComments } from '../rules/tools/tool-settings.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { realPathOf, type SmallFileReader } from '../../platform/small-file-reader.ts';

@@ -34,7 +34,7 @@ import { type ClientEnvironment, NESTING_MAX } from '../../protocol/job-spec.ts'
 import { PROTOCOL_VERSION } from '../../protocol/version.ts';
 import type { PlainMethod } from '../../client/connection.ts';
 import type { ClientStreams, LogsTarget, ParentJob, SubmittedJob } from '../../jobs/index.ts';
-import { socketAddress } from '../../settings/home-paths.ts';
+import { socketAddress } from '../../settings/socket-address.ts';
 import { deadline } from '../../platform/pause.ts';
 
 const CLIENTS_MAX = 256;

@@ -10,7 +10,8 @@ import {
   quoteWord,
   textOfBytes,
 } from '../../util/index.ts';
-import { directoryAt, type TypedParts } from '../../commands/rules/command-walk.ts';
+import type { TypedParts } from '../../commands/rules/command-walk.ts';
+import { directoryAt } from '../../commands/rules/shell-scope.ts';
 import { fromDotName } from '../rules/tool-config-files.ts';
 import type { Redirected } from '../rules/round/merge-kinds.ts';
 import type { Project, ProjectFacts } from '../thread/executor-interface.ts';

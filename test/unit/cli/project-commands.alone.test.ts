@@ -4,14 +4,16 @@ import { tmpdir } from 'node:os';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { MeshError } from '../../../src/util/errors.ts';
 import {
+  removeWorkspacesCommand,
+  secretsCommand,
+  workspacesCommand,
+} from '../../../src/cli/project-commands.ts';
+import {
   applyCommand,
   diffCommand,
   diffView,
-  removeWorkspacesCommand,
-  secretsCommand,
   undoCommand,
-  workspacesCommand,
-} from '../../../src/cli/project-commands.ts';
+} from '../../../src/cli/shelf-commands.ts';
 import type { ApiClient } from '../../../src/client/api-client.ts';
 import type { CliContext, Connect } from '../../../src/cli/command-context.ts';
 

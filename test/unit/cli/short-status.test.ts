@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { shortStatus } from '../../../src/cli/status-command.ts';
+import { shortStatus } from '../../../src/cli/status-view.ts';
 import type { StatusReport } from '../../../src/client/types.ts';
 
 type Node = StatusReport['nodes'][number];

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/util/ids.ts';
-import { joinNotice, type JoinNoticeOptions } from '../../../src/mesh/join-and-leave.ts';
+import { joinNotice, type JoinNoticeOptions } from '../../../src/mesh/join-notice.ts';
 
 const LAPTOP = 'laptopid' as NodeId;
 const options: JoinNoticeOptions = {

@@ -3,7 +3,7 @@ import type { NodeId } from '../../../src/util/ids.ts';
 import type { TrustSet } from '../../../src/mesh/rules/trust/trust-set.ts';
 import type { Role } from '../../../src/protocol/trust.ts';
 import { requireAdmin, secondAdminAdvice } from '../../../src/mesh/require-admin.ts';
-import { meshNotices, expiryNotice } from '../../../src/mesh/mesh.ts';
+import { meshNotices, expiryNotice } from '../../../src/mesh/mesh-notices.ts';
 
 const said = (...members: readonly (readonly Role[])[]): string => {
   const entries = members.map((roles, at) => [

@@ -11,14 +11,8 @@ import { connect, createServer } from 'node:net';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import {
-  ensureHome,
-  homeAt,
-  removeHome,
-  resolveHome,
-  SOCKET_PATH_BYTES_MAX,
-  socketAddress,
-} from '../../../src/settings/home-paths.ts';
+import { ensureHome, homeAt, removeHome, resolveHome } from '../../../src/settings/home-paths.ts';
+import { SOCKET_PATH_BYTES_MAX, socketAddress } from '../../../src/settings/socket-address.ts';
 import { saveName } from '../../../src/settings/save-name.ts';
 import { filesBelow, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 

@@ -1,7 +1,8 @@
 import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { ensureHome, homeAt, homeNotice } from '../../../src/settings/home-paths.ts';
+import { ensureHome, homeAt } from '../../../src/settings/home-paths.ts';
+import { homeNotice } from '../../../src/settings/home-risk.ts';
 import { isLacking, lacks } from '../../fixtures/needs.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 

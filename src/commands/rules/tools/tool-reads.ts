@@ -7,109 +7,10 @@ import {
   MAVEN_SETTINGS,
   NPM_SETTINGS,
   OTHER_SETTINGS,
-  type UserSettings,
 } from './tool-settings.ts';
 import { wordsIn } from '../word-lists.ts';
-
-/**
- * What a tool reads, writes and runs beyond its arguments (docs/reference/placement.md, "What tools
- * read besides").
- */
-export interface ToolReads {
-  /**
-   * The programs that this entry is for, by canonical name. `cargo:fmt` is cargo with that first
-   * operand.
-   */
-  readonly readBy: string;
-  readonly above?: readonly Search[];
-  /**
-   * The tool's manifest files, by path relative to its directory or to a folder of the project
-   * above that.
-   */
-  readonly manifests?: Readonly<Record<string, Manifest>>;
-  readonly settings?: readonly UserSettings[];
-  /**
-   * Which of the tool's stores on this machine to check; see `src/commands/tools/tool-stores.ts`.
-   */
-  readonly store?: 'node_modules' | 'maven' | 'mavenLocal' | 'lfs' | 'go by ssh';
-  readonly outputs?: readonly ToolChoice[];
-  /** The compilers and wrappers of compilers that the tool runs. */
-  readonly programs?: readonly ToolChoice[];
-}
-
-/**
- * A value that a tool takes from an option, else a variable, else the nearest settings file, else
- * the user's file.
- */
-export interface ToolChoice {
-  /** The choice counts only if the words of the call, joined by spaces, match. */
-  readonly onlyForWords?: RegExp;
-  /**
-   * The choice counts only if the project has one of these files, in the tool's folder or above.
-   */
-  readonly onlyWithFiles?: Files;
-  /**
-   * Finds the option in the call's words. If it is given, the choice is skipped: `needsOf` checks
-   * its value.
-   */
-  readonly overridingOption?: RegExp;
-  readonly variables?: string;
-  /**
-   * Settings files, relative to the tool's folder or a folder above it. Relative paths in a file
-   * begin at that same folder. Files that are joined by `+` are read as one text.
-   */
-  readonly files?: string;
-  /** Finds an option that names the file, or its folder, in the first group. */
-  readonly fileOption?: RegExp;
-  readonly user?: UserSettings;
-  /**
-   * Finds the values in a file without its comments. For these patterns see `paths` of Manifest.
-   */
-  readonly finds?: RegExp | ((text: string, words: string) => readonly string[]);
-  /** Finds the files whose value counts if this file has none. A later file wins. */
-  readonly inherits?: RegExp;
-  /** Finds the files, or their folders, whose values count as well. */
-  readonly members?: RegExp;
-  readonly defaultValue?: string;
-}
-
-/** File names, each with a pattern that the file's text must match for the file to count. */
-export type Files = Readonly<Record<string, RegExp>>;
-
-/** The tool looks for files in its directory, and then in each folder above. */
-export interface Search {
-  readonly finds: Files;
-  /**
-   * The search ends in a folder that has one of these files. By default it ends at the first match.
-   */
-  readonly until?: Files;
-  /**
-   * The files have the form of these settings, and count only if they set something that changes a
-   * result.
-   */
-  readonly like?: UserSettings;
-  /** The tool does not search if this variable is set. */
-  readonly unless?: string;
-}
-
-/** A file of the project that names what else the tool needs. */
-export interface Manifest {
-  /**
-   * Patterns with the flag `g`, whose first group is a path relative to the file's folder, or a
-   * list of quoted paths. If a path stays within the project, the manifest of the same name at that
-   * path is read next.
-   */
-  readonly paths?: readonly RegExp[];
-  /**
-   * The name of the manifest to read at such a path, if it differs from this one's (`go.work` leads
-   * to `go.mod`).
-   */
-  readonly leadsTo?: string;
-  /** A path that is found may name the next manifest itself, rather than its folder. */
-  readonly namesFiles?: true;
-  /** Finds a dependency that git fetches by ssh. */
-  readonly ssh?: RegExp;
-}
+import type { ToolReads, ToolChoice, Files, Search, Manifest } from './tool-entry.ts';
+import { quotedValueOf, plainValueOf, presetFolder, valuesIn } from './setting-values.ts';
 
 const ANY = /^/;
 const named = (names: string): Files =>
@@ -167,19 +68,6 @@ const ofClang = (names: string): Search => ({
     names.split(' ').map((name) => [name, /^(?![^]*InheritParentConfig(?!: *false))/]),
   ),
 });
-
-/**
- * Finds `key = "value"` and `"key": "value"`, as TOML, JSON and scripts have it, also after
- * `resolve(__dirname,`.
- */
-const quotedValueOf = (key: string): RegExp =>
-  new RegExp(
-    String.raw`(?<![\w-])${key}["']?\s*[=:]\s*(?:[\w.]+\((?:__dirname|import\.meta\.dirname),\s*)?["'\x60]([^"'\x60\n]+)`,
-    'g',
-  );
-/** Finds a line `key=value` or `key: value`. */
-const plainValueOf = (key: string): RegExp =>
-  new RegExp(String.raw`^[ \t]*${key}[ \t]*[=:][ \t]*(\S.*)`, 'gm');
 const eachVariable = (names: string, more: ToolChoice = {}): ToolChoice[] =>
   names.split(' ').map((variables) => ({ ...more, variables }));
 
@@ -228,36 +116,6 @@ const CARGO_PROGRAMS: readonly ToolChoice[] = [
     onlyWithFiles: { 'Cargo.lock': /^name = "cc"$/m, 'build.rs': ANY },
   }),
 ];
-
-/**
- * Finds `binaryDir` of the CMake preset that the words name, or else of the first preset that it
- * refers to.
- */
-function presetFolder(text: string, words: string): string[] {
-  const parts = text.match(/"(?:[^"\\\n]|\\.)*"|[^"\s]/g) ?? [];
-  const presets: string[] = [];
-  let depth = 0;
-  // A preset is an object within the outermost one. Only its own keys are kept.
-  for (const part of parts) {
-    if (part === '{' && (depth += 1) === 2) presets.push('');
-    if (depth === 2) presets[presets.length - 1] += part;
-    if (part === '}') depth -= 1;
-  }
-  const byName = new Map<string, string>();
-  for (const preset of presets) {
-    const [name = ''] = valuesIn([quotedValueOf('name')], preset);
-    byName.set(name, (byName.get(name) ?? '') + preset);
-  }
-  const names = new Set(/--preset[ =](\S+)/.exec(words)?.slice(1));
-  for (const name of names) {
-    const preset = byName.get(name) ?? '';
-    const found = valuesIn([quotedValueOf('binaryDir')], preset);
-    if (found.length > 0) return found;
-    for (const next of valuesIn([/"(?:inherits|configurePreset)":("[^"]+"|\[[^[\]]*\])/g], preset))
-      names.add(next);
-  }
-  return [];
-}
 
 /** In a pom.xml, `<directory>` means the folder of the build only outside of these elements. */
 const MAVEN_INPUTS = /<(resources|testResources|filesets|configuration)>[^]*?(?:<\/\1>|$)/g;
@@ -613,26 +471,4 @@ for (const reads of TOOL_READS) {
 export function readsOf(program: string, operand = ''): readonly ToolReads[] {
   const name = program.replace(/-\d+$/, '');
   return [...(BY_PROGRAM.get(name) ?? []), ...(BY_PROGRAM.get(`${name}:${operand}`) ?? [])];
-}
-
-/** Variables that stand for the file's own folder, as in `$(CURDIR)/../x`. */
-export const OWN_FOLDER =
-  /^(?:\$[({]?(?:CMAKE_(?:CURRENT_)?SOURCE_DIR|CURDIR|sourceDir|(?:project\.|rootProject\.)?(?:basedir|rootDir|projectDir))\b[)}]?|\$\(MSBuildThisFileDirectory\)|\{workspace-root\})\/?/;
-
-/**
- * Returns what the first groups of these patterns capture. A list of quoted strings is split into
- * its items.
- */
-export function valuesIn(patterns: readonly RegExp[], text: string): string[] {
-  const groups = patterns.flatMap((pattern) =>
-    [...text.matchAll(pattern)].map(([, group = '']) => group),
-  );
-  return groups.flatMap(
-    (group) => group.match(/(["'])[^"'\n]*\1/g)?.map((one) => one.slice(1, -1)) ?? group.trim(),
-  );
-}
-
-export function pathsIn({ paths = [] }: Manifest, text: string): string[] {
-  const all = valuesIn(paths, text).map((path) => path.replace(OWN_FOLDER, './'));
-  return [...new Set(all.filter((path) => !/[$\0]/.test(path)))];
 }

@@ -4,7 +4,7 @@ import { joblogEnd, joblogLine, parseJoblog } from '../../../../src/cli/map/jobl
 import { ARGUMENT_BYTES_MAX, argumentsIn } from '../../../../src/cli/map/map-arguments.ts';
 import { progressLine } from '../../../../src/cli/progress-bar.ts';
 import { SpooledOutput, Spool } from '../../../../src/cli/map/spool.ts';
-import { wholeCharsBytes } from '../../../../src/cli/job-commands.ts';
+import { wholeCharsBytes } from '../../../../src/cli/logs-command.ts';
 import { MeshError } from '../../../../src/util/errors.ts';
 import { refusalReport } from '../../../../src/client/run-reports.ts';
 import { runObject } from '../../../fixtures/fake-batch-api.ts';
@@ -20,9 +20,9 @@ describe('the joblog', () => {
     const line = joblogLine({ ...entry, command: 'echo a\techo b\necho c' });
     expect(line).toBe('7\tdesk\t1388569200.123\t     0.001\t0\t5\t0\t0\techo a\techo b\0echo c');
     const text = `Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\n${line}\n7\tcut`;
-    const { jobs, cut } = parseJoblog(text, 'x');
+    const { jobs, incompleteLine } = parseJoblog(text, 'x');
     expect([...jobs]).toEqual([[7, { succeeded: true, command: 'echo a\techo b\necho c' }]]);
-    expect(cut).toBe('7\tcut');
+    expect(incompleteLine).toBe('7\tcut');
   });
 
   test.each([

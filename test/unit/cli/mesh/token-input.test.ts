@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { base32, type InviteId, type MeshId, type NodeId } from '../../../../src/util/ids.ts';
-import { tokenOf } from '../../../../src/cli/mesh/mesh-commands.ts';
+import { tokenOf } from '../../../../src/cli/mesh/pairing-commands.ts';
 import { encodeToken } from '../../../../src/protocol/pairing.ts';
 
 const bytes = (count: number): Uint8Array => new Uint8Array(count).fill(7);

@@ -9,7 +9,8 @@ import {
   returnedLine,
 } from '../../../../src/cli/run/changes-view.ts';
 import { WaitLine, waitText } from '../../../../src/cli/progress-bar.ts';
-import { applyView, secretsView, workspacesView } from '../../../../src/cli/project-commands.ts';
+import { secretsView, workspacesView } from '../../../../src/cli/project-commands.ts';
+import { applyView } from '../../../../src/cli/shelf-commands.ts';
 import type { Changes } from '../../../../src/client/types.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 

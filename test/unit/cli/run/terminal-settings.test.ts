@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { sttyWordsOf } from '../../../../src/cli/run/terminal.ts';
+import { sttyWordsOf } from '../../../../src/cli/run/terminal-settings.ts';
 
 it.each([
   ['intr = ^C; quit = ^\\; erase = ^?; eol = <undef>;\nmin = 1; icrnl ixon -iutf8\nisig echo', []],

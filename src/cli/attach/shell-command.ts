@@ -1,0 +1,118 @@
+// `meshwork shell`: starts a shell as a job on another node, and attaches to it.
+import { homedir } from 'node:os';
+import { basename } from 'node:path';
+import type { Command } from 'commander';
+import { MeshError, cliCommand } from '../../util/index.ts';
+import type { ApiClient, NodeReport } from '../../client/types.ts';
+import { type CliCommand, type CliContext, collect, withApi } from '../command-context.ts';
+import { printError } from '../output.ts';
+import { type JobOptions, jobSpecOf } from '../job-options.ts';
+import { runCommand } from '../run/run-command.ts';
+
+/**
+ * The name of the user's shell is put into a shell line unquoted, so it is used only if it matches
+ * this.
+ */
+const SHELL_NAME = /^\w[\w.+-]*$/;
+
+export function addShellCommand(program: CliCommand): void {
+  program
+    .subcommand(
+      'shell',
+      'open your shell on another node, in this folder of your project, even if its slots are taken',
+    )
+    .argument('[node]', 'its name, or the start of its id; default: the best other node')
+    .option(
+      '--env <name[=value]>',
+      'set a variable; without a value, to the one it has here; may be repeated',
+      collect,
+    )
+    .option(
+      '--need <capability>',
+      'as for `run`; with tool:sudo the shell can use sudo; may be repeated',
+      collect,
+    )
+    .option(
+      '--no-record',
+      'keep none of its output; otherwise every node of the mesh can read it with `logs`',
+    )
+    .option('--no-ports', 'open none of its TCP ports here, and lead none of this machine to it')
+    .option('--no-sync', 'send no files, and open the shell in the home of that node')
+    .allowExcessArguments()
+    .example('meshwork shell laptop', "echo 'uname -a' | meshwork shell")
+    .runs(async (context, node: string | undefined, options: JobOptions, { args }: Command) => {
+      if (args.length <= 1) return shellCommand(context, node, options);
+      // Users of ssh expect to put a command after the node.
+      const remedy = `\`${cliCommand(`run --on ${node} -- COMMAND`)}\` runs one`;
+      throw new MeshError('bad_argument', `shell takes no command, so nothing was run: ${remedy}`);
+    });
+}
+
+/**
+ * `shell`: runs the user's shell as a job. Without a terminal the shell reads its commands from
+ * stdin.
+ */
+async function shellCommand(
+  context: CliContext,
+  node: string | undefined,
+  given: JobOptions,
+): Promise<number> {
+  if (node === '')
+    throw new MeshError('bad_argument', 'the name of the node is empty; no shell was opened');
+  const words = ['sh', '-c', shellLine(process.env['SHELL'])];
+  const options = { ...given, isShell: true, ...(given.sync === false ? { cwd: homedir() } : {}) };
+  const { id: on, name } =
+    node !== undefined
+      ? { id: node, name: node }
+      : await withApi(context.connect, (api) => bestOtherNode(api, words, options));
+  const recorded =
+    given.record === false
+      ? ''
+      : '; it is recorded, and every node can read that (see --no-record)';
+  if (node === undefined || process.stderr.isTTY)
+    printError(`opening a shell on ${name}${recorded}`);
+  return runCommand({ ...context, words, options: { ...options, on } });
+}
+
+/**
+ * Makes a line that starts the same shell as the user has here, or if the node lacks it, that
+ * account's shell.
+ */
+function shellLine(shellHere = ''): string {
+  const name = basename(shellHere);
+  const same = SHELL_NAME.test(name) ? `s=$(command -v ${name}) && export SHELL="$s"; ` : '';
+  return `${same}exec "\${SHELL:-sh}"`;
+}
+
+/** Names the best other node for the shell: one of this platform before others, then the idlest. */
+async function bestOtherNode(api: ApiClient, words: readonly string[], options: JobOptions) {
+  const { nodes, local_node: self } = await api.call('status', {});
+  const here = nodes.find(({ id }) => id === self);
+  const unlike = ({ os, arch }: NodeReport): number =>
+    Number(os !== here?.os || arch !== here.arch);
+  const others = nodes
+    .filter(({ id, state }) => id !== self && state !== 'left')
+    .toSorted(
+      (a, b) => unlike(a) - unlike(b) || (a.cpu_percent ?? Infinity) - (b.cpu_percent ?? Infinity),
+    );
+  if (others.length === 0) {
+    const remedy = `pair one with \`${cliCommand('invite')}\` or \`${cliCommand('add USER@HOST')}\``;
+    throw new MeshError(
+      'no_capable_node',
+      `this mesh has no other node, so no shell was opened: ${remedy}`,
+    );
+  }
+  const refusals: string[] = [];
+  for (const { id, name } of others) {
+    const report = await api.call('explain', {
+      spec: jobSpecOf(words, { ...options, on: id }, true),
+    });
+    if (report.would_run_on_id === id) return { id, name };
+    const reasons = report.rejected.find((one) => one.id === id)?.reasons.map(({ text }) => text);
+    refusals.push(`  ${name}: ${reasons?.join('; ') ?? report.error?.message ?? report.route}`);
+  }
+  throw new MeshError(
+    'no_capable_node',
+    `no other node can open a shell now:\n${refusals.join('\n')}`,
+  );
+}

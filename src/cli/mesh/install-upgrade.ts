@@ -1,0 +1,181 @@
+// Installs a package that this node's daemon has received. The daemon starts this in a process of
+// its own, which runs the old program and outlives the daemon, so going back needs neither the new
+// program nor another node. The package keeps its path. So the link in the PATH, the service, shims
+// and agents' settings all lead to the new one.
+import { dirname, join } from 'node:path';
+import { existsSync, renameSync, rmdirSync, rmSync, statSync } from 'node:fs';
+import { buffer } from 'node:stream/consumers';
+import { countOf, hasCode, MeshError, messageOf, VERSION } from '../../util/index.ts';
+import { pollFor, waitUpTo } from '../../platform/pause.ts';
+import { type UpgradeResult, UPGRADE_MESSAGE_CHARS_MAX } from '../../protocol/upgrade.ts';
+import { connectDaemon } from '../../client/api-client.ts';
+import {
+  lockForUpgrade,
+  PREVIOUS,
+  unpackProgram,
+  upgradePaths,
+} from '../../client/program-folder.ts';
+import { type CliContext, withApi } from '../command-context.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import {
+  checkSettings,
+  daemonsOf,
+  ensureDaemon,
+  installedService,
+  waitForExit,
+} from '../../client/daemon-control.ts';
+import { handOver } from './restart-command.ts';
+
+export const RECHECK_MS = 250;
+
+/** Leaves time to start the old daemon again before clients and other nodes give their jobs up. */
+const START_MS_MAX = 20_000;
+/** A new daemon counts as started once it has stayed connected for this long. */
+const PROBATION_MS = 3000;
+const SOCKET_CLOSED_MS_MAX = 5000;
+
+type Report = (result: UpgradeResult) => Promise<unknown>;
+
+/**
+ * Installs the package on stdin, and tells the daemon how that ended.
+ * @param ticket `ID:ADMIN`, from the daemon
+ */
+export async function installUpgrade(context: CliContext, ticket: string): Promise<number> {
+  const [id = '', by = ''] = ticket.split(':');
+  const report: Report = ({ outcome, message }) =>
+    withApi(context.connect, (api) =>
+      api.call('upgrade_ended', {
+        id,
+        by,
+        outcome,
+        message: message.slice(0, UPGRADE_MESSAGE_CHARS_MAX),
+      }),
+    );
+  const root = dirname(dirname(context.cliPath));
+  const { folder, fresh, old } = upgradePaths(root);
+  const clear = (): void =>
+    [fresh, old].forEach((path) => rmSync(path, { recursive: true, force: true }));
+  try {
+    const packed = await buffer(process.stdin);
+    await requireRestartable(context);
+    const lock = await lockForUpgrade(root);
+    try {
+      clear();
+      // Copy the old package's permissions, so that accounts such as `exec.user` can read the new
+      // one, too.
+      const umask = process.umask(~statSync(root).mode & 0o777);
+      unpackProgram(packed, fresh);
+      process.umask(umask);
+      await switchOver(context, root, report);
+    } finally {
+      // If a rename failed halfway, `old` may be the only program.
+      if (existsSync(root)) clear();
+      lock.release();
+      ifThere(() => rmdirSync(folder), ['ENOENT', 'ENOTEMPTY']);
+    }
+    return 0;
+  } catch (error) {
+    const outcome = hasCode(error, 'refused') ? 'refused' : 'failed';
+    await report({ outcome, message: `could not install it: ${messageOf(error)}` });
+    return 1;
+  }
+}
+
+/**
+ * @throws MeshError unless this process can start the next daemon, and the old one again if need be
+ */
+async function requireRestartable({ home, connect }: CliContext): Promise<void> {
+  await checkSettings(home, {});
+  const service = await installedService(home);
+  const byHand = 'Install the new version there, then run `meshwork restart`';
+  // A unit that was changed by hand may end this process together with the daemon.
+  service?.requireOwnFile(byHand);
+  service?.requireDiskSpace();
+  await withApi(connect, async (api) => {
+    if (
+      (await api.call('settings', {})).detached === true ||
+      (await service?.host.state())?.pid === api.daemon.pid
+    )
+      return;
+    throw new MeshError(
+      'refused',
+      `its daemon runs in the foreground, so meshwork cannot start another. ${byHand}`,
+    );
+  });
+}
+
+/** Puts the folder `next` at `root`, and what was there at `aside`. */
+function exchange(root: string, next: string, aside: string): void {
+  renameSync(root, aside);
+  try {
+    renameSync(next, root);
+  } catch (error) {
+    renameSync(aside, root);
+    throw error;
+  }
+}
+
+/**
+ * The socket of a killed daemon takes connections until the last of its threads has gone, and then
+ * cuts them off.
+ */
+async function whenSocketIsClosed(home: CliContext['home']): Promise<void> {
+  const isSettled = (): Promise<true | null> =>
+    connectDaemon(home.controlSocket, 'cli').then(
+      (api) => {
+        api.close();
+        return true;
+      },
+      (error: unknown) => hasCode(error, 'daemon_not_running') || null,
+    );
+  await pollFor(isSettled, RECHECK_MS, SOCKET_CLOSED_MS_MAX);
+}
+
+/**
+ * Puts the new package in place and restarts the daemon. If the new daemon fails, rolls back to the
+ * old package.
+ */
+async function switchOver(
+  { home, cliPath, connect }: CliContext,
+  root: string,
+  report: Report,
+): Promise<void> {
+  const { fresh, old } = upgradePaths(root);
+  // Swap the packages before the daemon stops, so that a daemon that some client starts meanwhile
+  // is a new one, too.
+  exchange(root, fresh, old);
+  const released = await withApi(connect, handOver).catch((error: unknown) => {
+    exchange(root, old, fresh);
+    throw error;
+  });
+  const start = { cliPath, flags: released.flags, env: released.env };
+  try {
+    const { api } = await ensureDaemon(home, 'cli', { ...start, waitMsMax: START_MS_MAX });
+    await waitUpTo(api.whenClosed, PROBATION_MS);
+    const hasEnded = api.closed;
+    api.close();
+    if (hasEnded) throw new MeshError('daemon_start_failed', 'it ended right after its start');
+    const jobs =
+      released.jobs_running === 0 ? '' : `; ${countOf(released.jobs_running, 'job')} ran on`;
+    // The new daemon answers this only after its build has proved itself, and with an error if that
+    // fails.
+    await report({
+      outcome: 'upgraded',
+      message: `went from version ${VERSION} to ${api.daemon.version}${jobs}`,
+    });
+  } catch (error) {
+    exchange(root, old, fresh);
+    // A daemon that hangs is killed, not asked to stop: that would end the jobs.
+    for (const pid of daemonsOf(home)) {
+      ifThere(() => process.kill(pid, 'SIGKILL'), ['ESRCH']);
+      await waitForExit(pid);
+    }
+    await whenSocketIsClosed(home);
+    (await ensureDaemon(home, 'cli', start)).api.close();
+    const message = `went back to version ${VERSION}, since the new daemon did not come up: ${messageOf(error)}`;
+    await report({ outcome: 'went_back', message });
+    return;
+  }
+  rmSync(join(old, PREVIOUS), { recursive: true, force: true });
+  renameSync(old, join(root, PREVIOUS));
+}

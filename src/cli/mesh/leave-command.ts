@@ -1,0 +1,119 @@
+// `meshwork leave`: takes this node out of its mesh, and removes the node if that is asked for.
+import { constants, copyFileSync, existsSync } from 'node:fs';
+import { hasCode, MeshError, cliCommand } from '../../util/index.ts';
+import { bringDown, installedService } from '../../client/daemon-control.ts';
+import { type CliContext, withApi, withDaemon } from '../command-context.ts';
+import { printAnswer } from '../output.ts';
+import { removeHome, uncheckedWork } from '../../client/home-paths.ts';
+import type { ApiClient } from '../../client/types.ts';
+
+interface LeaveOptions {
+  readonly purge?: boolean;
+  readonly force?: boolean;
+}
+
+/**
+ * Flags for a daemon that is started only to leave the mesh: it accepts no links and connects to
+ * its peers itself.
+ */
+export const NO_LISTEN_FLAGS = ['--listen', '127.0.0.1:0', '--no-mdns'];
+
+/**
+ * `leave`: takes this node out of its mesh, into one of its own with a new key. `--purge` then
+ * removes the node.
+ */
+export async function leaveCommand(context: CliContext, options: LeaveOptions): Promise<void> {
+  const { purge = false, force = false } = options;
+  if (purge && !existsSync(context.home.identity)) {
+    if (!force) refuseUncheckedWork(context);
+    const nothing = { left_mesh_id: null, mesh_id: null, notices: [], purged: true };
+    const rest = existsSync(context.home.path) ? [await removeNode(context)] : [];
+    return printAnswer(context, nothing, [`there is no node in ${context.home.path}`, ...rest]);
+  }
+  const isPassing = purge && !(await isDaemonRunning(context));
+  // A daemon started only for this gets NO_LISTEN_FLAGS, unless a service would keep them for later
+  // starts.
+  const flags = isPassing && (await installedService(context.home)) === null ? NO_LISTEN_FLAGS : [];
+  const leave = (api: ApiClient) => api.call('leave', { force, purge });
+  const left = await withDaemon(context, leave, { flags, isPassing, staysUp: !isPassing }).catch(
+    (error: unknown) => leaveWithoutDaemon(context, options, error),
+  );
+  const wasAlone = 'already' in left;
+  const renewed = wasAlone
+    ? 'it has a new key now'
+    : 'this node is a mesh of one again, with a new key';
+  const after = purge ? await removeNode(context) : renewed;
+  printAnswer(context, { ...left, purged: purge }, [
+    ...(wasAlone ? [] : ['left the mesh']),
+    ...left.notices,
+    after,
+  ]);
+}
+
+function refuseUncheckedWork({ home }: CliContext): void {
+  const loss = uncheckedWork(home);
+  if (loss === null) return;
+  const remedy = `\`${cliCommand('leave --purge --force')}\` gives them up`;
+  throw new MeshError('refused', `${loss}. Nothing was changed. ${remedy}`);
+}
+
+/**
+ * Lets `--purge --force` go on if the daemon can't start, such as on a full disk. Otherwise throws
+ * the error.
+ */
+async function leaveWithoutDaemon(
+  context: CliContext,
+  { purge, force }: LeaveOptions,
+  error: unknown,
+) {
+  if (purge !== true || !(error instanceof MeshError) || (await isDaemonRunning(context)))
+    throw error;
+  if (force !== true && error.code === 'refused') {
+    const stopped = `This node is stopped: \`${cliCommand('up')}\` starts it`;
+    throw new MeshError(error.code, `${error.message}. ${stopped}`, error);
+  }
+  if (force === true) {
+    const notices = [
+      'no other node could be told: they see this one as unreachable until an admin revokes it',
+    ];
+    return { left_mesh_id: null, mesh_id: null, notices };
+  }
+  const remedy = `\`${cliCommand('leave --purge --force')}\` removes this node without telling the others`;
+  throw new MeshError(error.code, `${error.message.replace(/\.$/, '')}. ${remedy}`, error);
+}
+
+const isDaemonRunning = (context: CliContext): Promise<boolean> =>
+  withApi(context.connect, () => Promise.resolve(true)).catch(
+    (error: unknown) => !hasCode(error, 'daemon_not_running'),
+  );
+
+/**
+ * Ends the daemon and its service, and removes the node's files.
+ * @returns what was removed, for people
+ */
+export async function removeNode(context: CliContext): Promise<string> {
+  const { home } = context;
+  if (await isDaemonRunning(context)) await bringDown(await context.connect(), false);
+  const service = await installedService(home);
+  await service?.host.stop();
+  const copy = service?.hasForeignFile === true ? copyAside(service.file) : null;
+  await service?.remove();
+  const stays = removeHome(home);
+  const removed =
+    stays === null
+      ? `removed ${home.path}`
+      : `removed all of this node in ${home.path}; the folder stays: ${stays}`;
+  return copy === null
+    ? removed
+    : `${removed}. The service was changed by hand, so its text is kept in ${copy}`;
+}
+
+/**
+ * Copies a service's file to a new name, which no service manager reads.
+ * @returns that name
+ */
+function copyAside(file: string): string {
+  const copy = `${file}.edited-${Date.now()}`;
+  copyFileSync(file, copy, constants.COPYFILE_EXCL);
+  return copy;
+}

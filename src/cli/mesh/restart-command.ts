@@ -1,0 +1,114 @@
+// `meshwork restart`: ends the daemon and starts the next one, which takes over its jobs.
+import { MeshError, cliCommand } from '../../util/index.ts';
+import {
+  checkSettings,
+  ensureDaemon,
+  installedService,
+  waitForExit,
+} from '../../client/daemon-control.ts';
+import { type CliContext, nullIfDown, withApi } from '../command-context.ts';
+import { printAnswer, printError } from '../output.ts';
+import { checkUpFlags, daemonFlagsOf, flagWords, type UpOptions, withFlags } from './up-flags.ts';
+import { keepName } from '../../client/kept-name.ts';
+import type { ApiClient, ApiResults } from '../../client/types.ts';
+import { pollFor } from '../../platform/pause.ts';
+
+/** How long a supervisor such as systemd may take to start a daemon in the foreground again. */
+const SUPERVISOR_MS_MAX = 30_000;
+const RECHECK_MS = 100;
+
+/**
+ * `restart`: a new daemon takes over, with the earlier flags and those given. Jobs run on in the
+ * runner meanwhile.
+ */
+export async function restartCommand(context: CliContext, options: UpOptions): Promise<void> {
+  const { api, jobs } = await restartDaemon(context, options);
+  const { daemon } = api;
+  api.close();
+  for (const notice of await keepName(context.home, options.name)) printError(notice);
+  const ran =
+    jobs === 0
+      ? 'no job was running'
+      : `${jobs} ${jobs === 1 ? 'job ran' : 'jobs ran'} on meanwhile`;
+  printAnswer(
+    context,
+    { restarted: true, daemon_pid: daemon.pid, version: daemon.version, jobs_running: jobs },
+    [`restarted: pid ${daemon.pid}, version ${daemon.version}; ${ran}`],
+  );
+}
+
+/**
+ * What a daemon reports when it exits for a restart: how it was started, and how many of its jobs
+ * keep running.
+ */
+export type HandOver = ApiResults['restart'];
+
+/** Ends the daemon so that another one can take over. Its jobs run on. */
+export async function handOver(api: ApiClient): Promise<HandOver> {
+  const released = await api.call('restart', {});
+  await api.whenClosed;
+  await waitForExit(api.daemon.pid);
+  return released;
+}
+
+export async function restartDaemon(context: CliContext, options: UpOptions) {
+  checkUpFlags(options);
+  const service = await installedService(context.home);
+  const answer = await withApi(context.connect, async (before) => {
+    await checkSettings(context.home, daemonFlagsOf(options));
+    const isOfService = service !== null && (await service.host.state()).pid === before.daemon.pid;
+    if (flagWords(options).length > 0) {
+      if (isOfService) service.requireOwnFile();
+      else if ((await before.call('settings', {})).detached === false) {
+        const text =
+          'the daemon runs in the foreground, so only the command that starts it can set its flags; nothing was changed';
+        throw new MeshError('refused', text);
+      }
+    }
+    if (isOfService) service.requireDiskSpace();
+    const released = await handOver(before);
+    // `detached`: `up` started it in the background. One that is not ours is restarted by whatever
+    // started it.
+    return { ...released, isOurs: released.detached || isOfService };
+  });
+  const api = answer.isOurs
+    ? await startAgain(context, answer, options)
+    : await waitForSupervisor(context);
+  return { api, jobs: answer.jobs_running };
+}
+
+/** If the daemon does not start with the new flags, starts it with the earlier ones and throws. */
+async function startAgain(
+  context: CliContext,
+  { flags, env }: HandOver,
+  options: UpOptions,
+): Promise<ApiClient> {
+  const start = async (words: readonly string[]): Promise<ApiClient> =>
+    (await ensureDaemon(context.home, 'cli', { cliPath: context.cliPath, flags: words, env })).api;
+  try {
+    return await start(withFlags(flags, options));
+  } catch (error) {
+    if (!(error instanceof MeshError) || flagWords(options).length === 0) throw error;
+    (await start(flags)).close();
+    throw new MeshError(
+      error.code,
+      `${error.message}. The daemon runs again with the flags it had`,
+      error,
+    );
+  }
+}
+
+/**
+ * Waits until a supervisor, such as systemd, has started the daemon.
+ * @throws MeshError after SUPERVISOR_MS_MAX
+ */
+async function waitForSupervisor(context: CliContext): Promise<ApiClient> {
+  const api = await pollFor(
+    () => context.connect().catch(nullIfDown),
+    RECHECK_MS,
+    SUPERVISOR_MS_MAX,
+  );
+  if (api !== null) return api;
+  const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / 1000} s. Its jobs run on for a while. Start it as before, or run \`${cliCommand('up')}\``;
+  throw new MeshError('daemon_not_running', text);
+}

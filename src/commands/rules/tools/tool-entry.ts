@@ -1,0 +1,102 @@
+// The form of an entry in the table of tool-reads.ts.
+import type { UserSettings } from './tool-settings.ts';
+
+/**
+ * What a tool reads, writes and runs beyond its arguments (docs/reference/placement.md, "What tools
+ * read besides").
+ */
+export interface ToolReads {
+  /**
+   * The programs that this entry is for, by canonical name. `cargo:fmt` is cargo with that first
+   * operand.
+   */
+  readonly readBy: string;
+  readonly above?: readonly Search[];
+  /**
+   * The tool's manifest files, by path relative to its directory or to a folder of the project
+   * above that.
+   */
+  readonly manifests?: Readonly<Record<string, Manifest>>;
+  readonly settings?: readonly UserSettings[];
+  /**
+   * Which of the tool's stores on this machine to check; see `src/commands/tools/tool-stores.ts`.
+   */
+  readonly store?: 'node_modules' | 'maven' | 'mavenLocal' | 'lfs' | 'go by ssh';
+  readonly outputs?: readonly ToolChoice[];
+  /** The compilers and wrappers of compilers that the tool runs. */
+  readonly programs?: readonly ToolChoice[];
+}
+
+/**
+ * A value that a tool takes from an option, else a variable, else the nearest settings file, else
+ * the user's file.
+ */
+export interface ToolChoice {
+  /** The choice counts only if the words of the call, joined by spaces, match. */
+  readonly onlyForWords?: RegExp;
+  /**
+   * The choice counts only if the project has one of these files, in the tool's folder or above.
+   */
+  readonly onlyWithFiles?: Files;
+  /**
+   * Finds the option in the call's words. If it is given, the choice is skipped: `needsOf` checks
+   * its value.
+   */
+  readonly overridingOption?: RegExp;
+  readonly variables?: string;
+  /**
+   * Settings files, relative to the tool's folder or a folder above it. Relative paths in a file
+   * begin at that same folder. Files that are joined by `+` are read as one text.
+   */
+  readonly files?: string;
+  /** Finds an option that names the file, or its folder, in the first group. */
+  readonly fileOption?: RegExp;
+  readonly user?: UserSettings;
+  /**
+   * Finds the values in a file without its comments. For these patterns see `paths` of Manifest.
+   */
+  readonly finds?: RegExp | ((text: string, words: string) => readonly string[]);
+  /** Finds the files whose value counts if this file has none. A later file wins. */
+  readonly inherits?: RegExp;
+  /** Finds the files, or their folders, whose values count as well. */
+  readonly members?: RegExp;
+  readonly defaultValue?: string;
+}
+
+/** File names, each with a pattern that the file's text must match for the file to count. */
+export type Files = Readonly<Record<string, RegExp>>;
+
+/** The tool looks for files in its directory, and then in each folder above. */
+export interface Search {
+  readonly finds: Files;
+  /**
+   * The search ends in a folder that has one of these files. By default it ends at the first match.
+   */
+  readonly until?: Files;
+  /**
+   * The files have the form of these settings, and count only if they set something that changes a
+   * result.
+   */
+  readonly like?: UserSettings;
+  /** The tool does not search if this variable is set. */
+  readonly unless?: string;
+}
+
+/** A file of the project that names what else the tool needs. */
+export interface Manifest {
+  /**
+   * Patterns with the flag `g`, whose first group is a path relative to the file's folder, or a
+   * list of quoted paths. If a path stays within the project, the manifest of the same name at that
+   * path is read next.
+   */
+  readonly paths?: readonly RegExp[];
+  /**
+   * The name of the manifest to read at such a path, if it differs from this one's (`go.work` leads
+   * to `go.mod`).
+   */
+  readonly leadsTo?: string;
+  /** A path that is found may name the next manifest itself, rather than its folder. */
+  readonly namesFiles?: true;
+  /** Finds a dependency that git fetches by ssh. */
+  readonly ssh?: RegExp;
+}

@@ -1,0 +1,58 @@
+// The notices that a user gets about the mesh, such as of a membership that ends soon.
+import { DAY_MS, type NodeId, cliCommand } from '../util/index.ts';
+import { adminsOf, type TrustSet } from './rules/trust/trust-set.ts';
+import type { DiscoveryState } from './discovery/discovery-interface.ts';
+
+/**
+ * When to warn that a membership ends. Long grants are renewed earlier, unless no admin is there to
+ * do so.
+ */
+const EXPIRY_WARNING_MS = 3 * DAY_MS;
+
+/**
+ * Warns if this membership was revoked (`reportedBy` is a member that says so), has ended or ends
+ * soon; else null.
+ */
+export function expiryNotice(
+  trust: TrustSet,
+  self: NodeId,
+  nowWallMs: number,
+  reportedBy: string | null = null,
+) {
+  const member = trust.members.get(self);
+  if (trust.revoked.has(self) || reportedBy !== null) {
+    const who = reportedBy === null ? '' : `, says ${reportedBy}`;
+    const remedy = `\`${cliCommand('leave')}\` gives it a new key, with which a new token (\`meshwork invite\`) lets it in again`;
+    return `this node was revoked in its mesh${who}: it may do nothing there any more. ${remedy}`;
+  }
+  if (member === undefined) {
+    return `this node is no member of its mesh any more: the time that it was let in for has ended. A new token of an admin (\`meshwork invite\`) and \`${cliCommand('join')}\` bring it back`;
+  }
+  const { expiresWallMs: endsMs } = member;
+  return endsMs === null || endsMs - nowWallMs > EXPIRY_WARNING_MS ? null : expiryText(endsMs);
+}
+
+export const expiryText = (endsWallMs: number): string =>
+  `this node is a member until ${new Date(endsWallMs).toISOString().slice(0, 10)}; admins that it is linked with renew that by themselves`;
+
+/**
+ * Tells people of refused peers, of discovery that does not work, and of a mesh without an admin.
+ */
+export function meshNotices(
+  trust: TrustSet,
+  refusals: ReadonlyMap<NodeId, string>,
+  mdns: DiscoveryState,
+): string[] {
+  const notices = [...refusals].map(
+    ([id, what]) => `the node ${id.slice(0, 8)} of this mesh was refused: it ${what}`,
+  );
+  if (mdns.kind === 'failed')
+    notices.push(
+      `mDNS does not work here (${mdns.message}); nodes are found by --peer and known addresses instead`,
+    );
+  if (adminsOf(trust).length === 0) {
+    const remedy = `\`${cliCommand('leave')}\` makes this node a mesh of its own, which can`;
+    notices.push(`this mesh has no admin any more: nobody can invite or revoke. ${remedy}`);
+  }
+  return notices;
+}
