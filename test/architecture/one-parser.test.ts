@@ -34,7 +34,7 @@ const USES: Readonly<Record<string, string>> = {
   'agents/shims/shim.sh': 'compares it with a copy',
   'cli/mesh/build-proof.ts': 'writes those of its scratch nodes and their project',
   'cli/mesh/member-commands.ts': 'gives it to saveName',
-  'cli/mesh/mesh-commands.ts': 'gives it to saveName',
+  'cli/mesh/pairing-commands.ts': 'gives it to saveName',
   'cli/run/changes-view.ts': 'asks whether it exists',
   'client/daemon-control.ts': 'has it parsed',
   'client/kept-name.ts': 'has it parsed, and gives it to saveName',

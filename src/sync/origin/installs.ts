@@ -292,7 +292,7 @@ export function needsDependencyInstall(
     names.has(made) || invocations.some(({ name }) => LIGHT_PROGRAMS.get(made)?.test(name));
   const isNamed = ({ makes, tool }: PrepareStep): boolean =>
     makes.map(nameOf).some(isUsed) || invocations.some(({ name }) => name === tool);
-  return invocations.some(({ privatePath }) => privatePath) || steps.some(isNamed);
+  return invocations.some(({ hasOwnSearchPath }) => hasOwnSearchPath) || steps.some(isNamed);
 }
 
 /** A hash of a node and its install commands. If the commands change, they are announced again. */

@@ -369,7 +369,7 @@ async function checkAlike(
   // Alike reasons agree in having a warning for other nodes (`there`), and in refusing a named node
   // (`bindsNamed`).
   const kindOf = (one: ReasonToStay | null): string =>
-    one === null ? '' : `${one.there === null} ${one.reason.bindsNamed}`;
+    one === null ? '' : `${one.warningFor === null} ${one.reason.bindsNamed}`;
   const isAlike = async (command: JobSpec['command']): Promise<boolean> => {
     const own = await classifyInProject({ ...spec, command }, lists, environment, around.reader);
     if (own.class !== whole.class || !own.tools.every((tool) => whole.tools.includes(tool)))
