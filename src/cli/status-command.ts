@@ -12,6 +12,7 @@ import {
   printText,
   terminalColumns,
 } from './output.ts';
+import { withIdleBuilderHint } from './idle-builder-hint.ts';
 import { statusView, shortStatus } from './status-view.ts';
 
 const WATCH_MS = 1000;
@@ -38,7 +39,15 @@ export async function statusCommand(
     const status = await askDaemon(context.connect, 'status', {});
     printLine(shortStatus(status, node === undefined ? undefined : requireNode(node, status)));
   } else if (options.watch === true) await watchStatus(context, node);
-  else await withApi(context.connect, (api) => showOnce(api, context.json ? 'json' : 'text', node));
+  else await withApi(context.connect, (api) => showOnce(api, context, node));
+}
+
+async function showOnce(api: ApiClient, { json, home }: CliContext, node?: string): Promise<void> {
+  const mesh = await api.call('status', {});
+  // A hint that is given only once must not be spent on a script, or on the view of one node.
+  const isOverview = !json && node === undefined;
+  const shown = isOverview ? withIdleBuilderHint(mesh, home.builderHintGiven) : mesh;
+  await printStatus(api, shown, json ? 'json' : 'text', node);
 }
 
 /** `lines` is JSON Lines, and `screen` draws each status over the one before. */
@@ -60,7 +69,8 @@ async function watchStatus({ connect, json }: CliContext, node?: string): Promis
     for (; !quit.signal.aborted; await pause(WATCH_MS, quit.signal)) {
       try {
         api ??= await connect();
-        if (!(await showOnce(api, form, node))) return;
+        const mesh = await api.call('status', {});
+        if (!(await printStatus(api, mesh, form, node))) return;
       } catch (error) {
         if (!hasCode(error, 'lost', 'daemon_not_running')) throw error;
         if (api !== null)
@@ -78,8 +88,12 @@ async function watchStatus({ connect, json }: CliContext, node?: string): Promis
 }
 
 /** @returns false if stdout has no reader any more */
-async function showOnce(api: ApiClient, form: Form, node?: string): Promise<boolean> {
-  const mesh = await api.call('status', {});
+async function printStatus(
+  api: ApiClient,
+  mesh: StatusReport,
+  form: Form,
+  node?: string,
+): Promise<boolean> {
   const only = node === undefined ? null : requireNode(node, mesh);
   const status = only === null ? mesh : { ...mesh, nodes: [only], nearby: [] };
   if (form === 'json' || form === 'lines') return printJson(status, form === 'json' ? 2 : 0);

@@ -35,6 +35,7 @@ const NODE_FILES = new Set([
   KEY,
   'agents.log',
   'audit.log',
+  'builder-hint-given',
   'control.sock',
   'daemon.log',
   'daemon.log.1',
