@@ -12,7 +12,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { buildHashOf, copyPackage } from '../../src/client/program-folder.ts';
-import { CLI, TestMesh } from '../fixtures/nodes.ts';
+import { VERSION } from '../../src/util/index.ts';
+import { CLI, TestMesh, until } from '../fixtures/nodes.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
@@ -139,8 +140,28 @@ describe.runIf(thorough && hasCommit(FOURTH_RELEASE))(
     it('the upgrade of a node of 1.0.0 goes back from a build that runs no command of a project', () =>
       expectGoingBack('workspace-worker.js'));
 
-    it('the upgrade of a node of 1.0.0 keeps a build that works', async () => {
+    it('`upgrade` takes a node of 1.0.0 to this build during a job, whose output and files arrive whole', async () => {
+      const cwd = mesh.folder('during-upgrade');
+      const gate = join(mesh.root, 'upgraded');
+      writeTree(cwd, { '.meshwork.toml': '', sent: 'text\n' });
+      const line = [
+        'cp sent before; echo begun',
+        `until [ -e '${gate}' ]; do sleep 0.1; done`,
+        'cp sent after; echo ended; exit 7',
+      ].join('\n');
+      const job = mesh.node('desk').start(['run', '--on', 'tower', '--', line], { cwd });
+      await until('the job runs', () => job.stdoutSoFar().length > 0);
+
       expect(await upgrade()).toMatch(/^0: tower went from version 1\.0\.0/);
+      writeFileSync(gate, '');
+
+      const { code, stdout, stderr } = await job.done;
+      expect([code, stdout.toString()], stderr.toString()).toEqual([7, 'begun\nended\n']);
+      expect(readFileSync(join(cwd, 'before'), 'utf8')).toBe('text\n');
+      expect(readFileSync(join(cwd, 'after'), 'utf8')).toBe('text\n');
+      await mesh
+        .node('desk')
+        .sees('the new version', ({ nodes }) => nodes.every((node) => node['version'] === VERSION));
       expect(buildHashOf(packageOf('tower'))).toBe(buildHashOf(packageOf('desk')));
       await expectThatTowerRunsProjects();
     });

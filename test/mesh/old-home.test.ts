@@ -13,6 +13,7 @@ import {
 } from '../fixtures/nodes.ts';
 import {
   buildAt,
+  FOURTH_RELEASE,
   hasCommit,
   RELEASED,
   SECOND_RELEASE,
@@ -20,7 +21,10 @@ import {
 } from '../fixtures/other-builds.ts';
 import { someOf, thorough } from '../fixtures/soak.ts';
 
-const RELEASES = someOf([RELEASED, SECOND_RELEASE, THIRD_RELEASE].filter(hasCommit), 1);
+const EARLIER_RELEASES = [RELEASED, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE].filter(
+  hasCommit,
+);
+const RELEASES = thorough ? EARLIER_RELEASES : EARLIER_RELEASES.slice(-1);
 
 /**
  * What users of the released version have and cannot make again is there after an update in place:
