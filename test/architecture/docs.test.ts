@@ -1,17 +1,11 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
+import { MANUAL_PAGES } from '../fixtures/manual-pages.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 const ARCHITECTURE_COLUMNS_MAX = 140;
-const PAGES = [
-  'README.md',
-  'ARCHITECTURE.md',
-  'CONTRIBUTING.md',
-  ...readdirSync(join(ROOT, 'docs')).flatMap((name) =>
-    name.endsWith('.md') ? `docs/${name}` : [],
-  ),
-];
+const PAGES = ['README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', 'CHANGELOG.md', ...MANUAL_PAGES];
 const textOf = (page: string): string => readFileSync(join(ROOT, page), 'utf8');
 
 /** The names by which a page's headings are linked to. */
@@ -39,6 +33,35 @@ it.each(PAGES)('%s names only files and headings that exist', (page) => {
   );
   expect([...missing, ...links.map(([link]) => link)]).toEqual([]);
 });
+
+it('the README links to every page of the manual', () => {
+  const readme = textOf('README.md');
+  expect(MANUAL_PAGES.filter((page) => !readme.includes(`](${page})`))).toEqual([]);
+});
+
+/** A page, as in `docs/a.md`, `docs/a.md#heading` or `"Heading" in docs/a.md`. */
+const MENTION = /(?:"([^"\n]+)" in )?(?<![\w/])(docs\/[a-z/-]+\.md)(?:#([\w-]+))?/g;
+
+function leadsNowhere([, title, page = '', anchor]: RegExpMatchArray): boolean {
+  if (!MANUAL_PAGES.includes(page)) return true;
+  if (title !== undefined && !textOf(page).includes(`# ${title}\n`)) return true;
+  return anchor !== undefined && !anchorsOf(page).includes(anchor);
+}
+
+it.each(['src', 'config', 'integrations'])(
+  'the messages and comments in %s name only pages and headings of the manual that exist',
+  (folder) => {
+    const broken = readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
+      .map((name) => join(folder, name))
+      .filter((file) => statSync(join(ROOT, file)).isFile())
+      .flatMap((file) =>
+        [...textOf(file).matchAll(MENTION)]
+          .filter(leadsNowhere)
+          .map(([mention]) => `${file}: ${mention}`),
+      );
+    expect(broken).toEqual([]);
+  },
+);
 
 it(`the lines of ARCHITECTURE.md have at most ${ARCHITECTURE_COLUMNS_MAX} characters`, () => {
   const lines = textOf('ARCHITECTURE.md').split('\n');
