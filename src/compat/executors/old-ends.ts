@@ -11,7 +11,8 @@ import {
 import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
 import { pinsProject } from '../../sync/rules/newest-products.ts';
 import { pause } from '../../platform/pause.ts';
-import { downgradedText, isOldExecutor, settingsOf } from '../../sync/origin/project-parts.ts';
+import { downgradedText, isOldExecutor } from '../../sync/origin/old-executors.ts';
+import { settingsOf } from '../../sync/origin/project-parts.ts';
 import type { RoundOutcome, TreeTerms } from '../../sync/thread/origin-interface.ts';
 import {
   cappedChanges,
@@ -24,17 +25,20 @@ import { endedByItself } from '../../protocol/jobs.ts';
 import { SHARED_TREE, type TreeMessage } from '../../protocol/sync/tree-session.ts';
 import {
   APPLY_TIMEOUT_MS,
-  heldNotice,
   type JobEnd,
   JobEnds,
+  RETRY_MS,
+  type ReturnResult,
+} from '../../sync/origin/job-ends.ts';
+import {
+  heldNotice,
   notSentNotices,
   lateNotice,
   lostNotice,
-  RETRY_MS,
-  type ReturnResult,
   whyInterrupted,
-} from '../../sync/origin/job-ends.ts';
-import { type RoundQueue, unmatchedNotices } from '../../sync/origin/round-queue.ts';
+} from '../../sync/origin/end-notices.ts';
+import type { RoundQueue } from '../../sync/origin/round-queue.ts';
+import { unmatchedNotices } from '../../sync/origin/round-records.ts';
 import type { ProjectService } from '../../sync/origin/project-service.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { ChangeFetch, type FetchRequest } from './change-fetch.ts';

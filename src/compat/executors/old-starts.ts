@@ -12,8 +12,8 @@ import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../protocol/stream-
 import { encodeFrameHeader, type FrameKind } from '../packs/workspace-frame.ts';
 import type { TreeMessage, TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import { consentedPaths } from '../../sync/origin/named-paths.ts';
-import type { OldStart, OldStarter } from '../../sync/origin/job-starts.ts';
-import { downgradedText, isOldExecutor } from '../../sync/origin/project-parts.ts';
+import type { OldStart, OldStarter } from '../../sync/origin/start/start-types.ts';
+import { downgradedText, isOldExecutor } from '../../sync/origin/old-executors.ts';
 import { withMirrorLock, type Mirrors, requestOf, strandedJob } from './mirrors.ts';
 import type { Offer } from '../thread-interface.ts';
 

@@ -9,6 +9,7 @@ import type { ProjectRegistry } from './project-registry.ts';
 
 /** With automatic routing, this many of the nodes that ran the project last are told. */
 const LIKELY_NODES_MAX = 2;
+const FIRST_PROTOCOL_WITH_EARLY_SCANS = 5;
 
 export interface EarlyScanOptions extends Pick<ThisNode, 'link' | 'mesh'> {
   readonly registry: Pick<ProjectRegistry, 'all'>;
@@ -22,6 +23,7 @@ export function requestEarlyScans({ cwd, target }: JobSpec, options: EarlyScanOp
   const around = options.registry.all.filter(({ root }) => isAtOrBelow(root, cwd));
   const [project] = around.toSorted((one, other) => other.root.length - one.root.length);
   if (project === undefined) return;
+
   const withTree = project.warm.map(({ node }) => node);
   const likely =
     target.kind === 'node'
@@ -29,7 +31,8 @@ export function requestEarlyScans({ cwd, target }: JobSpec, options: EarlyScanOp
       : withTree.slice(-LIKELY_NODES_MAX);
   for (const node of likely) {
     const link = options.link(node);
-    if (link !== null && link.protocol >= 5) link.send({ t: 'ws.expect', project: project.key });
+    if (link !== null && link.protocol >= FIRST_PROTOCOL_WITH_EARLY_SCANS)
+      link.send({ t: 'ws.expect', project: project.key });
   }
 }
 

@@ -1,21 +1,20 @@
-// Tells other nodes that a project no longer exists here (`ws.gone`), so that they can delete their
-// trees of it. `warm` lists the nodes that have one. With `for_good` they delete it even if it has
-// changes that never came home.
+// Tells other nodes that a project no longer exists here, so that they can delete their trees of
+// it.
 import { dirname, join, resolve } from 'node:path';
 import { isAtOrBelow, MeshError, messageOf, type NodeId } from '../../util/index.ts';
+import type { ThisNode } from '../../mesh/index.ts';
+import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import { pause } from '../../platform/pause.ts';
-import type { ProjectFiles } from '../thread/origin-operations.ts';
-import type { Project } from '../thread/executor-interface.ts';
+import { SmallFileReader } from '../../platform/small-file-reader.ts';
+import { blockedPaths, userFiles } from '../../platform/user-files.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
 import { GONE_PROJECTS_MAX } from '../../protocol/sync/tree-session.ts';
-import { nowMs } from '../../platform/machine-loop.ts';
+import type { Project } from '../thread/executor-interface.ts';
+import type { ProjectFiles } from '../thread/origin-operations.ts';
 import type { ProjectRegistry, WorkTree } from './project-registry.ts';
 import type { ProjectService } from './project-service.ts';
 import type { TreeJobs } from './tree-jobs.ts';
-import type { ThisNode } from '../../mesh/index.ts';
-import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
-import { SmallFileReader } from '../../platform/small-file-reader.ts';
-import { blockedPaths, userFiles } from '../../platform/user-files.ts';
 
 const OPEN_MAX = 256;
 /** How long to wait for a project's jobs to end. A cancelled job has 5 s before it is killed. */
@@ -63,9 +62,11 @@ export class TemporaryProjects {
     if (params.is_over) return this.#end(root, node).then(() => ({}));
     if (this.#open.size >= OPEN_MAX)
       throw new MeshError('limit', `${OPEN_MAX} trials are under way; nothing was run`);
+
     const found = await files.findProject(root, root);
     if (!found.ok) throw new MeshError('no_project', found.error.message);
     if (found.value !== null) this.#open.set(root, found.value);
+
     const end = (): void =>
       void this.#end(root, node).catch((error: unknown) => {
         log.warn('a passing project could not be forgotten', { root, error: messageOf(error) });
@@ -86,19 +87,20 @@ export class TemporaryProjects {
     if (project === undefined) return;
     this.#open.delete(root);
     const { key } = project;
-    for (
-      const untilMs = nowMs() + JOBS_END_MS_MAX;
-      projects.jobsOf(project) > 0 && nowMs() < untilMs;
-    )
-      await pause(POLL_MS);
+
+    const untilMs = nowMs() + JOBS_END_MS_MAX;
+    while (projects.jobsOf(project) > 0 && nowMs() < untilMs) await pause(POLL_MS);
+
     for (const job of jobs.all) if (job.terms.scan.project.key === key) jobs.forget(job);
     await files.forgetProject(project);
     registry.forget(project);
+
     this.#ended = [...this.#ended, { key, node }].slice(-GONE_PROJECTS_MAX);
     this.#notify(node, [key]);
     await pause(ANSWER_AFTER_MS);
   }
 
+  /** The node deletes these trees even if they have changes that never came home. */
   #notify(node: NodeId, projects: readonly string[]): void {
     const send = (): void => {
       const link = this.#options.link(node);
@@ -118,21 +120,30 @@ export async function reportRemoved(
   node: Pick<ThisNode, 'link' | 'log'>,
 ): Promise<void> {
   try {
-    for (const tree of registry.workTrees) {
+    for (const workTree of registry.workTrees) {
       // This check is optional, so it is left out for a disk that hangs.
-      const isInvolved = (path: string): boolean =>
-        isAtOrBelow(path, tree.root) || isAtOrBelow(tree.repository, path);
-      const isBlocked = blockedPaths().some(isInvolved);
-      if (isBlocked || !(await wasRemoved(tree, (place) => registry.notePlace(tree, place))))
-        continue;
-      for (const { node: id } of tree.warm) {
-        const link = node.link(id);
-        if (link !== null && link.protocol > 1 && link.send({ t: 'ws.gone', projects: [tree.key] }))
-          registry.treeRemoved(tree, id);
-      }
+      if (liesOnBlockedDisk(workTree)) continue;
+      const isRemoved = await wasRemoved(workTree, (place) => registry.notePlace(workTree, place));
+      if (isRemoved) tellNodesWithTree(workTree, registry, node);
     }
   } catch (error) {
     node.log.warn('removed work trees could not be looked for', { error: messageOf(error) });
+  }
+}
+
+const liesOnBlockedDisk = ({ root, repository }: WorkTree): boolean =>
+  blockedPaths().some((path) => isAtOrBelow(path, root) || isAtOrBelow(repository, path));
+
+function tellNodesWithTree(
+  removed: WorkTree,
+  registry: ProjectRegistry,
+  thisNode: Pick<ThisNode, 'link'>,
+): void {
+  for (const { node } of removed.warm) {
+    const link = thisNode.link(node);
+    if (link === null || link.protocol <= 1) continue;
+    const wasSent = link.send({ t: 'ws.gone', projects: [removed.key] });
+    if (wasSent) registry.treeRemoved(removed, node);
   }
 }
 
@@ -155,17 +166,18 @@ export async function wasRemoved(
       note({ device: own.dev, parent: parent.ino });
     return false;
   }
+
   let above = dirname(root);
   while (above !== '/' && !(await userFiles.exists(above))) above = dirname(above);
   const nearest = await statOf(above);
-  if (nearest === null || nearest.dev !== place?.device || !(await userFiles.exists(repository)))
-    return false;
-  return (
-    (above === dirname(root) && nearest.ino === place.parent) || !(await isListed(root, repository))
-  );
+  const isDiskMounted = nearest !== null && nearest.dev === place?.device;
+  if (!isDiskMounted || !(await userFiles.exists(repository))) return false;
+
+  const hasSameParent = above === dirname(root) && nearest.ino === place.parent;
+  return hasSameParent || !(await isListedByGit(root, repository));
 }
 
-async function isListed(root: string, repository: string): Promise<boolean> {
+async function isListedByGit(root: string, repository: string): Promise<boolean> {
   const reader = new SmallFileReader();
   const records = join(repository, 'worktrees');
   for (const name of await reader.names(records)) {

@@ -1,26 +1,27 @@
-// Brings a job's changes home when it ends, and tells the user if that fails. The job's `stage` is
-// `running`, then `done`, `cut` (cancelled or timed out) or `lost`; after a full round it is
-// `home`, or `owed` while changes are still there. Its `terms` name the tree and its node. A
-// "second copy" is a batch's duplicate of a slow job. A round fails with `away` (node unreachable),
-// `gone` (tree removed), `locked` (git is busy) or `paused` (rounds are paused).
+// Brings a job's changes home when it ends, and tells the user if that fails.
 import {
   type AttemptKey,
+  cliCommand,
   type JobId,
   MeshError,
-  namesOf,
   type NodeId,
-  cliCommand,
 } from '../../util/index.ts';
-import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
-import { pause } from '../../platform/pause.ts';
-import { otherPlaceText, type RoundOutcome } from '../thread/origin-interface.ts';
-import { type Changes, NO_CHANGES } from '../../protocol/sync/changes.ts';
-import { type JobEnded, endedByItself, type Outcome } from '../../protocol/jobs.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { sendCommand, skipCommand } from './named-paths.ts';
-import { fromOwnFolder } from './project-parts.ts';
-import type { RoundQueue, Demand } from './round-queue.ts';
-import type { TreeJob, TreeJobs } from './tree-jobs.ts';
+import { pause } from '../../platform/pause.ts';
+import { endedByItself, type JobEnded, type Outcome } from '../../protocol/jobs.ts';
+import { type Changes, NO_CHANGES } from '../../protocol/sync/changes.ts';
+import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
+import type { RoundFault, RoundOutcome } from '../thread/origin-interface.ts';
+import {
+  heldNotice,
+  lateNotice,
+  lostNotice,
+  notSentNotices,
+  whyInterrupted,
+} from './end-notices.ts';
+import type { RoundQueue } from './round-queue.ts';
+import type { Demand } from './round-request.ts';
+import { hadLastRound, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 
 /** `meshwork apply` waits less for a node than the end of a job does, since it can be repeated. */
 export const APPLY_TIMEOUT_MS = 5000;
@@ -35,7 +36,6 @@ const ACTIVE_ROUND_MS_MIN = 5000;
  * share one round.
  */
 const LINGERS_MS = 1000;
-const WITHHELD_NAMES_MAX = 4;
 /**
  * Replaces the fault of a cancelled round. Such a round reports `away`, although its node may be
  * reachable.
@@ -65,6 +65,7 @@ export interface ReturnResult {
 export class JobEnds {
   readonly #rounds: RoundQueue;
   readonly #jobs: TreeJobs;
+  /** The jobs whose changes somebody waits for. */
   readonly #waiting = new Map<JobId, AbortController>();
 
   constructor(rounds: RoundQueue, jobs: TreeJobs) {
@@ -95,52 +96,32 @@ export class JobEnds {
   async bringBack({ outcome, isNodeDown, ...key }: JobEnd): Promise<ReturnResult> {
     const begun = this.#jobs.get(key);
     if (begun === null) return { changes: NO_CHANGES, notices: [], missing: null };
-    const { terms, returns } = begun;
-    const isWhole = endedByItself(outcome);
-    const isOver = begun.stage === 'returned' || begun.stage === 'partly returned';
-    const stage = !returns ? 'returned' : isWhole ? 'done' : 'interrupted';
-    if (!isOver)
-      this.#jobs.update(
-        key,
-        { stage, whyInterrupted: isWhole ? null : whyInterrupted(outcome, isNodeDown) },
-        false,
-      );
-    const why = terms.isSecondCopy && !isWhole ? 'discard' : 'end';
-    // A failure is reported at once, since it may halt its batch.
-    const mayLinger = terms.batch !== undefined && outcome.kind === 'exited' && outcome.code === 0;
-    const lingersMs = mayLinger ? Math.min(LINGERS_MS, begun.sinceMs + LINGERS_MS - Date.now()) : 0;
-    const round =
-      returns && !isOver
-        ? await this.#roundFor(key.job, { terms, why, lingersMs }, CHANGES_WAIT_MS)
-        : null;
+    if (hadLastRound(begun.stage)) return resultSoFar(begun, outcome);
+
+    this.#noteEnd(begun, outcome, isNodeDown);
+    if (!begun.returns) return resultSoFar(begun, outcome);
+
+    const round = await this.#roundFor(key.job, demandAtEnd(begun, outcome), CHANGES_WAIT_MS);
     const job = this.#jobs.get(key) ?? begun;
-    const known = {
-      changes: job.changes,
-      notices: [...notSentNotices(job, outcome), ...job.notices],
-      missing: null,
-    };
-    const { nodeName } = terms;
-    const held = (because: string): ReturnResult => ({
-      ...known,
-      missing: heldNotice(job.job, nodeName, because),
-    });
-    if (round === null) return known;
+    const result = resultSoFar(job, outcome);
+
     // Another round may have brought the changes since this one failed.
-    if (round.fault === null || job.stage === 'returned')
-      return round.missing === null ? known : held(round.missing);
-    const { code, message } = round.fault;
+    if (round.fault === null || job.stage === 'returned') {
+      if (round.missing === null) return result;
+      return { ...result, missing: heldNotice(job.job, job.terms.nodeName, round.missing) };
+    }
+
     // Write the job's end to disk now, since the executor does not report it again after a restart.
-    this.#jobs.update(key, code === 'gone' ? { stage: 'returned' } : {});
-    if (code === 'gone')
-      return { ...known, missing: `what it changed on ${nodeName} is lost: ${message}` };
-    const then = `once ${nodeName} is back, \`${cliCommand(`apply ${job.job}`)}\` applies it`;
-    const away = `what it changed is still on ${nodeName}, which is unreachable; ${then}`;
-    if (code === 'away') return { ...known, missing: away };
-    if (code !== 'paused') return held(`it could not be brought here (${message})`);
-    return {
-      ...known,
-      notices: [...known.notices, `what it changed stays on ${nodeName} for now, since ${message}`],
-    };
+    const isTreeGone = round.fault.code === 'gone';
+    this.#jobs.update(key, isTreeGone ? { stage: 'returned' } : {});
+    return withFault(result, job, round.fault);
+  }
+
+  /** Notes it only in memory: until it is acknowledged, the executor would report the end again. */
+  #noteEnd(job: TreeJob, outcome: Outcome, isNodeDown = false): void {
+    const why = endedByItself(outcome) ? null : whyInterrupted(outcome, isNodeDown);
+    const stage = why === null ? 'done' : 'interrupted';
+    this.#jobs.update(job, { stage: job.returns ? stage : 'returned', whyInterrupted: why }, false);
   }
 
   /**
@@ -180,7 +161,8 @@ export class JobEnds {
    */
   hold(key: Omit<JobEnd, 'outcome'>): string | null {
     const job = this.#jobs.get(key);
-    if (job === null || job.stage === 'returned' || job.stage === 'partly returned') return null;
+    if (job === null || hadLastRound(job.stage)) return null;
+
     this.#jobs.update(key, { stage: 'interrupted', whyInterrupted: 'its end came late' });
     // The node has just come back, and its first link is often replaced by another.
     void this.#retryRound(
@@ -188,6 +170,7 @@ export class JobEnds {
       APPLY_TIMEOUT_MS,
       new AbortController().signal,
     );
+
     const name = job.terms.nodeName;
     if (!job.isLive) return lateNotice(job.job, name);
     // A live job, such as a dev server, has all changes brought home, but its result does not wait
@@ -202,12 +185,15 @@ export class JobEnds {
   async catchUp(job: JobId): Promise<ReturnResult | null> {
     const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage !== 'returned');
     if (due === undefined) return null;
+
     const { nodeName } = due.terms;
     const round = await this.#roundFor(job, { terms: due.terms, why: 'end' }, APPLY_TIMEOUT_MS);
     const { fault, notices, missing, running } = round;
     if (fault?.code === 'gone' || this.#jobs.get(due)?.stage === 'returned') this.#jobs.forget(due);
+
     const still = running.includes(job) ? [`job ${job} still runs on ${nodeName}`] : [];
     if (fault === null && missing === null) return { ...round, notices: [...notices, ...still] };
+
     if (fault?.code !== 'away')
       throw new MeshError(
         'io',
@@ -233,6 +219,7 @@ export class JobEnds {
   sweep(beforeMs: number): void {
     for (const job of this.#jobs.all)
       if (job.sinceMs < beforeMs && job.stage !== 'running') this.#jobs.forget(job);
+
     // If the round after a stopped copy failed, no other code asks for one, and its node would keep
     // the tree for ever.
     for (const { job, stage, terms } of this.#jobs.all)
@@ -256,64 +243,59 @@ export class JobEnds {
    * without progress.
    */
   async #retryRound(demand: Demand, timeoutMs: number, signal: AbortSignal): Promise<RoundOutcome> {
-    for (let awaySinceMs: number | null = null; ; await pause(RETRY_MS, signal)) {
+    let awaySinceMs: number | null = null;
+    while (true) {
       const beganMs = nowMs();
       const outcome = await this.#rounds.run({ ...demand, signal });
-      if (awaySinceMs === null || nowMs() - beganMs > ACTIVE_ROUND_MS_MIN) awaySinceMs = nowMs();
       const isTransient = outcome.fault?.code === 'away' || outcome.fault?.code === 'locked';
-      if (isTransient && signal.aborted) return { ...outcome, fault: GIVEN_UP };
-      if (!isTransient || nowMs() - awaySinceMs > timeoutMs) return outcome;
+      if (!isTransient) return outcome;
+      if (signal.aborted) return { ...outcome, fault: GIVEN_UP };
+
+      if (awaySinceMs === null || nowMs() - beganMs > ACTIVE_ROUND_MS_MIN) awaySinceMs = nowMs();
+      if (nowMs() - awaySinceMs > timeoutMs) return outcome;
+      await pause(RETRY_MS, signal);
     }
   }
 }
 
-/**
- * Why the changes of a command that did not end by itself are held. The text completes "… is held,
- * since".
- */
-export function whyInterrupted({ kind }: Outcome, isNodeDown = false): string {
-  if (isNodeDown) return 'a node went down before it was done';
-  return kind === 'timeout'
-    ? 'it timed out'
-    : kind === 'cancelled'
-      ? 'it was cancelled'
-      : 'how it ended is not known';
+function demandAtEnd({ terms, sinceMs }: TreeJob, outcome: Outcome): Demand {
+  // A batch gives a slow job a second copy, and stops that if the first one ends sooner.
+  const isStoppedCopy = terms.isSecondCopy && !endedByItself(outcome);
+  // A failure is reported at once, since it may halt its batch.
+  const mayLinger = terms.batch !== undefined && outcome.kind === 'exited' && outcome.code === 0;
+  return {
+    terms,
+    why: isStoppedCopy ? 'discard' : 'end',
+    lingersMs: mayLinger ? Math.min(LINGERS_MS, sinceMs + LINGERS_MS - Date.now()) : 0,
+  };
 }
 
-export function lostNotice(job: JobId, name: string, mayGoOn = false): string {
-  const when = `${name} is back${mayGoOn ? ' and the command has ended' : ''}`;
-  return `what it may have changed on ${name} stays there; once ${when}, \`${cliCommand(`apply ${job}`)}\` applies it`;
-}
+const resultSoFar = (job: TreeJob, outcome: Outcome): ReturnResult => ({
+  changes: job.changes,
+  notices: [...notSentNotices(job, outcome), ...job.notices],
+  missing: null,
+});
 
-export function lateNotice(job: JobId, name: string): string {
-  const then = `\`${cliCommand(`diff ${job}`)}\` shows it, and \`${cliCommand(`apply ${job}`)}\` applies it here`;
-  return `what it may have changed on ${name} is held, since its end came late: ${then}`;
-}
+/** Says in a result where the job's changes are, after the round for them has failed. */
+function withFault(
+  result: ReturnResult,
+  { job, terms: { nodeName } }: TreeJob,
+  { code, message }: RoundFault,
+): ReturnResult {
+  if (code === 'gone')
+    return { ...result, missing: `what it changed on ${nodeName} is lost: ${message}` };
 
-export function heldNotice(job: JobId, name: string, why: string): string {
-  return `what it changed on ${name} is held, since ${why}: \`${cliCommand(`apply ${job}`)}\` applies it here`;
-}
+  if (code === 'away') {
+    const remedy = `once ${nodeName} is back, \`${cliCommand(`apply ${job}`)}\` applies it`;
+    const missing = `what it changed is still on ${nodeName}, which is unreachable; ${remedy}`;
+    return { ...result, missing };
+  }
 
-/**
- * Notices that name the secrets which the command did not get, with the remedy, and the builds it
- * may have missed.
- */
-export function notSentNotices(
-  job: Pick<TreeJob, 'withheld' | 'boundHere' | 'namesBuild' | 'terms' | 'changes'>,
-  outcome: Outcome,
-): string[] {
-  const { withheld, boundHere, namesBuild, terms, changes } = job;
-  const hasFailed = outcome.kind !== 'exited' || outcome.code !== 0;
-  const names = withheld.map((path) => fromOwnFolder(terms.scan.project, path));
-  const shown = names.slice(0, WITHHELD_NAMES_MAX);
-  const [verb, pronoun] = names.length === 1 ? ['was', 'it'] : ['were', 'them'];
-  const secrets = `${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun}, \`${skipCommand(shown)}\` ends this notice`;
-  const mayBeOld = namesBuild && changes.left_there.length === 0;
-  const builds = `${namesOf(boundHere, boundHere.length, WITHHELD_NAMES_MAX)} did not go along, since ${terms.nodeName} ${otherPlaceText(terms)}: it needs a build of its own`;
-  return [
-    ...(names.length === 0 ? [] : [hasFailed ? `the command failed, and ${secrets}` : secrets]),
-    ...(boundHere.length > 0 && (hasFailed || mayBeOld) && outcome.kind === 'exited'
-      ? [builds]
-      : []),
-  ];
+  if (code === 'paused') {
+    const notice = `what it changed stays on ${nodeName} for now, since ${message}`;
+    return { ...result, notices: [...result.notices, notice] };
+  }
+
+  const why = `it could not be brought here (${message})`;
+  return { ...result, missing: heldNotice(job, nodeName, why) };
 }

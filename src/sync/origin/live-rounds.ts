@@ -1,17 +1,17 @@
-// Keeps a tree in sync while jobs run in it, so that a dev server there sees edits here. A periodic
-// round is a "tick". The rounds of a batch trust the file watcher, so a thorough `closing` round
-// follows them. `terms` identify the tree. A job's `stage` is `done` once it has ended, `lost` if
-// its fate is unknown, and `home` once its changes are here. A job gets no ticks if it `returns` no
-// changes, or is a batch's second copy of a slow job.
+// Keeps a tree in sync by periodic rounds while jobs run in it, so that a dev server there sees
+// edits here. It also runs the thorough round that closes a batch, whose own rounds trust the file
+// watcher.
 import type { JobId } from '../../util/index.ts';
-import type { TreeTerms } from '../thread/origin-interface.ts';
-import { isUnchanged } from '../../protocol/sync/changes.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
+import { isUnchanged } from '../../protocol/sync/changes.ts';
+import type { TreeTerms } from '../thread/origin-interface.ts';
 import type { RoundQueue } from './round-queue.ts';
+import type { Demand } from './round-request.ts';
 import { treeIdOf, type TreeJobs } from './tree-jobs.ts';
 
 const TICK_MS = 1000;
 const POLL_MS = 200;
+const PAUSE_MS_MIN = TICK_MS - POLL_MS;
 /**
  * If scans are slow, the pause between two rounds is this many times what a round without changes
  * takes.
@@ -37,13 +37,15 @@ export interface LiveRoundsOptions {
 }
 
 interface TickSchedule {
+  /** Infinite while a round is under way. */
   dueAtMs: number;
+  /** How long the last rounds without changes took. */
   durationsMs: number[];
 }
 
 export class LiveRounds {
   readonly #options: LiveRoundsOptions;
-  readonly #trees = new Map<string, TickSchedule>();
+  readonly #schedules = new Map<string, TickSchedule>();
   #timer: NodeJS.Timeout | undefined;
   #isStopped = false;
 
@@ -70,47 +72,89 @@ export class LiveRounds {
   }
 
   #poll(): void {
-    const { rounds, jobs, isOpen } = this.#options;
-    const busy = new Map<string, TreeTerms>();
-    for (const job of jobs.all) {
-      const { stage, terms, returns } = job;
-      if (stage === 'returned' && !isOpen(job.job)) jobs.forget(job);
-      if (stage === 'running' && !isOpen(job.job)) jobs.update(job, { stage: 'lost' });
-      const isRunning = (stage === 'running' || stage === 'lost') && isOpen(job.job);
-      if (isRunning && returns && !terms.isSecondCopy) busy.set(treeIdOf(terms), terms);
-    }
+    const { rounds, jobs } = this.#options;
+    this.#settleFinishedJobs();
+
+    const busy = this.#treesWithRunningJobs();
     const wanted = new Map([...rounds.needingClosingRound, ...busy]);
-    for (const name of this.#trees.keys()) if (!wanted.has(name)) this.#trees.delete(name);
-    for (const [name, terms] of wanted) {
-      const firstPauseMs = Math.max(TICK_MS - POLL_MS, FIRST_PAUSE_TRIPS * (terms.tripMs ?? 0));
-      const ticked = this.#trees.get(name) ?? { dueAtMs: nowMs() + firstPauseMs, durationsMs: [] };
-      this.#trees.set(name, ticked);
-      // A batch's own rounds make a tick needless, and its closing round waits until all ended
-      // items have had theirs.
-      const isNeedless = busy.has(name)
-        ? nowMs() - rounds.lastSyncMs(terms) < TICK_MS - POLL_MS
-        : rounds.jobsIn(terms).some(({ job, stage }) => stage === 'done' && isOpen(job));
-      if (isNeedless || ticked.dueAtMs > nowMs()) continue;
-      if (!busy.has(name)) rounds.needingClosingRound.delete(name);
-      void this.#tick(terms, ticked, busy.has(name) ? 'tick' : 'closing');
+    for (const tree of this.#schedules.keys()) if (!wanted.has(tree)) this.#schedules.delete(tree);
+    for (const [tree, terms] of wanted) {
+      if (busy.has(tree)) this.#tickIfDue(terms);
+      else this.#closeIfDue(terms);
     }
-    if (
-      wanted.size === 0 &&
-      jobs.all.every(({ stage }) => stage !== 'running' && stage !== 'returned')
-    )
-      this.#sleep();
+
+    const hasJobsToSettle = jobs.all.some(
+      ({ stage }) => stage === 'running' || stage === 'returned',
+    );
+    if (wanted.size === 0 && !hasJobsToSettle) this.#sleep();
   }
 
-  async #tick(terms: TreeTerms, ticked: TickSchedule, why: 'tick' | 'closing'): Promise<void> {
+  #settleFinishedJobs(): void {
+    const { jobs, isOpen } = this.#options;
+    for (const job of jobs.all) {
+      if (job.stage === 'returned' && !isOpen(job.job)) jobs.forget(job);
+      if (job.stage === 'running' && !isOpen(job.job)) jobs.update(job, { stage: 'lost' });
+    }
+  }
+
+  /** A job with `--no-return` does not count, nor does a batch's second copy of a slow job. */
+  #treesWithRunningJobs(): Map<string, TreeTerms> {
+    const { jobs, isOpen } = this.#options;
+    const trees = new Map<string, TreeTerms>();
+    for (const { job, stage, terms, returns } of jobs.all) {
+      const mayBeRunning = (stage === 'running' || stage === 'lost') && isOpen(job);
+      if (mayBeRunning && returns && !terms.isSecondCopy) trees.set(treeIdOf(terms), terms);
+    }
+    return trees;
+  }
+
+  #tickIfDue(terms: TreeTerms): void {
+    const schedule = this.#scheduleOf(terms);
+    // A batch's own rounds make a tick needless.
+    const hadRoundJustNow = nowMs() - this.#options.rounds.lastSyncMs(terms) < PAUSE_MS_MIN;
+    if (hadRoundJustNow || schedule.dueAtMs > nowMs()) return;
+
+    void this.#runRound({ terms, why: 'tick' }, schedule);
+  }
+
+  /** The closing round of a batch waits until all ended items have had their own. */
+  #closeIfDue(terms: TreeTerms): void {
+    const { rounds, isOpen } = this.#options;
+    const schedule = this.#scheduleOf(terms);
+    const awaitsItems = rounds
+      .jobsIn(terms)
+      .some(({ job, stage }) => stage === 'done' && isOpen(job));
+    if (awaitsItems || schedule.dueAtMs > nowMs()) return;
+
+    rounds.needingClosingRound.delete(treeIdOf(terms));
+    void this.#runRound({ terms, why: 'closing' }, schedule);
+  }
+
+  #scheduleOf(terms: TreeTerms): TickSchedule {
+    const tree = treeIdOf(terms);
+    const firstPauseMs = Math.max(PAUSE_MS_MIN, FIRST_PAUSE_TRIPS * (terms.tripMs ?? 0));
+    const schedule = this.#schedules.get(tree) ?? {
+      dueAtMs: nowMs() + firstPauseMs,
+      durationsMs: [],
+    };
+    this.#schedules.set(tree, schedule);
+    return schedule;
+  }
+
+  async #runRound(demand: Demand, schedule: TickSchedule): Promise<void> {
     const beganMs = nowMs();
-    ticked.dueAtMs = Number.POSITIVE_INFINITY;
-    const { fault, changes, sent } = await this.#options.rounds.run({ terms, why });
+    schedule.dueAtMs = Number.POSITIVE_INFINITY;
+    const { fault, changes, sent } = await this.#options.rounds.run(demand);
+
     const wasIdle = fault === null && isUnchanged(changes) && sent.files === 0;
     if (wasIdle)
-      ticked.durationsMs = [...ticked.durationsMs, nowMs() - beganMs].slice(-DURATIONS_KEPT);
-    const usualMs =
-      ticked.durationsMs.length < DURATIONS_KEPT ? 0 : Math.min(...ticked.durationsMs);
-    ticked.dueAtMs =
-      nowMs() + Math.min(Math.max(TICK_MS - POLL_MS, PAUSE_PER_DURATION * usualMs), PAUSE_MS_MAX);
+      schedule.durationsMs = [...schedule.durationsMs, nowMs() - beganMs].slice(-DURATIONS_KEPT);
+    schedule.dueAtMs = nowMs() + pauseMsAfter(schedule.durationsMs);
   }
+}
+
+function pauseMsAfter(durationsMs: readonly number[]): number {
+  if (durationsMs.length < DURATIONS_KEPT) return PAUSE_MS_MIN;
+  const pauseMs = PAUSE_PER_DURATION * Math.min(...durationsMs);
+  return Math.min(Math.max(PAUSE_MS_MIN, pauseMs), PAUSE_MS_MAX);
 }

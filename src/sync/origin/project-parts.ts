@@ -1,14 +1,11 @@
+// `--sync` may join several folders into a project. These functions adapt a folder's settings to
+// the common root.
 import { join, relative } from 'node:path';
 import { bytesOfText, literalGlob, quoteWord } from '../../util/index.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import type { Project } from '../thread/executor-interface.ts';
+import { type ProjectSettings, readProjectSettings } from './project-settings.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
-import { readProjectSettings, type ProjectSettings } from './project-settings.ts';
-
-/**
- * `--sync` may join several folders into a project. These functions adapt a folder's settings to
- * the common root.
- */
 
 /**
  * The project's folders as absolute paths, the command's own first. Without `--sync` that is just
@@ -31,6 +28,7 @@ export async function settingsOf(project: Project): Promise<ProjectSettings> {
   const settings = await readProjectSettings(own);
   const folder = ownFolder(project);
   if (folder === '') return settings;
+
   const { outputs, prepare, ship } = settings;
   const pattern = (glob: string): string => patternOf(project, glob);
   const below = (path: string): string => join(folder, path);
@@ -58,11 +56,13 @@ export async function settingsOf(project: Project): Promise<ProjectSettings> {
 export function patternOf(project: Project, pattern: string): string {
   const folder = ownFolder(project);
   if (folder === '') return pattern;
-  const isNot = pattern.startsWith('!');
-  const given = isNot ? pattern.slice(1) : pattern;
+
+  const isNegated = pattern.startsWith('!');
+  const given = isNegated ? pattern.slice(1) : pattern;
   // A pattern without a slash matches at any depth.
   const isAnchored = given.slice(0, -1).includes('/');
-  return `${isNot ? '!' : ''}/${literalGlob(folder)}/${isAnchored ? given.replace(/^\//, '') : `**/${given}`}`;
+  const belowFolder = isAnchored ? given.replace(/^\//, '') : `**/${given}`;
+  return `${isNegated ? '!' : ''}/${literalGlob(folder)}/${belowFolder}`;
 }
 
 /**
@@ -76,21 +76,9 @@ export function decisionsOf(
   const { root, parts } = project;
   if (parts === undefined) return secrets.of(root);
   const decidedIn = (folder: string) =>
-    Object.entries(secrets.of(join(root, folder))).map(([path, is]) => [
+    Object.entries(secrets.of(join(root, folder))).map(([path, decision]) => [
       `${bytesOfText(folder)}/${path}`,
-      is,
+      decision,
     ]);
   return Object.fromEntries(parts.flatMap(({ folder }) => decidedIn(folder)));
 }
-
-const FIRST_PROTOCOL_WITH_ROUNDS = 3;
-
-export const isOldExecutor = ({ protocol }: { readonly protocol: number }): boolean =>
-  protocol < FIRST_PROTOCOL_WITH_ROUNDS;
-
-/**
- * The message for a job whose changes can't come home, since its node was downgraded to a release
- * without rounds.
- */
-export const downgradedText = (node: string): string =>
-  `${node} has gone back to an earlier release, which keeps these files but can't send them; install the newest meshwork there first`;

@@ -1,6 +1,5 @@
-// What the scheduler remembers about each project: which nodes have a tree of it (are "warm"),
-// which node has its newest products or container images, and which nodes have installed its
-// dependencies (`prepared`).
+// What the scheduler remembers about each project: which nodes have a tree of it, which node has
+// its newest products or container images, and which nodes have installed its dependencies.
 import { z } from 'zod';
 import {
   isAtOrBelow,
@@ -10,12 +9,12 @@ import {
   type NodeId,
   RecentMap,
 } from '../../util/index.ts';
-import type { TreeTerms } from '../thread/origin-interface.ts';
-import type { Project } from '../thread/executor-interface.ts';
-import { PATH_CHARS_MAX } from '../../protocol/job-spec.ts';
-import { nodeIdSchema } from '../../protocol/trust.ts';
-import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
+import { PATH_CHARS_MAX } from '../../protocol/job-spec.ts';
+import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
+import { nodeIdSchema } from '../../protocol/trust.ts';
+import type { Project } from '../thread/executor-interface.ts';
+import type { TreeTerms } from '../thread/origin-interface.ts';
 
 export const PROJECTS_MAX = 256;
 const NODES_MAX = 32;
@@ -59,7 +58,7 @@ const factsSchema = z.strictObject({
    */
   prepared: z.array(z.string().max(64)).max(NODES_MAX).optional(),
 });
-type ProductsAt = NonNullable<z.infer<typeof factsSchema>['products_at']>;
+export type ProductsAt = NonNullable<z.infer<typeof factsSchema>['products_at']>;
 type ProjectFacts = z.infer<typeof factsSchema>;
 export type WorkTree = ProjectFacts & { readonly repository: string };
 type ProjectRef = Pick<Project, 'key' | 'root'>;
@@ -81,6 +80,7 @@ export class ProjectRegistry {
     else log.warn('what was known of projects is lost', { path, error: read.error.what });
   }
 
+  /** The nodes that have a tree of the project, the latest last. */
   warmNodes({ key }: ProjectRef): readonly NodeId[] {
     return (this.#projects.get(key)?.warm ?? []).map(({ node }) => node);
   }
@@ -158,15 +158,14 @@ export class ProjectRegistry {
 
   /** Notes that these products, and no others, stay on the tree's node. */
   noteProducts({ scan: { project }, node, nodeName }: TreeTerms, paths: readonly string[]): void {
-    const known = this.productsAt(project);
-    if (
-      paths.length === 0
-        ? known?.node !== node
-        : paths.join() === this.productsOn(project, node).join()
-    )
+    if (paths.length === 0) {
+      if (this.productsAt(project)?.node === node) this.setProductsAt(project, null);
       return;
+    }
+
+    if (paths.join() === this.productsOn(project, node).join()) return;
     const what = `${namesOf(paths, paths.length, PRODUCTS_NAMED_MAX)} on ${nodeName}`;
-    this.setProductsAt(project, paths.length === 0 ? null : { node, what, paths: [...paths] });
+    this.setProductsAt(project, { node, what, paths: [...paths] });
   }
 
   /**
@@ -179,7 +178,7 @@ export class ProjectRegistry {
 
   /**
    * Notes that the node has a tree of the project.
-   * @param repository see `factsSchema`
+   * @param repository the repository's git folder, if the project is one of its linked work trees
    */
   noteSent(project: ProjectRef, node: NodeId, repository?: string): void {
     const facts = { ...this.#factsOf(project), repository };

@@ -1,75 +1,59 @@
-// Tells the scheduler what each job's files mean for placement (its `terms`): how many bytes each
-// node needs, and what keeps the job here, such as undecided secrets. The answers come from a
-// "survey", a summary of one scan. "Preparation" is a node's own install of the dependencies that
-// are not sent. The `budget` limits the ignored files that are sent. A survey has the costs of
-// sending to a node without a tree (`cold`) and to each with one (`warm`), and in them the ignored
-// files beyond the budget (`missed`). `mustLeave` is set if this machine can't run the job.
-import { join, posix, relative, resolve } from 'node:path';
+// Finds and scans the project of each job that may run elsewhere, and keeps the result until the
+// job has finished. The scheduler learns from it what the job's files mean for its placement.
+import { join, relative } from 'node:path';
 import {
   bytesOfText,
   err,
-  formatSize,
   type JobId,
-  KeyedQueue,
-  literalGlob,
   MeshError,
   messageOf,
-  namesOf,
   type NodeId,
   ok,
   RecentMap,
   type Result,
   textOfBytes,
 } from '../../util/index.ts';
-import { userFiles, whenResponsive } from '../../platform/user-files.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
-import { type Purpose, wordsWithoutTask } from '../../commands/rules/purpose.ts';
 import { isLive } from '../../commands/rules/lasting-jobs.ts';
-import type { TypedParts } from '../../commands/rules/command-walk.ts';
-import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import {
-  type PlacementRequest,
-  type StaysHere,
-  type WorkspaceTerms,
   hasRequirements,
   isUserPlaced,
+  type PlacementRequest,
   SENT_ANYWHERE,
+  type StaysHere,
+  type WorkspaceTerms,
 } from '../../commands/rules/placement-request.ts';
-import { PLACEHOLDER, pathsOf } from '../../commands/rules/word-paths.ts';
-import { mentionsPath } from '../rules/own-path.ts';
+import type { ThisNode } from '../../mesh/index.ts';
+import { lookupNode } from '../../mesh/rules/node-lookup.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
+import { userFiles, whenResponsive } from '../../platform/user-files.ts';
+import type { ExplainReport } from '../../protocol/control-socket.ts';
+import type { JobSpec, SyncSpec } from '../../protocol/job-spec.ts';
+import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { isInProduct } from '../rules/newest-products.ts';
-import type { PrepareRefusal } from '../rules/prepare-steps.ts';
-import {
-  BEST_RECEIVER,
-  type SendingPlan,
-  sendingPlanOf,
-  type Receiver,
-} from '../rules/sent-dependencies.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
-import type { SendCosts, Survey, SurveyRequest } from '../thread/origin-interface.ts';
-import type { ProjectFiles } from '../thread/origin-operations.ts';
+import { BEST_RECEIVER, type Receiver } from '../rules/sent-dependencies.ts';
 import type { Project, ScanRefusal, ScanRequest } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
-import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/limits.ts';
-import type { JobSpec, SyncSpec } from '../../protocol/job-spec.ts';
-import type { PrepareStep, ViewNeeds } from '../../protocol/sync/tree-session.ts';
+import type { SurveyRequest } from '../thread/origin-interface.ts';
+import type { ProjectFiles } from '../thread/origin-operations.ts';
 import { requestEarlyScans } from './early-scans.ts';
-import { PROJECTS_MAX, type ProjectRegistry } from './project-registry.ts';
 import {
   installFingerprint,
   installNotice,
-  Installs,
   needsDependencyInstall,
   planDependencyInstall,
-} from './installs.ts';
-import type { Demand } from './round-queue.ts';
+} from './installs/install-plan.ts';
+import { Installs } from './installs/installs.ts';
+import { dependenciesTo, type JobProject, namedPaths } from './job-project.ts';
+import { cannotBeSent, placementTermsOf, type Refusal } from './placement-terms.ts';
+import { decisionsOf, patternOf, rootsOf, settingsOf } from './project-parts.ts';
+import { type ProjectRegistry, PROJECTS_MAX } from './project-registry.ts';
+import type { ProjectSettings } from './project-settings.ts';
+import { type Scanned, ScanQueue } from './scan-queue.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
-import type { ExplainReport } from '../../protocol/control-socket.ts';
-import { sendCommand, skipCommand, unsyncedNotices, whyUnsynced } from './named-paths.ts';
-import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './project-parts.ts';
-import { hasDotDot, type ProjectSettings } from './project-settings.ts';
-import { nowMs } from '../../platform/machine-loop.ts';
-import type { ThisNode } from '../../mesh/index.ts';
+import { checkSyncGlobs, outputGlobsOf } from './typed-globs.ts';
+import { unsyncedNotices } from './unsynced-paths.ts';
 
 /**
  * A scan older than this is repeated before the project's files are sent, unless scanning is slow.
@@ -80,7 +64,6 @@ const SCAN_AGE_MS_MAX = 1000;
  * the slot's lease.
  */
 const SCAN_AGE_PER_DURATION = 2;
-const NAMES_SHOWN_MAX = 5;
 
 export interface ProjectServiceOptions extends ThisNode {
   readonly files: Pick<ProjectFiles, 'findProject' | 'survey'> & Pick<ExecutorFiles, 'readInstall'>;
@@ -93,52 +76,25 @@ export interface ProjectServiceOptions extends ThisNode {
 type ClassifiedCommand = Pick<Classification, 'class' | 'typed'> &
   Pick<PlacementRequest, 'mustLeave'>;
 
-interface Scanned {
-  readonly survey: Survey;
-  /** When the scan began, in monotonic ms. Everything written before that is in the survey. */
-  readonly scannedAtMs: number;
-  readonly scanTookMs: number;
+type CommandFacts = ClassifiedCommand &
+  Pick<Classification, 'invocations' | 'files' | 'servesOrWatches' | 'purpose' | 'containers'> &
+  Pick<JobProject, 'view'>;
+
+interface Submission {
+  readonly spec: JobSpec;
+  readonly sync: SyncSpec;
+  readonly classified: CommandFacts;
+  /** By the monotonic clock. */
+  readonly submittedMs: number;
+  /** The user has decided where the job runs, and not automatic routing. */
+  readonly isPlacedByUser: boolean;
 }
 
-/** What is known of the project of a job whose files may be sent. */
-export interface JobProject extends Scanned {
-  readonly project: Project;
-  /** The job's directory relative to the root, one character per byte. */
-  readonly folder: string;
-  readonly typed: TypedParts;
-  readonly files: Classification['files'];
-  readonly sync: SyncSpec;
-  readonly settings: ProjectSettings;
-  /** The limit for ignored files. With null, none travel. */
-  readonly budget: Budget | null;
-  readonly isLive: boolean;
-  /** Whether the command waits for these steps of a preparation, or runs without them. */
-  readonly awaits: (steps: readonly PrepareStep[]) => boolean;
-  /**
-   * The job is sent even if dependencies differ: the user named a node or gave `--clean`, or it
-   * can't run here.
-   */
-  readonly mustGo: boolean;
-  readonly containers: Classification['containers'];
-  readonly view?: ViewNeeds | undefined;
-  /**
-   * The versions of the tools in the submitter's PATH, once known. The project's dependencies were
-   * built for them.
-   */
-  readonly versions: Record<string, string>;
-  /** This is set if the job is an item of a batch. */
-  readonly item: Demand['item'];
-  readonly scan: ScanRequest;
-  /** The nodes that `survey.warm` is about. */
-  readonly warm: readonly NodeId[];
-  /**
-   * The steps that would install all dependencies. `dependenciesTo` tells which of them a given
-   * node runs.
-   */
-  readonly plan: Result<readonly PrepareStep[], PrepareRefusal>;
-  /** Globs of outputs relative to the root; those of the settings come first. */
-  readonly outputs: readonly string[];
-}
+/** What is known of a job's project before it is scanned. */
+type UnscannedProject = Omit<
+  JobProject,
+  keyof Scanned | 'scan' | 'nodesWithTree' | 'installPlan' | 'outputs'
+>;
 
 export class ProjectService {
   readonly installs: Installs;
@@ -167,70 +123,96 @@ export class ProjectService {
   async terms(
     job: JobId,
     spec: JobSpec,
-    classified: ClassifiedCommand &
-      Pick<Classification, 'invocations' | 'files' | 'servesOrWatches' | 'purpose' | 'containers'> &
-      Pick<JobProject, 'view'>,
+    classified: CommandFacts,
     outside: (roots: readonly string[]) => Promise<StaysHere | null> = async () => null,
   ): Promise<WorkspaceTerms | null> {
     const { sync } = spec;
     const submittedMs = nowMs();
-    const jobClass = classified.class;
-    const elsewhere = this.#options.registry.withProductsElsewhere(spec.cwd);
-    if (elsewhere !== undefined && (jobClass === 'heavy' || jobClass === 'other'))
-      this.#producingJobs.set(job, elsewhere);
+    this.#noteIfProducing(job, spec, classified);
     if (sync === null || !this.mayLeave(spec, classified)) return null;
+
     // The items of a batch come by the thousand, and the first ones bring the trees up to date.
     if (spec.batch === undefined || this.#jobs.size === 0) requestEarlyScans(spec, this.#options);
-    await whenResponsive(spec.cwd);
-    const found = await this.#options.files.findProject(spec.cwd, sync.root);
-    if (!found.ok) throw new MeshError('no_project', found.error.message);
-    const project = found.value;
+    const project = await this.#findProject(spec.cwd, sync);
     if (project === null) return null;
+
     const reasonToStay = await outside(rootsOf(project));
-    const isNamed = isUserPlaced({ target: spec.target, mustLeave: classified.mustLeave });
-    if (reasonToStay !== null && !isNamed) {
-      return {
-        ...SENT_ANYWHERE,
-        staysHere: reasonToStay,
-        productsAt: this.#options.registry.productsAt(project),
-      };
+    const isPlacedByUser = isUserPlaced({ target: spec.target, mustLeave: classified.mustLeave });
+    if (reasonToStay !== null && !isPlacedByUser) {
+      const productsAt = this.#options.registry.productsAt(project);
+      return { ...SENT_ANYWHERE, staysHere: reasonToStay, productsAt };
     }
-    const folder = await folderBelow(project, spec.cwd);
-    const settings = await settingsOf(project);
-    const item = spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs };
-    const asked = {
+
+    const submission = { spec, sync, classified, submittedMs, isPlacedByUser };
+    const unscanned = await this.#describe(project, submission);
+    const scanned = await this.#scanProject(unscanned, spec, submittedMs);
+    if (!scanned.ok) return cannotBeSent(scanned.error);
+    this.#jobs.set(job, isPlacedByUser ? this.#withLargeProducts(scanned.value) : scanned.value);
+
+    const terms = await this.#placementTerms(scanned.value, submission);
+    return reasonToStay === null ? terms : { ...terms, staysHere: reasonToStay };
+  }
+
+  #noteIfProducing(job: JobId, { cwd }: JobSpec, classified: ClassifiedCommand): void {
+    const project = this.#options.registry.withProductsElsewhere(cwd);
+    const mayProduce = classified.class === 'heavy' || classified.class === 'other';
+    if (project !== undefined && mayProduce) this.#producingJobs.set(job, project);
+  }
+
+  async #findProject(cwd: string, sync: SyncSpec): Promise<Project | null> {
+    await whenResponsive(cwd);
+    const found = await this.#options.files.findProject(cwd, sync.root);
+    if (!found.ok) throw new MeshError('no_project', found.error.message);
+    return found.value;
+  }
+
+  async #describe(project: Project, submission: Submission): Promise<UnscannedProject> {
+    const { spec, sync, classified, submittedMs, isPlacedByUser } = submission;
+    const canRunHere = classified.mustLeave === undefined;
+    return {
       project,
-      folder,
+      folder: await folderBelow(project, spec.cwd),
+      settings: await settingsOf(project),
       typed: classified.typed,
       files: classified.files,
       sync,
-      settings,
-      item,
-      budget: this.#budgetOf(sync, spec.target.kind === 'node'),
+      item: spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs },
+      budget: this.#budgetOf(sync, { isUnlimited: spec.target.kind === 'node' }),
       isLive: isLive(spec, classified),
-      awaits: (steps: readonly PrepareStep[]) =>
+      waitsForInstall: (steps) =>
         spec.shell !== true && needsDependencyInstall(spec.command, classified, steps),
-      mustGo: isNamed || classified.mustLeave !== undefined || sync.clean,
+      acceptsOtherPackages: isPlacedByUser || !canRunHere || sync.clean,
       containers: classified.containers,
       view: classified.view,
-      versions: {},
+      toolVersions: new Map(),
     };
-    const scanned = await this.#scanProject(asked, spec, submittedMs);
-    if (!scanned.ok) return cannotBeSent(scanned.error);
-    // A job that must leave also gets the large ignored folders it would miss. Otherwise the budget
-    // applies both ways.
-    const needsLarge = isNamed && scanned.value.survey.cold.alike.missed.length > 0;
-    this.#jobs.set(
-      job,
-      needsLarge ? { ...scanned.value, budget: this.#budgetOf(sync, true) } : scanned.value,
-    );
-    const terms = this.#termsOf(
-      scanned.value,
-      spec,
-      classified.purpose,
-      await this.installs.differences(asked),
-    );
-    return reasonToStay === null ? terms : { ...terms, staysHere: reasonToStay };
+  }
+
+  /**
+   * Lifts the limit for ignored files if a node without a tree would miss some. If none would be
+   * missed, the limit stays, since it also applies to what comes home.
+   */
+  #withLargeProducts(scanned: JobProject): JobProject {
+    if (scanned.survey.cold.alike.missed.length === 0) return scanned;
+    return { ...scanned, budget: this.#budgetOf(scanned.sync, { isUnlimited: true }) };
+  }
+
+  async #placementTerms(
+    scanned: JobProject,
+    { spec, classified }: Submission,
+  ): Promise<WorkspaceTerms> {
+    const { registry, receiverOf } = this.#options;
+    const installDifferences = await this.installs.differences(scanned);
+    return placementTermsOf({
+      scanned,
+      purpose: classified.purpose,
+      acceptsAnyPlatform: spec.requires.os === 'any',
+      installDifferences,
+      productsAt: registry.productsAt(scanned.project),
+      imagesAt: registry.imagesAt(scanned.project),
+      receiverOf,
+      canUseBuilds: (node) => this.#canUseBuilds(node),
+    });
   }
 
   /**
@@ -240,13 +222,9 @@ export class ProjectService {
   async fresh(job: JobId, spec: JobSpec): Promise<Result<JobProject, ScanRefusal> | null> {
     const known = this.#jobs.get(job);
     if (known === undefined) return null;
-    const ageMaxMs = Math.max(SCAN_AGE_MS_MAX, SCAN_AGE_PER_DURATION * known.scanTookMs);
-    // Another job may have changed a lockfile since the scan, and lockfiles decide what a node
-    // installs.
-    const appliedMs =
-      known.scanTookMs <= SCAN_AGE_MS_MAX ? this.#appliedAtMs.get(known.project.key) : undefined;
-    const afterMs = Math.max(nowMs() - ageMaxMs, appliedMs ?? Number.NEGATIVE_INFINITY);
+    const afterMs = this.#outdatedUntilMs(known);
     if (known.scannedAtMs > afterMs) return ok(known);
+
     const scanned = await this.#scanProject(
       { ...known, settings: await settingsOf(known.project) },
       spec,
@@ -256,8 +234,19 @@ export class ProjectService {
       this.#jobs.set(job, scanned.value);
       return scanned;
     }
+
     const { code, message } = scanned.error;
     return err({ code: code === 'needs_prepare' ? 'unstable' : code, message });
+  }
+
+  /** A scan that began at this moment or earlier is too old to send files by. */
+  #outdatedUntilMs(known: JobProject): number {
+    const ageMaxMs = Math.max(SCAN_AGE_MS_MAX, SCAN_AGE_PER_DURATION * known.scanTookMs);
+    // Another job may have changed a lockfile since the scan, and lockfiles decide what a node
+    // installs.
+    const appliedMs =
+      known.scanTookMs <= SCAN_AGE_MS_MAX ? this.#appliedAtMs.get(known.project.key) : undefined;
+    return Math.max(nowMs() - ageMaxMs, appliedMs ?? Number.NEGATIVE_INFINITY);
   }
 
   /**
@@ -288,8 +277,9 @@ export class ProjectService {
     const report = this.#withLackedBuilds(scanned, explained);
     const node = report.would_run_on_id as NodeId | null;
     if (node === null || node === this.#options.self()) return report;
+
     const { prepare } = dependenciesTo(this.#options.receiverOf(node), scanned);
-    const steps = prepare.ok && scanned.awaits(prepare.value) ? prepare.value : [];
+    const steps = prepare.ok && scanned.waitsForInstall(prepare.value) ? prepare.value : [];
     const announced = this.installNotes(scanned, node, report.would_run_on ?? node, steps);
     return { ...report, notices: [...report.notices, ...unsyncedNotices(scanned), ...announced] };
   }
@@ -299,7 +289,7 @@ export class ProjectService {
       (build) => relative(`/${textOfBytes(folder)}`, `/${build}`) || '.',
     );
     const lacksThem = (node: NodeId): boolean =>
-      builds.length > 0 && node !== this.#options.self() && !this.#isAlike(node);
+      builds.length > 0 && node !== this.#options.self() && !this.#canUseBuilds(node);
     const candidates = report.candidates.map((one) =>
       lacksThem(one.id as NodeId) ? { ...one, lacked_builds: builds } : one,
     );
@@ -310,7 +300,7 @@ export class ProjectService {
    * Whether the node has this platform and shows projects at their own paths, so that build folders
    * work there.
    */
-  #isAlike(node: NodeId): boolean {
+  #canUseBuilds(node: NodeId): boolean {
     return this.#options.hasThisPlatform(node) && this.#options.link(node)?.ownPaths !== false;
   }
 
@@ -322,6 +312,7 @@ export class ProjectService {
     try {
       const found = await this.#options.files.findProject(cwd, sync?.root ?? null);
       if (!found.ok || found.value === null) return null;
+
       const scan = this.scanRequest(found.value, await settingsOf(found.value));
       const request: SurveyRequest = {
         scan,
@@ -339,7 +330,8 @@ export class ProjectService {
   }
 
   noteVersions(job: JobId, versions: Readonly<Record<string, string>> = {}): void {
-    Object.assign(this.#jobs.get(job)?.versions ?? {}, versions);
+    const known = this.#jobs.get(job)?.toolVersions;
+    for (const [tool, version] of Object.entries(versions)) known?.set(tool, version);
   }
 
   /**
@@ -401,6 +393,7 @@ export class ProjectService {
     const { root = '', products_at: products = null } =
       this.#options.registry.withProductsElsewhere(spec.cwd) ?? {};
     if (products === null || this.mayLeave(spec, classified)) return null;
+
     // Commands that publish use the products without naming them.
     const isPublished = jobClass === 'bound' && tools.some((tool) => tool !== 'git');
     const named = namedPaths(classified.typed, root, spec.cwd);
@@ -433,6 +426,7 @@ export class ProjectService {
       include: ship.include.concat(typedInclude),
       exclude: ship.exclude.concat(typedExclude),
     };
+
     const secrets = decisionsOf(project, this.#options.secrets);
     const handedOver = typed?.handed_over?.map((glob) => patternOf(project, glob)) ?? [];
     return {
@@ -447,13 +441,14 @@ export class ProjectService {
     };
   }
 
-  /**
-   * The limit for ignored files: unlimited if the user named a node, and null (none are synced)
-   * with `--clean`.
-   */
-  #budgetOf({ clean }: SyncSpec, isNamed: boolean): Budget | null {
+  /** The limit for ignored files. With `--clean` it is null, and none are synced. */
+  #budgetOf(
+    { clean }: SyncSpec,
+    { isUnlimited }: { readonly isUnlimited: boolean },
+  ): Budget | null {
     if (clean) return null;
-    if (isNamed) return { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
+    if (isUnlimited)
+      return { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
     const { ignored_bytes_max: bytesMax, ignored_files_max: filesMax } = this.#options.config.sync;
     return { bytesMax, filesMax };
   }
@@ -463,110 +458,27 @@ export class ProjectService {
    * @throws MeshError `bad_argument`, `limit` for bad globs
    */
   async #scanProject(
-    of: Omit<JobProject, keyof Scanned | 'scan' | 'warm' | 'plan' | 'outputs'>,
+    unscanned: UnscannedProject,
     spec: JobSpec,
     afterMs: number,
   ): Promise<Result<JobProject, Refusal>> {
-    const { project, folder, sync, settings, budget } = of;
-    const astray = [...sync.include, ...sync.exclude].find(hasDotDot);
-    if (astray !== undefined) {
-      const remedy = `globs of --include and --exclude are relative to the project's root, ${project.root}, without ".."`;
-      throw new MeshError('bad_argument', `${astray}: ${remedy}; nothing was run`);
-    }
+    const { project, folder, sync, settings, budget, typed } = unscanned;
+    checkSyncGlobs(project, sync);
+
     const scan = this.scanRequest(project, settings, sync);
-    const warm = this.#options.registry.warmNodes(project);
-    const request = { scan, budget, warm, isBusy: this.jobsOf(project) > 0 };
+    const nodesWithTree = this.#options.registry.warmNodes(project);
+    const request = { scan, budget, warm: nodesWithTree, isBusy: this.jobsOf(project) > 0 };
     const scanned = await this.#scans.scan(request, afterMs);
     if (!scanned.ok) return scanned;
-    const plan = await planDependencyInstall(
-      project.root,
-      scanned.value.survey,
-      settings,
-      of.typed,
-      folder,
-    );
-    if (!plan.ok && !dependenciesTo(BEST_RECEIVER, { ...of, ...scanned.value, plan }).prepare.ok)
-      return plan;
-    const at = { root: project.root, cwd: spec.cwd, folder: textOfBytes(folder) };
-    const outputs = [...settings.outputs, ...sync.outputs.map((glob) => globBelow(at, glob))];
-    if (outputs.length > OUTPUT_GLOBS_MAX) {
-      throw new MeshError(
-        'limit',
-        `more than ${OUTPUT_GLOBS_MAX} globs of outputs; nothing was run`,
-      );
-    }
-    return ok({ ...of, ...scanned.value, scan, warm, plan, outputs });
-  }
 
-  /**
-   * What placement must know of a project's files: what keeps them here, and what each node lacks.
-   */
-  #termsOf(
-    scanned: JobProject,
-    { requires }: JobSpec,
-    purpose: Purpose,
-    differences: ReadonlyMap<NodeId, string>,
-  ): WorkspaceTerms {
-    const { project, survey, warm, settings, sync } = scanned;
-    const { registry, receiverOf } = this.#options;
-    const productsAt = registry.productsAt(project);
-    const costsOf = (node: NodeId): SendCosts => survey.warm[warm.indexOf(node)] ?? survey.cold;
-    /**
-     * Names ignored files too large for automatic routing to send, unless a node has newer ones;
-     * else null.
-     */
-    const oversizeOf = ({ missed }: SendCosts['alike']): string | null => {
-      const all = missed.map(({ path, bytes }) => ({ path: textOfBytes(path), bytes }));
-      const lacked = all.filter(({ path }) => !isInProduct(path, productsAt?.paths ?? []));
-      return lacked.length === 0 ? null : oversizeText(project, lacked);
-    };
-    const costOf = (node: NodeId): SendCosts['alike'] =>
-      costsOf(node)[this.#isAlike(node) ? 'alike' : 'unlike'];
-    const isOnlyHere = [survey.cold.unlike, ...warm.map(costOf)].every(
-      (lack) => oversizeOf(lack) !== null,
-    );
-    const large = isOnlyHere
-      ? ({ code: 'products', text: oversizeOf(survey.cold.alike) ?? '' } as const)
-      : null;
-    // A job that accepts any platform also accepts a build made there.
-    const [build] = requires.os !== 'any' ? buildsNamedBy(scanned) : [];
-    const unbuilt = (node: NodeId): string | null =>
-      build === undefined || this.#isAlike(node)
-        ? null
-        : `lacks ${build}, which the command names and which was built for this machine`;
-    const isBuildWanted =
-      purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0;
-    const installedBytesTo = (node: NodeId): number => {
-      const lacked = [...costsOf(node).installedBytes].filter(([, bytes]) => bytes > 0);
-      const staying = new Set(
-        lacked.length === 0 ? [] : dependenciesTo(receiverOf(node), scanned).staying,
-      );
-      return lacked.reduce((sum, [top, bytes]) => sum + (staying.has(top) ? 0 : bytes), 0);
-    };
-    return {
-      staysHere: whyStaysHere(survey, project) ?? whyUnsynced(scanned) ?? large,
-      needsOwnPath: whyNeedsOwnPath(survey, scanned.typed, rootsOf(project)),
-      refused: null,
-      refusedBy: (node) => {
-        const prepare = scanned.plan.ok
-          ? scanned.plan
-          : dependenciesTo(receiverOf(node), scanned).prepare;
-        return prepare.ok ? null : { code: prepare.error.code, text: prepare.error.message };
-      },
-      bytesTo: (node) => costOf(node).bytes + installedBytesTo(node),
-      whyAvoided: (node) =>
-        costsOf(node).pauseReason ??
-        oversizeOf(costOf(node)) ??
-        unbuilt(node) ??
-        differences.get(node) ??
-        null,
-      productsAt,
-      imagesAt: registry.imagesAt(project),
-      runsAnywhere:
-        purpose === 'check' && settings.route.os === 'any' && settings.ship.ignored.length === 0,
-      checksRunAnywhere: settings.route.os === 'any',
-      buildsInVain: (node) => isBuildWanted && !this.#isAlike(node),
-    };
+    const { survey } = scanned.value;
+    const installPlan = await planDependencyInstall(project.root, survey, settings, typed, folder);
+    const known = { ...unscanned, ...scanned.value, scan, nodesWithTree, installPlan };
+    // Dependencies that no node can install are no obstacle if they might be sent as files.
+    if (!installPlan.ok && !dependenciesTo(BEST_RECEIVER, known).prepare.ok) return installPlan;
+
+    const place = { root: project.root, cwd: spec.cwd, folder: textOfBytes(folder) };
+    return ok({ ...known, outputs: outputGlobsOf(place, settings, sync) });
   }
 
   /**
@@ -579,6 +491,7 @@ export class ProjectService {
   ): boolean {
     if (this.#options.mesh().trust.members.size <= 1) return false;
     if (mustLeave !== undefined) return true;
+
     const id = this.#options.self();
     const name = this.#options.name;
     switch (target.kind) {
@@ -596,50 +509,6 @@ export class ProjectService {
 }
 
 /**
- * Which of a job's dependencies go to a node as they are installed, and the steps that make the
- * others there.
- */
-export function dependenciesTo(
-  receiver: Receiver | null,
-  {
-    survey,
-    settings,
-    sync,
-    plan,
-    versions,
-  }: Pick<JobProject, 'survey' | 'settings' | 'sync' | 'plan' | 'versions'>,
-): SendingPlan & { readonly prepare: JobProject['plan'] } {
-  // It is unknown what a custom `prepare.run` installs. So no dependencies are sent then, and it
-  // must install all.
-  const getsNone = receiver === null || sync.clean || Array.isArray(settings.prepare.run);
-  const to = getsNone ? null : { ...receiver, toolsHere: { ...receiver.toolsHere, ...versions } };
-  const folders = survey.dependencies.map(({ folder }) => bytesOfText(folder));
-  const passage = sendingPlanOf(folders, survey.installed, survey.lockfiles.map(bytesOfText), to);
-  const { staying, reasons } = passage;
-  if (to === null) return { ...passage, prepare: plan };
-  if (!plan.ok && staying.length > 0) {
-    const message = [...reasons.slice(0, 1), plan.error.message].join('. ');
-    return { ...passage, prepare: err({ ...plan.error, message }) };
-  }
-  const steps = plan.ok
-    ? plan.value.filter(({ makes }) => makes.some((path) => staying.includes(path)))
-    : [];
-  return { ...passage, prepare: ok(steps) };
-}
-
-type Refusal = ScanRefusal | { readonly code: 'needs_prepare'; readonly message: string };
-
-/**
- * The project cannot be sent: automatic routing keeps the job here, and a node that the user named
- * refuses it.
- */
-function cannotBeSent({ code, message }: Refusal): WorkspaceTerms {
-  const known = code === 'too_large' || code === 'needs_prepare' ? code : 'sync';
-  const reason = { code: known, text: message } as const;
-  return { ...SENT_ANYWHERE, staysHere: reason, refused: reason };
-}
-
-/**
  * The job's directory below the project's root, as bytes.
  * @throws MeshError `no_project`, `cwd_missing`
  */
@@ -651,6 +520,7 @@ async function folderBelow(project: Project, cwd: string): Promise<string> {
       : messageOf(error);
     throw new MeshError('cwd_missing', `${cwd} cannot be found (${why}); nothing was run`, error);
   });
+
   const below = relative(project.root, real);
   if (below === '..' || below.startsWith('../')) {
     throw new MeshError(
@@ -659,157 +529,4 @@ async function folderBelow(project: Project, cwd: string): Promise<string> {
     );
   }
   return bytesOfText(below);
-}
-
-/**
- * The paths, relative to the root, that a command may mean: its directory, each word, and what
- * follows a `=`.
- */
-export const namedPaths = ({ invocations }: TypedParts, root: string, cwd: string): string[] =>
-  ['', ...invocations.flatMap(wordsWithoutTask)]
-    .flatMap((word) => [word, word.slice(word.indexOf('=') + 1)])
-    .map((word) => relative(root, resolve(cwd, word)));
-
-/** The build folders here that a command names or runs in. */
-export function buildsNamedBy({ project: { root }, typed, folder, survey }: JobProject): string[] {
-  const named =
-    survey.builds.length === 0 ? [] : namedPaths(typed, root, join(root, textOfBytes(folder)));
-  return survey.builds.filter((build) => named.some((path) => isInProduct(path, [build])));
-}
-
-/**
- * Makes a glob of `--out` relative to the project's root.
- * @throws MeshError `bad_argument` if it leads out of that
- */
-function globBelow(
-  at: { readonly root: string; readonly cwd: string; readonly folder: string },
-  glob: string,
-): string {
-  const isNot = glob.startsWith('!');
-  const given = isNot ? glob.slice(1) : glob;
-  const below = (top: string): string | null =>
-    given === top || given.startsWith(`${top}/`) ? `.${given.slice(top.length)}` : null;
-  // The prefix (cwd or root) is stripped before the glob is parsed, since it may contain special
-  // glob characters.
-  const ofCwd = below(at.cwd);
-  const ofRoot = ofCwd === null ? below(at.root) : null;
-  const joined =
-    ofRoot === null ? posix.join(literalGlob(at.folder), ofCwd ?? given) : posix.normalize(ofRoot);
-  // No pattern can match the root itself, so all of its files are meant.
-  const path = /^\.\/?$/.test(joined) ? '**' : joined;
-  if (path === '..' || path.startsWith('../') || /^\/+$/.test(path)) {
-    throw new MeshError(
-      'bad_argument',
-      `the output ${glob} lies outside of the project; nothing was run`,
-    );
-  }
-  const whole = `${isNot ? '!' : ''}${path}`;
-  if (whole.length > GLOB_CHARS_MAX) {
-    const size = `has ${whole.length} characters from the project's root on, more than ${GLOB_CHARS_MAX}`;
-    throw new MeshError('bad_argument', `the output ${glob} ${size}; nothing was run`);
-  }
-  return whole;
-}
-
-/**
- * Reports undecided secrets, or links out of the project. Either keeps the job here unless the user
- * named a node.
- */
-function whyStaysHere(
-  { undecided: secrets, outward, dependencies }: Survey,
-  project: Project,
-): StaysHere | null {
-  if (secrets.length > 0)
-    return {
-      code: 'secrets',
-      text: undecidedText(secrets.map((path) => fromOwnFolder(project, path))),
-    };
-  return outward.length > 0 ? { code: 'sync', text: outwardText(outward, dependencies) } : null;
-}
-
-/** Why the job works only if its project is shown at its own path; null if it works anywhere. */
-function whyNeedsOwnPath(
-  { buildTree, isBuildTreeBound, home }: Survey,
-  { invocations, otherWords }: TypedParts,
-  roots: readonly string[],
-): string | null {
-  const words = [...invocations.flatMap(({ argv }) => argv), ...otherWords.map(({ word }) => word)];
-  const texts = words.flatMap((word) => [
-    word.text,
-    ...pathsOf(word).map((path) => path.replaceAll(PLACEHOLDER.home, () => home)),
-  ]);
-  const named = roots.find((root) => texts.some((text) => mentionsPath(text, root)));
-  if (named !== undefined) return `the command names ${named}`;
-  // A build folder is not sent to a node that has the project at another path. That node makes its
-  // own build.
-  return buildTree === null || isBuildTreeBound ? null : `${buildTree} was made for ${roots[0]}`;
-}
-
-function oversizeText(
-  project: Project,
-  lacked: readonly { readonly path: string; readonly bytes: number }[],
-): string {
-  const names = lacked.map(({ path, bytes }) => {
-    const name = fromOwnFolder(project, path);
-    return bytes === 0 ? name : `${name} (${formatSize(bytes)})`;
-  });
-  const [verb, pronoun] = names.length === 1 ? ['is', 'it'] : ['are', 'them'];
-  const shown = namesOf(names, names.length, NAMES_SHOWN_MAX);
-  return `${shown} ${verb} ignored by git and too large to be sent unasked. Name a node to send ${pronoun}, or leave ${pronoun} out (.meshworkignore) where commands do without`;
-}
-
-/** Why links that lead out of the project keep a job here. */
-function outwardText(links: readonly string[], dependencies: Survey['dependencies']): string {
-  const shown = namesOf(links, links.length, NAMES_SHOWN_MAX);
-  const [verb, pronoun] = links.length === 1 ? ['leads', 'it'] : ['lead', 'them'];
-  const remedy = links.every((link) =>
-    dependencies.some(({ folder }) => link.startsWith(`${folder}/`)),
-  )
-    ? '`--sync FOLDER` sends the folder of such a package along'
-    : `if commands do without, .meshworkignore or --exclude leaves ${pronoun} out`;
-  return `${shown} ${verb} out of the project, and what is behind ${pronoun} would be missing there (${remedy})`;
-}
-
-/** This is short enough for the one line that a shim prints, so that both decisions are seen. */
-function undecidedText(files: readonly string[]): string {
-  const shown = files.slice(0, NAMES_SHOWN_MAX);
-  const [verb, pronoun] = files.length === 1 ? ['is', 'it'] : ['are', 'them'];
-  const choice = `\`${sendCommand(shown)}\` sends ${pronoun} along, \`${skipCommand(shown)}\` leaves ${pronoun} out`;
-  return `${namesOf(shown, files.length)} ${verb} not tracked and may be secret (${choice})`;
-}
-
-type ScanResult = Result<Scanned, ScanRefusal>;
-
-/**
- * Runs one scan at a time for each request. Callers share a scan if it began late enough for them.
- */
-export class ScanQueue {
-  readonly #files: Pick<ProjectFiles, 'survey'>;
-  readonly #queue = new KeyedQueue();
-  readonly #last = new RecentMap<string, { atMs: number; readonly done: Promise<ScanResult> }>(
-    PROJECTS_MAX,
-  );
-
-  constructor(files: Pick<ProjectFiles, 'survey'>) {
-    this.#files = files;
-  }
-
-  /**
-   * @param afterMs the scan must include all that was written until this moment, in monotonic ms
-   */
-  scan(request: SurveyRequest, afterMs: number): Promise<ScanResult> {
-    const key = JSON.stringify(request);
-    const last = this.#last.get(key);
-    if (last !== undefined && last.atMs > afterMs) return last.done;
-    const run = async (): Promise<ScanResult> => {
-      const scannedAtMs = (next.atMs = nowMs());
-      const result = await this.#files.survey(request);
-      return result.ok
-        ? ok({ survey: result.value, scannedAtMs, scanTookMs: nowMs() - scannedAtMs })
-        : result;
-    };
-    const next = { atMs: Number.POSITIVE_INFINITY, done: this.#queue.run(key, run) };
-    this.#last.set(key, next);
-    return next.done;
-  }
 }

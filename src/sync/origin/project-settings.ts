@@ -1,9 +1,8 @@
+// Reads and checks `.meshwork.toml`, the settings of one project.
 import { join } from 'node:path';
 import { z } from 'zod';
 import { err, MeshError, ok, type Result } from '../../util/index.ts';
 import { SYNC_GLOBS_MAX } from '../../protocol/job-spec.ts';
-import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
-import { patternFaults } from '../../settings/rules/command-pattern.ts';
 import {
   GLOB_CHARS_MAX,
   LOCK_NAME,
@@ -11,7 +10,9 @@ import {
   LOCKS_MAX,
   OUTPUT_GLOBS_MAX,
 } from '../../protocol/limits.ts';
+import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { PREPARE_INPUTS_MAX } from '../../protocol/sync/tree-session.ts';
+import { patternFaults } from '../../settings/rules/command-pattern.ts';
 import {
   describeFault,
   type KnownSettings,
@@ -188,25 +189,28 @@ export async function checkProjectSettings(root: string): Promise<Result<Project
   const file = join(root, PROJECT_SETTINGS_NAME);
   const read = await readUserSettingsFile(file);
   if (!read.ok) return fault(read.error);
+
   const values = read.value ?? {};
   // A decoder puts U+FFFD where bytes are not UTF-8, and such a name would match no file.
   if (JSON.stringify(values).includes('\uFFFD'))
     return fault(`${file} is not saved as UTF-8: it has letters that can't be read`);
+
   const parsed = projectSettingsSchema.safeParse(values);
   if (!parsed.success)
     return fault(`${file}: ${describeFault(parsed.error.issues, values, KNOWN)}`);
-  const { prepare, split } = parsed.data;
-  if (
-    (split.list ?? split.run ?? split.junit ?? split.command) !== null &&
-    (split.list === null || split.run === null)
-  )
-    return fault(`${file}: a runner in [split] needs both split.list and split.run`);
-  if (prepare.run === null && prepare.makes.length > 0) {
-    return fault(
-      `${file}: prepare.makes = ${shownValue(prepare.makes)} needs prepare.run: what makes it?`,
-    );
-  }
-  return ok(parsed.data);
+
+  const problem = missingCompanionSetting(parsed.data);
+  return problem === null ? ok(parsed.data) : fault(`${file}: ${problem}`);
+}
+
+/** Describes a setting that is of no use without another one; null if there is none. */
+function missingCompanionSetting({ prepare, split }: ProjectSettings): string | null {
+  const describesRunner = (split.list ?? split.run ?? split.junit ?? split.command) !== null;
+  if (describesRunner && (split.list === null || split.run === null))
+    return 'a runner in [split] needs both split.list and split.run';
+  if (prepare.run === null && prepare.makes.length > 0)
+    return `prepare.makes = ${shownValue(prepare.makes)} needs prepare.run: what makes it?`;
+  return null;
 }
 
 const fault = (what: string): Result<never, string> => err(/[.?]$/.test(what) ? what : `${what}.`);

@@ -1,9 +1,9 @@
 import { z } from 'zod';
-import { isAtOrBelow, MeshError, messageOf } from '../../util/index.ts';
+import { cliCommand, isAtOrBelow, MeshError, messageOf, quoteWord } from '../../util/index.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import { fileFault } from '../../platform/file-fault.ts';
-import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
+import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 
 const ROOTS_MAX = 1024;
 const FILES_MAX = 1024;
@@ -67,6 +67,7 @@ export class SecretDecisions {
     if (Object.keys(decided).length > FILES_MAX) {
       throw new MeshError('limit', `more than ${FILES_MAX} files of ${root}: nothing was changed`);
     }
+
     const next = { ...all, [root]: decided };
     if (Object.keys(decided).length === 0) delete next[root];
     if (Object.keys(next).length > ROOTS_MAX) {
@@ -75,8 +76,12 @@ export class SecretDecisions {
         `more than ${ROOTS_MAX} projects in ${this.#path}: nothing was changed`,
       );
     }
+    this.#write(next);
+  }
+
+  #write(all: z.infer<typeof fileSchema>): void {
     try {
-      writeJsonFile(this.#path, next, { indent: 1, makesFolder: true });
+      writeJsonFile(this.#path, all, { indent: 1, makesFolder: true });
     } catch (error) {
       const why =
         fileFault(error, this.#path)?.message ??
@@ -88,6 +93,7 @@ export class SecretDecisions {
   #read(): z.infer<typeof fileSchema> {
     const read = readJsonFile(this.#path, fileSchema);
     if (read.ok) return read.value ?? {};
+
     const { cause } = read.error;
     const what = `${this.#path} cannot be read (${messageOf(cause).slice(0, 200)})`;
     throw new MeshError(
@@ -96,4 +102,22 @@ export class SecretDecisions {
       cause,
     );
   }
+}
+
+/**
+ * The command line that allows sending these secrets, for the user to copy.
+ * @param names relative to the root
+ */
+export const sendCommand = (names: readonly string[]): string => secretsCommand('send', names);
+
+/**
+ * The command line that leaves these secrets out for good.
+ * @param names relative to the root
+ */
+export const skipCommand = (names: readonly string[]): string => secretsCommand('skip', names);
+
+function secretsCommand(decision: 'send' | 'skip', names: readonly string[]): string {
+  // A name may begin with a dash, which would look like an option.
+  const words = names.map((name) => quoteWord(name.startsWith('-') ? `./${name}` : name));
+  return cliCommand(`secrets ${decision} ${words.join(' ')}`);
 }

@@ -9,9 +9,9 @@ import {
   messageOf,
 } from '../../util/index.ts';
 import { fileFault } from '../../platform/file-fault.ts';
-import type { RoundJob, TreeTerms } from '../thread/origin-interface.ts';
-import type { Changes } from '../../protocol/sync/changes.ts';
 import { writeJsonFile } from '../../platform/json-file.ts';
+import type { Changes } from '../../protocol/sync/changes.ts';
+import type { RoundJob, TreeTerms } from '../thread/origin-interface.ts';
 
 /**
  * How many job files are read when the daemon starts: as many as the history keeps jobs
@@ -83,6 +83,10 @@ function toStored({ stage, whyInterrupted, ...job }: TreeJob): StoredJob {
 function fromStored({ stage, whyCut, ...job }: StoredJob): TreeJob {
   return { ...job, stage: STAGE_BY_STORED_NAME[stage], whyInterrupted: whyCut };
 }
+
+/** Whether a full round has followed the job's end, even if it left changes in the tree. */
+export const hadLastRound = (stage: TreeJobStage): stage is 'returned' | 'partly returned' =>
+  stage === 'returned' || stage === 'partly returned';
 
 export type TreeName = Pick<TreeTerms, 'scan' | 'node' | 'tree'>;
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { withSecretsHint } from '../../../../src/sync/origin/installs.ts';
+import { withSecretsHint } from '../../../../src/sync/origin/installs/secrets-hint.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

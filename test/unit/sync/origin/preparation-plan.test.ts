@@ -6,7 +6,7 @@ import { classify, defaultClassLists } from '../../../../src/commands/rules/clas
 import {
   needsDependencyInstall,
   planDependencyInstall,
-} from '../../../../src/sync/origin/installs.ts';
+} from '../../../../src/sync/origin/installs/install-plan.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { typed } from '../../../fixtures/typed.ts';
 

@@ -6,7 +6,8 @@ import { base32, makeJobId, type NodeId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { err, ok, type Result } from '../../../../src/util/result.ts';
 import { ProjectRegistry } from '../../../../src/sync/origin/project-registry.ts';
-import { namedPaths, ProjectService } from '../../../../src/sync/origin/project-service.ts';
+import { namedPaths } from '../../../../src/sync/origin/job-project.ts';
+import { ProjectService } from '../../../../src/sync/origin/project-service.ts';
 import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
 import type { Survey } from '../../../../src/sync/thread/origin-interface.ts';
 import type {

@@ -9,7 +9,7 @@ import { ok } from '../../../../src/util/result.ts';
 import type { SyncInput } from '../../../../src/sync/rules/sync-events.ts';
 import { ProjectRegistry } from '../../../../src/sync/origin/project-registry.ts';
 import { JobEnds, type ReturnResult } from '../../../../src/sync/origin/job-ends.ts';
-import { JobStarts } from '../../../../src/sync/origin/job-starts.ts';
+import { JobStarts } from '../../../../src/sync/origin/start/job-starts.ts';
 import { RoundQueue } from '../../../../src/sync/origin/round-queue.ts';
 import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
 import { ProjectService } from '../../../../src/sync/origin/project-service.ts';

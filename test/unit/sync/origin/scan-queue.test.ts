@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { ok } from '../../../../src/util/result.ts';
 import type { SurveyRequest } from '../../../../src/sync/thread/origin-interface.ts';
-import { ScanQueue } from '../../../../src/sync/origin/project-service.ts';
+import { ScanQueue } from '../../../../src/sync/origin/scan-queue.ts';
 import { nowMs } from '../../../../src/platform/machine-loop.ts';
 import { SURVEY } from './plain-survey.ts';
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import type { LeaseId } from '../../../../src/util/ids.ts';
 import type { ProjectSync } from '../../../../src/jobs/origin/active-job.ts';
-import { progressText } from '../../../../src/sync/origin/progress-text.ts';
-import { RepeatedNotices } from '../../../../src/sync/origin/repeated-notices.ts';
+import { progressText } from '../../../../src/sync/origin/start/progress-text.ts';
+import { RepeatedNotices } from '../../../../src/sync/origin/start/repeated-notices.ts';
 import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
 import type { Command } from '../../../../src/protocol/job-spec.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';

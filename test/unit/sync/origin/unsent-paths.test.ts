@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
-import { whyUnsynced } from '../../../../src/sync/origin/named-paths.ts';
+import { whyUnsynced } from '../../../../src/sync/origin/unsynced-paths.ts';
 
 function whyHere(line: string, folder = ''): string | undefined {
   const { files } = classify(

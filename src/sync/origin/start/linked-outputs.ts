@@ -2,10 +2,10 @@
 // below a link that leads out of the project is refused before it runs. What only a wildcard leads
 // to is named after the command instead.
 import { join } from 'node:path';
-import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
-import { userFiles } from '../../platform/user-files.ts';
-import { escapeControls } from '../../util/index.ts';
-import type { JobProject } from './project-service.ts';
+import { escapeControls } from '../../../util/index.ts';
+import { UNREADABLE, whenThere } from '../../../platform/if-there.ts';
+import { userFiles } from '../../../platform/user-files.ts';
+import type { JobProject } from '../job-project.ts';
 
 const WILDCARD = /[*?[{\\]/;
 

@@ -1,6 +1,6 @@
-import { MS_PER_SECOND } from '../../util/index.ts';
-import { formatCount } from '../rules/largest-folders.ts';
-import type { RoundProgress } from '../thread/origin-interface.ts';
+import { MS_PER_SECOND } from '../../../util/index.ts';
+import { formatCount } from '../../rules/largest-folders.ts';
+import type { RoundProgress } from '../../thread/origin-interface.ts';
 
 const MEGABYTE = 1_000_000;
 /** An estimate of the time left would jump before this much time has passed. */

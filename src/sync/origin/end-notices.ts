@@ -1,0 +1,65 @@
+// What the user is told at the end of a job about files that did not travel.
+import { cliCommand, type JobId, namesOf } from '../../util/index.ts';
+import type { Outcome } from '../../protocol/jobs.ts';
+import { otherPlaceText } from '../thread/origin-interface.ts';
+import { fromOwnFolder } from './project-parts.ts';
+import { sendCommand, skipCommand } from './secret-decisions.ts';
+import type { TreeJob } from './tree-jobs.ts';
+
+const WITHHELD_NAMES_MAX = 4;
+
+type EndedJob = Pick<TreeJob, 'withheld' | 'boundHere' | 'namesBuild' | 'terms' | 'changes'>;
+
+/**
+ * Why the changes of a command that did not end by itself are held. The text completes "… is held,
+ * since".
+ */
+export function whyInterrupted({ kind }: Outcome, isNodeDown = false): string {
+  if (isNodeDown) return 'a node went down before it was done';
+  if (kind === 'timeout') return 'it timed out';
+  if (kind === 'cancelled') return 'it was cancelled';
+  return 'how it ended is not known';
+}
+
+export function lostNotice(job: JobId, name: string, mayGoOn = false): string {
+  const when = `${name} is back${mayGoOn ? ' and the command has ended' : ''}`;
+  return `what it may have changed on ${name} stays there; once ${when}, \`${cliCommand(`apply ${job}`)}\` applies it`;
+}
+
+export function lateNotice(job: JobId, name: string): string {
+  const then = `\`${cliCommand(`diff ${job}`)}\` shows it, and \`${cliCommand(`apply ${job}`)}\` applies it here`;
+  return `what it may have changed on ${name} is held, since its end came late: ${then}`;
+}
+
+export function heldNotice(job: JobId, name: string, why: string): string {
+  return `what it changed on ${name} is held, since ${why}: \`${cliCommand(`apply ${job}`)}\` applies it here`;
+}
+
+/**
+ * Notices that name the secrets which the command did not get, with the remedy, and the builds it
+ * may have missed.
+ */
+export function notSentNotices(job: EndedJob, outcome: Outcome): string[] {
+  return [...withheldSecretsNotices(job, outcome), ...unsentBuildsNotices(job, outcome)];
+}
+
+function withheldSecretsNotices({ withheld, terms }: EndedJob, outcome: Outcome): string[] {
+  if (withheld.length === 0) return [];
+
+  const hasFailed = outcome.kind !== 'exited' || outcome.code !== 0;
+  const names = withheld.map((path) => fromOwnFolder(terms.scan.project, path));
+  const shown = names.slice(0, WITHHELD_NAMES_MAX);
+  const [verb, pronoun] = names.length === 1 ? ['was', 'it'] : ['were', 'them'];
+  const secrets = `${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun}, \`${skipCommand(shown)}\` ends this notice`;
+  return [hasFailed ? `the command failed, and ${secrets}` : secrets];
+}
+
+function unsentBuildsNotices(job: EndedJob, outcome: Outcome): string[] {
+  const { boundHere: unsentBuilds, namesBuild, terms, changes } = job;
+  if (unsentBuilds.length === 0 || outcome.kind !== 'exited') return [];
+  const mayHaveUsedOldBuild = namesBuild && changes.left_there.length === 0;
+  if (outcome.code === 0 && !mayHaveUsedOldBuild) return [];
+
+  const notice = `${namesOf(unsentBuilds, unsentBuilds.length, WITHHELD_NAMES_MAX)} did not go along, since ${terms.nodeName} ${otherPlaceText(terms)}: it needs a build of its own`;
+  return [notice];
+}

@@ -1,0 +1,28 @@
+import { bytesOfText } from '../../../util/index.ts';
+import type { TypedParts } from '../../../commands/rules/command-walk.ts';
+import { childPath, folderOf } from '../../../protocol/sync/tree-path.ts';
+import type { Survey } from '../../thread/origin-interface.ts';
+
+/**
+ * Only cargo's build folder may be copied from another work tree, since cargo checks itself what is
+ * up to date.
+ */
+const CARGO = { name: 'cargo', lock: 'Cargo.lock', makes: 'target' } as const;
+
+/**
+ * A cargo command's build folder, if this work tree has none. The executor may copy that of another
+ * work tree.
+ */
+export function missingBuilds(
+  { invocations }: TypedParts,
+  folder: string,
+  { lockfiles, ignoredFolders }: Pick<Survey, 'lockfiles' | 'ignoredFolders'>,
+): string[] {
+  if (!invocations.some(({ name }) => name === CARGO.name)) return [];
+  const locks = new Set(lockfiles.map(bytesOfText));
+  for (let at = folder; ; at = folderOf(at)) {
+    const made = childPath(at, CARGO.makes);
+    if (locks.has(childPath(at, CARGO.lock))) return ignoredFolders.includes(made) ? [] : [made];
+    if (at === '') return [];
+  }
+}

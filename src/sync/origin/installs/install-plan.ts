@@ -1,0 +1,200 @@
+// Plans and announces the commands, such as `npm ci`, by which a node installs the dependencies
+// that are not sent.
+import { bytesOfText, MIB, namesOf, type NodeId, ok, type Result } from '../../../util/index.ts';
+import type { Classification } from '../../../commands/rules/classify.ts';
+import type { TypedParts } from '../../../commands/rules/command-walk.ts';
+import { UNREADABLE, whenThere } from '../../../platform/if-there.ts';
+import { userFiles } from '../../../platform/user-files.ts';
+import type { Command } from '../../../protocol/job-spec.ts';
+import { childPath, folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
+import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
+import { labelOf } from '../../executor/dependency-installer.ts';
+import { hashOf } from '../../files/file-content.ts';
+import { type DependencyRecipe, RECIPES, recipesFor } from '../../rules/dependency-recipes.ts';
+import {
+  type PrepareRefusal,
+  prepareSteps,
+  withoutTypedInstall,
+} from '../../rules/prepare-steps.ts';
+import type { ProjectFacts } from '../../thread/executor-interface.ts';
+import type { ProjectSettings } from '../project-settings.ts';
+
+const HEADER_BYTES_MAX = 512;
+const LIST_BYTES_MAX = 4 * MIB;
+const LIST_HASH_CHARS = 16;
+/** How many folders with lockfiles are examined. For others, the lockfile's name alone decides. */
+const MARKED_FOLDERS_MAX = 256;
+const STEPS_NAMED_MAX = 3;
+const STEP_CHARS_MAX = 200;
+const PYTHON_PROGRAM = /^(?:python|pip)[\d.]*$/;
+/**
+ * For each kind of dependency folder, its programs that have commands of class `light`, such as
+ * `pip list`.
+ */
+const LIGHT_PROGRAMS: ReadonlyMap<string, RegExp> = new Map([
+  ['.venv', PYTHON_PROGRAM],
+  ['venv', PYTHON_PROGRAM],
+  ['node_modules', /^(?:tsc|eslint|jest)$/],
+]);
+
+/** Package managers that may be mistaken for each other, because they use the same files. */
+const SIMILAR_MANAGERS = RECIPES.filter(({ isForAllBelow }) => isForAllBelow);
+
+/**
+ * Plans what an executor must run first to have the same dependencies, except what the command
+ * itself installs.
+ */
+export async function planDependencyInstall(
+  root: string,
+  scan: Pick<ProjectFacts, 'dependencies' | 'lockfiles'>,
+  settings: Pick<ProjectSettings, 'prepare'>,
+  typed: TypedParts,
+  folder: string,
+): Promise<Result<readonly PrepareStep[], PrepareRefusal>> {
+  const { run, inputs, makes } = settings.prepare;
+  const files = scan.lockfiles.map(bytesOfText);
+  const folders = scan.dependencies.map((dependency) => bytesOfText(dependency.folder));
+  const used = await packageManagersOf(root, files);
+  const lists = await installedLists(root, folders);
+
+  const facts = { folders, files, used, lists };
+  const steps = prepareSteps(facts, {
+    run,
+    inputs: inputs.map(bytesOfText),
+    makes: makes.map(bytesOfText),
+  });
+  return steps.ok ? ok(withoutTypedInstall(steps.value, typed, folder)) : steps;
+}
+
+/**
+ * Whether a command must wait for these install steps. One of class `light` need not, unless it
+ * runs a script or program of the project, or names what the steps install: without them it would
+ * behave differently than here.
+ */
+export function needsDependencyInstall(
+  command: Command,
+  { class: jobClass, invocations }: Pick<Classification, 'class' | 'invocations'>,
+  steps: readonly PrepareStep[],
+): boolean {
+  if (jobClass !== 'light') return true;
+
+  const text = command.kind === 'line' ? command.line : command.argv.join(' ');
+  const names = new Set(bytesOfText(text).split(/[\s/'"<>=;|&()]+/));
+  const isUsed = (made: string): boolean =>
+    names.has(made) || invocations.some(({ name }) => LIGHT_PROGRAMS.get(made)?.test(name));
+  const isNamed = ({ makes, tool }: PrepareStep): boolean =>
+    makes.map(nameOf).some(isUsed) || invocations.some(({ name }) => name === tool);
+  return invocations.some(({ hasOwnSearchPath }) => hasOwnSearchPath) || steps.some(isNamed);
+}
+
+/** A hash of a node and its install commands. If the commands change, they are announced again. */
+export const installFingerprint = (node: NodeId, steps: readonly PrepareStep[]): string =>
+  hashOf(Buffer.from(JSON.stringify([node, steps.map(({ folder, run }) => [folder, run])]))).slice(
+    0,
+    LIST_HASH_CHARS,
+  );
+
+/**
+ * Announces the install commands that a node will run, since they may come from a project that
+ * others wrote.
+ */
+export function installNotice(
+  nodeName: string,
+  steps: readonly PrepareStep[],
+  isOwnCommand: boolean,
+): string {
+  const labels = steps.map((step) => labelOf(step, STEP_CHARS_MAX));
+  const why = isOwnCommand
+    ? 'as [prepare] in .meshwork.toml says'
+    : 'with the install scripts of the packages';
+  return `${nodeName} will first run ${namesOf(labels, labels.length, STEPS_NAMED_MAX)}, ${why}`;
+}
+
+/**
+ * Tells the user of an interactive shell, which does not wait for an install, which commands its
+ * node has not run.
+ */
+export function unpreparedNotice(nodeName: string, steps: readonly PrepareStep[]): string {
+  const labels = steps.map((step) => labelOf(step, STEP_CHARS_MAX));
+  return `${nodeName} has not installed the project's dependencies yet, and a shell does not wait for that: if you need them, run ${namesOf(labels, labels.length, STEPS_NAMED_MAX)}`;
+}
+
+/**
+ * By dependency folder, a hash of the file in it that lists what is installed, if its recipe names
+ * such a `list`.
+ */
+async function installedLists(
+  root: string,
+  folders: readonly string[],
+): Promise<ReadonlyMap<string, string>> {
+  const lists = new Map<string, string>();
+  for (const folder of folders) {
+    const name = recipesFor(folder).find(({ list }) => list !== undefined)?.list;
+    const content =
+      name === undefined ? null : await readHead(root, `${folder}/${name}`, LIST_BYTES_MAX);
+    if (content?.isWhole === true)
+      lists.set(folder, hashOf(content.bytes).slice(0, LIST_HASH_CHARS));
+  }
+  return lists;
+}
+
+/**
+ * By folder, which of the SIMILAR_MANAGERS is in use, if a file that it left there or its
+ * lockfile's header shows that.
+ */
+async function packageManagersOf(
+  root: string,
+  files: readonly string[],
+): Promise<ReadonlyMap<string, DependencyRecipe>> {
+  const used = new Map<string, DependencyRecipe>();
+  const locks = files.filter((file) =>
+    SIMILAR_MANAGERS.some((recipe) => recipe.locks.includes(nameOf(file))),
+  );
+  for (const folder of [...new Set(locks.map(folderOf))].slice(0, MARKED_FOLDERS_MAX)) {
+    const lockNames = locks.filter((file) => folderOf(file) === folder).map(nameOf);
+    const byMarker = await managerByMarkerFile(root, folder);
+    const byHeader = await managerByLockHeader(root, folder, lockNames);
+    const recipe = byMarker ?? byHeader;
+    if (recipe !== undefined) used.set(folder, recipe);
+  }
+  return used;
+}
+
+async function managerByMarkerFile(
+  root: string,
+  folder: string,
+): Promise<DependencyRecipe | undefined> {
+  const hasMarker = async ({ mark }: DependencyRecipe): Promise<boolean> =>
+    mark !== undefined && userFiles.exists(pathIn(root, childPath(folder, mark)));
+  const found = await Promise.all(SIMILAR_MANAGERS.map(hasMarker));
+  return SIMILAR_MANAGERS.find((_, at) => found[at]);
+}
+
+/**
+ * A header tells managers with one lockfile name apart. It can't tell which of several lockfiles is
+ * in use.
+ */
+async function managerByLockHeader(
+  root: string,
+  folder: string,
+  [lock = '', ...otherLocks]: readonly string[],
+): Promise<DependencyRecipe | undefined> {
+  const candidates = SIMILAR_MANAGERS.filter(
+    ({ header, locks }) => header !== undefined && locks.includes(lock),
+  );
+  if (candidates.length === 0 || otherLocks.length > 0) return undefined;
+
+  const start = await readHead(root, childPath(folder, lock), HEADER_BYTES_MAX);
+  return candidates.find(({ header = '' }) => start?.bytes.includes(header));
+}
+
+/**
+ * Returns null if the file can't be read. If the scan listed the file, sending it will fail and
+ * report why.
+ */
+const readHead = (root: string, path: string, bytesMax: number) =>
+  whenThere(userFiles.readStart(pathIn(root, path), bytesMax), UNREADABLE);
+
+/** @param path has one character per byte */
+const pathIn = (root: string, path: string): Buffer =>
+  Buffer.from(`${bytesOfText(root)}/${path}`, 'latin1');

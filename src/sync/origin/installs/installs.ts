@@ -1,0 +1,140 @@
+// If `node_modules` or the like can't be sent, the node installs it from the lockfile, and may get
+// other packages than those here. So the origin adds its own list of packages to each install step,
+// for the node to compare. A node whose install differed or failed is avoided for a while.
+import { MIB, type NodeId, RecentMap, type Variables } from '../../../util/index.ts';
+import { nowMs } from '../../../platform/machine-loop.ts';
+import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
+import { InstallReader } from '../../executor/install-reader.ts';
+import type { Project, ScannedInstall } from '../../thread/executor-interface.ts';
+import type { ExecutorFiles } from '../../thread/executor-operations.ts';
+import type { JobProject } from '../job-project.ts';
+import { PROJECTS_MAX } from '../project-registry.ts';
+
+/**
+ * A node whose install differed is asked again after this time, since somebody may have mended it
+ * there.
+ */
+const RECHECK_MS = 10 * 60_000;
+/** The package lists of all install steps of a project must fit into one message. */
+const LISTS_BYTES_MAX = 0.8 * MIB;
+
+type InstallJob = Pick<JobProject, 'project' | 'settings' | 'acceptsOtherPackages' | 'item'>;
+
+export interface Comparison {
+  readonly steps: readonly PrepareStep[];
+  readonly notices: readonly string[];
+  /**
+   * Records the node's answer: how its install differs or has failed, or null if it runs the job.
+   */
+  readonly noteDifference: (difference: string | null) => void;
+}
+
+/** The last comparison with a node's install. */
+interface Outcome {
+  readonly planned: readonly PrepareStep[];
+  /** The planned steps, with their commands adapted to the install here. */
+  readonly steps: readonly PrepareStep[];
+  /** A hash of the install here at that time, and of the times of its inputs. */
+  readonly changeStamp: string;
+  readonly batch: string | undefined;
+  /** How the node's install differed or failed; null if it ran the job. */
+  readonly difference: string | null;
+  readonly atMs: number;
+}
+
+/** What is installed here for one step. */
+type InstallHere = ScannedInstall & { readonly step: PrepareStep };
+
+export class Installs {
+  readonly #reader: InstallReader;
+  readonly #outcomes = new RecentMap<string, Map<NodeId, Outcome>>(PROJECTS_MAX);
+
+  constructor(files: Pick<ExecutorFiles, 'readInstall'>) {
+    this.#reader = new InstallReader(files);
+  }
+
+  /**
+   * Adds to each install step the packages that are installed here for it.
+   * @param env the submitter's environment
+   */
+  async compare(
+    job: InstallJob,
+    planned: readonly PrepareStep[],
+    node: NodeId,
+    env: Variables,
+  ): Promise<Comparison> {
+    const { project, settings, item } = job;
+    const outcomes = this.#outcomes.get(project.key) ?? new Map<NodeId, Outcome>();
+    const last = outcomes.get(node);
+    const isRepeated = item !== undefined && last?.batch === item.batch && last.difference === null;
+    // Reading the install for each item of a batch would take too long.
+    if (isRepeated && JSON.stringify(last.planned) === JSON.stringify(planned))
+      return { steps: last.steps, notices: [], noteDifference: () => undefined };
+
+    const installs = await this.#read(project, planned, env);
+    const hasOwnCommand = settings.prepare.run !== null;
+    const steps = installs.map(({ step, run }) => ({
+      ...step,
+      run: hasOwnCommand ? step.run : run,
+    }));
+    const noteDifference = (difference: string | null): void => {
+      const changeStamp = changeStampOf(installs);
+      const outcome = {
+        planned,
+        steps,
+        changeStamp,
+        batch: item?.batch,
+        difference,
+        atMs: nowMs(),
+      };
+      this.#outcomes.set(project.key, outcomes.set(node, outcome));
+    };
+
+    if (!fitIntoMessage(installs)) {
+      const notice = 'too many packages are installed here to compare them with those there';
+      return { steps, notices: [notice], noteDifference };
+    }
+
+    const lists = installs.map(({ packages, print: hashOfPackagesAndPatches }) => ({
+      packages,
+      print: hashOfPackagesAndPatches,
+      must_match: isRefusedOnDifference(job),
+    }));
+    const withLists = steps.map((step, at) => ({ ...step, here: lists[at] }));
+    return { steps: withLists, notices: [], noteDifference };
+  }
+
+  /**
+   * How each node's install differs from the one here, if the node has reported that and nothing
+   * has changed since.
+   */
+  async differences(job: InstallJob): Promise<ReadonlyMap<NodeId, string>> {
+    const { project } = job;
+    const found = new Map<NodeId, string>();
+    if (!isRefusedOnDifference(job)) return found;
+
+    const outcomes = this.#outcomes.get(project.key) ?? [];
+    for (const [node, { planned, changeStamp, difference, atMs }] of outcomes) {
+      if (difference === null || nowMs() - atMs > RECHECK_MS) continue;
+      if (changeStampOf(await this.#read(project, planned, {})) === changeStamp)
+        found.set(node, difference);
+    }
+    return found;
+  }
+
+  #read({ root }: Project, steps: readonly PrepareStep[], env: Variables): Promise<InstallHere[]> {
+    const read = (step: PrepareStep) =>
+      this.#reader.read({ root, shownRoot: root, step, env, isTree: false });
+    return Promise.all(steps.map(async (step) => ({ ...(await read(step)), step })));
+  }
+}
+
+const changeStampOf = (read: readonly ScannedInstall[]): string =>
+  read.map(({ changed }) => changed).join();
+
+/** Whether a node refuses the job if it gets other packages than those here. */
+const isRefusedOnDifference = ({ settings, acceptsOtherPackages }: InstallJob): boolean =>
+  settings.prepare.run === null && !acceptsOtherPackages;
+
+const fitIntoMessage = (installs: readonly ScannedInstall[]): boolean =>
+  Buffer.byteLength(JSON.stringify(installs.map(({ packages }) => packages))) <= LISTS_BYTES_MAX;

@@ -1,0 +1,112 @@
+// What the origin knows of one job's project, and what follows from that alone.
+import { join, relative, resolve } from 'node:path';
+import { bytesOfText, err, type NodeId, ok, type Result, textOfBytes } from '../../util/index.ts';
+import type { Classification } from '../../commands/rules/classify.ts';
+import type { TypedParts } from '../../commands/rules/command-walk.ts';
+import { wordsWithoutTask } from '../../commands/rules/purpose.ts';
+import type { SyncSpec } from '../../protocol/job-spec.ts';
+import type { PrepareStep, ViewNeeds } from '../../protocol/sync/tree-session.ts';
+import { isInProduct } from '../rules/newest-products.ts';
+import type { PrepareRefusal } from '../rules/prepare-steps.ts';
+import type { Budget } from '../rules/round/carried-products.ts';
+import { type Receiver, type SendingPlan, sendingPlanOf } from '../rules/sent-dependencies.ts';
+import type { Project, ScanRequest } from '../thread/executor-interface.ts';
+import type { ProjectSettings } from './project-settings.ts';
+import type { Demand } from './round-request.ts';
+import type { Scanned } from './scan-queue.ts';
+
+/** What is known of the project of a job whose files may be sent. */
+export interface JobProject extends Scanned {
+  readonly project: Project;
+  /** The job's directory relative to the root, one character per byte. */
+  readonly folder: string;
+  /** The words of the command, parsed. */
+  readonly typed: TypedParts;
+  /** The files that the command names. */
+  readonly files: Classification['files'];
+  readonly sync: SyncSpec;
+  readonly settings: ProjectSettings;
+  /** The limit for ignored files. With null, none travel. */
+  readonly budget: Budget | null;
+  /** The job's changes come home while it runs, as those of a dev server do. */
+  readonly isLive: boolean;
+  /** Whether the command waits for these install steps, or runs without them. */
+  readonly waitsForInstall: (steps: readonly PrepareStep[]) => boolean;
+  /**
+   * The job is sent even if dependencies differ: the user named a node or gave `--clean`, or it
+   * can't run here.
+   */
+  readonly acceptsOtherPackages: boolean;
+  readonly containers: Classification['containers'];
+  readonly view?: ViewNeeds | undefined;
+  /**
+   * The versions of the tools in the submitter's PATH, once known. The project's dependencies were
+   * built for them.
+   */
+  readonly toolVersions: Map<string, string>;
+  /** This is set if the job is an item of a batch. */
+  readonly item: Demand['item'];
+  readonly scan: ScanRequest;
+  /** The nodes that `survey.warm` is about. */
+  readonly nodesWithTree: readonly NodeId[];
+  /**
+   * The steps that would install all dependencies. `dependenciesTo` tells which of them a given
+   * node runs.
+   */
+  readonly installPlan: Result<readonly PrepareStep[], PrepareRefusal>;
+  /** Globs of outputs relative to the root; those of the settings come first. */
+  readonly outputs: readonly string[];
+}
+
+/**
+ * Which of a job's dependencies go to a node as they are installed, and the steps that make the
+ * others there.
+ */
+export function dependenciesTo(
+  receiver: Receiver | null,
+  {
+    survey,
+    settings,
+    sync,
+    installPlan,
+    toolVersions,
+  }: Pick<JobProject, 'survey' | 'settings' | 'sync' | 'installPlan' | 'toolVersions'>,
+): SendingPlan & { readonly prepare: JobProject['installPlan'] } {
+  // It is unknown what a custom `prepare.run` installs. So no dependencies are sent then, and it
+  // must install all.
+  const getsNone = receiver === null || sync.clean || Array.isArray(settings.prepare.run);
+  const to = getsNone
+    ? null
+    : { ...receiver, toolsHere: { ...receiver.toolsHere, ...Object.fromEntries(toolVersions) } };
+
+  const folders = survey.dependencies.map(({ folder }) => bytesOfText(folder));
+  const sending = sendingPlanOf(folders, survey.installed, survey.lockfiles.map(bytesOfText), to);
+  const { staying, reasons } = sending;
+  if (to === null) return { ...sending, prepare: installPlan };
+
+  if (!installPlan.ok && staying.length > 0) {
+    const message = [...reasons.slice(0, 1), installPlan.error.message].join('. ');
+    return { ...sending, prepare: err({ ...installPlan.error, message }) };
+  }
+
+  const steps = installPlan.ok
+    ? installPlan.value.filter(({ makes }) => makes.some((path) => staying.includes(path)))
+    : [];
+  return { ...sending, prepare: ok(steps) };
+}
+
+/**
+ * The paths, relative to the root, that a command may mean: its directory, each word, and what
+ * follows a `=`.
+ */
+export const namedPaths = ({ invocations }: TypedParts, root: string, cwd: string): string[] =>
+  ['', ...invocations.flatMap(wordsWithoutTask)]
+    .flatMap((word) => [word, word.slice(word.indexOf('=') + 1)])
+    .map((word) => relative(root, resolve(cwd, word)));
+
+/** The build folders here that a command names or runs in. */
+export function buildsNamedBy({ project: { root }, typed, folder, survey }: JobProject): string[] {
+  const named =
+    survey.builds.length === 0 ? [] : namedPaths(typed, root, join(root, textOfBytes(folder)));
+  return survey.builds.filter((build) => named.some((path) => isInProduct(path, [build])));
+}

@@ -1,0 +1,199 @@
+// Tells the scheduler what a job's files mean for its placement: what keeps the job here, how many
+// bytes each node needs, and which nodes are better avoided.
+import { formatSize, namesOf, type NodeId, textOfBytes } from '../../util/index.ts';
+import type { TypedParts } from '../../commands/rules/command-walk.ts';
+import {
+  SENT_ANYWHERE,
+  type StaysHere,
+  type WorkspaceTerms,
+} from '../../commands/rules/placement-request.ts';
+import type { Purpose } from '../../commands/rules/purpose.ts';
+import { pathsOf, PLACEHOLDER } from '../../commands/rules/word-paths.ts';
+import { isInProduct } from '../rules/newest-products.ts';
+import { mentionsPath } from '../rules/own-path.ts';
+import type { PrepareRefusal } from '../rules/prepare-steps.ts';
+import type { Receiver } from '../rules/sent-dependencies.ts';
+import type { Project, ScanRefusal } from '../thread/executor-interface.ts';
+import type { SendCosts, Survey } from '../thread/origin-interface.ts';
+import { buildsNamedBy, dependenciesTo, type JobProject } from './job-project.ts';
+import { fromOwnFolder, rootsOf } from './project-parts.ts';
+import type { ProductsAt } from './project-registry.ts';
+import { sendCommand, skipCommand } from './secret-decisions.ts';
+import { whyUnsynced } from './unsynced-paths.ts';
+
+const NAMES_SHOWN_MAX = 5;
+
+interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
+  readonly scanned: JobProject;
+  readonly purpose: Purpose;
+  readonly acceptsAnyPlatform: boolean;
+  /** The newest products of the project, if they are on another node. */
+  readonly productsAt: ProductsAt | null;
+  /** By node, how its install of the dependencies has lately differed from the one here. */
+  readonly installDifferences: ReadonlyMap<NodeId, string>;
+  /** Describes a node that can receive installed dependencies as files; null for any other. */
+  readonly receiverOf: (node: NodeId) => Receiver | null;
+  /** Whether build folders that were made here work on the node. */
+  readonly canUseBuilds: (node: NodeId) => boolean;
+}
+
+/** The bytes that a node would be sent, and the ignored files that it would miss as too large. */
+type Transfer = SendCosts['alike'];
+
+export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
+  const { scanned, purpose, productsAt, imagesAt } = facts;
+  const { project, survey, settings, sync } = scanned;
+  // A job that accepts any platform also accepts a build made there.
+  const neededBuild = facts.acceptsAnyPlatform ? undefined : buildsNamedBy(scanned)[0];
+  const isBuildWantedHere =
+    purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0;
+  const checksRunAnywhere = settings.route.os === 'any';
+
+  return {
+    staysHere: whyStaysHere(survey, project) ?? whyUnsynced(scanned) ?? whyTooLargeForAll(facts),
+    needsOwnPath: whyNeedsOwnPath(survey, scanned.typed, rootsOf(project)),
+    refused: null,
+    refusedBy: (node) => refusalOfDependencies(facts, node),
+    bytesTo: (node) => transferTo(facts, node).bytes + dependencyBytesTo(facts, node),
+    whyAvoided: (node) => whyAvoided(facts, node, neededBuild),
+    productsAt,
+    imagesAt,
+    runsAnywhere: purpose === 'check' && checksRunAnywhere && settings.ship.ignored.length === 0,
+    checksRunAnywhere,
+    buildsInVain: (node) => isBuildWantedHere && !facts.canUseBuilds(node),
+  };
+}
+
+export type Refusal = ScanRefusal | { readonly code: 'needs_prepare'; readonly message: string };
+
+/**
+ * The project cannot be sent: automatic routing keeps the job here, and a node that the user named
+ * refuses it.
+ */
+export function cannotBeSent({ code, message }: Refusal): WorkspaceTerms {
+  const known = code === 'too_large' || code === 'needs_prepare' ? code : 'sync';
+  const reason = { code: known, text: message } as const;
+  return { ...SENT_ANYWHERE, staysHere: reason, refused: reason };
+}
+
+function costsOf({ survey, nodesWithTree }: JobProject, node: NodeId): SendCosts {
+  const { warm: withTree, cold: withoutTree } = survey;
+  return withTree[nodesWithTree.indexOf(node)] ?? withoutTree;
+}
+
+function transferTo({ scanned, canUseBuilds }: PlacementFacts, node: NodeId): Transfer {
+  const { alike: withBuilds, unlike: withoutBuilds } = costsOf(scanned, node);
+  return canUseBuilds(node) ? withBuilds : withoutBuilds;
+}
+
+function dependencyBytesTo({ scanned, receiverOf }: PlacementFacts, node: NodeId): number {
+  const lacked = [...costsOf(scanned, node).installedBytes].filter(([, bytes]) => bytes > 0);
+  if (lacked.length === 0) return 0;
+
+  const staying = new Set(dependenciesTo(receiverOf(node), scanned).staying);
+  return lacked.reduce((sum, [folder, bytes]) => sum + (staying.has(folder) ? 0 : bytes), 0);
+}
+
+/** Refuses a node that can neither install the dependencies nor be sent them. */
+function refusalOfDependencies(
+  { scanned, receiverOf }: PlacementFacts,
+  node: NodeId,
+): { readonly code: PrepareRefusal['code']; readonly text: string } | null {
+  if (scanned.installPlan.ok) return null;
+  const { prepare } = dependenciesTo(receiverOf(node), scanned);
+  return prepare.ok ? null : { code: prepare.error.code, text: prepare.error.message };
+}
+
+function whyAvoided(facts: PlacementFacts, node: NodeId, neededBuild?: string): string | null {
+  const whyNotSent =
+    costsOf(facts.scanned, node).pauseReason ?? whyTooLarge(facts, transferTo(facts, node));
+  if (whyNotSent !== null) return whyNotSent;
+
+  if (neededBuild !== undefined && !facts.canUseBuilds(node))
+    return `lacks ${neededBuild}, which the command names and which was built for this machine`;
+  return facts.installDifferences.get(node) ?? null;
+}
+
+/** Names ignored files too large for automatic routing to send, unless a node has newer ones. */
+function whyTooLarge({ scanned, productsAt }: PlacementFacts, { missed }: Transfer): string | null {
+  const lacked = missed
+    .map(({ path, bytes }) => ({ path: textOfBytes(path), bytes }))
+    .filter(({ path }) => !isInProduct(path, productsAt?.paths ?? []));
+  return lacked.length === 0 ? null : oversizeText(scanned.project, lacked);
+}
+
+/** Keeps the job here if every node, with a tree or without, would miss large ignored files. */
+function whyTooLargeForAll(facts: PlacementFacts): StaysHere | null {
+  const { survey, nodesWithTree } = facts.scanned;
+  const { alike: withBuilds, unlike: withoutBuilds } = survey.cold;
+  const transfers = [withoutBuilds, ...nodesWithTree.map((node) => transferTo(facts, node))];
+  if (transfers.some((transfer) => whyTooLarge(facts, transfer) === null)) return null;
+  return { code: 'products', text: whyTooLarge(facts, withBuilds) ?? '' };
+}
+
+/**
+ * Reports undecided secrets, or links out of the project. Either keeps the job here unless the user
+ * named a node.
+ */
+function whyStaysHere(
+  { undecided: secrets, outward, dependencies }: Survey,
+  project: Project,
+): StaysHere | null {
+  if (secrets.length > 0)
+    return {
+      code: 'secrets',
+      text: undecidedText(secrets.map((path) => fromOwnFolder(project, path))),
+    };
+  return outward.length > 0 ? { code: 'sync', text: outwardText(outward, dependencies) } : null;
+}
+
+/** Why the job works only if its project is shown at its own path; null if it works anywhere. */
+function whyNeedsOwnPath(
+  { buildTree, isBuildTreeBound, home }: Survey,
+  { invocations, otherWords }: TypedParts,
+  roots: readonly string[],
+): string | null {
+  const words = [...invocations.flatMap(({ argv }) => argv), ...otherWords.map(({ word }) => word)];
+  const texts = words.flatMap((word) => [
+    word.text,
+    ...pathsOf(word).map((path) => path.replaceAll(PLACEHOLDER.home, () => home)),
+  ]);
+  const named = roots.find((root) => texts.some((text) => mentionsPath(text, root)));
+  if (named !== undefined) return `the command names ${named}`;
+  // A build folder is not sent to a node that has the project at another path. That node makes its
+  // own build.
+  return buildTree === null || isBuildTreeBound ? null : `${buildTree} was made for ${roots[0]}`;
+}
+
+function oversizeText(
+  project: Project,
+  lacked: readonly { readonly path: string; readonly bytes: number }[],
+): string {
+  const names = lacked.map(({ path, bytes }) => {
+    const name = fromOwnFolder(project, path);
+    return bytes === 0 ? name : `${name} (${formatSize(bytes)})`;
+  });
+  const [verb, pronoun] = names.length === 1 ? ['is', 'it'] : ['are', 'them'];
+  const shown = namesOf(names, names.length, NAMES_SHOWN_MAX);
+  return `${shown} ${verb} ignored by git and too large to be sent unasked. Name a node to send ${pronoun}, or leave ${pronoun} out (.meshworkignore) where commands do without`;
+}
+
+/** Why links that lead out of the project keep a job here. */
+function outwardText(links: readonly string[], dependencies: Survey['dependencies']): string {
+  const shown = namesOf(links, links.length, NAMES_SHOWN_MAX);
+  const [verb, pronoun] = links.length === 1 ? ['leads', 'it'] : ['lead', 'them'];
+  const remedy = links.every((link) =>
+    dependencies.some(({ folder }) => link.startsWith(`${folder}/`)),
+  )
+    ? '`--sync FOLDER` sends the folder of such a package along'
+    : `if commands do without, .meshworkignore or --exclude leaves ${pronoun} out`;
+  return `${shown} ${verb} out of the project, and what is behind ${pronoun} would be missing there (${remedy})`;
+}
+
+/** This is short enough for the one line that a shim prints, so that both decisions are seen. */
+function undecidedText(files: readonly string[]): string {
+  const shown = files.slice(0, NAMES_SHOWN_MAX);
+  const [verb, pronoun] = files.length === 1 ? ['is', 'it'] : ['are', 'them'];
+  const choice = `\`${sendCommand(shown)}\` sends ${pronoun} along, \`${skipCommand(shown)}\` leaves ${pronoun} out`;
+  return `${namesOf(shown, files.length)} ${verb} not tracked and may be secret (${choice})`;
+}

@@ -1,0 +1,184 @@
+// Passes the outcome of a round on: to the clients of running jobs, to the records of the tree's
+// jobs, and to what the scheduler knows of the project.
+import { type JobId, namesOf, RecentMap } from '../../util/index.ts';
+import { type Changes, isUnchanged, joinedChanges } from '../../protocol/sync/changes.ts';
+import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
+import { pinsProject } from '../rules/newest-products.ts';
+import type { Project } from '../thread/executor-interface.ts';
+import type { RoundOutcome, RoundRequest, TreeTerms } from '../thread/origin-interface.ts';
+import type { ProjectRegistry } from './project-registry.ts';
+import type { DueRound } from './round-request.ts';
+import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
+
+export const TREES_MAX = 256;
+const NOTICES_MAX = 16;
+const GLOBS_NAMED_MAX = 4;
+
+export interface RoundRecordsOptions {
+  readonly jobs: TreeJobs;
+  readonly registry: ProjectRegistry;
+  readonly projects: { jobsOf(project: Project): number; noteApplied(project: Project): void };
+  /** Sends a notice to every client that follows a running job. */
+  readonly tell: (job: JobId, notice: string) => void;
+}
+
+/** A round with its outcome. Its `jobs` are as they were when it began. */
+export interface FinishedRound extends DueRound {
+  readonly request: RoundRequest;
+  readonly outcome: RoundOutcome;
+}
+
+/** Whether the round has dealt with the changes in the tree, and not only sent edits there. */
+export const hasSettledTree = ({ request, outcome }: FinishedRound): boolean =>
+  request.kind !== 'outward' && outcome.fault === null;
+
+export class RoundRecords {
+  readonly #options: RoundRecordsOptions;
+  /**
+   * For each tree, the notices of rounds that had no job to report to. The next job that starts
+   * there gets them.
+   */
+  readonly #unreported = new RecentMap<string, readonly string[]>(TREES_MAX);
+  /** For each tree whose rounds are paused, the notice about the pause that its jobs have got. */
+  readonly #paused = new RecentMap<string, string>(TREES_MAX);
+
+  constructor(options: RoundRecordsOptions) {
+    this.#options = options;
+  }
+
+  /** Keeps notices that nobody would see, and adds them to the outcome of the next start. */
+  passOnUnreportedNotices({ request, demands, outcome }: FinishedRound): RoundOutcome {
+    const tree = treeIdOf(request);
+    const unreported = this.#unreported.get(tree) ?? [];
+    if (request.starting.length > 0 && outcome.fault === null) {
+      this.#unreported.delete(tree);
+      return { ...outcome, startNotices: [...unreported, ...outcome.startNotices] };
+    }
+
+    const hasReader = request.jobs.length > 0 || demands.some(({ why }) => why === 'end');
+    if (!hasReader && outcome.notices.length > 0)
+      this.#unreported.set(tree, [...unreported, ...outcome.notices].slice(0, NOTICES_MAX));
+    return outcome;
+  }
+
+  record(round: FinishedRound): void {
+    this.#tellRunningJobs(round);
+    this.#updateJobs(round);
+    if (!hasSettledTree(round)) return;
+
+    if (!round.outcome.hasPending) this.#completePartlyReturned(round.terms);
+    this.#noteProductsLeftThere(round);
+  }
+
+  /** Running jobs are told at once, since a server has no result that could carry a notice. */
+  #tellRunningJobs(round: FinishedRound): void {
+    const { jobs, outcome } = round;
+    const pauseNews = this.#trackPause(round);
+    // Most notices stay true from round to round, but a second conflict in one file is a second
+    // event.
+    const hasConflicts = outcome.changes.conflicts.length > 0;
+
+    for (const job of jobs.filter((one) => ranDuring(one, outcome))) {
+      const news = outcome.notices.filter((one) => hasConflicts || !job.notices.includes(one));
+      for (const notice of [...pauseNews, ...news]) this.#options.tell(job.job, notice);
+    }
+  }
+
+  /** Returns a notice if the tree's rounds have just paused, or have just resumed. */
+  #trackPause(round: FinishedRound): string[] {
+    const { request, outcome } = round;
+    const tree = treeIdOf(request);
+    const why = whyPaused(round);
+    if (why === null) {
+      const hasResumed = outcome.fault === null && this.#paused.delete(tree);
+      return hasResumed ? [`files go to and from ${request.nodeName} again`] : [];
+    }
+
+    const notice = `no files go to or from ${request.nodeName} for now: ${why}`;
+    const isNew = notice !== this.#paused.get(tree);
+    this.#paused.set(tree, notice);
+    return isNew ? [notice] : [];
+  }
+
+  /** Adds the changes and notices to each job, and advances the stage of those that have ended. */
+  #updateJobs(round: FinishedRound): void {
+    const { jobs, projects } = this.#options;
+    const { terms, outcome } = round;
+    const notices = [...outcome.notices, ...pauseNoticesForResults(round)];
+    const hasNews = !isUnchanged(outcome.changes) || notices.length > 0;
+    if (hasNews) projects.noteApplied(terms.scan.project);
+
+    for (const job of round.jobs) {
+      // A job that ended during the round needs another round.
+      const isLastRound = hasSettledTree(round) && !ranDuring(job, outcome);
+      if (isLastRound) {
+        const isWritten = hasNews || outcome.hasPending;
+        jobs.update(job, afterLastRound(job, outcome, notices), isWritten);
+      } else if (hasNews) {
+        jobs.update(job, withNews(job, { ...outcome.changes, left_there: [] }, notices));
+      }
+    }
+  }
+
+  #completePartlyReturned(terms: TreeTerms): void {
+    const { jobs } = this.#options;
+    for (const job of jobs.inTree(terms)) {
+      if (job.stage === 'partly returned') jobs.update(job, { stage: 'returned' });
+    }
+  }
+
+  /** Automatic routing sends later jobs to the node with products too large to come home. */
+  #noteProductsLeftThere({ terms, request, outcome }: FinishedRound): void {
+    if (request.kind !== 'full' || request.budget === null || terms.tree !== SHARED_TREE) return;
+    const products = outcome.overBudget.filter(pinsProject).map(({ path }) => path);
+    this.#options.registry.noteProducts(terms, products);
+  }
+}
+
+const ranDuring = ({ job, stage }: TreeJob, outcome: RoundOutcome): boolean =>
+  stage === 'running' || outcome.running.includes(job);
+
+/** Why the periodic rounds move no files for now, as during a rebase; else null. */
+function whyPaused({ request, outcome: { fault } }: FinishedRound): string | null {
+  const isPaused = fault?.code === 'paused' || fault?.code === 'no_project';
+  return request.isPeriodic && isPaused ? fault.message : null;
+}
+
+/** The notice about a pause that a job's result carries, unless every job has it already. */
+function pauseNoticesForResults(round: FinishedRound): string[] {
+  const why = whyPaused(round);
+  if (why === null) return [];
+  const notice = `for a while no files went to or from ${round.terms.nodeName}: ${why}`;
+  return round.jobs.every(({ notices }) => notices.includes(notice)) ? [] : [notice];
+}
+
+function withNews(job: TreeJob, changes: Changes, notices: readonly string[]): Partial<TreeJob> {
+  return {
+    changes: joinedChanges(job.changes, changes),
+    notices: [...new Set([...job.notices, ...notices])].slice(-NOTICES_MAX),
+  };
+}
+
+function afterLastRound(
+  job: TreeJob,
+  outcome: RoundOutcome,
+  notices: readonly string[],
+): Partial<TreeJob> {
+  return {
+    ...withNews(job, outcome.changes, [...notices, ...unmatchedNotices(job, outcome)]),
+    stage: outcome.hasPending ? 'partly returned' : 'returned',
+  };
+}
+
+/**
+ * Names outputs that matched no file. Only this job's own globs count: not every job makes what the
+ * settings name.
+ */
+export function unmatchedNotices(
+  { asked, terms }: Pick<TreeJob, 'asked' | 'terms'>,
+  { unmatched }: Pick<RoundOutcome, 'unmatched'>,
+): string[] {
+  const globs = asked.filter((glob) => unmatched.includes(glob)).map((glob) => `'${glob}'`);
+  const text = `no file on ${terms.nodeName} matched the output ${namesOf(globs, globs.length, GLOBS_NAMED_MAX)}, from the project's root, when the job ended`;
+  return globs.length === 0 ? [] : [text];
+}

@@ -1,0 +1,205 @@
+// Joins all that is demanded of a tree into the one request that the sync thread gets for a round.
+import { bytesOfText, type JobId } from '../../util/index.ts';
+import type { ThisNode } from '../../mesh/index.ts';
+import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
+import type { ScanRequest } from '../thread/executor-interface.ts';
+import type {
+  RoundJob,
+  RoundOutcome,
+  RoundProgress,
+  RoundRequest,
+  TreeTerms,
+} from '../thread/origin-interface.ts';
+import { isWorthCompressing, type TreeLink } from '../thread/tree-channel.ts';
+import { decisionsOf } from './project-parts.ts';
+import type { ProjectRegistry } from './project-registry.ts';
+import type { SecretDecisions } from './secret-decisions.ts';
+import { hadLastRound, type TreeJob } from './tree-jobs.ts';
+
+/**
+ * The last round of a job shorter than this trusts the file watcher, if other jobs are under way.
+ */
+const SHORT_JOB_MS = 2000;
+
+type RoundReason =
+  /** A job is about to start in this tree. */
+  | 'start'
+  /** A job is about to start in another tree, and needs what was written in this one. */
+  | 'start elsewhere'
+  /** The node has installed dependencies, and a job is about to start. */
+  | 'installed'
+  /** Jobs run in the tree, and it is time for their periodic round. */
+  | 'tick'
+  /** Somebody waits for the changes of a job. */
+  | 'end'
+  /** The last round of a batch trusted the file watcher, so a thorough one follows. */
+  | 'closing'
+  /** A batch's second copy of a slow job was stopped, and its changes are not wanted. */
+  | 'discard';
+
+/** A request for a round with a tree. All requests that wait for the same tree share one round. */
+export interface Demand {
+  /** Which tree it is, and the options for rounds with it. */
+  readonly terms: TreeTerms;
+  readonly why: RoundReason;
+  readonly starting?: {
+    readonly job: JobId;
+    readonly onProgress: (progress: RoundProgress) => void;
+    /** Called before the project's next round begins, so that the next round knows of the job. */
+    readonly onFilled: (outcome: RoundOutcome) => void;
+    /**
+     * Set if the terms are a guess. The round gets the node's answers only once this returns true;
+     * false aborts it.
+     */
+    readonly isGuessRight?: (() => Promise<boolean>) | undefined;
+  };
+  /**
+   * The job that is about to start is an item of a batch. The time is
+   * monotonic.
+   */
+  readonly item?: { readonly batch: string; readonly submittedMs: number } | undefined;
+  /**
+   * For `end`: how long the request may wait to share another's round, as long as enough jobs wait
+   * for a slot.
+   */
+  readonly lingersMs?: number;
+  /** Aborts the round, unless another request shares it. */
+  readonly signal?: AbortSignal;
+}
+
+/** A round that is about to run. */
+export interface DueRound {
+  /** Those of the last job that is about to start, or else of the last demand. */
+  readonly terms: TreeTerms;
+  readonly demands: readonly Demand[];
+  /** The tree's jobs whose changes no full round has brought yet, the oldest first. */
+  readonly jobs: readonly TreeJob[];
+  readonly link: TreeLink;
+  /** Jobs of the project wait for a slot, or run in any of its trees. */
+  readonly hasJobsUnderWay: boolean;
+}
+
+interface RequestSources extends Pick<ThisNode, 'config' | 'home'> {
+  readonly registry: ProjectRegistry;
+  readonly secrets: SecretDecisions;
+}
+
+export function roundRequestOf(due: DueRound, sources: RequestSources): RoundRequest {
+  const { config, home, secrets, registry } = sources;
+  const { terms, demands, jobs, link } = due;
+  const { node, scan } = terms;
+  const allTerms = [...jobs, ...demands].map((one) => one.terms);
+  const kind = kindOf(due);
+
+  return {
+    ...terms,
+    ...joinedProductTerms(terms, allTerms),
+    scan: { ...joinedScan(scan, allTerms), secrets: decisionsOf(scan.project, secrets) },
+    isFar: isWorthCompressing(link),
+    protocol: link.protocol,
+    kind,
+    isPeriodic: isPeriodic(due),
+    isThorough: kind === 'overwrite' || needsThoroughScan(due),
+    isRetry: isDemandedFor(due, 'end') && !jobs.some(hasEnded),
+    jobs: kind === 'overwrite' ? [] : jobs.map(roundJobOf),
+    followsInstall: isDemandedFor(due, 'installed'),
+    starting: demands.flatMap(({ starting }) => starting?.job ?? []),
+    batch: batchOf(due),
+    newerThere: registry.productsOn(scan.project, node).map(bytesOfText),
+    bytesMax: config.workspaces.quota_bytes,
+    shelfBytesMax: config.workspaces.shelf_bytes_max,
+    conflicts: home.conflicts,
+  };
+}
+
+const isDemandedFor = ({ demands }: DueRound, reason: RoundReason): boolean =>
+  demands.some(({ why }) => why === reason);
+
+const isPeriodic = ({ demands }: DueRound): boolean => demands.every(({ why }) => why === 'tick');
+
+const hasEnded = ({ stage }: TreeJob): boolean => stage === 'done' || stage === 'interrupted';
+
+function kindOf(due: DueRound): RoundRequest['kind'] {
+  const isPrivateTree = due.terms.tree !== SHARED_TREE;
+  if (isPrivateTree && (isDemandedFor(due, 'start') || isDemandedFor(due, 'discard')))
+    return 'overwrite';
+
+  // A live job, such as a dev server, has its changes brought home while it runs.
+  const hasChangesToBring = due.jobs.some((job) => hasEnded(job) || job.isLive);
+  return isPeriodic(due) && !hasChangesToBring ? 'outward' : 'full';
+}
+
+function needsThoroughScan(due: DueRound): boolean {
+  if (isDemandedFor(due, 'closing') || isDemandedFor(due, 'installed')) return true;
+  const ended = due.jobs.filter(hasEnded);
+  if (ended.length === 0) return false;
+
+  const wereAllShort = ended.every(({ sinceMs }) => Date.now() - sinceMs < SHORT_JOB_MS);
+  const mayTrustWatcher = wereAllShort && due.hasJobsUnderWay && due.terms.tree === SHARED_TREE;
+  return !mayTrustWatcher;
+}
+
+function batchOf({ jobs, demands }: DueRound): TreeTerms['batch'] {
+  const cause = jobs.find(hasEnded) ?? jobs[0] ?? demands.find(({ why }) => why === 'closing');
+  return cause?.terms.batch;
+}
+
+/**
+ * Jobs that share a tree get the largest of their limits for ignored files. The node keeps the
+ * dependencies that it installs for any of them, and is sent those that all of them send.
+ */
+function joinedProductTerms(
+  terms: TreeTerms,
+  all: readonly TreeTerms[],
+): Pick<TreeTerms, 'budget' | 'prepared' | 'installed'> {
+  const largestFirst = all
+    .flatMap(({ budget }) => budget ?? [])
+    .sort((one, other) => other.bytesMax - one.bytesMax);
+  const isSentByAll = (name: string): boolean =>
+    all.every(({ installed }) => installed?.includes(name));
+  return {
+    budget: largestFirst[0] ?? null,
+    prepared: [...new Set(all.flatMap(({ prepared }) => prepared))],
+    installed: terms.installed?.filter(isSentByAll),
+  };
+}
+
+/**
+ * Merges the scan requests of jobs that share a tree: it gets what any includes, and omits what all
+ * exclude.
+ */
+function joinedScan(scan: ScanRequest, all: readonly TreeTerms[]): ScanRequest {
+  const scans = all.map((terms) => terms.scan);
+  const typedInclude = [...new Set(scans.flatMap((one) => one.typedInclude ?? []))];
+  const isWantedByAnother = (glob: string): boolean =>
+    scan.typedExclude?.includes(glob) === true &&
+    scans.some((one) => one.typedExclude?.includes(glob) !== true);
+  const stillExcluded = (globs: readonly string[] = []): string[] =>
+    globs.filter((glob) => !isWantedByAnother(glob));
+
+  const more = typedInclude.filter((glob) => !scan.ship.include.includes(glob));
+  const ship = {
+    ...scan.ship,
+    include: [...scan.ship.include, ...more],
+    exclude: stillExcluded(scan.ship.exclude),
+  };
+  return { ...scan, ship, typedInclude, typedExclude: stillExcluded(scan.typedExclude) };
+}
+
+/** The part of a job that the sync thread needs. */
+export function roundJobOf(job: TreeJob): RoundJob {
+  return {
+    job: job.job,
+    isLive: job.isLive,
+    whyInterrupted: job.whyInterrupted,
+    sinceMs: job.sinceMs,
+    named: job.named,
+    removed: job.removed,
+    cleared: job.cleared,
+    redirected: job.redirected,
+    outputs: job.outputs,
+    asked: job.asked,
+    isPreparing: job.isPreparing,
+    stage: hadLastRound(job.stage) ? 'done' : job.stage,
+  };
+}

@@ -1,0 +1,33 @@
+import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
+import type { TreeTerms } from '../../thread/origin-interface.ts';
+import type { Demand } from '../round-request.ts';
+import type { JobStartsOptions } from './start-types.ts';
+
+/**
+ * Before a job starts, fetches what the project's jobs have written in its shared trees elsewhere.
+ * @param own names the tree of the job that starts
+ * @returns a notice for each node on which a job runs and whose round failed
+ */
+export async function syncOtherTrees(
+  { rounds, jobs }: Pick<JobStartsOptions, 'rounds' | 'jobs'>,
+  own: TreeTerms,
+  item: Demand['item'],
+): Promise<string[]> {
+  const isOtherSharedTree = ({ scan, node, tree }: TreeTerms): boolean =>
+    scan.project.key === own.scan.project.key &&
+    tree === SHARED_TREE &&
+    (node !== own.node || tree !== own.tree);
+  const others = jobs.all.filter(
+    ({ terms, stage }) => isOtherSharedTree(terms) && stage !== 'returned',
+  );
+  const trees = [...new Map(others.map(({ terms }) => [terms.node, terms])).values()];
+
+  const notices = trees.map(async (terms) => {
+    const isBusy = others.some((job) => job.terms.node === terms.node && job.stage === 'running');
+    const { fault } = await rounds.run({ terms, why: 'start elsewhere', item });
+    if (fault === null || !isBusy) return [];
+    const why = fault.code === 'away' ? 'that node does not answer' : fault.message;
+    return [`what commands on ${terms.nodeName} have written lately may be missing: ${why}`];
+  });
+  return (await Promise.all(notices)).flat();
+}

@@ -1,0 +1,44 @@
+import { nowMs } from '../../../platform/machine-loop.ts';
+import type { RoundProgress } from '../../thread/origin-interface.ts';
+import { progressText } from './progress-text.ts';
+
+const PROGRESS_MS_MIN = 200;
+
+/** The progress of a round, a line of text, or null for a mere sign of life from the executor. */
+export type ProgressNews = RoundProgress | string | null;
+
+/** The line of progress that a starting job shows. */
+export class StartProgress {
+  readonly #beganMs: number;
+  #detail = '';
+  #updatedAtMs: number;
+  #changedAtMs: number;
+
+  constructor(beganMs: number) {
+    this.#beganMs = beganMs;
+    this.#updatedAtMs = beganMs;
+    this.#changedAtMs = beganMs;
+  }
+
+  get detail(): string {
+    return this.#detail || 'compares files';
+  }
+
+  get wasJustUpdated(): boolean {
+    return nowMs() - this.#updatedAtMs < PROGRESS_MS_MIN;
+  }
+
+  get unchangedForMs(): number {
+    return this.#updatedAtMs - this.#changedAtMs;
+  }
+
+  update(news: ProgressNews): void {
+    const atMs = nowMs();
+    this.#updatedAtMs = atMs;
+    if (news === null) return;
+
+    const detail = typeof news === 'string' ? news : progressText(news, atMs - this.#beganMs);
+    if (detail !== this.#detail) this.#changedAtMs = atMs;
+    this.#detail = detail;
+  }
+}

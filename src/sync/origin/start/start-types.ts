@@ -1,0 +1,77 @@
+// What the start of a job is given, and what it exchanges with the rest of the daemon.
+import type { JobId, NodeId } from '../../../util/index.ts';
+import type { ThisNode } from '../../../mesh/index.ts';
+import type { ClientEnvironment, JobSpec } from '../../../protocol/job-spec.ts';
+import type { TreeMessageOf, TreeRequest } from '../../../protocol/sync/tree-session.ts';
+import type { Receiver } from '../../rules/sent-dependencies.ts';
+import type { LeaseKey, SyncInput } from '../../rules/sync-events.ts';
+import type { RoundOutcome, RoundProgress, TreeTerms } from '../../thread/origin-interface.ts';
+import type { TreeLink } from '../../thread/tree-channel.ts';
+import type { JobProject } from '../job-project.ts';
+import type { ProjectRegistry } from '../project-registry.ts';
+import type { ProjectService } from '../project-service.ts';
+import type { RoundQueue } from '../round-queue.ts';
+import type { TreeJobs } from '../tree-jobs.ts';
+
+/**
+ * The executor's answer to `ws.tree`: which tree the job gets, and whether it appears at the
+ * project's own path.
+ */
+export type TreeGrant = Omit<TreeMessageOf<'ws.taken'>, 't' | 'job' | 'attempt'>;
+export type StartMessage = TreeMessageOf<'ws.taken' | 'ws.progress' | 'ws.ready' | 'ws.failed'>;
+
+export type SentFiles = RoundOutcome['sent'];
+
+/** A start on an executor of protocol 1 or 2, which has no rounds. */
+export interface OldStart {
+  readonly wish: TreeRequest;
+  readonly terms: TreeTerms;
+  readonly spec: JobSpec;
+  readonly scanned: JobProject;
+  readonly withheld: readonly string[];
+  readonly link: TreeLink;
+  readonly signal: AbortSignal;
+  readonly onProgress: (progress: RoundProgress | null) => void;
+  /**
+   * Called before the executor learns of the job. Unless the round has failed, `ws.ready` or
+   * `ws.failed` follows.
+   */
+  readonly onFilled: (outcome: RoundOutcome) => void;
+  readonly onWanted: (sent: SentFiles) => void;
+}
+
+export interface OldStarter {
+  isOld(link: TreeLink): boolean;
+  send(start: OldStart): Promise<void>;
+}
+
+export interface JobStartsOptions extends ThisNode {
+  /** Starts jobs on executors of protocols 1 and 2. */
+  readonly old?: OldStarter;
+  readonly projects: ProjectService;
+  readonly rounds: RoundQueue;
+  readonly jobs: TreeJobs;
+  readonly registry: ProjectRegistry;
+  readonly receiverOf: (node: NodeId) => Receiver | null;
+  readonly post: (input: SyncInput) => void;
+  /** The path by which the job's submitter knows a path of this machine. */
+  readonly shownAs: (job: JobId, path: string) => string;
+  readonly notify: (job: JobId, notices: readonly string[], sent: SentFiles) => void;
+  /** Tells the job's client at once what is going to happen. */
+  readonly announce: (job: JobId, notice: string) => void;
+  readonly onStarted: () => void;
+}
+
+/** A job for which an executor keeps a slot. */
+export interface LeasedJob {
+  readonly key: LeaseKey;
+  readonly spec: JobSpec;
+  /** The submitter's whole environment. `spec.env` has what the node gets of it. */
+  readonly environment: ClientEnvironment;
+  readonly node: NodeId;
+  readonly nodeName: string;
+  readonly link: TreeLink;
+  /** When the origin asked for the slot, by the monotonic clock. */
+  readonly reservedAtMs: number;
+  readonly grantedAtMs: number;
+}

@@ -1,0 +1,179 @@
+// Describes a starting job: to its executor, to the rounds with its tree, and for its own record.
+import { basename } from 'node:path';
+import { bytesOfText } from '../../../util/index.ts';
+import type { JobSpec } from '../../../protocol/job-spec.ts';
+import { NO_CHANGES } from '../../../protocol/sync/changes.ts';
+import {
+  PREPARE_STEPS_MAX,
+  type PrepareStep,
+  SHARED_TREE,
+  type TreeMessageOf,
+  type TreeRequest,
+} from '../../../protocol/sync/tree-session.ts';
+import { isBeforeProtocol4 } from '../../../protocol/version.ts';
+import { hashOf } from '../../files/file-content.ts';
+import type { SendingPlan } from '../../rules/sent-dependencies.ts';
+import type { RoundOutcome, TreeTerms } from '../../thread/origin-interface.ts';
+import type { TreeLink } from '../../thread/tree-channel.ts';
+import { missingBuilds } from '../installs/copied-builds.ts';
+import { buildsNamedBy, type JobProject } from '../job-project.ts';
+import { consentedPaths, redirectedPaths, withheldFrom } from '../named-paths.ts';
+import { rootsOf } from '../project-parts.ts';
+import type { TreeJob } from '../tree-jobs.ts';
+import type { JobStartsOptions, LeasedJob, TreeGrant } from './start-types.ts';
+
+const WITHHELD_MAX = 64;
+const LABEL_CHARS_MAX = 255;
+const REPOSITORY_KEY_CHARS = 32;
+
+/**
+ * A batch gives a slow job that may be repeated a second copy, which avoids the node of the first.
+ */
+const isSecondCopy = ({ idempotent, avoid }: JobSpec): boolean => idempotent && avoid.length > 0;
+
+/** A private tree serves one job alone. All other jobs of a project share one tree on each node. */
+export const needsPrivateTree = (spec: JobSpec, { sync }: JobProject): boolean =>
+  sync.clean || !sync.returns || isSecondCopy(spec);
+
+/** The secrets that the job does not get, for notices. */
+export const withheldOf = ({ survey, typed, project, folder }: JobProject): string[] =>
+  withheldFrom(survey, typed, project.root, folder).slice(0, WITHHELD_MAX);
+
+/** The build folders that the executor may copy from another work tree of the repository. */
+export function buildsToCopy({ survey, sync, typed, folder }: JobProject): string[] {
+  const git = survey.sharedGit ?? null;
+  return git === null || sync.clean ? [] : missingBuilds(typed, folder, survey);
+}
+
+/** What executors of every protocol are told of the job and its project. */
+export function treeRequestOf(
+  { key, spec }: LeasedJob,
+  scanned: JobProject,
+  installSteps: readonly PrepareStep[],
+  shownAs: JobStartsOptions['shownAs'],
+): TreeRequest {
+  const { project, survey, folder, sync } = scanned;
+  const git = survey.sharedGit ?? null;
+  const builds = buildsToCopy(scanned);
+
+  return {
+    ...key,
+    project: project.key,
+    label: basename(rootsOf(project)[0] ?? project.root).slice(0, LABEL_CHARS_MAX),
+    root: shownAs(key.job, project.root),
+    // The executor learns which projects share a repository, but not its path.
+    ...(git === null
+      ? {}
+      : { repository: hashOf(Buffer.from(git.folder)).slice(0, REPOSITORY_KEY_CHARS) }),
+    folder,
+    typed: shownAs(key.job, spec.cwd),
+    ...(project.parts === undefined
+      ? {}
+      : { parts: project.parts.map((part) => bytesOfText(part.folder)) }),
+    // A file that works only at the project's own path. One in a build folder does not count: it
+    // can stay here.
+    ...(survey.buildTree === null || survey.isBuildTreeBound
+      ? {}
+      : { build_tree: survey.buildTree }),
+    prepare: [...installSteps],
+    ...(builds.length === 0 ? {} : { builds }),
+    env: spec.env,
+    umask: spec.umask,
+    returns: sync.returns,
+  };
+}
+
+/** Asks for a tree. The install steps follow later, since they depend on the answer. */
+export function treeMessageOf(
+  job: LeasedJob,
+  scanned: JobProject,
+  shownAs: JobStartsOptions['shownAs'],
+): TreeMessageOf<'ws.tree'> {
+  const { compiles, home, installed } = scanned.survey;
+  const interpreters = new Set(installed.flatMap(({ interpreter }) => interpreter?.path ?? []));
+  return {
+    t: 'ws.tree',
+    ...treeRequestOf(job, scanned, [], shownAs),
+    home,
+    is_private: needsPrivateTree(job.spec, scanned),
+    compiles,
+    ...scanned.view,
+    programs: [...interpreters].slice(0, PREPARE_STEPS_MAX),
+  };
+}
+
+/** What most nodes answer to a request for the shared tree. */
+export const usualGrant = (link: TreeLink): TreeGrant => ({
+  tree: SHARED_TREE,
+  is_own_path: link.ownPaths,
+});
+
+const grantKeyOf = ({ tree, is_own_path: isOwnPath, programs = {} }: TreeGrant): string =>
+  JSON.stringify([tree, isOwnPath, programs]);
+
+/** Whether both answers lead to the same round. */
+export const isSameGrant = (one: TreeGrant, other: TreeGrant): boolean =>
+  grantKeyOf(one) === grantKeyOf(other);
+
+interface Destination {
+  readonly grant: TreeGrant;
+  readonly isOtherPlatform: boolean;
+  /** Which dependencies are sent as files. */
+  readonly sending: SendingPlan;
+  /** The steps by which the node would install the others. */
+  readonly steps: readonly PrepareStep[];
+}
+
+/** Says which tree the job's rounds sync, and by which rules. */
+export function treeTermsOf(
+  job: LeasedJob,
+  { scan, budget, isLive }: JobProject,
+  { grant, isOtherPlatform, sending, steps }: Destination,
+): TreeTerms {
+  const { node, nodeName, spec, link } = job;
+  const withholdsIgnored = isOtherPlatform && scan.ship.ignored.length > 0;
+  const unsentDependencies = sending.names.length === 0 ? [] : sending.staying;
+  return {
+    node,
+    tree: grant.tree,
+    scan: withholdsIgnored ? { ...scan, isForOtherPlatform: true } : scan,
+    nodeName,
+    isSamePlace: grant.is_own_path && !isOtherPlatform,
+    isOtherPlatform,
+    budget,
+    prepared: [...steps.flatMap(({ makes }) => makes), ...unsentDependencies],
+    installed: sending.names,
+    isSecondCopy: isSecondCopy(spec),
+    tripMs: isLive || isBeforeProtocol4(link) ? undefined : job.grantedAtMs - job.reservedAtMs,
+    batch: spec.batch,
+  };
+}
+
+/** What later rounds need of a job whose tree this round has filled. */
+export function treeJobOf(
+  { key: { job, attempt }, spec }: LeasedJob,
+  scanned: JobProject,
+  terms: TreeTerms,
+  { atMs, boundHere }: RoundOutcome,
+): TreeJob {
+  const { project, folder, sync, settings, outputs, isLive } = scanned;
+  return {
+    job,
+    attempt,
+    terms,
+    isLive,
+    outputs,
+    asked: outputs.slice(settings.outputs.length),
+    returns: sync.returns,
+    ...consentedPaths(scanned.typed, project.root, folder, spec.group?.commands.length),
+    redirected: redirectedPaths(scanned.typed, project.root, folder),
+    withheld: withheldOf(scanned),
+    boundHere,
+    namesBuild: buildsNamedBy(scanned).some((build) => boundHere.includes(build)),
+    stage: 'running',
+    whyInterrupted: null,
+    sinceMs: atMs,
+    changes: NO_CHANGES,
+    notices: [],
+  };
+}

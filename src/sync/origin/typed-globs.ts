@@ -1,0 +1,70 @@
+// Checks the globs of `--include`, `--exclude` and `--out`, and relates them to the project's root.
+import { posix } from 'node:path';
+import { literalGlob, MeshError } from '../../util/index.ts';
+import type { SyncSpec } from '../../protocol/job-spec.ts';
+import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/limits.ts';
+import type { Project } from '../thread/executor-interface.ts';
+import { hasDotDot, type ProjectSettings } from './project-settings.ts';
+
+interface JobPlace {
+  readonly root: string;
+  /** The job's directory, as the user's shell names it. */
+  readonly cwd: string;
+  /** The same directory, relative to the root. */
+  readonly folder: string;
+}
+
+/** @throws MeshError `bad_argument` if a glob of `--include` or `--exclude` contains `..` */
+export function checkSyncGlobs(project: Project, sync: SyncSpec): void {
+  const astray = [...sync.include, ...sync.exclude].find(hasDotDot);
+  if (astray !== undefined) {
+    const remedy = `globs of --include and --exclude are relative to the project's root, ${project.root}, without ".."`;
+    throw new MeshError('bad_argument', `${astray}: ${remedy}; nothing was run`);
+  }
+}
+
+/**
+ * The globs of a job's outputs, relative to the root. Those of the settings come first.
+ * @throws MeshError `bad_argument`, `limit`
+ */
+export function outputGlobsOf(
+  place: JobPlace,
+  settings: ProjectSettings,
+  sync: SyncSpec,
+): string[] {
+  const outputs = [...settings.outputs, ...sync.outputs.map((glob) => globBelow(place, glob))];
+  if (outputs.length <= OUTPUT_GLOBS_MAX) return outputs;
+  throw new MeshError('limit', `more than ${OUTPUT_GLOBS_MAX} globs of outputs; nothing was run`);
+}
+
+/**
+ * Makes a glob of `--out` relative to the project's root.
+ * @throws MeshError `bad_argument` if it leads out of that
+ */
+function globBelow(place: JobPlace, glob: string): string {
+  const isNegated = glob.startsWith('!');
+  const joined = relativeToRoot(place, isNegated ? glob.slice(1) : glob);
+  // No pattern can match the root itself, so all of its files are meant.
+  const path = /^\.\/?$/.test(joined) ? '**' : joined;
+  if (path === '..' || path.startsWith('../') || /^\/+$/.test(path)) {
+    throw new MeshError(
+      'bad_argument',
+      `the output ${glob} lies outside of the project; nothing was run`,
+    );
+  }
+
+  const whole = `${isNegated ? '!' : ''}${path}`;
+  if (whole.length > GLOB_CHARS_MAX) {
+    const size = `has ${whole.length} characters from the project's root on, more than ${GLOB_CHARS_MAX}`;
+    throw new MeshError('bad_argument', `the output ${glob} ${size}; nothing was run`);
+  }
+  return whole;
+}
+
+/** An absolute prefix is stripped as plain text, since it may contain special glob characters. */
+function relativeToRoot({ root, cwd, folder }: JobPlace, glob: string): string {
+  const beginsWith = (prefix: string): boolean => glob === prefix || glob.startsWith(`${prefix}/`);
+  if (beginsWith(cwd)) return posix.join(literalGlob(folder), `.${glob.slice(cwd.length)}`);
+  if (beginsWith(root)) return posix.normalize(`.${glob.slice(root.length)}`);
+  return posix.join(literalGlob(folder), glob);
+}

@@ -1,0 +1,65 @@
+// Detects a command that names paths of its project which no round syncs.
+import { join, relative, resolve, sep } from 'node:path';
+import { isAtOrBelow, textOfBytes } from '../../util/index.ts';
+import type { NamedFile } from '../../commands/rules/line-needs.ts';
+import type { StaysHere } from '../../commands/rules/placement-request.ts';
+import type { Project } from '../thread/executor-interface.ts';
+import type { Survey } from '../thread/origin-interface.ts';
+import { fromOwnFolder, rootsOf } from './project-parts.ts';
+
+interface UnsyncedQuery {
+  readonly project: Project;
+  readonly survey: Pick<Survey, 'home' | 'workTrees'>;
+  /** The job's directory relative to the root, one character per byte. */
+  readonly folder: string;
+  readonly files: readonly NamedFile[];
+}
+
+/** Why automatic routing keeps the command here; null if rounds carry all that it names. */
+export function whyUnsynced({ project, survey, folder, files }: UnsyncedQuery): StaysHere | null {
+  const from = join(project.root, textOfBytes(folder));
+  const withHome = (path: string): string => path.replace(/^~(?=\/|$)/, () => survey.home);
+  const placeOf = ({ path }: NamedFile): string => resolve(from, withHome(path));
+
+  const workTree = survey.workTrees.find((one) =>
+    files.some((file) => mayLeadInto(one, relative(project.root, placeOf(file)))),
+  );
+  if (workTree !== undefined) {
+    const text = `the command names ${fromOwnFolder(project, workTree)}, and other work trees of the repository are not sent`;
+    return { code: 'sync', text: `${text} (start it in that work tree instead)` };
+  }
+
+  const keepsItsMode = (place: string): boolean =>
+    rootsOf(project).some((root) => place === root || isAtOrBelow(join(root, '.git'), place));
+  const changed = files.find((file) => file.access === 'mode' && keepsItsMode(placeOf(file)));
+  if (changed === undefined) return null;
+  const rule = "the modes of the project's own folder and of .git do not travel";
+  return {
+    code: 'files',
+    text: `the command changes the mode of \`${changed.word ?? changed.path}\`, and ${rule}`,
+  };
+}
+
+export function unsyncedNotices(asked: UnsyncedQuery): string[] {
+  const why = whyUnsynced(asked);
+  return why === null ? [] : [why.text];
+}
+
+/**
+ * Whether a path, in which `*` stands for what a shell fills in, may be this folder or lie in it.
+ */
+function mayLeadInto(folder: string, path: string): boolean {
+  const patterns = path.split(sep);
+  return folder.split(sep).every((name, at) => mayBeNamed(name, patterns[at] ?? ''));
+}
+
+/**
+ * Only the two ends of a pattern are compared. As in a shell, a `*` at the start finds no hidden
+ * name.
+ */
+function mayBeNamed(name: string, pattern: string): boolean {
+  const [start = '', ...rest] = pattern.split('*');
+  const end = rest.at(-1);
+  if (end === undefined) return name === pattern;
+  return name.startsWith(start) && name.endsWith(end) && (start !== '' || !name.startsWith('.'));
+}
