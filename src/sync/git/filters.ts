@@ -15,7 +15,7 @@ const NAMES_SHOWN_MAX = 3;
  */
 export function filtersInUse(
   settings: readonly GitSetting[],
-  top: string,
+  workTree: string,
   tracked: readonly string[],
 ): string[] {
   const known = new Set(
@@ -23,7 +23,7 @@ export function filtersInUse(
   );
   if (known.size === 0) return [];
   const files = tracked.filter((path) => nameOf(path) === ATTRIBUTES_FILE).slice(0, FILES_READ_MAX);
-  const lines = files.flatMap((path) => readIgnoreFile(`${top}/${path}`).split('\n'));
+  const lines = files.flatMap((path) => readIgnoreFile(`${workTree}/${path}`).split('\n'));
   const used = lines.flatMap((line) =>
     line.startsWith('#') ? [] : (/\sfilter=(\S+)/.exec(line)?.[1] ?? []),
   );

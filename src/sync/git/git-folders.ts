@@ -7,11 +7,9 @@ import { statOrNull, readByteText, resolveLinks } from '../files/byte-files.ts';
  * per byte.
  */
 export interface GitDirs {
+  /** The work tree's own git folder, with HEAD and the index. */
   readonly own: string;
-  /**
-   * The git folder with the objects and refs. `own`, with HEAD and the index, differs only in a
-   * linked work tree.
-   */
+  /** The git folder with the objects and refs. Only in a linked work tree is it another one. */
   readonly shared: string;
 }
 
@@ -19,16 +17,17 @@ export interface GitDirs {
 export const TABLES_LIST = 'reftable/tables.list';
 
 /**
- * Returns null if `top` is not the top of a work tree, or its `.git` file names a missing folder.
+ * Returns null if `workTree` is not the top of a work tree, or its `.git` file names a missing
+ * folder.
  */
-export function gitDirsOf(top: string): GitDirs | null {
-  const dotGit = childPath(top, '.git');
+export function gitDirsOf(workTree: string): GitDirs | null {
+  const dotGit = childPath(workTree, '.git');
   const stats = statOrNull(dotGit);
   if (stats === null) return null;
   const named = stats.isDirectory()
     ? '.git'
     : /^gitdir: (.*[^\r\n])/s.exec(readByteText(dotGit) ?? '')?.[1];
-  const own = named === undefined ? null : resolvedFrom(top, named);
+  const own = named === undefined ? null : resolvedFrom(workTree, named);
   if (own === null || statOrNull(childPath(own, 'HEAD')) === null) return null;
   const common = readByteText(childPath(own, 'commondir'))?.trimEnd();
   const shared = common === undefined ? own : resolvedFrom(own, common);

@@ -177,14 +177,15 @@ const SHA1_DIGITS = 40;
 
 const nodeEntriesFile = ({ shared }: GitDirs): string => `${shared}/meshwork-node-entries`;
 
-const notedIn = (places: GitDirs): Set<string> =>
-  new Set(ifThere(() => readFileSync(bufferOf(nodeEntriesFile(places)), 'latin1'))?.split('\0'));
+const notedIn = (gitDirs: GitDirs): Set<string> =>
+  new Set(ifThere(() => readFileSync(bufferOf(nodeEntriesFile(gitDirs)), 'latin1'))?.split('\0'));
 
 /** @param paths are bytes, from the top of the work tree */
-export function noteNodeEntries(places: GitDirs, paths: readonly string[]): void {
-  const noted = notedIn(places);
+export function noteNodeEntries(gitDirs: GitDirs, paths: readonly string[]): void {
+  const noted = notedIn(gitDirs);
   const fresh = paths.filter((path) => !noted.has(path)).map((path) => `\0${path}`);
-  if (fresh.length > 0) appendFileSync(bufferOf(nodeEntriesFile(places)), fresh.join(''), 'latin1');
+  if (fresh.length > 0)
+    appendFileSync(bufferOf(nodeEntriesFile(gitDirs)), fresh.join(''), 'latin1');
 }
 
 /** Called with each file on which the result depends. It returns its argument. */
@@ -196,13 +197,13 @@ type OnRead = (file: string) => string;
  */
 export function trustedTrackedPaths(
   index: GitIndex,
-  top: string,
-  places: GitDirs,
+  workTree: string,
+  gitDirs: GitDirs,
   onRead: OnRead,
 ): string[] {
-  onRead(nodeEntriesFile(places));
+  onRead(nodeEntriesFile(gitDirs));
   const all = pathsInIndex(index);
-  const noted = new Set([...notedIn(places)].map(foldedPath));
+  const noted = new Set([...notedIn(gitDirs)].map(foldedPath));
   const doubted =
     noted.size === 0 ? [] : all.filter((path) => noted.has(foldedPath(path.replace(/\/$/, ''))));
   if (doubted.length === 0) return all;
@@ -210,7 +211,7 @@ export function trustedTrackedPaths(
   addIndex(entries, index);
   const isAsInIndex = (path: string): boolean => {
     const [id = ''] = objectsOf(INDEX + path, entries.get(INDEX + path));
-    const text = readByteText(onRead(`${top}/${path}`));
+    const text = readByteText(onRead(`${workTree}/${path}`));
     const blob = createHash(id.length === SHA1_DIGITS ? 'sha1' : 'sha256');
     return (
       text !== null && blob.update(`blob ${text.length}\0${text}`, 'latin1').digest('hex') === id

@@ -60,19 +60,24 @@ export interface Git {
  * say, and refuses those of other owners. All `GIT_*` variables are dropped, since they can point
  * git to another repository.
  */
-export function createGit(top: string, env: Variables): Git {
-  const own = Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith('GIT_')));
-  Object.assign(own, ENVIRONMENT);
-  const owner = foreignOwner(top);
+export function createGit(workTree: string, env: Variables): Git {
+  const inherited = Object.entries(env).filter(([name]) => !name.startsWith('GIT_'));
+  const gitEnv: Record<string, string> = { ...Object.fromEntries(inherited), ...ENVIRONMENT };
+  const owner = foreignOwner(workTree);
   if (owner !== null) {
-    delete own['XDG_CONFIG_HOME'];
-    own['HOME'] = owner.home;
+    delete gitEnv['XDG_CONFIG_HOME'];
+    gitEnv['HOME'] = owner.home;
   }
+
   const user = owner === null ? {} : { uid: owner.uid, gid: owner.gid };
   const run: Git['run'] = (args, more = {}, streams = {}) =>
-    runGit(['-C', top, ...NO_HOOKS, ...args], { env: { ...own, ...more }, ...user }, streams);
+    runGit(
+      ['-C', workTree, ...NO_HOOKS, ...args],
+      { env: { ...gitEnv, ...more }, ...user },
+      streams,
+    );
   return {
-    env: own,
+    env: gitEnv,
     run: async (args, more, streams) => {
       if (!args.some((word) => HOOKED_COMMAND.test(word))) return run(args, more, streams);
       const keys = await run(['config', '--list', '-z', '--name-only'], more);
@@ -97,8 +102,8 @@ function hooksOff(keys: readonly string[]): Result<string[], string> {
  * The work tree's owner, as whom root runs git. Null if this process is not root, or if root owns
  * the work tree.
  */
-export function foreignOwner(top: string): { uid: number; gid: number; home: string } | null {
-  const stats = statSync(top);
+export function foreignOwner(workTree: string): { uid: number; gid: number; home: string } | null {
+  const stats = statSync(workTree);
   if (process.getuid?.() !== 0 || stats.uid === 0) return null;
   const line = readFileSync('/etc/passwd', 'utf8')
     .split('\n')

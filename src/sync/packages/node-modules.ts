@@ -236,11 +236,8 @@ export class NodeModules {
 function filesIn(place: string, folder: string): string[] {
   return (listFolder(place + folder) ?? []).flatMap(({ name, kind }) => {
     if (isCacheName(name) || name === 'node_modules' || name.startsWith('._')) return [];
-    return kind === 'folder'
-      ? filesIn(place, `${folder}/${name}`)
-      : kind === 'file'
-        ? [`${folder}/${name}`]
-        : [];
+    if (kind === 'folder') return filesIn(place, `${folder}/${name}`);
+    return kind === 'file' ? [`${folder}/${name}`] : [];
   });
 }
 

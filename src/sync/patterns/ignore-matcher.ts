@@ -190,7 +190,8 @@ export function ignoreChange(
   return (path, isFolder) => {
     const strictness = (file: RuleFile): number => {
       const rule = file.lastMatch(path, nameOf(path), isFolder);
-      return rule === undefined ? 0 : rule.isNegative ? -1 : 1;
+      if (rule === undefined) return 0;
+      return rule.isNegative ? -1 : 1;
     };
     return strictness(now) - strictness(old);
   };
@@ -264,9 +265,9 @@ export function patternsBelow(text: string, names: readonly string[]): string[] 
     // depth.
     if (!pattern.slice(0, -1).includes('/')) return [line];
     const parts = pattern.replace(/^\//, '').split('/');
-    const rests = startsOfRest(parts, names).map((place) => parts.slice(place).join('/'));
+    const remainders = startsOfRest(parts, names).map((place) => parts.slice(place).join('/'));
     // An empty rest means that the pattern matches one of the folders on the way.
-    return rests.filter((rest) => rest !== '').map((rest) => `${negation}/${rest}`);
+    return remainders.filter((rest) => rest !== '').map((rest) => `${negation}/${rest}`);
   });
 }
 

@@ -10,19 +10,22 @@ const COPY_FILE = 'meshwork-copy';
 /** What the user adds to these folders is in no state, so no fingerprint shows it. */
 const FOLDERS_BESIDE_STATE = ['hooks', 'worktrees', 'modules', 'lfs'];
 
-function digestOfClone({ places }: Repository, mark: string): string {
+function digestOfClone({ gitDirs }: Repository, fingerprint: string): string {
   const names = FOLDERS_BESIDE_STATE.map((folder) =>
-    listNames(`${places.own}/${folder}`).toSorted(),
+    listNames(`${gitDirs.own}/${folder}`).toSorted(),
   );
-  return digestOf(JSON.stringify([mark, names]));
+  return digestOf(JSON.stringify([fingerprint, names]));
 }
 
 /**
  * Notes that all of the clone came from a node.
- * @param mark its fingerprint, as the round left it
+ * @param fingerprint its fingerprint, as the round left it
  */
-export function noteCopy(repository: Repository, mark: string): void {
-  repository.files.write(`${repository.places.own}/${COPY_FILE}`, digestOfClone(repository, mark));
+export function noteCopy(repository: Repository, fingerprint: string): void {
+  repository.files.write(
+    `${repository.gitDirs.own}/${COPY_FILE}`,
+    digestOfClone(repository, fingerprint),
+  );
 }
 
 /**
@@ -30,9 +33,10 @@ export function noteCopy(repository: Repository, mark: string): void {
  * repository afresh.
  */
 export function isUntouchedCopy(repository: Repository): boolean {
-  const { files, places, top } = repository;
-  const noted = places.shared === `${top}/.git` ? files.read(`${places.own}/${COPY_FILE}`) : null;
+  const { files, gitDirs, workTree } = repository;
+  const noted =
+    gitDirs.shared === `${workTree}/.git` ? files.read(`${gitDirs.own}/${COPY_FILE}`) : null;
   if (noted === null) return false;
-  const { mark, busy } = repository.scan();
-  return busy === null && noted.toString('latin1') === digestOfClone(repository, mark);
+  const { fingerprint, busy } = repository.scan();
+  return busy === null && noted.toString('latin1') === digestOfClone(repository, fingerprint);
 }

@@ -1,35 +1,26 @@
 // `.git` is never copied as files. Each repository is read as a state (a map of refs, index
 // entries, stashes and settings), and the states here and there are merged against the agreed one.
-// The node's changes come home first, or go on the shelf; then the result is sent there. A `mark`
-// is a fingerprint of a state, '' if unknown. In mode `full` changes go both ways, in `outward`
-// only there, and `overwrite` discards those of the node. An `identity` changes when a job replaces
-// the repository. `HOOK` and `REFUSED` keys name hooks and settings there that never come home.
+// The node's changes come home first, or go on the shelf; then the result is sent there.
+import { shownPath } from '../../protocol/sync/tree-path.ts';
 import { cliCommand } from '../../util/index.ts';
+import { listNames, lstatOrNull } from '../files/byte-files.ts';
 import {
   areOnOtherBranches,
   branchOf,
   checkoutOf,
   commitOf,
-  CONFIG,
   deltaOf,
-  EXCLUDE,
   type GitDelta,
   type GitState,
   type GitStates,
-  HOOK,
   INDEX,
   isEmpty,
-  isIndex,
   isOfHistory,
   linesOf,
   mergedStashes,
   NO_STATE,
-  REFUSED,
-  changesRemote,
   SHALLOW,
   shortName,
-  stagesOf,
-  SUBMODULE_MODE,
   textOf,
   withAppliedDelta,
   withDelta,
@@ -37,63 +28,30 @@ import {
   withoutUncommitted,
 } from '../rules/git-state.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
-import { classifySecret } from '../../commands/rules/secret-files.ts';
-import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
-import { childPath, foldedPath, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
-import { listNames, lstatOrNull } from '../files/byte-files.ts';
-import { noteNodeEntries } from '../git/index-file.ts';
-import { onlyIgnoresMore } from '../patterns/ignore-matcher.ts';
-import type { AgreedStates } from './agreed-states.ts';
 import { isUntouchedCopy, noteCopy } from './clone-copies.ts';
+import { type CommittedFile, committedFiles } from './committed-files.ts';
+import type { ExchangeContext, ScannedRepository } from './exchange-context.ts';
 import { GitFailure } from './failure.ts';
-import { changeOf, type GitChange, isWorthKeeping, pinChange, shownGit } from './git-shelf.ts';
-import { entriesOf, reconcile } from './reconcile-refs.ts';
+import { changeOf, isWorthKeeping, pinChange, shownGit } from './git-shelf.ts';
 import { applyDelta } from './move-refs.ts';
 import { NodeRepository, type NodeSnapshot } from './node-repository.ts';
-import type { Repositories, Repository, Snapshot } from './repository.ts';
+import { entriesOf, reconcile } from './reconcile-refs.ts';
+import { noteNewIndexEntries, reportRefused, withoutRefused } from './refused-changes.ts';
+import type { Repository, Snapshot } from './repository.ts';
 import { DAMAGED } from './state-reader.ts';
-import type { GitLink } from './git-link.ts';
 
-const REFUSED_SHOWN_MAX = 10;
 /**
  * If another work tree moves a ref that the node has moved, too, the two are reconciled anew, up to
  * this many times.
  */
 const RECONCILINGS_MAX = 3;
 
-export interface ExchangeContext {
-  readonly repositories: Repositories;
-  readonly link: GitLink;
-  readonly agreed: AgreedStates;
-  readonly nodeName: string;
-  readonly mode: 'full' | 'outward' | 'overwrite';
-  /** The repository lies in an ignored folder, so that its files are products. */
-  readonly isClone: boolean;
-  readonly notify: (notice: string) => void;
-  /** For a notice that stays true from round to round, so that not every round repeats it. */
-  readonly notifyOnce: (notice: string) => void;
-  readonly shelve: (change: GitChange, waits: 'held' | 'another branch' | null) => void;
-  /**
-   * Lists the project's topmost paths whose contents were never sent to the tree, each with the
-   * reason.
-   */
-  readonly withheld: () => ReadonlyMap<string, string>;
-}
-
-export interface CommittedFile {
-  /** The mode is git's: 0o100644, 0o100755, or 0o120000 for a link. */
-  readonly mode: number;
-  readonly content: Uint8Array;
-}
-
-/** An endpoint that lacks the repository has no fingerprint. */
-type Fingerprints = Readonly<Record<'here' | 'there', GitFingerprints[string] | undefined>>;
-
 /**
  * Syncs one repository in a round. Call `open`, `beforePlacing` and `afterPlacing`, and stop at a
  * failure.
  */
 export class Exchange {
+  /** The repository's folder below the project's root, which is ''. */
   readonly folder: string;
   hasMovedHere = false;
   /** False as long as changes there are neither here nor on the shelf. */
@@ -101,11 +59,12 @@ export class Exchange {
   readonly #name: string;
   readonly #context: ExchangeContext;
   readonly #node: NodeRepository;
-  readonly #fingerprints: Fingerprints;
+  readonly #scanned: ScannedRepository;
   readonly #isDamaged: boolean;
   #agreed: GitState = NO_STATE;
   #here: Snapshot | null = null;
   #there: NodeSnapshot | null = null;
+  /** The repository that is being made there while files are sent. */
   #making: Promise<NodeSnapshot | null> | null = null;
   #hasObjects = false;
   #isHeld = false;
@@ -115,24 +74,24 @@ export class Exchange {
   /** The node's new stashes, which were brought before the files. */
   #broughtStashes: string | null = null;
 
-  constructor(context: ExchangeContext, folder: string, { here, there }: Fingerprints) {
+  constructor(context: ExchangeContext, folder: string, { here, there }: ScannedRepository) {
     this.#context = context;
     this.folder = folder;
     this.#name = shownGit(folder);
     this.#node = new NodeRepository(context.link, folder, context.repositories);
     this.#isDamaged = here !== undefined && there?.mark.startsWith(DAMAGED) === true;
-    // Without the prefix, this is the mark that the repository has once it is repaired.
-    const mark = there?.mark.slice(this.#isDamaged ? DAMAGED.length : 0) ?? '';
-    this.#fingerprints = { here, there: there && { ...there, mark } };
+    // Without the prefix, this is the fingerprint that the repository has once it is repaired.
+    const repaired = there?.mark.slice(this.#isDamaged ? DAMAGED.length : 0) ?? '';
+    this.#scanned = { here, there: there && { ...there, mark: repaired } };
     this.isSettled =
       context.mode === 'overwrite' ||
       there === undefined ||
-      mark === context.agreed.all.get(folder)?.there;
+      repaired === context.agreed.all.get(folder)?.there;
   }
 
   async open(): Promise<void> {
     const { agreed, repositories, mode } = this.#context;
-    const { here, there } = this.#fingerprints;
+    const { here, there } = this.#scanned;
     if (here !== undefined) this.#here = await repositories.get(this.folder).read();
     if (there === undefined) {
       this.#wasDeletedThere = agreed.all.has(this.folder) && mode !== 'overwrite';
@@ -189,32 +148,7 @@ export class Exchange {
     const states = this.#states();
     if (states === null) return new Map();
     await this.#fetch();
-    const old = commitOf(states.agreed);
-    const hasOld = old !== null && (await this.#repository.typesOf([old])).has(old);
-    const before = await entriesOf(this.#repository, hasOld ? old : null);
-    const after = await entriesOf(this.#repository, commitOf(states.there));
-    const changed = paths
-      .filter((path) => before.get(INDEX + path) !== after.get(INDEX + path))
-      .map(
-        (path) =>
-          [
-            path,
-            stagesOf(after.get(INDEX + path)).find(({ mode }) => mode !== SUBMODULE_MODE),
-          ] as const,
-      );
-    const contents = await this.#repository.contentsOf(
-      changed.flatMap(([, entry]) => entry?.id ?? []),
-    );
-    const fileOf = (mode: string, id: string): CommittedFile => ({
-      mode: parseInt(mode, 8),
-      content: Buffer.from(contents.get(id) ?? '', 'latin1'),
-    });
-    return new Map(
-      changed.map(([path, entry]) => [
-        path,
-        entry === undefined ? null : fileOf(entry.mode, entry.id),
-      ]),
-    );
+    return committedFiles(this.#repository, states, paths);
   }
 
   /** Returns the state there, with its objects brought here, or null if it is not known. */
@@ -231,23 +165,20 @@ export class Exchange {
   async beforePlacing(isHeld: boolean, isOnOtherBranch: boolean): Promise<void> {
     this.#isHeld = isHeld;
     this.#isOnOtherBranch = isOnOtherBranch && !isHeld;
-    // The root folder always exists in the tree, so its new repository can be made while the files
-    // are sent.
-    const isNew =
-      this.folder === '' && this.#fingerprints.there === undefined && !this.#wasDeletedThere;
-    if (isNew && this.#here !== null && this.#node.isPipelined)
-      void Promise.allSettled([(this.#making = this.#node.make(this.#here))]);
+    this.#beginMakingRootThere();
     if (this.#wasReplacedThere) this.#followNewClone();
+
     if (this.#there === null) return;
     if (this.#here === null || this.#here.format !== this.#there.format) return this.#removeThere();
     if (this.isSettled || this.#context.mode !== 'full') return;
+
     await this.#fetch();
     if (isHeld) await this.#hold(this.#here, this.#there);
     // The files of these commits are about to leave the tree, so the commits must be in their
     // branch first.
     else if (this.#isOnOtherBranch && this.#canComeHome)
       await this.#bringHome(this.#here, this.#there);
-    else if (this.#fingerprints.here?.busy === null)
+    else if (this.#scanned.here?.busy === null)
       await this.#bringNewStashes(this.#here, this.#there);
   }
 
@@ -257,16 +188,15 @@ export class Exchange {
    */
   async afterPlacing(isFolderDeleted: boolean): Promise<void> {
     const { mode, repositories } = this.#context;
-    if (isFolderDeleted && this.#fingerprints.there === undefined && this.#isCopy)
+    if (isFolderDeleted && this.#scanned.there === undefined && this.#isUntouchedClone)
       return repositories.remove(this.folder);
+
     if (this.#here === null) await this.#makeHere();
     else if (this.#wasDeletedThere && this.#followDeletion()) return;
-    else if (
-      this.#there === null &&
-      (this.#fingerprints.there === undefined || mode === 'overwrite')
-    )
+    else if (this.#there === null && (this.#scanned.there === undefined || mode === 'overwrite'))
       await this.#makeThere(this.#here);
     if (this.#here === null || this.#there === null) return;
+
     if (!this.isSettled) {
       if (mode !== 'full' || !this.#canComeHome) return;
       await this.#bringHome(this.#here, this.#there);
@@ -280,8 +210,8 @@ export class Exchange {
    */
   get #canComeHome(): boolean {
     return (
-      (this.#fingerprints.here?.busy ?? null) === null &&
-      this.#there?.mark === this.#fingerprints.there?.mark
+      (this.#scanned.here?.busy ?? null) === null &&
+      this.#there?.fingerprint === this.#scanned.there?.mark
     );
   }
 
@@ -293,7 +223,7 @@ export class Exchange {
    * Whether the clone here has nothing but what came from nodes. Like any product of a node, it has
    * no `undo`.
    */
-  get #isCopy(): boolean {
+  get #isUntouchedClone(): boolean {
     return this.isClone && this.#here !== null && isUntouchedCopy(this.#repository);
   }
 
@@ -309,7 +239,7 @@ export class Exchange {
   async #repairThere(): Promise<void> {
     const { nodeName, notify } = this.#context;
     await this.#node.sendAllObjects(this.#repository);
-    if ((await this.#node.read(null, true)).mark.startsWith(DAMAGED)) {
+    if ((await this.#node.read(null, true)).fingerprint.startsWith(DAMAGED)) {
       const remedy = cliCommand(`run --on ${nodeName} -- rm -rf .git`);
       throw new GitFailure(
         `the commit of its HEAD there is lost. After \`${remedy}\` in that repository's top folder, yours is sent anew`,
@@ -318,75 +248,72 @@ export class Exchange {
     notify(`${this.#name} on ${nodeName} had lost objects, and got them again`);
   }
 
-  /**
-   * Reads the state of the repository there.
-   * @returns whether it is a linked work tree
-   */
-  async #readThere(): Promise<boolean> {
+  /** Reads the state of the repository there, unless its fingerprint is as agreed. */
+  async #readThere(): Promise<{ readonly isLinkedWorkTree: boolean }> {
     if (this.#isDamaged) await this.#repairThere();
-    const { agreed, mode, nodeName, notifyOnce } = this.#context;
-    const old = agreed.all.get(this.folder);
-    const known =
-      old === undefined
-        ? null
-        : { ...old, mark: old.there ?? '', state: agreed.stateOf(this.folder) };
-    if (known !== null && known.mark !== '' && known.mark === this.#fingerprints.there?.mark) {
+    const known = this.#agreedSnapshot();
+    if (
+      known !== null &&
+      known.fingerprint !== '' &&
+      known.fingerprint === this.#scanned.there?.mark
+    ) {
       this.#there = known;
       this.#agreed = known.state;
-      return false;
+      return { isLinkedWorkTree: false };
     }
-    const there = await this.#node.read(known, mode === 'overwrite');
+
+    const overwrites = this.#context.mode === 'overwrite';
+    const there = await this.#node.read(known, overwrites);
     const isReplaced =
       known !== null && (known.identity !== there.identity || known.format !== there.format);
     this.#there = there;
     this.#agreed = isReplaced ? NO_STATE : (known?.state ?? NO_STATE);
-    if (mode === 'overwrite') return there.isLinked;
-    if (isReplaced) agreed.set(this.folder, null);
-    const replaced = `another repository took the place of ${this.#name} on ${nodeName}`;
-    if (isReplaced && this.#here !== null && !this.#isCopy)
-      notifyOnce(`${replaced}: the one here keeps all its commits`);
+    if (overwrites) return { isLinkedWorkTree: there.isLinked };
+
+    if (isReplaced) this.#forgetReplaced();
     // If an earlier command deleted the clone, only its `.git` is left here.
     const isLeftOver = (): boolean =>
-      known === null && listNames(this.#repository.top).length === 1;
+      known === null && listNames(this.#repository.workTree).length === 1;
     this.#wasReplacedThere = this.isClone && this.#here !== null && (isReplaced || isLeftOver());
-    this.#reportRefused(there.refused);
+
+    reportRefused(this.#context, this.folder, there.refused);
+    this.#settleIfUnchanged(there);
+    return { isLinkedWorkTree: there.isLinked };
+  }
+
+  #agreedSnapshot(): NodeSnapshot | null {
+    const { agreed } = this.#context;
+    const agreement = agreed.all.get(this.folder);
+    if (agreement === undefined) return null;
+    const { there, identity, format } = agreement;
+    return { fingerprint: there ?? '', identity, format, state: agreed.stateOf(this.folder) };
+  }
+
+  #forgetReplaced(): void {
+    const { agreed, nodeName, notifyOnce } = this.#context;
+    agreed.set(this.folder, null);
+    if (this.#here === null || this.#isUntouchedClone) return;
+    notifyOnce(
+      `another repository took the place of ${this.#name} on ${nodeName}: ` +
+        'the one here keeps all its commits',
+    );
+  }
+
+  #settleIfUnchanged(there: NodeSnapshot): void {
     if (this.#agreed.size === 0) this.isSettled = this.#here !== null && isEmpty(there.state);
     else this.isSettled = deltaOf(this.#agreed, there.state).length === 0;
     if (this.isSettled) this.#agree(there);
-    return there.isLinked;
-  }
-
-  #reportRefused(keys: readonly string[]): void {
-    const { nodeName, notifyOnce } = this.#context;
-    const notify = (words: string, names: readonly string[]): void => {
-      if (names.length > 0)
-        notifyOnce(`${words}: ${names.slice(0, REFUSED_SHOWN_MAX).map(shownPath).join(', ')}`);
-    };
-    const after = (start: string): string[] =>
-      keys.flatMap((key) => (key.startsWith(start) ? key.slice(start.length) : []));
-    const hooks = after(HOOK).map((path) => childPath(this.folder, `.git/${path}`));
-    const others = keys.filter((key) => !key.startsWith(HOOK) && !key.startsWith(REFUSED));
-    notify(
-      `hooks of git never come back from ${nodeName}: if you need it, install this here yourself`,
-      hooks,
-    );
-    const settings = after(REFUSED);
-    notify(
-      `only harmless settings of git come back: if you need it, change this in ${this.#name}/config`,
-      settings,
-    );
-    notify(`${this.#name} on ${nodeName} has what git must not take, and that stays there`, others);
   }
 
   /**
    * Stores a state as agreed.
-   * @param markHere the fingerprint here, if the repository here has that state, too
+   * @param fingerprintHere the fingerprint here, if the repository here has that state, too
    */
-  #agree({ mark, identity, format, state }: NodeSnapshot, markHere = ''): void {
+  #agree({ fingerprint, identity, format, state }: NodeSnapshot, fingerprintHere = ''): void {
     this.#agreed = state;
     this.#context.agreed.set(
       this.folder,
-      { here: markHere || null, there: mark || null, identity, format },
+      { here: fingerprintHere || null, there: fingerprint || null, identity, format },
       state,
     );
   }
@@ -421,7 +348,7 @@ export class Exchange {
    */
   #followNewClone(): void {
     if (this.#here === null || this.#isHeld || this.isSettled) return;
-    if (!this.#isCopy) {
+    if (!this.#isUntouchedClone) {
       this.#agreed = checkoutOf(this.#here.state);
       return;
     }
@@ -436,13 +363,13 @@ export class Exchange {
    */
   #followDeletion(): boolean {
     const { nodeName, notify } = this.#context;
-    const { top, places, files } = this.#repository;
+    const { workTree, gitDirs, files } = this.#repository;
     const isSubmodule =
       this.folder !== '' &&
-      places.own === places.shared &&
-      lstatOrNull(`${top}/.git`)?.isFile() === true;
-    const goes = isSubmodule && !this.#isHeld && listNames(top).length === 1;
-    if (goes) files.remove(`${top}/.git`);
+      gitDirs.own === gitDirs.shared &&
+      lstatOrNull(`${workTree}/.git`)?.isFile() === true;
+    const goes = isSubmodule && !this.#isHeld && listNames(workTree).length === 1;
+    if (goes) files.remove(`${workTree}/.git`);
     notify(
       goes
         ? `the submodule ${shownPath(this.folder)} was removed on ${nodeName}. Its commits stay here, and "git submodule update --init" checks it out again`
@@ -451,40 +378,40 @@ export class Exchange {
     return goes;
   }
 
+  /**
+   * The root folder always exists in the tree, so its new repository can be made while the files
+   * are sent.
+   */
+  #beginMakingRootThere(): void {
+    const isNew = this.folder === '' && this.#scanned.there === undefined && !this.#wasDeletedThere;
+    if (!isNew || this.#here === null || !this.#node.isPipelined) return;
+
+    this.#making = this.#node.make(this.#here);
+    // A failure is thrown by `#makeThere`. Until then it must not count as unhandled.
+    void Promise.allSettled([this.#making]);
+  }
+
   async #makeThere(here: Snapshot): Promise<void> {
     this.#there = await (this.#making ?? this.#node.make(here));
     if (this.#there !== null) this.#agree(this.#there);
   }
 
   async #makeHere(): Promise<void> {
-    const { repositories, mode, nodeName, notifyOnce, withheld } = this.#context;
-    if (this.isSettled || mode !== 'full' || this.#fingerprints.there?.busy !== null) return;
-    // A new repository can't be held on the shelf, whose commits need a repository here. So it
-    // stays there for now.
-    if (this.#isHeld) notifyOnce(`the new repository ${this.#name} stays on ${nodeName} for now`);
-    // A `.git` would make the folder a project of its own, which would send the files that are
-    // withheld now.
-    const exposes = [...withheld().keys()].some((path) => path.startsWith(`${this.folder}/`));
-    if (exposes)
-      notifyOnce(
-        `the new repository ${this.#name} stays on ${nodeName}: files in its folder are withheld`,
-      );
-    const mayCome = !this.#isHeld && !exposes;
-    const hasPlace =
-      mayCome &&
-      repositories.pathOfFolder(this.folder) !== null &&
-      !repositories.hasDotGit(this.folder);
-    const isLinked = hasPlace && (await this.#readThere());
-    const remedy = 'run "git worktree add" to have one here, too';
-    if (isLinked)
-      notifyOnce(`the new work tree ${shownPath(this.folder)} can't be used here: ${remedy}`);
-    if (!hasPlace || isLinked) [this.#there, this.isSettled] = [null, true];
+    const { repositories, mode } = this.#context;
+    if (this.isSettled || mode !== 'full' || this.#scanned.there?.busy !== null) return;
+    if (!(await this.#readNewIfItMayCome())) {
+      this.#there = null;
+      this.isSettled = true;
+    }
+
     const there = this.#there;
-    const made = there === null ? null : await repositories.make(this.folder, there.format);
-    if (there === null || made === null) return;
+    if (there === null) return;
+    const made = await repositories.make(this.folder, there.format);
+    if (made === null) return;
+
     try {
       this.#here = await made.read();
-      if (this.isClone) noteCopy(made, this.#here.mark);
+      if (this.isClone) noteCopy(made, this.#here.fingerprint);
       // The node's values replace those that `git init` chose, and the user's own settings are sent
       // there.
       this.#agreed = new Map([...this.#here.state].filter(([key]) => there.state.has(key)));
@@ -493,15 +420,39 @@ export class Exchange {
       repositories.remove(this.folder);
       throw error;
     }
-    this.#agree({ ...there, mark: '', state: this.#agreed });
+    this.#agree({ ...there, fingerprint: '', state: this.#agreed });
     this.hasMovedHere = true;
+  }
+
+  /** Reads a repository that a job has made. It returns false if that has to stay on the node. */
+  async #readNewIfItMayCome(): Promise<boolean> {
+    const { repositories, nodeName, notifyOnce, withheld } = this.#context;
+    const stays = `the new repository ${this.#name} stays on ${nodeName}`;
+    // It can't be held on the shelf, whose commits need a repository here.
+    if (this.#isHeld) notifyOnce(`${stays} for now`);
+    // A `.git` would make the folder a project of its own, which would send the files that are
+    // withheld now.
+    const exposesFiles = [...withheld().keys()].some((path) => path.startsWith(`${this.folder}/`));
+    if (exposesFiles) notifyOnce(`${stays}: files in its folder are withheld`);
+    if (this.#isHeld || exposesFiles) return false;
+    if (repositories.pathOfFolder(this.folder) === null || repositories.hasDotGit(this.folder))
+      return false;
+
+    const { isLinkedWorkTree } = await this.#readThere();
+    if (isLinkedWorkTree) {
+      notifyOnce(
+        `the new work tree ${shownPath(this.folder)} can't be used here: ` +
+          'run "git worktree add" to have one here, too',
+      );
+    }
+    return !isLinkedWorkTree;
   }
 
   async #fetch(): Promise<void> {
     const here = this.#here;
     const states = this.#states();
     if (this.#hasObjects || here === null || states === null) return;
-    this.#noteNewEntries(states);
+    noteNewIndexEntries(this.#context, this.folder, states);
     const ends = textOf(await this.#node.fetch(this.#repository, states));
     if (ends !== textOf(linesOf(here.state.get(SHALLOW)).toSorted())) {
       const moved = await this.#moveHere(here, [[SHALLOW, ends === '' ? null : ends]]);
@@ -511,60 +462,9 @@ export class Exchange {
     this.#hasObjects = true;
   }
 
-  /**
-   * Notes the paths that the node added to the index, so that being tracked does not make a
-   * withheld file travel.
-   */
-  #noteNewEntries({ agreed, here, there }: GitStates): void {
-    const added = deltaOf(agreed, there).filter(
-      ([key, value]) => isIndex(key) && value !== null && !here.has(key),
-    );
-    if (added.length === 0) return;
-    const { nodeName, notify, withheld } = this.#context;
-    const { top, places } = this.#repository;
-    const paths = added.map(([key]) => key.slice(INDEX.length));
-    const tops = new Set([...withheld().keys()].map(foldedPath));
-    const isHere = (path: string): boolean => lstatOrNull(`${top}/${path}`) !== null;
-    const staying = paths.filter(
-      (path) => isWithin(foldedPath(childPath(this.folder, path)), tops) && isHere(path),
-    );
-    noteNodeEntries(places, [
-      ...staying,
-      ...paths.filter((path) => classifySecret(path, true) !== 'plain'),
-    ]);
-    const names = staying
-      .slice(0, REFUSED_SHOWN_MAX)
-      .map((path) => shownPath(childPath(this.folder, path)));
-    const remedy =
-      '`git rm -f --cached FILE` takes it out again, before a commit here takes in your version';
-    if (names.length > 0)
-      notify(
-        `${nodeName} added to git's index what still stays here: ${names.join(', ')}; ${remedy}`,
-      );
-  }
-
-  /**
-   * The state there without the changes that only the user may make. The tree gets the values that
-   * are here again.
-   */
-  #withoutRefused(here: GitState, there: GitState): GitState {
-    const refused = deltaOf(this.#agreed, there).filter(([key, value]) => {
-      if (key !== EXCLUDE) return changesRemote(here, key, value);
-      return (
-        (here.get(key) ?? null) !== value &&
-        !onlyIgnoresMore(this.#agreed.get(key) ?? '', value ?? '')
-      );
-    });
-    const shown = (key: string): string =>
-      key === EXCLUDE ? 'a looser info/exclude' : key.replace(CONFIG, REFUSED);
-    this.#reportRefused(refused.map(([key]) => shown(key)));
-    const back: GitDelta = refused.map(([key]) => [key, this.#agreed.get(key) ?? null]);
-    return withDelta(there, back);
-  }
-
   async #moveHere(from: Snapshot, delta: GitDelta): Promise<Snapshot | null> {
     const who = this.#context.nodeName.replaceAll(/[^ -~]/g, '_');
-    const wasCopy = this.#isCopy;
+    const wasCopy = this.#isUntouchedClone;
     const moved = delta.length === 0 ? from : await applyDelta(this.#repository, from, delta, who);
     this.#here = moved ?? this.#here;
     if (
@@ -572,19 +472,19 @@ export class Exchange {
       moved !== null &&
       deltaOf(withAppliedDelta(from.state, delta, moved.state), moved.state).length === 0
     )
-      noteCopy(this.#repository, moved.mark);
+      noteCopy(this.#repository, moved.fingerprint);
     return moved;
   }
 
   async #shelve(
     before: GitState,
     after: GitState,
-    waits: 'held' | 'another branch',
+    whyHeld: 'held' | 'another branch',
   ): Promise<void> {
     const change = changeOf(this.folder, before, after);
     if (!isWorthKeeping(change)) return;
     await pinChange(this.#repository, change);
-    this.#context.shelve(change, waits);
+    this.#context.shelve(change, whyHeld);
   }
 
   /** Puts the node's changes in git on the shelf instead of applying them here. */
@@ -595,11 +495,10 @@ export class Exchange {
     const alike = deltaOf(old, there.state).filter(
       ([key, value]) => (here.state.get(key) ?? null) === value,
     );
-    await this.#shelve(
-      withDelta(old, alike),
-      this.#withoutRefused(here.state, there.state),
-      'held',
-    );
+    const states = { agreed: this.#agreed, here: here.state, there: there.state };
+    const allowed = withoutRefused(this.#context, this.folder, states);
+    await this.#shelve(withDelta(old, alike), allowed, 'held');
+
     this.#agree(there);
     this.isSettled = true;
   }
@@ -617,39 +516,35 @@ export class Exchange {
     this.#broughtStashes = mergedStashes(mine, null, joined);
     this.hasMovedHere = true;
     if (this.#agreed.size > 0)
-      this.#agree({ ...there, mark: '', state: withDelta(this.#agreed, [['stash', withNew]]) });
+      this.#agree({
+        ...there,
+        fingerprint: '',
+        state: withDelta(this.#agreed, [['stash', withNew]]),
+      });
   }
 
   async #bringHome(
-    read: Snapshot,
+    atOpening: Snapshot,
     there: NodeSnapshot,
     triesLeft = RECONCILINGS_MAX,
   ): Promise<void> {
-    const { nodeName, notify, shelve } = this.#context;
+    const { nodeName, notify } = this.#context;
     const repository = this.#repository;
     const here = await repository.read();
     // Stop if HEAD has changed here, since the files were placed for the branch that was checked
     // out before.
-    if (here.state.get('HEAD') !== read.state.get('HEAD')) return;
-    const states = {
-      agreed: this.#agreed,
-      here: here.state,
-      there: this.#withoutRefused(here.state, there.state),
-    };
+    if (here.state.get('HEAD') !== atOpening.state.get('HEAD')) return;
+
+    const read = { agreed: this.#agreed, here: here.state, there: there.state };
+    const states = { ...read, there: withoutRefused(this.#context, this.folder, read) };
     const { delta, notices } = await reconcile(repository, states, nodeName, this.#isOnOtherBranch);
-    const start = withDelta(here.state, [
-      ['stash', withoutStashes(here.state, this.#broughtStashes)],
-    ]);
-    const planned = changeOf(this.folder, start, withDelta(here.state, delta));
-    const hasUndo = !this.#isCopy;
-    if (hasUndo && isWorthKeeping(planned)) await pinChange(repository, planned);
-    const moved = await this.#moveHere(here, delta);
-    if (moved === null && triesLeft > 1 && repository.scan().busy === null)
-      return this.#bringHome(read, there, triesLeft - 1);
-    if (moved === null) return;
-    const done = changeOf(this.folder, start, withAppliedDelta(here.state, delta, moved.state));
-    if (hasUndo && isWorthKeeping(done)) shelve(done, null);
-    this.hasMovedHere ||= isWorthKeeping(done);
+    const moved = await this.#moveHereWithUndo(repository, here, delta);
+    if (moved === null) {
+      if (triesLeft > 1 && repository.scan().busy === null)
+        await this.#bringHome(atOpening, there, triesLeft - 1);
+      return;
+    }
+
     if (this.#isOnOtherBranch && deltaOf(states.agreed, there.state).length > 0) {
       const clean = withoutUncommitted(states, await entriesOf(repository, commitOf(there.state)));
       await this.#shelve(withDelta(there.state, clean), there.state, 'another branch');
@@ -657,19 +552,45 @@ export class Exchange {
       if (branch !== null && moved.state.get(branch) !== here.state.get(branch))
         notices.push(`${nodeName} was on another branch: its commits are in ${shortName(branch)}`);
     }
+
     for (const notice of notices)
       notify(this.folder === '' ? notice : `${shownPath(this.folder)}: ${notice}`);
     this.#agree(there);
     this.isSettled = true;
   }
 
+  /** Applies a delta here, and shelves it for `undo` together with the stashes that came before. */
+  async #moveHereWithUndo(
+    repository: Repository,
+    here: Snapshot,
+    delta: GitDelta,
+  ): Promise<Snapshot | null> {
+    const ownStashes = withoutStashes(here.state, this.#broughtStashes);
+    const beforeRound = withDelta(here.state, [['stash', ownStashes]]);
+    const planned = changeOf(this.folder, beforeRound, withDelta(here.state, delta));
+    const hasUndo = !this.#isUntouchedClone;
+    if (hasUndo && isWorthKeeping(planned)) await pinChange(repository, planned);
+
+    const moved = await this.#moveHere(here, delta);
+    if (moved === null) return null;
+
+    const done = changeOf(
+      this.folder,
+      beforeRound,
+      withAppliedDelta(here.state, delta, moved.state),
+    );
+    if (hasUndo && isWorthKeeping(done)) this.#context.shelve(done, null);
+    this.hasMovedHere ||= isWorthKeeping(done);
+    return moved;
+  }
+
   async #send(here: Snapshot, there: NodeSnapshot): Promise<void> {
     const overwrites = this.#context.mode === 'overwrite';
-    const endsRebase = overwrites && this.#fingerprints.there?.busy === 'rebase';
+    const endsRebase = overwrites && this.#scanned.there?.busy === 'rebase';
     const isAlike = !endsRebase && deltaOf(there.state, here.state).length === 0;
     const moved = isAlike
       ? there
       : await this.#node.move(this.#repository, there, here.state, overwrites);
-    if (moved !== null) this.#agree(moved, here.mark);
+    if (moved !== null) this.#agree(moved, here.fingerprint);
   }
 }

@@ -1,9 +1,5 @@
 // The repositories of one endpoint. On an executor it also reads, makes and changes them when the
-// origin asks. A state is a map of refs, index entries and settings, a `delta` lists changed keys,
-// and a `mark` is a state's fingerprint. `places` has a repository's `own` git folder, and the one
-// `shared` by its work trees. The calls `put` and `get` carry pieces of a large request or answer,
-// `move` applies a delta, and `store` takes a pack file as it is.
-
+// origin asks. The requests are declared in `protocol/sync/git-calls.ts`.
 import { randomUUID } from 'node:crypto';
 import {
   constants,
@@ -15,7 +11,8 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { RecentMap } from '../../util/index.ts';
+import { closing } from '../../platform/descriptors.ts';
+import { ifThere } from '../../platform/if-there.ts';
 import {
   type GitAnswer,
   gitCallSchema,
@@ -28,17 +25,10 @@ import {
   packOrderSchema,
   type ReadAnswer,
 } from '../../protocol/sync/git-calls.ts';
-import { filePathProblem } from '../../protocol/sync/tree-path.ts';
-import { lstatOrNull, bufferOf } from '../files/byte-files.ts';
-import { describeFailure, GitFailure } from './failure.ts';
-import { endRebase, applyDelta, refreshIndex } from './move-refs.ts';
-import {
-  type GitEndpointOptions,
-  Repositories,
-  type Repository,
-  type Snapshot,
-} from './repository.ts';
 import { isDiskSetting, writeGitConfig } from '../../protocol/sync/git-config.ts';
+import { filePathProblem } from '../../protocol/sync/tree-path.ts';
+import { RecentMap, unreachable } from '../../util/index.ts';
+import { bufferOf, lstatOrNull } from '../files/byte-files.ts';
 import {
   CONFIG,
   deltaOf,
@@ -48,10 +38,12 @@ import {
   stashIdsOf,
   withDelta,
 } from '../rules/git-state.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { describeFailure, GitFailure } from './failure.ts';
 import { digestOf, readPiece } from './git-files.ts';
+import { applyDelta, endRebase, refreshIndex } from './move-refs.ts';
 import { readPack, writePack } from './packs.ts';
-import { closing } from '../../platform/descriptors.ts';
+import { type GitEndpointOptions, Repositories } from './repositories.ts';
+import type { Repository, Snapshot } from './repository.ts';
 
 const REMEMBERED_MAX = 1024;
 /** Of each repository, the agreed state and the newest ones that were read are kept. */
@@ -95,7 +87,7 @@ export class GitEndpoint {
     return Object.fromEntries(
       folders.flatMap((folder) => {
         const scan = this.repositories.find(folder)?.scan();
-        return scan === undefined ? [] : [[folder, { mark: scan.mark, busy: scan.busy }]];
+        return scan === undefined ? [] : [[folder, { mark: scan.fingerprint, busy: scan.busy }]];
       }),
     );
   }
@@ -160,34 +152,43 @@ export class GitEndpoint {
       throw new GitFailure('a piece of the request is missing');
     writeFileSync(asked, body, { flag: at === 0 ? 'w' : 'a' });
     if (request.kind === 'put') return { value: { bytes: 0 }, body: NO_BODY };
-    const value = await this.#do(request, asked, answer).finally(() =>
+    const value = await this.#carryOut(request, asked, answer).finally(() =>
       rmSync(asked, { force: true }),
     );
     if (request.kind !== 'pack') writeFileSync(answer, JSON.stringify(value ?? null));
     return answerFrom(answer, 0);
   }
 
-  async #do(
+  async #carryOut(
     request: Exclude<GitRequest, { kind: 'put' | 'get' }>,
-    asked: string,
-    answer: string,
+    requestFile: string,
+    answerFile: string,
   ): Promise<unknown> {
-    const json = (): unknown => JSON.parse(readFileSync(asked, 'utf8'));
+    const json = (): unknown => JSON.parse(readFileSync(requestFile, 'utf8'));
     if (request.kind === 'make')
       return this.#make(request.repository, request.format, gitDeltaSchema.parse(json()));
     if (request.kind === 'remove') return this.repositories.remove(request.repository);
+
     const repository = this.repositories.get(request.repository);
-    if (request.kind === 'read') return this.#read(repository, request.known);
-    if (request.kind === 'move' && request.endsRebase) endRebase(repository);
-    if (request.kind === 'move')
-      return this.#move(repository, request.from, gitDeltaSchema.parse(json()));
-    if (request.kind === 'has')
-      return [...(await repository.typesOf(objectIdsSchema.parse(json()))).keys()];
-    if (request.kind === 'pack')
-      return writePack(repository, packOrderSchema.parse(json()), answer);
-    return request.kind === 'unpack'
-      ? readPack(repository, asked)
-      : storePackFile(repository, asked, request.name);
+    switch (request.kind) {
+      case 'read':
+        return this.#read(repository, request.known);
+      case 'move':
+        if (request.endsRebase) endRebase(repository);
+        return this.#move(repository, request.from, gitDeltaSchema.parse(json()));
+      case 'has': {
+        const present = await repository.typesOf(objectIdsSchema.parse(json()));
+        return [...present.keys()];
+      }
+      case 'pack':
+        return writePack(repository, packOrderSchema.parse(json()), answerFile);
+      case 'unpack':
+        return readPack(repository, requestFile);
+      case 'store':
+        return storePackFile(repository, requestFile, request.name);
+      default:
+        return unreachable(request);
+    }
   }
 
   async #make(folder: string, format: ObjectFormat, delta: GitDelta): Promise<boolean> {
@@ -195,7 +196,7 @@ export class GitEndpoint {
     if (this.repositories.find(folder) === null) this.repositories.remove(folder);
     const repository = await this.repositories.make(folder, format);
     if (repository === null) return false;
-    const { files, places } = repository;
+    const { files, gitDirs } = repository;
     const settings = delta.flatMap(([key, values]) =>
       (values?.split('\0') ?? []).map((value) => ({ key: key.slice(CONFIG.length), value })),
     );
@@ -205,27 +206,42 @@ export class GitEndpoint {
         { key: 'core.repositoryformatversion', value: '1' },
         { key: 'extensions.objectformat', value: format },
       );
-    files.write(`${places.own}/config`, writeGitConfig(settings));
-    for (const name of USUAL_FOLDERS) files.makeFolder(`${places.own}/${name}`);
+    files.write(`${gitDirs.own}/config`, writeGitConfig(settings));
+    for (const name of USUAL_FOLDERS) files.makeFolder(`${gitDirs.own}/${name}`);
     return true;
   }
 
   async #read(repository: Repository, known: string | null): Promise<ReadAnswer> {
-    const { own, shared } = repository.places;
+    const { own, shared } = repository.gitDirs;
     repository.files.create(`${own}/${IDENTITY_FILE}`, randomUUID());
     const identity = digestOf(repository.files.read(`${own}/${IDENTITY_FILE}`) ?? '');
     const base = this.#states.get(repository)?.get(known ?? '');
     if (base !== undefined) this.#remember(repository, base);
-    const { mark, format, state } = this.#remember(repository, await repository.read());
+    const { fingerprint, format, state } = this.#remember(repository, await repository.read());
     const delta = deltaOf(base?.state ?? NO_STATE, state);
-    return { mark, format, identity, isLinked: own !== shared, isWhole: base === undefined, delta };
+    return {
+      mark: fingerprint,
+      format,
+      identity,
+      isLinked: own !== shared,
+      isWhole: base === undefined,
+      delta,
+    };
   }
 
-  async #move(repository: Repository, mark: string, delta: GitDelta): Promise<MoveAnswer> {
+  async #move(
+    repository: Repository,
+    expectedFingerprint: string,
+    delta: GitDelta,
+  ): Promise<MoveAnswer> {
     const from = await repository.read();
     const changes = delta.filter(([key, value]) => (from.state.get(key) ?? null) !== value);
-    const moved = from.mark === mark ? await applyDelta(repository, from, changes, 'origin') : null;
+    const moved =
+      from.fingerprint === expectedFingerprint
+        ? await applyDelta(repository, from, changes, 'origin')
+        : null;
     if (moved === null) return null;
+
     const asked = new Set(changes.map(([key]) => key));
     const wanted = withDelta(from.state, changes);
     const unlike = deltaOf(wanted, this.#remember(repository, moved).state);
@@ -236,12 +252,13 @@ export class GitEndpoint {
         ? stashIdsOf(value).join() !== stashIdsOf(wanted.get(key)).join()
         : isRef(key) || key === 'HEAD';
     const missed = unlike.filter(([key, value]) => asked.has(key) && !isOfJob(key, value));
-    return { mark: missed.length === unlike.length ? moved.mark : '', missed };
+    return { mark: missed.length === unlike.length ? moved.fingerprint : '', missed };
   }
 
   #remember(repository: Repository, snapshot: Snapshot): Snapshot {
     const states = this.#states.get(repository) ?? new RecentMap(STATES_KEPT_MAX);
-    if (snapshot.mark !== '') this.#states.set(repository, states.set(snapshot.mark, snapshot));
+    if (snapshot.fingerprint !== '')
+      this.#states.set(repository, states.set(snapshot.fingerprint, snapshot));
     return snapshot;
   }
 }
@@ -253,8 +270,8 @@ function answerFrom(file: string, from: number): Served {
   return { value: { bytes }, body };
 }
 
-function storePackFile({ files, places }: Repository, file: string, name: string): Promise<void> {
-  const folder = `${places.shared}/objects/pack`;
+function storePackFile({ files, gitDirs }: Repository, file: string, name: string): Promise<void> {
+  const folder = `${gitDirs.shared}/objects/pack`;
   files.makeFolder(folder);
   return files.withTemporary(folder, (temporary) => {
     const isCopied = ifThere(() => renameSync(file, bufferOf(temporary)), ['EXDEV']) === null;

@@ -1,22 +1,22 @@
 // Syncs the commits, refs, index and stashes of a project's repositories. Each endpoint's scan
-// gives a fingerprint (`mark`) of every repository, and only one whose fingerprint has changed gets
-// an `Exchange`. A round calls `open`, then `beforePlacing`, places files, and calls
-// `afterPlacing`. The `mode` is `full` (both ways), `outward` (only to the node) or `overwrite`
-// (the node's changes are discarded). Repositories are named by folder; '' is the root.
-import { type GitState, withDelta } from '../rules/git-state.ts';
-import { type MaybeEntry, foldersAbove } from '../rules/round/path-states.ts';
+// gives a fingerprint of every repository, and only one whose fingerprint has changed gets an
+// `Exchange`. A round calls `open`, then `beforePlacing`, places files, and calls `afterPlacing`.
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import { childPath } from '../../protocol/sync/tree-path.ts';
 import type { StoredMap } from '../files/stored-map.ts';
 import { GIT_IS_MISSING } from '../git/run-git.ts';
-import { AgreedStates, type GitAgreed } from './agreed-states.ts';
-import { type CommittedFile, Exchange, type ExchangeContext } from './exchange.ts';
+import { type GitState, withDelta } from '../rules/git-state.ts';
+import { foldersAbove, type MaybeEntry } from '../rules/round/path-states.ts';
+import { AgreedStates, type Agreement, type GitAgreed } from './agreed-states.ts';
+import type { CommittedFile } from './committed-files.ts';
+import type { ExchangeContext, ScannedRepository } from './exchange-context.ts';
+import { Exchange } from './exchange.ts';
 import { describeFailure } from './failure.ts';
-import { beforeOf, type GitChange, shownGit } from './git-shelf.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { type GitCall, GitLink, LinkLost } from './git-link.ts';
+import { beforeOf, type GitChange, shownGit } from './git-shelf.ts';
 import { matchingUserCommits } from './own-commits.ts';
-import { removeShelfRef } from './packs.ts';
+import { removeShelfRef } from './pinned-objects.ts';
 
 export type { GitAgreed } from './agreed-states.ts';
 
@@ -112,32 +112,14 @@ export class GitRound {
       agreed,
       notifyOnce: this.#notifyOnce.bind(this),
     };
-    const fingerprintsHere = new Map(Object.entries(options.fingerprints.here));
-    const fingerprintsThere = new Map(Object.entries(options.fingerprints.there));
-    const folders = new Set([
-      ...fingerprintsHere.keys(),
-      ...fingerprintsThere.keys(),
-      ...agreed.all.keys(),
-    ]);
-    // A submodule comes before the repository around it.
-    for (const folder of [...folders].toSorted().toReversed()) {
-      const here = fingerprintsHere.get(folder);
-      const there = fingerprintsThere.get(folder);
-      const old = agreed.all.get(folder);
-      if (options.resting?.has(folder) === true) continue;
-      const isClone = options.clones?.folders.has(folder) === true;
-      const mode = isClone ? (options.clones?.mode ?? options.mode) : options.mode;
-      // The job may be deleting this clone, or cloning it anew. Only a full round can tell what has
-      // become of it.
-      if (isClone && mode === 'outward' && there?.mark !== old?.there) continue;
-      const endsRebase = mode === 'overwrite' && there?.busy === 'rebase';
-      if (old !== undefined && here?.mark === old.here && there?.mark === old.there && !endsRebase)
-        continue;
+
+    for (const { folder, mode, isClone, here, there } of changedRepositories(options, agreed)) {
       const exchange = new Exchange({ ...context, mode, isClone }, folder, { here, there });
       this.#exchanges.push(exchange);
+
       const name = [options.nodeName, mode, folder, here?.mark, there?.mark].join('\0');
-      if (Date.now() - (lastEventMs.get(`${name}\0again`) ?? -Infinity) >= BACKOFF_MS)
-        this.#running.set(exchange, name);
+      const failedAgainMs = lastEventMs.get(repeatedFailureOf(name)) ?? -Infinity;
+      if (Date.now() - failedAgainMs >= BACKOFF_MS) this.#running.set(exchange, name);
     }
   }
 
@@ -200,39 +182,19 @@ export class GitRound {
     changes: ReadonlyMap<string, MaybeEntry>,
     cameHome: readonly GitChange[],
   ): Promise<Set<string>> {
-    const { here, fingerprints, mode, nodeName } = this.#options;
+    const { fingerprints, mode } = this.#options;
     const found = new Set<string>();
     if (changes.size === 0 || mode !== 'full') return found;
-    const fetched = new Map<string, GitState | null>(
-      this.#exchanges.map(({ folder }) => [folder, null]),
-    );
-    await this.#forEachRepo(
-      async (exchange) => void fetched.set(exchange.folder, await exchange.fetched()),
-    );
+
+    const statesThere = await this.#fetchStatesThere();
     for (const folder of Object.keys(fingerprints.here)) {
-      const start = folder === '' ? '' : `${folder}/`;
-      const inside = [...changes].filter(
-        ([path, entry]) => path.startsWith(start) && entry?.kind !== 'folder',
-      );
-      if (inside.length === 0 || fetched.get(folder) === null) continue;
-      const back = cameHome
-        .flatMap((change) => (change.repository === folder ? beforeOf(change) : []))
-        .toReversed();
-      try {
-        const repository = here.repositories.get(folder);
-        const { state } = await repository.read();
-        // A repository without an exchange has the same state at both endpoints.
-        const states = { own: withDelta(state, back), there: fetched.get(folder) ?? state };
-        const named = new Map(inside.map(([path, entry]) => [path.slice(start.length), entry]));
-        for (const path of await matchingUserCommits(repository, states, named))
-          found.add(childPath(folder, path));
-      } catch (error) {
-        const why = describeFailure(error);
-        this.#notifyOnce(
-          `the changes on ${nodeName} can't be compared with ${shownGit(folder)}: ${why}`,
-        );
-      }
+      const inside = filesInside(folder, changes);
+      const there = statesThere.get(folder);
+      if (inside.size === 0 || there === null) continue;
+      for (const path of await this.#matchInRepository(folder, inside, there, cameHome))
+        found.add(childPath(folder, path));
     }
+
     const isFolder = (path: string): boolean => (changes.get(path)?.kind ?? 'folder') === 'folder';
     return new Set([...found, ...[...found].flatMap(foldersAbove).filter(isFolder)]);
   }
@@ -286,6 +248,45 @@ export class GitRound {
       : 'git was at work or failed';
   }
 
+  /** By folder, the state there of each repository that has an exchange; null if it is unknown. */
+  async #fetchStatesThere(): Promise<Map<string, GitState | null>> {
+    const states = new Map<string, GitState | null>(
+      this.#exchanges.map(({ folder }) => [folder, null]),
+    );
+    await this.#forEachRepo(async (exchange) => {
+      states.set(exchange.folder, await exchange.fetched());
+    });
+    return states;
+  }
+
+  /**
+   * @param there undefined for a repository without an exchange, which is alike at both endpoints
+   */
+  async #matchInRepository(
+    folder: string,
+    changes: ReadonlyMap<string, MaybeEntry>,
+    there: GitState | undefined,
+    cameHome: readonly GitChange[],
+  ): Promise<string[]> {
+    const { here, nodeName } = this.#options;
+    const reversal = cameHome
+      .filter(({ repository }) => repository === folder)
+      .flatMap(beforeOf)
+      .toReversed();
+    try {
+      const repository = here.repositories.get(folder);
+      const { state } = await repository.read();
+      const states = { beforeJobs: withDelta(state, reversal), there: there ?? state };
+      return await matchingUserCommits(repository, states, changes);
+    } catch (error) {
+      const why = describeFailure(error);
+      this.#notifyOnce(
+        `the changes on ${nodeName} can't be compared with ${shownGit(folder)}: ${why}`,
+      );
+      return [];
+    }
+  }
+
   async #forEachRepo(step: (exchange: Exchange) => Promise<void>): Promise<void> {
     const { lastEventMs } = this.#options.here;
     for (const [exchange, name] of this.#running) {
@@ -295,7 +296,7 @@ export class GitRound {
         if (error instanceof LinkLost) throw error.cause;
         const why = describeFailure(error);
         this.#running.delete(exchange);
-        lastEventMs.set(lastEventMs.has(name) ? `${name}\0again` : name, Date.now());
+        lastEventMs.set(lastEventMs.has(name) ? repeatedFailureOf(name) : name, Date.now());
         const what = why.endsWith(GIT_IS_MISSING) ? '.git' : shownGit(exchange.folder);
         this.#notifyOnce(
           `${what} is not kept alike with ${this.#options.nodeName}, only the files are: ${why}`,
@@ -310,4 +311,55 @@ export class GitRound {
     here.lastEventMs.set(notice, Date.now());
     notify(notice);
   }
+}
+
+const repeatedFailureOf = (name: string): string => `${name}\0again`;
+
+interface ChangedRepository extends ScannedRepository, Pick<ExchangeContext, 'mode' | 'isClone'> {
+  readonly folder: string;
+}
+
+/** The repositories that need an exchange. A submodule comes before the repository around it. */
+function changedRepositories(options: GitRoundOptions, agreed: AgreedStates): ChangedRepository[] {
+  const { fingerprints, clones, resting } = options;
+  const here = new Map(Object.entries(fingerprints.here));
+  const there = new Map(Object.entries(fingerprints.there));
+  const folders = new Set([...here.keys(), ...there.keys(), ...agreed.all.keys()]);
+
+  return [...folders]
+    .toSorted()
+    .toReversed()
+    .filter((folder) => resting?.has(folder) !== true)
+    .map((folder) => {
+      const isClone = clones?.folders.has(folder) === true;
+      const mode = isClone ? clones.mode : options.mode;
+      return { folder, isClone, mode, here: here.get(folder), there: there.get(folder) };
+    })
+    .filter((repository) => needsExchange(repository, agreed.all.get(repository.folder)));
+}
+
+function needsExchange(
+  { isClone, mode, here, there }: ChangedRepository,
+  agreement: Agreement | undefined,
+): boolean {
+  const hasChangedThere = there?.mark !== agreement?.there;
+  // The job may be deleting this clone, or cloning it anew. Only a full round can tell what has
+  // become of it.
+  if (isClone && mode === 'outward' && hasChangedThere) return false;
+
+  const endsRebase = mode === 'overwrite' && there?.busy === 'rebase';
+  return agreement === undefined || here?.mark !== agreement.here || hasChangedThere || endsRebase;
+}
+
+/** The changes below a folder, by their paths from there, without those that make folders. */
+function filesInside(
+  folder: string,
+  changes: ReadonlyMap<string, MaybeEntry>,
+): Map<string, MaybeEntry> {
+  const prefix = folder === '' ? '' : `${folder}/`;
+  const inside = new Map<string, MaybeEntry>();
+  for (const [path, entry] of changes)
+    if (path.startsWith(prefix) && entry?.kind !== 'folder')
+      inside.set(path.slice(prefix.length), entry);
+  return inside;
 }

@@ -1,39 +1,32 @@
 // Lets `undo`, `apply` and `diff` handle what a job did in git, such as a commit or a new branch.
 // The shelf keeps each changed ref, index entry or setting with its value before and after. The
-// objects stay in the repository. A key is "incidental" if git writes it as a side effect, as it
-// does ORIG_HEAD.
-import { countOf, err, escapeControls, ok, type Result, textOfBytes } from '../../util/index.ts';
+// objects stay in the repository.
+import { childPath, shownPath } from '../../protocol/sync/tree-path.ts';
+import { err, ok, type Result } from '../../util/index.ts';
 import {
   BRANCHES,
-  CONFIG,
   deltaOf,
-  firstWord,
   type GitDelta,
   type GitState,
   isIncidental,
   isIndex,
-  isRef,
-  linesOf,
   namesOfKeys,
   objectsOf,
   onlyGoesThere,
   SHALLOW,
   shortId,
   shortName,
-  SYMBOLIC,
   withAppliedDelta,
   withDelta,
 } from '../rules/git-state.ts';
-import { childPath, shownPath } from '../../protocol/sync/tree-path.ts';
-import { GitFailure, describeFailure } from './failure.ts';
+import { describeFailure, GitFailure } from './failure.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
-import { reconcile } from './reconcile-refs.ts';
 import { applyDelta } from './move-refs.ts';
-import { pin } from './packs.ts';
-import type { Repository } from './repository.ts';
+import { pin } from './pinned-objects.ts';
+import { reconcile } from './reconcile-refs.ts';
+import type { Repository, Snapshot } from './repository.ts';
 
 const NAMES_MAX = 6;
-const LINES_MAX = 20;
 
 /**
  * A change of one repository as the shelf stores it, in plain JSON. Keys and values are as in
@@ -75,7 +68,20 @@ export function namesOfGitChange({ repository, keys }: GitChange): string[] {
  * `carryOut` returns the change as it really was applied or undone, or null if git was busy or
  * failed.
  */
-export type PreparedGitChange = { carryOut(): Promise<GitChange | null> };
+export interface PreparedGitChange {
+  /** @returns the change as it really was applied or undone; null if git was busy or failed */
+  carryOut(): Promise<GitChange | null>;
+}
+
+type Direction = 'apply' | 'undo';
+
+interface GitPlan {
+  readonly repository: Repository;
+  /** The state for which the plan was made. */
+  readonly now: Snapshot;
+  readonly delta: GitDelta;
+  readonly notices: readonly string[];
+}
 
 /**
  * Plans how to apply or undo a shelved change in the repository as it is now, or says why not. It
@@ -84,61 +90,86 @@ export type PreparedGitChange = { carryOut(): Promise<GitChange | null> };
 export async function prepareGitChange(
   here: GitEndpoint,
   change: GitChange,
-  direction: 'apply' | 'undo',
+  direction: Direction,
   notify: (notice: string) => void,
 ): Promise<Result<PreparedGitChange, string>> {
   const name = shownGit(change.repository);
-  const inDirection = <T>(one: T, other: T): [T, T] =>
-    direction === 'apply' ? [one, other] : [other, one];
-  try {
-    const repository = here.repositories.get(change.repository);
-    if (repository.scan().busy !== null)
-      return err(
-        `git is at work in ${name}, or a rebase or bisect is under way: try again when it has ended`,
-      );
-    const now = await repository.read();
-    const head = now.state.get('HEAD') ?? '';
-    if (
-      change.keys.some(([key]) => key === 'HEAD' || key.startsWith(BRANCHES)) &&
-      !change.head.includes(head)
-    ) {
-      const made = shortName(change.head[1]);
-      const current = shortName(head);
-      return err(
-        `these changes were made on ${made}, but ${name} is on ${current}: check out that one first`,
-      );
-    }
-    const [from, to] = inDirection(beforeOf(change), afterOf(change));
-    await checkObjects(repository, to);
-    const stays = direction === 'undo' ? await whyCommitStays(repository, change, now.state) : null;
-    if (stays !== null) return err(stays);
-    const states = {
-      agreed: withDelta(now.state, from),
-      here: now.state,
-      there: withDelta(now.state, to),
-    };
-    const { delta, notices } = await reconcile(repository, states, 'shelf', false);
-    const carryOut = async (): Promise<GitChange | null> => {
-      await pinChange(
-        repository,
-        changeOf(change.repository, now.state, withDelta(now.state, delta)),
-      );
-      const moved = await applyDelta(repository, now, delta, direction);
-      if (moved === null) return null;
-      for (const notice of notices) notify(notice);
-      return changeOf(
-        change.repository,
-        ...inDirection(now.state, withAppliedDelta(now.state, delta, moved.state)),
-      );
-    };
-    const failed = (error: unknown): null => {
+  const plan = await planChange(here, change, direction).catch((error: unknown) =>
+    err(`${name} can't take these changes: ${describeFailure(error)}`),
+  );
+  if (!plan.ok) return plan;
+
+  const carryOut = async (): Promise<GitChange | null> => {
+    try {
+      const made = await carryOutPlan(plan.value, change.repository, direction);
+      if (made !== null) for (const notice of plan.value.notices) notify(notice);
+      return made;
+    } catch (error) {
       notify(`${name} was not changed: ${describeFailure(error)}`);
       return null;
-    };
-    return ok({ carryOut: () => carryOut().catch(failed) });
-  } catch (error) {
-    return err(`${name} can't take these changes: ${describeFailure(error)}`);
+    }
+  };
+  return ok({ carryOut });
+}
+
+async function planChange(
+  here: GitEndpoint,
+  change: GitChange,
+  direction: Direction,
+): Promise<Result<GitPlan, string>> {
+  const repository = here.repositories.get(change.repository);
+  if (repository.scan().busy !== null) {
+    return err(
+      `git is at work in ${shownGit(change.repository)}, or a rebase or bisect is under way: ` +
+        'try again when it has ended',
+    );
   }
+  const now = await repository.read();
+  const wrongBranch = whyBranchIsWrong(change, now.state);
+  if (wrongBranch !== null) return err(wrongBranch);
+
+  const isUndo = direction === 'undo';
+  const from = isUndo ? afterOf(change) : beforeOf(change);
+  const to = isUndo ? beforeOf(change) : afterOf(change);
+  await checkObjects(repository, to);
+  const commitStays = isUndo ? await whyCommitStays(repository, change, now.state) : null;
+  if (commitStays !== null) return err(commitStays);
+
+  const states = {
+    agreed: withDelta(now.state, from),
+    here: now.state,
+    there: withDelta(now.state, to),
+  };
+  const { delta, notices } = await reconcile(repository, states, 'shelf', false);
+  return ok({ repository, now, delta, notices });
+}
+
+async function carryOutPlan(
+  { repository, now, delta }: GitPlan,
+  folder: string,
+  direction: Direction,
+): Promise<GitChange | null> {
+  await pinChange(repository, changeOf(folder, now.state, withDelta(now.state, delta)));
+  const moved = await applyDelta(repository, now, delta, direction);
+  if (moved === null) return null;
+
+  const result = withAppliedDelta(now.state, delta, moved.state);
+  return direction === 'apply'
+    ? changeOf(folder, now.state, result)
+    : changeOf(folder, result, now.state);
+}
+
+/** A change of HEAD or of a branch needs the checkout with which the job began or ended. */
+function whyBranchIsWrong(change: GitChange, now: GitState): string | null {
+  const head = now.get('HEAD') ?? '';
+  const movesBranch = change.keys.some(([key]) => key === 'HEAD' || key.startsWith(BRANCHES));
+  if (!movesBranch || change.head.includes(head)) return null;
+
+  const [, headAfter] = change.head;
+  return (
+    `these changes were made on ${shortName(headAfter)}, ` +
+    `but ${shownGit(change.repository)} is on ${shortName(head)}: check out that one first`
+  );
 }
 
 /**
@@ -160,16 +191,13 @@ async function whyCommitStays(
       '--',
     ])) === '';
   for (const [key, before, after] of keys) {
-    const [old, made, tip] = [before, after, now.get(key)].map((value) => objectsOf(key, value)[0]);
-    if (
-      !key.startsWith(BRANCHES) ||
-      made === undefined ||
-      tip === undefined ||
-      tip === made ||
-      tip === old
-    )
-      continue;
+    if (!key.startsWith(BRANCHES)) continue;
+    const [old] = objectsOf(key, before);
+    const [made] = objectsOf(key, after);
+    const [tip] = objectsOf(key, now.get(key));
+    if (made === undefined || tip === undefined || tip === made || tip === old) continue;
     if (old !== undefined && (await reaches(old, made))) continue;
+
     const id = shortId(made);
     const why = (await reaches(tip, made))
       ? `commit ${id} stays in the branch ${shortName(key)}, since others follow it: "git revert" takes a commit back`
@@ -185,60 +213,4 @@ async function checkObjects(repository: Repository, values: GitDelta): Promise<v
     .flatMap(([key, value]) => objectsOf(key, value));
   const types = await repository.typesOf(ids);
   if (ids.some((id) => !types.has(id))) throw new GitFailure('git no longer has their objects');
-}
-
-/**
- * Describes refs with the subjects of their commits, stashes and settings in a few lines, and names
- * the rest.
- */
-export async function describeGitChange(here: GitEndpoint, change: GitChange): Promise<string> {
-  const refs = change.keys.filter(([key]) => isRef(key) || key === 'HEAD');
-  const shownRefs = refs.slice(0, LINES_MAX);
-  const ids = shownRefs.flatMap(([key, before, after]) => [
-    ...objectsOf(key, before),
-    ...objectsOf(key, after),
-  ]);
-  const contents = await here.repositories
-    .find(change.repository)
-    ?.contentsOf(ids)
-    .catch(describeFailure);
-  const shown = (text: string): string => escapeControls(textOfBytes(text));
-  const valueOf = (value: string | null): string => {
-    if (value === null || value.startsWith(SYMBOLIC))
-      return value === null ? 'none' : shortName(value);
-    const subject =
-      typeof contents === 'object'
-        ? /\n\n([^\n]*)/.exec(contents.get(value) ?? '')?.[1]
-        : undefined;
-    return shortId(value) + (subject === undefined ? '' : ` (${shownPath(subject)})`);
-  };
-  const nameOf = (key: string): string =>
-    /^refs\/(?:heads|tags)\//.test(key) ? namesOfKeys([key]).join('') : shown(key);
-  const lines = refs.map(
-    ([key, before, after]) => `${nameOf(key)}: ${valueOf(before)} -> ${valueOf(after)}`,
-  );
-  const others: string[] = [];
-  for (const [key, before, after] of change.keys) {
-    if (key === 'stash')
-      lines.push(...stashLines('new', after, before), ...stashLines('dropped', before, after));
-    else if (key.startsWith(CONFIG))
-      lines.push(
-        `setting ${shown(key.slice(CONFIG.length))}: ${shown(before ?? 'none')} -> ${shown(after ?? 'none')}`,
-      );
-    else if (!isRef(key) && key !== 'HEAD') others.push(key);
-  }
-  const entries = others.filter(isIndex).length;
-  const rest = namesOfKeys(others).map((name) =>
-    name === 'index' ? `index: ${countOf(entries, 'entry', 'entries')}` : `${name}: changed`,
-  );
-  if (lines.length > LINES_MAX)
-    lines.splice(LINES_MAX, Infinity, `${lines.length - LINES_MAX} more`);
-  return [...lines, ...rest].map((line) => `${shownGit(change.repository)}: ${line}\n`).join('');
-}
-
-function stashLines(word: string, some: string | null, others: string | null): string[] {
-  const known = new Set(linesOf(others).map(firstWord));
-  return linesOf(some)
-    .filter((line) => !known.has(firstWord(line)))
-    .map((line) => `${word} stash: ${shownPath(line.slice(line.indexOf('\t') + 1))}`);
 }

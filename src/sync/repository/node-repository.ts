@@ -1,8 +1,13 @@
-// The origin's handle on one repository in a tree. A state is a map of refs, index entries and
-// settings, a `delta` lists changed keys, a `mark` is a state's fingerprint, and `tips` are what
-// refs point to. The `identity` changes if a job replaces the repository. `missed` has the keys
-// that git there did not set as asked. Objects travel as packs.
+// The origin's handle on one repository in a tree. States travel as their changed keys, and objects
+// as packs.
 import { z } from 'zod';
+import {
+  moveAnswerSchema,
+  OBJECT_BYTES,
+  objectIdsSchema,
+  readAnswerSchema,
+} from '../../protocol/sync/git-calls.ts';
+import { bufferOf } from '../files/byte-files.ts';
 import {
   CONFIG,
   deltaOf,
@@ -16,13 +21,6 @@ import {
   tipsOf,
   withDelta,
 } from '../rules/git-state.ts';
-import {
-  moveAnswerSchema,
-  OBJECT_BYTES,
-  objectIdsSchema,
-  readAnswerSchema,
-} from '../../protocol/sync/git-calls.ts';
-import { bufferOf } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
 import type { GitLink } from './git-link.ts';
 import {
@@ -33,7 +31,8 @@ import {
   receivePack,
   writePack,
 } from './packs.ts';
-import type { Repositories, Repository, Snapshot } from './repository.ts';
+import type { Repositories } from './repositories.ts';
+import type { Repository, Snapshot } from './repository.ts';
 
 /**
  * With more blobs than this, first ask which ones the receiver has: after a checkout, most are in
@@ -43,13 +42,16 @@ const BLOBS_UNASKED_MAX = 32;
 const COMMITS_ASKED_MAX = 256;
 
 export interface NodeSnapshot extends Snapshot {
+  /** It changes if a job replaces the repository. */
   readonly identity: string;
 }
 
-type NodeReading = NodeSnapshot & {
+interface NodeReading extends NodeSnapshot {
+  /** It is a linked work tree (git-worktree(1)). */
   readonly isLinked: boolean;
+  /** The changed keys that may not come home. In the state they keep their agreed values. */
   readonly refused: readonly string[];
-};
+}
 
 /** Checks all data from the node before returning it. */
 export class NodeRepository {
@@ -68,8 +70,7 @@ export class NodeRepository {
   }
 
   /**
-   * Reads the state there. Keys that may not come home keep their agreed values, and are listed in
-   * `refused`.
+   * Reads the state there.
    * @param acceptsAll is for a tree that is overwritten: none of its state comes home, and all of
    *   it is to be replaced
    */
@@ -77,29 +78,26 @@ export class NodeRepository {
     const request = {
       kind: 'read',
       repository: this.#folder,
-      known: agreed?.mark ?? null,
+      known: agreed?.fingerprint ?? null,
     } as const;
-    const {
-      isWhole,
-      delta: sent,
-      ...answer
-    } = await this.#link.ask(request, null, readAnswerSchema);
-    const base =
-      agreed?.identity === answer.identity && agreed.format === answer.format
-        ? agreed.state
-        : NO_STATE;
-    const whole = withDelta(isWhole || agreed === null ? NO_STATE : agreed.state, sent);
+    const answer = await this.#link.ask(request, null, readAnswerSchema);
+    const { mark: fingerprint, identity, format, isLinked, isWhole } = answer;
+    const isSameRepository = agreed?.identity === identity && agreed.format === format;
+    const base = isSameRepository ? agreed.state : NO_STATE;
+    const whole = withDelta(isWhole || agreed === null ? NO_STATE : agreed.state, answer.delta);
+
     const refused: string[] = [];
     const delta = deltaOf(base, whole).filter(([key, value]) => {
       if (onlyGoesThere(key)) return acceptsAll && value === null;
-      if (isAcceptable(key, value, 2 * OBJECT_BYTES[answer.format])) return true;
+      if (isAcceptable(key, value, 2 * OBJECT_BYTES[format])) return true;
       refused.push(key);
       return false;
     });
+
     const state = withDelta(base, delta);
     if (!state.has('HEAD') && !acceptsAll)
       throw new GitFailure('its HEAD there names no branch and no commit');
-    return { ...answer, state, refused };
+    return { fingerprint, identity, format, isLinked, state, refused };
   }
 
   /**
@@ -169,17 +167,18 @@ export class NodeRepository {
     const request = {
       kind: 'move',
       repository: this.#folder,
-      from: there.mark,
+      from: there.fingerprint,
       endsRebase: overwrites,
     } as const;
     const answer = await this.#link.ask(request, delta, moveAnswerSchema);
     if (answer === null) return null;
+
     const asked = new Set(delta.map(([key]) => key));
     const digits = 2 * OBJECT_BYTES[there.format];
-    const kept = answer.missed.filter(
+    const notSetAsAsked = answer.missed.filter(
       ([key, value]) => asked.has(key) && isAcceptable(key, value, digits),
     );
-    return { ...there, mark: answer.mark, state: withDelta(to, kept) };
+    return { ...there, fingerprint: answer.mark, state: withDelta(to, notSetAsAsked) };
   }
 
   /**

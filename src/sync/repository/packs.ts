@@ -1,9 +1,10 @@
-// Moves git objects between repositories, as packs, and checks what a node sends. A state maps refs
-// and index entries to object ids, and a `delta` lists its changed keys. The receiver needs `tips`
-// (what refs name) and `blobs` (what the index names), and has all that `known` reaches. Each
-// `file` lies in the private folder of its endpoint.
+// Moves git objects between repositories, as packs, and checks what a node sends. A pack waits as a
+// file in the private folder of its endpoint.
 import { readSync } from 'node:fs';
 import { posix } from 'node:path';
+import type { PackOrder } from '../../protocol/sync/git-calls.ts';
+import { shownPath } from '../../protocol/sync/tree-path.ts';
+import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
 import {
   deltaOf,
   type GitDelta,
@@ -18,13 +19,9 @@ import {
   textOf,
   tipsOf,
 } from '../rules/git-state.ts';
-import type { PackOrder } from '../../protocol/sync/git-calls.ts';
-import { shownPath } from '../../protocol/sync/tree-path.ts';
-import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
 import { withFile } from './git-files.ts';
 import type { Repository } from './repository.ts';
-import { MIB } from '../../util/index.ts';
 
 const PACK_TIMEOUT_MS = 30 * 60_000;
 /**
@@ -37,45 +34,56 @@ const ALTERNATES_MAX = 32;
 /** With these options git reuses existing deltas, and searches for no new ones. */
 const PACK = ['pack-objects', '--stdout', '-q', '--window=0', '--delta-base-offset'];
 /** These `git fsck` errors do no harm, and old commits of well-known projects have them. */
-const HARMLESS =
-  `zeroPaddedFilemode zeroPaddedDate badDate badTimezone badEmail badName missingEmail missingTaggerEntry
-  missingNameBeforeEmail missingSpaceBeforeDate missingSpaceBeforeEmail`.split(/\s+/);
+const HARMLESS = [
+  'zeroPaddedFilemode',
+  'zeroPaddedDate',
+  'badDate',
+  'badTimezone',
+  'badEmail',
+  'badName',
+  'missingEmail',
+  'missingTaggerEntry',
+  'missingNameBeforeEmail',
+  'missingSpaceBeforeDate',
+  'missingSpaceBeforeEmail',
+];
 const STRICT = `--strict=${HARMLESS.map((flaw) => `${flaw}=ignore`).join(',')}`;
 const NAMES_ANY_TYPE = /^(?:refs\/(?:tags|remotes|notes)\/|file:MERGE_HEAD)/;
-const SHELF_REF = 'refs/meshwork/shelf';
-const PACKED_REFS_BYTES_MAX = 64 * MIB;
 
+/** The objects that a repository needs before it can take a new state. */
 export interface Needs {
   /** The receiver may lack the objects of these keys. */
   readonly delta: GitDelta;
+  /** The objects that new index entries name. */
   readonly blobs: string[];
+  /** The objects that new refs name. */
   readonly tips: string[];
+  /** The receiver has these objects, and all that they reach. */
   readonly known: string[];
-  /**
-   * The shallow commits, at which history is cut off: in the receiver's state (`has`), and in the
-   * new one (`gets`).
-   */
-  readonly shallow: Readonly<Record<'has' | 'gets', ReadonlySet<string>>>;
+  /** The commits at which history is cut off, in the receiver's state and in the new one. */
+  readonly shallow: Readonly<Record<'current' | 'wanted', ReadonlySet<string>>>;
 }
 
-/** Finds what a repository in the state `has` needs for the values of `delta`. */
-export function needsOf(has: GitState, gets: GitState, delta: GitDelta): Needs {
+/** Finds what a repository in the state `current` needs for the values of `delta`. */
+export function needsOf(current: GitState, wanted: GitState, delta: GitDelta): Needs {
   const shallow = {
-    has: new Set(linesOf(has.get(SHALLOW))),
-    gets: new Set(linesOf(gets.get(SHALLOW))),
+    current: new Set(linesOf(current.get(SHALLOW))),
+    wanted: new Set(linesOf(wanted.get(SHALLOW))),
   };
   // When a shallow history is deepened, the new commits are ancestors of known ones, so nothing
   // counts as known.
   const isDeepened =
-    delta.some(([key]) => key === SHALLOW) && [...shallow.has].some((id) => !shallow.gets.has(id));
+    delta.some(([key]) => key === SHALLOW) &&
+    [...shallow.current].some((id) => !shallow.wanted.has(id));
   const all = isDeepened
-    ? deltaOf(NO_STATE, gets)
-    : delta.filter(([key, value]) => has.get(key) !== value);
-  const known = new Set(isDeepened ? [] : tipsOf(has));
+    ? deltaOf(NO_STATE, wanted)
+    : delta.filter(([key, value]) => current.get(key) !== value);
+  const known = new Set(isDeepened ? [] : tipsOf(current));
+
   const blobs = new Set<string>();
   const tips = new Set<string>();
   for (const [key, value] of all) {
-    const old = isIndex(key) ? objectsOf(key, has.get(key)) : [];
+    const old = isIndex(key) ? objectsOf(key, current.get(key)) : [];
     for (const id of objectsOf(key, value))
       if (!known.has(id) && !old.includes(id)) (isIndex(key) ? blobs : tips).add(id);
   }
@@ -117,7 +125,7 @@ export async function writePack(
  * `--reference`).
  */
 function objectFolders(repository: Repository): string[] {
-  const folders = new Set([`${repository.places.shared}/objects`]);
+  const folders = new Set([`${repository.gitDirs.shared}/objects`]);
   for (const folder of folders) {
     for (const line of linesOf(readByteText(`${folder}/info/alternates`))) {
       const other = line.startsWith('#') ? null : resolveLinks(posix.resolve(folder, line));
@@ -175,18 +183,20 @@ export async function readPack(
     readSync(input, header, 0, PACK_HEADER_BYTES, 0);
     const objects = header.readUInt32BE(PACK_HEADER_BYTES - 4);
     if (objects === 0) return;
-    const { isHere, isPartial } = repository;
-    const check = isHere
-      ? [isPartial ? '--fsck-objects' : STRICT]
-      : isPartial
-        ? ['--promisor']
-        : [];
-    const args =
-      objects < PACKED_OBJECTS_MIN && !isPartial
-        ? ['unpack-objects', '-q']
-        : ['index-pack', '--stdin'];
-    await repository.run([...args, ...check], { input, env, timeoutMs: PACK_TIMEOUT_MS });
+    await repository.run(importCommand(repository, objects), {
+      input,
+      env,
+      timeoutMs: PACK_TIMEOUT_MS,
+    });
   });
+}
+
+function importCommand({ isHere, isPartial }: Repository, objectCount: number): string[] {
+  const keepPacked = ['index-pack', '--stdin'];
+  if (isPartial) return [...keepPacked, isHere ? '--fsck-objects' : '--promisor'];
+
+  const command = objectCount < PACKED_OBJECTS_MIN ? ['unpack-objects', '-q'] : keepPacked;
+  return isHere ? [...command, STRICT] : command;
 }
 
 /**
@@ -200,30 +210,33 @@ export async function receivePack(
   file: string | null,
   needs: Needs,
 ): Promise<string[]> {
-  const { files, places } = repository;
-  const { has: mine, gets: theirs } = needs.shallow;
-  const either = [...new Set([...mine, ...theirs])].toSorted();
-  return files.withTemporary(places.own, async (shallowFile) => {
+  const { files, gitDirs } = repository;
+  const { current: shallowHere, wanted: shallowThere } = needs.shallow;
+  const shallowOnEither = [...new Set([...shallowHere, ...shallowThere])].toSorted();
+  return files.withTemporary(gitDirs.own, async (shallowFile) => {
     const endingAt = (ids: readonly string[]): Record<string, string> => {
-      if (either.length === 0) return {};
+      if (shallowOnEither.length === 0) return {};
       files.write(shallowFile, textOf(ids));
       return { GIT_SHALLOW_FILE: shallowFile };
     };
-    if (file !== null) await readPack(repository, file, endingAt(either));
+    if (file !== null) await readPack(repository, file, endingAt(shallowOnEither));
+
     const isKept = (id: string): boolean =>
-      mine.has(id) && (theirs.has(id) || needs.known.length > 0);
-    const doubtful = either.filter((id) => !isKept(id));
-    const cut = await withMissingParents(repository, doubtful);
-    const shallow = either.filter((id) => isKept(id) || cut.has(id));
-    const freed = [...mine].filter((id) => !shallow.includes(id));
+      shallowHere.has(id) && (shallowThere.has(id) || needs.known.length > 0);
+    const doubtful = shallowOnEither.filter((id) => !isKept(id));
+    const withoutParents = await withMissingParents(repository, doubtful);
+    const shallow = shallowOnEither.filter((id) => isKept(id) || withoutParents.has(id));
+
+    const deepened = [...shallowHere].filter((id) => !shallow.includes(id));
     const types = await repository.typesOf([
       ...needs.blobs,
       ...needs.tips,
       ...needs.known,
-      ...freed,
+      ...deepened,
     ]);
     checkTypes(needs, types, repository.isPartial);
-    const input = revisions(types, [...needs.tips, ...freed], needs.known);
+
+    const input = revisions(types, [...needs.tips, ...deepened], needs.known);
     const args = [
       'rev-list',
       '--objects',
@@ -261,14 +274,12 @@ function checkTypes(
 ): void {
   const asked = new Set([...blobs, ...tips]);
   for (const [key, value] of delta) {
-    // Keys such as ORIG_HEAD are incidental. A partial clone may lack the blobs of skip-worktree
-    // entries (flag `s`).
-    if (
-      isIncidental(key) ||
-      (isPartial && isIndex(key) && stagesOf(value)[0]?.flags.includes('s') === true)
-    )
-      continue;
-    const type = isIndex(key) ? 'blob' : NAMES_ANY_TYPE.test(key) ? null : 'commit';
+    // A partial clone may lack the blobs of skip-worktree entries (flag `s`).
+    const mayLackBlob =
+      isPartial && isIndex(key) && stagesOf(value)[0]?.flags.includes('s') === true;
+    if (isIncidental(key) || mayLackBlob) continue;
+
+    const type = requiredTypeOf(key);
     const wrong = objectsOf(key, value).find((id) =>
       types.has(id) ? type !== null && types.get(id) !== type : asked.has(id),
     );
@@ -277,61 +288,8 @@ function checkTypes(
   }
 }
 
-/**
- * Protects the objects of these values from `git gc` by listing them in a reflog, which
- * `git log --all` does not show. Git expires such entries after 30 days. Only with reftables does a
- * reflog need a ref; it points to a git tree object.
- */
-export async function pin(repository: Repository, values: GitDelta): Promise<void> {
-  const types = [
-    ...(await repository.typesOf(values.flatMap(([key, value]) => objectsOf(key, value)))),
-  ];
-  if (types.length === 0) return;
-  const blobs = types
-    .filter(([, type]) => type === 'blob')
-    .map(([id]) => `100644 blob ${id}\t${id}`);
-  const tree = (await repository.run(['mktree'], { input: blobs })).trim();
-  const ids = [...types.filter(([, type]) => type !== 'blob').map(([id]) => id), tree];
-  if (repository.hasReftables) {
-    const input = ids.map((id) => `start\nupdate ${SHELF_REF} ${id}\ncommit`);
-    await repository.run(['update-ref', '--create-reflog', '-m', 'shelf', '--stdin'], { input });
-    return;
-  }
-  const zero = '0'.repeat(tree.length);
-  const seconds = Math.floor(Date.now() / 1000);
-  const added = ids.map(
-    (id) => `${zero} ${id} meshwork <meshwork@localhost> ${seconds} +0000\tshelf`,
-  );
-  await repository.inTurn(() => Promise.resolve(appendToShelfLog(repository, textOf(added))));
+/** Null if the key may name an object of any type. */
+function requiredTypeOf(key: string): 'blob' | 'commit' | null {
+  if (isIndex(key)) return 'blob';
+  return NAMES_ANY_TYPE.test(key) ? null : 'commit';
 }
-
-/**
- * Removes the shelf's ref of an earlier release. It points to a git tree object, so `git gc` before
- * 2.47 complains.
- */
-export async function removeShelfRef(repository: Repository): Promise<void> {
-  const { files, places } = repository;
-  if (repository.hasReftables) return;
-  files.remove(`${places.shared}/${SHELF_REF}`);
-  if (
-    files
-      .read(`${places.shared}/packed-refs`, PACKED_REFS_BYTES_MAX)
-      ?.includes(` ${SHELF_REF}\n`) !== true
-  )
-    return;
-  await repository.inTurn(async () => {
-    // Git deletes the log along with the ref.
-    const log = readShelfLog(repository);
-    await repository.run(['update-ref', '--no-deref', '-d', SHELF_REF]);
-    if (log !== '') appendToShelfLog(repository, log);
-  });
-}
-
-function appendToShelfLog(repository: Repository, lines: string): void {
-  const log = readShelfLog(repository);
-  repository.files.replace(shelfLogOf(repository), log, log + lines);
-}
-
-const shelfLogOf = ({ places }: Repository): string => `${places.shared}/logs/${SHELF_REF}`;
-const readShelfLog = (repository: Repository): string =>
-  repository.files.read(shelfLogOf(repository), Infinity)?.toString('latin1') ?? '';

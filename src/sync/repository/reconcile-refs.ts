@@ -101,7 +101,7 @@ async function mergeTexts(
   const haveAppended = texts.every((text) => text.subarray(0, old.length).equals(old));
   const ends = haveAppended ? mergeEnds(old.length, ours, theirs) : null;
   if (ends !== null) return ends;
-  return repository.files.withTemporary(repository.places.own, async (folder) => {
+  return repository.files.withTemporary(repository.gitDirs.own, async (folder) => {
     for (const [at, text] of texts.entries()) repository.files.create(`${folder}/${at}`, text);
     const merged = await repository.tryRun([
       'merge-file',
@@ -218,7 +218,7 @@ function commitLike(
   parent: string,
   lines: readonly string[],
 ): Promise<string> {
-  return repository.files.withTemporary(repository.places.own, async (index) => {
+  return repository.files.withTemporary(repository.gitDirs.own, async (index) => {
     const env = { GIT_INDEX_FILE: index };
     await repository.run(['read-tree', '--no-sparse-checkout', parent], { env });
     await repository.run(['update-index', '-z', '--index-info'], { env, input: lines.join('') });

@@ -1,19 +1,26 @@
 // Reads a git repository as one state (a map of its refs, index entries, stashes and settings), and
-// runs git in it without hooks, filters or network. `top` is the work tree's folder, `places.own`
-// its git folder, and `places.shared` the one that all work trees share. `isHere` is true for the
-// user's own repository, and false for one in a tree. A `REFUSED` key names a setting in a tree
-// that never comes home. `excludes` has the user's global ignore patterns.
-import { join, posix } from 'node:path';
-import { randomUUID } from 'node:crypto';
-import { mkdirSync, rmSync } from 'node:fs';
-import { bytesOfText, isUtf8, KeyedQueue, textOfBytes } from '../../util/index.ts';
+// runs git in it without hooks, filters or network.
+import { posix } from 'node:path';
+import type { ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import {
-  type GitSetting,
   allowedValues,
+  type GitSetting,
   isDiskSetting,
   parseGitConfigList,
   refusedKeys,
 } from '../../protocol/sync/git-config.ts';
+import { shownPath } from '../../protocol/sync/tree-path.ts';
+import { isUtf8, KeyedQueue, textOfBytes } from '../../util/index.ts';
+import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
+import type { GitDirs } from '../git/git-folders.ts';
+import { addIndex, type GitIndex, readGitIndex } from '../git/index-file.ts';
+import {
+  createGit,
+  foreignOwner,
+  type Git,
+  type GitResult,
+  type GitStreams,
+} from '../git/run-git.ts';
 import {
   CONFIG,
   EXCLUDE,
@@ -24,28 +31,10 @@ import {
   SYMBOLIC,
   textOf,
 } from '../rules/git-state.ts';
-import { isRepositoryFolder, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
-import { shownPath } from '../../protocol/sync/tree-path.ts';
-import {
-  listNames,
-  lstatOrNull,
-  bufferOf,
-  readByteText,
-  resolveLinks,
-} from '../files/byte-files.ts';
-import {
-  createGit,
-  foreignOwner,
-  type Git,
-  type GitResult,
-  type GitStreams,
-} from '../git/run-git.ts';
-import { addIndex, type GitIndex, readGitIndex } from '../git/index-file.ts';
-import { type GitDirs, gitDirsOf } from '../git/git-folders.ts';
 import { GitFailure } from './failure.ts';
 import { GitFiles, type Parsed } from './git-files.ts';
-import { isRefThatTravels, type Scan, SettingsFiles, StateReader } from './state-reader.ts';
-import { foldersAbove } from '../rules/round/path-states.ts';
+import { SettingsFiles } from './settings-files.ts';
+import { isRefThatTravels, type Scan, StateReader } from './state-reader.ts';
 
 /** The settings that are fixed when a repository is made. */
 const FORMAT: ReadonlySet<string> = new Set([
@@ -106,7 +95,7 @@ const turns = new KeyedQueue();
 
 export interface Snapshot {
   /** A fingerprint of the state; empty if the state may have changed while it was read. */
-  readonly mark: string;
+  readonly fingerprint: string;
   readonly state: GitState;
   readonly format: ObjectFormat;
 }
@@ -123,31 +112,32 @@ interface RunOptions extends Omit<GitStreams, 'input'> {
  */
 export class Repository {
   /** The path is absolute and without links, and has one character per byte. */
-  readonly top: string;
-  readonly places: GitDirs;
+  readonly workTree: string;
+  readonly gitDirs: GitDirs;
+  /** True for the user's own repository, and false for one in a tree. */
   readonly isHere: boolean;
   readonly files: GitFiles;
   readonly settingsFiles: SettingsFiles;
   readonly #git: Git;
   readonly #reader: StateReader;
-  #listed: Parsed<readonly GitSetting[]> | null = null;
-  #last: Snapshot | null = null;
+  #listedSettings: Parsed<readonly GitSetting[]> | null = null;
+  #lastSnapshot: Snapshot | null = null;
 
   constructor(
-    top: string,
-    places: GitDirs,
+    workTree: string,
+    gitDirs: GitDirs,
     env: Readonly<Record<string, string>>,
     isHere: boolean,
   ) {
-    this.top = top;
-    this.places = places;
+    this.workTree = workTree;
+    this.gitDirs = gitDirs;
     this.isHere = isHere;
     // Git can't be started in a folder whose name is not UTF-8; `read` says so.
-    const folder = isUtf8(top) ? textOfBytes(top) : '/';
+    const folder = isUtf8(workTree) ? textOfBytes(workTree) : '/';
     this.#git = createGit(folder, env);
     this.files = new GitFiles(foreignOwner(folder), isHere);
-    this.settingsFiles = new SettingsFiles(top, places, this.files, this.#git.env);
-    this.#reader = new StateReader(places, this.files, this.settingsFiles, isHere);
+    this.settingsFiles = new SettingsFiles(workTree, gitDirs, this.files, this.#git.env);
+    this.#reader = new StateReader(gitDirs, this.files, this.settingsFiles, isHere);
   }
 
   scan(): Scan {
@@ -160,31 +150,18 @@ export class Repository {
    */
   async read(): Promise<Snapshot> {
     const scan = this.scan();
-    if (this.#last?.mark === scan.mark) return this.#last;
+    const { fingerprint, format } = scan;
+    if (this.#lastSnapshot?.fingerprint === fingerprint) return this.#lastSnapshot;
     this.#checkFormat();
-    const state = scan.baseState();
-    if (this.hasReftables)
-      for (const [key, value] of await this.#readReftables()) state.set(key, value);
-    const settings = this.isHere
-      ? await this.#listSettings(scan, state.get('HEAD') ?? '')
-      : scan.settings.value;
-    for (const [key, values] of allowedValues(settings))
-      if (!FORMAT.has(key) && !isDiskSetting(key)) state.set(CONFIG + key, values.join('\0'));
-    for (const key of this.isHere ? [] : refusedKeys(settings))
-      if (!SET_BY_GIT.test(key)) state.set(REFUSED + key, '');
-    const excludes = this.isHere
-      ? this.#reader.text(this.settingsFiles.excludesFiles(settings).at(-1) ?? '')
-      : null;
-    if (excludes !== null && excludes.value !== '') state.set('excludes', excludes.value);
-    if (state.get(EXCLUDE) === '') state.delete(EXCLUDE);
-    if (scan.index !== null) addIndex(state, scan.index.value ?? (await this.#convertIndex(scan)));
-    const snapshot = { mark: scan.mark, state, format: scan.format };
-    // The state may have changed since the fingerprint (`mark`) was taken. Then the snapshot gets
-    // no fingerprint.
-    const hasAsked = scan.index?.value === null || this.isHere || this.hasReftables;
-    if (hasAsked && this.scan().mark !== scan.mark) return { ...snapshot, mark: '' };
-    this.#last = snapshot;
-    return snapshot;
+    const state = await this.#readState(scan);
+
+    // While git was asked, the state may have changed. Then the snapshot gets no fingerprint.
+    const mayHaveAskedGit = scan.index?.value === null || this.isHere || this.hasReftables;
+    if (mayHaveAskedGit && this.scan().fingerprint !== fingerprint)
+      return { fingerprint: '', state, format };
+
+    this.#lastSnapshot = { fingerprint, state, format };
+    return this.#lastSnapshot;
   }
 
   /**
@@ -192,7 +169,7 @@ export class Repository {
    * for a turn itself.
    */
   inTurn<T>(work: () => Promise<T>): Promise<T> {
-    return turns.run(this.places.shared, work);
+    return turns.run(this.gitDirs.shared, work);
   }
 
   /**
@@ -209,13 +186,13 @@ export class Repository {
     { input, env = {}, ...streams }: RunOptions = {},
   ): Promise<GitResult> {
     const all = [...this.#safetyOptions(), ...args];
-    const odd = [this.top, ...all].find((arg) => !isUtf8(arg));
-    if (odd !== undefined)
-      throw new GitFailure(`${shownPath(odd)} is not UTF-8, so git can't be told about it`);
+    const notUtf8 = [this.workTree, ...all].find((arg) => !isUtf8(arg));
+    if (notUtf8 !== undefined)
+      throw new GitFailure(`${shownPath(notUtf8)} is not UTF-8, so git can't be told about it`);
     const text = Array.isArray(input) ? textOf(input) : input;
     const bytes = typeof text === 'string' ? Buffer.from(text, 'latin1') : text;
     // If this repository is damaged, git must not fall back on one in a parent folder.
-    const named = { ...ENVIRONMENT, GIT_CEILING_DIRECTORIES: posix.dirname(this.top), ...env };
+    const named = { ...ENVIRONMENT, GIT_CEILING_DIRECTORIES: posix.dirname(this.workTree), ...env };
     const more = Object.fromEntries(
       Object.entries(named).map(([name, value]) => [name, textOfBytes(value)]),
     );
@@ -268,7 +245,7 @@ export class Repository {
 
   /** Lists the branches that the other work trees of this repository have checked out. */
   async branchesOfOthers(): Promise<string[]> {
-    const { own, shared } = this.places;
+    const { own, shared } = this.gitDirs;
     const isBare = this.settingsFiles
       .own()
       .value.some(({ key, value }) => key === 'core.bare' && value === 'true');
@@ -285,13 +262,38 @@ export class Repository {
     return named;
   }
 
+  async #readState(scan: Scan): Promise<GitState> {
+    const state = scan.baseState();
+    if (this.hasReftables)
+      for (const [key, value] of await this.#readReftables()) state.set(key, value);
+
+    const settings = this.isHere
+      ? await this.#listSettings(scan, state.get('HEAD') ?? '')
+      : scan.settings.value;
+    for (const [key, values] of allowedValues(settings))
+      if (!FORMAT.has(key) && !isDiskSetting(key)) state.set(CONFIG + key, values.join('\0'));
+
+    if (this.isHere) {
+      const globalIgnoreFile = this.settingsFiles.excludesFiles(settings).at(-1) ?? '';
+      const patterns = this.#reader.text(globalIgnoreFile)?.value ?? '';
+      if (patterns !== '') state.set('excludes', patterns);
+    } else {
+      for (const key of refusedKeys(settings))
+        if (!SET_BY_GIT.test(key)) state.set(REFUSED + key, '');
+    }
+    if (state.get(EXCLUDE) === '') state.delete(EXCLUDE);
+
+    if (scan.index !== null) addIndex(state, scan.index.value ?? (await this.#convertIndex(scan)));
+    return state;
+  }
+
   /**
    * Options that keep git from starting programs. In the user's repository that includes filters: a
    * node could select one through `.gitattributes`, or change the script that a filter runs.
    */
   #safetyOptions(): string[] {
     const settings = this.isHere
-      ? [...this.settingsFiles.all().value, ...(this.#listed?.value ?? [])]
+      ? [...this.settingsFiles.all().value, ...(this.#listedSettings?.value ?? [])]
       : [];
     const filters = new Set(
       settings.flatMap(({ key }) => /^(filter\..*)\.[^.]*$/s.exec(key)?.[1] ?? []),
@@ -311,11 +313,11 @@ export class Repository {
     const digest =
       settings.digest +
       (settings.value.some(({ key }) => key.startsWith('includeif.onbranch:')) ? head : '');
-    if (this.#listed?.digest !== digest) {
+    if (this.#listedSettings?.digest !== digest) {
       const listed = await this.run(['config', '--list', '-z', '--includes']);
-      this.#listed = { digest, value: parseGitConfigList(listed) };
+      this.#listedSettings = { digest, value: parseGitConfigList(listed) };
     }
-    return this.#listed.value;
+    return this.#listedSettings.value;
   }
 
   /**
@@ -324,9 +326,8 @@ export class Repository {
    */
   async #readReftables(): Promise<GitState> {
     const state = new Map<string, string>();
-    for (const [ref = '', id = '', target = ''] of linesOf(await this.run(LIST_REFS)).map((line) =>
-      line.split(' '),
-    )) {
+    for (const line of linesOf(await this.run(LIST_REFS))) {
+      const [ref = '', id = '', target = ''] = line.split(' ');
       if (ROOT_REFS.includes(ref)) state.set(FILE + ref, `${id}\n`);
       else if (ref === 'HEAD' || isRefThatTravels(ref))
         state.set(ref, target === '' ? id : SYMBOLIC + target);
@@ -334,6 +335,7 @@ export class Repository {
     // The list lacks a HEAD whose branch has no commit yet.
     if (!state.has('HEAD'))
       state.set('HEAD', SYMBOLIC + linesOf(await this.run(['symbolic-ref', 'HEAD'])).join());
+
     const stashes = state.delete('refs/stash')
       ? linesOf(await this.run([...LIST_STASHES, '--'])).toReversed()
       : [];
@@ -345,148 +347,29 @@ export class Repository {
 
   async #convertIndex(scan: Scan): Promise<GitIndex> {
     // Unlike `files`, `readGitIndex` would follow a link in a job's tree.
-    if (this.files.read(`${this.places.own}/index`, Infinity) === null)
+    if (this.files.read(`${this.gitDirs.own}/index`, Infinity) === null)
       throw new GitFailure("its index can't be read");
     const run: Git['run'] = (args, env = {}) => this.tryRun(args, { env });
-    const read = await readGitIndex(this.places.own, { run }, scan.format);
+    const read = await readGitIndex(this.gitDirs.own, { run }, scan.format);
     if (!read.ok) throw new GitFailure(read.error);
     return read.value;
   }
 
   #checkFormat(): void {
-    const { own, shared } = this.places;
+    const { own, shared } = this.gitDirs;
     const storage = this.settingsFiles.ownValue('extensions.refstorage') ?? 'files';
-    const workTree = this.settingsFiles.ownValue('core.worktree');
-    if (!isUtf8(this.top + own + shared))
+    const configuredWorkTree = this.settingsFiles.ownValue('core.worktree');
+    if (!isUtf8(this.workTree + own + shared))
       throw new GitFailure('the name of its folder is not UTF-8');
     if (storage !== 'files' && !this.hasReftables)
       throw new GitFailure(`its refs are kept as ${shownPath(storage)}`);
     // git-config(1): core.worktree is about the main work tree only.
     if (
-      workTree !== undefined &&
+      configuredWorkTree !== undefined &&
       own === shared &&
-      resolveLinks(posix.resolve(own, workTree)) !== this.top
+      resolveLinks(posix.resolve(own, configuredWorkTree)) !== this.workTree
     ) {
       throw new GitFailure('its work tree is another folder (core.worktree)');
-    }
-  }
-}
-
-export interface GitEndpointOptions {
-  readonly root: string;
-  /** A folder in MESHWORK_HOME for this endpoint alone, which is made when needed. */
-  readonly scratch: string;
-  readonly env: Readonly<Record<string, string>>;
-  readonly side: 'here' | 'there';
-}
-
-/**
- * Finds, makes and removes the repositories of one endpoint by their folders. None is reached
- * through a link.
- */
-export class Repositories {
-  readonly #options: GitEndpointOptions;
-  readonly #known = new Map<string, Repository>();
-
-  constructor(options: GitEndpointOptions) {
-    this.#options = options;
-  }
-
-  /**
-   * The endpoint's root folder with links resolved, one character per byte; null if the folder is
-   * missing.
-   */
-  get root(): string | null {
-    return resolveLinks(bytesOfText(this.#options.root));
-  }
-
-  /**
-   * The folder's absolute path; null unless it is a real folder of the project, reached through no
-   * link.
-   */
-  pathOfFolder(folder: string): string | null {
-    const root = isRepositoryFolder(folder) ? this.root : null;
-    if (root === null || folder === '') return root;
-    const top = `${root}/${folder}`;
-    return resolveLinks(top) === top && lstatOrNull(top)?.isDirectory() === true ? top : null;
-  }
-
-  /** In a tree, a `.git` that leads out of the tree counts as none. */
-  find(folder: string): Repository | null {
-    const top = this.pathOfFolder(folder);
-    const places = top === null ? null : gitDirsOf(top);
-    const known = this.#known.get(folder);
-    if (
-      known?.top === top &&
-      known.places.own === places?.own &&
-      known.places.shared === places.shared
-    )
-      return known;
-    this.#known.delete(folder);
-    if (top === null || places === null) return null;
-    const isHere = this.#options.side === 'here';
-    if (!isHere && ![places.own, places.shared].every((place) => place.startsWith(`${this.root}/`)))
-      return null;
-    const repository = new Repository(top, places, this.#options.env, isHere);
-    this.#known.set(folder, repository);
-    return repository;
-  }
-
-  among(folders: readonly string[]): Repository[] {
-    return folders.flatMap((folder) => this.find(folder) ?? []);
-  }
-
-  /** The repositories in the folders above the root. */
-  enclosing(): Repository[] {
-    return foldersAbove(this.root ?? '').flatMap((top) => {
-      const places = gitDirsOf(top);
-      return places === null ? [] : [new Repository(top, places, this.#options.env, true)];
-    });
-  }
-
-  get(folder: string): Repository {
-    const repository = this.find(folder);
-    if (repository === null) throw new GitFailure('the repository is gone');
-    return repository;
-  }
-
-  hasDotGit(folder: string): boolean {
-    const top = this.pathOfFolder(folder);
-    return top !== null && lstatOrNull(`${top}/.git`) !== null;
-  }
-
-  /** Returns null if the folder is missing. */
-  async make(folder: string, format: ObjectFormat): Promise<Repository | null> {
-    const top = this.pathOfFolder(folder);
-    if (top === null) return null;
-    if (!isUtf8(top)) throw new GitFailure('the name of its folder is not UTF-8');
-    if (this.hasDotGit(folder))
-      throw new GitFailure('a .git that is no usable repository is in the way');
-    const args = ['init', '-q', ...(this.#options.side === 'there' ? ['--template='] : [])];
-    const form = { GIT_DEFAULT_HASH: format, GIT_DEFAULT_REF_FORMAT: 'files' };
-    const made = await createGit(textOfBytes(top), this.#options.env).run(args, form);
-    if (!made.ok) throw new GitFailure(made.error);
-    this.#known.delete(folder);
-    return this.get(folder);
-  }
-
-  remove(folder: string): void {
-    const top = this.pathOfFolder(folder);
-    if (top !== null) rmSync(bufferOf(`${top}/.git`), { recursive: true, force: true });
-    this.#known.delete(folder);
-  }
-
-  scratchFile(name: string): string {
-    mkdirSync(this.#options.scratch, { recursive: true, mode: 0o700 });
-    return join(this.#options.scratch, name);
-  }
-
-  async withScratchFile<T>(use: (file: string) => Promise<T>): Promise<T> {
-    const file = this.scratchFile(`git-${randomUUID()}`);
-    try {
-      return await use(file);
-    } finally {
-      rmSync(file, { force: true });
     }
   }
 }

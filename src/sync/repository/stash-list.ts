@@ -56,9 +56,9 @@ async function tryInFiles(
   change: StashChange,
   who: string,
 ): Promise<boolean> {
-  const { files, places } = repository;
-  const refFile = `${places.shared}/${STASH_REF}`;
-  const logFile = `${places.shared}/${STASH_LOG}`;
+  const { files, gitDirs } = repository;
+  const refFile = `${gitDirs.shared}/${STASH_REF}`;
+  const logFile = `${gitDirs.shared}/${STASH_LOG}`;
   const readFiles = (): string =>
     [refFile, logFile]
       .map((file) => files.read(file, GIT_INDEX_BYTES_MAX)?.toString('latin1'))
@@ -66,9 +66,9 @@ async function tryInFiles(
   const before = readFiles();
   const now = repository.scan().baseState().get('stash') ?? null;
   const lines = joined(change, now);
-  const top = lines.at(-1);
-  if (top === undefined) return clear(repository, linesOf(now), who);
-  const id = firstWord(top);
+  const newest = lines.at(-1);
+  if (newest === undefined) return clear(repository, linesOf(now), who);
+  const id = firstWord(newest);
   const log = lines
     .map((line, at) => `${firstWord(lines[at - 1] ?? '0'.repeat(id.length))} ${line}\n`)
     .join('');
@@ -88,8 +88,8 @@ async function clear(
   now: readonly string[],
   who: string,
 ): Promise<boolean> {
-  const top = now.at(-1);
-  if (top === undefined) return true;
+  const newest = now.at(-1);
+  if (newest === undefined) return true;
   const args = [
     'update-ref',
     '-m',
@@ -97,7 +97,7 @@ async function clear(
     '--no-deref',
     '-d',
     STASH_REF,
-    firstWord(top),
+    firstWord(newest),
   ];
   return (await repository.tryRun(args)).ok;
 }

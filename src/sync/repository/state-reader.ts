@@ -1,9 +1,15 @@
 // Every round must learn whether a repository has changed. Starting git each time would be too
-// slow, so this file reads `.git` directly. `places.own` is the work tree's git folder, and
-// `places.shared` the one that all work trees share.
-import { readlinkSync } from 'node:fs';
-import { posix } from 'node:path';
-import { bytesOfText, MIB } from '../../util/index.ts';
+// slow, so this file reads `.git` directly.
+import {
+  type GitFingerprints,
+  OBJECT_BYTES,
+  type ObjectFormat,
+} from '../../protocol/sync/git-calls.ts';
+import { STASH_LOG } from '../../protocol/sync/tree-path.ts';
+import { MIB } from '../../util/index.ts';
+import { listFolder, listNames, lstatOrNull, resolveLinks } from '../files/byte-files.ts';
+import { type GitDirs, TABLES_LIST } from '../git/git-folders.ts';
+import { GIT_INDEX_BYTES_MAX, type GitIndex, parseGitIndex } from '../git/index-file.ts';
 import {
   EXCLUDE,
   FILE,
@@ -11,30 +17,16 @@ import {
   isRef,
   isRefName,
   linesOf,
-  WORK_TREE_FILES,
   SHARED_FILES,
   SYMBOLIC,
+  WORK_TREE_FILES,
 } from '../rules/git-state.ts';
-import {
-  type GitFingerprints,
-  OBJECT_BYTES,
-  type ObjectFormat,
-} from '../../protocol/sync/git-calls.ts';
-import { folderOf, nameOf, STASH_LOG } from '../../protocol/sync/tree-path.ts';
-import { listFolder, listNames, lstatOrNull, bufferOf, resolveLinks } from '../files/byte-files.ts';
-import { GIT_INDEX_BYTES_MAX, type GitIndex, parseGitIndex } from '../git/index-file.ts';
-import { type GitDirs, TABLES_LIST } from '../git/git-folders.ts';
-import { digestOf, type GitFiles, StatCache, type Parsed } from './git-files.ts';
-import {
-  GIT_CONFIG_BYTES_MAX,
-  type GitSetting,
-  parseGitConfig,
-} from '../../protocol/sync/git-config.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { digestOf, type GitFiles, type Parsed, StatCache } from './git-files.ts';
+import type { ParsedSettings, SettingsFiles } from './settings-files.ts';
 
 /** Entries of a git folder that show an unfinished rebase, cherry-pick, revert or bisect. */
 export const IN_PROGRESS_FILES = ['rebase-merge', 'rebase-apply', 'sequencer', 'BISECT_START'];
-/** The prefix of the mark of a repository there whose HEAD names a missing commit. */
+/** The prefix of the fingerprint of a repository there whose HEAD names a missing commit. */
 export const DAMAGED = 'damaged ';
 /**
  * In `info/exclude` there, this line ends the patterns that the user ignores in all repositories.
@@ -56,12 +48,13 @@ interface RefFolder {
   readonly locks: string[];
 }
 
-/**
- * A repository's files at one moment. The `mark` is a fingerprint of their contents, not of their
- * times.
- */
+/** The small files of a repository, by their keys in its state. A missing one has null. */
+type StateFiles = ReadonlyMap<string, Parsed<string> | null>;
+
+/** A repository's files at one moment. */
 export interface Scan {
-  readonly mark: string;
+  /** It depends on the files' contents, not on their times. */
+  readonly fingerprint: string;
   readonly busy: GitFingerprints[string]['busy'];
   readonly format: ObjectFormat;
   readonly settings: ParsedSettings;
@@ -79,7 +72,7 @@ export interface Scan {
  * changed.
  */
 export class StateReader {
-  readonly #places: GitDirs;
+  readonly #gitDirs: GitDirs;
   readonly #files: GitFiles;
   readonly #settings: SettingsFiles;
   readonly #isHere: boolean;
@@ -88,32 +81,29 @@ export class StateReader {
   readonly #refFolders = new StatCache<Parsed<RefFolder>>();
   readonly #isPacked = new StatCache<boolean>();
 
-  constructor(places: GitDirs, files: GitFiles, settings: SettingsFiles, isHere: boolean) {
-    this.#places = places;
+  constructor(gitDirs: GitDirs, files: GitFiles, settings: SettingsFiles, isHere: boolean) {
+    this.#gitDirs = gitDirs;
     this.#files = files;
     this.#settings = settings;
     this.#isHere = isHere;
   }
 
   scan(): Scan {
-    const { own, shared } = this.#places;
+    const { own, shared } = this.#gitDirs;
     const names = new Set(listNames(own));
     const settings = this.#isHere ? this.#settings.all() : this.#settings.own();
     const format =
       this.#settings.ownValue('extensions.objectformat') === 'sha256' ? 'sha256' : 'sha1';
-    const texts = new Map<string, Parsed<string> | null>();
-    for (const name of WORK_TREE_FILES)
-      if (names.has(name.split('/')[0] ?? '')) texts.set(FILE + name, this.text(`${own}/${name}`));
-    for (const name of SHARED_FILES) texts.set(FILE + name, this.text(`${shared}/${name}`));
-    for (const path of this.#isHere ? [] : hooksIn(shared))
-      texts.set(HOOK + path, { value: '', digest: '' });
+    const stateFiles = this.#stateFiles(names);
     const head = this.#head();
     const stash = this.text(`${shared}/${STASH_LOG}`, GIT_INDEX_BYTES_MAX);
+
     // Loose refs are read first, since `git pack-refs` writes the packed ones before it deletes
     // them.
     const folders = this.#refsBelow('refs');
-    const loose = folders.map(({ value }) => value);
+    const looseRefs = folders.map(({ value }) => value);
     const packed = this.text(`${shared}/packed-refs`, GIT_INDEX_BYTES_MAX);
+
     const index = this.#indexes.of(`${own}/index`, () => this.#index(format));
     const excludes = this.#isHere
       ? this.#settings.excludesFiles(settings.value).map((file) => this.text(file))
@@ -122,35 +112,22 @@ export class StateReader {
     const tables = names.has('reftable')
       ? [own, shared].map((folder) => this.text(`${folder}/${TABLES_LIST}`))
       : [];
-    const digests = [settings, stash, packed, index, ...tables, ...folders, ...excludes].map(
-      (seen) => seen?.digest,
-    );
-    const named = [...texts].flatMap(([key, seen]) => (seen === null ? [] : key + seen.digest));
-    const commit = this.#isHere ? null : commitOfHead(head, packed?.value ?? '', loose);
+
+    const others = [settings, stash, packed, index, ...tables, ...folders, ...excludes];
+    const commit = this.#isHere ? null : commitOfHead(head, packed?.value ?? '', looseRefs);
+    const isDamaged = commit !== null && this.#isMissing(commit);
     return {
-      mark:
-        (commit !== null && this.#isMissing(commit) ? DAMAGED : '') +
-        digestOf([head, ...digests, ...named].join(' ')),
-      busy: IN_PROGRESS_FILES.some((name) => names.has(name))
-        ? 'rebase'
-        : names.has('index.lock')
-          ? 'locked'
-          : null,
+      fingerprint: (isDamaged ? DAMAGED : '') + digestOfAll(head, others, stateFiles),
+      busy: whyBusy(names),
       format,
       settings,
       index,
       baseState: () => {
-        const state = refsOf(packed?.value ?? '', loose, stash?.value ?? '').set('HEAD', head);
-        for (const [key, seen] of texts) if (seen !== null) state.set(key, seen.value);
+        const state = refsOf(packed?.value ?? '', looseRefs, stash?.value ?? '').set('HEAD', head);
+        for (const [key, file] of stateFiles) if (file !== null) state.set(key, file.value);
         return this.#isHere ? state : withExcludesApart(state);
       },
-      locks: () => [
-        ...['index', 'HEAD', TABLES_LIST, ...WORK_TREE_FILES].map((name) => `${own}/${name}.lock`),
-        ...['config', 'packed-refs', STASH_LOG, ...SHARED_FILES].map(
-          (name) => `${shared}/${name}.lock`,
-        ),
-        ...loose.flatMap(({ locks }) => locks),
-      ],
+      locks: () => possibleLocks(this.#gitDirs, looseRefs),
     };
   }
 
@@ -161,13 +138,25 @@ export class StateReader {
     });
   }
 
+  /** @param names the entries of the work tree's own git folder */
+  #stateFiles(names: ReadonlySet<string>): StateFiles {
+    const { own, shared } = this.#gitDirs;
+    const files = new Map<string, Parsed<string> | null>();
+    for (const name of WORK_TREE_FILES)
+      if (names.has(name.split('/')[0] ?? '')) files.set(FILE + name, this.text(`${own}/${name}`));
+    for (const name of SHARED_FILES) files.set(FILE + name, this.text(`${shared}/${name}`));
+    if (!this.#isHere)
+      for (const path of hooksIn(shared)) files.set(HOOK + path, { value: '', digest: '' });
+    return files;
+  }
+
   #line(file: string): string {
     return this.text(file)?.value.replace(/\r?\n$/, '') ?? '';
   }
 
   /** In very old repositories, HEAD is a symbolic link to a ref. */
   #head(): string {
-    const { own, shared } = this.#places;
+    const { own, shared } = this.#gitDirs;
     const target =
       lstatOrNull(`${own}/HEAD`)?.isSymbolicLink() === true ? resolveLinks(`${own}/HEAD`) : null;
     if (target?.startsWith(`${shared}/refs/`) === true)
@@ -178,7 +167,7 @@ export class StateReader {
   /** The digest leaves out inodes and times, which `git status` rewrites. */
   #index(format: ObjectFormat): Parsed<GitIndex | null> {
     const source =
-      this.#files.read(`${this.#places.own}/index`, GIT_INDEX_BYTES_MAX) ?? Buffer.alloc(0);
+      this.#files.read(`${this.#gitDirs.own}/index`, GIT_INDEX_BYTES_MAX) ?? Buffer.alloc(0);
     const read = parseGitIndex(source, format);
     if (!read.ok) return { value: null, digest: digestOf(source) };
     return {
@@ -196,7 +185,7 @@ export class StateReader {
     const isOfBranches = /^refs\/heads(?:\/|$)/.test(folder);
     const found = isOfBranches
       ? read()
-      : this.#refFolders.of(`${this.#places.shared}/${folder}`, read);
+      : this.#refFolders.of(`${this.#gitDirs.shared}/${folder}`, read);
     return found === null
       ? []
       : [found, ...found.value.folders.flatMap((inner) => this.#refsBelow(inner))];
@@ -204,10 +193,10 @@ export class StateReader {
 
   #refFolder(folder: string): Parsed<RefFolder> {
     const found: RefFolder = { refs: [], folders: [], locks: [] };
-    const entries = listFolder(`${this.#places.shared}/${folder}`) ?? [];
+    const entries = listFolder(`${this.#gitDirs.shared}/${folder}`) ?? [];
     for (const { name, kind } of entries.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
       const ref = `${folder}/${name}`;
-      const path = `${this.#places.shared}/${ref}`;
+      const path = `${this.#gitDirs.shared}/${ref}`;
       if (name.endsWith('.lock')) found.locks.push(path);
       else if (!isRefThatTravels(ref)) continue;
       else if (kind === 'folder') found.folders.push(ref);
@@ -218,11 +207,11 @@ export class StateReader {
 
   /** Whether an object is surely missing, found out without starting git. */
   #isMissing(id: string): boolean {
-    const objects = `${this.#places.shared}/objects`;
+    const objects = `${this.#gitDirs.shared}/objects`;
     // Check for a loose object first, since `git gc` writes a pack before it deletes the loose
     // objects.
-    const loose = `${id.slice(0, 2)}/${id.slice(2)}`;
-    if ([loose, 'info/alternates'].some((name) => lstatOrNull(`${objects}/${name}`) !== null))
+    const looseObject = `${id.slice(0, 2)}/${id.slice(2)}`;
+    if ([looseObject, 'info/alternates'].some((name) => lstatOrNull(`${objects}/${name}`) !== null))
       return false;
     const mayList = (index: string): boolean =>
       lstatOrNull(index.replace(/idx$/, 'pack')) !== null &&
@@ -233,6 +222,31 @@ export class StateReader {
       );
     return this.#isPacked.of(`${objects}/pack`, search, id) !== true;
   }
+}
+
+function digestOfAll(
+  head: string,
+  others: readonly (Parsed<unknown> | null)[],
+  stateFiles: StateFiles,
+): string {
+  const digests = others.map((file) => file?.digest);
+  const keyed = [...stateFiles].flatMap(([key, file]) => (file === null ? [] : key + file.digest));
+  return digestOf([head, ...digests, ...keyed].join(' '));
+}
+
+function whyBusy(namesInGitFolder: ReadonlySet<string>): Scan['busy'] {
+  if (IN_PROGRESS_FILES.some((name) => namesInGitFolder.has(name))) return 'rebase';
+  return namesInGitFolder.has('index.lock') ? 'locked' : null;
+}
+
+function possibleLocks({ own, shared }: GitDirs, looseRefs: readonly RefFolder[]): string[] {
+  const ownFiles = ['index', 'HEAD', TABLES_LIST, ...WORK_TREE_FILES];
+  const sharedFiles = ['config', 'packed-refs', STASH_LOG, ...SHARED_FILES];
+  return [
+    ...ownFiles.map((name) => `${own}/${name}.lock`),
+    ...sharedFiles.map((name) => `${shared}/${name}.lock`),
+    ...looseRefs.flatMap(({ locks }) => locks),
+  ];
 }
 
 /**
@@ -250,10 +264,14 @@ function hooksIn(gitFolder: string): string[] {
  * Null on a branch without commits. Every scan calls this function, so it searches `packed` without
  * parsing it.
  */
-function commitOfHead(head: string, packed: string, loose: readonly RefFolder[]): string | null {
+function commitOfHead(
+  head: string,
+  packed: string,
+  looseRefs: readonly RefFolder[],
+): string | null {
   const branch = head.slice(SYMBOLIC.length);
   const ofBranch = (): string => {
-    const own = loose.flatMap(({ refs }) => refs).find(([ref]) => ref === branch);
+    const own = looseRefs.flatMap(({ refs }) => refs).find(([ref]) => ref === branch);
     const end = own === undefined ? packed.indexOf(` ${branch}\n`) : -1;
     return end === -1 ? (own?.[1] ?? '') : packed.slice(packed.lastIndexOf('\n', end) + 1, end);
   };
@@ -263,13 +281,13 @@ function commitOfHead(head: string, packed: string, loose: readonly RefFolder[])
 
 function refsOf(
   packed: string,
-  loose: readonly RefFolder[],
+  looseRefs: readonly RefFolder[],
   stashLog: string,
 ): Map<string, string> {
   const state = new Map<string, string>();
   for (const [, id = '', ref = ''] of packed.matchAll(/^([0-9a-f]+) (refs\/[^\n]+)$/gm))
     if (isRefThatTravels(ref)) state.set(ref, id);
-  for (const [ref, value] of loose.flatMap(({ refs }) => refs))
+  for (const [ref, value] of looseRefs.flatMap(({ refs }) => refs))
     if (REF_VALUE.test(value)) state.set(ref, value);
   const stashes = linesOf(stashLog).map((line) => line.slice(line.indexOf(' ') + 1));
   if (state.delete('refs/stash') && stashes.length > 0) state.set('stash', stashes.join('\n'));
@@ -285,152 +303,3 @@ function withExcludesApart(state: Map<string, string>): Map<string, string> {
       .set(EXCLUDE, text.slice(end + END_OF_EXCLUDES.length));
   return state;
 }
-
-const SYSTEM_FILES = ['/etc/gitconfig', '/opt/homebrew/etc/gitconfig', '/usr/local/etc/gitconfig'];
-const FILES_MAX = 100;
-const LINKS_IN_A_ROW_MAX = 16;
-const INCLUDE = /^include(?:if\..*)?\.path$/s;
-const NAMES_PROGRAM = /^(?:core\.fsmonitor|hook\..*\.command)$/s;
-/**
- * If the hooks folder is the work tree's top folder, only these names count as hooks, not the whole
- * project.
- */
-const USUAL_HOOKS =
-  `applypatch-msg pre-applypatch post-applypatch pre-commit pre-merge-commit prepare-commit-msg
-  commit-msg post-commit pre-rebase post-checkout post-merge pre-push reference-transaction pre-auto-gc post-rewrite
-  post-index-change`.split(/\s+/);
-
-/**
- * All settings in the files, whether or not the condition of an `includeIf` holds. `files` includes
- * missing ones.
- */
-type ParsedSettings = Parsed<readonly GitSetting[]> & { readonly files: readonly string[] };
-
-/**
- * Reads the files with a repository's settings without starting git. Paths are absolute, one
- * character per byte.
- */
-export class SettingsFiles {
-  readonly #top: string;
-  readonly #places: GitDirs;
-  readonly #files: GitFiles;
-  readonly #home: string;
-  readonly #userFolder: string;
-  readonly #parsed = new StatCache<Parsed<GitSetting[]>>();
-
-  constructor(
-    top: string,
-    places: GitDirs,
-    files: GitFiles,
-    env: Readonly<Record<string, string>>,
-  ) {
-    this.#top = top;
-    this.#places = places;
-    this.#files = files;
-    this.#home = bytesOfText(env['HOME'] ?? '');
-    this.#userFolder = `${bytesOfText(env['XDG_CONFIG_HOME'] ?? '') || `${this.#home}/.config`}/git`;
-  }
-
-  /** Reads the repository's own files, without those that they include. */
-  own(): ParsedSettings {
-    return this.#read(this.#ownFiles(), false);
-  }
-
-  ownValue(wanted: string): string | undefined {
-    return this.own().value.findLast(({ key }) => key === wanted)?.value;
-  }
-
-  all(): ParsedSettings {
-    const ofUser = [`${this.#userFolder}/config`, `${this.#home}/.gitconfig`];
-    return this.#read([...SYSTEM_FILES, ...ofUser, ...this.#ownFiles()], true);
-  }
-
-  of(file: string): Parsed<GitSetting[]> | null {
-    return this.#parsed.of(file, () => {
-      const text =
-        this.#files.read(file, GIT_CONFIG_BYTES_MAX * FILES_MAX)?.toString('latin1') ?? '';
-      return { value: parseGitConfig(text), digest: digestOf(text) };
-    });
-  }
-
-  /** Lists the files that `core.excludesFile` may name. The last one counts. */
-  excludesFiles(settings: readonly GitSetting[]): string[] {
-    const named = settings.filter(({ key }) => key === 'core.excludesfile');
-    return [
-      `${this.#userFolder}/ignore`,
-      ...named.map(({ value }) => this.#resolve(this.#top, value)),
-    ];
-  }
-
-  /**
-   * Lists the paths that git runs or reads settings from, and the targets of any links among them.
-   */
-  pathsThatRun(): string[] {
-    const { own, shared } = this.#places;
-    const { value: settings, files } = this.all();
-    const valuesOf = (keys: RegExp): string[] =>
-      settings.filter(({ key, value }) => keys.test(key) && value !== '').map(({ value }) => value);
-    const fromTop = (path: string): string => this.#resolve(this.#top, path);
-    const folders = [`${shared}/hooks`, ...valuesOf(/^core\.hookspath$/).map(fromTop)];
-    const hooks = folders.flatMap((folder) => {
-      if (resolveLinks(folder) === this.#top)
-        return USUAL_HOOKS.map((name) => `${this.#top}/${name}`);
-      const links = (listFolder(folder) ?? []).filter(({ kind }) => kind === 'link');
-      return [folder, ...links.map(({ name }) => `${folder}/${name}`)];
-    });
-    const programs = valuesOf(NAMES_PROGRAM)
-      .filter((value) => !/^(?:true|false|yes|no|on|off|0|1)$/i.test(value))
-      .flatMap((value) => [
-        value,
-        ...value.split(/[\s"']+/).filter((word) => /\w[./]|[./]\w/.test(word)),
-      ]);
-    return [own, shared, ...files, ...hooks, ...programs.map(fromTop)].flatMap((path) =>
-      withTargets(path, 0),
-    );
-  }
-
-  #ownFiles(): string[] {
-    return [`${this.#places.shared}/config`, `${this.#places.own}/config.worktree`];
-  }
-
-  #read(first: readonly string[], followsIncludes: boolean): ParsedSettings {
-    const files = new Set(first);
-    const settings: GitSetting[] = [];
-    let digests = '';
-    for (const file of files) {
-      const seen = this.of(file);
-      digests += `${seen?.digest ?? ''} `;
-      for (const setting of seen?.value ?? []) {
-        settings.push(setting);
-        if (followsIncludes && files.size < FILES_MAX && INCLUDE.test(setting.key))
-          files.add(this.#resolve(folderOf(file), setting.value));
-      }
-    }
-    return { value: settings, files: [...files], digest: digests };
-  }
-
-  #resolve(folder: string, path: string): string {
-    const expanded = path.replaceAll('\0', '').replace(/^~(?=\/|$)/, () => this.#home);
-    return posix.resolve(folder, expanded);
-  }
-}
-
-/**
- * Lists the path as given and with its folder resolved, and likewise each link target. The last may
- * be missing.
- */
-function withTargets(path: string, depth: number): string[] {
-  const real = `${realFolder(folderOf(path))}/${nameOf(path)}`;
-  const target = ifThere(() => readlinkSync(bufferOf(real), 'latin1'), UNREADABLE);
-  const isLast = target === null || depth >= LINKS_IN_A_ROW_MAX;
-  return [
-    path,
-    real,
-    ...(isLast ? [] : withTargets(posix.resolve(folderOf(real), target), depth + 1)),
-  ];
-}
-
-const realFolder = (folder: string): string =>
-  folder === ''
-    ? ''
-    : (resolveLinks(folder) ?? `${realFolder(folderOf(folder))}/${nameOf(folder)}`);

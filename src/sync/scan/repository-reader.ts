@@ -24,10 +24,10 @@ import { readGitIndex, trustedTrackedPaths } from '../git/index-file.ts';
 import { type GitDirs, gitDirsOf, TABLES_LIST } from '../git/git-folders.ts';
 import { Patterns, patternsBelow } from '../patterns/ignore-matcher.ts';
 import { GitFiles } from '../repository/git-files.ts';
-import { SettingsFiles } from '../repository/state-reader.ts';
 import { isSameStamp, type Stamp } from './disk-facts.ts';
 import { PathSet } from './path-set.ts';
 import { NO_GIT, type Repository } from './scope.ts';
+import { SettingsFiles } from '../repository/settings-files.ts';
 
 /**
  * If running git failed, it is retried only after this time, since a git that hangs costs a minute

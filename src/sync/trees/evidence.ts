@@ -11,7 +11,7 @@ import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 import type { Found } from '../audit/fresh-walk.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { describeFailure } from '../repository/failure.ts';
-import { Repositories, type Repository } from '../repository/repository.ts';
+import type { Repository } from '../repository/repository.ts';
 import { tipsOf } from '../rules/git-state.ts';
 import { remakeableLeftOut } from '../rules/remakeable.ts';
 import { foldersAboveAll } from '../rules/round/path-states.ts';
@@ -20,6 +20,7 @@ import { HashCache } from '../scan/hash-cache.ts';
 import { scannerThere } from '../scan/scanners.ts';
 import { AgreedRecord } from './agreed-record.ts';
 import type { Tree } from './tree.ts';
+import { Repositories } from '../repository/repositories.ts';
 
 export type FoundContent = Extract<Found, { readonly kind: 'file' | 'link' }>;
 
@@ -94,7 +95,7 @@ function evidenceOfRecord(record: AgreedRecord, repositories: Repositories): Evi
  * work tree.
  */
 async function holdsNothingNew(repository: Repository, agreed: AgreedRepository): Promise<boolean> {
-  const { mark, state } = await repository.read();
+  const { fingerprint, state } = await repository.read();
   const input = [...tipsOf(state), ...agreed.tips.map((tip) => `^${tip}`)];
   const newCommit = await repository.run(
     ['rev-list', '--max-count=1', '--ignore-missing', '--all', '--stdin'],
@@ -105,7 +106,7 @@ async function holdsNothingNew(repository: Repository, agreed: AgreedRepository)
   if (newCommit !== '') return false;
   // The fingerprint covers the index, but also changes when nothing is gained, as by `git gc`.
   return (
-    mark === agreed.mark ||
+    fingerprint === agreed.mark ||
     (await repository.run(['diff-index', '--cached', '--name-only', 'HEAD', '--'])) === ''
   );
 }

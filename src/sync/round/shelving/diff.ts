@@ -5,7 +5,6 @@ import { isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import { KIB, textOfBytes } from '../../../util/index.ts';
 import { NO_BYTES } from '../../endpoint/call-frame.ts';
 import { unifiedDiff, type Version } from '../../files/unified-diff.ts';
-import { describeGitChange } from '../../repository/git-shelf.ts';
 import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
 import {
   isEquivalent,
@@ -17,6 +16,7 @@ import {
 import { type ShelfFile, type ShelfSet, shelvedIgnoredRoot } from '../../shelf/shelf.ts';
 import { Report } from '../notices/report.ts';
 import type { ProjectStore } from '../state/project-store.ts';
+import { describeGitChange } from '../../repository/describe-change.ts';
 
 /**
  * The patches are returned in pages of about this size, so that each fits into a frame of the

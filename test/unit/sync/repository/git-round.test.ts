@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { GitRound } from '../../../../src/sync/repository/git-round.ts';
-import { describeGitChange, namesOfGitChange } from '../../../../src/sync/repository/git-shelf.ts';
+import { namesOfGitChange } from '../../../../src/sync/repository/git-shelf.ts';
 import { START, TwoFolders } from './two-folders.ts';
 import { thorough } from '../../../fixtures/soak.ts';
+import { describeGitChange } from '../../../../src/sync/repository/describe-change.ts';
 
 const UPSTREAM = `git init -q -b main ../up; cd ../up; mkdir d; for i in 1 2 3; do echo $i > a; echo $i > d/x; git add .; git commit -qm c$i; done
   git config uploadpack.allowFilter true; cd - > /dev/null`;

@@ -1,0 +1,31 @@
+// What a round hands to the exchange of each of its repositories.
+import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
+import type { AgreedStates } from './agreed-states.ts';
+import type { GitLink } from './git-link.ts';
+import type { GitChange } from './git-shelf.ts';
+import type { Repositories } from './repositories.ts';
+
+export interface ExchangeContext {
+  readonly repositories: Repositories;
+  readonly link: GitLink;
+  readonly agreed: AgreedStates;
+  readonly nodeName: string;
+  /** Whether changes go both ways, only to the node, or to the node in the place of its own. */
+  readonly mode: 'full' | 'outward' | 'overwrite';
+  /** The repository lies in an ignored folder, so that its files are products. */
+  readonly isClone: boolean;
+  readonly notify: (notice: string) => void;
+  /** For a notice that stays true from round to round, so that not every round repeats it. */
+  readonly notifyOnce: (notice: string) => void;
+  readonly shelve: (change: GitChange, whyHeld: 'held' | 'another branch' | null) => void;
+  /**
+   * Lists the project's topmost paths whose contents were never sent to the tree, each with the
+   * reason.
+   */
+  readonly withheld: () => ReadonlyMap<string, string>;
+}
+
+/** What the two scans say of a repository. An endpoint that lacks it has no fingerprint. */
+export type ScannedRepository = Readonly<
+  Record<'here' | 'there', GitFingerprints[string] | undefined>
+>;

@@ -1,0 +1,67 @@
+// Keeps `git gc` from deleting the objects that changes on the shelf need.
+import { MIB } from '../../util/index.ts';
+import { type GitDelta, objectsOf, textOf } from '../rules/git-state.ts';
+import type { Repository } from './repository.ts';
+
+const SHELF_REF = 'refs/meshwork/shelf';
+
+const PACKED_REFS_BYTES_MAX = 64 * MIB;
+
+/**
+ * Protects the objects of these values from `git gc` by listing them in a reflog, which
+ * `git log --all` does not show. Git expires such entries after 30 days. Only with reftables does a
+ * reflog need a ref; it points to a git tree object.
+ */
+export async function pin(repository: Repository, values: GitDelta): Promise<void> {
+  const types = [
+    ...(await repository.typesOf(values.flatMap(([key, value]) => objectsOf(key, value)))),
+  ];
+  if (types.length === 0) return;
+
+  const blobs = types
+    .filter(([, type]) => type === 'blob')
+    .map(([id]) => `100644 blob ${id}\t${id}`);
+  const tree = (await repository.run(['mktree'], { input: blobs })).trim();
+  const ids = [...types.filter(([, type]) => type !== 'blob').map(([id]) => id), tree];
+  if (repository.hasReftables) {
+    const input = ids.map((id) => `start\nupdate ${SHELF_REF} ${id}\ncommit`);
+    await repository.run(['update-ref', '--create-reflog', '-m', 'shelf', '--stdin'], { input });
+    return;
+  }
+
+  const zero = '0'.repeat(tree.length);
+  const seconds = Math.floor(Date.now() / 1000);
+  const added = ids.map(
+    (id) => `${zero} ${id} meshwork <meshwork@localhost> ${seconds} +0000\tshelf`,
+  );
+  await repository.inTurn(() => Promise.resolve(appendToShelfLog(repository, textOf(added))));
+}
+
+/**
+ * Removes the shelf's ref of an earlier release. It points to a git tree object, so `git gc` before
+ * 2.47 complains.
+ */
+export async function removeShelfRef(repository: Repository): Promise<void> {
+  const { files, gitDirs } = repository;
+  if (repository.hasReftables) return;
+  files.remove(`${gitDirs.shared}/${SHELF_REF}`);
+  const packedRefs = files.read(`${gitDirs.shared}/packed-refs`, PACKED_REFS_BYTES_MAX);
+  if (packedRefs?.includes(` ${SHELF_REF}\n`) !== true) return;
+
+  await repository.inTurn(async () => {
+    // Git deletes the log along with the ref.
+    const log = readShelfLog(repository);
+    await repository.run(['update-ref', '--no-deref', '-d', SHELF_REF]);
+    if (log !== '') appendToShelfLog(repository, log);
+  });
+}
+
+function appendToShelfLog(repository: Repository, lines: string): void {
+  const log = readShelfLog(repository);
+  repository.files.replace(shelfLogOf(repository), log, log + lines);
+}
+
+const shelfLogOf = ({ gitDirs }: Repository): string => `${gitDirs.shared}/logs/${SHELF_REF}`;
+
+const readShelfLog = (repository: Repository): string =>
+  repository.files.read(shelfLogOf(repository), Infinity)?.toString('latin1') ?? '';

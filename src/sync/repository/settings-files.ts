@@ -1,0 +1,184 @@
+// What git's files of settings say about a repository, and which programs they make git run.
+import { readlinkSync } from 'node:fs';
+import { posix } from 'node:path';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import {
+  GIT_CONFIG_BYTES_MAX,
+  type GitSetting,
+  parseGitConfig,
+} from '../../protocol/sync/git-config.ts';
+import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
+import { bytesOfText } from '../../util/index.ts';
+import { bufferOf, listFolder, resolveLinks } from '../files/byte-files.ts';
+import type { GitDirs } from '../git/git-folders.ts';
+import { digestOf, type GitFiles, type Parsed, StatCache } from './git-files.ts';
+
+const SYSTEM_FILES = ['/etc/gitconfig', '/opt/homebrew/etc/gitconfig', '/usr/local/etc/gitconfig'];
+
+const FILES_MAX = 100;
+
+const LINKS_IN_A_ROW_MAX = 16;
+
+const INCLUDE = /^include(?:if\..*)?\.path$/s;
+
+const NAMES_PROGRAM = /^(?:core\.fsmonitor|hook\..*\.command)$/s;
+
+/**
+ * If the hooks folder is the work tree's top folder, only these names count as hooks, not the whole
+ * project.
+ */
+const USUAL_HOOKS = [
+  'applypatch-msg',
+  'pre-applypatch',
+  'post-applypatch',
+  'pre-commit',
+  'pre-merge-commit',
+  'prepare-commit-msg',
+  'commit-msg',
+  'post-commit',
+  'pre-rebase',
+  'post-checkout',
+  'post-merge',
+  'pre-push',
+  'reference-transaction',
+  'pre-auto-gc',
+  'post-rewrite',
+  'post-index-change',
+];
+
+/** All settings in some files, whether or not the condition of an `includeIf` holds. */
+export interface ParsedSettings extends Parsed<readonly GitSetting[]> {
+  /** The files that were looked for, missing ones included. */
+  readonly files: readonly string[];
+}
+
+/**
+ * Reads the files with a repository's settings without starting git. Paths are absolute, one
+ * character per byte.
+ */
+export class SettingsFiles {
+  readonly #workTree: string;
+  readonly #gitDirs: GitDirs;
+  readonly #files: GitFiles;
+  readonly #home: string;
+  readonly #userFolder: string;
+  readonly #parsed = new StatCache<Parsed<GitSetting[]>>();
+
+  constructor(
+    workTree: string,
+    gitDirs: GitDirs,
+    files: GitFiles,
+    env: Readonly<Record<string, string>>,
+  ) {
+    this.#workTree = workTree;
+    this.#gitDirs = gitDirs;
+    this.#files = files;
+    this.#home = bytesOfText(env['HOME'] ?? '');
+    this.#userFolder = `${bytesOfText(env['XDG_CONFIG_HOME'] ?? '') || `${this.#home}/.config`}/git`;
+  }
+
+  /** Reads the repository's own files, without those that they include. */
+  own(): ParsedSettings {
+    return this.#read(this.#ownFiles(), false);
+  }
+
+  ownValue(wanted: string): string | undefined {
+    return this.own().value.findLast(({ key }) => key === wanted)?.value;
+  }
+
+  all(): ParsedSettings {
+    const ofUser = [`${this.#userFolder}/config`, `${this.#home}/.gitconfig`];
+    return this.#read([...SYSTEM_FILES, ...ofUser, ...this.#ownFiles()], true);
+  }
+
+  of(file: string): Parsed<GitSetting[]> | null {
+    return this.#parsed.of(file, () => {
+      const text =
+        this.#files.read(file, GIT_CONFIG_BYTES_MAX * FILES_MAX)?.toString('latin1') ?? '';
+      return { value: parseGitConfig(text), digest: digestOf(text) };
+    });
+  }
+
+  /** Lists the files that `core.excludesFile` may name. The last one counts. */
+  excludesFiles(settings: readonly GitSetting[]): string[] {
+    const named = settings.filter(({ key }) => key === 'core.excludesfile');
+    return [
+      `${this.#userFolder}/ignore`,
+      ...named.map(({ value }) => this.#resolve(this.#workTree, value)),
+    ];
+  }
+
+  /**
+   * Lists the paths that git runs or reads settings from, and the targets of any links among them.
+   */
+  pathsThatRun(): string[] {
+    const { own, shared } = this.#gitDirs;
+    const { value: settings, files } = this.all();
+    const valuesOf = (keys: RegExp): string[] =>
+      settings.filter(({ key, value }) => keys.test(key) && value !== '').map(({ value }) => value);
+    const fromTop = (path: string): string => this.#resolve(this.#workTree, path);
+
+    const folders = [`${shared}/hooks`, ...valuesOf(/^core\.hookspath$/).map(fromTop)];
+    const hooks = folders.flatMap((folder) => {
+      if (resolveLinks(folder) === this.#workTree)
+        return USUAL_HOOKS.map((name) => `${this.#workTree}/${name}`);
+      const links = (listFolder(folder) ?? []).filter(({ kind }) => kind === 'link');
+      return [folder, ...links.map(({ name }) => `${folder}/${name}`)];
+    });
+
+    const programs = valuesOf(NAMES_PROGRAM)
+      .filter((value) => !/^(?:true|false|yes|no|on|off|0|1)$/i.test(value))
+      .flatMap((value) => [
+        value,
+        ...value.split(/[\s"']+/).filter((word) => /\w[./]|[./]\w/.test(word)),
+      ]);
+    return [own, shared, ...files, ...hooks, ...programs.map(fromTop)].flatMap((path) =>
+      withTargets(path, 0),
+    );
+  }
+
+  #ownFiles(): string[] {
+    return [`${this.#gitDirs.shared}/config`, `${this.#gitDirs.own}/config.worktree`];
+  }
+
+  #read(first: readonly string[], followsIncludes: boolean): ParsedSettings {
+    const files = new Set(first);
+    const settings: GitSetting[] = [];
+    let digests = '';
+    for (const file of files) {
+      const seen = this.of(file);
+      digests += `${seen?.digest ?? ''} `;
+      for (const setting of seen?.value ?? []) {
+        settings.push(setting);
+        if (followsIncludes && files.size < FILES_MAX && INCLUDE.test(setting.key))
+          files.add(this.#resolve(folderOf(file), setting.value));
+      }
+    }
+    return { value: settings, files: [...files], digest: digests };
+  }
+
+  #resolve(folder: string, path: string): string {
+    const expanded = path.replaceAll('\0', '').replace(/^~(?=\/|$)/, () => this.#home);
+    return posix.resolve(folder, expanded);
+  }
+}
+
+/**
+ * Lists the path as given and with its folder resolved, and likewise each link target. The last may
+ * be missing.
+ */
+function withTargets(path: string, depth: number): string[] {
+  const real = `${realFolder(folderOf(path))}/${nameOf(path)}`;
+  const target = ifThere(() => readlinkSync(bufferOf(real), 'latin1'), UNREADABLE);
+  const isLast = target === null || depth >= LINKS_IN_A_ROW_MAX;
+  return [
+    path,
+    real,
+    ...(isLast ? [] : withTargets(posix.resolve(folderOf(real), target), depth + 1)),
+  ];
+}
+
+const realFolder = (folder: string): string =>
+  folder === ''
+    ? ''
+    : (resolveLinks(folder) ?? `${realFolder(folderOf(folder))}/${nameOf(folder)}`);
