@@ -51,7 +51,7 @@ export interface GitRoundOptions extends Pick<
     readonly mode: ExchangeContext['mode'];
   };
   /** Repositories that take no part, and keep their agreed state. */
-  readonly resting?: ReadonlySet<string>;
+  readonly skipped?: ReadonlySet<string>;
   /**
    * The stored agreed states of all repositories, in the format of `AgreedStates`. Empty before the
    * first round.
@@ -321,7 +321,7 @@ interface ChangedRepository extends ScannedRepository, Pick<ExchangeContext, 'mo
 
 /** The repositories that need an exchange. A submodule comes before the repository around it. */
 function changedRepositories(options: GitRoundOptions, agreed: AgreedStates): ChangedRepository[] {
-  const { fingerprints, clones, resting } = options;
+  const { fingerprints, clones, skipped } = options;
   const here = new Map(Object.entries(fingerprints.here));
   const there = new Map(Object.entries(fingerprints.there));
   const folders = new Set([...here.keys(), ...there.keys(), ...agreed.all.keys()]);
@@ -329,7 +329,7 @@ function changedRepositories(options: GitRoundOptions, agreed: AgreedStates): Ch
   return [...folders]
     .toSorted()
     .toReversed()
-    .filter((folder) => resting?.has(folder) !== true)
+    .filter((folder) => skipped?.has(folder) !== true)
     .map((folder) => {
       const isClone = clones?.folders.has(folder) === true;
       const mode = isClone ? clones.mode : options.mode;

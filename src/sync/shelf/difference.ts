@@ -9,7 +9,9 @@ import { closingAsync, readAt, writeWhole } from '../../platform/descriptors.ts'
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 
-const HEADER_BYTES = 12;
+const SIZE_BYTES = 4;
+const OFFSET_BYTES = 8;
+const HEADER_BYTES = SIZE_BYTES + OFFSET_BYTES;
 const NOT_IN_BASE = -1;
 
 /**
@@ -23,11 +25,11 @@ export async function writeDifference(
 ): Promise<boolean> {
   const offsets = offsetsOf(base);
   const from = openSync(whole, 'r');
-  const cutter = new Chunker(base);
+  const chunker = new Chunker(base);
   const slice = new TimeSlice();
   return closingAsync(from, async () => {
-    await slice.runInSlices(hashSteps(from, cutter.add));
-    const chunks = cutter.finish();
+    await slice.runInSlices(hashSteps(from, chunker.add));
+    const chunks = chunker.finish();
     const ownBytes = chunks.reduce(
       (sum, { hash, size }) => sum + (offsets.has(hash) ? 0 : size),
       0,
@@ -37,7 +39,8 @@ export async function writeDifference(
       let at = 0;
       for (const { hash, size } of chunks) {
         const header = Buffer.alloc(HEADER_BYTES);
-        header.writeDoubleLE(offsets.get(hash) ?? NOT_IN_BASE, header.writeUInt32LE(size));
+        header.writeUInt32LE(size);
+        header.writeDoubleLE(offsets.get(hash) ?? NOT_IN_BASE, SIZE_BYTES);
         writeWhole(
           fd,
           offsets.has(hash) ? header : Buffer.concat([header, readAt(from, at, size)]),
@@ -64,11 +67,13 @@ export async function applyDifference(
   const buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX);
   const slice = new TimeSlice();
   const write = async (fd: number): Promise<void> => {
-    for (let [read, written] = [0, 0]; ;) {
+    let read = 0;
+    let written = 0;
+    for (;;) {
       const header = readAt(from, read, HEADER_BYTES);
       if (header.length < HEADER_BYTES) return;
       const size = Math.min(header.readUInt32LE(0), CHUNK_BYTES_MAX);
-      const offset = header.readDoubleLE(4);
+      const offset = header.readDoubleLE(SIZE_BYTES);
       read += HEADER_BYTES;
       const bytes =
         offset === NOT_IN_BASE

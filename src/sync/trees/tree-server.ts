@@ -1,9 +1,20 @@
-// The call `look` scans the tree, `stage` assembles a file aside, and `uv` writes a package
-// manager's records. A tree is "settled" once its origin has all that jobs changed in it. An
-// ignored entry has a `top`: the topmost ignored path at or above it. One file that `isBuilt`, such
-// as machine code, makes its `top` a build folder.
+// The executor's end of the calls by which a round scans, reads and changes a tree. The calls are
+// declared in `protocol/sync/tree-calls.ts`.
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
+import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
+import { contentOf } from '../../protocol/sync/agreed-update.ts';
+import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
+import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
+import type {
+  Placed,
+  TreeAnswer,
+  TreeCall,
+  TreeCallOf,
+  TreeFault,
+} from '../../protocol/sync/tree-calls.ts';
+import { isWithin } from '../../protocol/sync/tree-path.ts';
+import type { FinalScan } from '../../protocol/sync/tree-session.ts';
 import {
   bytesOfText,
   err,
@@ -13,41 +24,26 @@ import {
   type Result,
   unreachable,
 } from '../../util/index.ts';
-import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
-import type { Entries, Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
-import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
-import {
-  type FilesAhead,
-  type TreeAnswer,
-  type TreeCall,
-  type TreeCallOf,
-  type TreeFault,
-  AHEAD_BYTES_MAX,
-  AHEAD_FILE_BYTES_MAX,
-  PATHS_PER_CALL_MAX,
-} from '../../protocol/sync/tree-calls.ts';
-import type { FinalScan, WantedFiles } from '../../protocol/sync/tree-session.ts';
 import { readDiskStates } from '../audit/disk-states.ts';
-import { contentOf } from '../../protocol/sync/agreed-update.ts';
-import { isWithin } from '../../protocol/sync/tree-path.ts';
-import { filesOf, foldersAboveAll, pathsWhere } from '../rules/round/path-states.ts';
+import { NO_BYTES } from '../endpoint/call-frame.ts';
+import { FolderEndpoint } from '../endpoint/folder-endpoint.ts';
+import { writeUvRecords } from '../endpoint/install-records.ts';
+import { renameAll } from '../endpoint/renamer.ts';
+import { TreeList } from '../endpoint/tree-list.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { unlockPermanently } from '../files/folder-modes.ts';
 import { TimeSlice } from '../files/time-slice.ts';
-import type { Scan } from '../scan/scan-types.ts';
-import { type Scanner, scannerThere, type RulesThere } from '../scan/scanners.ts';
 import { GitEndpoint } from '../repository/git-endpoint.ts';
-import { NO_BYTES } from '../endpoint/call-frame.ts';
-import { FolderEndpoint } from '../endpoint/folder-endpoint.ts';
-import { renameAll } from '../endpoint/renamer.ts';
-import { type Difference, TreeList } from '../endpoint/tree-list.ts';
-import { writeUvRecords } from '../endpoint/install-records.ts';
-import type { TreeQuota } from './tree-quota.ts';
+import { filesOf, foldersAboveAll, pathsWhere } from '../rules/round/path-states.ts';
+import type { Scan } from '../scan/scan-types.ts';
+import { type RulesThere, type Scanner, scannerThere } from '../scan/scanners.ts';
 import { AgreedRecord } from './agreed-record.ts';
-import { countRound, type Tree } from './tree.ts';
+import { filesAhead, type ScannedFile } from './files-ahead.ts';
 import { ScanRequestFile, type TreeScanRequest } from './scan-request-file.ts';
 import { noteSentSecrets } from './sent-secrets.ts';
+import type { TreeQuota } from './tree-quota.ts';
 import type { TreeRegistry } from './tree-registry.ts';
+import { countRound, type Tree } from './tree.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;
@@ -97,7 +93,7 @@ export class TreeServer {
    * These files were sent too soon after a write to trust their hashes, so `#finish` hashes them
    * again.
    */
-  #sentTooNew: readonly File[] = [];
+  #sentTooNew: readonly ScannedFile[] = [];
 
   constructor(tree: Tree, context: ServerContext) {
     const { root, meta } = tree;
@@ -133,9 +129,11 @@ export class TreeServer {
     if (this.#sentList !== null) this.#sentList.calls += 1;
     if (call.op === 'stage' || call.op === 'place') this.#isWriting = true;
     else if (call.op === 'look' || call.op === 'finish') this.#isWriting = false;
+
     const bytes = bytesWrittenBy(call, body);
     const fault = bytes === 0 ? null : await this.#context.room.reserve(this.#tree, bytes);
     if (fault !== null) return err(fault);
+
     switch (call.op) {
       case 'look':
         this.#lastScanCall = call;
@@ -164,16 +162,8 @@ export class TreeServer {
       case 'clear':
         await endpoint.clear(call.paths);
         return plain(null);
-      case 'place': {
-        const secrets = call.placings.filter(
-          ({ entry }) => entry?.kind === 'file' && entry.mode === SECRET_MODE,
-        );
-        const paths = secrets.map(({ path }) => path);
-        noteSentSecrets(this.#tree, paths);
-        const placed = await endpoint.place(call.placings, body, call.areClocksApart, call.id);
-        this.#sentList?.notePlaced(call.placings, placed);
-        return plain(placed);
-      }
+      case 'place':
+        return plain(await this.#place(call, body));
       case 'rename':
         return plain(
           renameAll(this.#tree.root, this.#context.trees.owner, 'ours', this.scanner, call.renames),
@@ -237,6 +227,26 @@ export class TreeServer {
     await this.scanner.scan(rulesOf(request), 'watched');
   }
 
+  async #place(call: TreeCallOf<'place'>, body: Uint8Array): Promise<readonly Placed[]> {
+    const { placings, areClocksApart, id } = call;
+    const secrets = placings
+      .filter(({ entry }) => entry?.kind === 'file' && entry.mode === SECRET_MODE)
+      .map(({ path }) => path);
+    noteSentSecrets(this.#tree, secrets);
+
+    const placed = await this.endpoint.place(placings, body, areClocksApart, id);
+    this.#sentList?.notePlaced(placings, placed);
+    return placed;
+  }
+
+  /** After `chmod -R a-w .`, git would fail in this tree for ever. */
+  async #makeRepositoriesWritable(folders: readonly string[]): Promise<void> {
+    const workTrees = folders.flatMap(
+      (folder) => this.#git.repositories.pathOfFolder(folder) ?? [],
+    );
+    for (const workTree of workTrees) await unlockPermanently(`${workTree}/.git`, new TimeSlice());
+  }
+
   /**
    * Scans the tree.
    * @param question only for an unrequested scan: a hash of the call that it anticipates
@@ -248,29 +258,32 @@ export class TreeServer {
     tree.isUnscanned = false;
     this.#context.trees.makeRoot(tree);
     await this.endpoint.finish();
+
     const known = [...new Set([...call.repositories, ...this.#repositories])];
-    // After `chmod -R a-w .`, git would fail in this tree for ever.
-    for (const top of known.flatMap((folder) => this.#git.repositories.pathOfFolder(folder) ?? []))
-      await unlockPermanently(`${top}/.git`, new TimeSlice());
+    await this.#makeRepositoriesWritable(known);
     if (isUnsettled && running.length === 0) this.#git.removeDeadLocks([...known, ...this.#clones]);
     const before = this.#git.fingerprints(known);
+
     const { rules, prepared, installed, depth } = call;
     // The round before a command asks for no outputs.
     this.#scanRequest.save({ rules, outputs: [], prepared, installed });
     const scanned = await this.scanner.scan(rulesOf(call), depth);
     if (!scanned.ok) return err({ code: 'io', message: scanned.error.message });
     const { identity, entries, excluded, repositories, foldsNames } = scanned.value;
+
     // Clones show in `marks` alone, where an origin before protocol 5 passes over them.
     this.#clones = scanned.value.clones.slice(0, UNASKED_CLONES_MAX);
     const marks = this.#git.fingerprints([
       ...new Set([...call.repositories, ...repositories, ...this.#clones]),
     ]);
+
     const sentList = this.#sentList?.version === call.version ? this.#sentList : null;
     const version = randomUUID();
     const isAsked = question === undefined;
     if (isAsked) this.#sentList = new TreeList(version, entries, excluded);
     this.#repositories = repositories;
     const difference = sentList?.differenceTo(entries) ?? [];
+
     const mayBeOpen = depth === 'thorough' || running.length > 0;
     const files =
       call.wanted &&
@@ -279,6 +292,7 @@ export class TreeServer {
       this.#sentTooNew = files.sent.filter(({ timeUs }) =>
         mayHaveChangedSince(timeUs / 1000, nowMs),
       );
+
     const value: TreeAnswer<'look'> = {
       identity,
       version,
@@ -305,8 +319,8 @@ export class TreeServer {
   }
 
   /**
-   * The paths that changed since the tree was last settled. A folder counts if an entry in it was
-   * added or removed.
+   * The paths that changed since the origin last had all of the tree's changes. A folder counts if
+   * an entry in it was added or removed.
    */
   async #changedSinceSync(entries: Entries): Promise<string[]> {
     const known = await this.#context.earlier.newerIn(this.#tree, entries);
@@ -367,6 +381,7 @@ export class TreeServer {
     await this.endpoint.hash(this.#sentTooNew.map((file) => ({ ...file, prefixBytes: 0 })));
     this.#sentTooNew = [];
     this.scanner.flush();
+
     if (agreed !== undefined) this.#agreed.apply(agreed);
     // Only an origin before protocol 5 sends this flag, and it keeps no record up to date.
     if (holdsOnlyCopies !== undefined) this.#agreed.clear();
@@ -395,64 +410,4 @@ function bytesWrittenBy(call: TreeCall, body: Uint8Array): number {
   if (call.op === 'uv') return call.records.reduce((sum, { text }) => sum + text.length, 0);
   if (call.op !== 'place') return body.length;
   return body.length + call.placings.filter(({ seen }) => seen === undefined).length * ENTRY_BYTES;
-}
-
-type File = FileEntry & { readonly path: string };
-
-const fits = (files: readonly File[]): boolean =>
-  files.length <= PATHS_PER_CALL_MAX &&
-  files.every(({ size }) => size <= AHEAD_FILE_BYTES_MAX) &&
-  files.reduce((sum, { size }) => sum + size, 0) <= AHEAD_BYTES_MAX;
-
-/**
- * Answers what an origin asks after a scan that shows changed files: their contents, and whether
- * they are open for writing. Sending only some would save no round trip, so it is all of them, or
- * else all sources, or none.
- */
-async function filesAhead(
-  endpoint: FolderEndpoint,
-  { entries, difference }: { readonly entries: Entries; readonly difference: Difference },
-  wanted: WantedFiles,
-  mayBeOpen: boolean,
-): Promise<{
-  readonly ahead: FilesAhead;
-  readonly body: Uint8Array;
-  readonly sent: readonly File[];
-}> {
-  // A file with a hash was in an earlier round already.
-  const fresh = difference.flatMap(([path, entry]) =>
-    entry?.kind === 'file' && entry.hash === null ? [{ ...entry, path }] : [],
-  );
-  const tops = new Set(fresh.flatMap(({ top }) => top ?? []));
-  const beside = (tops.size === 0 ? [] : [...entries]).flatMap(([path, entry]) =>
-    entry.kind === 'file' && entry.top !== undefined && tops.has(entry.top)
-      ? [{ ...entry, path }]
-      : [],
-  );
-  const builds = new Set(
-    beside.flatMap(({ top, isBuilt }) => (isBuilt === true && wanted !== 'all' ? [top] : [])),
-  );
-  const sources = fresh.filter(({ top }) => top === undefined);
-  const all = wanted === 'sources' ? sources : fresh.filter(({ top }) => !builds.has(top));
-  const files = [all, sources].find(fits) ?? [];
-  const contents = await endpoint.read(files.map(({ path, size }) => ({ path, offset: 0, size })));
-  // A file that is still as scanned after it was read has not changed meanwhile.
-  const hashed = await endpoint.hash(files.map((file) => ({ ...file, prefixBytes: 0 })));
-  const sent = files.flatMap(({ path }, at) => {
-    const bytes = contents[at] ?? null;
-    return bytes !== null && hashed[at]?.isSteady === true ? [{ path, bytes }] : [];
-  });
-  // A build folder counts as open if any of its files is.
-  const asked = [
-    ...new Set(
-      [...sources, ...beside.filter(({ top }) => !builds.has(top))].map(({ path }) => path),
-    ),
-  ];
-  const checked = mayBeOpen && asked.length <= PATHS_PER_CALL_MAX ? asked : [];
-  const open = new Set(checked.length === 0 ? [] : await endpoint.beingWritten(checked));
-  const ahead: FilesAhead = {
-    files: sent.map(({ path, bytes }) => [path, bytes.length]),
-    closed: checked.filter((path) => !open.has(path)),
-  };
-  return { ahead, body: Buffer.concat(sent.map(({ bytes }) => bytes)), sent: files };
 }

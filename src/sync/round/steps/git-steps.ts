@@ -28,7 +28,7 @@ export function openGit(
     fingerprints: repositories.fingerprints,
     // A clone may have stayed there with commits of its own, although the tree counts as settled.
     clones: { folders: repositories.clones, mode: request.kind },
-    resting: repositories.skippedClones,
+    skipped: repositories.skippedClones,
     agreed: syncState.git,
     nodeName: request.nodeName,
     mode: treeHasNothingToKeep ? 'overwrite' : request.kind,
