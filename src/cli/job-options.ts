@@ -135,10 +135,7 @@ export function addJobOptions<P extends Program>(program: P, kind: 'run' | 'map'
     .addOption(
       new Option('--nohup', 'internal: the shim was started to ignore a hangup').hideHelp(),
     )
-    .option(
-      '--split',
-      'run a test suite in parts on all capable nodes; exit 0 only if all of it ran once and passed',
-    )
+    .option('--split', 'spread a test suite, or a build of C or C++, over all capable nodes')
     .option('--junit <file>', 'with --split: write one JUnit report of all parts')
     .addOption(new Option('--split-id <id>', 'internal: the split run is a job').hideHelp())
     .addOption(new Option('--split-quiet', 'internal: its submitter prints the summary').hideHelp())

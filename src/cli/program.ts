@@ -247,6 +247,7 @@ function addJobCommands(program: CliCommand): void {
       "meshwork run -- 'npm test'",
       'meshwork run --on desk --timeout 10m -- cargo build --release',
       'meshwork run --split -- npm test',
+      'meshwork run --split -- cmake --build build',
       'meshwork run --on all -- uptime',
       'meshwork run --on desk --live -- ./render-frames.sh',
       'job=$(meshwork run --background -- ./train.sh) && meshwork logs -f $job',

@@ -136,7 +136,8 @@ export class LocalNode {
         const lastMs = (history.estimate(here.cwd, here.command) ?? 0) * MS_PER_SECOND;
         const explain = () => this.#explainPlacement(here, environment);
         const classify = () => classOf(here, this.#parts, environment, false);
-        return offerFor(here, tookMs, { home: this.#parts.home, lastMs, classify, explain });
+        const nodes = origin.candidates();
+        return offerFor(here, tookMs, { home: this.#parts.home, lastMs, classify, explain, nodes });
       },
       classify: ({ spec }, _signal, environment) => {
         const isOverloaded = origin

@@ -252,7 +252,7 @@ const split = z
   .boolean()
   .optional()
   .describe(
-    'true: run a test suite in parts on all capable machines; the result has `tests`. false: never split it.',
+    'true: spread a test suite (the result has `tests`) or C/C++ build over all machines. false: never split it.',
   );
 
 export const bashArguments = z.strictObject({

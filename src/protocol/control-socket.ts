@@ -651,6 +651,8 @@ export interface ApiResults {
     readonly serves?: true;
     /** The command's words or package scripts name a test runner that `run --split` catches. */
     readonly names_runner?: true;
+    /** They name a build tool that runs several compilers at once. */
+    readonly names_build?: true;
     readonly locks?: readonly string[];
   };
   /** `cancelled`: the executor was asked to end the job. `job` is the whole id. */

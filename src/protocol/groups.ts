@@ -62,9 +62,13 @@ export const itemIndexOf = (item: JobId): number =>
 export const TRIAL_PREFIX = ': meshwork doctor --try;';
 const TRIAL_COMMAND = new RegExp(`^\\W*sh\\W+c\\W+${TRIAL_PREFIX}`);
 
+/** The first line of each job that a spread build runs on another node. */
+export const COMPILE_JOB_TITLE = '# meshwork compiles for a spread build';
+
 /**
  * Job lists show the items of an ended group, and the group itself (its `group` is its own id) only
- * if its items' outcomes are unknown. They show no ended job of `doctor --try`.
+ * if its items' outcomes are unknown. They show no ended job of `doctor --try`, and of a spread
+ * build only the job that runs the user's command.
  */
 export const isListed = (record: {
   job: JobId;
@@ -74,6 +78,7 @@ export const isListed = (record: {
   state: string;
   reason: string | null;
 }): boolean => {
+  if (record.command.startsWith(COMPILE_JOB_TITLE)) return false;
   if (record.state !== 'finished') return true;
   if (record.session === 'doctor' || TRIAL_COMMAND.test(record.command)) return false;
   return record.group !== record.job || record.reason === 'unknown' || record.reason === 'lost';

@@ -70,6 +70,7 @@ const DRAFT_ENDING = /\.(tmp|[0-9a-f]{12}\.tmp|tmp-[0-9a-f]{12})$/;
 /** The folders that a node of any release makes for itself alone. */
 const NODE_FOLDERS = new Set([
   'git-identities',
+  'jobs/build-catchers',
   'jobs/mcp-output',
   'jobs/seen',
   'jobs/suites',

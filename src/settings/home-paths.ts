@@ -55,6 +55,8 @@ const HOME_PATHS = {
   loadHistory: 'jobs/load',
   /** How long the split runs of each test suite took. */
   suites: 'jobs/suites',
+  /** The scripts by which a split run catches compilers and build tools. */
+  buildCatchers: 'jobs/build-catchers',
   originJournal: 'jobs/origin.journal',
   /** Trees of other nodes' projects (`for/`), and what this node knows of its own projects. */
   workspaces: 'workspaces',

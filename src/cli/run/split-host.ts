@@ -1,5 +1,6 @@
 // The first process in the job of a split run. It runs the user's command unchanged, with the
-// catchers around it, and then sums up the calls of test runners that they have caught.
+// catchers around it, spreads the compilations that they catch, and then sums up those and the
+// calls of test runners.
 import { realpathSync } from 'node:fs';
 import { delimiter, resolve } from 'node:path';
 import { type JobId, messageOf, MS_PER_SECOND } from '../../util/index.ts';
@@ -7,6 +8,8 @@ import { writeJsonFile } from '../../platform/json-file.ts';
 import { pause } from '../../platform/pause.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
+import { withBuildFacts } from '../../client/split/builds/build-log.ts';
+import { SpreadBuild } from '../../client/split/builds/spread-build.ts';
 import { catchingVariables, withoutCatchers } from '../../client/split/catching.ts';
 import { writeJunit } from '../../client/split/junit.ts';
 import { lineOf, reportFileOf, type SplitFacts } from '../../client/split/own-run.ts';
@@ -52,20 +55,34 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
     const beganMs = performance.now();
     // `runInPlace` passes the signals on.
     const stoppedBy = onSignal(() => undefined, options.nohup);
-    const exitCode = await runWithCatchers(call, spec, session, orders);
+    const build = new SpreadBuild(home, spec, session.folder);
+    const exitCode = await runWithCatchers(call, spec, session, orders, build.path);
+    const tookMs = performance.now() - beganMs;
     await waitForSharedSignal({ exitCode }, () => stoppedBy() !== null);
+    const ofBuild = await build.end(tookMs, stoppedBy() !== null);
     const calls = await endedCalls(session);
     const summary =
       calls.length === 0
         ? null
         : summaryOf(calls, realpathSync(spec.cwd), performance.now() - beganMs);
     const isCancelled = stoppedBy() !== null;
-    const unsplit = isCancelled ? { notices: [] } : nothingCaught(call, settings);
-    const facts = summary === null ? unsplit : withJunitWritten(summary, options.junit);
+    const untested = isCancelled
+      ? (ofBuild ?? { notices: [] })
+      : withoutTests(call, settings, ofBuild);
+    const facts =
+      summary === null
+        ? untested
+        : withBuildFacts(withJunitWritten(summary, options.junit), ofBuild);
     const withLines = { ...facts, lastLines: lastLinesOf(facts, settings) };
     const isQuiet = options.splitQuiet === true;
     writeJsonFile(reportFileOf(home, batch), isQuiet ? withLines : facts, { makesFolder: true });
-    const history = { alone_ms: summary?.aloneMs ?? 0, costs_ms: [], was_hinted: true };
+    // On one node, a build that several have shared takes at least as long.
+    const buildMs = (ofBuild?.compiled?.length ?? 0) > 1 ? tookMs : 0;
+    const history = {
+      alone_ms: Math.max(summary?.aloneMs ?? 0, buildMs),
+      costs_ms: [],
+      was_hinted: true,
+    };
     if (!isCancelled) await commandHistory(home, spec.cwd, lineOf(spec.command)).write(history);
     // With --json, the submitter puts these facts into the run object.
     if (!json && !isQuiet) printIntoLog(withLines, spec);
@@ -100,12 +117,12 @@ function runWithCatchers(
   spec: JobSpec,
   session: Session,
   orders: SessionOrders,
+  buildCatchers: string,
 ): Promise<number> {
   const { command } = spec;
   const catching = catchingVariables(process.env, session.folder, cliPath);
-  const PATH = [...installOwnCatchers(session.folder, orders, process.env), catching['PATH']].join(
-    delimiter,
-  );
+  const ownCatchers = installOwnCatchers(session.folder, orders, process.env);
+  const PATH = [...ownCatchers, buildCatchers, catching['PATH']].join(delimiter);
   const env = { ...spec.env, ...catching, PATH };
   // In another folder, the same words are another suite.
   const isReplaced = orders.spec.cwd === orders.root && standsFor(orders.split, command);
@@ -126,6 +143,22 @@ async function endedCalls(session: Session): Promise<NotedCall[]> {
     if (!calls.some(isRunning) || performance.now() > untilMs) return session.readCalls();
     await pause(POLL_MS);
   }
+}
+
+/** The facts of a command that has started no test runner. */
+function withoutTests(
+  call: JobCall,
+  settings: SplitSettings,
+  ofBuild: SplitFacts | null,
+): SplitFacts {
+  if (ofBuild === null) return nothingCaught(call, settings);
+  const { junit } = call.options;
+  const notices = [...ofBuild.notices];
+  if (notices.length === 0 && ofBuild.compiled === undefined)
+    notices.push('nothing was spread: meshwork saw no file compiled, and no runner that it knows');
+  if (junit !== undefined)
+    notices.push(`${junit} is not written: no runner that meshwork knows was started here`);
+  return { ...ofBuild, notices };
 }
 
 function nothingCaught({ options }: JobCall, { run }: SplitSettings): SplitFacts {

@@ -10,9 +10,16 @@ import { pythonFolderOf, SESSION_PREFIX } from './session.ts';
 
 const NODE_CATCHER_OPTION = new RegExp(String.raw`--require="[^"]*/${NODE_CATCHER}" ?`, 'g');
 
-const foldersOf = (list: string | undefined): string[] => (list ? list.split(delimiter) : []);
+/** The name of the folder in MESHWORK_HOME that has the catchers of builds. */
+export const BUILD_CATCHERS = 'build-catchers';
+/** Where a build calls a compiler by its path, this program stands before it, and is caught. */
+export const LAUNCHER = 'env';
+
+export const foldersOf = (list: string | undefined): string[] =>
+  list ? list.split(delimiter) : [];
 const isInSession = (folder: string): boolean =>
   [folder, dirname(folder)].some((one) => basename(one).startsWith(SESSION_PREFIX));
+const isBuildCatcher = (folder: string): boolean => folder.includes(`/${BUILD_CATCHERS}/`);
 const isPathCatcher = (folder: string): boolean =>
   basename(dirname(folder)) === CATCHERS_FOLDER && CAUGHT_IN_PATH.includes(basename(folder));
 
@@ -49,7 +56,7 @@ export function catchingVariables(
  */
 export function withoutCatchers(env: Variables): Variables {
   const path = foldersOf(env['PATH']).filter(
-    (folder) => !isInSession(folder) && !isPathCatcher(folder),
+    (folder) => !isInSession(folder) && !isPathCatcher(folder) && !isBuildCatcher(folder),
   );
   const pythonPath = foldersOf(env['PYTHONPATH']).filter((folder) => !isInSession(folder));
   return {
@@ -57,6 +64,7 @@ export function withoutCatchers(env: Variables): Variables {
     PATH: path.join(delimiter) || undefined,
     NODE_OPTIONS: env['NODE_OPTIONS']?.replaceAll(NODE_CATCHER_OPTION, '').trim() || undefined,
     PYTHONPATH: pythonPath.join(delimiter) || undefined,
+    ...(env['CCACHE_PREFIX'] === LAUNCHER && { CCACHE_PREFIX: undefined }),
   };
 }
 

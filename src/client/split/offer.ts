@@ -1,7 +1,8 @@
 // Decides in the daemon whether a command is split without being asked, or gets a hint about
-// `--split`. Only running it shows whether it starts a runner, so this goes by its words and its
-// history, and decides no verdict.
+// `--split`. Only running it shows whether it starts a runner or a compiler, so this goes by its
+// words and its history, and decides no verdict.
 import { cliCommand } from '../../util/index.ts';
+import { type Facts, sharePlatform } from '../../protocol/facts.ts';
 import { LONG_SUITE_MS } from '../../protocol/timings.ts';
 import { nullIfRefused } from '../run-reports.ts';
 import type { ApiResults, ExplainReport, Home, JobSpec, SplitOffer } from '../types.ts';
@@ -11,6 +12,12 @@ import { standsFor } from './runners/custom/stands-for.ts';
 import { shellWords } from './shell-lines.ts';
 import { commandHistory } from './suite-history.ts';
 
+interface KnownNode {
+  readonly isSelf: boolean;
+  readonly reachable: boolean;
+  readonly facts: Facts | null;
+}
+
 /** What the daemon knows of a command. */
 interface OfferContext {
   readonly home: Home;
@@ -18,6 +25,7 @@ interface OfferContext {
   readonly lastMs: number;
   readonly classify: () => Promise<ApiResults['classify']>;
   readonly explain: () => Promise<ExplainReport>;
+  readonly nodes: readonly KnownNode[];
 }
 
 const NO_OFFER: SplitOffer = { auto: false, hint: null };
@@ -42,18 +50,28 @@ export async function offerFor(
   const found = await splitSettingsAt(spec).catch(nullIfRefused);
   // Where `auto` is set no hint is needed, and elsewhere nothing is split unasked.
   if (found === null || found.settings.auto === isAskedForHint) return NO_OFFER;
-  const { names_runner: namesRunner, serves } = await known.classify();
+  const { names_runner: namesRunner, names_build: namesBuild, serves } = await known.classify();
   const isSuite = namesRunner === true || splitMs > 0 || standsFor(found.settings, spec.command);
-  if (!isSuite || serves === true) return NO_OFFER;
-  const { length: nodes } = (await known.explain()).candidates;
+  if (serves === true) return NO_OFFER;
+  const forSuite = isSuite ? (await known.explain()).candidates.length : 0;
+  const forBuild = namesBuild === true ? countCompilingNodes(known.nodes) : 0;
+  const nodes = Math.max(forSuite, forBuild);
   if (nodes < 2) return NO_OFFER;
   if (!isAskedForHint) return { auto: true, hint: null };
   await file.write({ ...history, was_hinted: true });
-  return { auto: false, hint: hintOf(spec, nodes) };
+  return { auto: false, hint: hintOf(spec, nodes, forSuite < forBuild ? 'build' : 'suite') };
 }
 
-function hintOf({ command }: JobSpec, nodes: number): string {
+/** A node compiles without the project, so it need not be one that could run the command. */
+function countCompilingNodes(nodes: readonly KnownNode[]): number {
+  const withDistcc = nodes.filter(({ facts }) => facts?.tools['distcc'] !== undefined);
+  const own = withDistcc.find(({ isSelf }) => isSelf)?.facts ?? null;
+  if (own === null) return 0;
+  return withDistcc.filter(({ reachable, facts }) => reachable && sharePlatform(own, facts)).length;
+}
+
+function hintOf({ command }: JobSpec, nodes: number, what: 'suite' | 'build'): string {
   const words = shellWords(command.kind === 'line' ? [command.line] : command.argv);
   const how = `\`${cliCommand(`run --split -- ${words}`)}\`, or \`split: true\` of cluster_bash`;
-  return `${nodes} nodes could share this suite: ${how}. [split] auto = true in .meshwork.toml makes that the rule`;
+  return `${nodes} nodes could share this ${what}: ${how}. [split] auto = true in .meshwork.toml makes that the rule`;
 }

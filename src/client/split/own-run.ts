@@ -55,6 +55,8 @@ export interface SplitFacts
   extends Pick<RunReport, 'notices'>, Partial<Pick<RunReport, FactsOfParts>> {
   readonly tests?: Tests;
   readonly parts?: readonly PartReport[];
+  /** How many files of a build each node has compiled. */
+  readonly compiled?: readonly { readonly node: string; readonly files: number }[];
   /**
    * The summary for people, if the job has left it for its submitter to print. It is no part of the
    * run object.
@@ -62,7 +64,7 @@ export interface SplitFacts
   readonly lastLines?: readonly string[];
 }
 
-export type SplitReport = RunReport & Pick<SplitFacts, 'tests' | 'parts'>;
+export type SplitReport = RunReport & Pick<SplitFacts, 'tests' | 'parts' | 'compiled'>;
 
 export interface OwnProgram {
   readonly home: Home;

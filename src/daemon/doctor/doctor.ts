@@ -17,6 +17,7 @@ import { nodeName } from '../../settings/load-config.ts';
 import { firstHostName, givenName } from '../../settings/host-name.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import { meansNoRoute } from '../../platform/local-network-advice.ts';
+import { buildChecks } from './builds.ts';
 import { advice, checkOf, commandIn, fault, type Finding, pass } from './check.ts';
 import { clusterFinding, controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
 import { multicastFinding, peerChecks, portFinding } from './peers.ts';
@@ -80,7 +81,10 @@ export async function examine(
     const found = await Promise.all(steps.map(([name, run]) => findingsOrFault(name, run)));
     const own = [nodeVersionFinding(), finding, ...settings.findings, ...found.flat()];
     const peers = api === null || report === null ? [] : await peerChecks(api, report);
-    const checks = [...own.map((one) => checkOf(node, one)), ...peers];
+    const failedBuilds = (error: unknown): Check[] => [checkOf(node, failedCheck('builds', error))];
+    const builds =
+      api === null || report === null ? [] : await buildChecks(api).catch(failedBuilds);
+    const checks = groupedByNode([...own.map((one) => checkOf(node, one)), ...peers, ...builds]);
     if (trial === null) return checks;
     const tried =
       api === null || report === null
@@ -91,13 +95,15 @@ export async function examine(
             ),
           ]
         : await trialChecks(api, report, config.exec.user, trial);
-    const nodes = checks.map((check) => check.node);
-    return [...checks, ...tried].sort(
-      (one, other) => nodes.indexOf(one.node) - nodes.indexOf(other.node),
-    );
+    return groupedByNode([...checks, ...tried]);
   } finally {
     api?.close();
   }
+}
+
+function groupedByNode(checks: readonly Check[]): Check[] {
+  const nodes = checks.map((check) => check.node);
+  return checks.toSorted((one, other) => nodes.indexOf(one.node) - nodes.indexOf(other.node));
 }
 
 type Findings = Finding | readonly Finding[] | null | Promise<Finding | readonly Finding[] | null>;

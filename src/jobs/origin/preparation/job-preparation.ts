@@ -6,6 +6,7 @@
 // `isNamed` if the user named a node or required what this machine lacks, and `mayLeave` if
 // automatic routing may send it away. `served` is a reason to stay: the command needs a local
 // server that no tunnel would reach.
+import { isParallelBuild } from '../../../commands/rules/parallel-builds.ts';
 import { isTestRunner } from '../../../commands/rules/test-runners.ts';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -691,5 +692,6 @@ export async function classOf(
     ...(serves && { serves }),
     ...(locks.length > 0 && { locks }),
     ...(classified.invocations.some(isTestRunner) && { names_runner: true }),
+    ...(classified.invocations.some(isParallelBuild) && { names_build: true }),
   };
 }

@@ -110,7 +110,7 @@ export class AttemptRecords {
           ...known,
           end: { result: attemptResultSchema.parse(entry), atMs: entry.at_ms, acked: false },
         });
-        this.#keptBytes += this.#bytesOnDisk(entry);
+        this.#keptBytes += this.#bytesOnDisk(this.get(entry));
         return;
       case 'acked':
         if (known?.end) this.#put({ ...known, end: { ...known.end, acked: true } });
@@ -118,7 +118,7 @@ export class AttemptRecords {
       case 'dropped':
         if (known?.end === null) return;
         this.#ended.delete(name);
-        this.#keptBytes -= this.#bytesOnDisk(known?.end.result);
+        this.#keptBytes -= this.#bytesOnDisk(known);
         this.#dropped.set(entry.job, entry);
         return;
       default:
@@ -158,7 +158,7 @@ export class AttemptRecords {
       const isOld = nowWallMs - (attempt.end?.atMs ?? nowWallMs) > this.#bounds.ageMsMax;
       if (!isOld && bytes <= this.#bounds.bytesMax && count <= this.#bounds.attemptsMax) break;
       due.push(attempt);
-      bytes -= this.#bytesOnDisk(attempt.end?.result);
+      bytes -= this.#bytesOnDisk(attempt);
       count -= 1;
     }
     return due;
@@ -223,8 +223,9 @@ export class AttemptRecords {
     (attempt.end === null ? this.#running : this.#ended).set(attemptName(attempt), attempt);
   }
 
-  #bytesOnDisk(result: AttemptResult | undefined): number {
-    return result === undefined
+  #bytesOnDisk(attempt: AttemptFacts | undefined): number {
+    const result = attempt?.end?.result;
+    return result === undefined || attempt?.unrecorded === true
       ? 0
       : Math.min(result.stdout_bytes + result.stderr_bytes, this.#bounds.logBytesMax);
   }

@@ -1,0 +1,106 @@
+// The nodes that may compile for a build, and which of them have each of its compilers.
+import { MS_PER_SECOND } from '../../../util/index.ts';
+import { reasonsText } from '../../../protocol/refusal-reasons.ts';
+import { waitUpTo } from '../../../platform/pause.ts';
+import { requireNode } from '../../nodes.ts';
+import type { ApiClient, JobSpec, NodeReport } from '../../types.ts';
+import type { BuildLog } from './build-log.ts';
+import {
+  compareCompiler,
+  compileJobOf,
+  type Compiler,
+  identifyHere,
+  installCommandFor,
+} from './compilers.ts';
+import type { CompilerPaths } from './slot-pool.ts';
+
+/** A node that takes longer to describe its compiler joins the build when it has. */
+const SURVEY_MS_MAX = 5 * MS_PER_SECOND;
+
+export interface Survey {
+  /** Null if the program is neither gcc nor clang. */
+  readonly compiler: Compiler | null;
+  readonly nodes: CompilerPaths;
+}
+
+const freeSlotsOf = ({ slots, jobs_running: jobs, jobs_slotless: slotless }: NodeReport): number =>
+  Math.max(0, (slots ?? 0) - (jobs ?? 0) + (slotless ?? 0));
+
+export class BuildNodes {
+  readonly here: NodeReport;
+  readonly others: NodeReport[] = [];
+  /** A line for each node that is in reach, and can't take this build's jobs. */
+  readonly refusals: string[] = [];
+  readonly #api: ApiClient;
+  readonly #run: JobSpec;
+  readonly #log: BuildLog;
+  readonly #surveys = new Map<string, Promise<Survey>>();
+
+  /** @param run the user's job, whose options choose the nodes */
+  static async find(api: ApiClient, run: JobSpec, log: BuildLog): Promise<BuildNodes> {
+    const status = await api.call('status', {});
+    const nodes = new BuildNodes(api, run, log, requireNode(status.local_node, status));
+    const { target } = run;
+    if (target.kind === 'local') return nodes;
+    const chosen = target.kind === 'node' ? [requireNode(target.node, status)] : status.nodes;
+    const inReach = chosen.filter(({ id, reachable }) => reachable && id !== status.local_node);
+    await Promise.all(inReach.map((node) => nodes.#consider(node)));
+    return nodes;
+  }
+
+  private constructor(api: ApiClient, run: JobSpec, log: BuildLog, here: NodeReport) {
+    this.#api = api;
+    this.#run = run;
+    this.#log = log;
+    this.here = here;
+  }
+
+  /** The slot of the split run's own job counts as free. */
+  get slotsHere(): number {
+    return Math.min(freeSlotsOf(this.here) + 1, this.here.slots || 1);
+  }
+
+  /** The compiler is not known yet, but a node of another platform will hardly have it. */
+  get freeSlots(): number {
+    const alike = this.others.filter(
+      ({ os, arch }) => os === this.here.os && arch === this.here.arch,
+    );
+    return alike.reduce((sum, node) => sum + freeSlotsOf(node), this.slotsHere);
+  }
+
+  /** Asks each node once for each compiler. Never rejects. */
+  survey(program: string): Promise<Survey> {
+    const survey = this.#surveys.get(program) ?? this.#askNodes(program);
+    this.#surveys.set(program, survey);
+    return survey;
+  }
+
+  /** After this, the log says which nodes were left out, however short the build was. */
+  async surveysEnded(): Promise<void> {
+    await Promise.all(this.#surveys.values());
+  }
+
+  async #consider(node: NodeReport): Promise<void> {
+    const spec = compileJobOf(node, this.#run, ['true']);
+    const { candidates, rejected, error } = await this.#api.call('explain', { spec });
+    if (candidates.length > 0) return void this.others.push(node);
+    const reasons = rejected.find(({ id }) => id === node.id)?.reasons ?? [];
+    this.refusals.push(`${node.name} compiled nothing: ${reasonsText(reasons) || error?.message}`);
+  }
+
+  async #askNodes(program: string): Promise<Survey> {
+    const nodes = new Map<NodeReport, string>();
+    const compiler = await identifyHere(program);
+    if (compiler === null) return { compiler, nodes };
+    const ask = async (node: NodeReport): Promise<void> => {
+      const found = await compareCompiler(this.#api, node, this.#run, compiler);
+      if (found.kind === 'same') return void nodes.set(node, found.path);
+      const lack = `lacks distcc: run \`${installCommandFor(node.os)}\` there`;
+      this.#log.note(
+        `${node.name} was left out, since it ${found.kind === 'unfit' ? found.text : lack}`,
+      );
+    };
+    await waitUpTo(Promise.all(this.others.map(ask)), SURVEY_MS_MAX);
+    return { compiler, nodes };
+  }
+}

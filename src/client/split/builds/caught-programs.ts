@@ -1,0 +1,233 @@
+// The first process's end of the talk with catch-build.sh. A catcher writes its call to the file
+// PID.words, and `PID new` to the named pipe `news`. Then it runs each shell line that comes
+// through its own pipe PID.answer, and reports the exit code as `PID CODE`. So a compilation costs
+// a shell, and no start of Node.js.
+import { execFileSync } from 'node:child_process';
+import {
+  constants,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { Socket } from 'node:net';
+import { delimiter, join, resolve } from 'node:path';
+import { createInterface } from 'node:readline';
+import { KIB, quoted } from '../../../util/index.ts';
+import { closing } from '../../../platform/descriptors.ts';
+import { ifThere } from '../../../platform/if-there.ts';
+import { shellWords } from '../shell-lines.ts';
+import { type CompileRequest, readRequest } from './distcc-messages.ts';
+
+/** This folder lies in the session's. */
+export const CALLS_FOLDER = 'build';
+/** The exit code of distcc once keep-request.sh has its request. */
+export const REQUEST_KEPT = 75;
+/** These change what a compiler makes, and do not go along to other nodes. */
+export const COMPILER_VARIABLES = [
+  'CCC_OVERRIDE_OPTIONS',
+  'COMPILER_PATH',
+  'DEPENDENCIES_OUTPUT',
+  'GCC_COMPARE_DEBUG',
+  'GCC_EXEC_PREFIX',
+  'IPHONEOS_DEPLOYMENT_TARGET',
+  'MACOSX_DEPLOYMENT_TARGET',
+  'SUNPRO_DEPENDENCIES',
+] as const;
+export const TOLD_VARIABLES = [
+  ...COMPILER_VARIABLES,
+  'CC',
+  'CCACHE_PREFIX',
+  'CMAKE_BUILD_PARALLEL_LEVEL',
+  'CMAKE_CXX_COMPILER_LAUNCHER',
+  'CMAKE_C_COMPILER_LAUNCHER',
+  'CXX',
+  'MAKEFLAGS',
+  'PATH',
+] as const;
+
+const RUN_UNCAUGHT = 'mw_run_uncaught "$@"';
+/** An answer is written at once, so it has to fit into a named pipe of macOS. */
+const ANSWER_BYTES_MAX = 8 * KIB;
+/** A catcher that a signal ends can't report that, so its process is looked for this often. */
+const GONE_CHECK_MS = 500;
+
+export type ToldVariables = Readonly<Record<(typeof TOLD_VARIABLES)[number], string>>;
+
+export interface ProgramCall {
+  readonly isBuildTool: boolean;
+  /** The path of the real program. */
+  readonly program: string;
+  readonly args: readonly string[];
+  readonly cwd: string;
+  /** A variable that is not set is ''. */
+  readonly env: ToldVariables;
+}
+
+/** How a program's start differs from its call. */
+export interface StartChanges {
+  readonly env: Partial<ToldVariables>;
+  /** These come before the caller's arguments. */
+  readonly firstArgs?: readonly string[];
+}
+
+/** A catcher that waits to be told what to do. */
+export class CaughtProgram {
+  readonly call: ProgramCall;
+  /** The path of its folder for distcc, with which the names of its other files begin. */
+  readonly #path: string;
+  #onCode: ((code: number | null) => void) | null = null;
+  #isOver = false;
+
+  constructor(path: string) {
+    this.#path = path;
+    this.call = readCall(`${path}.words`);
+  }
+
+  /** True once the catcher has ended or has got its last answer. */
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
+  /** Runs the program as if nothing had caught it, unless the call is over. */
+  runUncaught(): void {
+    this.#answerLast(RUN_UNCAUGHT);
+  }
+
+  /** Has the catcher become the program. */
+  start({ env, firstArgs = [] }: StartChanges): void {
+    const settings = Object.entries(env).map(([name, value]) => `export ${name}=${quoted(value)};`);
+    this.#answerLast(`${settings.join(' ')} exec "$mw_real" ${shellWords(firstArgs)} "$@"`);
+  }
+
+  /** Ends the catcher as a compiler ends that has written its object. */
+  succeed(): void {
+    this.#answerLast('exit 0');
+  }
+
+  /** @returns the compiler's exit code; null if the catcher has gone */
+  async compileHere(): Promise<number | null> {
+    const code = await this.#run('mw_compile_here "$@"');
+    this.#end();
+    return code;
+  }
+
+  /**
+   * Has distcc preprocess the source.
+   * @returns null if that has failed, or if the preprocessor had something to say
+   */
+  async makeRequest(moreArgs: readonly string[]): Promise<CompileRequest | null> {
+    if (this.#isOver) return null;
+    mkdirSync(this.#path);
+    const code = await this.#run(`mw_make_request "$@" ${shellWords(moreArgs)}`);
+    if (code !== REQUEST_KEPT || readFileSync(join(this.#path, 'messages')).length > 0) return null;
+    return readRequest(readFileSync(join(this.#path, 'request')));
+  }
+
+  onCode(code: number | null): void {
+    this.#onCode?.(code);
+    this.#onCode = null;
+  }
+
+  #run(line: string): Promise<number | null> {
+    if (!isAnswerable(line)) this.runUncaught();
+    if (this.#isOver) return Promise.resolve(null);
+    return new Promise((done) => {
+      this.#onCode = done;
+      if (!writeAnswer(`${this.#path}.answer`, line)) this.#end();
+    });
+  }
+
+  #answerLast(line: string): void {
+    if (this.#isOver) return;
+    // The files go first, since the same process may become another catcher.
+    const answer = isAnswerable(line) ? line : RUN_UNCAUGHT;
+    writeAnswer(`${this.#path}.answer`, answer, () => this.#end());
+    this.#end();
+  }
+
+  #end(): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.onCode(null);
+    for (const ending of ['.words', '.answer']) rmSync(this.#path + ending, { force: true });
+    // If a preprocessor still writes into the folder, it goes with the session's.
+    ifThere(() => rmSync(this.#path, { recursive: true, force: true }), ['ENOTEMPTY']);
+  }
+}
+
+/** U+FFFD stands for bytes of the call that were not UTF-8, and would not get back as they came. */
+const isAnswerable = (line: string): boolean =>
+  !/[\n\uFFFD]/.test(line) && Buffer.byteLength(line) < ANSWER_BYTES_MAX;
+
+/** @returns false if no catcher reads the pipe */
+function writeAnswer(pipe: string, line: string, onceOpen?: () => void): boolean {
+  const write = (): void =>
+    closing(openSync(pipe, constants.O_WRONLY | constants.O_NONBLOCK), (fd) => {
+      onceOpen?.();
+      writeFileSync(fd, `${line}\n`);
+    });
+  return ifThere(write, ['ENOENT', 'ENXIO', 'EPIPE']) !== null;
+}
+
+function readCall(file: string): ProgramCall {
+  const [kind, program = '', cwd = '', ...rest] = readFileSync(file, 'utf8').split('\0');
+  const values = TOLD_VARIABLES.map((name, at) => [name, rest[at] ?? '']);
+  return {
+    isBuildTool: kind === 'tools',
+    program: resolve(cwd, program),
+    args: rest.slice(TOLD_VARIABLES.length, -1),
+    cwd,
+    env: Object.fromEntries(values) as ToldVariables,
+  };
+}
+
+export class CaughtPrograms {
+  readonly #folder: string;
+  readonly #news: Socket;
+  readonly #byPid = new Map<number, CaughtProgram>();
+  readonly #timer: NodeJS.Timeout;
+
+  /** @param onCall must see to it that the program gets an answer */
+  constructor(session: string, onCall: (program: CaughtProgram) => void) {
+    this.#folder = join(session, CALLS_FOLDER);
+    mkdirSync(this.#folder);
+    const pipe = join(this.#folder, 'news');
+    const PATH = ['/usr/bin', '/bin', process.env['PATH']].join(delimiter);
+    execFileSync('mkfifo', ['-m', '600', pipe], { env: { PATH } });
+    writeFileSync(join(this.#folder, 'pid'), `${process.pid}\n`);
+    // With this process as a writer, the pipe does not end between two catchers.
+    const fd = openSync(pipe, constants.O_RDWR | constants.O_NONBLOCK);
+    this.#news = new Socket({ fd, writable: false });
+    createInterface(this.#news).on('line', (line) => {
+      const [pid = '', news] = line.split(' ');
+      if (news !== 'new') return this.#byPid.get(Number(pid))?.onCode(Number(news));
+      const program = new CaughtProgram(join(this.#folder, pid));
+      this.#byPid.set(Number(pid), program);
+      onCall(program);
+    });
+    this.#timer = setInterval(() => this.#forgetGone(), GONE_CHECK_MS).unref();
+  }
+
+  /** Whatever the command has left running goes on without meshwork. */
+  close(): void {
+    clearInterval(this.#timer);
+    this.#news.destroy();
+    // A catcher opens its own pipe before it looks for this one, so none is left waiting.
+    rmSync(join(this.#folder, 'news'), { force: true });
+    for (const program of this.#byPid.values()) program.runUncaught();
+    for (const name of ifThere(() => readdirSync(this.#folder)) ?? [])
+      if (name.endsWith('.answer')) writeAnswer(join(this.#folder, name), RUN_UNCAUGHT);
+  }
+
+  #forgetGone(): void {
+    for (const [pid, program] of this.#byPid) {
+      if (program.isOver) this.#byPid.delete(pid);
+      // Its last report may still be in the pipe, which is read before the next immediate.
+      else if (ifThere(() => process.kill(pid, 0), ['ESRCH', 'EPERM']) === null)
+        setImmediate(() => program.runUncaught());
+    }
+  }
+}

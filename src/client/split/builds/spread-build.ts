@@ -1,0 +1,177 @@
+// Spreads the compilations of a split run over the nodes. Begin here; docs/builds.md has the user's
+// view. This lives in the run's first process, and asks the daemon nothing until a catcher calls.
+//
+// `build-catchers.ts` puts the catchers into the PATH, and `caught-programs.ts` talks to them. A
+// build tool starts as `build-tools.ts` says. A compiler's call goes to `compile-queue.ts`, which
+// runs it here or hands distcc's request to a slot of another node (`compile-slot.ts`).
+import { realpathSync } from 'node:fs';
+import { basename, delimiter } from 'node:path';
+import { messageOf } from '../../../util/index.ts';
+import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import { connectNextDaemon } from '../../api-client.ts';
+import type { ApiClient, Home, JobSpec } from '../../types.ts';
+import { findInPath, withoutCatchers } from '../catching.ts';
+import { lineOf, type SplitFacts } from '../own-run.ts';
+import { type BuildCatchers, COMPILER_NAME, installBuildCatchers } from './build-catchers.ts';
+import { BuildLog } from './build-log.ts';
+import { BuildNodes } from './build-nodes.ts';
+import { planCcache, planTool } from './build-tools.ts';
+import {
+  type CaughtProgram,
+  CaughtPrograms,
+  COMPILER_VARIABLES,
+  type ProgramCall,
+} from './caught-programs.ts';
+import { CompileQueue, type Sending } from './compile-queue.ts';
+import { readCompilerArguments } from './compiler-arguments.ts';
+import { type Compiler, installCommandFor } from './compilers.ts';
+
+/** A compiler that is a link to one of these is already spread as the user wants it. */
+const OTHER_SPREADERS: readonly string[] = ['distcc', 'icecc', 'sccache'];
+const CMAKE_BY_PATH = /\/cmake['"]?\s/;
+
+interface Spreading {
+  readonly nodes: BuildNodes;
+  readonly queue: CompileQueue;
+}
+
+export class SpreadBuild {
+  readonly #home: Home;
+  readonly #run: JobSpec;
+  readonly #catchers: BuildCatchers;
+  readonly #programs: CaughtPrograms;
+  readonly #log = new BuildLog();
+  #api: ApiClient | null = null;
+  /** A text says why the build runs whole. Null until the first call. */
+  #spreading: Promise<Spreading | string> | null = null;
+  /** Each kind of build that a tool was called for. */
+  readonly #builds = new Set<'serial' | 'parallel'>();
+  #remedy: string | null = null;
+  #lastFile: CaughtProgram | null = null;
+  #hadFilesAtOnce = false;
+
+  /** @param run the user's job, with its batch */
+  constructor(home: Home, run: JobSpec, session: string) {
+    this.#home = home;
+    this.#run = run;
+    this.#catchers = installBuildCatchers(home, withoutCatchers(process.env));
+    this.#programs = new CaughtPrograms(session, (program) => {
+      const handled = program.call.isBuildTool ? this.#onTool(program) : this.#onCompiler(program);
+      handled.catch((error: unknown) => {
+        this.#log.note(`${basename(program.call.program)} ran uncaught: ${messageOf(error)}`);
+        program.runUncaught();
+      });
+    });
+  }
+
+  /** What comes first in the command's PATH. A CMake that is not caught would note the catchers. */
+  get path(): string {
+    const { compilers, tools, launcher } = this.#catchers;
+    return CMAKE_BY_PATH.test(lineOf(this.#run.command)) ? launcher : compilers + delimiter + tools;
+  }
+
+  /**
+   * Gives all slots back, once the command has ended.
+   * @returns null if the command has called neither a compiler nor a build tool
+   */
+  async end(tookMs: number, isCancelled: boolean): Promise<SplitFacts | null> {
+    this.#programs.close();
+    const spreading = await this.#spreading;
+    if (spreading === null) return null;
+    if (typeof spreading !== 'string') {
+      await spreading.queue.close();
+      if (!isCancelled) await spreading.nodes.surveysEnded();
+    }
+    for (const notice of this.#adviceFor(spreading)) this.#log.note(notice);
+    const facts = this.#log.facts(tookMs);
+    this.#api?.close();
+    return facts;
+  }
+
+  #adviceFor(spreading: Spreading | string): string[] {
+    if (typeof spreading === 'string') {
+      const isBuild = this.#lastFile !== null || this.#remedy !== null;
+      return isBuild ? [`the build runs whole: ${spreading}`] : [];
+    }
+    if (this.#lastFile === null) {
+      const cause = 'the build runs whole, since it calls its compilers by their paths';
+      return this.#remedy === null ? [] : [`${cause}. To spread it, ${this.#remedy}`];
+    }
+    const { refusals, freeSlots } = spreading.nodes;
+    const wasSerial = this.#builds.has('serial') && !this.#builds.has('parallel');
+    if (!wasSerial || this.#hadFilesAtOnce || freeSlots < 2) return refusals;
+    const advice = `If its Makefile allows more, \`make -j${freeSlots}\` uses all free slots`;
+    return [...refusals, `make compiled one file at a time. ${advice}`];
+  }
+
+  #begin(): Promise<Spreading | string> {
+    this.#spreading ??= this.#findNodes().catch(messageOf);
+    return this.#spreading;
+  }
+
+  async #findNodes(): Promise<Spreading | string> {
+    const api = await connectNextDaemon(this.#home);
+    this.#api = api;
+    const nodes = await BuildNodes.find(api, this.#run, this.#log);
+    const { here, slotsHere, others, refusals } = nodes;
+    if (findInPath('distcc', process.env) === null)
+      return `this machine lacks distcc, which \`${installCommandFor(here.os)}\` installs`;
+    if (others.length === 0) return ['no other node can take part', ...refusals].join('; ');
+    const queue = new CompileQueue({ api, run: this.#run, log: this.#log, here, slotsHere });
+    return { nodes, queue };
+  }
+
+  async #onTool(tool: CaughtProgram): Promise<void> {
+    const spreading = await this.#begin();
+    const plan = planTool(tool.call, {
+      catchers: this.#catchers,
+      jobCount: typeof spreading === 'string' ? null : spreading.nodes.freeSlots,
+      commandFolder: this.#run.cwd,
+    });
+    if (plan.builds !== undefined) this.#builds.add(plan.builds);
+    this.#remedy ??= plan.remedy ?? null;
+    tool.start(plan);
+  }
+
+  async #onCompiler(file: CaughtProgram): Promise<void> {
+    const { call } = file;
+    const linkedTo = basename(ifThere(() => realpathSync.native(call.program), UNREADABLE) ?? '');
+    if (linkedTo === 'ccache') return file.start(planCcache(call, this.#catchers));
+    if (OTHER_SPREADERS.includes(linkedTo) || !isFileOfBuild(call)) return file.runUncaught();
+    this.#hadFilesAtOnce ||= this.#lastFile?.isOver === false;
+    this.#lastFile = file;
+    const spreading = await this.#begin();
+    if (typeof spreading === 'string') return file.runUncaught();
+    const { nodes, queue } = spreading;
+    const sending = this.#sendingOf(call, nodes);
+    // A file that can begin here does not wait for what the nodes say of their compilers.
+    queue.add(file, queue.hasRoomHere ? null : await sending);
+  }
+
+  /** @returns null if the file has to compile here */
+  async #sendingOf(call: ProgramCall, buildNodes: BuildNodes): Promise<Sending | null> {
+    const keep = (cause: string): null => {
+      this.#log.countKept(cause);
+      return null;
+    };
+    const variable = COMPILER_VARIABLES.find((name) => call.env[name] !== '');
+    if (variable !== undefined) return keep(`the variable ${variable}`);
+    const file = readCompilerArguments(call.args);
+    if (typeof file === 'string') return keep(file);
+    const { compiler, nodes } = await buildNodes.survey(call.program);
+    if (compiler === null) return keep('a compiler that is neither gcc nor clang');
+    return { ...file, nodes, argsThere: argsThereFor(compiler, call.cwd) };
+  }
+}
+
+/** What configure tries out is about this machine, and is no file of the build. */
+const isFileOfBuild = ({ program, args }: ProgramCall): boolean =>
+  COMPILER_NAME.test(basename(program)) &&
+  !args.some((word) => word === '/dev/null' || basename(word).startsWith('conftest'));
+
+/**
+ * gcc finds the folder for the debug information in the preprocessed source, but clang has to be
+ * told. It would also warn of the options that only its preprocessor reads.
+ */
+const argsThereFor = ({ version }: Compiler, cwd: string): string[] =>
+  version.includes('clang') ? [`-fdebug-compilation-dir=${cwd}`, '-Qunused-arguments'] : [];
