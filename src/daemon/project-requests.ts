@@ -78,7 +78,8 @@ export class ProjectRequests {
     // A command runs here without a job; the code is null at its start. If it failed elsewhere and
     // now passes on the same files, it gets a mark, which keeps it on this machine until `unmark`.
     run_in_place: async ({ spec, exit_code: code }) => {
-      if (code !== null) return { notices: this.#options.marks.onEnded(spec, code === 0) };
+      if (code !== null)
+        return { notices: this.#options.marks.onEnded(spec, { hasPassedHere: code === 0 }) };
       await this.#options.marks.onBeginsHere(spec);
       return { notices: [] };
     },

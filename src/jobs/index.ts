@@ -17,13 +17,11 @@ export { ExecutorService } from './executor/executor-service.ts';
 export { checkJob, steeringRefusal } from './executor/job-check.ts';
 export { RunnerHost } from './executor/runner-host.ts';
 export { isForExecutor, JobLinks } from './job-links.ts';
-export type { OriginServiceOptions, ParentJob, ProjectSync } from './origin/active-job.ts';
-export {
-  classOf,
-  type PreparationContext,
-  type PreparedJob,
-  prepareJob,
-} from './origin/preparation/job-preparation.ts';
+export type { OriginServiceOptions, ProjectSync } from './origin/origin-parts.ts';
+export type { ParentJob } from './origin/journal/entry-conversion.ts';
+export type { PreparationContext } from './origin/preparation/examine-command.ts';
+export { classOf } from './origin/preparation/job-class.ts';
+export { type PreparedJob, prepareJob } from './origin/preparation/job-preparation.ts';
 export { CommandMarks } from './origin/history/command-marks.ts';
 export { HistoryStore } from './origin/history/history-store.ts';
 export { JobStore } from './origin/journal/job-store.ts';

@@ -316,6 +316,12 @@ export type JobSpec = z.infer<typeof jobSpecSchema>;
 /** Whether the job goes on without its client. */
 export const runsInBackground = (spec: Pick<JobSpec, 'durable'>): boolean => spec.durable;
 
+export const asBackgroundJob = (spec: JobSpec): JobSpec => ({ ...spec, durable: true });
+
+/** Whether meshwork chooses the job's node, and keeps a command here that is not worth sending. */
+export const leavesOnlyIfWorthIt = ({ target }: Pick<JobSpec, 'target'>): boolean =>
+  target.kind === 'bash';
+
 const COMMIT = /^[0-9a-f]{40,64}$/;
 /**
  * The origin's evidence that a directory is the same at both nodes (docs/reference/placement.md).

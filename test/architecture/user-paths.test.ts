@@ -12,7 +12,7 @@ const ROOT = resolve(import.meta.dirname, '../..');
 const MAY_TOUCH: Record<string, string> = {
   'what is in MESHWORK_HOME': `processes/runner/* settings/* mesh/audit/* daemon/daemon-log daemon/load-history platform/program-hash platform/disk-clock commands/environment/git-identity commands/environment/time-zone platform/storage/* mesh/identity/* compat/executors/* jobs/cluster/*
     compat/origins/change-packs client/api-client client/split/suite-history client/split/own-run daemon/control/server daemon/daemon daemon/drain-control mesh/stored-state
-    jobs/origin/history/command-marks jobs/origin/history/history-store jobs/origin/journal/variable-files sync/origin/project-registry sync/origin/secret-decisions
+    jobs/origin/history/command-marks jobs/origin/history/history-file jobs/origin/journal/variable-files sync/origin/project-registry sync/origin/secret-decisions
     sync/origin/tree-jobs platform/storage/instance-lock processes/runner-start processes/views/made-paths
     sync/thread/sync-thread platform/disk-space platform/file-fault platform/plain-path platform/replace-file platform/ssh
     platform/json-file`,
@@ -31,7 +31,7 @@ const MAY_TOUCH: Record<string, string> = {
 const LENT: Record<string, string> = {
   directoryAsShown: 'platform/current-folder',
   readSettingsFile: 'settings/*',
-  '(?:read|write)JsonFile': `platform/json-file mesh/identity/* mesh/stored-state jobs/origin/history/history-store jobs/origin/journal/variable-files
+  '(?:read|write)JsonFile': `platform/json-file mesh/identity/* mesh/stored-state jobs/origin/history/history-file jobs/origin/journal/variable-files
     sync/origin/project-registry sync/origin/secret-decisions sync/origin/tree-jobs compat/executors/* client/system-service
     jobs/origin/history/command-marks`,
   'lstatOrNull|statOrNull|readBytes|readByteText|resolveLinks':

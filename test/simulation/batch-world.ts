@@ -16,7 +16,6 @@ import type { ApiConnection } from '../../src/client/connection.ts';
 import { groupRefusals } from '../../src/jobs/executor/group-items.ts';
 import type { JobLink } from '../../src/jobs/executor/executor-streams.ts';
 import { JobStore } from '../../src/jobs/origin/journal/job-store.ts';
-import type { ProjectSync } from '../../src/jobs/origin/active-job.ts';
 import { OriginService } from '../../src/jobs/origin/origin-service.ts';
 import type { ReturnResult } from '../../src/sync/origin/job-ends.ts';
 import { MachineLoop } from '../../src/platform/machine-loop.ts';
@@ -41,6 +40,7 @@ import { SimulatedRunner } from './simulated-runner.ts';
 import { isSync } from './simulated-sync.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 import { fakeNode } from '../fixtures/this-node.ts';
+import type { ProjectSync } from '../../src/jobs/origin/origin-parts.ts';
 
 export interface BatchNode extends MachineSetup {
   readonly takesGroups: boolean;

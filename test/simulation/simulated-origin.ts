@@ -6,21 +6,13 @@ import { Origin } from '../../src/jobs/rules/scheduling/origin.ts';
 import type {
   AttemptPlace,
   JobResult,
-  UnresolvedAttempt,
   OriginEffect,
   OriginInput,
   Submission,
+  UnresolvedAttempt,
 } from '../../src/jobs/rules/scheduling/origin-job.ts';
 import { JobStore } from '../../src/jobs/origin/journal/job-store.ts';
 import { recordOf } from '../../src/jobs/origin/records/job-records.ts';
-import {
-  unresolvedOf,
-  NOT_PLACED,
-  openEntryOf,
-  placeEntryOf,
-  termsOf,
-} from '../../src/jobs/origin/active-job.ts';
-import { restoredOf } from '../../src/jobs/origin/restore-jobs.ts';
 import type { JobSpec } from '../../src/protocol/job-spec.ts';
 import type { JobMessage } from '../../src/protocol/jobs.ts';
 import { PLAIN_ATTEMPT } from '../fixtures/plain-spec.ts';
@@ -28,6 +20,14 @@ import type { MemoryJournalFile } from '../fixtures/memory-journal.ts';
 import type { ToldOutcome } from './job-ledger.ts';
 import { SimulatedOriginSync, type WorldMessage } from './simulated-sync.ts';
 import type { VirtualClock } from './virtual-clock.ts';
+import {
+  openEntryOf,
+  placeEntryOf,
+  restoredOf,
+  termsOf,
+  unresolvedOf,
+} from '../../src/jobs/origin/journal/entry-conversion.ts';
+import { NOT_PLACED } from '../../src/jobs/origin/unplaced-results.ts';
 
 export interface OriginSurroundings {
   readonly clock: VirtualClock;
@@ -289,7 +289,7 @@ export class SimulatedOrigin {
       cancelAsked: open.cancel_asked,
       lostBecause: null,
       staysHere: null,
-      onFailure: [],
+      noticesIfFailed: [],
     });
     if (result.kind === 'unknown') {
       const { attempts: attempt, place } = result;
@@ -312,12 +312,13 @@ export class SimulatedOrigin {
 
   #restore(): void {
     for (const unresolved of this.#book.unresolved)
-      this.step({ kind: 'restore_loose', unresolved: unresolvedOf(unresolved) });
+      this.step({ kind: 'restore_unresolved', unresolved: unresolvedOf(unresolved) });
     const left = [...this.#book.open];
     for (const [job, open] of left) {
       const { spec } = open;
       this.#waiting.add(job);
-      if (spec.durable || (open.place === null && this.#book.isUncertain(job))) this.#resume(job);
+      if (spec.durable || (open.place === null && this.#book.mayHaveLostStart(job)))
+        this.#resume(job);
     }
     this.#later(CLIENT_GRACE_MS, () => {
       for (const job of this.#waiting) this.cancel(job);
@@ -328,7 +329,7 @@ export class SimulatedOrigin {
   #resume(job: JobId): void {
     const open = this.#book.open.get(job);
     if (!this.#waiting.delete(job) || open === undefined) return;
-    const isUncertain = this.#book.isUncertain(job);
+    const isUncertain = this.#book.mayHaveLostStart(job);
     if (isUncertain) this.#uncertain.add(job);
     if (open.place === null && (open.cancel_asked || isUncertain))
       return this.#finish(job, { kind: 'cancelled', ...NOT_PLACED });

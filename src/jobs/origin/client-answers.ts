@@ -1,24 +1,31 @@
 // Builds the origin's answers for clients whose job is unfinished, or that reconnect after it has
 // ended.
-import { type JobId, MeshError, cliCommand } from '../../util/index.ts';
-import type { Origin } from '../rules/scheduling/origin.ts';
+import { earlyTunnelNotice } from '../../commands/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
+import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
+import { cliCommand, type JobId, MeshError } from '../../util/index.ts';
 import { awayText } from '../rules/node-away-text.ts';
 import { runObjectOf } from '../rules/run-object.ts';
-import { itemOf } from './groups.ts';
-import { noticesOf, type ActiveJob, type OriginServiceOptions, factsOfJob } from './active-job.ts';
-import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
-import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
 import type { JobView } from '../rules/scheduling/origin-job.ts';
+import type { Origin } from '../rules/scheduling/origin.ts';
+import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
+import {
+  type ActiveJob,
+  connectedAttemptOf,
+  isFromEarlierDaemon,
+  noticesOf,
+  portsTunnelledBack,
+} from './active-job.ts';
 import { viewFromJournal, withEarlierRunTime } from './earlier-jobs.ts';
-import { liveRecordOf } from './records/job-records.ts';
+import { itemOf } from './groups.ts';
+import { factsOfJob, type OriginServiceOptions } from './origin-parts.ts';
 import type { OutputBytes } from './origin-streams.ts';
-import { earlyTunnelNotice } from '../../commands/index.ts';
+import { liveRecordOf } from './records/job-records.ts';
 
 /** How long a background submission waits until nodes have answered, or count as silent. */
 const FIRST_ANSWER_MS_MAX = RESERVE_TIMEOUT_MS + 500;
-const NEWS_MAX = 12;
+const LIVE_NOTICES_MAX = 12;
 
 export function recordOfActive(
   node: OriginServiceOptions,
@@ -31,69 +38,77 @@ export function recordOfActive(
 }
 
 function recordOfStage(node: OriginServiceOptions, active: ActiveJob, atMs: number): JobRecord {
-  const { job, entry, stage, streams, lastItem } = active;
+  const { job, entry, stage, streams, runningLastItem } = active;
+  if (stage.at === 'returning') return stage.shownRecord;
+
   // A group whose last item is still running is shown with only that item's command.
-  const { spec } = lastItem === undefined ? active : itemOf(active, lastItem);
-  if (stage.at === 'returning') return stage.reported;
-  const { ports = [], notices: ofPorts = [] } = node.ports?.origin.of(job) ?? {};
-  const notices = [...new Set([...ofPorts, ...noticesOf(active), ...active.news])];
-  const facts = { ...factsOfJob(node, entry, spec), notices };
-  const record = liveRecordOf(
-    viewOf(node, active, atMs),
-    { ...facts, received: streams?.received ?? null },
-    atMs,
-  );
+  const { spec } = runningLastItem === undefined ? active : itemOf(active, runningLastItem);
+  const { ports = [], notices: portNotices = [] } = node.ports?.origin.of(job) ?? {};
+  const notices = [...new Set([...portNotices, ...noticesOf(active), ...active.liveNotices])];
+  const facts = { ...factsOfJob(node, entry, spec), notices, received: streams?.received ?? null };
+  const record = liveRecordOf(schedulerViewOf(node, active, atMs), facts, atMs);
+
   if (ports.length > 0) return { ...record, ports };
-  return stage.at === 'reading' && stage.waitsFor !== undefined
-    ? { ...record, detail: stage.waitsFor }
-    : record;
+  if (stage.at === 'examining' && stage.waitsFor !== undefined)
+    return { ...record, detail: stage.waitsFor };
+  return record;
 }
 
-function viewOf(
+/** Null for a new job that the scheduler has not been given yet. */
+function schedulerViewOf(
   node: OriginServiceOptions,
-  { job, entry, stage, steps }: ActiveJob,
+  active: ActiveJob,
   atMs: number,
 ): JobView | null {
-  if (stage.at === 'scheduled') return node.origin.view(job, atMs);
-  const isOfEarlierDaemon = steps === null;
-  return isOfEarlierDaemon
-    ? viewFromJournal(entry, 'is taken over: the daemon of this node started again', atMs)
-    : null;
+  if (active.stage.at === 'scheduled') return node.origin.view(active.job, atMs);
+  if (!isFromEarlierDaemon(active)) return null;
+  return viewFromJournal(
+    active.entry,
+    'is taken over: the daemon of this node started again',
+    atMs,
+  );
+}
+
+export type ClientState = Extract<JobEvent, { kind: 'state' }>['state'];
+
+/**
+ * Has the job's client print a notice.
+ * @param state must be the true one: clients act on it, as by leaving the terminal's raw mode
+ */
+export function notifyClient(
+  { client }: ActiveJob,
+  state: ClientState,
+  node: string | null,
+  notice: string,
+): void {
+  client?.onEvent({ kind: 'state', state, node, detail: notice, notice });
 }
 
 /**
  * Sends a notice to all who follow an unfinished job: to its client as an event, and to `logs -f`,
- * `attach`, `job_output` and the page through its record. Those readers tell notices apart by text,
- * so a repeated one gets the time of day. A notice that also belongs in the result must be added to
- * `active.notices` as well.
+ * `attach`, `job_output` and the page through its record. It is not added to the job's result.
  */
 export function notifyFollowers(node: OriginServiceOptions, active: ActiveJob, text: string): void {
-  const isRepeated = active.news.some((one) => one.startsWith(text));
-  const notice = isRepeated
-    ? `${text} (again at ${new Date().toTimeString().slice(0, 'hh:mm:ss'.length)})`
-    : text;
-  if (active.news.includes(notice)) return;
-  active.news = [...active.news, notice].slice(-NEWS_MAX);
-  // Clients act on the state of every event, for example by leaving the terminal's raw mode, so it
-  // must be true.
-  const { state, executed_on: name } = recordOfActive(node, active);
-  if (state !== 'finished')
-    active.client?.onEvent({ kind: 'state', state, node: name, detail: notice, notice });
+  // Readers of the record tell notices apart by their text.
+  const isRepeated = active.liveNotices.some((earlier) => earlier.startsWith(text));
+  const notice = isRepeated ? `${text} (again at ${timeOfDay()})` : text;
+  if (active.liveNotices.includes(notice)) return;
+  active.liveNotices = [...active.liveNotices, notice].slice(-LIVE_NOTICES_MAX);
+
+  const { state, executed_on: nodeName } = recordOfActive(node, active);
+  if (state !== 'finished') notifyClient(active, state, nodeName, notice);
 }
 
-/**
- * Answers the client's `submit` with the job's current state. The client gets no further events.
- */
+const timeOfDay = (): string => new Date().toTimeString().slice(0, 'hh:mm:ss'.length);
+
+/** Answers the client's `submit` with the job's present state. The client gets no more events. */
 export function answerUnfinished(node: OriginServiceOptions, active: ActiveJob): void {
-  const { stage } = active;
-  // The job has not been sent, so the client would miss the notice about its tunnels `back` to
-  // servers here.
-  const back =
-    stage.at === 'scheduled' && stage.sent === null ? (stage.context?.ports?.back ?? []) : [];
   const run = runObjectOf(recordOfActive(node, active));
-  active.client?.resolve(
-    back.length === 0 ? run : { ...run, notices: [...run.notices, earlyTunnelNotice(back)] },
-  );
+  // Tunnels are announced when the job is sent. A client that leaves before would miss that.
+  const unannouncedPorts = connectedAttemptOf(active) === null ? portsTunnelledBack(active) : [];
+  const tunnelNotices = unannouncedPorts.length === 0 ? [] : [earlyTunnelNotice(unannouncedPorts)];
+
+  active.client?.resolve({ ...run, notices: [...run.notices, ...tunnelNotices] });
   active.client = null;
 }
 
@@ -107,17 +122,19 @@ export async function waitForFirstAnswer(
   result: Promise<RunObject>,
 ): Promise<void> {
   const { client } = active;
-  const isAsked = (): boolean => origin.view(active.job, nowMs())?.state === 'reserving';
-  if (client === null || !isAsked()) return;
+  const isAskingForSlot = (): boolean => origin.view(active.job, nowMs())?.state === 'reserving';
+  if (client === null || !isAskingForSlot()) return;
+
   let timer: NodeJS.Timeout | undefined;
   const answered = new Promise<void>((resolve) => {
     timer = setTimeout(resolve, FIRST_ANSWER_MS_MAX);
     const onEvent = (event: JobEvent | GroupEvent): void => {
       client.onEvent(event);
-      if (!isAsked()) resolve();
+      if (!isAskingForSlot()) resolve();
     };
     active.client = { ...client, onEvent };
   });
+
   await Promise.race([answered, result]);
   clearTimeout(timer);
 }
@@ -130,9 +147,12 @@ export function lateAnswer(job: JobId, record: JobRecord | null, received: Outpu
       `no job ${job} was under way here; what became of it is not known`,
     );
   }
-  const object = runObjectOf(record);
-  const missing = record.stdout_bytes - received.stdout + (record.stderr_bytes - received.stderr);
-  if (record.state !== 'finished' || missing <= 0) return object;
-  const notice = `${missing} bytes of output came while nobody read: \`${cliCommand(`logs ${job}`)}\` has them`;
-  return { ...object, notices: [...object.notices, notice] };
+
+  const run = runObjectOf(record);
+  const missedBytes =
+    record.stdout_bytes - received.stdout + (record.stderr_bytes - received.stderr);
+  if (record.state !== 'finished' || missedBytes <= 0) return run;
+
+  const notice = `${missedBytes} bytes of output came while nobody read: \`${cliCommand(`logs ${job}`)}\` has them`;
+  return { ...run, notices: [...run.notices, notice] };
 }

@@ -2,8 +2,9 @@
 // clock.
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';
+import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { JobView } from '../rules/scheduling/origin-job.ts';
-import { placeOf } from './active-job.ts';
+import { placeOf } from './journal/entry-conversion.ts';
 import { runTimeMs } from './records/job-records.ts';
 
 /** How long a job has waited for a node. The journal has that time only once the wait is over. */
@@ -27,7 +28,7 @@ export function viewFromJournal(entry: OpenEntry, detail: string, nowMs: number)
     startedAtMs: null,
     submittedAtMs: nowMs - queueMsOf(entry),
     route: place?.route ?? '',
-    automatic: spec.target.kind === 'any' || spec.target.kind === 'bash',
+    automatic: isAutomatic(spec),
     reruns,
   };
 }

@@ -1,8 +1,7 @@
-/**
- * A group is several commands of a batch that run as one job. Each item that has run gets a record
- * of its own.
- */
-import { type JobId, MeshError } from '../../util/index.ts';
+// A group is several commands of a batch that run as one job. Each item that has run gets a record
+// of its own.
+import { groupLine } from '../../commands/rules/group-line.ts';
+import type { GroupEvent } from '../../protocol/control-socket.ts';
 import {
   GROUP_ITEMS_MAX,
   groupIdOf,
@@ -10,21 +9,18 @@ import {
   itemIdOf,
   itemIndexOf,
 } from '../../protocol/groups.ts';
-import { groupLine } from '../../commands/rules/group-line.ts';
-import type { JobResult, JobView } from '../rules/scheduling/origin-job.ts';
-import type { GroupEvent } from '../../protocol/control-socket.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
-import { COMMAND_CHARS_MAX, type JobSpec } from '../../protocol/job-spec.ts';
+import { COMMAND_CHARS_MAX, type JobSpec, runsInBackground } from '../../protocol/job-spec.ts';
 import {
   emptyResult,
-  type JobEnded,
   endedByItself,
   type ItemEnd,
+  type JobEnded,
   type Outcome,
 } from '../../protocol/jobs.ts';
+import { type JobId, MeshError } from '../../util/index.ts';
 import { runObjectOf } from '../rules/run-object.ts';
-import type { ReturnResult } from '../../sync/index.ts';
-import { incompleteError, withNotice } from './records/job-records.ts';
+import type { JobResult, JobView } from '../rules/scheduling/origin-job.ts';
 import type { ActiveJob } from './active-job.ts';
 
 export type EndedResult = Extract<JobResult, { kind: 'ended' }>;
@@ -37,20 +33,19 @@ export function asSubmitted(
   job: JobId,
   spec: JobSpec,
 ): { readonly job: JobId; readonly spec: JobSpec } {
-  const { group, stdin, terminal, durable, retries, sync } = spec;
-  if (group === undefined) return { job, spec };
-  const line = groupLine(group.commands);
-  const hasOwnTree = sync !== null && (sync.clean || !sync.returns);
-  if (
-    stdin ||
-    terminal !== null ||
-    durable ||
-    retries > 0 ||
-    hasOwnTree ||
-    line.length > COMMAND_CHARS_MAX
-  )
+  if (spec.group === undefined) return { job, spec };
+
+  const line = groupLine(spec.group.commands);
+  if (!optionsAllowGroup(spec) || line.length > COMMAND_CHARS_MAX)
     throw new MeshError('bad_argument', 'these commands cannot run as a group; nothing was run');
   return { job: groupIdOf(job), spec: { ...spec, command: { kind: 'line', line } } };
+}
+
+function optionsAllowGroup(spec: JobSpec): boolean {
+  const { stdin, terminal, retries, sync } = spec;
+  const takesInput = stdin || terminal !== null;
+  const hasPrivateTree = sync !== null && (sync.clean || !sync.returns);
+  return !takesInput && !hasPrivateTree && !runsInBackground(spec) && retries === 0;
 }
 
 /** One item of a group, as if it had been submitted alone. */
@@ -60,27 +55,31 @@ export function itemOf(group: ActiveJob, index: number): ActiveJob {
   return { ...group, job: itemIdOf(group.job, index), spec: { ...spec, command }, streams: null };
 }
 
-/**
- * The items of a group that have started; null if unknown. A runner of an earlier release starts
- * none.
- */
-export const begunItems = ({ ended }: EndedResult): readonly ItemEnd[] | null =>
-  ended.items ?? (ended.outcome.kind === 'unknown' || ended.lost === true ? null : []);
+/** The items of a group that have started; null if that is unknown, or if the job is no group. */
+export function begunItems({ spec }: ActiveJob, { ended }: EndedResult): readonly ItemEnd[] | null {
+  if (spec.group === undefined) return null;
+  if (ended.items !== undefined) return ended.items;
 
-/**
- * The result of each item that has started. Facts that are known only for the whole attempt go to
- * the last item. If the executor's disk lost output, any item may be affected.
- */
-export function itemResults(
-  group: EndedResult,
-  items: readonly ItemEnd[],
-  hasLast: boolean,
-): EndedResult[] {
+  const mayListBeLost = ended.outcome.kind === 'unknown' || ended.lost === true;
+  // A runner of an earlier release lists no items, and starts none.
+  return mayListBeLost ? null : [];
+}
+
+/** The result of an item that another one followed. */
+export function earlierItemResult(group: EndedResult, item: ItemEnd): EndedResult {
+  // If the executor's disk has lost output, any item may be affected.
   const { job, attempt, lost } = group.ended;
-  return items.map((item, at) => {
-    const whole =
-      hasLast && at === items.length - 1 ? group.ended : { ...emptyResult(item.outcome), lost };
-    return { ...group, ended: { t: 'job.ended', job, attempt, changes: null, ...whole, ...item } };
+  const facts = { ...emptyResult(item.outcome), lost, ...item };
+  return { ...group, ended: { t: 'job.ended', job, attempt, changes: null, ...facts } };
+}
+
+/** The results of an ended group's items. What is known only of the whole goes to the last one. */
+export function itemResults(group: EndedResult, items: readonly ItemEnd[]): EndedResult[] {
+  return items.map((item, index) => {
+    const isLast = index === items.length - 1;
+    return isLast
+      ? { ...group, ended: { ...group.ended, ...item } }
+      : earlierItemResult(group, item);
   });
 }
 
@@ -90,6 +89,7 @@ export function itemResults(
  */
 export function resultSoFar(job: JobId, view: JobView | null): EndedResult | null {
   if (view?.place == null) return null;
+
   const { place, attempt, route, automatic, reruns, syncMs, submittedAtMs } = view;
   const ended: JobEnded = {
     t: 'job.ended',
@@ -103,23 +103,18 @@ export function resultSoFar(job: JobId, view: JobView | null): EndedResult | nul
 }
 
 /**
- * The outcome that decides if a group's changes come home. Its items share a tree: all do if one
- * ended by itself.
+ * The outcome that decides if a group's changes come home. Its items share a tree, so all changes
+ * do if one item ended by itself. Undefined if none did.
  */
 export function outcomeForChanges(items: readonly ItemEnd[]): Outcome | undefined {
-  const whole = items.map(({ outcome }) => outcome).filter(endedByItself);
-  return whole.find((outcome) => outcome.kind !== 'exited' || outcome.code !== 0) ?? whole[0];
+  const uninterrupted = items.map(({ outcome }) => outcome).filter(endedByItself);
+  const firstFailure = uninterrupted.find(
+    (outcome) => outcome.kind !== 'exited' || outcome.code !== 0,
+  );
+  return firstFailure ?? uninterrupted[0];
 }
 
-export function withChanges(
-  record: JobRecord,
-  { changes, notices, missing }: ReturnResult,
-): JobRecord {
-  const error = record.error ?? (missing === null ? null : incompleteError(missing));
-  return { ...notices.reduce(withNotice, record), error, changes, finished_ms: Date.now() };
-}
-
-type Sized = Pick<ItemEnd, 'stdout_bytes' | 'stderr_bytes'>;
+type OutputSizes = Pick<ItemEnd, 'stdout_bytes' | 'stderr_bytes'>;
 
 /**
  * The event that tells a client that exactly `count` items have started. The last one has the
@@ -127,7 +122,7 @@ type Sized = Pick<ItemEnd, 'stdout_bytes' | 'stderr_bytes'>;
  */
 export const begunEvent = (
   count: number,
-  items: readonly Sized[],
+  items: readonly OutputSizes[],
 ): Extract<GroupEvent, { kind: 'begun' }> => ({
   kind: 'begun',
   count,
@@ -143,17 +138,18 @@ export const begunEvent = (
 export function eventsOfEnded(job: JobId, finished: ReadonlyMap<JobId, JobRecord>): GroupEvent[] {
   const group = finished.get(job);
   if (group?.group !== job) return [];
-  const items = Array.from(
-    { length: GROUP_ITEMS_MAX },
-    (_, at) => finished.get(itemIdOf(job, at)) ?? [],
-  ).flat();
-  const runs = items.map((item): GroupEvent => ({
+
+  const possibleIds = Array.from({ length: GROUP_ITEMS_MAX }, (_, index) => itemIdOf(job, index));
+  const items = possibleIds.flatMap((id) => finished.get(id) ?? []);
+  const itemEvents = items.map((item): GroupEvent => ({
     kind: 'item',
     index: itemIndexOf(item.job),
     run: runObjectOf(item),
   }));
-  // If the record of a started item is missing, no item may be run again.
-  const isWhole =
-    !isListed(group) && items.length > 0 && items.every((item, at) => itemIndexOf(item.job) === at);
-  return isWhole ? [begunEvent(items.length, items), ...runs] : runs;
+
+  // The count lets the client submit the other items again, so it is told only if no record of a
+  // started item is missing.
+  const hasNoGaps = items.every((item, index) => itemIndexOf(item.job) === index);
+  const isCountCertain = !isListed(group) && items.length > 0 && hasNoGaps;
+  return isCountCertain ? [begunEvent(items.length, items), ...itemEvents] : itemEvents;
 }

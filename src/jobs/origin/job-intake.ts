@@ -1,29 +1,24 @@
-// The first steps of a job: a background (`durable`) job is written to the disk, and then every job
-// is "prepared": its command and project are examined for placement. A failure or a cancellation on
-// the way finishes the job.
-import { type ErrorCode, errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
+// Takes a submitted job to the scheduler. A failure or a cancellation on the way finishes the job.
+import { whatKeepsHere } from '../../commands/rules/placement-request.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { reportIfBlocked, userFiles } from '../../platform/user-files.ts';
-import { whatKeepsHere } from '../../commands/rules/placement-request.ts';
 import type { RunObject } from '../../protocol/control-socket.ts';
-import type { PreparedJob } from './preparation/job-preparation.ts';
-import { NOT_PLACED, termsOf, type ActiveJob, type OriginParts } from './active-job.ts';
-import type { OriginEnds } from './origin-ends.ts';
+import { runsInBackground } from '../../protocol/job-spec.ts';
+import { errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
+import { type ActiveJob, addResultNotice, newScheduledStage } from './active-job.ts';
 import { answerUnfinished, waitForFirstAnswer } from './client-answers.ts';
-import type { JobResult } from '../rules/scheduling/origin-job.ts';
-
-export type IntakeParts = OriginParts & { readonly ends: OriginEnds };
-
-export function refusedResult(code: ErrorCode, message: string): JobResult {
-  return { kind: 'refused', code, message, rejected: [], ...NOT_PLACED };
-}
+import { termsOf } from './journal/entry-conversion.ts';
+import type { PartsWithEnds } from './origin-ends.ts';
+import { isUnfinished, type OriginParts } from './origin-parts.ts';
+import type { PreparedJob } from './preparation/job-preparation.ts';
+import { CANCELLED_BEFORE_PLACEMENT, refusedResult } from './unplaced-results.ts';
 
 /**
  * Writes the job to the disk before it is placed, and answers the client without waiting for the
  * job's end.
  */
-export async function submitDurable(
-  parts: IntakeParts,
+export async function acceptBackgroundJob(
+  parts: PartsWithEnds,
   active: ActiveJob,
   result: Promise<RunObject>,
 ): Promise<void> {
@@ -36,58 +31,70 @@ export async function submitDurable(
     parts.store.forget(job);
     return;
   }
+
   active.client?.onEvent({ kind: 'accepted', job });
-  await schedule(parts, active);
+  await examineAndSchedule(parts, active);
   await waitForFirstAnswer(parts.origin, active, result);
-  if (parts.jobs.get(job) === active) answerUnfinished(parts, active);
+  if (isUnfinished(parts, active)) answerUnfinished(parts, active);
 }
 
-export async function schedule(parts: IntakeParts, active: ActiveJob): Promise<void> {
-  const { job, spec, entry } = active;
+/** Does not wait for the disk, since the job would not outlive a crash of its client's machine. */
+export function acceptForegroundJob(parts: PartsWithEnds, active: ActiveJob): void {
+  active.client?.onEvent({ kind: 'accepted', job: active.job });
+  parts.store.note(active.entry);
+  void examineAndSchedule(parts, active);
+}
+
+async function examineAndSchedule(parts: PartsWithEnds, active: ActiveJob): Promise<void> {
+  const { job, spec } = active;
   // The job may have been cancelled while its entry was written.
-  if (active.end !== null) return parts.ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
-  active.stage = { at: 'reading' };
-  const onBlocked = (detail: string): void => {
-    if (parts.jobs.get(job) !== active) return;
-    active.stage = { at: 'reading', waitsFor: detail };
-    active.client?.onEvent({ kind: 'state', state: 'queued', node: null, detail });
-    // A client that only waits until the job is under way gets its answer now.
-    if (active.spec.durable) answerUnfinished(parts, active);
-  };
+  if (active.endRequest !== null) return parts.ends.finish(job, CANCELLED_BEFORE_PLACEMENT);
+
+  active.stage = { at: 'examining' };
   try {
-    const prepared = await reportIfBlocked(() => examine(parts, active), spec.cwd, onBlocked);
-    const { notices = [], silentPorts, ...submission } = prepared;
-    if (parts.jobs.get(job) !== active) return;
-    active.notices = [...active.notices, ...notices];
-    active.silentPorts = silentPorts;
-    const staysHere = whatKeepsHere(submission.placement);
-    const context = submission.context;
-    active.stage = {
-      at: 'scheduled',
-      staysHere,
-      sent: null,
-      syncNotices: [],
-      passed: null,
-      context,
-    };
-    parts.post({ kind: 'submit', submission: { ...submission, terms: termsOf(entry) } });
+    const prepared = await reportIfBlocked(
+      () => examine(parts, active),
+      spec.cwd,
+      (detail) => reportSlowDisk(parts, active, detail),
+    );
+    if (isUnfinished(parts, active)) schedule(parts, active, prepared);
   } catch (error) {
     if (!(error instanceof MeshError))
       parts.log.error('a job could not be prepared', { job, error: messageOf(error) });
     parts.ends.finish(job, refusedResult(errorCodeOf(error), messageOf(error)));
   } finally {
-    // The job was cancelled meanwhile, so what was noted about its project must be removed.
-    if (parts.jobs.get(job) !== active) parts.projects?.finished(job, null);
+    // If the job was cancelled meanwhile, what was noted about its project must be removed.
+    if (!isUnfinished(parts, active)) parts.projects?.finished(job, null);
   }
 }
 
-async function examine(parts: IntakeParts, active: ActiveJob): Promise<PreparedJob> {
+async function examine(parts: OriginParts, active: ActiveJob): Promise<PreparedJob> {
   const { job, spec, environment } = active;
-  const shown = environment?.['PWD'];
-  if (shown?.startsWith('/') === true && shown !== spec.cwd) {
-    if ((await whenThere(userFiles.realpath(shown), UNREADABLE)) === spec.cwd)
-      active.shownCwd = shown;
+
+  const pwd = environment?.['PWD'];
+  if (pwd?.startsWith('/') === true && pwd !== spec.cwd) {
+    const realPwd = await whenThere(userFiles.realpath(pwd), UNREADABLE);
+    if (realPwd === spec.cwd) active.shownCwd = pwd;
   }
+
   if (spec.target.kind === 'local') await parts.marks?.onBeginsHere(spec);
   return parts.prepare(job, spec, environment);
+}
+
+function reportSlowDisk(parts: OriginParts, active: ActiveJob, detail: string): void {
+  if (!isUnfinished(parts, active)) return;
+
+  active.stage = { at: 'examining', waitsFor: detail };
+  active.client?.onEvent({ kind: 'state', state: 'queued', node: null, detail });
+  // A client that only waits until the job is under way gets its answer now.
+  if (runsInBackground(active.spec)) answerUnfinished(parts, active);
+}
+
+function schedule(parts: OriginParts, active: ActiveJob, prepared: PreparedJob): void {
+  const { notices = [], silentPorts, ...submission } = prepared;
+  for (const notice of notices) addResultNotice(active, notice);
+  active.silentPorts = silentPorts;
+  active.stage = newScheduledStage(submission.context, whatKeepsHere(submission.placement));
+
+  parts.post({ kind: 'submit', submission: { ...submission, terms: termsOf(active.entry) } });
 }

@@ -1,12 +1,13 @@
 // The executor of a shell, or of a command typed at a terminal, waits longer for a lost origin,
 // such as a sleeping laptop. A shell also survives the closing of its terminal.
-import { MS_PER_SECOND, cliCommand } from '../../util/index.ts';
-import type { JobSpec } from '../../protocol/job-spec.ts';
+import { type JobSpec, runsInBackground } from '../../protocol/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { Config } from '../../settings/config-schema.ts';
+import { cliCommand, MS_PER_SECOND } from '../../util/index.ts';
 import { limitAdvice, waitsLong } from '../rules/node-away-text.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
-import type { ActiveJob, OriginParts } from './active-job.ts';
+import type { ActiveJob } from './active-job.ts';
+import type { OriginParts } from './origin-parts.ts';
 
 /** Whether the job goes to the background when its client is gone, instead of being ended. */
 export const outlastsClient = ({ shell, terminal }: JobSpec): boolean =>
@@ -29,23 +30,21 @@ export function longWaitMsAt(
 export const olderLimitNotice = (node: string, origin: string): string =>
   `${node} has an earlier release, which also ends a shell or command if ${origin} is away for a minute: update it. There, ${limitAdvice(false)}`;
 
-/**
- * Notices for a new shell: earlier ones in the background (`durable`), and if its node is too old
- * to wait long.
- */
-export function noticesAtStart(
+/** Tells a new shell of earlier ones that still run, and if its node is too old to wait long. */
+export function noticesForNewShell(
+  parts: OriginParts,
   active: ActiveJob,
   place: AttemptPlace,
-  { jobs, origin, name }: OriginParts,
 ): string[] {
   if (!outlastsClient(active.spec)) return [];
-  const notices = [...jobs.values()]
-    .filter(({ spec, end }) => outlastsClient(spec) && spec.durable && end === null)
-    .map(({ job }) => {
-      const node = origin.nodeNameOf(job) ?? 'its node';
-      return `an earlier shell of yours still runs on ${node}: \`${cliCommand(`attach ${job}`)}\` comes back to it`;
-    });
-  return active.longWaitMs === undefined
-    ? [...notices, olderLimitNotice(place.name, name)]
-    : notices;
+
+  const notices = [...parts.jobs.values()].filter(isShellInBackground).map(({ job }) => {
+    const node = parts.origin.nodeNameOf(job) ?? 'its node';
+    return `an earlier shell of yours still runs on ${node}: \`${cliCommand(`attach ${job}`)}\` comes back to it`;
+  });
+  if (active.longWaitMs === undefined) notices.push(olderLimitNotice(place.name, parts.name));
+  return notices;
 }
+
+const isShellInBackground = ({ spec, endRequest }: ActiveJob): boolean =>
+  outlastsClient(spec) && runsInBackground(spec) && endRequest === null;

@@ -1,9 +1,19 @@
-// A `durable` job runs in the background, and the journal entry `detached` makes it so. A `loose`
-// entry is an attempt that was given up but may still run; if `unwanted`, its node is told to end
-// it. `late` replaces a finished job's record, which is `untold` until the user has heard of it. A
-// job's `stage` is `reading` while its command and project are examined, `scheduled` once the
-// scheduler has it, and `returning` while its changes come home.
+// The entrance to a node's origin: what clients, links and the rest of the daemon can ask of it.
 import { randomBytes } from 'node:crypto';
+import { nowMs } from '../../platform/machine-loop.ts';
+import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
+import type { ApiResults, RunObject } from '../../protocol/control-socket.ts';
+import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import {
+  asBackgroundJob,
+  type ClientEnvironment,
+  type JobSpec,
+  runsInBackground,
+  type TerminalSize,
+} from '../../protocol/job-spec.ts';
+import type { JobMessage, StopSignal } from '../../protocol/jobs.ts';
+import type { SentFiles } from '../../sync/index.ts';
 import {
   isJobId,
   type JobId,
@@ -13,46 +23,42 @@ import {
   messageOf,
   type NodeId,
 } from '../../util/index.ts';
-import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
 import { droppedAt } from '../rules/executor/attempt-records.ts';
-import type { OriginEffect, OriginInput, WatchedJob } from '../rules/scheduling/origin-job.ts';
-import type { ApiResults, RunObject } from '../../protocol/control-socket.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
-import type { ClientEnvironment, JobSpec, TerminalSize } from '../../protocol/job-spec.ts';
-import type { JobMessage, StopSignal } from '../../protocol/jobs.ts';
-import type { OpenEntry } from '../../protocol/journal-entries.ts';
 import { DAEMON_DOWN } from '../rules/node-away-text.ts';
-import { OriginEffects } from './origin-effects.ts';
-import { asSubmitted, eventsOfEnded } from './groups.ts';
-import { resumedRecordOf, withoutApplyAdvice } from './records/job-records.ts';
-import { StepTimes } from './records/job-trace.ts';
+import type { OriginEffect, OriginInput, WatchedJob } from '../rules/scheduling/origin-job.ts';
+import { Acknowledgements } from './acknowledgements.ts';
 import {
   type ActiveJob,
-  type OnEvent,
-  type OriginServiceOptions,
-  type ParentJob,
   activeJobOf,
-  markToEnd,
-  NOT_PLACED,
-  openEntryOf,
-  attemptOf,
+  addResultNotice,
+  connectedAttemptOf,
+  type EndRequest,
+  type OnEvent,
+  requestEnd,
 } from './active-job.ts';
-import { OriginRestore } from './restore-jobs.ts';
+import { answerUnfinished, lateAnswer, notifyFollowers, recordOfActive } from './client-answers.ts';
+import { asSubmitted, eventsOfEnded } from './groups.ts';
+import { receiveFromExecutor } from './incoming-messages.ts';
+import { acceptBackgroundJob, acceptForegroundJob } from './job-intake.ts';
+import { JobWaits } from './job-waits.ts';
+import { backgroundEntryOf, openEntryOf, type ParentJob } from './journal/entry-conversion.ts';
+import { asReported } from './late-ends.ts';
+import { outlastsClient } from './long-waits.ts';
+import { carryOutEffect } from './origin-effects.ts';
+import { OriginEnds, type PartsWithEnds } from './origin-ends.ts';
+import { isUnfinished, type OriginParts, type OriginServiceOptions } from './origin-parts.ts';
 import {
   type ClientStreams,
+  type EarlierProgress,
   OriginStreams,
   type OutputBytes,
-  type Progress,
 } from './origin-streams.ts';
-import type { SentFiles } from '../../sync/index.ts';
-import { nowMs } from '../../platform/machine-loop.ts';
-import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
-import { OriginEnds } from './origin-ends.ts';
-import { recordOfActive, lateAnswer, answerUnfinished, notifyFollowers } from './client-answers.ts';
-import { outlastsClient } from './long-waits.ts';
-import { type IntakeParts, schedule, submitDurable } from './job-intake.ts';
-
-const WAITS_MAX = 4096;
+import { sendToExecutor } from './outgoing-messages.ts';
+import { resumedRecordOf } from './records/job-records.ts';
+import { StepTimes } from './records/job-trace.ts';
+import { withoutApplyAdvice } from './records/record-notices.ts';
+import { OriginRestore } from './restore-jobs.ts';
+import { CANCELLED_BEFORE_PLACEMENT } from './unplaced-results.ts';
 
 export interface SubmittedJob {
   readonly job: JobId;
@@ -68,35 +74,34 @@ export type OriginJobs = Pick<OriginService, 'records' | 'find' | 'droppedAt' | 
  */
 export class OriginService {
   readonly #jobs = new Map<JobId, ActiveJob>();
-  /** Callers that wait for a job's end, each by the function that answers it. */
-  readonly #waits = new Map<() => void, JobId>();
+  readonly #waits = new JobWaits((job) => this.record(job));
+  readonly #idleCallbacks: (() => void)[] = [];
   /** Gives an input to the scheduler. */
   readonly post: (input: OriginInput) => void;
-  readonly #effects: OriginEffects;
-  readonly #parts: IntakeParts;
+  readonly #parts: PartsWithEnds;
   readonly #restore: OriginRestore;
   readonly #compaction = setInterval(() => this.compact(), COMPACTION_MS).unref();
-  #released = false;
-  #idle: (() => void)[] = [];
+  #isDaemonEnding = false;
 
   constructor(options: OriginServiceOptions) {
     const { post } = options.loop.add<OriginInput, OriginEffect>(
       options.origin,
       { kind: 'timer' },
-      (effect) => this.#effects.carryOut(effect),
+      (effect) => carryOutEffect(this.#parts, effect),
     );
     this.post = (input) => {
-      if (!this.#released) post(input);
+      if (!this.#isDaemonEnding) post(input);
     };
-    const parts = {
+
+    const parts: OriginParts = {
       ...options,
       jobs: this.#jobs,
+      acks: new Acknowledgements(options),
       post: this.post,
-      isReleased: () => this.#released,
-      answerWaits: (job: JobId) => this.#answerWaits(job),
+      isDaemonEnding: () => this.#isDaemonEnding,
+      answerWaits: (job) => this.#answerWaits(job),
     };
     this.#parts = { ...parts, ends: new OriginEnds(parts) };
-    this.#effects = new OriginEffects(this.#parts);
     this.#restore = new OriginRestore(this.#parts);
   }
 
@@ -109,7 +114,11 @@ export class OriginService {
    * that still run.
    */
   get openJobs(): readonly JobId[] {
-    return [...this.#jobs.keys(), ...this.#restore.waiting, ...this.#parts.origin.resumedJobs];
+    return [
+      ...this.#jobs.keys(),
+      ...this.#restore.waitingForClient,
+      ...this.#parts.origin.resumedJobs,
+    ];
   }
 
   isOpen(job: JobId): boolean {
@@ -117,17 +126,20 @@ export class OriginService {
   }
 
   endsWithClient(job: JobId): boolean {
-    return this.#jobs.get(job)?.spec.durable === false;
+    const active = this.#jobs.get(job);
+    return active !== undefined && !runsInBackground(active.spec);
   }
 
+  /** How long the job's executor waits if the link is lost; undefined if for its usual time. */
   longWaitMs(job: JobId): number | undefined {
     return this.#jobs.get(job)?.longWaitMs;
   }
 
+  /** The jobs whose changes are being brought back, with the nodes that they come from. */
   get returningJobs(): WatchedJob[] {
     return [...this.#jobs.values()].flatMap(({ job, stage }) => {
-      const { executed_on_id: node = null, executed_on: name = null } =
-        stage.at === 'returning' ? stage.reported : {};
+      if (stage.at !== 'returning') return [];
+      const { executed_on_id: node, executed_on: name } = stage.shownRecord;
       return node === null || name === null ? [] : [{ job, node, name }];
     });
   }
@@ -154,7 +166,7 @@ export class OriginService {
 
   whenIdle(): Promise<void> {
     if (this.openJobs.length === 0) return Promise.resolve();
-    return new Promise((resolve) => this.#idle.push(resolve));
+    return new Promise((resolve) => this.#idleCallbacks.push(resolve));
   }
 
   /**
@@ -169,23 +181,26 @@ export class OriginService {
     environment: ClientEnvironment | null = null,
   ): SubmittedJob {
     const { job, spec } = asSubmitted(newJobId(), asked);
-    if (spec.durable && spec.stdin) {
+    const isBackground = runsInBackground(spec);
+    if (isBackground && spec.stdin)
       throw new MeshError('bad_argument', 'a job in the background has no stdin; nothing was run');
-    }
-    const open = { ...openEntryOf(job, spec, parent, Date.now()), mesh: this.#parts.mesh().id };
-    // A foreground job's client resends the environment after a restart, so its secrets need not go
-    // to the disk.
-    const entry = spec.durable && environment !== null ? { ...open, environment } : open;
-    const { active, result } = this.#addJob(entry, onEvent, environment, new StepTimes(nowMs()));
+
+    const entry = {
+      ...openEntryOf(job, spec, parent, Date.now()),
+      mesh: this.#parts.mesh().id,
+      // A foreground job's client resends the environment after a restart, so its secrets need not
+      // go to the disk.
+      ...(isBackground && environment !== null && { environment }),
+    };
+    const active = activeJobOf(entry, environment, new StepTimes(nowMs()));
+    const result = this.#addJob(active, onEvent);
     this.#openStreams(active, client);
-    if (spec.durable) {
-      // Nobody reads the output of a background job here; the executor's log keeps it.
-      detachStreams(active);
-      void submitDurable(this.#parts, active, result);
+
+    if (isBackground) {
+      stopReadingOutput(active);
+      void acceptBackgroundJob(this.#parts, active, result);
     } else {
-      onEvent({ kind: 'accepted', job });
-      this.#parts.store.note(active.entry);
-      void schedule(this.#parts, active);
+      acceptForegroundJob(this.#parts, active);
     }
     return { job, result };
   }
@@ -203,15 +218,17 @@ export class OriginService {
   ): SubmittedJob {
     const entry = this.#restore.takeForClient(job);
     if (entry === null) {
+      // The job has ended or gone to the background, so the client's streams end at once.
       new OriginStreams(client).finish();
       for (const event of eventsOfEnded(job, this.#parts.store.finished)) onEvent(event);
       return { job, result: Promise.resolve(lateAnswer(job, this.record(job), received)) };
     }
-    const { active, result } = this.#addJob(entry, onEvent, environment);
-    const before = { stdout: entry.stdout_before, stderr: entry.stderr_before };
+
+    const active = activeJobOf(entry, environment);
+    const result = this.#addJob(active, onEvent);
     this.#openStreams(active, client, {
       received,
-      before,
+      fromEarlierAttempts: { stdout: entry.stdout_before, stderr: entry.stderr_before },
       stdinBytes: entry.place === null ? null : entry.stdin_bytes,
     });
     this.#restore.resume(active);
@@ -226,18 +243,17 @@ export class OriginService {
   async detach(job: JobId): Promise<boolean> {
     const active = this.#jobs.get(job);
     if (active === undefined) return false;
-    if (active.spec.durable) return true;
-    const { environment } = active;
-    await this.#parts.store.noteDurably({
-      e: 'detached',
-      job,
-      ...(environment === null ? {} : { environment }),
-    });
-    if (this.#jobs.get(job) !== active) return false;
-    active.spec = { ...active.spec, durable: true };
-    const sent = attemptOf(active);
-    if (sent !== null) this.send(sent.node, { t: 'job.detach', job, attempt: sent.attempt });
-    detachStreams(active);
+    if (runsInBackground(active.spec)) return true;
+
+    await this.#parts.store.noteDurably(backgroundEntryOf(job, active.environment));
+    if (!isUnfinished(this.#parts, active)) return false;
+
+    active.spec = asBackgroundJob(active.spec);
+    const connected = connectedAttemptOf(active);
+    if (connected !== null)
+      this.send(connected.node, { t: 'job.detach', job, attempt: connected.attempt });
+
+    stopReadingOutput(active);
     answerUnfinished(this.#parts, active);
     return true;
   }
@@ -247,10 +263,11 @@ export class OriginService {
    * instead.
    */
   clientGone(job: JobId): void {
-    const { spec, end } = this.#jobs.get(job) ?? {};
-    const isSent = this.#parts.origin.view(job, nowMs())?.isSent === true;
-    if (spec === undefined || end !== null || !isSent || !outlastsClient(spec))
-      return void this.cancel(job);
+    if (!this.#isRunningShell(job)) {
+      this.cancel(job);
+      return;
+    }
+
     this.detach(job).catch((error: unknown) => {
       this.#parts.log.warn('a shell cannot be kept, and is ended', {
         job,
@@ -258,6 +275,12 @@ export class OriginService {
       });
       this.cancel(job);
     });
+  }
+
+  #isRunningShell(job: JobId): boolean {
+    const active = this.#jobs.get(job);
+    if (active === undefined || active.endRequest !== null) return false;
+    return outlastsClient(active.spec) && this.#parts.origin.view(job, nowMs())?.isSent === true;
   }
 
   /**
@@ -268,10 +291,11 @@ export class OriginService {
     const active = this.#jobs.get(job);
     if (active === undefined || active.spec.terminal === null) return false;
     active.spec = { ...active.spec, terminal: size };
-    const sent = attemptOf(active);
-    if (sent === null) return false;
-    const link = this.#parts.jobLinks.executor(sent.node);
-    return link?.send({ t: 'job.resize', job, attempt: sent.attempt, size }) ?? false;
+
+    const connected = connectedAttemptOf(active);
+    if (connected === null) return false;
+    const link = this.#parts.jobLinks.executor(connected.node);
+    return link?.send({ t: 'job.resize', job, attempt: connected.attempt, size }) ?? false;
   }
 
   /**
@@ -279,13 +303,13 @@ export class OriginService {
    * @returns false if it is unknown or has finished
    */
   cancel(job: JobId): boolean {
-    return this.#endJob(this.#groupEndingWith(job)?.job ?? job, null);
+    return this.#endJob(this.#groupEndingWith(job)?.job ?? job, { kind: 'cancelled' });
   }
 
   /** The running group whose last item has this id. */
   #groupEndingWith(item: JobId): ActiveJob | undefined {
     const group = this.#jobs.get(groupIdOf(item));
-    return group?.lastItem === itemIndexOf(item) ? group : undefined;
+    return group?.runningLastItem === itemIndexOf(item) ? group : undefined;
   }
 
   /**
@@ -300,24 +324,34 @@ export class OriginService {
 
   /** Ends every job of this origin for `down`. Nobody cancelled them, so their result is `lost`. */
   cancelAll(): void {
-    for (const job of this.openJobs) this.#endJob(job, DAEMON_DOWN);
+    for (const job of this.openJobs) this.#endJob(job, { kind: 'lost', reason: DAEMON_DOWN });
   }
 
-  /**
-   * Ends a job; false if it has ended.
-   * @param lostBecause why this node ends it; null if its client cancelled it
-   */
-  #endJob(job: JobId, lostBecause: string | null): boolean {
+  /** @returns false if the job is unknown or has finished */
+  #endJob(job: JobId, request: EndRequest): boolean {
+    if (this.#isDaemonEnding) return false;
+
     const active = this.#jobs.get(job);
-    if (this.#released) return false;
     if (active === undefined) return this.#restore.cancel(job) || this.#endResumed(job);
-    if (active.end === null) this.#parts.store.note({ e: 'cancel', job });
-    markToEnd(active, lostBecause);
-    if (active.stage.at === 'reading')
-      this.#parts.ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
-    else if (active.stage.at === 'scheduled') this.post({ kind: 'cancel', job });
-    else if (active.stage.at === 'returning') this.#parts.projects?.returns.giveUp(job);
+
+    if (active.endRequest === null) this.#parts.store.note({ e: 'cancel', job });
+    requestEnd(active, request);
+    this.#interruptStage(active);
     return true;
+  }
+
+  #interruptStage({ job, stage }: ActiveJob): void {
+    switch (stage.at) {
+      case 'accepted':
+        // The request is seen before the job would go to the scheduler.
+        return;
+      case 'examining':
+        return this.#parts.ends.finish(job, CANCELLED_BEFORE_PLACEMENT);
+      case 'scheduled':
+        return this.post({ kind: 'cancel', job });
+      case 'returning':
+        return this.#parts.projects?.returns.giveUp(job);
+    }
   }
 
   /**
@@ -327,8 +361,11 @@ export class OriginService {
   #endResumed(job: JobId): boolean {
     const { origin, store } = this.#parts;
     if (!origin.resumedJobs.includes(job)) return false;
-    const unresolved = store.unresolved.find((one) => one.job === job && !one.unwanted);
-    if (unresolved !== undefined) store.note({ e: 'loose', ...unresolved, unwanted: true });
+
+    const unresolved = store.unresolved.find(
+      (attempt) => attempt.job === job && !attempt.mustBeEnded,
+    );
+    if (unresolved !== undefined) store.noteUnresolved({ ...unresolved, mustBeEnded: true });
     this.post({ kind: 'cancel', job });
     return true;
   }
@@ -338,7 +375,7 @@ export class OriginService {
    * written here.
    */
   async release(): Promise<void> {
-    this.#released = true;
+    this.#isDaemonEnding = true;
     clearInterval(this.#compaction);
     await this.#parts.store.close();
   }
@@ -351,28 +388,33 @@ export class OriginService {
     const atMs = nowMs();
     const resumed = this.#parts.origin.resumedJobs;
     const active = [...this.#jobs.values()].map((one) => recordOfActive(this.#parts, one, atMs));
-    const waiting = this.#restore.waiting.flatMap((job) => this.#restore.record(job) ?? []);
+    const waiting = this.#restore.waitingForClient.flatMap(
+      (job) => this.#restore.record(job) ?? [],
+    );
     const finished = [...this.#parts.store.finished.values()].map((record) =>
       this.#asOfNow(record, resumed),
     );
+
     return [...active, ...waiting, ...finished]
       .filter(isWanted)
       .sort((a, b) => (a.job < b.job ? 1 : -1));
   }
 
+  /** The jobs whose ids begin like this. A group that has ended is found only by its whole id. */
   find(prefix: string): readonly JobRecord[] {
-    if (isJobId(prefix)) return [this.record(prefix) ?? []].flat();
+    if (isJobId(prefix)) {
+      const record = this.record(prefix);
+      return record === null ? [] : [record];
+    }
+
     const { finished, open } = this.#parts.store;
     const ids = [...open.keys(), ...finished.keys()].filter((job) => job.startsWith(prefix));
     return ids.flatMap((job) => this.record(job) ?? []).filter(isListed);
   }
 
-  /**
-   * When the record of a job with this id prefix was deleted (wall clock), if known. `only`: its
-   * mesh; null: any.
-   */
-  droppedAt(prefix: string, only: MeshId | null = null): number | null {
-    return droppedAt(this.#parts.store.dropped, prefix, only);
+  /** When the record of a job with this id prefix was deleted (wall clock), if that is known. */
+  droppedAt(prefix: string, onlyInMesh: MeshId | null = null): number | null {
+    return droppedAt(this.#parts.store.dropped, prefix, onlyInMesh);
   }
 
   /** The submitter's environment. It has PWD only if that names the job's directory. */
@@ -383,6 +425,7 @@ export class OriginService {
     return others;
   }
 
+  /** Whether processes that the job's command leaves running on this machine may go on. */
   keepsLeftovers(job: JobId): boolean {
     return this.#jobs.get(job)?.spec.keeps_leftovers === true;
   }
@@ -396,26 +439,26 @@ export class OriginService {
     return this.#parts.store.parents.get(job) ?? null;
   }
 
-  /**
-   * Whether `name`, an id or the beginning of one, means a job that the job `parent` itself
-   * submitted.
-   */
-  isChildOf(name: string, parent: string): boolean {
-    const id = name.toUpperCase();
-    for (const [job, within] of this.#parts.store.parents)
-      if (within === parent && job.startsWith(id)) return true;
+  /** Whether an id, or the beginning of one, means a job that `parent` itself has submitted. */
+  isChildOf(idOrPrefix: string, parent: string): boolean {
+    const prefix = idOrPrefix.toUpperCase();
+    for (const [job, parentOfJob] of this.#parts.store.parents) {
+      if (parentOfJob === parent && job.startsWith(prefix)) return true;
+    }
     return false;
   }
 
   record(job: JobId): JobRecord | null {
     const active = this.#jobs.get(job);
     if (active !== undefined) return recordOfActive(this.#parts, active);
-    const record = this.#parts.store.finished.get(job);
+
+    const finished = this.#parts.store.finished.get(job);
+    if (finished !== undefined) return this.#asOfNow(finished, this.#parts.origin.resumedJobs);
+
     const group = this.#groupEndingWith(job);
-    if (record === undefined && group !== undefined)
-      return { ...recordOfActive(this.#parts, group), job };
-    if (record === undefined) return this.#restore.record(job);
-    return this.#asOfNow(record, this.#parts.origin.resumedJobs);
+    if (group !== undefined) return { ...recordOfActive(this.#parts, group), job };
+
+    return this.#restore.record(job);
   }
 
   /** Shows a job with an unknown outcome as running, as long as its executor says that it runs. */
@@ -424,25 +467,9 @@ export class OriginService {
     return isResumed ? resumedRecordOf(record, Date.now()) : record;
   }
 
-  /**
-   * Resolves with the job once it has finished, `waitMs` have passed or `signal` is aborted; null
-   * if unknown. Resolves early, maybe with an unfinished job, if too many callers wait.
-   */
+  /** Resolves with the job's record once it has finished, and after `waitMs` at the latest. */
   wait(job: JobId, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
-    const now = this.record(job);
-    const isOver =
-      now === null || now.state === 'finished' || waitMs <= 0 || signal?.aborted === true;
-    if (isOver || this.#waits.size >= WAITS_MAX) return Promise.resolve(now);
-    return new Promise((resolve) => {
-      const settle = (): void => {
-        clearTimeout(timer);
-        signal?.removeEventListener('abort', settle);
-        if (this.#waits.delete(settle)) resolve(this.record(job));
-      };
-      const timer = setTimeout(settle, waitMs);
-      this.#waits.set(settle, job);
-      signal?.addEventListener('abort', settle);
-    });
+    return this.#waits.wait(job, waitMs, signal);
   }
 
   /**
@@ -451,15 +478,16 @@ export class OriginService {
   noteSync(job: JobId, notices: readonly string[], sent: SentFiles): void {
     const active = this.#jobs.get(job);
     if (active?.stage.at !== 'scheduled') return;
-    active.stage.syncNotices = notices;
-    active.steps?.addSent(sent);
+    active.stage.attemptNotices = notices;
+    active.stepTimes?.addSent(sent);
   }
 
   /** Like `showNotice`, but only once for each text, and the job's result has the notice, too. */
   announce(job: JobId, notice: string): void {
     const active = this.#jobs.get(job);
-    if (active === undefined || active.notices.includes(notice)) return;
-    active.notices = [...active.notices, notice];
+    if (active === undefined || active.resultNotices.includes(notice)) return;
+
+    addResultNotice(active, notice);
     this.showNotice(job, notice);
   }
 
@@ -479,37 +507,37 @@ export class OriginService {
   noteApplied(job: JobId): void {
     const { store } = this.#parts;
     const record = store.finished.get(job);
-    if (record !== undefined)
-      store.note({ e: 'late', record: { ...withoutApplyAdvice(record), untold: undefined } });
+    if (record !== undefined) store.replaceRecord(asReported(withoutApplyAdvice(record)));
   }
 
   receive(from: NodeId, message: JobMessage): void {
-    this.#effects.receive(from, message);
+    receiveFromExecutor(this.#parts, from, message);
   }
 
   /**
    * Sends a message as the scheduler does. `explain` uses it, so that a dry run asks what a real
    * job would ask.
    */
-  readonly send = (to: NodeId, message: JobMessage): boolean => this.#effects.send(to, message);
+  readonly send = (to: NodeId, message: JobMessage): boolean =>
+    sendToExecutor(this.#parts, to, message);
 
   /**
    * Tells the scheduler, and repeats acknowledgements that may have been lost with the earlier
    * link.
    */
   linkUp(node: NodeId): void {
-    this.#parts.ends.repeatAcks(node);
+    this.#parts.acks.repeatTo(node);
     this.post({ kind: 'link_up', node });
   }
 
   linkDown(node: NodeId): void {
     this.post({ kind: 'link_down', node });
+
     // Don't wait for a stopped node: it won't be back soon, and the changes of an interrupted job
     // are held anyway.
     for (const { job, stage } of this.#jobs.values()) {
-      const isOver =
-        stage.at === 'returning' && stage.isNodeDown && stage.reported.executed_on_id === node;
-      if (isOver) this.#parts.projects?.returns.giveUp(job);
+      if (stage.at !== 'returning' || stage.shownRecord.executed_on_id !== node) continue;
+      if (stage.isNodeDown) this.#parts.projects?.returns.giveUp(job);
     }
   }
 
@@ -517,41 +545,42 @@ export class OriginService {
     this.post({ kind: 'nodes_changed' });
   }
 
-  #addJob(
-    entry: OpenEntry,
-    onEvent: OnEvent,
-    environment: ClientEnvironment | null,
-    steps: StepTimes | null = null,
-  ): { readonly active: ActiveJob; readonly result: Promise<RunObject> } {
-    const active = activeJobOf(entry, environment, steps);
-    this.#jobs.set(entry.job, active);
-    return { active, result: new Promise((resolve) => (active.client = { onEvent, resolve })) };
+  /** @returns the answer for the job's client */
+  #addJob(active: ActiveJob, onEvent: OnEvent): Promise<RunObject> {
+    this.#jobs.set(active.job, active);
+    return new Promise((resolve) => {
+      active.client = { onEvent, resolve };
+    });
   }
 
   /**
    * Opens the client's streams. The end of stdin is journalled, so that another daemon can take the
    * job over.
    */
-  #openStreams(active: ActiveJob, client: ClientStreams, earlier?: Progress): void {
+  #openStreams(active: ActiveJob, client: ClientStreams, earlier?: EarlierProgress): void {
     const { job, spec } = active;
     const onStdinEnded = (bytes: number): void => {
-      if (this.#jobs.get(job) === active) this.#parts.store.note({ e: 'stdin_ended', job, bytes });
+      if (isUnfinished(this.#parts, active))
+        this.#parts.store.note({ e: 'stdin_ended', job, bytes });
     };
     active.streams = new OriginStreams(
-      { ...client, isOutlasted: outlastsClient(spec) },
+      { ...client, jobOutlastsClient: outlastsClient(spec) },
       onStdinEnded,
       earlier,
     );
   }
 
   #answerWaits(ended: JobId): void {
-    for (const [settle, job] of this.#waits) if (job === ended) settle();
-    if (this.openJobs.length === 0) for (const settle of this.#idle.splice(0)) settle();
+    this.#waits.answerAllFor(ended);
+
+    if (this.openJobs.length > 0) return;
+    for (const callback of this.#idleCallbacks.splice(0)) callback();
   }
 }
 
-function detachStreams(active: ActiveJob): void {
-  active.streams?.finish(true);
+/** Nobody reads the output of a background job here; the executor's log keeps it. */
+function stopReadingOutput(active: ActiveJob): void {
+  active.streams?.leaveAttemptRunning();
   active.streams = null;
 }
 

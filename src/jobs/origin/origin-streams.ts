@@ -1,10 +1,10 @@
 import {
   type IncomingStream,
   type OutgoingStream,
-  type StreamMux,
   STREAM_WINDOW_BYTES,
+  type StreamMux,
 } from '../../protocol/stream-mux.ts';
-import { StdinBuffer } from './stdin-buffer.ts';
+import { StdinBuffer, type StdinSource, type StreamRelease } from './stdin-buffer.ts';
 
 /**
  * The client's streams of a job on the control socket. The client opened them when it submitted the
@@ -16,9 +16,10 @@ export interface ClientStreams extends AttemptStreams {
   /**
    * The job outlasts its client, so a lost connection must close neither its input nor its output.
    */
-  readonly isOutlasted?: boolean;
+  readonly jobOutlastsClient?: boolean;
 }
 
+/** The ids of a job's streams on one connection. */
 export interface AttemptStreams {
   readonly stdin: number | null;
   readonly stdout: number;
@@ -33,35 +34,35 @@ export interface OutputBytes {
 /**
  * What had gone through the streams of an earlier daemon, for a job that this daemon takes over.
  */
-export interface Progress {
+export interface EarlierProgress {
   /** How much output the client has. */
   readonly received: OutputBytes;
   /** How much of the received output came from earlier attempts. */
-  readonly before: OutputBytes;
+  readonly fromEarlierAttempts: OutputBytes;
   /** The size of stdin; null if it had not ended, or if there is none. */
   readonly stdinBytes: number | null;
 }
 
-const NOTHING: Progress = {
-  received: { stdout: 0, stderr: 0 },
-  before: { stdout: 0, stderr: 0 },
+export const NO_OUTPUT: OutputBytes = { stdout: 0, stderr: 0 };
+
+const NO_PROGRESS: EarlierProgress = {
+  received: NO_OUTPUT,
+  fromEarlierAttempts: NO_OUTPUT,
   stdinBytes: null,
 };
 
+/** Stdout or stderr on its way from the executor to the client. */
 interface Output {
-  readonly client: OutgoingStream;
-  source: IncomingStream | null;
-  /** True from the opening of `source` until it ends, is lost, or is given up. */
-  sourceOpen: boolean;
-  /** Bytes of the present attempt; a stream over the next link goes on from here. */
-  bytes: number;
-  before: number;
-  /**
-   * Bytes from earlier `source` streams that are still queued for the client. `source` gets no
-   * credit for them.
-   */
-  staleBytes: number;
-  isUnread: boolean;
+  readonly toClient: OutgoingStream;
+  fromExecutor: IncomingStream | null;
+  /** True from the opening of `fromExecutor` until it ends, is lost, or is given up. */
+  expectsMore: boolean;
+  /** A stream over the next link goes on from here. */
+  bytesOfAttempt: number;
+  bytesOfEarlierAttempts: number;
+  /** Bytes that are still queued for the client. `fromExecutor` gets no credit for them. */
+  queuedBytesOfEarlierStreams: number;
+  hasClientStoppedReading: boolean;
 }
 
 /**
@@ -69,61 +70,77 @@ interface Output {
  * link.
  */
 export class OriginStreams {
-  readonly #outputs: readonly [Output, Output];
+  readonly #stdout: Output;
+  readonly #stderr: Output;
   readonly #stdin: StdinBuffer | null;
-  #onClosed: (() => void) | null = null;
+  #onOutputsClosed: (() => void) | null = null;
   onOutput: (bytes: Uint8Array) => void = () => undefined;
 
   constructor(
     client: ClientStreams,
     onStdinEnded: (bytes: number) => void = () => undefined,
-    { received, before, stdinBytes }: Progress = NOTHING,
+    earlier: EarlierProgress = NO_PROGRESS,
   ) {
-    const open = (name: keyof OutputBytes): Output => {
-      const output: Output = {
-        client: client.mux.openOutgoing(client[name], client.windowBytes, {
-          onSent: (sent) => {
-            const stale = Math.min(sent, output.staleBytes);
-            output.staleBytes -= stale;
-            output.source?.consumed(sent - stale);
-          },
-          // The client stopped reading this stream, so the executor may stop, too. The job goes on.
-          onAbort: () => {
-            if (client.isOutlasted === true && client.mux.isDead) return;
-            output.isUnread = true;
-            output.source?.abort();
-            this.#sourceClosed(output);
-          },
-        }),
-        source: null,
-        sourceOpen: false,
-        bytes: Math.max(0, received[name] - before[name]),
-        before: before[name],
-        staleBytes: 0,
-        isUnread: false,
-      };
-      return output;
-    };
-    this.#outputs = [open('stdout'), open('stderr')];
-    const stdin = client.stdin === null ? stdinBytes : { ...client, id: client.stdin };
+    this.#stdout = this.#openToClient('stdout', client, earlier);
+    this.#stderr = this.#openToClient('stderr', client, earlier);
+
+    const stdin = stdinSourceOf(client, earlier);
     this.#stdin = stdin === null ? null : new StdinBuffer(stdin, onStdinEnded);
   }
 
-  get bytes(): OutputBytes {
-    const [stdout, stderr] = this.#outputs;
-    return { stdout: stdout.before + stdout.bytes, stderr: stderr.before + stderr.bytes };
+  #openToClient(
+    name: keyof OutputBytes,
+    client: ClientStreams,
+    { received, fromEarlierAttempts }: EarlierProgress,
+  ): Output {
+    const output: Output = {
+      toClient: client.mux.openOutgoing(client[name], client.windowBytes, {
+        onSent: (bytes) => returnCredit(output, bytes),
+        onAbort: () => {
+          if (client.jobOutlastsClient === true && client.mux.isDead) return;
+          this.#onClientStoppedReading(output);
+        },
+      }),
+      fromExecutor: null,
+      expectsMore: false,
+      bytesOfAttempt: Math.max(0, received[name] - fromEarlierAttempts[name]),
+      bytesOfEarlierAttempts: fromEarlierAttempts[name],
+      queuedBytesOfEarlierStreams: 0,
+      hasClientStoppedReading: false,
+    };
+    return output;
   }
 
+  /** The executor may stop sending this output, too. The job goes on. */
+  #onClientStoppedReading(output: Output): void {
+    output.hasClientStoppedReading = true;
+    output.fromExecutor?.abort();
+    this.#expectNoMore(output);
+  }
+
+  get #outputs(): readonly Output[] {
+    return [this.#stdout, this.#stderr];
+  }
+
+  /** How much output of the present attempt has arrived. */
   get received(): OutputBytes {
-    return { stdout: this.#outputs[0].bytes, stderr: this.#outputs[1].bytes };
+    return { stdout: this.#stdout.bytesOfAttempt, stderr: this.#stderr.bytesOfAttempt };
+  }
+
+  get receivedOfAllAttempts(): OutputBytes {
+    const total = (output: Output): number => output.bytesOfEarlierAttempts + output.bytesOfAttempt;
+    return { stdout: total(this.#stdout), stderr: total(this.#stderr) };
   }
 
   /** The outputs that the client has stopped reading, as in `run … | head`. */
   get unread(): readonly (keyof OutputBytes)[] {
-    return (['stdout', 'stderr'] as const).filter((_, index) => this.#outputs[index]?.isUnread);
+    const names: (keyof OutputBytes)[] = [];
+    if (this.#stdout.hasClientStoppedReading) names.push('stdout');
+    if (this.#stderr.hasClientStoppedReading) names.push('stderr');
+    return names;
   }
 
-  get hasInput(): boolean {
+  get hasReceivedInput(): boolean {
     return (this.#stdin?.receivedBytes ?? 0) > 0;
   }
 
@@ -131,6 +148,7 @@ export class OriginStreams {
     return this.#stdin !== null;
   }
 
+  /** Whether another attempt could get all of stdin. */
   get canRestart(): boolean {
     return this.#stdin?.canRestart ?? true;
   }
@@ -138,35 +156,42 @@ export class OriginStreams {
   /** Opens streams over a link. Call this before `job.start` or `job.attach` is sent. */
   open(peer: StreamMux): AttemptStreams {
     this.detach();
-    for (const output of this.#outputs) output.sourceOpen = true;
-    const openOutput = (output: Output): number => {
-      const id = peer.nextId();
-      const closed = (): void => {
-        if (output.source === source) this.#sourceClosed(output);
-      };
-      const source: IncomingStream = peer.openIncoming(id, STREAM_WINDOW_BYTES, {
-        widens: true,
-        onData: (bytes) => {
-          if (output.source !== source) return;
-          output.bytes += bytes.byteLength;
-          this.onOutput(bytes);
-          // If the client has gone, credit returns nevertheless, so that the executor does not
-          // stall.
-          if (output.client.closed) source.consumed(bytes.byteLength);
-          else output.client.write(bytes);
-        },
-        onEnd: closed,
-        onAbort: closed,
-      });
-      output.source = source;
-      output.staleBytes = output.client.queuedBytes;
-      // On a dead link the stream is aborted while it is being opened.
-      if (source.closed) this.#sourceClosed(output);
-      return id;
-    };
-    const stdout = openOutput(this.#outputs[0]);
-    const stderr = openOutput(this.#outputs[1]);
+    for (const output of this.#outputs) output.expectsMore = true;
+
+    const stdout = this.#openFromExecutor(this.#stdout, peer);
+    const stderr = this.#openFromExecutor(this.#stderr, peer);
     return { stdin: this.#stdin?.open(peer) ?? null, stdout, stderr };
+  }
+
+  /** @returns the id of the new stream */
+  #openFromExecutor(output: Output, peer: StreamMux): number {
+    const id = peer.nextId();
+    const onClosed = (): void => {
+      if (output.fromExecutor === stream) this.#expectNoMore(output);
+    };
+    const stream: IncomingStream = peer.openIncoming(id, STREAM_WINDOW_BYTES, {
+      widens: true,
+      onData: (bytes) => {
+        if (output.fromExecutor === stream) this.#relay(output, bytes);
+      },
+      onEnd: onClosed,
+      onAbort: onClosed,
+    });
+
+    output.fromExecutor = stream;
+    output.queuedBytesOfEarlierStreams = output.toClient.queuedBytes;
+    // On a dead link the stream is aborted while it is being opened.
+    if (stream.closed) this.#expectNoMore(output);
+    return id;
+  }
+
+  #relay(output: Output, bytes: Uint8Array): void {
+    output.bytesOfAttempt += bytes.byteLength;
+    this.onOutput(bytes);
+
+    // If the client has gone, credit returns nevertheless, so that the executor does not stall.
+    if (output.toClient.closed) output.fromExecutor?.consumed(bytes.byteLength);
+    else output.toClient.write(bytes);
   }
 
   /**
@@ -179,16 +204,17 @@ export class OriginStreams {
 
   /** Calls back once both outputs have ended or were lost, or at once if they have. */
   whenOutputsClosed(callback: () => void): void {
-    if (this.#outputs.some(({ sourceOpen }) => sourceOpen)) this.#onClosed = callback;
+    if (this.#outputs.some(({ expectsMore }) => expectsMore)) this.#onOutputsClosed = callback;
     else callback();
   }
 
-  #sourceClosed(output: Output): void {
-    if (!output.sourceOpen) return;
-    output.sourceOpen = false;
-    if (this.#outputs.some(({ sourceOpen }) => sourceOpen)) return;
-    const onClosed = this.#onClosed;
-    this.#onClosed = null;
+  #expectNoMore(output: Output): void {
+    if (!output.expectsMore) return;
+    output.expectsMore = false;
+    if (this.#outputs.some(({ expectsMore }) => expectsMore)) return;
+
+    const onClosed = this.#onOutputsClosed;
+    this.#onOutputsClosed = null;
     onClosed?.();
   }
 
@@ -197,7 +223,7 @@ export class OriginStreams {
    * over others.
    */
   detach(): void {
-    this.#dropAttemptStreams(false);
+    this.#dropAttemptStreams('leave open');
   }
 
   /**
@@ -205,30 +231,50 @@ export class OriginStreams {
    * from zero.
    */
   dropAttempt(): void {
-    this.#dropAttemptStreams(true);
+    this.#dropAttemptStreams('abort');
     for (const output of this.#outputs) {
-      output.before += output.bytes;
-      output.bytes = 0;
+      output.bytesOfEarlierAttempts += output.bytesOfAttempt;
+      output.bytesOfAttempt = 0;
     }
   }
 
-  /**
-   * Ends the client's streams.
-   * @param goesOn true if the attempt goes on without a reader
-   */
-  finish(goesOn = false): void {
-    this.#dropAttemptStreams(!goesOn);
-    for (const output of this.#outputs) output.client.end();
+  /** Aborts the streams to the executor, and ends those of the client. */
+  finish(): void {
+    this.#dropAttemptStreams('abort');
+    this.#endClientStreams();
+  }
+
+  /** Ends the client's streams, while the attempt goes on without a reader. */
+  leaveAttemptRunning(): void {
+    this.detach();
+    this.#endClientStreams();
+  }
+
+  #endClientStreams(): void {
+    for (const output of this.#outputs) output.toClient.end();
     this.#stdin?.close();
   }
 
-  #dropAttemptStreams(abort: boolean): void {
+  #dropAttemptStreams(how: StreamRelease): void {
     for (const output of this.#outputs) {
-      if (abort) output.source?.abort();
-      output.source = null;
-      output.sourceOpen = false;
+      if (how === 'abort') output.fromExecutor?.abort();
+      output.fromExecutor = null;
+      output.expectsMore = false;
     }
-    this.#onClosed = null;
-    this.#stdin?.drop(abort);
+    this.#onOutputsClosed = null;
+    this.#stdin?.drop(how);
   }
+}
+
+/** Lets the executor send as much again as the client has taken of the present stream. */
+function returnCredit(output: Output, sentBytes: number): void {
+  const earlierBytes = Math.min(sentBytes, output.queuedBytesOfEarlierStreams);
+  output.queuedBytesOfEarlierStreams -= earlierBytes;
+  output.fromExecutor?.consumed(sentBytes - earlierBytes);
+}
+
+function stdinSourceOf(client: ClientStreams, { stdinBytes }: EarlierProgress): StdinSource | null {
+  const { mux, stdin, jobOutlastsClient = false } = client;
+  if (stdin !== null) return { kind: 'client', mux, id: stdin, jobOutlastsClient };
+  return stdinBytes === null ? null : { kind: 'already sent', bytes: stdinBytes };
 }

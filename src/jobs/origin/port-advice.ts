@@ -2,50 +2,76 @@
 // localhost.
 import { LateServers, TakenPorts } from '../../ports/index.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
-import type { ActiveJob, OriginParts } from './active-job.ts';
+import {
+  type ActiveJob,
+  addResultNotice,
+  isFromEarlierDaemon,
+  portsTunnelledBack,
+} from './active-job.ts';
 import { notifyFollowers, recordOfActive } from './client-answers.ts';
+import type { OriginParts } from './origin-parts.ts';
+
+type PartsWithPorts = OriginParts & Required<Pick<OriginParts, 'ports'>>;
+
+const hasPorts = (parts: OriginParts): parts is PartsWithPorts => parts.ports !== undefined;
 
 /** Call this when an attempt is sent or reattached. */
-export function beginPortAdvice(
-  parts: OriginParts,
-  active: ActiveJob,
-  { node, name }: AttemptPlace,
-): void {
-  const { ports, jobs, self, log } = parts;
+export function beginPortAdvice(parts: OriginParts, active: ActiveJob, place: AttemptPlace): void {
+  if (!hasPorts(parts) || active.portAdvice !== undefined) return;
   // The jobs of `cp` and `ports open` neither open a port nor look for a server.
-  if (ports === undefined || active.portAdvice !== undefined || active.spec.serves !== undefined)
-    return;
-  const { job, spec, stage, silentPorts = [] } = active;
-  const isHere = node === self();
-  const ownBackPorts = isHere || stage.at !== 'scheduled' ? [] : (stage.context?.ports?.back ?? []);
-  const taken = new TakenPorts({
-    held: () => ports.heldOn(node).filter(({ port }) => !ownBackPorts.includes(port)),
-    where: isHere ? 'here' : `on ${name}`,
-    commandOf: (holder) => {
-      const holding = jobs.get(holder);
-      return holding === undefined ? null : recordOfActive(parts, holding).command;
-    },
-    // Of an attempt that an earlier daemon has started, output has passed unread.
-    isOutputRead: active.streams !== null && active.steps !== null,
-  });
-  const late = new LateServers({
-    silent: isHere ? [] : silentPorts,
-    node: name,
-    isServedThere: (port) => ports.origin.isServedAt(node, job, port),
-    notify: (notice) => {
-      active.notices = [...active.notices, notice];
-      notifyFollowers(parts, active, notice);
-    },
-    log,
-  });
+  const isMeshworksOwnJob = active.spec.serves !== undefined;
+  if (isMeshworksOwnJob) return;
+
+  const takenPorts = takenPortsOf(parts, active, place);
+  const lateServers = lateServersOf(parts, active, place);
   // What comes up here during a batch is mostly the server of another item, so an item is told only
   // if it fails.
-  if (spec.batch === undefined) late.watch();
-  active.portAdvice = { taken, late };
+  if (active.spec.batch === undefined) lateServers.watch();
+  active.portAdvice = { takenPorts, lateServers };
+}
+
+/** Explains that the command could not open a port because another job's tunnel holds it. */
+function takenPortsOf(
+  parts: PartsWithPorts,
+  active: ActiveJob,
+  { node, name }: AttemptPlace,
+): TakenPorts {
+  const isHere = node === parts.self();
+  const ownPorts = isHere ? [] : portsTunnelledBack(active);
+
+  return new TakenPorts({
+    held: () => parts.ports.heldOn(node).filter(({ port }) => !ownPorts.includes(port)),
+    where: isHere ? 'here' : `on ${name}`,
+    commandOf: (job) => {
+      const holder = parts.jobs.get(job);
+      return holder === undefined ? null : recordOfActive(parts, holder).command;
+    },
+    // Of an attempt that an earlier daemon has started, output has passed unread.
+    isOutputRead: active.streams !== null && !isFromEarlierDaemon(active),
+  });
+}
+
+/** Explains that a server came up here too late to get a tunnel from the command's node. */
+function lateServersOf(
+  parts: PartsWithPorts,
+  active: ActiveJob,
+  { node, name }: AttemptPlace,
+): LateServers {
+  const { job, silentPorts = [] } = active;
+  return new LateServers({
+    silent: node === parts.self() ? [] : silentPorts,
+    node: name,
+    isServedThere: (port) => parts.ports.origin.isServedAt(node, job, port),
+    notify: (notice) => {
+      addResultNotice(active, notice);
+      notifyFollowers(parts, active, notice);
+    },
+    log: parts.log,
+  });
 }
 
 /** Call this when an attempt is over. */
 export function endPortAdvice(active: ActiveJob): void {
-  active.portAdvice?.late.stop();
+  active.portAdvice?.lateServers.stop();
   active.portAdvice = undefined;
 }

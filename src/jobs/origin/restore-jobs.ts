@@ -1,70 +1,76 @@
-// After a restart, the journal lists the jobs that were unfinished. A background (`durable`) job
-// goes back to the scheduler at once, and a foreground job when its client has reconnected. An
-// entry's `place` is the node that its attempt was sent to, or null if it was still queued. The
-// entry `detached` moves a job to the background, while the state `detached` means a lost link.
-// `restore_loose` hands over an attempt that was given up but may still run.
-import { errorCodeOf, type JobId, messageOf } from '../../util/index.ts';
-import type { RestoredJob, Submission } from '../rules/scheduling/origin-job.ts';
+// Takes over the jobs that the journal lists as unfinished after a restart. A background job goes
+// back to the scheduler at once, and a foreground job when its client has reconnected.
+import { nowMs } from '../../platform/machine-loop.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
+import { asBackgroundJob, runsInBackground } from '../../protocol/job-spec.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';
-import type { PreparedJob } from './preparation/job-preparation.ts';
+import { errorCodeOf, type JobId, messageOf } from '../../util/index.ts';
+import type { Submission } from '../rules/scheduling/origin-job.ts';
+import {
+  type ActiveJob,
+  activeJobOf,
+  type EndRequest,
+  newScheduledStage,
+  requestEnd,
+} from './active-job.ts';
 import { queueMsOf, viewFromJournal, withEarlierRunTime } from './earlier-jobs.ts';
+import { backgroundEntryOf, restoredOf, unresolvedOf } from './journal/entry-conversion.ts';
+import { outlastsClient } from './long-waits.ts';
+import type { PartsWithEnds } from './origin-ends.ts';
+import { factsOfJob, isUnfinished } from './origin-parts.ts';
+import type { PreparedJob } from './preparation/job-preparation.ts';
 import { liveRecordOf } from './records/job-records.ts';
 import {
-  markToEnd,
+  CANCELLED_BEFORE_PLACEMENT,
   JOURNAL_DAMAGED,
-  activeJobOf,
-  unresolvedOf,
-  NOT_PLACED,
-  placeOf,
-  termsOf,
+  refusedResult,
   VARIABLES_LOST,
-  type ActiveJob,
-  factsOfJob,
-} from './active-job.ts';
-import { outlastsClient } from './long-waits.ts';
-import { nowMs } from '../../platform/machine-loop.ts';
-import { type IntakeParts, refusedResult } from './job-intake.ts';
+} from './unplaced-results.ts';
 
-/**
- * Takes over an earlier daemon's jobs. A foreground job, except a shell, ends if its client is not
- * back in time.
- */
+/** Whether an attempt of the job was on a node when the earlier daemon ended. */
+const wasSent = (entry: OpenEntry): boolean => entry.place !== null;
+
 export class OriginRestore {
-  readonly #options: IntakeParts;
-  readonly #waiting = new Map<JobId, OpenEntry>();
+  readonly #parts: PartsWithEnds;
+  readonly #waitingForClient = new Map<JobId, OpenEntry>();
   #resumeQueue: Promise<void> = Promise.resolve();
 
-  constructor(options: IntakeParts) {
-    this.#options = options;
+  constructor(parts: PartsWithEnds) {
+    this.#parts = parts;
   }
 
-  get waiting(): readonly JobId[] {
-    return [...this.#waiting.keys()];
+  get waitingForClient(): readonly JobId[] {
+    return [...this.#waitingForClient.keys()];
   }
 
   begin(): void {
-    const { store, log, post } = this.#options;
+    const { store, log, post, timings } = this.#parts;
     for (const unresolved of store.unresolved)
-      post({ kind: 'restore_loose', unresolved: unresolvedOf(unresolved) });
-    const open = [...store.open.values()];
-    for (const entry of open) {
-      // An uncertain job is ended now, since the journal has been rewritten and the next daemon
-      // would see no damage.
-      if (entry.place === null && store.isUncertain(entry.job))
-        this.#endJob(entry, JOURNAL_DAMAGED);
-      else if (entry.place === null && store.hasLostVariables(entry.job))
-        this.#endJob(entry, VARIABLES_LOST);
-      else if (entry.spec.durable) this.resume(activeJobOf(entry));
-      else this.#waiting.set(entry.job, entry);
-    }
-    if (open.length > 0)
-      log.info('jobs of an earlier daemon', {
-        jobs: open.length,
-        waitForClient: this.#waiting.size,
-      });
-    if (this.#waiting.size > 0)
-      setTimeout(() => this.#endWithoutClients(), this.#options.timings.clientMs).unref();
+      post({ kind: 'restore_unresolved', unresolved: unresolvedOf(unresolved) });
+
+    const unfinished = [...store.open.values()];
+    for (const entry of unfinished) this.#takeOver(entry);
+
+    const waitForClient = this.#waitingForClient.size;
+    if (unfinished.length > 0)
+      log.info('jobs of an earlier daemon', { jobs: unfinished.length, waitForClient });
+    if (waitForClient > 0) setTimeout(() => this.#giveUpOnClients(), timings.clientMs).unref();
+  }
+
+  #takeOver(entry: OpenEntry): void {
+    const obstacle = wasSent(entry) ? null : this.#whyItMustNotStart(entry.job);
+    // Such a job does not wait for its client: the journal has been rewritten, and the next daemon
+    // would see no damage.
+    if (obstacle !== null) return this.#endJob(entry, { kind: 'lost', reason: obstacle });
+
+    if (runsInBackground(entry.spec)) this.resume(activeJobOf(entry));
+    else this.#waitingForClient.set(entry.job, entry);
+  }
+
+  #whyItMustNotStart(job: JobId): string | null {
+    const { store } = this.#parts;
+    if (store.mayHaveLostStart(job)) return JOURNAL_DAMAGED;
+    return store.hasLostVariables(job) ? VARIABLES_LOST : null;
   }
 
   /**
@@ -72,34 +78,28 @@ export class OriginRestore {
    * client.
    */
   takeForClient(job: JobId): OpenEntry | null {
-    const entry = this.#waiting.get(job) ?? null;
-    this.#waiting.delete(job);
+    const entry = this.#waitingForClient.get(job) ?? null;
+    this.#waitingForClient.delete(job);
     return entry;
   }
 
   /** @returns false if the job does not wait for its client */
   cancel(job: JobId): boolean {
     const entry = this.takeForClient(job);
-    if (entry !== null) this.#endJob(entry, null);
+    if (entry !== null) this.#endJob(entry, { kind: 'cancelled' });
     return entry !== null;
   }
 
   /** The record of a job that waits for its client; null if there is none. */
   record(job: JobId): JobRecord | null {
-    const entry = this.#waiting.get(job);
+    const entry = this.#waitingForClient.get(job);
     if (entry === undefined) return null;
+
     const { spec, notices } = entry;
+    const facts = { ...factsOfJob(this.#parts, entry, spec), notices, received: null };
+    const detail = 'waits for its client: the daemon of this node started again';
     const atMs = nowMs();
-    const view = viewFromJournal(
-      entry,
-      'waits for its client: the daemon of this node started again',
-      atMs,
-    );
-    const record = liveRecordOf(
-      view,
-      { ...factsOfJob(this.#options, entry, spec), notices, received: null },
-      atMs,
-    );
+    const record = liveRecordOf(viewFromJournal(entry, detail, atMs), facts, atMs);
     return withEarlierRunTime(record, entry);
   }
 
@@ -108,86 +108,74 @@ export class OriginRestore {
    * keeps their order.
    */
   resume(active: ActiveJob): void {
-    this.#options.jobs.set(active.job, active);
-    this.#resumeQueue = this.#resumeQueue.then(() => this.#resume(active));
+    this.#parts.jobs.set(active.job, active);
+    this.#resumeQueue = this.#resumeQueue.then(() => this.#examineAndSchedule(active));
   }
 
-  async #resume(active: ActiveJob): Promise<void> {
+  async #examineAndSchedule(active: ActiveJob): Promise<void> {
     const { job, entry, spec } = active;
-    const { jobs, post, ends } = this.#options;
-    if (entry.cancel_asked) markToEnd(active, null);
-    // The job needs all of its stdin, or a client that sends the rest. At a terminal the user just
-    // goes on typing.
-    const hasStdin = active.streams?.hasStdin === true || entry.stdin_bytes !== null;
-    if (spec.stdin && spec.terminal === null && !hasStdin) {
-      markToEnd(active, 'the daemon of this node started again before all of its stdin was there');
+    const { ends, prepare } = this.#parts;
+
+    if (entry.cancel_asked) requestEnd(active, { kind: 'cancelled' });
+    if (hasLostStdin(active)) {
+      const reason = 'the daemon of this node started again before all of its stdin was there';
+      requestEnd(active, { kind: 'lost', reason });
     }
-    if (entry.place === null && active.end !== null)
-      return ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
+    if (!wasSent(entry) && active.endRequest !== null)
+      return ends.finish(job, CANCELLED_BEFORE_PLACEMENT);
+
     let prepared: PreparedJob;
     try {
-      prepared = await this.#options.prepare(job, spec, active.environment);
+      prepared = await prepare(job, spec, active.environment);
     } catch (error) {
-      if (jobs.get(job) !== active) return;
-      if (entry.place === null)
+      if (!isUnfinished(this.#parts, active)) return;
+      if (!wasSent(entry))
         return ends.finish(job, refusedResult(errorCodeOf(error), messageOf(error)));
       // A job that runs already is taken over even if its project cannot be read any more.
       prepared = bareSubmission(job, spec);
     }
-    if (jobs.get(job) !== active) return;
-    const { context } = prepared;
+
+    if (isUnfinished(this.#parts, active)) this.#schedule(active, prepared);
+  }
+
+  #schedule(active: ActiveJob, prepared: PreparedJob): void {
     active.silentPorts = prepared.silentPorts;
-    active.stage = {
-      at: 'scheduled',
-      staysHere: null,
-      context,
-      sent: null,
-      syncNotices: [],
-      passed: null,
+    active.stage = newScheduledStage(prepared.context, null);
+
+    const job = {
+      ...restoredOf(active.entry, prepared),
+      cancelAsked: active.endRequest !== null,
+      queueMs: queueMsOf(active.entry),
     };
-    const present = { cancelAsked: active.end !== null, queueMs: queueMsOf(entry) };
-    post({ kind: 'restore', job: { ...restoredOf(entry, prepared), ...present } });
+    this.#parts.post({ kind: 'restore', job });
   }
 
-  #endWithoutClients(): void {
-    for (const entry of this.#waiting.values()) {
-      if (outlastsClient(entry.spec) && entry.place !== null) {
-        this.#options.store.note({ e: 'detached', job: entry.job });
-        this.resume(activeJobOf({ ...entry, spec: { ...entry.spec, durable: true } }));
-        continue;
-      }
-      const what = entry.place === null ? 'nothing was run' : 'it ran in part and was ended';
-      this.#endJob(
-        entry,
-        `its client did not come back after the daemon of this node had started again: ${what}`,
-      );
+  #giveUpOnClients(): void {
+    for (const entry of this.#waitingForClient.values()) {
+      const isRunningShell = outlastsClient(entry.spec) && wasSent(entry);
+      if (isRunningShell) this.#resumeInBackground(entry);
+      else this.#endForLackOfClient(entry);
     }
-    this.#waiting.clear();
+    this.#waitingForClient.clear();
   }
 
-  /**
-   * Ends a job of the earlier daemon.
-   * @param lostBecause why this node ends it; null if its client cancelled it
-   */
-  #endJob(entry: OpenEntry, lostBecause: string | null): void {
+  #resumeInBackground(entry: OpenEntry): void {
+    this.#parts.store.note(backgroundEntryOf(entry.job, null));
+    this.resume(activeJobOf({ ...entry, spec: asBackgroundJob(entry.spec) }));
+  }
+
+  #endForLackOfClient(entry: OpenEntry): void {
+    const consequence = wasSent(entry) ? 'it ran in part and was ended' : 'nothing was run';
+    const reason = `its client did not come back after the daemon of this node had started again: ${consequence}`;
+    this.#endJob(entry, { kind: 'lost', reason });
+  }
+
+  /** Even a job that is to end is resumed, since its command may have to be stopped on its node. */
+  #endJob(entry: OpenEntry, request: EndRequest): void {
     const active = activeJobOf(entry);
-    markToEnd(active, lostBecause);
+    requestEnd(active, request);
     this.resume(active);
   }
-}
-
-export function restoredOf(entry: OpenEntry, submission: Submission): RestoredJob {
-  const { place, lost_at: lostAt } = entry;
-  return {
-    submission: { ...submission, terms: termsOf(entry) },
-    attempt: entry.attempt,
-    place: place === null ? null : placeOf(place),
-    cancelAsked: entry.cancel_asked,
-    reruns: entry.reruns,
-    avoided: entry.avoided,
-    lostAt: lostAt === null ? null : placeOf(lostAt),
-    queueMs: entry.queue_ms,
-  };
 }
 
 /** Stands in for the submission of a running job whose project cannot be read any more. */
@@ -214,4 +202,13 @@ function bareSubmission(job: JobId, spec: OpenEntry['spec']): Submission {
       pins: {},
     },
   };
+}
+
+function hasLostStdin({ spec, streams, entry }: ActiveJob): boolean {
+  // At a terminal the user just goes on typing.
+  if (!spec.stdin || spec.terminal !== null) return false;
+
+  const wasAllSent = entry.stdin_bytes !== null;
+  const clientSendsTheRest = streams?.hasStdin === true;
+  return !wasAllSent && !clientSendsTheRest;
 }

@@ -1,3 +1,4 @@
+// Decides which of the submitter's variables go to another node, and tells the user of the others.
 import { readdirSync } from 'node:fs';
 import { type JobId, MeshError, namesOf, type NodeId, RecentMap } from '../../util/index.ts';
 import { isLocaleVariable } from '../../commands/rules/environment/locales.ts';
@@ -27,6 +28,7 @@ const SEARCH_SHARED_MS = 60_000;
 const SEARCH_SHARED_DURATIONS = 1000;
 const SEARCH_SHARED_MS_MAX = 30 * SEARCH_SHARED_MS;
 const SEARCHES_MAX = 64;
+const ANY_SUCCESSFUL_JOB = '';
 
 export interface EnvironmentFilterOptions extends ThisNode {
   readonly projects: Pick<ProjectService, 'placeOf'>;
@@ -41,23 +43,25 @@ interface SubmittedJob {
   readonly shownCwd?: string | null;
 }
 
+export type SentVariables = Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first' | 'named_locales'>;
+
 export interface SentEnvironment {
   /**
    * Notices about withheld variables. They name those that the command, its output or its project
    * mention so far.
    */
-  readonly notices: (hasFailed: boolean) => readonly string[];
+  readonly notices: (job: { readonly hasFailed: boolean }) => readonly string[];
+  /** Searches a chunk of the command's output for the names of withheld variables. */
   readonly onOutput?: (bytes: Uint8Array) => void;
+  /** Searches the project's sources for those names. */
   readonly searchProject?: (hasFailed: boolean) => Promise<void>;
   /** The variables that name no path in the project, and so are the same on every node. */
-  readonly everywhere: Readonly<Record<string, string>>;
+  readonly withoutProjectPaths: Readonly<Record<string, string>>;
   /**
    * All variables for a given directory.
    * @param cwd the job's directory on its executor
    */
-  readonly at: (
-    cwd: string,
-  ) => Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first' | 'named_locales'>;
+  readonly at: (cwd: string) => SentVariables;
 }
 
 /** The notice for a node whose release can't receive variables with unusual names. */
@@ -78,16 +82,20 @@ export function oddNamesLost(
  */
 export class EnvironmentFilter {
   readonly #options: EnvironmentFilterOptions;
-  readonly #recurring = new RepeatedNotices();
+  readonly #recurringNotices = new RepeatedNotices();
   readonly #searches = new RecentMap<string, { untilMs: number; readonly found: Promise<string> }>(
     SEARCHES_MAX,
   );
   #topNames: ReadonlySet<string> = new Set();
-  #topNamesMs = Number.NEGATIVE_INFINITY;
+  #topNamesReadAtMs = Number.NEGATIVE_INFINITY;
   /**
    * A cache for batches, whose jobs share one environment. Filtering it takes half a millisecond.
    */
-  #last: { readonly of: Submitter; readonly key: string; readonly passed: PassedOn } | null = null;
+  #lastFiltered: {
+    readonly submitter: Submitter;
+    readonly key: string;
+    readonly result: PassedOn;
+  } | null = null;
 
   constructor(options: EnvironmentFilterOptions) {
     this.#options = options;
@@ -97,54 +105,61 @@ export class EnvironmentFilter {
    * Picks the variables for a job on that node.
    * @returns null if the node gets all, or if the submitter sent none
    */
-  to(node: NodeId, { job, spec, environment, shownCwd }: SubmittedJob): SentEnvironment | null {
+  to(node: NodeId, submitted: SubmittedJob): SentEnvironment | null {
+    const { job, spec, environment, shownCwd = null } = submitted;
     const { projects, self, user } = this.#options;
     // If jobs run as another account, they get that account's environment, as on another node.
-    if (environment === null || (node === self() && user === null)) return null;
+    const runsHereAsSubmitter = node === self() && user === null;
+    if (environment === null || runsHereAsSubmitter) return null;
+
     const { root, folder } = projects.placeOf(job) ?? { root: spec.cwd, folder: '' };
-    const below = folder === '' ? '' : `/${folder}`;
-    const rootOf = (directory: string): string | null =>
-      directory.endsWith(below) ? directory.slice(0, directory.length - below.length) : null;
-    const shown = rootOf(shownCwd ?? `${root}${below}`) ?? root;
     const decisions = this.#decisionsOf(root);
-    if (decisions instanceof MeshError) {
-      const notices = [`no variables were sent: ${decisions.message}`];
-      return { notices: () => notices, everywhere: spec.env, at: () => ({ env: spec.env }) };
-    }
-    const isOtherPlatform = !this.#options.hasThisPlatform(node);
-    const passed = this.#passOn([root, shown], {
+    if (decisions instanceof MeshError) return onlyNamedVariables(spec, decisions);
+
+    const shownRoot = shownCwd === null ? null : rootAbove(shownCwd, folder);
+    const filtered = this.#filter([root, shownRoot ?? root], {
       variables: environment,
       named: spec.env,
       decisions,
-      isOtherPlatform,
+      isOtherPlatform: !this.#options.hasThisPlatform(node),
     });
-    const mentions = new VariableMentions(withheldNames(passed, true));
-    mentions.read(
-      Buffer.from(
-        `${spec.command.kind === 'line' ? spec.command.line : spec.command.argv.join(' ')}\n`,
-      ),
-    );
-    const named = (spec.named_env ?? []).filter(isLocaleVariable);
+
+    const namedLocales = (spec.named_env ?? []).filter(isLocaleVariable);
     return {
-      notices: (hasFailed) => {
-        const { notices, onFailure } = noticesOf(passed, mentions.has);
-        return hasFailed
-          ? [...notices, ...onFailure]
-          : this.#recurring.dueFor(job, spec.command, root, notices, nowMs());
+      ...this.#watchForWithheldNames(submitted, root, filtered),
+      withoutProjectPaths: variablesThere({ ...filtered, inProject: {} }, null).env,
+      at: (cwd) => ({
+        ...variablesThere(filtered, rootAbove(cwd, folder)),
+        ...(namedLocales.length > 0 && { named_locales: namedLocales }),
+      }),
+    };
+  }
+
+  #watchForWithheldNames(
+    { job, spec }: SubmittedJob,
+    root: string,
+    filtered: PassedOn,
+  ): Pick<SentEnvironment, 'notices' | 'onOutput' | 'searchProject'> {
+    const { command, batch } = spec;
+    const mentions = new VariableMentions(withheldNames(filtered, true));
+    const commandText = command.kind === 'line' ? command.line : command.argv.join(' ');
+    mentions.read(Buffer.from(`${commandText}\n`));
+
+    return {
+      notices: ({ hasFailed }) => {
+        const { notices, onFailure } = noticesOf(filtered, mentions.has);
+        if (hasFailed) return [...notices, ...onFailure];
+        return this.#recurringNotices.dueFor(job, command, root, notices, nowMs());
       },
       onOutput: (bytes) => mentions.read(bytes),
       searchProject: async (hasFailed) => {
-        const names = withheldNames(passed, hasFailed).filter((name) => !mentions.has(name));
+        const names = withheldNames(filtered, hasFailed).filter((name) => !mentions.has(name));
         if (names.length === 0) return;
-        mentions.read(
-          Buffer.from(`\n${await this.#search(root, names, hasFailed ? (spec.batch ?? job) : '')}`),
-        );
+
+        const asker = hasFailed ? (batch ?? job) : ANY_SUCCESSFUL_JOB;
+        const found = await this.#search(root, names, asker);
+        mentions.read(Buffer.from(`\n${found}`));
       },
-      everywhere: variablesThere({ ...passed, inProject: {} }, null).env,
-      at: (cwd) => ({
-        ...variablesThere(passed, rootOf(cwd)),
-        ...(named.length === 0 ? {} : { named_locales: named }),
-      }),
     };
   }
 
@@ -156,7 +171,7 @@ export class EnvironmentFilter {
     const root = this.#options.projects.placeOf(job)?.root ?? spec.cwd;
     const decisions = this.#decisionsOf(root);
     if (environment === null || decisions instanceof MeshError) return spec.env;
-    return this.#passOn([root], {
+    return this.#filter([root], {
       variables: environment,
       named: spec.env,
       decisions,
@@ -173,11 +188,13 @@ export class EnvironmentFilter {
     const known = this.#searches.get(key);
     const beganMs = nowMs();
     if (known !== undefined && beganMs < known.untilMs) return known.found;
+
     const search = {
       untilMs: beganMs + SEARCH_SHARED_MS,
       found: namesInProject(root, names, this.#options.login.env['PATH']),
     };
     this.#searches.set(key, search);
+
     const found = await search.found;
     const sharedMs = Math.min(SEARCH_SHARED_MS_MAX, SEARCH_SHARED_DURATIONS * (nowMs() - beganMs));
     search.untilMs = Math.max(search.untilMs, beganMs + sharedMs);
@@ -186,28 +203,39 @@ export class EnvironmentFilter {
 
   /** The names of everything that lies directly in `/`, at most TOP_NAMES_MS old. */
   #topLevelNames(): ReadonlySet<string> {
-    if (nowMs() - this.#topNamesMs >= TOP_NAMES_MS) {
+    if (nowMs() - this.#topNamesReadAtMs >= TOP_NAMES_MS) {
       this.#topNames = new Set(readdirSync('/'));
-      this.#topNamesMs = nowMs();
+      this.#topNamesReadAtMs = nowMs();
     }
     return this.#topNames;
   }
 
-  #passOn(
-    places: readonly string[],
+  #filter(
+    projectPaths: readonly string[],
     given: Omit<Submitter, 'login' | 'roots' | 'topNames'>,
   ): PassedOn {
-    const roots = [...new Set(places)].filter((path) => path !== '/' && path !== '');
-    const of = { ...given, roots, login: this.#options.login.env, topNames: this.#topLevelNames() };
-    const { variables, login, topNames, ...rest } = of;
+    const roots = [...new Set(projectPaths)].filter((path) => path !== '/' && path !== '');
+    const submitter = {
+      ...given,
+      roots,
+      login: this.#options.login.env,
+      topNames: this.#topLevelNames(),
+    };
+
+    // The two environments are large, so they are compared by identity, and the rest by its text.
+    const { variables, login, topNames, ...rest } = submitter;
     const key = JSON.stringify([rest, ...topNames]);
-    const last = this.#last;
-    if (last?.of.variables === variables && last.of.login === login && last.key === key)
-      return last.passed;
-    this.#last = { of, key, passed: filterEnv(of) };
-    return this.#last.passed;
+    const last = this.#lastFiltered;
+    const hasSameEnvironments =
+      last?.submitter.variables === variables && last.submitter.login === login;
+    if (hasSameEnvironments && last.key === key) return last.result;
+
+    const result = filterEnv(submitter);
+    this.#lastFiltered = { submitter, key, result };
+    return result;
   }
 
+  /** Which secrets the user lets travel with this project, or why that can't be read. */
   #decisionsOf(root: string): Readonly<Record<string, SecretDecision>> | MeshError {
     try {
       return this.#options.secrets.variablesOf(root);
@@ -216,4 +244,18 @@ export class EnvironmentFilter {
       throw error;
     }
   }
+}
+
+/** Sends only the variables that the job's spec names, and says why. */
+function onlyNamedVariables({ env }: JobSpec, cause: MeshError): SentEnvironment {
+  const notices = [`no variables were sent: ${cause.message}`];
+  return { notices: () => notices, withoutProjectPaths: env, at: () => ({ env }) };
+}
+
+/** The root in which `directory` has the relative path `folder`; null if it does not end so. */
+function rootAbove(directory: string, folder: string): string | null {
+  if (folder === '') return directory;
+
+  const suffix = `/${folder}`;
+  return directory.endsWith(suffix) ? directory.slice(0, -suffix.length) : null;
 }

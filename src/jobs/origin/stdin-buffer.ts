@@ -12,6 +12,20 @@ import {
  */
 const KEPT_BYTES_MAX = 2 * STREAM_WINDOW_BYTES;
 
+export type StdinSource =
+  | {
+      readonly kind: 'client';
+      readonly mux: StreamMux;
+      readonly id: number;
+      /** If so, a lost connection to the client does not close the command's stdin. */
+      readonly jobOutlastsClient: boolean;
+    }
+  /** An earlier daemon has passed the whole input on. */
+  | { readonly kind: 'already sent'; readonly bytes: number };
+
+/** How to let go of a stream to an attempt. It is left open if the attempt goes on. */
+export type StreamRelease = 'abort' | 'leave open';
+
 /**
  * Carries stdin from the client to the attempt, and resumes it over a new link at the offset that
  * had arrived. The client sends only once a process exists, and at most one window more than the
@@ -22,72 +36,69 @@ export class StdinBuffer {
   readonly #source: IncomingStream | null;
   /** Called when the last byte and the end were handed to the executor's link. */
   readonly #onEnded: (bytes: number) => void;
+  /** The stream to the attempt; null while there is none. */
   #sink: OutgoingStream | null = null;
-  /** Copies of the bytes from `#keptFrom` to `#received`. */
+  /** Copies of the bytes from `#keptFrom` to `#receivedBytes`. */
   #chunks: Uint8Array[] = [];
   #keptFrom = 0;
-  #received = 0;
+  #receivedBytes = 0;
   /** How many bytes were written to the sink, which queues them until it has credit. */
-  #written = 0;
-  #sent = 0;
+  #writtenBytes = 0;
+  /** How many of the written bytes the sink has handed to the link. */
+  #sentBytes = 0;
   /** For how many bytes the client has been granted new flow-control credit. */
-  #consumed = 0;
-  #hasGrantedCredit = false;
-  #ended = false;
-  #aborted = false;
-  #flowing = false;
+  #creditedBytes = 0;
+  #hasGrantedFirstWindow = false;
+  #input: 'open' | 'ended' | 'aborted' = 'open';
+  /** The process exists, so bytes go to the present sink as they come. */
+  #isFlowing = false;
 
-  /**
-   * @param from the client's stream; or the size of the whole input, if an earlier daemon had
-   *   passed it on
-   */
-  constructor(
-    from: { readonly mux: StreamMux; readonly id: number; readonly isOutlasted?: boolean } | number,
-    onEnded: (bytes: number) => void,
-  ) {
+  constructor(source: StdinSource, onEnded: (bytes: number) => void) {
     this.#onEnded = onEnded;
-    if (typeof from === 'number') {
+    if (source.kind === 'already sent') {
       this.#source = null;
-      this.#received = this.#keptFrom = this.#consumed = from;
-      this.#ended = true;
+      this.#skipTo(source.bytes);
+      this.#input = 'ended';
       return;
     }
-    this.#source = from.mux.openIncoming(from.id, 0, {
+
+    this.#source = source.mux.openIncoming(source.id, 0, {
       onData: (bytes) => this.#receive(bytes),
       onEnd: () => {
-        this.#ended = true;
-        if (this.#flowing) this.#sink?.end();
+        this.#input = 'ended';
+        if (this.#isFlowing) this.#sink?.end();
       },
       onAbort: () => {
-        if (from.isOutlasted === true && from.mux.isDead) return;
-        this.#aborted = true;
-        if (this.#flowing) this.#sink?.abort();
+        if (source.jobOutlastsClient && source.mux.isDead) return;
+        this.#input = 'aborted';
+        if (this.#isFlowing) this.#sink?.abort();
       },
     });
   }
 
   get receivedBytes(): number {
-    return this.#received;
+    return this.#receivedBytes;
   }
 
   /** Whether all received bytes are kept, so that another attempt could get them. */
   get canRestart(): boolean {
-    return this.#keptFrom === 0 && !this.#aborted;
+    return this.#keptFrom === 0 && this.#input !== 'aborted';
   }
 
   /** Opens the stream to an attempt. No bytes are sent before `sendFrom`. */
   open(peer: StreamMux): number {
-    this.drop(false);
+    this.drop('leave open');
+
     const id = peer.nextId();
     const sink: OutgoingStream = peer.openOutgoing(id, 0, {
       onSent: (bytes) => this.#onSent(sink, bytes),
       onEnded: () => {
-        if (this.#sink === sink) this.#onEnded(this.#received);
+        if (this.#sink === sink) this.#onEnded(this.#receivedBytes);
       },
       onAbort: () => {
         // Neither a lost link nor an attempt lost before its start means that the command has
         // closed its stdin.
-        if (this.#sink === sink && !peer.isDead && this.#flowing) this.#stopReading();
+        if (this.#sink === sink && !peer.isDead && this.#isFlowing) this.#stopReading();
       },
     });
     this.#sink = sink;
@@ -100,38 +111,51 @@ export class StdinBuffer {
    * @returns false if the bytes at the offset are no longer kept, so that the command's input would
    *   have a gap
    */
-  sendFrom(from: number): boolean {
+  sendFrom(offset: number): boolean {
     const sink = this.#sink;
-    if (sink === null || this.#flowing) return true;
-    this.#flowing = true;
-    if (this.#received === 0) this.#received = this.#keptFrom = this.#consumed = from;
+    if (sink === null || this.#isFlowing) return true;
+
+    this.#isFlowing = true;
+    if (this.#receivedBytes === 0) this.#skipTo(offset);
+
     // The executor also reports offset 0 if the command has closed its stdin or has received all of
     // it.
-    if (sink.closed || (from === 0 && this.#keptFrom > 0)) {
+    const needsNoMore = sink.closed || (offset === 0 && this.#keptFrom > 0);
+    if (needsNoMore) {
       this.#stopReading();
       return true;
     }
-    if (from < this.#keptFrom || from > this.#received) return false;
-    if (this.#aborted) sink.abort();
-    else {
-      this.#written = this.#sent = from;
-      this.#writeKept(sink);
-      if (this.#ended) sink.end();
-      else if (!this.#hasGrantedCredit) this.#source?.grant(STREAM_WINDOW_BYTES);
-      this.#hasGrantedCredit = true;
-    }
-    return true;
+
+    const isOffsetKept = this.#keptFrom <= offset && offset <= this.#receivedBytes;
+    if (isOffsetKept) this.#resume(sink, offset);
+    return isOffsetKept;
   }
 
-  /**
-   * Lets go of the stream to the attempt.
-   * @param abort false if the attempt goes on over another stream
-   */
-  drop(abort: boolean): void {
+  #resume(sink: OutgoingStream, offset: number): void {
+    if (this.#input === 'aborted') return sink.abort();
+
+    this.#writtenBytes = offset;
+    this.#sentBytes = offset;
+    this.#writeKept(sink);
+
+    if (this.#input === 'ended') sink.end();
+    else if (!this.#hasGrantedFirstWindow) this.#source?.grant(STREAM_WINDOW_BYTES);
+    this.#hasGrantedFirstWindow = true;
+  }
+
+  /** Counts the bytes before the offset as done, since an earlier daemon has passed them on. */
+  #skipTo(offset: number): void {
+    this.#receivedBytes = offset;
+    this.#keptFrom = offset;
+    this.#creditedBytes = offset;
+  }
+
+  /** Lets go of the stream to the attempt. */
+  drop(how: StreamRelease): void {
     const sink = this.#sink;
     this.#sink = null;
-    this.#flowing = false;
-    if (abort) sink?.abort();
+    this.#isFlowing = false;
+    if (how === 'abort') sink?.abort();
   }
 
   /**
@@ -139,16 +163,17 @@ export class StdinBuffer {
    * needed.
    */
   close(): void {
-    this.drop(true);
+    this.drop('abort');
     this.#stopReading();
   }
 
   #receive(bytes: Uint8Array): void {
     const chunk = Uint8Array.from(bytes);
     this.#chunks.push(chunk);
-    this.#received += bytes.byteLength;
-    if (this.#sink === null || !this.#flowing) return;
-    this.#written += chunk.byteLength;
+    this.#receivedBytes += bytes.byteLength;
+
+    if (this.#sink === null || !this.#isFlowing) return;
+    this.#writtenBytes += chunk.byteLength;
     this.#sink.write(chunk);
   }
 
@@ -158,9 +183,9 @@ export class StdinBuffer {
     const chunks = [...this.#chunks];
     for (const chunk of chunks) {
       const end = at + chunk.byteLength;
-      if (end > this.#written) {
-        const rest = chunk.subarray(Math.max(0, this.#written - at));
-        this.#written = end;
+      if (end > this.#writtenBytes) {
+        const rest = chunk.subarray(Math.max(0, this.#writtenBytes - at));
+        this.#writtenBytes = end;
         sink.write(rest);
       }
       at = end;
@@ -169,11 +194,12 @@ export class StdinBuffer {
 
   #onSent(sink: OutgoingStream, bytes: number): void {
     if (this.#sink !== sink) return;
-    this.#sent += bytes;
-    assert(this.#sent <= this.#written, 'more of stdin was sent than came');
-    if (this.#sent > this.#consumed) {
-      this.#source?.consumed(this.#sent - this.#consumed);
-      this.#consumed = this.#sent;
+    this.#sentBytes += bytes;
+    assert(this.#sentBytes <= this.#writtenBytes, 'more of stdin was sent than came');
+
+    if (this.#sentBytes > this.#creditedBytes) {
+      this.#source?.consumed(this.#sentBytes - this.#creditedBytes);
+      this.#creditedBytes = this.#sentBytes;
     }
     this.#dropOldest();
   }
@@ -181,7 +207,7 @@ export class StdinBuffer {
   /** Drops sent bytes that no executor can ask for again. */
   #dropOldest(): void {
     for (let first = this.#chunks[0]; first !== undefined; first = this.#chunks[0]) {
-      if (this.#keptFrom + first.byteLength > this.#sent - KEPT_BYTES_MAX) return;
+      if (this.#keptFrom + first.byteLength > this.#sentBytes - KEPT_BYTES_MAX) return;
       this.#chunks.shift();
       this.#keptFrom += first.byteLength;
     }
@@ -191,6 +217,6 @@ export class StdinBuffer {
   #stopReading(): void {
     this.#source?.abort();
     this.#chunks = [];
-    this.#keptFrom = this.#received;
+    this.#keptFrom = this.#receivedBytes;
   }
 }

@@ -16,42 +16,51 @@ const OVERLAP_BYTES = 256;
  */
 const HEAD_BYTES_MAX = 16 * MIB;
 const TAIL_CHUNKS_MAX = 16;
-const DEPENDENCIES = ['node_modules', '.venv', 'venv'].map(
+const WITHOUT_DEPENDENCIES = ['node_modules', '.venv', 'venv'].map(
   (folder) => `:(exclude,glob)**/${folder}/**`,
 );
 
 /** Finds which of some variables the words of a command, its output or its project mention. */
 export class VariableMentions {
   readonly #unmentioned: Set<string>;
-  #before = Buffer.alloc(0);
+  #overlap = Buffer.alloc(0);
   #readBytes = 0;
-  readonly #tail: Uint8Array[] = [];
+  readonly #unsearchedChunks: Uint8Array[] = [];
 
   constructor(names: readonly string[]) {
     this.#unmentioned = new Set(names);
   }
 
+  /** Whether anything that was read so far mentions the name as a whole word. */
   readonly has = (name: string): boolean => {
-    for (const bytes of this.#tail.splice(0)) this.#search(bytes);
+    for (const bytes of this.#unsearchedChunks.splice(0)) this.#search(bytes);
     return !this.#unmentioned.has(name);
   };
 
   read(bytes: Uint8Array): void {
     this.#readBytes += bytes.byteLength;
-    if (this.#readBytes <= HEAD_BYTES_MAX) this.#search(bytes);
-    else if (this.#tail.push(bytes) > TAIL_CHUNKS_MAX) this.#tail.shift();
+    if (this.#readBytes <= HEAD_BYTES_MAX) return this.#search(bytes);
+
+    this.#unsearchedChunks.push(bytes);
+    if (this.#unsearchedChunks.length > TAIL_CHUNKS_MAX) this.#unsearchedChunks.shift();
   }
 
   #search(bytes: Uint8Array): void {
     if (this.#unmentioned.size === 0) return;
-    const text = Buffer.concat([this.#before, bytes]);
-    this.#before = text.subarray(-OVERLAP_BYTES);
+    const text = Buffer.concat([this.#overlap, bytes]);
+    this.#overlap = text.subarray(-OVERLAP_BYTES);
+
     for (const name of this.#unmentioned) {
-      if (!text.includes(name)) continue;
-      const word = new RegExp(`(?<!\\w)${name.replaceAll(/\W/g, '.')}(?!\\w)`);
-      if (word.test(text.toString().replaceAll(/\[[\d;]*m/g, ' '))) this.#unmentioned.delete(name);
+      if (hasWord(text, name)) this.#unmentioned.delete(name);
     }
   }
+}
+
+function hasWord(text: Buffer, word: string): boolean {
+  if (!text.includes(word)) return false;
+
+  const withoutColours = text.toString().replaceAll(/\[[\d;]*m/g, ' ');
+  return new RegExp(`(?<!\\w)${word.replaceAll(/\W/g, '.')}(?!\\w)`).test(withoutColours);
 }
 
 /**
@@ -71,7 +80,7 @@ export async function namesInProject(
     ...names.flatMap((name) => ['-e', name]),
   ];
   const bounds = { timeoutMs: SEARCH_MS_MAX, outputBytesMax: FOUND_BYTES_MAX, isUrgent: true };
-  const args = ['-C', root, ...grep, '--', '.', ...DEPENDENCIES];
+  const args = ['-C', root, ...grep, '--', '.', ...WITHOUT_DEPENDENCIES];
   const found = await outputOf({ file: 'git', args, env: { PATH: path }, ...bounds });
   return [...new Set(found?.split('\n'))].join('\n');
 }

@@ -29,9 +29,9 @@ interface Failure {
   /** The folder and the words of the command, by which a shim recognises it. */
   readonly line: string;
   /** A fingerprint of the project's sources after the failure. */
-  readonly stamp: string | null;
+  readonly fingerprint: string | null;
   /** The command has been started here since, and the sources still had that fingerprint. */
-  isTried: boolean;
+  isRetriedOnSameFiles: boolean;
 }
 
 export class CommandMarks {
@@ -43,14 +43,20 @@ export class CommandMarks {
   constructor(options: CommandMarksOptions) {
     this.#options = options;
     this.#path = join(options.home.jobs, 'marks.json');
-    const read = readJsonFile(this.#path, marksSchema);
-    if (!read.ok)
-      options.log.warn('the marks of commands begin anew', {
-        path: this.#path,
-        error: read.error.what,
-      });
-    else for (const [id, why] of Object.entries(read.value ?? {})) this.#marks.set(id, why);
+
+    this.#loadMarks();
     this.#writeFailedList();
+  }
+
+  #loadMarks(): void {
+    const read = readJsonFile(this.#path, marksSchema);
+    if (!read.ok) {
+      const details = { path: this.#path, error: read.error.what };
+      this.#options.log.warn('the marks of commands begin anew', details);
+      return;
+    }
+
+    for (const [id, why] of Object.entries(read.value ?? {})) this.#marks.set(id, why);
   }
 
   /** Why automatic routing keeps the command here; null if it has no mark. */
@@ -65,8 +71,13 @@ export class CommandMarks {
   async onFailedThere(spec: JobSpec, node: string): Promise<void> {
     const { command, cwd } = spec;
     const line = `${cwd} ${command.kind === 'line' ? command.line : command.argv.join(' ')}`;
-    const stamp = await this.#options.projects.stampOf(spec);
-    this.#failures.set(this.#options.history.idOf(spec), { node, line, stamp, isTried: false });
+    const fingerprint = await this.#options.projects.stampOf(spec);
+    this.#failures.set(this.#options.history.idOf(spec), {
+      node,
+      line,
+      fingerprint,
+      isRetriedOnSameFiles: false,
+    });
     this.#writeFailedList();
   }
 
@@ -76,21 +87,25 @@ export class CommandMarks {
    */
   async onBeginsHere(spec: JobSpec): Promise<void> {
     const failure = this.#failures.get(this.#options.history.idOf(spec));
-    if (failure?.stamp != null)
-      failure.isTried = failure.stamp === (await this.#options.projects.stampOf(spec));
+    if (failure === undefined || failure.fingerprint === null) return;
+
+    const fingerprint = await this.#options.projects.stampOf(spec);
+    failure.isRetriedOnSameFiles = fingerprint === failure.fingerprint;
   }
 
   /**
    * Forgets the command's failure.
    * @returns a notice if the command got a mark
    */
-  onEnded(spec: JobSpec, hasPassedHere: boolean): string[] {
+  onEnded(spec: JobSpec, { hasPassedHere }: { readonly hasPassedHere: boolean }): string[] {
     const id = this.#options.history.idOf(spec);
     const failure = this.#failures.get(id);
     if (failure === undefined) return [];
+
     this.#failures.delete(id);
     this.#writeFailedList();
-    if (!failure.isTried || !hasPassedHere) return [];
+
+    if (!failure.isRetriedOnSameFiles || !hasPassedHere) return [];
     return this.#mark(id, `it failed on ${failure.node} and passed here on the same files`);
   }
 
@@ -111,10 +126,9 @@ export class CommandMarks {
       const remedy = `\`${cliCommand('explain -- COMMAND')}\` names the mark of a command`;
       throw new MeshError('bad_argument', `there is no such mark: ${remedy}; nothing was changed`);
     }
-    writeJsonFile(
-      this.#path,
-      Object.fromEntries([...this.#marks].filter(([other]) => other !== id)),
-    );
+
+    const otherMarks = [...this.#marks].filter(([other]) => other !== id);
+    writeJsonFile(this.#path, Object.fromEntries(otherMarks));
     this.#marks.delete(id);
   }
 
@@ -134,10 +148,10 @@ export class CommandMarks {
     const path = join(this.#options.home.shims, 'failed');
     this.#writeOrWarn(() => {
       if (this.#failures.size === 0) return rmSync(path, { force: true });
+
+      const lines = [...this.#failures.values()].map(({ line }) => `${line}\n`);
       mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-      writeFileSync(path, [...this.#failures.values()].map(({ line }) => `${line}\n`).join(''), {
-        mode: 0o600,
-      });
+      writeFileSync(path, lines.join(''), { mode: 0o600 });
     });
   }
 

@@ -1,8 +1,12 @@
-// A job is `open` until it has `finished`, and `dropped` once its record is deleted. `late`
-// replaces the record when an outcome or notice comes afterwards. `place` is the node and lease of
-// an attempt. `requeued` means that the attempt did not start, `rerun` that its outcome is unknown
-// and another follows. Unless the executor said that it is `over`, it may still run: it is then
-// `loose` until it is `settled`, which means that no more news of it is expected.
+// What the entries of an origin's journal add up to.
+import type { JobRecord } from '../../../protocol/job-record.ts';
+import { asBackgroundJob } from '../../../protocol/job-spec.ts';
+import type {
+  DroppedEntry,
+  OpenEntry,
+  OriginEntry,
+  PlaceEntry,
+} from '../../../protocol/journal-entries.ts';
 import {
   type AttemptKey,
   attemptName,
@@ -10,25 +14,24 @@ import {
   type MeshId,
   RecentMap,
 } from '../../../util/index.ts';
-import type { JobRecord } from '../../../protocol/job-record.ts';
-import type {
-  DroppedEntry,
-  OpenEntry,
-  OriginEntry,
-  PlaceEntry,
-} from '../../../protocol/journal-entries.ts';
 
 export const DROPPED_KEPT_MAX = 10_000;
 const NESTED_KNOWN_MAX = 4096;
 
-/**
- * An attempt for which the origin no longer waits, but which may still run. Its journal entry is
- * called `loose`.
- */
+/** An attempt for which the origin no longer waits, but which may still run. */
 export interface UnresolvedEntry extends AttemptKey {
   readonly place: PlaceEntry;
   /** Its node is told to end it once that node is in reach, since nobody needs its result. */
-  readonly unwanted: boolean;
+  readonly mustBeEnded: boolean;
+}
+
+export function journalEntryOfUnresolved({
+  job,
+  attempt,
+  place,
+  mustBeEnded,
+}: UnresolvedEntry): OriginEntry {
+  return { e: 'loose', job, attempt, place, unwanted: mustBeEnded };
 }
 
 /**
@@ -36,9 +39,11 @@ export interface UnresolvedEntry extends AttemptKey {
  * can't disagree.
  */
 export class JobStoreState {
+  /** The unfinished jobs. */
   readonly open = new Map<JobId, OpenEntry>();
   /** In the order in which they finished. */
   readonly finished = new Map<JobId, JobRecord>();
+  /** The jobs whose records were deleted. */
   readonly dropped = new RecentMap<JobId, DroppedEntry>(DROPPED_KEPT_MAX);
   /** The parent job of each nested job, including finished ones. */
   readonly parents = new RecentMap<JobId, JobId>(NESTED_KNOWN_MAX);
@@ -52,48 +57,63 @@ export class JobStoreState {
     return this.#unresolved.has(attemptName({ job, attempt }));
   }
 
-  /**
-   * Entries that change an open job, such as `started`, have no effect on a job that is not open.
-   */
   apply(entry: OriginEntry): void {
     switch (entry.e) {
       case 'open':
-        this.open.set(entry.job, entry);
-        if (entry.parent !== null) this.parents.set(entry.job, entry.parent);
-        return;
+        return this.#addJob(entry);
       case 'finished':
-        this.open.delete(entry.record.job);
-        if (entry.parent !== undefined) this.parents.set(entry.record.job, entry.parent);
-        this.finished.set(entry.record.job, entry.record);
-        return;
+        return this.#finishJob(entry.record, entry.parent);
       case 'late':
-        if (this.finished.has(entry.record.job)) this.finished.set(entry.record.job, entry.record);
-        return;
-      case 'loose':
-        this.#unresolved.set(attemptName(entry), entry);
-        return;
-      case 'settled':
-        this.#unresolved.delete(attemptName(entry));
-        return;
+        return this.#replaceRecord(entry.record);
       case 'dropped':
-        this.finished.delete(entry.job);
-        this.dropped.set(entry.job, entry);
-        return;
-      default: {
-        const open = this.open.get(entry.job);
-        if (open === undefined) return;
-        if (entry.e === 'rerun' && !entry.over && open.place !== null) {
-          const { job, attempt, place } = open;
-          this.#unresolved.set(attemptName({ job, attempt }), {
-            job,
-            attempt,
-            place,
-            unwanted: true,
-          });
-        }
-        this.open.set(entry.job, withChange(open, entry));
-      }
+        return this.#dropRecord(entry);
+      case 'loose':
+        return this.#addUnresolved({ ...entry, mustBeEnded: entry.unwanted });
+      case 'settled':
+        return this.#removeUnresolved(entry);
+      default:
+        return this.#changeOpenJob(entry);
     }
+  }
+
+  #addJob(entry: OpenEntry): void {
+    this.open.set(entry.job, entry);
+    if (entry.parent !== null) this.parents.set(entry.job, entry.parent);
+  }
+
+  #finishJob(record: JobRecord, parent: JobId | undefined): void {
+    this.open.delete(record.job);
+    if (parent !== undefined) this.parents.set(record.job, parent);
+    this.finished.set(record.job, record);
+  }
+
+  #replaceRecord(record: JobRecord): void {
+    if (this.finished.has(record.job)) this.finished.set(record.job, record);
+  }
+
+  #dropRecord(entry: DroppedEntry): void {
+    this.finished.delete(entry.job);
+    this.dropped.set(entry.job, entry);
+  }
+
+  #addUnresolved({ job, attempt, place, mustBeEnded }: UnresolvedEntry): void {
+    this.#unresolved.set(attemptName({ job, attempt }), { job, attempt, place, mustBeEnded });
+  }
+
+  #removeUnresolved(key: AttemptKey): void {
+    this.#unresolved.delete(attemptName(key));
+  }
+
+  #changeOpenJob(change: Change): void {
+    const open = this.open.get(change.job);
+    if (open === undefined) return;
+
+    const { job, attempt, place } = open;
+    const mayLeaveAttemptRunning = change.e === 'rerun' && !change.over;
+    if (mayLeaveAttemptRunning && place !== null)
+      this.#addUnresolved({ job, attempt, place, mustBeEnded: true });
+
+    this.open.set(job, withChange(open, change));
   }
 
   /** Assigns this mesh to jobs without one. The first release did not record a job's mesh. */
@@ -106,6 +126,7 @@ export class JobStoreState {
       this.dropped.set(job, { ...entry, mesh: entry.mesh ?? mesh });
   }
 
+  /** The fewest entries that add up to this state. */
   entries(): OriginEntry[] {
     return [
       ...this.dropped.values(),
@@ -113,7 +134,7 @@ export class JobStoreState {
         ([job, record]) => ({ e: 'finished', record, parent: this.parents.get(job) }) as const,
       ),
       ...this.open.values(),
-      ...this.unresolved.map((entry) => ({ e: 'loose', ...entry }) as const),
+      ...this.unresolved.map(journalEntryOfUnresolved),
     ];
   }
 }
@@ -123,37 +144,48 @@ type Change = Extract<
   { e: 'started' | 'requeued' | 'rerun' | 'cancel' | 'detached' | 'stdin_ended' }
 >;
 
-function withChange(open: OpenEntry, entry: Change): OpenEntry {
-  switch (entry.e) {
+function withChange(open: OpenEntry, change: Change): OpenEntry {
+  switch (change.e) {
     case 'started':
-      return { ...open, attempt: entry.attempt, place: entry.place, queue_ms: entry.queue_ms };
+      return { ...open, attempt: change.attempt, place: change.place, queue_ms: change.queue_ms };
     case 'requeued':
-      return { ...open, attempt: entry.attempt + 1, place: null, stdin_bytes: null };
-    case 'rerun': {
-      const { place, avoided } = open;
-      const isNew = place !== null && !avoided.includes(place.node);
-      return {
-        ...open,
-        attempt: entry.attempt + 1,
-        place: null,
-        stdin_bytes: null,
-        lost_at: place ?? open.lost_at,
-        reruns: [...open.reruns, entry.text],
-        avoided: isNew ? [...avoided, place.node] : avoided,
-        stdout_before: entry.stdout_before,
-        stderr_before: entry.stderr_before,
-      };
-    }
+      return queuedAfter(open, change.attempt);
+    case 'rerun':
+      return queuedAfterLostAttempt(open, change);
     case 'cancel':
       return { ...open, cancel_asked: true };
-    case 'detached': {
-      // Here this means that the job went to the background (`durable`), not that a link is lost.
-      // With `values_apart`, its variables, which may be secrets, are stored in a file of their own
-      // instead of the journal.
-      const { environment = open.environment, values_apart: apart = open.values_apart } = entry;
-      return { ...open, spec: { ...open.spec, durable: true }, environment, values_apart: apart };
-    }
+    case 'detached':
+      return movedToBackground(open, change);
     case 'stdin_ended':
-      return { ...open, stdin_bytes: entry.bytes };
+      return { ...open, stdin_bytes: change.bytes };
   }
+}
+
+function queuedAfter(open: OpenEntry, attempt: number): OpenEntry {
+  return { ...open, attempt: attempt + 1, place: null, stdin_bytes: null };
+}
+
+function queuedAfterLostAttempt(
+  open: OpenEntry,
+  rerun: Extract<Change, { e: 'rerun' }>,
+): OpenEntry {
+  const { place, avoided } = open;
+  const isFirstLossOnNode = place !== null && !avoided.includes(place.node);
+  return {
+    ...queuedAfter(open, rerun.attempt),
+    lost_at: place ?? open.lost_at,
+    reruns: [...open.reruns, rerun.text],
+    avoided: isFirstLossOnNode ? [...avoided, place.node] : avoided,
+    stdout_before: rerun.stdout_before,
+    stderr_before: rerun.stderr_before,
+  };
+}
+
+function movedToBackground(open: OpenEntry, change: Extract<Change, { e: 'detached' }>): OpenEntry {
+  return {
+    ...open,
+    spec: asBackgroundJob(open.spec),
+    environment: change.environment ?? open.environment,
+    values_apart: change.values_apart ?? open.values_apart,
+  };
 }

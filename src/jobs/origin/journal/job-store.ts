@@ -1,15 +1,6 @@
 import { dirname, join } from 'node:path';
-import {
-  type JobId,
-  type Logger,
-  type MeshId,
-  countOf,
-  DAY_MS,
-  MeshError,
-  messageOf,
-  MIB,
-  tryOrWarn,
-} from '../../../util/index.ts';
+import type { OpenedJournal } from '../../../platform/storage/journal.ts';
+import { StateJournal, tryOpenJournal } from '../../../platform/storage/state-journal.ts';
 import type { JobRecord } from '../../../protocol/job-record.ts';
 import {
   type DroppedEntry,
@@ -17,17 +8,32 @@ import {
   type OriginEntry,
   originEntrySchema,
 } from '../../../protocol/journal-entries.ts';
-import { JobStoreState, type UnresolvedEntry } from './job-store-state.ts';
 import {
+  type AttemptKey,
+  countOf,
+  DAY_MS,
+  type JobId,
+  type Logger,
+  MeshError,
+  type MeshId,
+  messageOf,
+  MIB,
+  tryOrWarn,
+} from '../../../util/index.ts';
+import {
+  JobStoreState,
+  journalEntryOfUnresolved,
+  type UnresolvedEntry,
+} from './job-store-state.ts';
+import {
+  hasVariableFile,
   type JobVariables,
   type SplitEntry,
-  type VariableStore,
   splitOffVariables,
   VariableFiles,
+  type VariableStore,
   withVariables,
 } from './variable-files.ts';
-import { tryOpenJournal, StateJournal } from '../../../platform/storage/state-journal.ts';
-import type { OpenedJournal } from '../../../platform/storage/journal.ts';
 
 const REWRITE_BYTES_MIN = 8 * MIB;
 /**
@@ -44,20 +50,20 @@ export interface JobStoreOptions {
 }
 
 /**
- * The jobs submitted here, in a journal: unfinished (`open`) ones for the next daemon, and finished
- * ones for `jobs`. A job's variables may be secrets, so they go to a file that is deleted when it
- * ends; its entry then has `values_apart`.
+ * The jobs submitted here, in a journal: unfinished ones for the next daemon, and finished ones for
+ * the command `jobs`.
  */
 export class JobStore {
   readonly #options: JobStoreOptions;
   readonly #state = new JobStoreState();
+  /** The unfinished jobs. */
   readonly open: ReadonlyMap<JobId, OpenEntry> = this.#state.open;
   readonly finished: ReadonlyMap<JobId, JobRecord> = this.#state.finished;
   readonly dropped: ReadonlyMap<JobId, DroppedEntry> = this.#state.dropped;
   readonly parents: ReadonlyMap<JobId, JobId> = this.#state.parents;
   readonly #journal: StateJournal<OriginEntry>;
-  readonly #uncertain: ReadonlySet<JobId>;
-  readonly #variables: VariableStore;
+  readonly #mayHaveLostStart: ReadonlySet<JobId>;
+  readonly #variableFiles: VariableStore;
   readonly #variablesLost = new Set<JobId>();
 
   /**
@@ -72,42 +78,60 @@ export class JobStore {
     );
   }
 
-  constructor(opened: OpenedJournal | string, values: VariableStore, options: JobStoreOptions) {
+  /** @param opened the journal, or why it could not be opened */
+  constructor(
+    opened: OpenedJournal | string,
+    variableFiles: VariableStore,
+    options: JobStoreOptions,
+  ) {
     this.#options = options;
-    this.#variables = values;
-    const lineOf = (entry: OriginEntry): OriginEntry =>
-      entry.e === 'open' && entry.values_apart === true
-        ? this.#splitOffVariables(entry).line
-        : entry;
+    this.#variableFiles = variableFiles;
     this.#journal = new StateJournal(opened, {
       of: 'jobs',
       log: options.log,
       schema: originEntrySchema,
       apply: (entry) => this.#state.apply(entry),
-      entries: () => this.#state.entries().map(lineOf),
+      entries: () => this.#state.entries().map((entry) => this.#withoutSavedVariables(entry)),
       rewriteBytesMin: REWRITE_BYTES_MIN,
     });
-    for (const [job, entry] of this.#state.open) {
-      if (entry.values_apart !== true) continue;
-      const loaded = values.load(job);
-      if (loaded === null) this.#variablesLost.add(job);
-      else this.#state.open.set(job, withVariables(entry, loaded));
-    }
-    // Jobs with retries left are never `#uncertain`, because their submitters allowed a second run.
-    const onceOnly = [...this.#state.open.values()].filter(
-      ({ reruns, spec }) => reruns.length >= spec.retries,
+
+    this.#loadVariables();
+    // Jobs with retries left may start again in any case, because their submitters allowed that.
+    this.#mayHaveLostStart = new Set(
+      this.#journal.hasLostEntries ? this.#jobsWithoutRetries() : [],
     );
-    this.#uncertain = new Set(this.#journal.hasLostEntries ? onceOnly.map(({ job }) => job) : []);
+
     this.dropOld();
     if (this.#journal.skippedCount > 0) this.#journal.rewrite();
+  }
+
+  #withoutSavedVariables(entry: OriginEntry): OriginEntry {
+    const areSaved = entry.e === 'open' && hasVariableFile(entry);
+    return areSaved ? this.#splitOffVariables(entry).forJournal : entry;
+  }
+
+  #loadVariables(): void {
+    for (const [job, entry] of this.#state.open) {
+      if (!hasVariableFile(entry)) continue;
+
+      const variables = this.#variableFiles.load(job);
+      if (variables === null) this.#variablesLost.add(job);
+      else this.#state.open.set(job, withVariables(entry, variables));
+    }
+  }
+
+  #jobsWithoutRetries(): JobId[] {
+    return [...this.#state.open.values()]
+      .filter(({ reruns, spec }) => reruns.length >= spec.retries)
+      .map(({ job }) => job);
   }
 
   /**
    * Whether the damaged journal may have lost the start of the job, which must not be started again
    * then.
    */
-  isUncertain(job: JobId): boolean {
-    return this.#uncertain.has(job);
+  mayHaveLostStart(job: JobId): boolean {
+    return this.#mayHaveLostStart.has(job);
   }
 
   get notices(): readonly string[] {
@@ -133,15 +157,25 @@ export class JobStore {
    */
   compact(mesh: MeshId): void {
     this.#state.assignMissingMesh(mesh);
-    for (const entry of this.#state.open.values()) {
-      const { noted, values } = this.#splitOffVariables(entry);
-      if (entry.values_apart !== true && values !== null && this.#saveVariables(values))
-        this.#state.apply(noted);
-    }
-    for (const job of this.#variables.jobs())
-      if (!this.#state.open.has(job)) this.#removeVariables(job);
+    this.#moveVariablesToFiles();
+    this.#removeVariablesOfEndedJobs();
     for (const entry of this.#recordsToDrop()) this.#state.apply(entry);
     this.#journal.rewrite();
+  }
+
+  #moveVariablesToFiles(): void {
+    for (const entry of this.#state.open.values()) {
+      if (hasVariableFile(entry)) continue;
+
+      const { forMemory, variables } = this.#splitOffVariables(entry);
+      if (variables !== null && this.#saveVariables(variables)) this.#state.apply(forMemory);
+    }
+  }
+
+  #removeVariablesOfEndedJobs(): void {
+    for (const job of this.#variableFiles.jobs()) {
+      if (!this.#state.open.has(job)) this.#removeVariables(job);
+    }
   }
 
   isUnresolved(job: JobId, attempt: number): boolean {
@@ -158,14 +192,31 @@ export class JobStore {
    * @returns false if the disk refused it, see `StateJournal.append`
    */
   note(entry: OriginEntry): boolean {
-    const ended = entry.e === 'finished' ? this.#state.open.get(entry.record.job) : undefined;
-    const { noted, line, values } = this.#splitOffVariables(entry);
-    const isSaved = values === null || this.#saveVariables(values);
-    this.#state.apply(isSaved ? noted : entry);
-    const written = this.#journal.append(isSaved ? line : entry);
-    if (written && ended?.values_apart === true) this.#removeVariables(ended.job);
+    const endingJob = entry.e === 'finished' ? this.#state.open.get(entry.record.job) : undefined;
+
+    const { forMemory, forJournal, variables } = this.#splitOffVariables(entry);
+    const areVariablesSaved = variables === null || this.#saveVariables(variables);
+    this.#state.apply(areVariablesSaved ? forMemory : entry);
+    const isWritten = this.#journal.append(areVariablesSaved ? forJournal : entry);
+
+    if (isWritten && endingJob !== undefined && hasVariableFile(endingJob))
+      this.#removeVariables(endingJob.job);
     if (entry.e === 'finished') this.dropOld();
-    return written;
+    return isWritten;
+  }
+
+  noteUnresolved(attempt: UnresolvedEntry): void {
+    this.note(journalEntryOfUnresolved(attempt));
+  }
+
+  /** Notes that no more news of an unresolved attempt is expected. */
+  noteResolved({ job, attempt }: AttemptKey): void {
+    this.note({ e: 'settled', job, attempt });
+  }
+
+  /** Has no effect if the job is unfinished, or if its record has been dropped. */
+  replaceRecord(record: JobRecord): void {
+    this.note({ e: 'late', record });
   }
 
   /**
@@ -173,12 +224,13 @@ export class JobStore {
    * @throws MeshError `io` if it is not
    */
   async noteDurably(entry: OriginEntry): Promise<void> {
-    const { noted, line, values } = this.#splitOffVariables(entry);
-    this.#state.apply(noted);
+    const { forMemory, forJournal, variables } = this.#splitOffVariables(entry);
+    this.#state.apply(forMemory);
+
     // The entry is appended before the variables are saved, because later entries must find their
     // job.
-    this.#journal.append(line);
-    const saved = values === null ? null : this.#variables.saveDurably(values);
+    this.#journal.append(forJournal);
+    const saved = variables === null ? null : this.#variableFiles.saveDurably(variables);
     await Promise.all([this.sync(), saved]).catch((error: unknown) => {
       throw error instanceof MeshError ? error : new MeshError('io', messageOf(error), error);
     });
@@ -198,9 +250,9 @@ export class JobStore {
    * Saves variables, which may be secrets, apart from the journal.
    * @returns false if the disk refuses them
    */
-  #saveVariables(values: JobVariables): boolean {
+  #saveVariables(variables: JobVariables): boolean {
     try {
-      this.#variables.save(values);
+      this.#variableFiles.save(variables);
       return true;
     } catch (error) {
       this.#options.log.warn('the variables of a job are kept in the journal', {
@@ -212,7 +264,7 @@ export class JobStore {
 
   #removeVariables(job: JobId): void {
     const warning = 'the variables of a job that has ended stay on the disk';
-    tryOrWarn(this.#options.log, warning, { job }, () => this.#variables.remove(job));
+    tryOrWarn(this.#options.log, warning, { job }, () => this.#variableFiles.remove(job));
   }
 
   /**

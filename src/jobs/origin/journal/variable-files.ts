@@ -1,6 +1,5 @@
-// A job's variables come with its `open` entry, at submission, or with `detached`, when it goes to
-// the background. `values_apart` marks an entry whose variables are in a file. Those that all jobs
-// inherit, like LANG, are not moved.
+// Keeps the variables of jobs out of the journal. They may be secrets, and a file of their own can
+// be deleted when the job ends.
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -14,7 +13,7 @@ import { jobIdSchema } from '../../../protocol/jobs.ts';
 import type { OpenEntry, OriginEntry } from '../../../protocol/journal-entries.ts';
 import { readJsonFile, writeJsonFile } from '../../../platform/json-file.ts';
 
-const valuesSchema = z.strictObject({
+const variablesSchema = z.strictObject({
   job: jobIdSchema,
   /** The variables of `--env`. */
   env: clientEnvironmentSchema,
@@ -26,42 +25,68 @@ const valuesSchema = z.strictObject({
 /**
  * A job's variables, which may be secrets. They are needed to start the job, and not after its end.
  */
-export type JobVariables = Readonly<z.infer<typeof valuesSchema>>;
+export type JobVariables = Readonly<z.infer<typeof variablesSchema>>;
 
 export interface SplitEntry {
-  /** The complete entry, for the state in memory. */
-  readonly noted: OriginEntry;
-  /** The entry without the variables, for the journal. */
-  readonly line: OriginEntry;
-  readonly values: JobVariables | null;
+  /** The entry with its variables. */
+  readonly forMemory: OriginEntry;
+  /** The entry without its variables. */
+  readonly forJournal: OriginEntry;
+  /** Null if the entry has no variables that could be secrets. */
+  readonly variables: JobVariables | null;
 }
+
+const IN_VARIABLE_FILE = { values_apart: true } as const;
+
+export const hasVariableFile = (entry: OpenEntry): boolean => entry.values_apart === true;
 
 /**
  * Separates an entry from its variables, which may be secrets.
  * @param open the entry's job, if it is known
  */
 export function splitOffVariables(entry: OriginEntry, open: OpenEntry | undefined): SplitEntry {
-  const whole = { noted: entry, line: entry, values: null };
-  if (entry.e === 'detached') {
-    if (open === undefined || entry.environment === undefined) return whole;
-    const { values } = splitOffVariables({ ...open, environment: entry.environment }, undefined);
-    const apart = { e: 'detached', job: entry.job, values_apart: true } as const;
-    return { noted: { ...entry, values_apart: true }, line: apart, values };
-  }
-  if (entry.e !== 'open') return whole;
-  const { environment, ...rest } = entry;
-  const variables = Object.entries(entry.spec.env);
-  const named = variables.filter(([name]) => !isInheritedVariable(name));
-  if (named.length === 0 && environment === undefined) return whole;
-  const plain = Object.fromEntries(variables.filter(([name]) => isInheritedVariable(name)));
+  if (entry.e === 'open') return splitSubmission(entry);
+  if (entry.e === 'detached' && open !== undefined) return splitMoveToBackground(entry, open);
+  return unsplit(entry);
+}
+
+const unsplit = (entry: OriginEntry): SplitEntry => ({
+  forMemory: entry,
+  forJournal: entry,
+  variables: null,
+});
+
+/** Variables that all jobs inherit, such as LANG, are no secrets and stay in the journal. */
+function splitSubmission(entry: OpenEntry): SplitEntry {
+  const { environment, ...withoutEnvironment } = entry;
+  const all = Object.entries(entry.spec.env);
+  const inherited = all.filter(([name]) => isInheritedVariable(name));
+  const named = all.filter(([name]) => !isInheritedVariable(name));
+  if (named.length === 0 && environment === undefined) return unsplit(entry);
+
+  const spec = { ...entry.spec, env: Object.fromEntries(inherited) };
   return {
-    noted: { ...entry, values_apart: true },
-    line: { ...rest, spec: { ...rest.spec, env: plain }, values_apart: true },
-    values: {
+    forMemory: { ...entry, ...IN_VARIABLE_FILE },
+    forJournal: { ...withoutEnvironment, spec, ...IN_VARIABLE_FILE },
+    variables: {
       job: entry.job,
       env: Object.fromEntries(named),
-      ...(environment === undefined ? {} : { environment }),
+      ...(environment !== undefined && { environment }),
     },
+  };
+}
+
+function splitMoveToBackground(
+  entry: Extract<OriginEntry, { e: 'detached' }>,
+  open: OpenEntry,
+): SplitEntry {
+  const { environment, ...withoutEnvironment } = entry;
+  if (environment === undefined) return unsplit(entry);
+
+  return {
+    forMemory: { ...entry, ...IN_VARIABLE_FILE },
+    forJournal: { ...withoutEnvironment, ...IN_VARIABLE_FILE },
+    variables: splitSubmission({ ...open, environment }).variables,
   };
 }
 
@@ -86,13 +111,14 @@ export class VariableFiles {
     this.#folder = folder;
   }
 
-  save(values: JobVariables): void {
-    writeJsonFile(this.#pathOf(values.job), values, { makesFolder: true });
+  save(variables: JobVariables): void {
+    writeJsonFile(this.#pathOf(variables.job), variables, { makesFolder: true });
   }
 
-  async saveDurably(values: JobVariables): Promise<void> {
+  async saveDurably(variables: JobVariables): Promise<void> {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    await replaceFileAsync(this.#pathOf(values.job), JSON.stringify(values));
+    await replaceFileAsync(this.#pathOf(variables.job), JSON.stringify(variables));
+
     const folder = await openFile(this.#folder);
     try {
       await folder.sync();
@@ -103,7 +129,7 @@ export class VariableFiles {
 
   /** Returns null if the job has no stored variables, or if they can't be read. */
   load(job: JobId): JobVariables | null {
-    const read = readJsonFile(this.#pathOf(job), valuesSchema);
+    const read = readJsonFile(this.#pathOf(job), variablesSchema);
     return read.ok ? read.value : null;
   }
 

@@ -4,7 +4,7 @@
 import type { Classification } from '../../../commands/rules/classify.ts';
 import { hasRequirements, SHORT_COMMAND_S } from '../../../commands/rules/placement-request.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
-import type { JobSpec } from '../../../protocol/job-spec.ts';
+import { type JobSpec, leavesOnlyIfWorthIt } from '../../../protocol/job-spec.ts';
 import type { Load } from '../../../protocol/load-fields.ts';
 import type { ProjectService } from '../../../sync/index.ts';
 import { toolsHere } from '../../executor/job-check.ts';
@@ -23,18 +23,22 @@ export async function isTooShortToSend(
   classified: Pick<Classification, 'class' | 'tools'>,
   { probe, projects, history, ownLoad }: ShortCommandContext,
 ): Promise<boolean> {
-  if (history === undefined || ownLoad === undefined || !mayStayForItsLength(spec, classified))
-    return false;
+  if (history === undefined || ownLoad === undefined) return false;
+  if (!mayStayForItsLength(spec, classified)) return false;
+
   const usualS = history.estimate(spec.cwd, spec.command);
   if (usualS === null || usualS >= SHORT_COMMAND_S) return false;
   if (projects?.hasProductsElsewhere(spec.cwd) === true) return false;
+
   const load = ownLoad();
   if (load.slots_free <= 0) return false;
+
   // An overloaded node passes commands on. It keeps only a build that has never had any work to
   // speak of.
   const longestS = history.longestS(spec.cwd, spec.command) ?? Number.POSITIVE_INFINITY;
   const isIdleBuild = classified.class === 'heavy' && longestS < SHORT_COMMAND_S;
   if (load.overloaded && !isIdleBuild) return false;
+
   const found = await toolsHere(probe, classified.tools);
   return classified.tools.every((tool) => found.includes(tool));
 }
@@ -44,5 +48,5 @@ function mayStayForItsLength(spec: JobSpec, classified: Pick<Classification, 'cl
   // one free.
   const isAlone = spec.batch === undefined && spec.avoid.length === 0;
   const isSendable = classified.class === 'heavy' || classified.class === 'other';
-  return spec.target.kind === 'bash' && isAlone && isSendable && !hasRequirements(spec.requires);
+  return leavesOnlyIfWorthIt(spec) && isAlone && isSendable && !hasRequirements(spec.requires);
 }

@@ -32,7 +32,7 @@ export interface ToolSearchOptions extends Pick<ThisNode, 'link' | 'factsOf'> {
 export class ToolSearch {
   readonly #options: ToolSearchOptions;
   readonly #rules: ToolRules;
-  readonly #ofBatches = new RecentMap<
+  readonly #searchesOfBatches = new RecentMap<
     string,
     { readonly atMs: number; readonly done: Promise<void> }
   >(SEARCHES_KEPT_MAX);
@@ -47,35 +47,40 @@ export class ToolSearch {
    * be sent the job.
    */
   async askNodesThatLackTools(request: PlacementRequest, batch: string | undefined): Promise<void> {
-    const { origin, link, random } = this.#options;
+    const { origin, random } = this.#options;
     const required = requiredTools(request.requires);
     const names = [...request.tools, ...required].filter(
       ({ length }) => length > 0 && length <= TOOL_CHARS_MAX,
     );
     if (names.length === 0) return;
+
     const placement = place(request, { nodes: origin.candidates(), rules: this.#rules, random });
     const isAboutTools = ({ code }: Reason): boolean =>
       code === 'tool_missing' ||
       code === 'tool_version' ||
       (code === 'capability' && required.length > 0);
     const searches = placement.rejected
-      .filter(
-        ({ id, reasons }) =>
-          reasons.every(isAboutTools) && (link(id)?.protocol ?? 0) >= TOOLS_QUESTION_PROTOCOL,
-      )
-      .map(({ id }) => this.#searchOnce(id, names.slice(0, TOOLS_WANTED_MAX), batch));
+      .filter(({ id, reasons }) => reasons.every(isAboutTools) && this.#canBeAsked(id))
+      .map(({ id }) => this.#searchOncePerBatch(id, names.slice(0, TOOLS_WANTED_MAX), batch));
+
     const hasOtherNode =
       placement.kind === 'candidates' && placement.ordered.some(({ isSelf }) => !isSelf);
     if (!hasOtherNode) await Promise.all(searches);
   }
 
-  #searchOnce(node: NodeId, names: string[], batch: string | undefined): Promise<void> {
+  #canBeAsked(node: NodeId): boolean {
+    return (this.#options.link(node)?.protocol ?? 0) >= TOOLS_QUESTION_PROTOCOL;
+  }
+
+  #searchOncePerBatch(node: NodeId, names: string[], batch: string | undefined): Promise<void> {
     if (batch === undefined) return this.#search(node, names);
+
     const key = JSON.stringify([batch, node, names]);
-    const last = this.#ofBatches.get(key);
+    const last = this.#searchesOfBatches.get(key);
     if (last !== undefined && nowMs() - last.atMs < BATCH_SHARES_MS) return last.done;
+
     const done = this.#search(node, names);
-    this.#ofBatches.set(key, { atMs: nowMs(), done });
+    this.#searchesOfBatches.set(key, { atMs: nowMs(), done });
     return done;
   }
 
@@ -87,8 +92,8 @@ export class ToolSearch {
     const { jobs, factsOf } = this.#options;
     const answer = await jobs.questions.ask(node, { kind: 'tools', names }, ANSWER_MS_MAX);
     if (answer.kind !== 'tools') return;
-    const whenKnown = (): true | null =>
-      isDeepStrictEqual(factsOf(node)?.tools, answer.tools) || null;
-    await pollFor(whenKnown, FACTS_POLL_MS, FACTS_MS_MAX);
+
+    const haveFactsArrived = (): boolean => isDeepStrictEqual(factsOf(node)?.tools, answer.tools);
+    await pollFor(() => haveFactsArrived() || null, FACTS_POLL_MS, FACTS_MS_MAX);
   }
 }

@@ -2,7 +2,7 @@ import type { ReportedState } from '../../rules/scheduling/origin-job.ts';
 import type { JobTrace, TracedStep } from '../../../protocol/job-record.ts';
 import type { SentFiles } from '../../../sync/index.ts';
 
-const STEPS: Readonly<Record<ReportedState, TracedStep>> = {
+const STEP_OF_STATE: Readonly<Record<ReportedState, TracedStep>> = {
   queued: 'waiting',
   reserving: 'choosing',
   syncing: 'sending',
@@ -19,7 +19,7 @@ const STEPS: Readonly<Record<ReportedState, TracedStep>> = {
  */
 export class StepTimes {
   readonly #spentMs = new Map<TracedStep, number>();
-  #step: TracedStep = 'reading';
+  #currentStep: TracedStep = 'reading';
   #sinceMs: number;
   #sent: SentFiles | null = null;
 
@@ -29,12 +29,12 @@ export class StepTimes {
   }
 
   onState(state: ReportedState, nowMs: number): void {
-    this.enter(STEPS[state], nowMs);
+    this.enter(STEP_OF_STATE[state], nowMs);
   }
 
   enter(step: TracedStep, nowMs: number): void {
-    this.#spentMs.set(this.#step, this.#spentInStep(nowMs));
-    this.#step = step;
+    this.#spentMs.set(this.#currentStep, this.#msInCurrentStep(nowMs));
+    this.#currentStep = step;
     this.#sinceMs = nowMs;
   }
 
@@ -46,7 +46,7 @@ export class StepTimes {
   }
 
   trace(nowMs: number): JobTrace {
-    const steps = new Map([...this.#spentMs, [this.#step, this.#spentInStep(nowMs)]]);
+    const steps = new Map([...this.#spentMs, [this.#currentStep, this.#msInCurrentStep(nowMs)]]);
     return {
       ...Object.fromEntries([...steps].map(([step, ms]) => [`${step}_ms`, Math.round(ms)])),
       ...(this.#sent === null
@@ -55,7 +55,7 @@ export class StepTimes {
     };
   }
 
-  #spentInStep(nowMs: number): number {
-    return (this.#spentMs.get(this.#step) ?? 0) + Math.max(0, nowMs - this.#sinceMs);
+  #msInCurrentStep(nowMs: number): number {
+    return (this.#spentMs.get(this.#currentStep) ?? 0) + Math.max(0, nowMs - this.#sinceMs);
   }
 }

@@ -320,7 +320,7 @@ export class AttemptWatch {
   /** Ends a resumed attempt, at once or when its node is back. */
   onCancelResumed(job: JobId): void {
     const resumed = this.#unresolved.resumed.find(({ unresolved }) => unresolved.job === job);
-    if (resumed === undefined || resumed.unresolved.unwanted) return;
+    if (resumed === undefined || resumed.unresolved.mustBeEnded) return;
     this.#unresolved.markUnwanted(resumed.unresolved);
     this.#sendCancel(resumed.unresolved, resumed.unresolved.place.node);
   }
@@ -445,7 +445,7 @@ export class AttemptWatch {
 
   #reattachUnresolved(unresolved: UnresolvedAttempt): void {
     const { job, attempt, place } = unresolved;
-    if (unresolved.unwanted) this.#sendCancel({ job, attempt }, place.node);
+    if (unresolved.mustBeEnded) this.#sendCancel({ job, attempt }, place.node);
     this.#shared.emit({ kind: 'attach', job, attempt, place, unresolved: true });
   }
 
@@ -538,9 +538,9 @@ export class AttemptWatch {
     const cancelled = cancelDeadlineOf(state) !== null;
     if (!cancelled && this.#runAgain(sent, message, false, nowMs)) return;
     // This must be read first, because the job's client is forgotten once `finish` was reported.
-    const unwanted = cancelled || this.#shared.options.endsWithClient?.(id) === true;
+    const mustBeEnded = cancelled || this.#shared.options.endsWithClient?.(id) === true;
     this.#shared.finish(job, { kind: 'unknown', place: state.place, message }, nowMs);
-    this.#addUnresolved({ job: id, attempt: job.attempt, place: state.place, unwanted });
+    this.#addUnresolved({ job: id, attempt: job.attempt, place: state.place, mustBeEnded });
   }
 
   /**
@@ -558,7 +558,7 @@ export class AttemptWatch {
       at.node,
     );
     if (!this.#search.isPlaceable(next, nowMs)) return false;
-    const unresolved = { job: id, attempt: job.attempt, place: at, unwanted: true };
+    const unresolved = { job: id, attempt: job.attempt, place: at, mustBeEnded: true };
     if (!over) this.#addUnresolved(unresolved);
     this.#shared.emit({ kind: 'rerun', unresolved, over, text });
     this.#shared.move(

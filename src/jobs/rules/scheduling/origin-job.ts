@@ -147,7 +147,7 @@ export interface UnresolvedAttempt extends AttemptKey {
   /**
    * The attempt is ended when its node is back, because its job runs elsewhere or was cancelled.
    */
-  readonly unwanted: boolean;
+  readonly mustBeEnded: boolean;
 }
 
 /** A job that depends on another node. */
@@ -172,7 +172,7 @@ export interface RestoredJob {
 export type OriginInput =
   | { readonly kind: 'submit'; readonly submission: Submission }
   | { readonly kind: 'restore'; readonly job: RestoredJob }
-  | { readonly kind: 'restore_loose'; readonly unresolved: UnresolvedAttempt }
+  | { readonly kind: 'restore_unresolved'; readonly unresolved: UnresolvedAttempt }
   | { readonly kind: 'message'; readonly from: NodeId; readonly message: JobMessage }
   | { readonly kind: 'link_up'; readonly node: NodeId }
   | { readonly kind: 'link_down'; readonly node: NodeId }

@@ -142,7 +142,7 @@ export class Origin {
           'a job was restored twice',
         );
         return this.#attempts.onRestore(input.job, nowMs);
-      case 'restore_loose':
+      case 'restore_unresolved':
         // An earlier daemon had stopped waiting for this attempt, which may still run.
         return this.#attempts.onRestoreUnresolved(input.unresolved);
       case 'message':

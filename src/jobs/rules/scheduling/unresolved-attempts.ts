@@ -53,7 +53,7 @@ export class UnresolvedAttempts {
     const name = attemptName(key);
     const unresolved = this.#attempts.get(name);
     if (unresolved === undefined || unresolved.place.node !== from) return false;
-    if (!unresolved.unwanted || this.#resumed.has(name))
+    if (!unresolved.mustBeEnded || this.#resumed.has(name))
       this.#resumed.set(name, { unresolved, away: null });
     return true;
   }
@@ -74,8 +74,8 @@ export class UnresolvedAttempts {
   markUnwanted(unresolved: UnresolvedAttempt): void {
     const name = attemptName(unresolved);
     const resumed = this.#resumed.get(name);
-    const unwanted = { ...unresolved, unwanted: true };
-    this.#attempts.set(name, unwanted);
-    if (resumed !== undefined) this.#resumed.set(name, { ...resumed, unresolved: unwanted });
+    const updated = { ...unresolved, mustBeEnded: true };
+    this.#attempts.set(name, updated);
+    if (resumed !== undefined) this.#resumed.set(name, { ...resumed, unresolved: updated });
   }
 }

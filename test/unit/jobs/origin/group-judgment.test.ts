@@ -5,10 +5,7 @@ import { MeshError } from '../../../../src/util/errors.ts';
 import type { JobId } from '../../../../src/util/ids.ts';
 import { defaultClassLists } from '../../../../src/commands/rules/classify.ts';
 import { asSubmitted } from '../../../../src/jobs/origin/groups.ts';
-import {
-  type PreparationContext,
-  prepareJob,
-} from '../../../../src/jobs/origin/preparation/job-preparation.ts';
+import { prepareJob } from '../../../../src/jobs/origin/preparation/job-preparation.ts';
 import type { Command, JobSpec } from '../../../../src/protocol/job-spec.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
 import { someOf, thorough } from '../../../fixtures/soak.ts';
@@ -16,6 +13,7 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 import { COMMAND_TABLE } from '../../commands/rules/command-table.ts';
 import { LINE_TABLE, SCRIPTS, VARIABLES } from '../../commands/rules/line-table.ts';
 import { FACTS } from '../rules/scheduling/nodes.ts';
+import type { PreparationContext } from '../../../../src/jobs/origin/preparation/examine-command.ts';
 
 const folder = temporaryFolders();
 /** A row takes 10 ms, and the tables have more than a thousand. */

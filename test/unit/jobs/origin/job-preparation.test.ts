@@ -8,15 +8,13 @@ import type { JobId, NodeId } from '../../../../src/util/ids.ts';
 import { classListsWith } from '../../../../src/commands/rules/classify.ts';
 import { reserveMessage } from '../../../../src/jobs/rules/scheduling/slot-search.ts';
 import { checkJob, requiredTools, toolsHere } from '../../../../src/jobs/executor/job-check.ts';
-import {
-  checkCommand,
-  prepareJob,
-} from '../../../../src/jobs/origin/preparation/job-preparation.ts';
+import { prepareJob } from '../../../../src/jobs/origin/preparation/job-preparation.ts';
 import type { Command, CwdEvidence, JobSpec } from '../../../../src/protocol/job-spec.ts';
 import type { JobMessageOf } from '../../../../src/protocol/jobs.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
+import { checkCommand } from '../../../../src/jobs/origin/preparation/check-command.ts';
 
 const folder = temporaryFolders();
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;

@@ -1,17 +1,17 @@
 import { array, assert, constantFrom, integer, nat, property, tuple } from 'fast-check';
 import { expect, test } from 'vitest';
-import { makeJobId, type JobId, type LeaseId, type MeshId } from '../../../../src/util/ids.ts';
+import { type JobId, type LeaseId, makeJobId, type MeshId } from '../../../../src/util/ids.ts';
 import { JobStore, type JobStoreOptions } from '../../../../src/jobs/origin/journal/job-store.ts';
 import {
   DROPPED_KEPT_MAX,
   JobStoreState,
 } from '../../../../src/jobs/origin/journal/job-store-state.ts';
-import { openEntryOf } from '../../../../src/jobs/origin/active-job.ts';
 import type { OriginEntry } from '../../../../src/protocol/journal-entries.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
 import { BETA, silent, specOf } from './origin-rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';
+import { openEntryOf } from '../../../../src/jobs/origin/journal/entry-conversion.ts';
 
 const jobId = (number: number): JobId => makeJobId(number, new Uint8Array(16));
 const recordFixture = (job: JobId) => jobRecord({ job, ...ended });
@@ -42,7 +42,11 @@ const contentOf = (store: JobStore) => ({
   open: [...store.open],
   finished: [...store.finished],
   dropped: [...store.dropped],
-  unresolved: store.unresolved.map(({ job, attempt, unwanted }) => ({ job, attempt, unwanted })),
+  unresolved: store.unresolved.map(({ job, attempt, mustBeEnded }) => ({
+    job,
+    attempt,
+    mustBeEnded,
+  })),
 });
 
 const open = (number: number): OriginEntry => openEntryOf(jobId(number), specOf(), null, number);
@@ -101,7 +105,7 @@ test('what was noted is there after a crash', () => {
     spec: { durable: true },
     stdout_before: 7,
   });
-  expect(next.unresolved).toMatchObject([{ job: jobId(3), attempt: 1, unwanted: true }]);
+  expect(next.unresolved).toMatchObject([{ job: jobId(3), attempt: 1, mustBeEnded: true }]);
   expect(next.notices).toEqual([]);
 });
 

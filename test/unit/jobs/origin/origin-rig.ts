@@ -5,7 +5,6 @@ import { Origin } from '../../../../src/jobs/rules/scheduling/origin.ts';
 import { MachineLoop } from '../../../../src/platform/machine-loop.ts';
 import { JobStore } from '../../../../src/jobs/origin/journal/job-store.ts';
 import { OriginService } from '../../../../src/jobs/origin/origin-service.ts';
-import type { ProjectSync } from '../../../../src/jobs/origin/active-job.ts';
 import type { ClientStreams } from '../../../../src/jobs/origin/origin-streams.ts';
 import type { RunObject } from '../../../../src/protocol/control-socket.ts';
 import type { JobMessage, JobMessageOf, Outcome } from '../../../../src/protocol/jobs.ts';
@@ -17,6 +16,7 @@ import { candidate, FACTS, idOf, LOAD, RULES, self } from '../rules/scheduling/n
 import { submissionOf } from '../rules/scheduling/origin-world.ts';
 import { JoinedMuxes } from '../../protocol/joined-muxes.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
+import type { ProjectSync } from '../../../../src/jobs/origin/origin-parts.ts';
 
 export const BETA = idOf('beta');
 export const HERE = idOf('here');

@@ -3,8 +3,8 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { ProjectLocator } from '../../../../src/jobs/origin/history/history-store.ts';
 import { readPins, readScripts } from '../../../../src/commands/tools/tool-calls.ts';
+import { ProjectLocator } from '../../../../src/jobs/origin/history/project-locator.ts';
 
 const folder = temporaryFolders();
 

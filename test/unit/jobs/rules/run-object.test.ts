@@ -8,9 +8,7 @@ import type {
 import {
   lateRecordOf,
   liveRecordOf,
-  type RecordContext,
   recordOf,
-  withNotice,
 } from '../../../../src/jobs/origin/records/job-records.ts';
 import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
 import { jobRecordSchema } from '../../../../src/protocol/job-record.ts';
@@ -24,6 +22,8 @@ import { MEASURED_FIELDS } from '../../../../src/protocol/result-fields.ts';
 import { boundedRun } from '../../../../src/mcp/run-report.ts';
 import { runSchema } from '../../../../src/mcp/result-schemas.ts';
 import { jobFacts } from '../../../../src/mcp/job-facts.ts';
+import type { RecordContext } from '../../../../src/jobs/origin/records/record-context.ts';
+import { withNotice } from '../../../../src/jobs/origin/records/record-notices.ts';
 
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
 const PLACE: AttemptPlace = {
@@ -57,7 +57,7 @@ const CONTEXT: RecordContext = {
   cancelAsked: true,
   lostBecause: null,
   staysHere: null,
-  onFailure: [],
+  noticesIfFailed: [],
   notices: [],
 };
 

@@ -147,7 +147,7 @@ describe('an outcome that was unknown', () => {
     expect(world.result(job)).toMatchObject({ kind: 'unknown' });
     expect(world.sent(world.link('beta', 'link_up'))).toEqual(['attach beta #1']);
     expect(world.end('beta', job)).toMatchObject([
-      { kind: 'late', unresolved: { attempt: 1, unwanted: false } },
+      { kind: 'late', unresolved: { attempt: 1, mustBeEnded: false } },
     ]);
     expect(world.link('beta', 'link_down')).toEqual([]);
     expect(world.link('beta', 'link_up')).toEqual([]);
@@ -193,7 +193,7 @@ describe('a job of unknown outcome whose node says that it runs', () => {
     expect(world.origin.resumedJobs).toEqual([job]);
     expect(world.origin.nextDeadlineMs()).toBeNull();
     expect(world.end('beta', job)).toMatchObject([
-      { kind: 'late', unresolved: { attempt: 1, unwanted: false } },
+      { kind: 'late', unresolved: { attempt: 1, mustBeEnded: false } },
     ]);
     expect(world.origin.resumedJobs).toEqual([]);
     expect([finishes(world), world.asked()]).toEqual([1, ['1@beta']]);
@@ -244,7 +244,7 @@ describe('a job of unknown outcome whose node says that it runs', () => {
     expect(world.origin.resumedJobs).toEqual([job]);
     const outcome = { kind: 'cancelled', code: null, signal: 'SIGTERM' } as const;
     expect(world.end('beta', job, 1, outcome)).toMatchObject([
-      { kind: 'late', unresolved: { unwanted: true } },
+      { kind: 'late', unresolved: { mustBeEnded: true } },
     ]);
   });
 
@@ -252,7 +252,7 @@ describe('a job of unknown outcome whose node says that it runs', () => {
     const { world, job } = resumedWorld({ endsWithClient: () => true });
     expect(world.origin.resumedJobs).toEqual([]);
     expect(world.end('beta', job)).toMatchObject([
-      { kind: 'late', unresolved: { unwanted: true } },
+      { kind: 'late', unresolved: { mustBeEnded: true } },
     ]);
   });
 });
@@ -271,7 +271,7 @@ describe('a job that may be run again', () => {
       `attach ${first} #1`,
     ]);
     expect(world.end(first, job, 1)).toMatchObject([
-      { kind: 'late', unresolved: { attempt: 1, unwanted: true } },
+      { kind: 'late', unresolved: { attempt: 1, mustBeEnded: true } },
     ]);
     world.end(other, job, 2);
     expect(world.result(job)).toMatchObject({ kind: 'ended', attempts: 2, place: { name: other } });
@@ -384,8 +384,8 @@ describe('jobs of an earlier daemon', () => {
   test('jobs of an earlier daemon of unknown outcome are asked after too', () => {
     const world = new OriginWorld([slotless, one('beta', { node: AWAY })]);
     world.step({
-      kind: 'restore_loose',
-      unresolved: { job: jobId(1), attempt: 1, place: PLACE, unwanted: false },
+      kind: 'restore_unresolved',
+      unresolved: { job: jobId(1), attempt: 1, place: PLACE, mustBeEnded: false },
     });
     expect(world.sent(world.link('beta', 'link_up'))).toEqual(['attach beta #1']);
     expect(world.end('beta', jobId(1))).toMatchObject([{ kind: 'late' }]);

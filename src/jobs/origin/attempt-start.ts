@@ -1,0 +1,268 @@
+// Connects a job to its executor: starts an attempt there, or goes on with one over a new link.
+import {
+  isPortNotice,
+  knowsContext,
+  lackingNotices,
+  withZoneVariable,
+} from '../../commands/index.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
+import {
+  type AttemptSpec,
+  executionOf,
+  type JobContext,
+  type JobSpec,
+  runsInBackground,
+} from '../../protocol/job-spec.ts';
+import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import { isBeforeProtocol4 } from '../../protocol/version.ts';
+import { type AttemptKey, messageOf } from '../../util/index.ts';
+import type { JobLink } from '../executor/executor-streams.ts';
+import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
+import type { ActiveJob, ConnectedAttempt, ScheduledStage } from './active-job.ts';
+import { notifyClient } from './client-answers.ts';
+import { placeEntryOf } from './journal/entry-conversion.ts';
+import { longWaitMsAt, noticesForNewShell } from './long-waits.ts';
+import { isStillConnected, type OriginParts } from './origin-parts.ts';
+import { type AttemptStreams, NO_OUTPUT } from './origin-streams.ts';
+import { contextForNode } from './outgoing-messages.ts';
+import { beginPortAdvice } from './port-advice.ts';
+import { otherFolderNotices } from './records/record-notices.ts';
+import { oddNamesLost, type SentEnvironment, type SentVariables } from './sent-environment.ts';
+
+interface PlacedAttempt extends AttemptKey {
+  /** The node and the lease that the attempt has got. */
+  readonly place: AttemptPlace;
+}
+
+/** An attempt whose job is with the scheduler, and whose node has a link. */
+interface LinkedAttempt extends PlacedAttempt {
+  readonly active: ActiveJob;
+  readonly stage: ScheduledStage;
+  readonly link: JobLink;
+}
+
+/** What the command gets from its submitter on the chosen node. */
+interface Inheritance {
+  /** Undefined if the submitter's variables need no filtering. */
+  readonly variables: SentVariables | undefined;
+  readonly context: JobContext | undefined;
+}
+
+/** Journals the attempt and sends `job.start`, or tells the scheduler why that was not sent. */
+export function startAttempt(parts: OriginParts, placed: PlacedAttempt): void {
+  const active = parts.jobs.get(placed.job);
+  if (active?.stage.at !== 'scheduled') return reportNotSent(parts, placed, 'the job is gone');
+
+  const link = parts.jobLinks.executor(placed.place.node);
+  if (link === null) return reportNotSent(parts, placed, 'the link is down');
+
+  const obstacle = whyReleaseIsTooOld(active.spec, link);
+  if (obstacle !== null) return reportNotSent(parts, placed, obstacle);
+
+  startOverLink(parts, { ...placed, active, stage: active.stage, link });
+}
+
+function startOverLink(parts: OriginParts, linked: LinkedAttempt): void {
+  const { active, stage, place } = linked;
+
+  stage.sentEnvironment = parts.environments?.to(place.node, active) ?? null;
+  const inheritance = {
+    variables: stage.sentEnvironment?.at(place.cwd),
+    context: contextForNode(parts, place.node, stage.context),
+  };
+  stage.attemptNotices = [...fileNotices(parts, linked), ...nodeNotices(linked, inheritance)];
+  watchOutput(active, stage.sentEnvironment);
+
+  journalStart(parts, linked);
+  const connected = connect(parts, linked, 'start');
+  announceStart(parts, linked);
+  // No tunnel leads to a server here unless the user has been told of it.
+  watchPorts(parts, linked, { mayTunnelBack: tunnelNoticeOf(place) !== null });
+
+  if (!runsInBackground(active.spec)) return sendStart(parts, linked, inheritance);
+
+  // A background job may outlive this daemon, so its start must be on the disk before it happens.
+  const sendIfConnected = (): void => {
+    if (isStillConnected(parts, active, connected)) sendStart(parts, linked, inheritance);
+    else reportNotSent(parts, linked, 'the link went down');
+  };
+  parts.store.sync().then(sendIfConnected, (error: unknown) => {
+    reportNotSent(parts, linked, `the journal of jobs cannot be written: ${messageOf(error)}`);
+  });
+}
+
+function reportNotSent({ post }: OriginParts, { job, attempt }: AttemptKey, reason: string): void {
+  post({ kind: 'start_not_written', job, attempt, reason });
+}
+
+function whyReleaseIsTooOld({ group, unrecorded }: JobSpec, link: JobLink): string | null {
+  if (group !== undefined && !knowsContext(link)) return 'its release takes no groups of commands';
+  if (unrecorded === true && isBeforeProtocol4(link)) return 'its release records every shell';
+  return null;
+}
+
+/** The notices so far are about sent files. They count only if the files went to this node. */
+function fileNotices(
+  { projects }: OriginParts,
+  { job, attempt, place, active, stage }: LinkedAttempt,
+): readonly string[] {
+  const runsInTree = projects?.returns.nodeOf({ job, attempt }) === place.node;
+  return runsInTree ? stage.attemptNotices : otherFolderNotices(active.spec, place);
+}
+
+/** Says how the node differs from this one, and what its release can't pass on to the command. */
+function nodeNotices(
+  { active, place, link }: LinkedAttempt,
+  { context, variables }: Inheritance,
+): string[] {
+  const phrases = [
+    ...(place.differs ?? []),
+    ...lackingNotices(context ?? {}, active.spec.command, link),
+    ...oddNamesLost(link, variables?.odd_env),
+  ];
+  return phrases.map((phrase) => `${place.name} ${phrase}`);
+}
+
+/** Has the output searched for the names of withheld variables, and for ports that are taken. */
+function watchOutput(active: ActiveJob, sentEnvironment: SentEnvironment | null): void {
+  if (active.streams === null) return;
+
+  active.streams.onOutput = (bytes) => {
+    sentEnvironment?.onOutput?.(bytes);
+    active.portAdvice?.takenPorts.read(bytes);
+  };
+}
+
+function journalStart(
+  { origin, store }: OriginParts,
+  { job, attempt, place }: PlacedAttempt,
+): void {
+  const view = origin.view(job, nowMs());
+  const queueMs = view === null ? 0 : Math.max(0, place.reservedAtMs - view.submittedAtMs);
+  store.note({ e: 'started', job, attempt, place: placeEntryOf(place), queue_ms: queueMs });
+}
+
+/** Makes this attempt the one that the job's streams and messages belong to. */
+function connect(
+  { config }: OriginParts,
+  { active, stage, attempt, place, link }: LinkedAttempt,
+  request: ConnectedAttempt['request'],
+): ConnectedAttempt {
+  active.longWaitMs = longWaitMsAt(link, active.spec, config);
+  stage.connectedAttempt = { node: place.node, attempt, mux: link.mux, request };
+  return stage.connectedAttempt;
+}
+
+/** Sends the client the notices that must come before the command starts. */
+function announceStart(parts: OriginParts, { active, place }: LinkedAttempt): void {
+  for (const notice of noticesForNewShell(parts, active, place))
+    notifyClient(active, 'syncing', place.name, notice);
+
+  const tunnelNotice = tunnelNoticeOf(place);
+  if (tunnelNotice !== null) notifyClient(active, 'syncing', place.name, tunnelNotice);
+}
+
+/** The notice that the command reaches servers on this machine; null if it reaches none. */
+function tunnelNoticeOf({ name, differs }: AttemptPlace): string | null {
+  const phrase = differs?.find(isPortNotice);
+  return phrase === undefined ? null : `${name} ${phrase}`;
+}
+
+function watchPorts(
+  parts: OriginParts,
+  { active, stage, job, attempt, place }: LinkedAttempt,
+  { mayTunnelBack }: { readonly mayTunnelBack: boolean },
+): void {
+  const { node, name } = place;
+  beginPortAdvice(parts, active, place);
+  if (node === parts.self()) return;
+
+  const portsHere = contextForNode(parts, node, stage.context)?.ports?.back ?? [];
+  parts.ports?.origin.watch({
+    job,
+    attempt,
+    node,
+    name,
+    comeHere: active.spec.ports === undefined,
+    forward: active.spec.forward,
+    back: mayTunnelBack ? portsHere : [],
+    notify: (notice) => notifyClient(active, 'running', name, notice),
+  });
+}
+
+function sendStart(parts: OriginParts, linked: LinkedAttempt, inheritance: Inheritance): void {
+  const { active, job, attempt, place, link } = linked;
+  const streams = active.streams?.open(link.mux) ?? null;
+
+  const isSent = link.send({
+    t: 'job.start',
+    job,
+    attempt,
+    lease: place.lease,
+    spec: attemptSpecOf(linked, inheritance, streams),
+    cwd: place.cwd,
+    streams,
+    window_bytes: STREAM_WINDOW_BYTES,
+  });
+  if (!isSent) reportNotSent(parts, linked, 'the link is down');
+}
+
+function attemptSpecOf(
+  { active, link }: LinkedAttempt,
+  { variables, context }: Inheritance,
+  streams: AttemptStreams | null,
+): AttemptSpec {
+  const { group, shell, unrecorded, serves } = active.spec;
+  const spec = {
+    ...executionOf(active.spec),
+    ...variables,
+    shell,
+    unrecorded,
+    serves,
+    reconnect_ms: active.longWaitMs,
+    stdin: streams !== null && streams.stdin !== null,
+    nesting: active.entry.nesting,
+  };
+
+  if (knowsContext(link)) return { ...spec, context, group };
+  // Of the context, an older node can get only the time zone, as a variable.
+  return { ...spec, env: withZoneVariable(context ?? {}, spec.env) };
+}
+
+/**
+ * Asks the executor to go on with an attempt over new streams.
+ * @param active undefined if no job waits for the attempt any more, which then gets no streams
+ */
+export function attachAttempt(
+  parts: OriginParts,
+  placed: PlacedAttempt,
+  active: ActiveJob | undefined,
+): void {
+  const { job, attempt, place } = placed;
+  const link = parts.jobLinks.executor(place.node);
+  // The link is down again, which the scheduler learns by `link_down`.
+  if (link === null) return;
+
+  // The job may have gone to the background since it was sent. Saying so twice does no harm.
+  if (active !== undefined && runsInBackground(active.spec))
+    link.send({ t: 'job.detach', job, attempt });
+
+  const received = active?.streams?.received ?? NO_OUTPUT;
+  const streams = active?.streams?.open(link.mux) ?? null;
+  if (active?.stage.at === 'scheduled') {
+    const linked = { ...placed, active, stage: active.stage, link };
+    connect(parts, linked, 'attach');
+    watchPorts(parts, linked, { mayTunnelBack: true });
+  }
+
+  link.send({
+    t: 'job.attach',
+    job,
+    attempt,
+    instance: place.instance,
+    streams,
+    stdout_offset: received.stdout,
+    stderr_offset: received.stderr,
+    window_bytes: STREAM_WINDOW_BYTES,
+  });
+}

@@ -1,0 +1,104 @@
+// Reads and writes `jobs/history.json`, which has the durations and memory peaks of commands.
+import { z } from 'zod';
+import { readJsonFile } from '../../../platform/json-file.ts';
+import { replaceFileAsync } from '../../../platform/replace-file.ts';
+import { nodeIdSchema } from '../../../protocol/trust.ts';
+import type { Logger, NodeId } from '../../../util/index.ts';
+import {
+  COMPARISONS_MAX,
+  type HistorySnapshot,
+  KEYS_MAX,
+  NODES_MAX,
+  type Sample,
+  SAMPLES_MAX,
+} from '../../rules/history/duration-history.ts';
+import { type MemorySnapshot, PEAKS_MAX } from '../../rules/history/memory-history.ts';
+
+/** The limits below allow no larger file, so a larger one is not from meshwork. */
+const FILE_BYTES_MAX = 8 * 1024 * 1024;
+const SAMPLE_NODES_MAX = KEYS_MAX;
+const SECONDS_MAX = 1e9;
+const historyKey = z.string().regex(/^[0-9a-f]{16}$/);
+
+/**
+ * A flat list, which is parsed fast: for each sample the node's index in `ids`, and the seconds.
+ */
+const samplesSchema = z
+  .array(z.number().min(0).max(SECONDS_MAX))
+  .min(2)
+  .max(2 * SAMPLES_MAX);
+
+const historyFileSchema = z.strictObject({
+  version: z.literal(1),
+  ids: z.array(nodeIdSchema).max(SAMPLE_NODES_MAX),
+  nodes: z
+    .array(
+      z.strictObject({ node: nodeIdSchema, comparisons: z.array(z.number()).max(COMPARISONS_MAX) }),
+    )
+    .max(NODES_MAX),
+  runs: z.array(z.tuple([historyKey, samplesSchema])).max(KEYS_MAX),
+  /**
+   * Memory peaks in bytes of earlier runs, by the command's key. Files of the first release lack
+   * this field.
+   */
+  memory: z
+    .array(z.tuple([historyKey, z.array(z.number().nonnegative()).min(1).max(PEAKS_MAX)]))
+    .max(KEYS_MAX)
+    .optional(),
+});
+
+interface KeptHistory {
+  readonly durations: HistorySnapshot;
+  readonly memory: MemorySnapshot;
+}
+
+/** Returns an empty history if the file is missing or unusable. */
+export function readHistory(path: string, log: Logger): KeptHistory {
+  const read = readJsonFile(path, historyFileSchema, FILE_BYTES_MAX);
+  if (!read.ok) {
+    const error = `it ${read.error.what}`;
+    log.warn('the history of durations cannot be used and begins anew', { path, error });
+  }
+  if (!read.ok || read.value === null) return { durations: { nodes: [], runs: [] }, memory: [] };
+
+  const { ids, nodes, runs, memory = [] } = read.value;
+  const sampled = runs.map(([key, figures]) => ({ key, samples: samplesOf(figures, ids) }));
+  return {
+    durations: { nodes, runs: sampled.filter(({ samples }) => samples.length > 0) },
+    memory: memory.map(([key, peaks]) => ({ key, peaks })),
+  };
+}
+
+function samplesOf(nodeIndexesAndSeconds: readonly number[], ids: readonly NodeId[]): Sample[] {
+  const samples: Sample[] = [];
+  for (let at = 0; at + 1 < nodeIndexesAndSeconds.length; at += 2) {
+    const node = ids[nodeIndexesAndSeconds[at] ?? -1];
+    const seconds = nodeIndexesAndSeconds[at + 1];
+    if (node !== undefined && seconds !== undefined) samples.push({ node, seconds });
+  }
+  return samples;
+}
+
+/**
+ * Replaces the whole file or, if that fails, nothing.
+ * @throws the system's error
+ */
+export async function writeHistory(
+  path: string,
+  { durations, memory }: KeptHistory,
+): Promise<void> {
+  const ids = [
+    ...new Set(durations.runs.flatMap(({ samples }) => samples.map(({ node }) => node))),
+  ];
+  const indexOfNode = new Map(ids.map((id, at) => [id, at]));
+  const runs = durations.runs.map(({ key, samples }) => [
+    key,
+    samples.flatMap(({ node, seconds }) => [indexOfNode.get(node) ?? 0, seconds]),
+  ]);
+  const peaks = memory.map(({ key, peaks: bytes }) => [key, bytes]);
+
+  await replaceFileAsync(
+    path,
+    JSON.stringify({ version: 1, ids, nodes: durations.nodes, runs, memory: peaks }),
+  );
+}

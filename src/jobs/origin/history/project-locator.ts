@@ -1,0 +1,89 @@
+// Finds the project of a directory, so that a command has the same history in all work trees of a
+// repository.
+import { homedir } from 'node:os';
+import { dirname, join, relative } from 'node:path';
+import { userFiles } from '../../../platform/user-files.ts';
+import { RecentMap, systemCodeOf } from '../../../util/index.ts';
+import type { ProjectLocation } from '../../rules/history/duration-history.ts';
+
+const LEVELS_UP_MAX = 32;
+const SEARCHES_KEPT_MAX = 512;
+const GIT_FILE_BYTES_MAX = 8192;
+const PROJECT_MARKERS = ['.meshwork.toml', '.meshworkignore'];
+
+interface Search {
+  /** The result, or the directory as a project of its own until there is one. */
+  bestKnown: ProjectLocation;
+  readonly result: Promise<ProjectLocation>;
+}
+
+const asOwnProject = (cwd: string): ProjectLocation => ({ id: cwd, root: cwd, prefix: '' });
+
+export class ProjectLocator {
+  readonly #searches = new RecentMap<string, Search>(SEARCHES_KEPT_MAX);
+
+  /** Does not wait: until its project is found, the directory counts as a project of its own. */
+  at(cwd: string): ProjectLocation {
+    return this.#searchFor(cwd).bestKnown;
+  }
+
+  /** @param cwd absolute path. A directory outside of any project counts as a project of its own */
+  load(cwd: string): Promise<ProjectLocation> {
+    return this.#searchFor(cwd).result;
+  }
+
+  #searchFor(cwd: string): Search {
+    const search = this.#searches.get(cwd) ?? this.#beginSearch(cwd);
+    // Setting a known search again makes it the most recent one.
+    this.#searches.set(cwd, search);
+    return search;
+  }
+
+  #beginSearch(cwd: string): Search {
+    const search = { bestKnown: asOwnProject(cwd), result: locateProject(cwd) };
+    search.result.then(
+      (location) => (search.bestKnown = location),
+      // A failure is not cached, so the next call searches again.
+      () => this.#searches.delete(cwd),
+    );
+    return search;
+  }
+}
+
+async function locateProject(cwd: string): Promise<ProjectLocation> {
+  const home = homedir();
+  let root = cwd;
+  for (let level = 0; level < LEVELS_UP_MAX; level += 1) {
+    const above = dirname(root);
+    // Home directories and folders above them are no projects.
+    if (root === above || root === home || home.startsWith(`${root}/`)) break;
+
+    const repository = await repositoryOf(root);
+    if (repository !== null || (await userFiles.hasAny(root, PROJECT_MARKERS))) {
+      return { id: repository ?? root, root, prefix: relative(root, cwd) };
+    }
+    root = above;
+  }
+  return asOwnProject(cwd);
+}
+
+/**
+ * The top of the repository's main work tree, if `folder` is the top of any of its work trees; else
+ * null.
+ */
+async function repositoryOf(folder: string): Promise<string | null> {
+  const path = join(folder, '.git');
+  try {
+    const stats = await userFiles.stat(path);
+    if (stats.isDirectory()) return folder;
+
+    // In a linked work tree, `.git` is a file that points into the main one.
+    const file = await userFiles.readStart(path, GIT_FILE_BYTES_MAX);
+    if (file === null) return null;
+    const linked = /^gitdir: (\/.+)\/\.git\/worktrees\/[^/\n]+\n?$/.exec(file.bytes.toString());
+    return linked?.[1] ?? folder;
+  } catch (error) {
+    if (systemCodeOf(error) === '') throw error;
+    return null;
+  }
+}

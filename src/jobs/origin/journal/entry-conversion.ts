@@ -1,0 +1,108 @@
+// Converts between the entries of the origin's journal and the types of the scheduler.
+import type { ClientEnvironment, JobSpec } from '../../../protocol/job-spec.ts';
+import type { OpenEntry, OriginEntry, PlaceEntry } from '../../../protocol/journal-entries.ts';
+import type { JobId } from '../../../util/index.ts';
+import type {
+  AttemptPlace,
+  JobTerms,
+  RestoredJob,
+  Submission,
+  UnresolvedAttempt,
+} from '../../rules/scheduling/origin-job.ts';
+import type { UnresolvedEntry } from './job-store-state.ts';
+
+const STORED_ROUTE_CHARS_MAX = 8192;
+
+/** The job that a client runs inside of, and the depth of the jobs that the client submits. */
+export interface ParentJob {
+  readonly job: JobId;
+  readonly depth: number;
+}
+
+export function openEntryOf(
+  job: JobId,
+  spec: JobSpec,
+  parent: ParentJob | null,
+  submittedMs: number,
+): OpenEntry {
+  return {
+    e: 'open',
+    job,
+    attempt: 1,
+    submitted_ms: submittedMs,
+    spec,
+    parent: parent?.job ?? null,
+    nesting: parent?.depth ?? 0,
+    place: null,
+    queue_ms: 0,
+    reruns: [],
+    avoided: [],
+    lost_at: null,
+    notices: [],
+    cancel_asked: false,
+    stdin_bytes: null,
+    stdout_before: 0,
+    stderr_before: 0,
+  };
+}
+
+export function placeEntryOf(place: AttemptPlace): PlaceEntry {
+  const { node, name, lease, instance, cwd, route, tools, syncMs } = place;
+  return {
+    node,
+    name,
+    lease,
+    instance,
+    cwd,
+    route: route.slice(0, STORED_ROUTE_CHARS_MAX),
+    tools,
+    sync_ms: syncMs,
+  };
+}
+
+/**
+ * Restores a place from the journal. `reservedAtMs` is 0, since it was a time on an earlier
+ * daemon's clock.
+ */
+export const placeOf = ({ sync_ms: syncMs, ...entry }: PlaceEntry): AttemptPlace => ({
+  ...entry,
+  reservedAtMs: 0,
+  syncMs,
+});
+
+export function unresolvedOf({
+  job,
+  attempt,
+  place,
+  mustBeEnded,
+}: UnresolvedEntry): UnresolvedAttempt {
+  return { job, attempt, place: placeOf(place), mustBeEnded };
+}
+
+export const termsOf = ({ spec, parent }: OpenEntry): JobTerms => ({
+  retries: spec.retries,
+  priority: spec.priority,
+  submitter: spec.submitter,
+  parent,
+  timeoutMs: spec.timeout_ms,
+  isOfBatch: spec.batch !== undefined,
+});
+
+export function restoredOf(entry: OpenEntry, submission: Submission): RestoredJob {
+  const { place, lost_at: lostAt } = entry;
+  return {
+    submission: { ...submission, terms: termsOf(entry) },
+    attempt: entry.attempt,
+    place: place === null ? null : placeOf(place),
+    cancelAsked: entry.cancel_asked,
+    reruns: entry.reruns,
+    avoided: entry.avoided,
+    lostAt: lostAt === null ? null : placeOf(lostAt),
+    queueMs: entry.queue_ms,
+  };
+}
+
+/** The entry that moves a job to the background. */
+export function backgroundEntryOf(job: JobId, environment: ClientEnvironment | null): OriginEntry {
+  return { e: 'detached', job, ...(environment !== null && { environment }) };
+}

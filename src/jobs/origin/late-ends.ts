@@ -1,0 +1,91 @@
+// An attempt that the origin has given up may end after all. This records such an end, and tells
+// the user of it with the next job of the same project.
+import type { JobRecord } from '../../protocol/job-record.ts';
+import type { JobEnded, Outcome } from '../../protocol/jobs.ts';
+import { lateText } from '../rules/node-away-text.ts';
+import type { UnresolvedAttempt } from '../rules/scheduling/origin-job.ts';
+import { addResultNotice } from './active-job.ts';
+import type { JobStore } from './journal/job-store.ts';
+import type { OriginParts } from './origin-parts.ts';
+import { lateRecordOf } from './records/job-records.ts';
+import { withNotice } from './records/record-notices.ts';
+
+const REPORTED_AT_ONCE_MAX = 3;
+
+const isUnreported = (record: JobRecord): boolean => record.untold === true;
+const asUnreported = (record: JobRecord): JobRecord => ({ ...record, untold: true });
+export const asReported = (record: JobRecord): JobRecord => ({ ...record, untold: undefined });
+
+export function recordLateEnd(
+  parts: OriginParts,
+  unresolved: UnresolvedAttempt,
+  ended: JobEnded,
+): void {
+  const heldChangesNotice = parts.projects?.returns.hold(ended) ?? null;
+  const tellsSomethingNew = ended.outcome.kind !== 'unknown' || heldChangesNotice !== null;
+  if (tellsSomethingNew) updateJob(parts, unresolved, ended, heldChangesNotice);
+
+  parts.store.noteResolved(unresolved);
+  parts.acks.sendOnceJournalIsOnDisk(unresolved.place.node, unresolved);
+}
+
+function updateJob(
+  { jobs, store }: OriginParts,
+  unresolved: UnresolvedAttempt,
+  ended: JobEnded,
+  heldChangesNotice: string | null,
+): void {
+  const active = jobs.get(unresolved.job);
+  if (active !== undefined) return addResultNotice(active, supersededNotice(unresolved, ended));
+
+  const record = store.finished.get(unresolved.job);
+  if (record === undefined) return;
+
+  const updated = withLateOutcome(record, unresolved, ended);
+  store.replaceRecord(
+    heldChangesNotice === null ? updated : withNotice(updated, heldChangesNotice),
+  );
+}
+
+/** A late outcome replaces neither that of a later attempt, nor a cancellation between two. */
+function withLateOutcome(
+  record: JobRecord,
+  unresolved: UnresolvedAttempt,
+  ended: JobEnded,
+): JobRecord {
+  const isSuperseded = record.attempts > unresolved.attempt || record.reason !== 'unknown';
+  if (isSuperseded) return withNotice(record, supersededNotice(unresolved, ended));
+
+  const facts = { finishedMs: Date.now(), cancelAsked: unresolved.mustBeEnded };
+  return asUnreported(lateRecordOf(record, unresolved.place, ended, facts));
+}
+
+function supersededNotice({ attempt, place }: UnresolvedAttempt, { outcome }: JobEnded): string {
+  return `attempt ${attempt} on ${place.name} ended after all (${outcomeText(outcome)}); it does not count`;
+}
+
+function outcomeText(outcome: Outcome): string {
+  switch (outcome.kind) {
+    case 'exited':
+      return `exit ${outcome.code}`;
+    case 'signaled':
+      return outcome.signal;
+    case 'timeout':
+      return 'timed out';
+    case 'cancelled':
+      return 'ended on request';
+    case 'spawn_failed':
+    case 'unknown':
+      return outcome.message;
+  }
+}
+
+/** Notices about a project's late results that were never reported. Marks these as reported. */
+export function takeLateResultNotices(project: string | undefined, store: JobStore): string[] {
+  const records = [...store.finished.values()]
+    .filter((record) => isUnreported(record) && record.project === project)
+    .slice(0, REPORTED_AT_ONCE_MAX);
+
+  for (const record of records) store.replaceRecord(asReported(record));
+  return records.map((record) => lateText(record));
+}

@@ -1,0 +1,123 @@
+// What the origin needs from the rest of the daemon, and what its own parts share.
+import type { ThisNode } from '../../mesh/index.ts';
+import type { OriginPorts, PortService } from '../../ports/index.ts';
+import type { ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
+import type { OpenEntry } from '../../protocol/journal-entries.ts';
+import type { JobEnds, JobStarts } from '../../sync/index.ts';
+import type { JobId, NodeId } from '../../util/index.ts';
+import type { JobLinks } from '../job-links.ts';
+import type { OriginInput } from '../rules/scheduling/origin-job.ts';
+import type { Origin } from '../rules/scheduling/origin.ts';
+import type { Acknowledgements } from './acknowledgements.ts';
+import {
+  type ActiveJob,
+  type ConnectedAttempt,
+  connectedAttemptOf,
+  requestEnd,
+} from './active-job.ts';
+import type { CommandMarks } from './history/command-marks.ts';
+import type { HistoryStore } from './history/history-store.ts';
+import type { JobStore } from './journal/job-store.ts';
+import type { PreparedJob } from './preparation/job-preparation.ts';
+import type { JobFacts } from './records/record-context.ts';
+import type { EnvironmentFilter } from './sent-environment.ts';
+
+/** Sends projects' files to executors, and brings changes back. */
+export interface ProjectSync {
+  readonly sync: Pick<JobStarts, 'openChannelTo' | 'begin' | 'abort'>;
+  readonly returns: Pick<
+    JobEnds,
+    'nodeOf' | 'notStarted' | 'bringBack' | 'bringBackPart' | 'hold' | 'lost' | 'giveUp'
+  >;
+  /**
+   * Called when the job has finished and its journal says so.
+   * @param ranOn the node that ran it; null if none did
+   */
+  finished(job: JobId, ranOn: NodeId | null): void;
+}
+
+export interface OriginServiceOptions extends ThisNode {
+  /** The scheduler: the pure state machine that decides where and when jobs run. */
+  readonly origin: Origin;
+  readonly store: JobStore;
+  readonly jobLinks: Pick<JobLinks, 'executor'>;
+  readonly history?: Pick<HistoryStore, 'projectOf' | 'onFinished'>;
+  /**
+   * Finds out what placement needs to know, see `prepareJob`. Throws a MeshError if the job can't
+   * be placed.
+   */
+  readonly prepare: (
+    job: JobId,
+    spec: JobSpec,
+    environment: ClientEnvironment | null,
+  ) => Promise<PreparedJob>;
+  readonly projects?: ProjectSync;
+  /** Learns which commands must stay on this machine. */
+  readonly marks?: Pick<
+    CommandMarks,
+    'onFailedThere' | 'onBeginsHere' | 'onEnded' | 'onLeftRunning'
+  >;
+  /** If missing, other nodes get only the variables that a job's spec names. */
+  readonly environments?: Pick<EnvironmentFilter, 'to'>;
+  readonly ports?: Pick<PortService, 'heldOn'> & {
+    readonly origin: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'isForwardedTo' | 'isServedAt'>;
+  };
+}
+
+/** What `OriginService` shares with its helper classes. */
+export interface OriginParts extends OriginServiceOptions {
+  /** The unfinished jobs. */
+  readonly jobs: Map<JobId, ActiveJob>;
+  readonly acks: Acknowledgements;
+  /** Gives an input to the scheduler. */
+  readonly post: (input: OriginInput) => void;
+  /**
+   * True once this daemon is ending: whatever is not in the journal by then is left to the next
+   * daemon.
+   */
+  readonly isDaemonEnding: () => boolean;
+  /** Answers those who wait for the end of this job. */
+  readonly answerWaits: (job: JobId) => void;
+}
+
+/** The facts that all records of a job have in common. */
+export function factsOfJob(
+  node: OriginServiceOptions,
+  entry: OpenEntry,
+  spec: JobSpec,
+): Omit<JobFacts, 'notices' | 'received'> {
+  return {
+    job: entry.job,
+    spec,
+    mesh: entry.mesh,
+    submittedMs: entry.submitted_ms,
+    origin: { id: node.self(), name: node.name },
+    factsOf: node.factsOf,
+    projectOf: node.history?.projectOf,
+  };
+}
+
+/** Ask this after every wait: the job may have been cancelled or have ended meanwhile. */
+export const isUnfinished = ({ jobs }: OriginParts, active: ActiveJob): boolean =>
+  jobs.get(active.job) === active;
+
+/** Whether the attempt is still the job's present one, and the link that it was sent over is up. */
+export function isStillConnected(
+  parts: OriginParts,
+  active: ActiveJob,
+  attempt: ConnectedAttempt | null,
+): boolean {
+  return (
+    isUnfinished(parts, active) &&
+    connectedAttemptOf(active) === attempt &&
+    attempt?.mux.isDead === false
+  );
+}
+
+/**
+ * Has the scheduler end a job that nobody has cancelled. Its result is `lost`, with this reason.
+ */
+export function endAsLost({ post }: OriginParts, active: ActiveJob, reason: string): void {
+  requestEnd(active, { kind: 'lost', reason });
+  post({ kind: 'cancel', job: active.job });
+}

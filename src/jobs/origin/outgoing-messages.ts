@@ -1,0 +1,81 @@
+// Completes the scheduler's messages with what only the daemon knows, and sends them to executors.
+import { knowsContext, settingsForOlder } from '../../commands/index.ts';
+import { namedFunctions } from '../../commands/rules/environment/shell-functions.ts';
+import type { JobContext } from '../../protocol/job-spec.ts';
+import {
+  type JobMessage,
+  type JobMessageOf,
+  TOOL_CHARS_MAX,
+  TOOLS_WANTED_MAX,
+} from '../../protocol/jobs.ts';
+import { isBeforeProtocol4 } from '../../protocol/version.ts';
+import type { NodeId } from '../../util/index.ts';
+import type { JobLink } from '../executor/executor-streams.ts';
+import type { OriginParts } from './origin-parts.ts';
+
+/**
+ * Sends a message once. No resend is needed: the scheduler learns of a lost link, and reservations
+ * time out.
+ * @returns false if there is no link
+ */
+export function sendToExecutor(parts: OriginParts, to: NodeId, message: JobMessage): boolean {
+  const link = parts.jobLinks.executor(to);
+  const isSent = link !== null && link.send(completed(parts, message, to, link));
+  if (!isSent) parts.log.debug('not sent: no link', { to, message: message.t });
+  return isSent;
+}
+
+function completed(parts: OriginParts, message: JobMessage, to: NodeId, link: JobLink): JobMessage {
+  switch (message.t) {
+    case 'job.reserve':
+      return adaptedToRelease(message, link, contextForNode(parts, to, message.context));
+    case 'job.cancel': {
+      const signal = parts.jobs.get(message.job)?.stopSignal ?? null;
+      return signal === null ? message : { ...message, signal };
+    }
+    default:
+      return message;
+  }
+}
+
+/** Adapts a request for a slot to the release of the node at the other end of `link`. */
+function adaptedToRelease(
+  reserve: JobMessageOf<'job.reserve'>,
+  link: JobLink,
+  context: JobContext | undefined,
+): JobMessage {
+  const { command, settings } = reserve;
+  // An older node can't receive shell functions. Requiring them as programs makes that node refuse
+  // the job.
+  const unsendableFunctions = knowsContext(link)
+    ? []
+    : Object.keys(namedFunctions(command, context?.functions ?? {}));
+  const tools = [
+    ...reserve.tools,
+    ...unsendableFunctions.map((name) => name.slice(0, TOOL_CHARS_MAX)),
+  ];
+
+  return {
+    ...reserve,
+    tools: tools.slice(0, TOOLS_WANTED_MAX),
+    ...(context && { context }),
+    ...(settings && isBeforeProtocol4(link) && { settings: settings.map(settingsForOlder) }),
+  };
+}
+
+/**
+ * Removes the tunnels back for local ports that are forwarded to `node`: their servers run on that
+ * node already.
+ */
+export function contextForNode(
+  { ports }: OriginParts,
+  node: NodeId,
+  context: JobContext | undefined,
+): JobContext | undefined {
+  if (context?.ports === undefined) return context;
+
+  const back = context.ports.back.filter(
+    (port) => ports?.origin.isForwardedTo(node, port) !== true,
+  );
+  return { ...context, ports: { ...context.ports, back } };
+}

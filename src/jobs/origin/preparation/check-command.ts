@@ -1,0 +1,36 @@
+// Refuses commands that no shell could run.
+import type { JobSpec } from '../../../protocol/job-spec.ts';
+import { MeshError } from '../../../util/index.ts';
+
+/**
+ * Linux takes at most 128 KiB in one argument (MAX_ARG_STRLEN, execve(2)), including the closing
+ * NUL.
+ */
+const COMMAND_BYTES_MAX = 131_071;
+const SHOWN_START_CHARS_MAX = 40;
+
+/** @throws MeshError `bad_command` if the command is empty, looks like an option or is too long */
+export function checkCommand({ command }: JobSpec): void {
+  const fault = command.kind === 'line' ? faultOfLine(command.line) : faultOfWords(command.argv);
+  if (fault !== null) throw new MeshError('bad_command', `${fault}; nothing was run`);
+}
+
+function faultOfLine(line: string): string | null {
+  const tooLong = `the command is longer than ${COMMAND_BYTES_MAX} bytes, which no shell can be given: put it in a script`;
+  return faultOfStart('command', line.trim()) ?? (isTooLong(line) ? tooLong : null);
+}
+
+function faultOfWords(argv: readonly string[]): string | null {
+  const tooLong = `an argument is longer than ${COMMAND_BYTES_MAX} bytes`;
+  return faultOfStart('program', argv[0] ?? '') ?? (argv.some(isTooLong) ? tooLong : null);
+}
+
+function faultOfStart(noun: 'command' | 'program', text: string): string | null {
+  if (text.trim() === '') return `the ${noun} is empty`;
+  if (!text.startsWith('-')) return null;
+
+  const start = text.slice(0, SHOWN_START_CHARS_MAX);
+  return `the ${noun} begins with "-" (${start}): options of meshwork go before \`--\``;
+}
+
+const isTooLong = (argument: string): boolean => Buffer.byteLength(argument) > COMMAND_BYTES_MAX;

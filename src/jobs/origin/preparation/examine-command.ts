@@ -1,0 +1,158 @@
+// The first step of preparing a job: what its command says about where it can run.
+import { homedir } from 'node:os';
+import { type Caller, callsOf, type ServerAccess, viewNeedsOf } from '../../../commands/index.ts';
+import type { Classification, ClassLists } from '../../../commands/rules/classify.ts';
+import { isUserPlaced, type MustLeave } from '../../../commands/rules/placement-request.ts';
+import type { ThisNode } from '../../../mesh/index.ts';
+import { NO_ACCESS, whenThere } from '../../../platform/if-there.ts';
+import { nowMs } from '../../../platform/machine-loop.ts';
+import type { LocalDirectories } from '../../../platform/machine/directory-proofs.ts';
+import type { LoginEnvironment } from '../../../platform/machine/machine-interface.ts';
+import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
+import { SmallFileReader } from '../../../platform/small-file-reader.ts';
+import { userFiles } from '../../../platform/user-files.ts';
+import type { ClientEnvironment, JobSpec } from '../../../protocol/job-spec.ts';
+import type { ViewNeeds } from '../../../protocol/sync/tree-session.ts';
+import type { ProjectService } from '../../../sync/index.ts';
+import type { JobId } from '../../../util/index.ts';
+import { requiredTools } from '../../executor/job-check.ts';
+import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
+import type { CommandMarks } from '../history/command-marks.ts';
+import type { HistoryStore } from '../history/history-store.ts';
+import { classifyInProject, whyItMustLeave } from './job-class.ts';
+import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
+
+export interface PreparationContext
+  extends Partial<Pick<ThisNode, 'link'>>, Pick<ShortCommandContext, 'ownLoad'> {
+  readonly directories: LocalDirectories;
+  readonly login?: Pick<LoginEnvironment, 'env'>;
+  /** The account that commands run as; null: the daemon's own. */
+  readonly user?: object | null;
+  readonly lists: ClassLists;
+  readonly probe: NodeProbe;
+  /** Null: projects' files are not sent. */
+  readonly projects: Pick<
+    ProjectService,
+    'terms' | 'mayLeave' | 'staleNotice' | 'placeOf' | 'noteVersions' | 'hasProductsElsewhere'
+  > | null;
+  readonly history?: Pick<HistoryStore, 'loadProject' | 'memoryOf' | 'estimate' | 'longestS'>;
+  readonly marks?: Pick<CommandMarks, 'whyHere'>;
+  /** Without this, the command gets no tunnels back to servers on this machine. */
+  readonly servers?: ServerAccess;
+}
+
+export interface SubmittedCommand {
+  readonly job: JobId;
+  readonly spec: JobSpec;
+  /** The submitter's environment; null if the submitter did not send it. */
+  readonly environment: ClientEnvironment | null;
+}
+
+/** Who chooses the job's node, as far as the command and its options tell. */
+interface Routing {
+  /** Why this machine can't run the job; undefined if it can, or if a node is named. */
+  readonly mustLeave: MustLeave | undefined;
+  readonly isTooShortToSend: boolean;
+  /** The user has named a node, or has required what this machine lacks. */
+  readonly isPlacedByUser: boolean;
+  readonly mayLeaveAutomatically: boolean;
+}
+
+export interface CallerInFolder extends Caller {
+  /** The real path of the job's directory, from which its programs look for files. */
+  readonly cwd: string;
+}
+
+export interface ExaminedCommand extends SubmittedCommand {
+  /** The submitter's environment with the variables of `--env`. */
+  readonly variables: ClientEnvironment;
+  readonly classified: Classification;
+  readonly routing: Routing;
+  /** The programs that the command calls. None are examined if the job surely runs here. */
+  readonly caller: CallerInFolder;
+  readonly viewNeeds: ViewNeeds;
+}
+
+export const mayRunElsewhere = (routing: Routing): boolean =>
+  routing.mayLeaveAutomatically || routing.isPlacedByUser;
+
+export async function examineCommand(
+  submitted: SubmittedCommand,
+  context: PreparationContext,
+): Promise<ExaminedCommand> {
+  const { spec, environment } = submitted;
+  const reader = readerFor(spec);
+  const variables = variablesOf(submitted);
+
+  const [classified] = await Promise.all([
+    classifyInProject(spec, context.lists, environment, reader),
+    context.history?.loadProject(spec.cwd),
+  ]);
+  const routing = await routingOf(submitted, classified, context);
+
+  const invocations = mayRunElsewhere(routing) ? classified.invocations : [];
+  const machine = context.probe.facts();
+  const caller = await callerOf(spec, invocations, { env: variables, reader, machine });
+  const viewNeeds = viewNeedsOf(
+    requiredTools(spec.requires),
+    classified.invocations,
+    caller.calls.map(({ invocation }) => invocation),
+  );
+
+  return { ...submitted, variables, classified, routing, caller, viewNeeds };
+}
+
+function variablesOf({ spec, environment }: SubmittedCommand): ClientEnvironment {
+  // Caches know an environment by its identity, so it is copied only if it changes.
+  if (environment !== null && Object.keys(spec.env).length === 0) return environment;
+  return { ...environment, ...spec.env };
+}
+
+async function routingOf(
+  submitted: SubmittedCommand,
+  classified: Classification,
+  context: PreparationContext,
+): Promise<Routing> {
+  const { spec, environment } = submitted;
+  const variables = environment === null ? null : variablesOf(submitted);
+  const mustLeave = await whyItMustLeave(spec, classified, context.probe, variables);
+
+  const canRunHere = mustLeave === undefined;
+  const isTooShort = canRunHere && (await isTooShortToSend(spec, classified, context));
+  const isBoundHere = canRunHere && classified.class === 'bound';
+
+  return {
+    mustLeave,
+    isTooShortToSend: isTooShort,
+    isPlacedByUser: isUserPlaced({ target: spec.target, mustLeave }),
+    mayLeaveAutomatically: isAutomatic(spec) && !isTooShort && !isBoundHere,
+  };
+}
+
+async function callerOf(
+  spec: JobSpec,
+  invocations: Classification['invocations'],
+  { env, reader, machine }: Omit<Caller, 'calls'>,
+): Promise<CallerInFolder> {
+  const realPath =
+    invocations.length === 0 ? null : await whenThere(userFiles.realpath(spec.cwd), NO_ACCESS);
+  const cwd = realPath ?? spec.cwd;
+
+  const calls = await callsOf(invocations, cwd, reader, env);
+  return { cwd, env: { HOME: homedir(), ...env }, reader, machine, calls };
+}
+
+/** For this long, the items of a batch share one cache of the files that were read. */
+const READER_SHARED_MS = 1000;
+let lastReader: {
+  readonly batch: string;
+  readonly atMs: number;
+  readonly reader: SmallFileReader;
+} | null = null;
+
+function readerFor({ batch }: JobSpec): SmallFileReader {
+  if (batch === undefined) return new SmallFileReader();
+  if (lastReader?.batch !== batch || nowMs() - lastReader.atMs > READER_SHARED_MS)
+    lastReader = { batch, atMs: nowMs(), reader: new SmallFileReader() };
+  return lastReader.reader;
+}

@@ -1,0 +1,156 @@
+// The second step of preparing a job: which files would go with it, and what ties it to this
+// machine, such as a file outside of the project or a server on localhost.
+import {
+  findLocalServers,
+  gitReasonToStay,
+  NO_SERVERS,
+  type ReasonToStay,
+  stayForMissing,
+  whatIsOutside,
+  whatItChanges,
+  whatItSurelyChanges,
+  whatLocks,
+  whatToolsChange,
+} from '../../../commands/index.ts';
+import type { NamedPort } from '../../../commands/rules/environment/local-ports.ts';
+import { isChange } from '../../../commands/rules/line-needs.ts';
+import type { StaysHere, WorkspaceTerms } from '../../../commands/rules/placement-request.ts';
+import type { JobContext } from '../../../protocol/job-spec.ts';
+import {
+  type ExaminedCommand,
+  mayRunElsewhere,
+  type PreparationContext,
+} from './examine-command.ts';
+
+/** What was assumed of the job's files when a reason to stay was looked for. */
+export type FileScope =
+  | { readonly kind: 'synced'; readonly roots: readonly string[] }
+  | { readonly kind: 'not synced' }
+  /** No reason was looked for, since the job does not leave anyway. */
+  | { readonly kind: 'not examined' };
+
+interface FileFindings {
+  readonly scope: FileScope;
+  /** What the command reads or changes on this machine, and would not find on another. */
+  readonly reasonToStay: ReasonToStay | null;
+}
+
+export interface ExaminedProject {
+  /** The root of the project; null if no files are sent. */
+  readonly sentRoot: string | null;
+  /** What the files and local servers demand of the job's node; null if no files are sent. */
+  readonly syncTerms: WorkspaceTerms | null;
+  /** The mesh has other nodes, and the job's target and class allow it to go to one. */
+  readonly hasNodeToGoTo: boolean;
+  readonly files: FileFindings;
+  /** A reason to stay: the command needs a server here that no tunnel would reach. */
+  readonly unreachableServer: StaysHere | null;
+  readonly tunnelledPorts: JobContext['ports'];
+  /** The ports of localhost that the command names, and on which nothing listens yet. */
+  readonly silentPorts: readonly NamedPort[];
+}
+
+export async function examineProject(
+  command: ExaminedCommand,
+  context: PreparationContext,
+): Promise<ExaminedProject> {
+  const scan = await scanProject(command, context);
+  const sent = context.projects?.placeOf(command.job) ?? null;
+
+  const { routing, caller } = command;
+  const outgoing = {
+    ...command,
+    calls: caller.calls,
+    sent,
+    terms: scan.terms,
+    isNamed: routing.isPlacedByUser,
+  };
+  const servers = mayRunElsewhere(routing)
+    ? await findLocalServers(outgoing, context.servers)
+    : { ...NO_SERVERS, workspace: scan.terms };
+
+  const hasNodeToGoTo = mayGoToSomeNode(command, context);
+  const mayGoWithoutFiles = hasNodeToGoTo && servers.workspace === null;
+  const files = mayGoWithoutFiles
+    ? await examineFiles(command, { kind: 'not synced' })
+    : scan.files;
+
+  return {
+    sentRoot: sent?.root ?? null,
+    syncTerms: servers.workspace,
+    hasNodeToGoTo,
+    files,
+    unreachableServer: servers.served,
+    tunnelledPorts: servers.ports,
+    silentPorts: servers.silentPorts,
+  };
+}
+
+async function scanProject(
+  command: ExaminedCommand,
+  { projects }: PreparationContext,
+): Promise<{ readonly terms: WorkspaceTerms | null; readonly files: FileFindings }> {
+  const { job, spec, classified, routing, viewNeeds } = command;
+  let files: FileFindings = { scope: { kind: 'not examined' }, reasonToStay: null };
+  if (routing.isTooShortToSend || projects === null) return { terms: null, files };
+
+  // The service asks this once it has found the project, so that it need not scan one that stays.
+  const whyStay = async (roots: readonly string[]): Promise<StaysHere | null> => {
+    files = await examineFiles(command, { kind: 'synced', roots });
+    return files.reasonToStay?.reason ?? null;
+  };
+  const needs = { ...classified, mustLeave: routing.mustLeave, view: viewNeeds };
+  const terms = await projects.terms(job, spec, needs, whyStay);
+  return { terms, files };
+}
+
+function mayGoToSomeNode(
+  { spec, classified, routing }: ExaminedCommand,
+  { projects }: PreparationContext,
+): boolean {
+  if (routing.isTooShortToSend) return false;
+  if (projects === null) return routing.mayLeaveAutomatically;
+  return projects.mayLeave(spec, { ...classified, mustLeave: routing.mustLeave });
+}
+
+/** Looks for the first reason why the files that a command uses keep it on this machine. */
+export async function examineFiles(
+  command: ExaminedCommand,
+  scope: FileScope,
+): Promise<FileFindings> {
+  switch (scope.kind) {
+    case 'synced':
+      return { scope, reasonToStay: await whyStayThoughSynced(command, scope.roots) };
+    case 'not synced':
+      return { scope, reasonToStay: await whyStayWithoutSync(command) };
+    case 'not examined':
+      return { scope, reasonToStay: null };
+  }
+}
+
+async function whyStayThoughSynced(
+  { classified, caller, environment }: ExaminedCommand,
+  roots: readonly string[],
+): Promise<ReasonToStay | null> {
+  const folders = { roots, cwd: caller.cwd };
+  const readFiles = classified.files.filter((file) => !isChange(file));
+  return (
+    stayForMissing(await gitReasonToStay(caller, roots, environment)) ??
+    (await whatItChanges(folders, classified)) ??
+    (await whatToolsChange(folders, caller)) ??
+    whatLocks(caller) ??
+    stayForMissing(await whatIsOutside(folders, readFiles, caller))
+  );
+}
+
+async function whyStayWithoutSync({
+  classified,
+  caller,
+}: ExaminedCommand): Promise<ReasonToStay | null> {
+  const folders = { roots: [caller.cwd], cwd: caller.cwd };
+  return (
+    (await whatItSurelyChanges(folders, classified.files)) ??
+    (await whatToolsChange(folders, caller)) ??
+    whatLocks(caller)
+  );
+}

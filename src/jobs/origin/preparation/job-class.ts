@@ -1,0 +1,133 @@
+// Finds the class of a job's command, and whether this machine could run it at all.
+import { directoryFrom, readScripts, toolsAsCalled } from '../../../commands/index.ts';
+import {
+  type Classification,
+  classify,
+  type ClassLists,
+} from '../../../commands/rules/classify.ts';
+import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
+import { isParallelBuild } from '../../../commands/rules/parallel-builds.ts';
+import { hasRequirements, type MustLeave } from '../../../commands/rules/placement-request.ts';
+import { isTestRunner } from '../../../commands/rules/test-runners.ts';
+import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
+import { SmallFileReader } from '../../../platform/small-file-reader.ts';
+import type { ApiResults } from '../../../protocol/control-socket.ts';
+import type { ClientEnvironment, JobSpec } from '../../../protocol/job-spec.ts';
+import { requiredTools, toolsHere } from '../../executor/job-check.ts';
+import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
+import { requirementReasons } from '../../rules/scheduling/requirements.ts';
+import { locksOf } from './job-locks.ts';
+
+const SCRIPT_FOLDERS_MAX = 16;
+/**
+ * `meshwork shell` is classified like this command. The real shell is chosen only when the job
+ * runs.
+ */
+const INTERACTIVE_SHELL: JobSpec['command'] = { kind: 'argv', argv: ['sh', '-i'] };
+
+/** Classifies a command by its words, and by the package scripts and shell functions it runs. */
+export async function classifyInProject(
+  spec: JobSpec,
+  lists: ClassLists,
+  environment: ClientEnvironment | null,
+  reader = new SmallFileReader(),
+): Promise<Classification> {
+  const { cwd, terminal, env, shell } = spec;
+  const command = shell === true ? INTERACTIVE_SHELL : withDefinitions(spec.command, environment);
+
+  const askedFolders = new Set<string>();
+  const scriptsByFolder = new Map<string, Readonly<Record<string, string>>>();
+  const scriptIn = (folder: string, name: string): string | null => {
+    askedFolders.add(folder);
+    const scripts = scriptsByFolder.get(folder) ?? {};
+    return Object.hasOwn(scripts, name) ? (scripts[name] ?? null) : null;
+  };
+  const classifyWithKnownScripts = (): Classification =>
+    classify(command, {
+      lists,
+      isAttended: terminal !== null && env['CI'] === undefined,
+      env: { ...environment, ...env },
+      scripts: (name) => scriptIn(cwd, name),
+      scriptsAt: (named, name) => scriptIn(directoryFrom(cwd, named), name),
+    });
+
+  // The first pass knows no scripts, and shows in which folders they are looked for.
+  const withoutScripts = classifyWithKnownScripts();
+  if (askedFolders.size === 0) return withoutScripts;
+
+  for (const folder of [...askedFolders].slice(0, SCRIPT_FOLDERS_MAX))
+    scriptsByFolder.set(folder, await readScripts(folder, reader));
+  return classifyWithKnownScripts();
+}
+
+/**
+ * Why automatic routing has to find another node for a job; undefined if it need not, or if a node
+ * is named.
+ * @param variables the submitter's environment, whose PATH is searched for tools; if null, the
+ *   login environment is used
+ */
+export async function whyItMustLeave(
+  spec: JobSpec,
+  { class: jobClass, containers }: Classification,
+  probe: NodeProbe,
+  variables: ClientEnvironment | null,
+): Promise<MustLeave | undefined> {
+  if (!isAutomatic(spec)) return undefined;
+
+  const isBoundOnlyByContainers = jobClass === 'bound' && containers?.areAllThatBinds === true;
+  const containerTools = isBoundOnlyByContainers ? containers.tools : [];
+  const wanted = [...requiredTools(spec.requires), ...containerTools];
+  const found = await findToolsHere(wanted, spec.cwd, probe, variables);
+
+  const facts = probe.facts();
+  const isHere = (tool: string): boolean =>
+    found.includes(tool) || Object.hasOwn(facts.tools, tool);
+  if (requirementReasons(spec.requires, facts, null, isHere).length > 0) return 'requirement';
+  return containerTools.every(isHere) ? undefined : 'containers';
+}
+
+async function findToolsHere(
+  tools: string[],
+  cwd: string,
+  probe: NodeProbe,
+  variables: ClientEnvironment | null,
+): Promise<readonly string[]> {
+  if (variables === null) return toolsHere(probe, tools);
+
+  const caller = { env: variables, cwd, pins: {} };
+  const found = await toolsAsCalled([], tools, { probe, caller, root: null });
+  return found.toolsHere;
+}
+
+/**
+ * Tells a command's class, such as `heavy`, and whether automatic routing runs it in place, without
+ * a slot.
+ */
+export async function classOf(
+  spec: JobSpec,
+  { lists, probe }: { readonly lists: ClassLists; readonly probe: NodeProbe },
+  environment: ClientEnvironment | null,
+  isOverloaded: boolean,
+): Promise<ApiResults['classify']> {
+  const reader = new SmallFileReader();
+  const classified = await classifyInProject(spec, lists, environment, reader);
+  const { locks, settingsFault } = await locksOf(spec, reader, async () => classified);
+  const mustLeave = await whyItMustLeave(spec, classified, probe, null);
+
+  const jobClass = classified.class;
+  const isLight = jobClass === 'light' || (jobClass === 'other' && !isOverloaded);
+  const belongsHere =
+    jobClass === 'bound' ? mustLeave === undefined : isLight && !hasRequirements(spec.requires);
+  // Only a job can hold a lock, or tell of a fault.
+  const needsJob = locks.length > 0 || settingsFault !== null;
+
+  return {
+    class: jobClass,
+    reason: classified.reason,
+    stays: belongsHere && !needsJob,
+    ...(classified.servesOrWatches && { serves: true }),
+    ...(locks.length > 0 && { locks }),
+    ...(classified.invocations.some(isTestRunner) && { names_runner: true }),
+    ...(classified.invocations.some(isParallelBuild) && { names_build: true }),
+  };
+}

@@ -1,0 +1,67 @@
+// Finds the tools that a job needs, with their versions here and those that its project pins.
+import { type Caller, programsChosen, readPins, toolsAsCalled } from '../../../commands/index.ts';
+import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
+import { projectPins } from '../../../commands/rules/tools/compatible-versions.ts';
+import { toolsOf } from '../../../commands/rules/tools/needed-tools.ts';
+import { familyOf, MANAGED_TOOLS } from '../../../util/index.ts';
+import { requiredTools, toolsHere } from '../../executor/job-check.ts';
+import {
+  type ExaminedCommand,
+  mayRunElsewhere,
+  type PreparationContext,
+} from './examine-command.ts';
+
+type ToolNeeds = Pick<
+  PlacementRequest,
+  'tools' | 'toolsHere' | 'versionsHere' | 'innerTools' | 'platformTools' | 'pins'
+>;
+
+/**
+ * Tools are searched in the submitter's PATH. If the job surely runs here, or if the submitter sent
+ * no environment, the login PATH is searched instead.
+ * @param root of the project; null if no files are sent
+ */
+export async function toolNeedsOf(
+  command: ExaminedCommand,
+  root: string | null,
+  { probe, login }: PreparationContext,
+): Promise<ToolNeeds> {
+  const { spec, caller } = command;
+  const directTools = directToolsOf(command);
+  const required = requiredTools(spec.requires);
+  if (!mayRunElsewhere(command.routing)) {
+    const found = await toolsHere(probe, [...directTools, ...required]);
+    return { tools: directTools, pins: {}, toolsHere: found };
+  }
+
+  const variables = { named: spec.env, login: login?.env ?? {} };
+  const chosen = await programsChosen(caller, root ?? spec.cwd, variables);
+  const tools = [...new Set([...directTools, ...chosen.tools])];
+  const pins = projectPins(await readPins(spec.cwd, caller.reader));
+  if (command.environment === null)
+    return { tools, pins, toolsHere: await toolsHere(probe, [...tools, ...required]) };
+
+  const innerTools = managedToolsOf(caller).filter((tool) => !tools.includes(tool));
+  const platformTools = chosen.ofPlatform.filter((tool) => !directTools.includes(tool));
+  const search = { probe, caller: { env: caller.env, cwd: spec.cwd, pins }, root };
+  return {
+    ...(await toolsAsCalled(tools, [...tools, ...required, ...innerTools], search)),
+    ...(innerTools.length > 0 && { innerTools }),
+    ...(platformTools.length > 0 && { platformTools }),
+  };
+}
+
+/** The tools that the command's own words ask for. */
+function directToolsOf({ classified, routing }: ExaminedCommand): string[] {
+  // Container tools are added: package scripts may find their programs in node_modules, but never
+  // these.
+  const containerTools =
+    routing.mustLeave === undefined ? [] : (classified.containers?.tools ?? []);
+  return [...new Set([...classified.tools, ...containerTools])];
+}
+
+/** Of all tools that are called, also by scripts, those that a version manager may provide. */
+function managedToolsOf({ calls }: Caller): string[] {
+  const called = new Set(calls.flatMap(({ invocation }) => toolsOf([invocation])));
+  return [...called].filter((tool) => MANAGED_TOOLS.has(familyOf(tool)));
+}

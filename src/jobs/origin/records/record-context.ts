@@ -1,0 +1,38 @@
+// The facts from which the record of a job is made, apart from those of the scheduler.
+import type { StaysHere } from '../../../commands/rules/placement-request.ts';
+import type { Facts } from '../../../protocol/facts.ts';
+import type { ClientEnvironment, JobSpec } from '../../../protocol/job-spec.ts';
+import type { JobId, MeshId, NodeId } from '../../../util/index.ts';
+import type { OutputBytes } from '../origin-streams.ts';
+
+/** What the daemon knows of a job apart from the scheduler's state. */
+export interface JobFacts {
+  readonly job: JobId;
+  readonly origin: { readonly id: NodeId; readonly name: string };
+  readonly mesh?: MeshId | undefined;
+  readonly spec: Pick<JobSpec, 'command' | 'durable'> & Partial<JobSpec>;
+  readonly environment?: ClientEnvironment | null;
+  readonly projectOf?: ((cwd: string) => string) | undefined;
+  /** Wall clock, milliseconds. */
+  readonly submittedMs: number;
+  readonly factsOf: (node: NodeId) => Facts | null;
+  readonly notices: readonly string[];
+  /** How much output of the last attempt has arrived here; null if nobody read it. */
+  readonly received: OutputBytes | null;
+}
+
+/** What the daemon knows of a job that has ended. */
+export interface RecordContext extends JobFacts {
+  readonly finishedMs: number;
+  /** The outputs that the client stopped reading, as in `run … | head`. */
+  readonly unread?: readonly (keyof OutputBytes)[];
+  /** This node asked to cancel the job. If not, a cancelled attempt was ended by its executor. */
+  readonly cancelAsked: boolean;
+  /** Why this node has ended the job of its own accord; null if it has not. */
+  readonly lostBecause: string | null;
+  /** What made automatic routing keep the job here; null if nothing did. */
+  readonly staysHere: StaysHere | null;
+  readonly noticesIfFailed: readonly string[];
+  /** Filters the project's recurring notices. Without it, all of them are shown. */
+  readonly notShownRecently?: (recurring: readonly string[]) => readonly string[];
+}

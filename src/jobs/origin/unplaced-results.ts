@@ -1,0 +1,26 @@
+// The results and reasons of jobs that the origin ends without the scheduler's help.
+import type { ErrorCode } from '../../util/index.ts';
+import type { JobResult } from '../rules/scheduling/origin-job.ts';
+
+/** The fields of the result of a job that never came to the scheduler. */
+export const NOT_PLACED = {
+  attempts: 0,
+  queueMs: 0,
+  dispatchMs: 0,
+  syncMs: 0,
+  route: '',
+  automatic: false,
+  reruns: [],
+} as const;
+
+export const CANCELLED_BEFORE_PLACEMENT: JobResult = { kind: 'cancelled', ...NOT_PLACED };
+
+export function refusedResult(code: ErrorCode, message: string): JobResult {
+  return { kind: 'refused', code, message, rejected: [], ...NOT_PLACED };
+}
+
+export const JOURNAL_DAMAGED =
+  "this node's journal of jobs was damaged, so that it cannot know whether the command was started: it is not started again";
+
+export const VARIABLES_LOST =
+  "the variables that it was submitted with are gone from this node's disk: it was not started. Submit it again";
