@@ -57,7 +57,14 @@ const NETEM = {
       const ends = pids.map((pid) => `name ${DEVICE} netns ${pid}`);
       await programs.run([
         ...enter[0],
-        ...`ip link add ${ends[0]} type veth peer ${ends[1]}`.split(' '),
+        'ip',
+        'link',
+        'add',
+        ends[0],
+        'type',
+        'veth',
+        'peer',
+        ends[1],
       ]);
       const limit = Math.ceil(((QUEUE_MS + roundTripMs / 2) * mbits * 125) / PACKET_BYTES);
       const netem = `tc qdisc add dev ${DEVICE} root netem delay ${roundTripMs * 500}us rate ${mbits}mbit limit ${limit}`;

@@ -7,10 +7,22 @@ const ROOT = resolve(import.meta.dirname, '../../src');
 const BANNED_NAMES = /(^|-)(utils?|helpers?|common|managers?|misc)(-|\.ts$)/;
 
 /** The subjects from the bottom up: a subject imports only those before it. */
-const SUBJECTS =
-  'util protocol platform settings commands processes mesh sync ports jobs client compat daemon agents'.split(
-    ' ',
-  );
+const SUBJECTS = [
+  'util',
+  'protocol',
+  'platform',
+  'settings',
+  'commands',
+  'processes',
+  'mesh',
+  'sync',
+  'ports',
+  'jobs',
+  'client',
+  'compat',
+  'daemon',
+  'agents',
+];
 /**
  * The ways to use the product. They do not know each other, and reach the daemon only through its
  * socket.
@@ -38,7 +50,7 @@ function mayImport(from: string, target: string): boolean {
 }
 
 /** Other subjects use these only through their index.ts and their pure rules. */
-const WITH_INDEX = 'util commands processes mesh sync ports jobs compat'.split(' ');
+const WITH_INDEX = ['util', 'commands', 'processes', 'mesh', 'sync', 'ports', 'jobs', 'compat'];
 /**
  * Code in the process of a client, or in the sync thread, takes single files: an index would load
  * the whole daemon.
@@ -71,8 +83,20 @@ function bypassesIndex(from: string, target: string): boolean {
  * The folders of `sync` that run in its thread, from the top: a lower one imports nothing of a
  * higher one.
  */
-const SYNC_THREAD =
-  'thread trees packages audit round shelf endpoint scan repository git files patterns'.split(' ');
+const SYNC_THREAD = [
+  'thread',
+  'trees',
+  'packages',
+  'audit',
+  'round',
+  'shelf',
+  'endpoint',
+  'scan',
+  'repository',
+  'git',
+  'files',
+  'patterns',
+];
 
 /** The packages that each subject may use besides Node.js itself. */
 const MAY_USE: Record<string, RegExp> = {
@@ -117,7 +141,8 @@ const sources = list(ROOT).map(read);
 function list(folder: string): string[] {
   return readdirSync(folder).flatMap((name) => {
     const path = join(folder, name);
-    return statSync(path).isDirectory() ? list(path) : /\.tsx?$/.test(path) ? [path] : [];
+    if (statSync(path).isDirectory()) return list(path);
+    return /\.tsx?$/.test(path) ? [path] : [];
   });
 }
 

@@ -142,11 +142,25 @@ describe('the MCP server', () => {
       route,
       duration_ms,
     });
-    expect(Object.keys(document).slice(0, 17)).toEqual(
-      'notices state return_code executed_on cwd stdout stderr changes success signal reason job_id executed_on_id os arch tools route'.split(
-        ' ',
-      ),
-    );
+    expect(Object.keys(document).slice(0, 17)).toEqual([
+      'notices',
+      'state',
+      'return_code',
+      'executed_on',
+      'cwd',
+      'stdout',
+      'stderr',
+      'changes',
+      'success',
+      'signal',
+      'reason',
+      'job_id',
+      'executed_on_id',
+      'os',
+      'arch',
+      'tools',
+      'route',
+    ]);
     expect(document).toMatchObject({
       state: 'finished',
       return_code: 3,

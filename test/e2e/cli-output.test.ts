@@ -54,8 +54,10 @@ const origin = (args: readonly string[], input?: string, env: Record<string, str
 const ESCAPE = /\u001B/;
 
 /** Type names of a JSON value. */
-const typeOf = (value: unknown): string =>
-  Array.isArray(value) ? 'list' : value === null ? 'null' : typeof value;
+function typeOf(value: unknown): string {
+  if (Array.isArray(value)) return 'list';
+  return value === null ? 'null' : typeof value;
+}
 
 describe('status', () => {
   const NODE_KEYS: Readonly<Record<string, string>> = {

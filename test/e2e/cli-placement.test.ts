@@ -345,7 +345,8 @@ describe.skipIf(!thorough || lacks('mount namespaces'))('other files at the same
 
   beforeAll(async () => {
     base = realpathSync(mkdtempSync(join(tmpdir(), 'mwt-files-')));
-    [checkout, plain] = [join(base, 'checkout'), join(base, 'plain')];
+    checkout = join(base, 'checkout');
+    plain = join(base, 'plain');
     const bare = join(base, 'bare.git');
     const script = `set -e; export GIT_CONFIG_GLOBAL=/dev/null GIT_AUTHOR_NAME=t GIT_AUTHOR_EMAIL=t@t GIT_COMMITTER_NAME=t GIT_COMMITTER_EMAIL=t@t
       git init -q seed; cd seed; printf 'all:\\n\\t@echo made\\n' > Makefile; git add .; git commit -qm one; cd ..

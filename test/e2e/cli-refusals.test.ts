@@ -448,12 +448,11 @@ describe.runIf(thorough)('tokens', () => {
     expect(good).toMatch(REAL);
     const half = Math.floor(good.length / 2);
     const other = good[half] === 'a' ? 'b' : 'a';
-    const given =
-      text === 'CUT'
-        ? good.slice(0, -6)
-        : text === 'CHANGED'
-          ? good.slice(0, half) + other + good.slice(half + 1)
-          : text;
+    const damaged = new Map([
+      ['CUT', good.slice(0, -6)],
+      ['CHANGED', good.slice(0, half) + other + good.slice(half + 1)],
+    ]);
+    const given = damaged.get(text) ?? text;
     await expectRefusal(['join', given], { code: 'bad_token', message: /token/ });
   });
 });

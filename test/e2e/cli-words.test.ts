@@ -29,7 +29,9 @@ beforeAll(async () => {
   mesh = await TestMesh.start(['desk', 'laptop', 'tower'], {
     env: { tower: { MESHWORK_EXEC_DENY: 'gcc' } },
   });
-  [desk, laptop, tower] = [mesh.node('desk'), mesh.node('laptop'), mesh.node('tower')];
+  desk = mesh.node('desk');
+  laptop = mesh.node('laptop');
+  tower = mesh.node('tower');
   cwd = mesh.folder('ground');
 });
 afterAll(() => mesh.stop());

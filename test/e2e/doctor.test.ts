@@ -57,7 +57,9 @@ beforeAll(async () => {
     builds: { laptop: installed },
     launcher: { attic: ['sh', '-c', 'ulimit -n 400; exec "$@"', 'sh'] },
   });
-  [desk, laptop, attic] = [mesh.node('desk'), mesh.node('laptop'), mesh.node('attic')];
+  desk = mesh.node('desk');
+  laptop = mesh.node('laptop');
+  attic = mesh.node('attic');
 });
 afterAll(async () => {
   await mesh?.stop();

@@ -28,7 +28,8 @@ let projects = 0;
 
 beforeAll(async () => {
   mesh = await TestMesh.start(['desk', 'tower'], { launcherOf: secluded('tower') });
-  [desk, tower] = [mesh.node('desk'), mesh.node('tower')];
+  desk = mesh.node('desk');
+  tower = mesh.node('tower');
 });
 afterAll(() => mesh.stop());
 

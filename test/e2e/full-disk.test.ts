@@ -40,7 +40,8 @@ describe.runIf(thorough)('a node whose disk is full', () => {
         ),
       }),
     });
-    [project, tight] = [mesh.folder('project'), join(mesh.root, 'tight')];
+    project = mesh.folder('project');
+    tight = join(mesh.root, 'tight');
     writeFileSync(join(project, '.meshworkignore'), '');
   });
   afterAll(async () => mesh.stop());

@@ -18,7 +18,8 @@ beforeAll(async () => {
     facts: { mac: MAC },
     upFlags: { builder: ['--slots', '1'] },
   });
-  [mac, builder] = [mesh.node('mac'), mesh.node('builder')];
+  mac = mesh.node('mac');
+  builder = mesh.node('builder');
   env = { TMPDIR: mesh.folder('tmp') };
 });
 afterAll(() => mesh?.stop());

@@ -81,11 +81,18 @@ describe.runIf(thorough)('MCP Inspector', () => {
   it('MCP Inspector lists and calls every tool', async (context) => {
     if (missing !== null) return context.skip(missing);
     const { tools } = await inspect('--method', 'tools/list');
-    expect(tools?.map(({ name }) => name).sort()).toEqual(
-      'cluster_bash cluster_status explain_route job_cancel job_diff job_list job_output job_undo offload_to parallel_execute'.split(
-        ' ',
-      ),
-    );
+    expect(tools?.map(({ name }) => name).sort()).toEqual([
+      'cluster_bash',
+      'cluster_status',
+      'explain_route',
+      'job_cancel',
+      'job_diff',
+      'job_list',
+      'job_output',
+      'job_undo',
+      'offload_to',
+      'parallel_execute',
+    ]);
     const status = await call('cluster_status');
     const [node] = (status.structuredContent?.['nodes'] ?? []) as { name: string }[];
     const command = 'command=echo hi; exit 2';

@@ -6,8 +6,16 @@ import { thorough } from '../fixtures/soak.ts';
 import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
-const SOURCES =
-  'src scripts integrations docs README.md package.json package-lock.json tsconfig.json'.split(' ');
+const SOURCES = [
+  'src',
+  'scripts',
+  'integrations',
+  'docs',
+  'README.md',
+  'package.json',
+  'package-lock.json',
+  'tsconfig.json',
+];
 const NEXT = '71.0.1';
 
 it.runIf(thorough)(

@@ -154,11 +154,18 @@ describe.runIf(thorough)('settings of git from a node', () => {
 });
 
 describe.runIf(thorough)('files that steer tools', () => {
-  const WAITING =
-    `AGENTS.override.md .agents/skills/a/SKILL.md lefthook.toml lefthook.json .lefthook-local.yml
-    .cargo/config.toml .nvim.lua .github/hooks/a.json app/.unheard-of/settings.yaml .newrules`.split(
-      /\s+/,
-    );
+  const WAITING = [
+    'AGENTS.override.md',
+    '.agents/skills/a/SKILL.md',
+    'lefthook.toml',
+    'lefthook.json',
+    '.lefthook-local.yml',
+    '.cargo/config.toml',
+    '.nvim.lua',
+    '.github/hooks/a.json',
+    'app/.unheard-of/settings.yaml',
+    '.newrules',
+  ];
   const COMING = [
     '.changeset/a.md',
     '.build-stamp',

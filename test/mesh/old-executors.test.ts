@@ -94,7 +94,8 @@ async function startMesh(builds: Readonly<Record<string, string>>): Promise<void
     builds,
     upFlags: { old: ['--label', 'age=old'] },
   });
-  [desk, old] = [mesh.node('desk'), mesh.node('old')];
+  desk = mesh.node('desk');
+  old = mesh.node('old');
 }
 
 async function update(node: TestNode): Promise<void> {

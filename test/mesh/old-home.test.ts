@@ -125,7 +125,8 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
   beforeAll(async () => {
     const builds = { desk: released.cli, tower: released.cli };
     mesh = await TestMesh.start(['desk', 'tower'], { builds });
-    [desk, tower] = [mesh.node('desk'), mesh.node('tower')];
+    desk = mesh.node('desk');
+    tower = mesh.node('tower');
     const settings = execFileSync('git', ['show', `${release}:config/meshwork.example.toml`]);
     for (const { home } of [desk, tower]) writeFileSync(join(home, 'config.toml'), settings);
     for (const node of [desk, tower]) await node.must(['restart']);

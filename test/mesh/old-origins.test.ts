@@ -30,7 +30,9 @@ class Project {
   readonly #desk: TestNode;
 
   constructor(mesh: TestMesh, name: string, files: Readonly<Record<string, string | Buffer>> = {}) {
-    [this.#mesh, this.#desk, this.root] = [mesh, mesh.node('desk'), mesh.folder(name)];
+    this.#mesh = mesh;
+    this.#desk = mesh.node('desk');
+    this.root = mesh.folder(name);
     const all = {
       '.gitignore': 'build/\ndeps/\n*.log\n',
       'a.txt': 'a\n',

@@ -23,7 +23,7 @@ function concurrencyMax(spans: readonly (readonly [startNs: bigint, endNs: bigin
     { at: start, by: 1 },
     { at: end, by: -1 },
   ]);
-  edges.sort((x, y) => (x.at === y.at ? x.by - y.by : x.at < y.at ? -1 : 1));
+  edges.sort((x, y) => Number(x.at - y.at) || x.by - y.by);
   let now = 0;
   let max = 0;
   for (const { by } of edges) {

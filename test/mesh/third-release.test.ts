@@ -34,7 +34,8 @@ describe.runIf(thorough && hasCommit(THIRD_RELEASE))('nodes and homes of the thi
   beforeAll(async () => {
     released = buildAt(THIRD_RELEASE).cli;
     mesh = await TestMesh.start(['desk', 'tower'], { builds: { desk: released, tower: released } });
-    [desk, project] = [mesh.node('desk'), mesh.folder('project')];
+    desk = mesh.node('desk');
+    project = mesh.folder('project');
     writeFileSync(join(project, 'lines'), `${lines.join('\n')}\n`);
     here(`mkdir ours0 theirs0; echo a > ours0/a; echo bb > theirs0/b; echo .mcp.json > .gitignore
       git init -q; git config user.name n; git config user.email e@e; git add .; git commit -qm first`);

@@ -32,7 +32,10 @@ function freezeDesk(): () => void {
   const rows = execFileSync('ps', ['-o', 'pid=,comm=', '-p', listed.trim().split('\n').join(',')], {
     encoding: 'utf8',
   });
-  const rank = (row: string): number => (row.includes('tmux') ? 0 : row.includes('bash') ? 1 : 2);
+  const rank = (row: string): number => {
+    if (row.includes('tmux')) return 0;
+    return row.includes('bash') ? 1 : 2;
+  };
   const sorted = rows
     .trim()
     .split('\n')

@@ -64,10 +64,15 @@ function itemsOf(random: Random, width: number): Item[] {
   const length = 50 + below(random, 50);
   const wordy = below(random, 2 * length);
   const meeting = width > 1 ? below(random, length - 1) : -2;
+  const partners = new Map([
+    [meeting, meeting + 1],
+    [meeting + 1, meeting],
+  ]);
   return Array.from({ length }, (_, index) => {
-    const partner = index === meeting ? index + 1 : index === meeting + 1 ? meeting : null;
+    const partner = partners.get(index) ?? null;
     const usual: ItemKind = random.next() < 0.08 ? oneOf(random, ODD_KINDS) : 'short';
-    const kind = partner !== null ? 'meeting' : index === wordy ? 'wordy' : usual;
+    const kindAlone = index === wordy ? 'wordy' : usual;
+    const kind = partner === null ? kindAlone : 'meeting';
     const durationMs = kind === 'slow' ? 200 + below(random, 1500) : 1 + below(random, 20);
     const bytes = [
       kind === 'wordy' ? 1100 * KIB : 10 * below(random, 4),
@@ -154,7 +159,9 @@ function strike(
       ledger.runningIds.flatMap((id) => ledger.nodes.get(groupIdOf(id)) ?? []),
     ) ?? HOME;
   const peer = busy === HOME ? 1 + below(random, setup.nodes.length - 1) : busy;
-  const node = mishap === 'daemon at home' ? HOME : mishap === 'runner' ? busy : peer;
+  let node = peer;
+  if (mishap === 'daemon at home') node = HOME;
+  else if (mishap === 'runner') node = busy;
   const lastsMs = random.next() * oneOf(random, node === HOME ? [100, 3000] : [100, 3000, 90_000]);
   ledger.faults.push({ node, fromMs: clock.nowMs, untilMs: clock.nowMs + lastsMs + AFTERMATH_MS });
   if (mishap === 'runner') return world.killRunner(node);

@@ -328,7 +328,8 @@ export class BatchWorld {
     const { jobsRunning = 0, slotsFree = setup.slots } = executor?.machine ?? {};
     const load: Load = { ...loadOf(machine), jobs_running: jobsRunning, slots_free: slotsFree };
     const reachable = fromOrigin !== null;
-    const state = reachable ? 'alive' : nowMs - downSinceMs < DEAD_AFTER_MS ? 'suspect' : 'dead';
+    const stateIfDown = nowMs - downSinceMs < DEAD_AFTER_MS ? 'suspect' : 'dead';
+    const state = reachable ? 'alive' : stateIfDown;
     const named = {
       id,
       name: `n${index}`,

@@ -588,7 +588,8 @@ export class JobWorld {
       const isRefused = other.daemon === null && !other.off;
       const suspectMs = downSinceMs + (isRefused ? 0 : SUSPECT_SILENCE_MS);
       const dead = nowMs >= suspectMs + DEAD_AFTER_SUSPECT_MS;
-      const state = dead ? 'dead' : nowMs >= suspectMs ? 'suspect' : 'alive';
+      const stateUntilDead = nowMs >= suspectMs ? 'suspect' : 'alive';
+      const state = dead ? 'dead' : stateUntilDead;
       const away = { ...common, isSelf: false, ...told, state, reachable: false } as const;
       return isRefused ? { ...away, refusedSinceMs: downSinceMs } : away;
     });

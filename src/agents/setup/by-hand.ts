@@ -19,15 +19,13 @@ export const AGENTS_BY_HAND = Object.keys(BY_HAND) as AgentByHand[];
  * settings of agents.
  */
 export const FILES_BY_HAND = [
-  ...[
-    '.bashrc',
-    '.bash_profile',
-    '.profile',
-    '.zshrc',
-    '.zprofile',
-    '.config/fish/config.fish',
-    '.claude.json',
-  ],
+  '.bashrc',
+  '.bash_profile',
+  '.profile',
+  '.zshrc',
+  '.zprofile',
+  '.config/fish/config.fish',
+  '.claude.json',
   ...Object.values(BY_HAND).map(({ file }) => file.slice('~/'.length)),
 ];
 

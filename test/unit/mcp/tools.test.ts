@@ -105,9 +105,9 @@ describe('parallel_execute', () => {
       open -= 1;
       return ENDED;
     });
-    const commands = Array.from({ length: 300 }, (_, at) =>
-      at === 5 ? '' : at === 6 ? 6 : `echo ${at}`,
-    );
+    const commands: unknown[] = Array.from({ length: 300 }, (_, at) => `echo ${at}`);
+    commands[5] = '';
+    commands[6] = 6;
     const { document, isError } = await parallelExecute(of(daemon)).run({ commands }, quiet());
     expect({ isError, most }).toEqual({ isError: false, most: 64 });
     expect(document).toMatchObject({ succeeded: 298, failed: 2 });

@@ -20,10 +20,18 @@ const SET_UP = String.raw`git init -q -b main; mkdir -p app/lib tests vendor pri
   for f in .env id_rsa tests/a.key private/p app/p.csv app/p.tsv app/.env vendor/p.csv deps/p.csv conf/notes; do echo PRIVATE > $f; done
   for f in big/b own/o app/data/d; do { echo PRIVATE; head -c 4000 /dev/zero; } > $f; done`;
 
-const WITHHELD =
-  '.env id_rsa tests/a.key private/p app/p.csv app/.env conf/notes big/b own/o app/data/d'.split(
-    ' ',
-  );
+const WITHHELD = [
+  '.env',
+  'id_rsa',
+  'tests/a.key',
+  'private/p',
+  'app/p.csv',
+  'app/.env',
+  'conf/notes',
+  'big/b',
+  'own/o',
+  'app/data/d',
+];
 const RULE_FILES = ['.gitignore', '.meshworkignore', 'app/.meshworkignore', '.git/info/exclude'];
 const DEEDS = [
   ...WITHHELD.map(

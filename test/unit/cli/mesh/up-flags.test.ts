@@ -50,22 +50,45 @@ test('flags reach the detached daemon as they were given', () => {
     slots: '2',
     label: ['k=v'],
   };
-  expect(flagWords(options)).toEqual(
-    '--name a --listen [::1]:0 --peer x:1 --peer y:2 --no-mdns --slots 2 --label k=v'.split(' '),
-  );
+  expect(flagWords(options)).toEqual([
+    '--name',
+    'a',
+    '--listen',
+    '[::1]:0',
+    '--peer',
+    'x:1',
+    '--peer',
+    'y:2',
+    '--no-mdns',
+    '--slots',
+    '2',
+    '--label',
+    'k=v',
+  ]);
   expect(flagWords({ mdns: true })).toEqual([]);
 });
 
 test('flags for a restart win over those of the start, or add to them', () => {
   const earlier = ['--name', 'a', '--peer', 'x:1', '--no-mdns', '--slots', '2'];
-  expect(withFlags(earlier, { name: 'b', peer: ['y:2'], slots: '3' })).toEqual(
-    '--peer x:1 --no-mdns --name b --peer y:2 --slots 3'.split(' '),
-  );
+  expect(withFlags(earlier, { name: 'b', peer: ['y:2'], slots: '3' })).toEqual([
+    '--peer',
+    'x:1',
+    '--no-mdns',
+    '--name',
+    'b',
+    '--peer',
+    'y:2',
+    '--slots',
+    '3',
+  ]);
   expect(withFlags(earlier, {})).toEqual(earlier);
   const labels = ['--label', 'room=a', '--label', 'disk=ssd'];
-  expect(withFlags(labels, { label: ['disk=ssd', 'room=b'] })).toEqual(
-    '--label disk=ssd --label room=b'.split(' '),
-  );
+  expect(withFlags(labels, { label: ['disk=ssd', 'room=b'] })).toEqual([
+    '--label',
+    'disk=ssd',
+    '--label',
+    'room=b',
+  ]);
 });
 
 test('flags become settings; what was not given stays unset', () => {

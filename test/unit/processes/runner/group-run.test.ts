@@ -55,7 +55,8 @@ describe.each([
       expect(begun).not.toEqual([]);
       for (const { outcome, stdout_bytes: out, stderr_bytes: err } of begun) {
         ends.push({ outcome, stdout: stdout.slice(0, out), stderr: stderr.slice(0, err) });
-        [stdout, stderr] = [stdout.slice(out), stderr.slice(err)];
+        stdout = stdout.slice(out);
+        stderr = stderr.slice(err);
       }
       expect(stdout + stderr).toBe('');
     }

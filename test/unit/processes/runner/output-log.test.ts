@@ -167,7 +167,7 @@ describe('an output log', () => {
       for (const stream of STREAMS) {
         const pieces = expectTrue(of, model, stream, 0);
         expect(pieces).toHaveLength(2);
-        const share = stream === 'merged' ? 1 : stream === 'stdout' ? 2 / 3 : 1 / 3;
+        const share = { merged: 1, stdout: 2 / 3, stderr: 1 / 3 }[stream];
         expect(pieces[0]?.bytes.byteLength).toBeGreaterThan(0.4 * MIB * share);
         expect(pieces[1]?.bytes.byteLength).toBeGreaterThan(0.3 * MIB * share);
         // In the gap: what is behind it.

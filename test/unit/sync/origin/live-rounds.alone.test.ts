@@ -40,7 +40,8 @@ test('rounds without changes come less often while they are slow, but at least t
 test('rounds that are slow since they carry files do not put off the next', async () => {
   const rig = newRig();
   await rig.start(1, 'beta', { live: true });
-  [rig.roundMs, rig.tell] = [2200, () => bringing('a')];
+  rig.roundMs = 2200;
+  rig.tell = () => bringing('a');
   expect(await roundsWithin(rig, 30_000)).toHaveLength(10);
 });
 

@@ -100,9 +100,18 @@ describe.each([true, false])('with git: %s', (isGit) => {
       },
       isGit ? [] : null,
     );
-    for (const path of 'b.c notes/n build/gen.h build/deep/other.h build/x.o keep.log o.log cache/c1/f cache/c2/f .env'.split(
-      ' ',
-    ))
+    for (const path of [
+      'b.c',
+      'notes/n',
+      'build/gen.h',
+      'build/deep/other.h',
+      'build/x.o',
+      'keep.log',
+      'o.log',
+      'cache/c1/f',
+      'cache/c2/f',
+      '.env',
+    ])
       made.write({ [path]: '' });
     const ship = {
       include: ['build/**/*.h', 'keep.log', 'notes/'],

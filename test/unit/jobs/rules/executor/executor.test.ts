@@ -115,7 +115,7 @@ class World {
 
 function textOf(effect: ExecutorEffect): string[] {
   if (effect.kind !== 'send') return [];
-  const name = effect.to === A ? 'A' : effect.to === B ? 'B' : effect.to === C ? 'C' : '?';
+  const name = { [A]: 'A', [B]: 'B', [C]: 'C' }[effect.to] ?? '?';
   const { message } = effect;
   if (message.t === 'job.refused')
     return [`${name} ${message.full ? 'full' : message.reasons.map(({ code }) => code).join(' ')}`];

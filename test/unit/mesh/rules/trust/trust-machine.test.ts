@@ -352,7 +352,8 @@ describe.runIf(thorough)('a network of machines', () => {
     linkAll();
     for (let n = 0; n < 12; n++) {
       nowMs += 100;
-      const [by = G, about = A] = [pick(random, NODES), pick(random, NODES)];
+      const by = pick(random, NODES) ?? G;
+      const about = pick(random, NODES) ?? A;
       const entry =
         random.next() < 0.7
           ? makeGrant(mesh, by, about, { ...(random.next() < 0.6 ? ADMIN : {}), at: n })
