@@ -1,7 +1,5 @@
-// All that a round does to the files of one endpoint: hash, read, stage, place and clear. To
-// "stage" is to collect new content in a private folder. A "placing" then writes or deletes one
-// path, if that is still as the scan saw it, and a "receipt" records which placings were done, in
-// case of a crash. "Link" means a symbolic link in this file.
+// All that a round does to the files of one endpoint: it hashes and reads them, collects new
+// contents in a private staging folder, and then writes or deletes paths.
 import { createHash, type Hash } from 'node:crypto';
 import {
   constants,
@@ -118,7 +116,7 @@ export type FileOpener = (path: string) => OpenFile | null;
 
 /**
  * The files of a project's folder or of a tree on this machine. Nothing is read or written through
- * a link.
+ * a symbolic link.
  */
 export class FolderEndpoint implements Endpoint {
   readonly receipts: Receipts;
@@ -310,8 +308,9 @@ export class FolderEndpoint implements Endpoint {
             if (typeof part !== 'number' && size > READ_BYTES) return false;
             const bytes =
               typeof part === 'number'
-                ? body.subarray(used, (used += size))
+                ? body.subarray(used, used + size)
                 : readPiece(open, part, scratch);
+            if (typeof part === 'number') used += size;
             if (bytes?.length !== size) return false;
             writeWithHoles(fd, bytes, position);
             if (isHashed) hashed.sum.update(bytes);
@@ -399,7 +398,9 @@ export class FolderEndpoint implements Endpoint {
         let used = 0;
         for (const placing of placings) {
           const { content } = placing;
-          const bytes = typeof content === 'number' ? body.subarray(used, (used += content)) : null;
+          const bytes = typeof content === 'number' ? body.subarray(used, used + content) : null;
+          if (typeof content === 'number') used += content;
+
           this.receipts.index = placed.length;
           // The placer itself marks the receipt of a placing with content, just before it changes
           // the project.

@@ -1,6 +1,5 @@
 // Guards against destroying the only copy of a file: whatever removes or overwrites a project's
-// files passes `mayGo`. A "placing" changes one path from the entry `seen` to `entry`; without
-// `entry` it deletes the path. `test/architecture/only-copy.test.ts` keeps other code from calling
+// files passes `mayGo`. `test/architecture/only-copy.test.ts` keeps other code from calling
 // `Endpoint.place` and `Endpoint.clear`.
 import { FOLDER, hasSameContent } from '../rules/round/path-states.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
@@ -70,17 +69,28 @@ export function placeOn(
   const allowed = placings.filter((one) => !refused.has(one));
   intend?.(allowed);
   if (refused.size === 0) return endpoint.place(placings, body, areClocksApart, id);
-  let used = 0;
-  const parts = placings.flatMap((one) => {
-    const part = body.subarray(used, (used += typeof one.content === 'number' ? one.content : 0));
-    return refused.has(one) ? [] : [part];
+
+  const allowedBody = bodyWithout(refused, placings, body);
+  return endpoint.place(allowed, allowedBody, areClocksApart, id).then((results) => {
+    const resultOf = new Map(allowed.map((placing, at) => [placing, results[at] ?? false]));
+    return placings.map((placing) => resultOf.get(placing) ?? ONLY_COPY);
   });
-  let at = 0;
-  return endpoint
-    .place(allowed, Buffer.concat(parts), areClocksApart, id)
-    .then((results) =>
-      placings.map((one) => (refused.has(one) ? ONLY_COPY : (results[at++] ?? false))),
-    );
+}
+
+/** Cuts the contents of the refused placings out of a call's body. */
+function bodyWithout(
+  refused: ReadonlySet<Placing>,
+  placings: readonly Placing[],
+  body: Uint8Array,
+): Uint8Array {
+  const parts: Uint8Array[] = [];
+  let offset = 0;
+  for (const placing of placings) {
+    const size = typeof placing.content === 'number' ? placing.content : 0;
+    if (!refused.has(placing)) parts.push(body.subarray(offset, offset + size));
+    offset += size;
+  }
+  return Buffer.concat(parts);
 }
 
 /** Removes those of these folders that are empty, the innermost first. */

@@ -1,8 +1,6 @@
-// Carries out "placings": each changes one path from what the scan saw (`seen`) to `entry`, or
-// deletes it. People and jobs may write at the same time, so new content is first "staged" in a
-// private folder and then swapped in, and the old file is kept until nobody has it open. A placing
-// gives true, false if the path had changed, or an error code. An entry's `twin` is another path of
-// the same hard-linked file, and its `top` the ignored folder that it lies in.
+// Changes single paths from what a scan saw to what a round has planned. People and jobs may write
+// at the same time, so new content is first put together in a staging folder and then swapped in,
+// and the old file is kept until nobody has it open.
 import {
   constants,
   fchmodSync,
@@ -23,31 +21,33 @@ import {
   unlinkSync,
   utimesSync,
 } from 'node:fs';
-import { KIB, systemCodeOf } from '../../util/index.ts';
-import { isText } from '../rules/round/merge-kinds.ts';
-import { hasDependencyName } from '../rules/sent-dependencies.ts';
+import { closing, readAt } from '../../platform/descriptors.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import {
   type Entry,
   type FileEntry,
   FOLDER_MODE_BITS,
   type FolderEntry,
+  ignoredRootOfEntry,
+  isProductEntry,
 } from '../../protocol/sync/file-entry.ts';
 import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { isTemporary, bufferOf } from '../files/byte-files.ts';
+import { KIB, systemCodeOf } from '../../util/index.ts';
+import { bufferOf, isTemporary } from '../files/byte-files.ts';
 import { hashSteps, isDiskFull, openRegular, withReadable } from '../files/file-content.ts';
 import { freshStat } from '../files/fresh-stat.ts';
 import { copyWithHoles, writeFileWithHoles, writeWithHoles } from '../files/sparse-files.ts';
-import { pathIn, ownerFor, type TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { runAtOnce } from '../files/time-slice.ts';
+import { ownerFor, pathIn, type TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
+import { isText } from '../rules/round/merge-kinds.ts';
+import { hasDependencyName } from '../rules/sent-dependencies.ts';
+import { timeUsOf } from '../scan/disk-facts.ts';
 import type { HashedFile } from '../scan/file-entries.ts';
 import type { Scanner } from '../scan/scanners.ts';
-import { timeUsOf } from '../scan/disk-facts.ts';
-import { type ReplacedFiles, NO_LINKS, OTHER_DISK } from './replaced-files.ts';
-import type { Receipts } from './receipts.ts';
 import type { InPlaceWriter } from './in-place-writer.ts';
-import { closing, readAt } from '../../platform/descriptors.ts';
+import type { Receipts } from './receipts.ts';
+import { NO_LINKS, OTHER_DISK, type ReplacedFiles } from './replaced-files.ts';
 
 const US_PER_SECOND = 1_000_000;
 const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
@@ -135,13 +135,14 @@ export class Placer {
   #place(placing: Placing, bytes: Uint8Array | null, unlocks: boolean): Placed {
     const { folders, isQuiet } = this.#options;
     const { path, seen, entry } = placing;
-    const twin =
+    const stagedLink =
       entry?.kind === 'file' && placing.content === undefined
         ? this.#stageHardLink(path, entry)
         : null;
     const prefix = folders.enter(folderOf(path));
     if (prefix === null) return entry === undefined;
     if (unlocks) folders.unlock();
+
     const where = pathIn(prefix, nameOf(path));
     // A new file in an idle tree needs no `lstat`, since creating the file fails if one exists.
     const isSurelyNew = isQuiet && seen === undefined && bytes !== null;
@@ -150,7 +151,8 @@ export class Placer {
     if (entry?.kind === 'folder' && dest.stat?.isDirectory() === true)
       return this.#setMode(dest, entry);
     if (!this.#isAsSeen(dest, entry)) return false;
-    if (entry?.kind === 'file') return this.#placeFile(dest, entry, placing, bytes, twin);
+
+    if (entry?.kind === 'file') return this.#placeFile(dest, entry, placing, bytes, stagedLink);
     if (seen?.kind === 'folder' && entry === undefined) {
       // What is left in the folder is new or left out of scans. Either way the folder is no longer
       // agreed.
@@ -212,64 +214,97 @@ export class Placer {
     if (owner !== null) lchownSync(where, owner.uid, owner.gid);
   }
 
+  /** @param stagedLink a staged hard link to a file that has the content already */
   #placeFile(
     dest: TargetPath,
     entry: FileEntry,
     placing: Placing,
     bytes: Uint8Array | null,
-    twin: string | null,
+    stagedLink: string | null,
   ): Placed {
     const { staged, isQuiet } = this.#options;
     const { content } = placing;
     if (placing.appends === true) return this.#rewrite(dest, entry, placing, bytes);
-    if (this.#mayRewrite(dest, entry, content, bytes)) {
-      const placed = ifThere(() => this.#rewrite(dest, entry, placing, bytes), NOT_IN_PLACE);
-      if (placed === true && (entry.top ?? dest.path) !== dest.path) touchFolderOf(dest.where);
-      return (
-        placed ?? this.place({ ...placing, entry: { ...entry, isRewritten: undefined } }, bytes)
-      );
-    }
-    if (bytes !== null && isQuiet) {
-      this.#options.receipts.mark('doubt');
-      this.#removeOld(dest, true);
-      const fd = openSync(dest.where, CREATE, entry.mode);
-      try {
-        return this.#cacheHash(dest.path, entry, this.#finish(fd, dest, entry, bytes), OWN_CONTENT);
-      } catch (error) {
-        // A half-written file would count as a job's change.
-        unlinkSync(dest.where);
-        throw error;
-      }
-    }
-    let ready = twin ?? staged(typeof content === 'string' ? content : undefined);
-    if (content === undefined && twin === null) {
+    if (this.#mayRewrite(dest, entry, content, bytes))
+      return this.#rewriteOrReplace(dest, entry, placing, bytes);
+    if (bytes !== null && isQuiet) return this.#writeDirectly(dest, entry, bytes);
+    if (stagedLink !== null)
+      return this.#replaceBy(stagedLink, dest, entry, bytes, { isOwnContent: false });
+
+    const ready = staged(typeof content === 'string' ? content : undefined);
+    if (content === undefined) {
       if (dest.seen?.kind !== 'file' || dest.seen.hash !== entry.hash) return false;
-      // A new mode would also apply to the file's other hard links, one of which may be held back.
-      const isShared =
-        this.#options.side === 'here' &&
-        (dest.stat?.nlink ?? 1) > 1 &&
-        dest.seen.mode !== entry.mode;
-      const isParted = isShared
-        ? ((dest.stat?.mode ?? 0) & 0o777) !== entry.mode
-        : entry.twin === undefined && this.#isLinkedTo(dest, dest.seen.twin);
-      // A package's file is hard-linked into the store of pnpm or uv and other projects, which must
-      // not change.
-      const isStored = (dest.stat?.nlink ?? 1) > 1 && hasDependencyName(dest.seen.top ?? '');
-      if (!isParted && !isStored) return this.#setAttributes(dest, entry);
-      ready = staged();
+      if (!this.#mustBreakHardLink(dest, dest.seen, entry)) return this.#setAttributes(dest, entry);
       copyWithHoles(dest.where, ready);
     }
+    return this.#replaceBy(ready, dest, entry, bytes, OWN_CONTENT);
+  }
+
+  #rewriteOrReplace(
+    dest: TargetPath,
+    entry: FileEntry,
+    placing: Placing,
+    bytes: Uint8Array | null,
+  ): Placed {
+    const placed = ifThere(() => this.#rewrite(dest, entry, placing, bytes), NOT_IN_PLACE);
+    if (placed === null)
+      return this.place({ ...placing, entry: { ...entry, isRewritten: undefined } }, bytes);
+
+    const isInIgnoredFolder = isProductEntry(entry) && ignoredRootOfEntry(entry) !== dest.path;
+    if (placed === true && isInIgnoredFolder) touchFolderOf(dest.where);
+    return placed;
+  }
+
+  /** In an idle tree nobody can see a half-written file, so it needs no staging. */
+  #writeDirectly(dest: TargetPath, entry: FileEntry, bytes: Uint8Array): Placed {
+    this.#options.receipts.mark('doubt');
+    this.#removeOld(dest, true);
+    const fd = openSync(dest.where, CREATE, entry.mode);
+    try {
+      return this.#cacheHash(dest.path, entry, this.#finish(fd, dest, entry, bytes), OWN_CONTENT);
+    } catch (error) {
+      // A half-written file would count as a job's change.
+      unlinkSync(dest.where);
+      throw error;
+    }
+  }
+
+  /** Whether a file that keeps its content must become a copy before it gets its time and mode. */
+  #mustBreakHardLink(dest: TargetPath, seen: FileEntry, entry: FileEntry): boolean {
+    const hasOtherNames = (dest.stat?.nlink ?? 1) > 1;
+    // A new mode would also apply to the file's other hard links, one of which may be held back.
+    const wouldShareMode =
+      this.#options.side === 'here' && hasOtherNames && seen.mode !== entry.mode;
+    const partsFromOthers = wouldShareMode
+      ? ((dest.stat?.mode ?? 0) & 0o777) !== entry.mode
+      : entry.twin === undefined && this.#isLinkedTo(dest, seen.twin);
+    // A package's file is hard-linked into the store of pnpm or uv and other projects, which must
+    // not change.
+    const isInPackageStore = hasOtherNames && hasDependencyName(ignoredRootOfEntry(seen) ?? '');
+    return partsFromOthers || isInPackageStore;
+  }
+
+  /**
+   * Finishes the staged file `ready`, which is made from `bytes` if there are any, and moves it in.
+   */
+  #replaceBy(
+    ready: string,
+    dest: TargetPath,
+    entry: FileEntry,
+    bytes: Uint8Array | null,
+    proof: Pick<HashedFile, 'isOwnContent'>,
+  ): Placed {
     const fd =
       bytes === null ? openSync(ready, constants.O_RDONLY) : openSync(ready, CREATE, 0o600);
     const made = this.#finish(fd, dest, entry, bytes);
     if (made.size !== entry.size) return false;
     const written = this.#moveIn(ready, dest, entry, made);
     if (written === null) return false;
+
     const stat = lstatSync(dest.where);
     const isUntouched = stat.size === written.size && stat.mtimeMs === written.mtimeMs;
-    return isUntouched
-      ? this.#cacheHash(dest.path, entry, stat, { isOwnContent: twin === null })
-      : true;
+    if (isUntouched) this.#cacheHash(dest.path, entry, stat, proof);
+    return true;
   }
 
   /**
@@ -343,10 +378,7 @@ export class Placer {
     const { side, replacedFiles, isQuiet } = this.#options;
     const { path, where, stat, seen } = dest;
     const mayBeDatabase = (): boolean => entry.isRewritten === true && !beginsAsText(where);
-    if (
-      stat?.isFile() === true &&
-      (side === 'there' || entry.top !== undefined || mayBeDatabase())
-    ) {
+    if (stat?.isFile() === true && (side === 'there' || isProductEntry(entry) || mayBeDatabase())) {
       if (!isQuiet) replacedFiles.link(path, where, stat, hashOfEntry(seen));
       return renameSync(ready, where);
     }
@@ -477,7 +509,8 @@ export class Placer {
     );
   }
 
-  #setTimeAndMode(fd: number, { mode, timeUs, top }: FileEntry): Stats {
+  #setTimeAndMode(fd: number, entry: FileEntry): Stats {
+    const { mode, timeUs } = entry;
     const wantedUs = Math.min(timeUs, this.#options.latestUs);
     // Half a microsecond more, since `node:fs` truncates timestamps.
     const seconds = (wantedUs + 0.5) / US_PER_SECOND;
@@ -490,7 +523,7 @@ export class Placer {
     }
     // On a disk that stores whole seconds, round up: a source must not get the same time as an
     // older product.
-    if (top === undefined && stat.mtimeMs % 1000 === 0 && stat.mtimeMs * 1000 < wantedUs) {
+    if (!isProductEntry(entry) && stat.mtimeMs % 1000 === 0 && stat.mtimeMs * 1000 < wantedUs) {
       futimesSync(fd, Math.ceil(seconds), Math.ceil(seconds));
       stat = fstatSync(fd);
     }

@@ -1,10 +1,10 @@
-// Lets the next round learn which files an interrupted call had written. A "placing" changes one
-// path. A call's receipt is a file with one character for each placing, at first `unplaced`;
-// overwriting these works even on a full disk. A process can die between a placing and its
-// character. So a placing is marked `doubt` before it changes anything, unless it links or renames
-// a staged (prepared) file into the project. Then the receipt's second line names that file as a
-// "witness": if it is unchanged, the placing did not happen, whatever people did to the project
-// since.
+// Lets the next round learn which files an interrupted call had written. A call's receipt is a file
+// with one character for each path to place; overwriting these works even on a full disk.
+//
+// A process can die between a change and its character. So a path is marked as in doubt before it
+// is changed, unless a staged file is linked or renamed into the project. Then the receipt's second
+// line names that file as a witness: if it is unchanged, nothing was placed, whatever people did to
+// the project since.
 import {
   closeSync,
   ftruncateSync,
@@ -33,6 +33,13 @@ const WITNESS = /^(\d+) (\S+) (".*")$/;
 function stateOf(path: string): string {
   const stat = lstatOrNull(bytesOfText(path));
   return stat === null ? 'gone' : `${identityOf(stat)}/${stat.nlink}/${stat.ctimeMs}`;
+}
+
+/** What the states of a witness, before its step and now, say about that step. */
+function markByWitness(before: string, now: string): string {
+  const isSameFile = now === 'gone' || now.split('/')[0] === before.split('/')[0];
+  if (!isSameFile) return RECEIPT.doubt;
+  return now === before ? RECEIPT.unplaced : RECEIPT.placed;
 }
 
 export class Receipts {
@@ -95,11 +102,10 @@ export class Receipts {
   complete(): void {
     for (const id of this.#mayBeIncomplete ? this.#ids() : []) {
       const [marks = '', witness = ''] = this.#lines(id);
-      const [, at, before, path] = WITNESS.exec(witness) ?? [];
+      const [, at, before = '', path] = WITNESS.exec(witness) ?? [];
       if (path === undefined) continue;
-      const now = stateOf(String(JSON.parse(path)));
-      const isItself = now === 'gone' || now.split('/')[0] === before?.split('/')[0];
-      const mark = !isItself ? RECEIPT.doubt : now === before ? RECEIPT.unplaced : RECEIPT.placed;
+
+      const mark = markByWitness(before, stateOf(String(JSON.parse(path))));
       writeFileSync(
         join(this.#folder, id),
         `${marks.split('').with(Number(at), mark).join('')}\n\n`,

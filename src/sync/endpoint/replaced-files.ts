@@ -197,10 +197,11 @@ export class ReplacedFiles {
     };
     const own = `${bytesOfText(this.#folder)}/${name}`;
     // The project's root is preferred: there the file keeps no subfolder from being removed.
-    const top = `${this.#root}/${name}`;
+    const inRoot = `${this.#root}/${name}`;
     const near = `${this.#root}/${childPath(folderOf(path), name)}`;
     const aside =
-      tryAt(own, bufferOf(own), [OTHER_DISK]) ?? tryAt(top, bufferOf(top), [OTHER_DISK, 'EACCES']);
+      tryAt(own, bufferOf(own), [OTHER_DISK]) ??
+      tryAt(inRoot, bufferOf(inRoot), [OTHER_DISK, 'EACCES']);
     return aside ?? tryAt(near, beside(where, name), []) ?? near;
   }
 

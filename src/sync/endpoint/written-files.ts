@@ -35,7 +35,7 @@ export async function countWritten(
   const isSince = (timeMs: number): boolean => timeMs >= sinceMs - TICK_MS;
   let visitsLeft = VISITED_PATHS_MAX;
 
-  const countBelow = async (top: string): Promise<Count> => {
+  const countBelow = async (start: string): Promise<Count> => {
     // New files lie in folders that have changed, so those are searched first, in case that the
     // visits run out.
     const changedFolders: Visit[] = [];
@@ -56,7 +56,7 @@ export async function countWritten(
         sum.bytes += stat.size;
       }
     };
-    look({ path: top, isMoved: false });
+    look({ path: start, isMoved: false });
     visitsLeft = Math.max(visitsLeft, VISITED_PATHS_MIN);
     for (;;) {
       const folder = changedFolders.pop() ?? otherFolders.pop();
