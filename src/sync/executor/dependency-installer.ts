@@ -173,10 +173,8 @@ interface Context extends Omit<DependencyInstallerOptions, 'runner'>, PrepareReq
 }
 
 /**
- * One pass over a job's install steps. The tree's PrepareNote keeps three hashes for each: of its
- * inputs (`stamp`), of the origin's install then (`print`), and of the packages that it `left`.
- * `step.here` is the origin's install now; with `must_match`, a difference refuses the job. A
- * recipe's `copy` says what becomes of its folder at another path.
+ * One pass over a job's install steps. What the tree's note says of earlier runs, and what the
+ * origin has installed now, decide which of them have to run.
  */
 class Preparation {
   hasRun = false;
@@ -405,11 +403,9 @@ class Preparation {
       differencesOf(step.here?.packages ?? [], await this.#readInstalled(step)).length === 0;
     await this.#noteEnd(step, isLike ? { stamp, made } : null);
     if (isLike) return copiedText(made, ran.value);
-    const why = isWhole
-      ? 'they differ from those of the origin'
-      : ran.ok
-        ? 'a command has begun there'
-        : ran.error;
+
+    const whyNotWhole = ran.ok ? 'a command has begun there' : ran.error;
+    const why = isWhole ? 'they differ from those of the origin' : whyNotWhole;
     this.#context.log.info('dependencies are made, not copied', { from: tree, why });
     return null;
   }

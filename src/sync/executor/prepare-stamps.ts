@@ -22,6 +22,7 @@ export const ENTRIES_MAX = 64;
 /** The state that a step left when it last succeeded. */
 const entrySchema = z.strictObject({
   key: z.string().max(64),
+  /** A hash of the step's inputs, from `stampOf`. */
   stamp: z.string().max(64),
   /**
    * The absolute path that commands saw the root at. A Python environment, for example, works at no
@@ -32,11 +33,9 @@ const entrySchema = z.strictObject({
    * The paths of `makes` that existed after the step. If one is missing later, the step runs again.
    */
   made: z.array(z.string()).max(PREPARE_INPUTS_MAX),
-  /**
-   * The fingerprint of the origin's install at that time, and a hash of the packages that the step
-   * left.
-   */
+  /** The fingerprint of the origin's install at that time. */
   print: z.string().max(64).optional(),
+  /** A hash of the packages that the step left. */
   left: z.string().max(64).optional(),
 });
 const noteSchema = z.strictObject({

@@ -66,11 +66,9 @@ export interface SessionOptions extends ThisNode {
   readonly filler: (from: NodeId, open: WsOpen, link: TreeLink) => Filler;
 }
 
-/**
- * What the next daemon needs to adopt a running job's tree. `asked` is null if the first release
- * started the job.
- */
+/** What the next daemon needs to adopt a running job's tree. */
 export interface SessionNote {
+  /** Null if the first release started the job. */
   readonly asked: PlaceRequest | null;
   readonly old?: OldJob | undefined;
 }
@@ -84,6 +82,17 @@ export interface LeasedTree {
   changesSince?: (() => Promise<string | null>) | undefined;
   /** Sends the origin a scan of the tree, once the command has ended. */
   sendLastLook?: (() => void) | undefined;
+}
+
+/** A tree that has the project's files, and what was settled about its path before it got them. */
+interface FilledTree {
+  readonly leased: LeasedTree;
+  /** Where the project was shown during the round. */
+  readonly earlyPlace: ProjectPlace;
+  /** Where it is to be shown to the command. */
+  readonly asked: PlaceRequest;
+  /** A program of the command that does not work in a view. */
+  readonly viewBlocker: string | null;
 }
 
 /**
@@ -168,24 +177,28 @@ export class TreeSession {
   }
 
   /**
-   * Call this after the origin's round. `starts_in`: `job.start` comes early. `last_look`: scan
-   * when the job ends.
+   * Call this after the origin's round.
    */
   async filled(
     filled: TreeMessageOf<'ws.filled'>,
     channel: ServedChannel | undefined,
   ): Promise<void> {
     if (this.#filled !== null || this.#isReady || this.#filler !== null) return;
-    const { prepare = this.#wish.prepare, after_call: lastCall = 0, last_look: look } = filled;
+    const { prepare = this.#wish.prepare, after_call: lastCall = 0, last_look: finalScan } = filled;
     this.#filled = filled;
     this.#wish = { ...this.#wish, prepare };
-    if (filled.starts_in !== undefined) this.deferred = new Map();
+    const startsEarly = filled.starts_in !== undefined;
+    if (startsEarly) this.deferred = new Map();
+
     const leased = this.#leased;
-    if (leased !== null && look !== undefined) {
+    if (leased !== null && finalScan !== undefined) {
       const { files } = this.#options;
       const isFar = isWorthCompressing(this.#link);
       leased.sendLastLook = () =>
-        channel?.answerAhead(look.call, files.scanAhead(leased.openedTree.id, look, isFar));
+        channel?.answerAhead(
+          finalScan.call,
+          files.scanAhead(leased.openedTree.id, finalScan, isFar),
+        );
     }
     await channel?.whenRead(lastCall);
     this.#onFilled();
@@ -214,12 +227,8 @@ export class TreeSession {
   /** @returns null if the tree is ready, or if the session was closed meanwhile */
   async #getReady(): Promise<TreeRefusal | null> {
     const wish = this.#wish;
-    const { files, preparer, user, log, post } = this.#options;
-    const { project, label, root, repository, job, attempt, folder, typed, parts } = wish;
-    const isPrivate = wish.t === 'ws.tree' ? wish.is_private : wish.clean || !wish.returns;
-    const old = wish.t === 'ws.open' ? oldJobOf(wish) : undefined;
-    const home = wish.t === 'ws.tree' ? wish.home : undefined;
-    const opened = await files.open({
+    const { project, label, root, repository, job, attempt } = wish;
+    const opened = await this.#options.files.open({
       origin: this.from,
       project,
       label,
@@ -227,112 +236,127 @@ export class TreeSession {
       repository,
       job,
       attempt,
-      isPrivate,
+      isPrivate: wantsPrivateTree(wish),
     });
     if (!opened.ok) return opened.error;
-    const openedTree = opened.value;
-    const leased: LeasedTree = (this.#leased = { openedTree, place: null, old });
+    const old = wish.t === 'ws.open' ? oldJobOf(wish) : undefined;
+    this.#leased = { openedTree: opened.value, place: null, old };
+
+    const filled = await this.#showAndFill(wish, this.#leased);
+    if (!filled.ok) return filled.error;
+    if (this.#isClosed) return null;
+    return this.#prepareForCommand(filled.value);
+  }
+
+  /** The error is null if the session was closed meanwhile. */
+  async #showAndFill(
+    wish: SessionRequest,
+    leased: LeasedTree,
+  ): Promise<Result<FilledTree, TreeRefusal | null>> {
+    const { files, user } = this.#options;
+    const { openedTree } = leased;
+    const { root, folder, typed, parts, build_tree: pathBoundFile } = wish;
+    // Origins of protocol 1 and 2 send none of the fields that only `ws.tree` has.
+    const treeWish = wish.t === 'ws.tree' ? wish : null;
+    const home = treeWish?.home;
+
     // Which files the origin sends depends on whether the project appears at its own path. Until
     // the round has ended, the view shows only the project's top folders, since a round never
     // replaces those.
     for (const part of parts ?? []) ensureFolder(openedTree.tree, part, user);
-    const early = (leased.place = await this.#placeOf(
-      { root, folder: '', parts, home },
-      openedTree.tree,
-    ));
-    // `build_tree` names a file of a configured build, or a link, that works only at the project's
-    // own path.
-    if (wish.build_tree !== undefined && early.root !== root) {
-      const message = `${wish.build_tree} works at ${root} only, and this node cannot show the project there`;
-      return { code: 'refused', message };
+    const earlyPlace = await this.#placeOf({ root, folder: '', parts, home }, openedTree.tree);
+    leased.place = earlyPlace;
+    if (pathBoundFile !== undefined && earlyPlace.root !== root) {
+      const message = `${pathBoundFile} works at ${root} only, and this node cannot show the project there`;
+      return err({ code: 'refused', message });
     }
-    const programs = await programsOf(
-      wish.t === 'ws.tree' ? (wish.programs ?? []) : [],
-      this.#options,
-    );
-    const keepsBuilds =
-      wish.t === 'ws.tree' && wish.compiles === true && wish.build_tree === undefined;
-    const viewBlocker = wish.t === 'ws.tree' ? await viewBlockerOf(wish) : null;
-    const asked = {
-      root,
-      folder,
-      typed,
-      parts,
-      home,
-      keepsBuilds,
-      shunsView: viewBlocker !== null,
-    };
-    const expected = viewBlocker === null ? cwdExpected(asked, openedTree.tree, early) : undefined;
-    if (this.#isClosed) return null;
+
+    const programs = await programsOf(treeWish?.programs ?? [], this.#options);
+    const keepsBuilds = treeWish?.compiles === true && pathBoundFile === undefined;
+    const viewBlocker = treeWish === null ? null : await viewBlockerOf(treeWish);
+    const shunsView = viewBlocker !== null;
+    const asked = { root, folder, typed, parts, home, keepsBuilds, shunsView };
+    const cwd = shunsView ? undefined : cwdExpected(asked, openedTree.tree, earlyPlace);
+    if (this.#isClosed) return err(null);
+
     const filled = await this.#fill(openedTree, {
-      is_own_path: early.isOwnPath,
+      is_own_path: earlyPlace.isOwnPath,
       programs,
-      cwd: expected,
+      cwd,
     });
-    if (!filled.ok) return filled.error;
+    if (!filled.ok) return filled;
     // A scan that came before the lease may have seen an earlier tree, which was removed in
     // between.
-    if (this.#filler === null && (await files.isUnscanned(openedTree.id)))
-      return {
-        code: 'busy',
-        message: 'its copy of the project was removed while files were compared',
-      };
-    if (this.#isClosed) return null;
+    if (this.#filler === null && (await files.isUnscanned(openedTree.id))) {
+      const message = 'its copy of the project was removed while files were compared';
+      return err({ code: 'busy', message });
+    }
+    return ok({ leased, earlyPlace, asked, viewBlocker });
+  }
 
-    const cwd = ensureFolder(openedTree.tree, folder, user);
+  /** Shows the project where the command is to see it, and installs its dependencies. */
+  async #prepareForCommand({
+    leased,
+    earlyPlace,
+    asked,
+    viewBlocker,
+  }: FilledTree): Promise<TreeRefusal | null> {
+    const { files, preparer, user } = this.#options;
+    const { openedTree, old } = leased;
+    const wish = this.#wish;
+    const cwd = ensureFolder(openedTree.tree, wish.folder, user);
     if (!cwd.ok) return { code: 'refused', message: cwd.error };
+
     // An origin of protocol 1 or 2 runs no round to fetch changes from a private tree, so the tree
     // need not be kept.
-    const awaitsRound = wish.returns && !(isPrivate && old !== undefined);
-    await files.begin(
-      openedTree.id,
-      JSON.stringify({ asked, old } satisfies SessionNote),
-      awaitsRound,
-    );
-    const place = (leased.place = await this.#placeOf(asked, openedTree.tree));
-    early.release();
+    const awaitsRound = wish.returns && !(wantsPrivateTree(wish) && old !== undefined);
+    const note: SessionNote = { asked, old };
+    await files.begin(openedTree.id, JSON.stringify(note), awaitsRound);
+
+    const place = await this.#placeOf(asked, openedTree.tree);
+    leased.place = place;
+    earlyPlace.release();
     if (this.#isClosed) return null;
     if ((this.#filled?.starts_in ?? place.cwd) !== place.cwd)
       return { code: 'busy', message: 'it shows the project at another path than it has said' };
-    const onProgress = (line: string): void =>
-      this.#noteProgress({
-        phase: 'preparing',
-        files: 0,
-        bytes: 0,
-        line: line.slice(-LINE_CHARS_MAX),
-      });
-    const signal = this.#closed.signal;
+
     const prepared = await preparer.prepare({
       by: this.from,
-      wish: this.#wish,
+      wish,
       openedTree,
       place,
-      signal,
-      onProgress,
+      signal: this.#closed.signal,
+      onProgress: (line) => this.#notePreparing(line.slice(-LINE_CHARS_MAX)),
     });
     if (!prepared.ok) return prepared.error;
     if (this.#isClosed) return null;
 
-    this.#isReady = true;
-    leased.changesSince = prepared.value.changesSince;
-    log.info('workspace ready', { job, ready_ms: Math.round(nowMs() - this.#startedMs) });
-    post({ kind: 'ready', ...this.key, cwd: cwd.value, ttlMs: READY_MS });
-    const moved =
-      viewBlocker !== null && early.isOwnPath ? [movedNotice(viewBlocker, root, place)] : [];
-    const notices = [...moved, ...prepared.value.notices]
-      .slice(0, NOTICES_MAX)
-      .map((notice) => notice.slice(0, REASON_CHARS_MAX));
-    const { ms, hasRun } = prepared.value;
-    this.#link.send({
-      t: 'ws.ready',
-      job,
-      attempt,
+    const { changesSince, notices, ms, hasRun } = prepared.value;
+    const hasMoved = viewBlocker !== null && earlyPlace.isOwnPath;
+    leased.changesSince = changesSince;
+    this.#announceReady(cwd.value, {
       cwd: place.cwd,
-      notices,
+      notices: hasMoved ? [movedNotice(viewBlocker, wish.root, place), ...notices] : [...notices],
       prepare_ms: ms,
       has_run: hasRun,
     });
     return null;
+  }
+
+  #announceReady(
+    cwdInTree: string,
+    ready: Omit<TreeMessageOf<'ws.ready'>, 't' | 'job' | 'attempt'>,
+  ): void {
+    const { log, post } = this.#options;
+    const { job, attempt } = this.key;
+    this.#isReady = true;
+    log.info('workspace ready', { job, ready_ms: Math.round(nowMs() - this.#startedMs) });
+    post({ kind: 'ready', ...this.key, cwd: cwdInTree, ttlMs: READY_MS });
+
+    const notices = ready.notices
+      .slice(0, NOTICES_MAX)
+      .map((notice) => notice.slice(0, REASON_CHARS_MAX));
+    this.#link.send({ t: 'ws.ready', job, attempt, ...ready, notices });
   }
 
   /** Shows the project at its own path, and tells the origin if access to that path hangs here. */
@@ -341,13 +365,7 @@ export class TreeSession {
     const place = await reportIfBlocked(
       () => placeOf(asked, tree, this.#options),
       asked.root,
-      (line) =>
-        this.#noteProgress({
-          phase: 'preparing',
-          files: 0,
-          bytes: 0,
-          line: line.slice(0, LINE_CHARS_MAX),
-        }),
+      (line) => this.#notePreparing(line.slice(0, LINE_CHARS_MAX)),
     );
     this.#progress = before;
     return place;
@@ -366,6 +384,10 @@ export class TreeSession {
       };
       this.#link.send({ t: 'ws.taken', ...attemptKey(this.key), tree: name, ...facts });
     });
+  }
+
+  #notePreparing(line: string): void {
+    this.#noteProgress({ phase: 'preparing', files: 0, bytes: 0, line });
   }
 
   #noteProgress(progress: Progress): void {
@@ -405,6 +427,10 @@ export async function programsOf(
 
 const movedNotice = (program: string, root: string, place: ProjectPlace): string =>
   `${program} does not work in the view that shows a project at its own path, so the command sees the project at ${place.root} instead of ${root}`;
+
+function wantsPrivateTree(wish: SessionRequest): boolean {
+  return wish.t === 'ws.tree' ? wish.is_private : wish.clean || !wish.returns;
+}
 
 function oldJobOf({ returns, outputs, prepare, ignored, rules, is_git: isGit }: WsOpen): OldJob {
   const bring =

@@ -86,19 +86,22 @@ export class TreeSessions {
     switch (message.t) {
       case 'ws.tree':
       case 'ws.open':
-        return link === null ? undefined : void this.#open(from, message, link);
+        if (link !== null) void this.#open(from, message, link);
+        return;
       case 'ws.filled':
       case 'ws.close': {
         const session = this.#sessions.get(attemptName(message));
         if (session?.from !== from) return;
         if (message.t === 'ws.close') return this.#end(session, 'the origin closed it');
-        return void session.filled(message, this.#channels.get(from));
+        void session.filled(message, this.#channels.get(from));
+        return;
       }
       case 'ws.channel': {
         this.#channels.get(from)?.close();
         if (link?.mux.canOpen([message.up, message.down]) !== true) return;
         const channel = serveChannel(link.mux, message, (call) => files.serve(from, call), log);
-        return void this.#channels.set(from, channel);
+        this.#channels.set(from, channel);
+        return;
       }
       default:
         unreachable(message);
