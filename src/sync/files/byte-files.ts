@@ -36,16 +36,15 @@ export function listFolder(folder: string): FolderEntry[] | null {
   const entryOf = (name: string): FolderEntry[] => {
     const stat = orNull(() => lstatSync(bufferOf(`${folder}/${name}`)));
     if (stat === null) return [];
-    const kind = stat.isDirectory()
-      ? 'folder'
-      : stat.isFile()
-        ? 'file'
-        : stat.isSymbolicLink()
-          ? 'link'
-          : 'other';
-    return [{ name, kind }];
+    return [{ name, kind: kindOf(stat) }];
   };
   return names?.flatMap(entryOf) ?? null;
+}
+
+function kindOf(stat: Stats): FolderEntry['kind'] {
+  if (stat.isDirectory()) return 'folder';
+  if (stat.isFile()) return 'file';
+  return stat.isSymbolicLink() ? 'link' : 'other';
 }
 
 export function listNames(folder: string): string[] {

@@ -57,15 +57,15 @@ export function unlock(folder: string | Buffer, stat: Stats, needed: number): ((
  * If a folder is locked, permanently restores its owner's access to it and to everything in it.
  * This is for those folders of a tree whose modes are not synced, since no later round would unlock
  * them.
- * @param top the folder's path, one character per byte
+ * @param root the folder's path, one character per byte
  */
-export async function unlockPermanently(top: string, slice: TimeSlice): Promise<void> {
-  const first = lstatOrNull(top);
+export async function unlockPermanently(root: string, slice: TimeSlice): Promise<void> {
+  const first = lstatOrNull(root);
   for (
-    const ahead = first?.isDirectory() === true && isLocked(first, OWNER_ALL) ? [top] : [];
+    const ahead = first?.isDirectory() === true && isLocked(first, OWNER_ALL) ? [root] : [];
     ahead.length > 0;
   ) {
-    const path = ahead.pop() ?? top;
+    const path = ahead.pop() ?? root;
     const stat = lstatOrNull(path);
     if (stat === null || stat.isSymbolicLink()) continue;
     const needed = stat.isDirectory() ? OWNER_ALL : OWNER_EDITS_FILE;

@@ -168,20 +168,24 @@ export class TreeFolders {
 
   /** Without `discard` nothing is made, and the result is null if a folder is missing. */
   #enterEach(folder: string, discard: Discard | null): string | null {
-    let top = this.#lastEntered();
-    while (top.path !== '' && top.path !== folder && !folder.startsWith(`${top.path}/`)) {
+    let innermost = this.#lastEntered();
+    while (
+      innermost.path !== '' &&
+      innermost.path !== folder &&
+      !folder.startsWith(`${innermost.path}/`)
+    ) {
       this.#leave();
-      top = this.#lastEntered();
+      innermost = this.#lastEntered();
     }
-    while (top.path !== folder) {
-      const start = top.path === '' ? 0 : top.path.length + 1;
+    while (innermost.path !== folder) {
+      const start = innermost.path === '' ? 0 : innermost.path.length + 1;
       const slash = folder.indexOf('/', start);
       const end = slash === -1 ? folder.length : slash;
-      if (!this.#enterNext(top, folder.slice(start, end), folder.slice(0, end), discard))
+      if (!this.#enterNext(innermost, folder.slice(start, end), folder.slice(0, end), discard))
         return null;
-      top = this.#lastEntered();
+      innermost = this.#lastEntered();
     }
-    return top.prefix;
+    return innermost.prefix;
   }
 
   #enterNext(above: OpenFolder, name: string, path: string, discard: Discard | null): boolean {
@@ -234,9 +238,9 @@ export class TreeFolders {
   }
 
   #lastEntered(): OpenFolder {
-    const top = this.#stack.at(-1);
-    if (top === undefined) throw new Error('the folders of a tree are closed');
-    return top;
+    const innermost = this.#stack.at(-1);
+    if (innermost === undefined) throw new Error('the folders of a tree are closed');
+    return innermost;
   }
 }
 

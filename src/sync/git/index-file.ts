@@ -204,9 +204,10 @@ export function trustedTrackedPaths(
   onRead(nodeEntriesFile(gitDirs));
   const all = pathsInIndex(index);
   const noted = new Set([...notedIn(gitDirs)].map(foldedPath));
-  const doubted =
+  const addedByNode =
     noted.size === 0 ? [] : all.filter((path) => noted.has(foldedPath(path.replace(/\/$/, ''))));
-  if (doubted.length === 0) return all;
+  if (addedByNode.length === 0) return all;
+
   const entries = new Map<string, string>();
   addIndex(entries, index);
   const isAsInIndex = (path: string): boolean => {
@@ -218,7 +219,7 @@ export function trustedTrackedPaths(
     );
   };
   const untracked = new Set(
-    doubted.filter((path) => doubted.length > COMPARED_MAX || !isAsInIndex(path)),
+    addedByNode.filter((path) => addedByNode.length > COMPARED_MAX || !isAsInIndex(path)),
   );
   return all.filter((path) => !untracked.has(path));
 }

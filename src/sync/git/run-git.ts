@@ -140,8 +140,11 @@ function runGit(
       settle(err(why));
     };
     const late = deadline(() => stop(`git did not end within ${timeoutMs / 1000} s`), timeoutMs);
+
     // If git ends before it has read everything, its exit code and stderr say why.
-    child.stdin?.on('error', (error) => (stderr += `\n${messageOf(error)}`));
+    child.stdin?.on('error', (error) => {
+      stderr += `\n${messageOf(error)}`;
+    });
     if (input instanceof Uint8Array) child.stdin?.end(input);
     child.stdout?.on('data', (part: Buffer) => {
       bytes += part.length;
@@ -151,6 +154,7 @@ function runGit(
     child.stderr?.on('data', (part: Buffer) => {
       if (stderr.length < STDERR_BYTES_MAX) stderr += part.toString('utf8');
     });
+
     child.on('error', (error) =>
       settle(
         err(

@@ -110,8 +110,8 @@ export class NodeModules {
   }
 
   /**
-   * All packages that `read` has found, once per name and version. `is_optional`: only some
-   * platforms get it.
+   * All packages that `read` has found, once per name and version. Those that only some
+   * platforms get are marked as optional.
    */
   packages(folder: string): InstalledPackage[] {
     const read = [...this.memory.values()].filter(({ found }) => found.files !== 0);
@@ -120,7 +120,7 @@ export class NodeModules {
         ...read.filter(({ isOfPlatform }) => isOfPlatform).map(({ found }) => found.name),
         ...this.#strays(folder),
       ],
-      read.map(({ found, needs }) => [found.name, needs]),
+      read.map(({ found, dependencies }) => [found.name, dependencies]),
     );
     const all = new Map<string, InstalledPackage>();
     const found = read
@@ -156,14 +156,24 @@ export class NodeModules {
       known.found.kind === undefined
     )
       return known;
+
     const files = kind === 'folder' ? filesIn(place, '').sort() : [''];
     this.#checkedFiles += files.length;
-    const times = fingerprintOf(files.map((file) => [file, lstatOrNull(place + file)?.ctimeMs]));
-    if (known?.times === times) return { ...known, changedMs };
+    const hashOfFileTimes = fingerprintOf(
+      files.map((file) => [file, lstatOrNull(place + file)?.ctimeMs]),
+    );
+    if (known?.hashOfFileTimes === hashOfFileTimes) return { ...known, changedMs };
+
     const contents = await contentsOf(place, files, this.#slice);
     const isPackage = files.includes('/package.json') && !name.startsWith('.');
     const manifest = isPackage ? readManifest(`${place}/package.json`) : null;
-    const facts = { changedMs, times, isOfPlatform: false, needs: [], wants: [] };
+    const facts = {
+      changedMs,
+      hashOfFileTimes,
+      isOfPlatform: false,
+      dependencies: [],
+      optionalDependencies: [],
+    };
     if (manifest === null) {
       const found = {
         name: `node_modules/${name}`,
@@ -173,6 +183,7 @@ export class NodeModules {
       } as const;
       return { ...facts, found: { ...found, files: files.length } };
     }
+
     const { version, scripts, dependencies, optionalDependencies } = manifest;
     const hasScript =
       files.includes('/binding.gyp') ||
@@ -186,8 +197,8 @@ export class NodeModules {
         ...(hasScript ? { script: 'unknown', files: files.length } : {}),
       },
       isOfPlatform: ['os', 'cpu', 'libc'].some((field) => field in manifest),
-      needs: Object.keys({ ...dependencies, ...optionalDependencies }),
-      wants: Object.keys(optionalDependencies),
+      dependencies: Object.keys({ ...dependencies, ...optionalDependencies }),
+      optionalDependencies: Object.keys(optionalDependencies),
     };
   }
 
@@ -222,7 +233,10 @@ export class NodeModules {
     const at = posix.join(this.#context.root, folder);
     const own = Object.keys(readManifest(`${at}/package.json`)?.optionalDependencies ?? {});
     const read = [...this.memory.values()];
-    const needed = new Set([...own, ...read.flatMap(({ wants }) => wants)]);
+    const needed = new Set([
+      ...own,
+      ...read.flatMap(({ optionalDependencies }) => optionalDependencies),
+    ]);
     return Object.entries(readManifest(`${at}/node_modules/.package-lock.json`)?.packages ?? {})
       .filter(([, entry]) => ['optional', 'devOptional'].some((flag) => flag in Object(entry)))
       .map(([path]) => path.split('node_modules/').at(-1) ?? '')

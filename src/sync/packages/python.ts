@@ -126,16 +126,20 @@ export function uvOptions(environments: readonly string[], context: PackageConte
     ids.some((one) => one.name === name && one.version === (version ?? one.version));
   const isMet = (needs: readonly z.infer<typeof needSchema>[]): boolean =>
     needs.some(has) && needs.every((need) => need.marker !== undefined || has(need));
-  const top = lock.package.filter(({ source }) => (source.editable ?? source.virtual) === '.');
-  const members = lock.package.filter(
-    (one) => lock.manifest.members.includes(one.name) && !top.includes(one),
+  const rootPackages = lock.package.filter(
+    ({ source }) => (source.editable ?? source.virtual) === '.',
   );
-  const isAll =
+  const members = lock.package.filter(
+    (one) => lock.manifest.members.includes(one.name) && !rootPackages.includes(one),
+  );
+  const hasAllMembers =
     members.some(has) && members.every((one) => has(one) || one.source.virtual !== undefined);
   const choices = (
     kind: 'optional-dependencies' | 'dev-dependencies',
   ): { all: string[]; met: string[] } => {
-    const lists = [...top, ...(isAll ? members : [])].flatMap((one) => Object.entries(one[kind]));
+    const lists = [...rootPackages, ...(hasAllMembers ? members : [])].flatMap((one) =>
+      Object.entries(one[kind]),
+    );
     const all = [...new Set(lists.map(([name]) => name))];
     return {
       all,
@@ -147,7 +151,7 @@ export function uvOptions(environments: readonly string[], context: PackageConte
   const groups = choices('dev-dependencies');
   const areDefault = groups.all.every((name) => name === 'dev' && groups.met.includes(name));
   return [
-    ...(isAll ? ['--all-packages'] : []),
+    ...(hasAllMembers ? ['--all-packages'] : []),
     ...choices('optional-dependencies').met.map((name) => `--extra ${name}`),
     ...(areDefault ? [] : ['--no-default-groups', ...groups.met.map((name) => `--group ${name}`)]),
   ];

@@ -75,9 +75,11 @@ async function mergeEntries(
     )
   )
     return null;
+
   const mode = ours.mode === old.mode ? theirs.mode : ours.mode;
   if (ours.id === old.id || ours.id === theirs.id) return plainEntry(mode, theirs.id);
   if (theirs.id === old.id) return plainEntry(mode, ours.id);
+
   const ids = [ours.id, old.id, theirs.id];
   const sizes = await repository.run(['cat-file', '--batch-check=%(objectsize)'], { input: ids });
   if (!linesOf(sizes).every((size) => Number(size) <= TEXT_BYTES_MAX)) return null;
@@ -114,12 +116,12 @@ async function mergeTexts(
 }
 
 /**
- * The node's commits that were put on top of those made here. `newIds` has the new id of each by
- * its old one.
+ * The node's commits that were put on top of those made here.
  */
 interface Replays {
   readonly repository: Repository;
   readonly notices: string[];
+  /** The new id of each commit, by its old one. */
   readonly newIds: Map<string, string>;
 }
 
@@ -133,7 +135,7 @@ async function replay(
   ours: string,
   theirs: string,
 ): Promise<string | null> {
-  const { repository, notices, newIds } = replays;
+  const { repository } = replays;
   const list = async (...args: string[]) =>
     linesOf(await repository.run(['rev-list', ...args, '--']));
   // Commits that were dropped or rewritten here are still below the node's, and must not come back
@@ -152,12 +154,26 @@ async function replay(
     .filter((line) => line.startsWith('>'))
     .map((line) => line.slice(1).split(' '));
   const commits = onlyTheirs.filter(([id = '']) => !dropped.has(id));
+
   if (commits.length === 0) return ours;
   if (commits.length === listed.length) return theirs;
   if (commits.length > REPLAYED_COMMITS_MAX || commits.some((ids) => ids.length !== 2)) return null;
+  return pickAll(replays, commits, ours);
+}
+
+/**
+ * Puts commits on top of another one, either all of them or none.
+ * @param commits the id and the parent of each, oldest first
+ * @returns the new tip; null if a commit is signed or conflicts
+ */
+async function pickAll(
+  { repository, notices, newIds }: Replays,
+  commits: readonly (readonly string[])[],
+  onto: string,
+): Promise<string | null> {
   const contents = await repository.contentsOf(commits.map(([id = '']) => id));
   const made: { id: string; tip: string; isNew: boolean }[] = [];
-  let tip = ours;
+  let tip = onto;
   for (const [id = '', parent = ''] of commits) {
     const text = contents.get(id) ?? '';
     if (/^gpgsig/m.test(text.split('\n\n', 1)[0] ?? '')) return null;
@@ -166,6 +182,7 @@ async function replay(
     if (lines !== 'done') tip = await commitLike(repository, text, tip, lines);
     made.push({ id, tip, isNew: lines !== 'done' });
   }
+
   for (const one of made) {
     newIds.set(one.id, one.tip);
     if (one.isNew) notices.push(`commit ${shortId(one.id)} is now ${shortId(one.tip)}`);

@@ -19,12 +19,11 @@ const JOINED_FILES_MAX = 256;
 
 export interface ShelfFile {
   readonly path: string;
+  /** The file's version without the change. */
   readonly before?: Entry | undefined;
+  /** Its version with the change. */
   readonly after?: Entry | undefined;
-  /**
-   * Whether the project has the change. `before` and `after` are the file's versions without it and
-   * with it.
-   */
+  /** Whether the project has the change. */
   readonly isApplied: boolean;
   /**
    * An `apply` or `undo` was interrupted, and may have changed this file. So neither version is a

@@ -198,17 +198,15 @@ export interface InstallRequest {
 
 export interface ScannedPackage {
   readonly found: InstalledPackage;
-  /**
-   * `changedMs` is when the package's folder last changed, and `times` a hash of the times of its
-   * files.
-   */
+  /** When the package's folder last changed. */
   readonly changedMs: number;
-  readonly times: string;
+  readonly hashOfFileTimes: string;
   readonly isOfPlatform: boolean;
-  /** `needs` names the package's dependencies, and `wants` the optional ones among them. */
-  readonly needs: readonly string[];
-  readonly wants: readonly string[];
+  /** The names of all its dependencies, the optional ones included. */
+  readonly dependencies: readonly string[];
+  readonly optionalDependencies: readonly string[];
 }
+
 /**
  * The packages that the last read of an install found, by their paths. The next read uses them as a
  * cache.

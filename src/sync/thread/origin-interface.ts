@@ -27,11 +27,11 @@ export interface SendCost {
   readonly missed: readonly LeftThere[];
 }
 
-/**
- * `alike` is for a node with this platform and path, and `unlike` for one that gets no build
- * folders.
- */
-export interface SendCosts extends Readonly<Record<'alike' | 'unlike', SendCost>> {
+export interface SendCosts {
+  /** For a node with this platform and path. */
+  readonly alike: SendCost;
+  /** For a node that gets no build folders. */
+  readonly unlike: SendCost;
   /** The additional bytes to send for each of the `installed` folders. */
   readonly installedBytes: ReadonlyMap<string, number>;
   /** A message that says why rounds with the node's tree are paused; null if they are not. */
@@ -161,8 +161,10 @@ export const otherPlaceText = ({ isOtherPlatform }: TreeTerms): string =>
   isOtherPlatform === true ? 'has another platform' : 'has the project at another path';
 
 /** Which changed files would come home, so that the node may send them before it is asked. */
-export const wantedAhead = ({ budget, isSamePlace }: TreeTerms): WantedFiles =>
-  budget === null ? 'sources' : isSamePlace ? 'all' : 'portable';
+export function wantedAhead({ budget, isSamePlace }: TreeTerms): WantedFiles {
+  if (budget === null) return 'sources';
+  return isSamePlace ? 'all' : 'portable';
+}
 
 export interface ShelfTerms {
   /** The limit for all contents that are stored for one project. */

@@ -1,6 +1,5 @@
-// A project's "store" is all that this node keeps about it: agreed states, the shelf, and file
-// contents. A "set" is one entry of the shelf. Its `why` is `came home`, `conflict`, or why it is
-// held, such as `no job` (no job made it). Of a set that `isGone`, only a marker is left.
+// What the sync thread does for this node's own projects: it runs their rounds, `undo`, `apply` and
+// `diff`, and looks after what is stored about them.
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { bytesOfText, DAY_MS, KeyedQueue, ok, type Result, textOfBytes } from '../../util/index.ts';

@@ -92,7 +92,8 @@ export class SyncThread<MoreFiles = object> {
   async #call(op: string, args: readonly unknown[]): Promise<unknown> {
     if (this.#isStopped)
       throw new MeshError('internal', `${op}: the workspace thread is stopped; nothing was done.`);
-    const running = (this.#running ??= this.#launch());
+    this.#running ??= this.#launch();
+    const running = this.#running;
     const { worker, calls } = running;
     if (calls.size >= CALLS_OPEN_MAX) {
       throw new MeshError(

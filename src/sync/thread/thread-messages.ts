@@ -138,8 +138,10 @@ export function detachable(value: unknown, transfer: ArrayBuffer[], depth = 0): 
   );
 }
 
-export const codeOf = (error: unknown): ErrorCode =>
-  error instanceof MeshError ? error.code : systemCodeOf(error) === '' ? 'internal' : 'io';
+export function codeOf(error: unknown): ErrorCode {
+  if (error instanceof MeshError) return error.code;
+  return systemCodeOf(error) === '' ? 'internal' : 'io';
+}
 
 export interface ThreadSettings {
   readonly folder: string;

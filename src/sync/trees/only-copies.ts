@@ -123,10 +123,10 @@ class Proof {
   sums(): LeftThere[] {
     const sums = new Map<string, LeftThere>();
     for (const [path, size] of this.#onlyCopies) {
-      const top =
+      const summedPath =
         foldersAbove(path).findLast((folder) => !this.#foldersWithCopies.has(folder)) ?? path;
-      const { files = 0, bytes = 0 } = sums.get(top) ?? {};
-      sums.set(top, { path: top, files: files + 1, bytes: bytes + size });
+      const { files = 0, bytes = 0 } = sums.get(summedPath) ?? {};
+      sums.set(summedPath, { path: summedPath, files: files + 1, bytes: bytes + size });
     }
     return [...sums.values()].toSorted((one, other) => (one.path < other.path ? -1 : 1));
   }

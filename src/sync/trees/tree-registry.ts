@@ -40,23 +40,23 @@ export class TreeRegistry {
   readonly owner: TreeOwner;
   /** Called when a tree is about to be removed. */
   onRemove: (tree: Tree) => void = () => undefined;
-  readonly #top: string;
+  readonly #originsFolder: string;
   readonly #known = new Map<string, Tree>();
   /** A project's trash is emptied by one caller at a time. */
   readonly #emptying = new KeyedQueue();
 
   /** @param owner the account that commands run as, if it is not the daemon's own */
   constructor(workspaces: string, owner: TreeOwner) {
-    this.#top = join(workspaces, 'for');
+    this.#originsFolder = join(workspaces, 'for');
     this.owner = owner;
   }
 
   origins(): NodeId[] {
-    return namesIn(this.#top).filter(isNodeId);
+    return namesIn(this.#originsFolder).filter(isNodeId);
   }
 
   projects(origin: NodeId): string[] {
-    return namesIn(join(this.#top, origin)).filter(
+    return namesIn(join(this.#originsFolder, origin)).filter(
       (name) => projectKeySchema.safeParse(name).success,
     );
   }
@@ -252,7 +252,7 @@ export class TreeRegistry {
       if (treeNamesIn(folder).length > 0 || namesIn(trash).length > 0) return;
       rmSync(folder, { recursive: true, force: true });
       if (this.projects(origin).length === 0)
-        rmSync(join(this.#top, origin), { recursive: true, force: true });
+        rmSync(join(this.#originsFolder, origin), { recursive: true, force: true });
     });
   }
 
@@ -270,7 +270,7 @@ export class TreeRegistry {
   }
 
   #folderOf(origin: NodeId, project: string): string {
-    return join(this.#top, origin, project);
+    return join(this.#originsFolder, origin, project);
   }
 
   /**
@@ -278,12 +278,12 @@ export class TreeRegistry {
    * MESHWORK_HOME down to it.
    */
   #makeFolders(projectFolder: string): void {
-    restorePlainPath(this.#top);
+    restorePlainPath(this.#originsFolder);
     mkdirSync(projectFolder, { recursive: true, mode: PRIVATE_FOLDER_MODE });
     const above = [
-      dirname(dirname(this.#top)),
-      dirname(this.#top),
-      this.#top,
+      dirname(dirname(this.#originsFolder)),
+      dirname(this.#originsFolder),
+      this.#originsFolder,
       dirname(projectFolder),
       projectFolder,
     ];

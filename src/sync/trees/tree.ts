@@ -83,11 +83,9 @@ export class Tree {
   readonly origin: NodeId;
   readonly project: string;
   readonly name: string;
-  /**
-   * `parentFolder` is the folder `NAME` around the tree's root, and `meta` the folder `NAME.slot`
-   * of its records.
-   */
+  /** The folder `NAME` around the tree's root. */
   readonly parentFolder: string;
+  /** The folder `NAME.slot` with the tree's records. */
   readonly meta: string;
   /** This thread has made the tree, and no round has scanned it since. */
   isUnscanned = false;
