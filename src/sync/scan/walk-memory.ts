@@ -179,7 +179,7 @@ export class WalkMemory {
   }
 
   /** Forgets what is known of the item and of all below it, and ends their watches. */
-  clear(item: Item, watch: FolderWatch | null): void {
+  forget(item: Item, watch: FolderWatch | null): void {
     const { path, folder } = item;
     if (folder !== null) {
       for (const child of folder.children) this.#remove(child, watch);
@@ -200,7 +200,7 @@ export class WalkMemory {
   }
 
   #remove(item: Item, watch: FolderWatch | null): void {
-    this.clear(item, watch);
+    this.forget(item, watch);
     this.#excluded.set(item.path, null);
     this.#items.delete(item.path);
   }

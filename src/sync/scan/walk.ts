@@ -208,7 +208,7 @@ export class Walk {
   #classifyFolder(item: Item, scope: Scope): FolderTreatment {
     const { classifier, watch } = this.#options;
     const treatment = classifier.folder(scope, item.path);
-    if (item.folder === null || !treatment.isEntered) this.#memory.clear(item, watch);
+    if (item.folder === null || !treatment.isEntered) this.#memory.forget(item, watch);
 
     item.scope = scope;
     if (KNOWN_BY_LOCK_FILE.has(nameOf(item.path))) this.#memory.recheckInNextWalk(item.path);
@@ -344,7 +344,7 @@ export class Walk {
       const stat = this.#traced(item, freshStat);
       if (stat?.isDirectory() === true) return stat;
 
-      if (stat === undefined) this.#memory.clear(item, this.#options.watch);
+      if (stat === undefined) this.#memory.forget(item, this.#options.watch);
       else if (item.scope !== scope || !isSameStamp(item, stat)) this.#visitFile(item, stat, scope);
       if (isSource(item)) this.#checkedSources += 1;
     } catch (error) {
@@ -371,7 +371,7 @@ export class Walk {
       : (secretFilter?.check(scope, path, treatment, target) ?? treatment);
 
     const isExcluded = listing.excluded !== null;
-    if (item.folder !== null || !isFile || isExcluded) this.#memory.clear(item, watch);
+    if (item.folder !== null || !isFile || isExcluded) this.#memory.forget(item, watch);
     if (isExcluded || !this.#excludeIfBadName(item))
       this.#memory.record(item, listing, treatment.isDependency);
 
@@ -413,7 +413,7 @@ export class Walk {
   #excludeIfOtherWorkTree(item: Item): boolean {
     if (this.#options.isOtherWorkTree?.(item.path) !== true) return false;
 
-    this.#memory.clear(item, this.#options.watch);
+    this.#memory.forget(item, this.#options.watch);
     this.#memory.recheckInNextWalk(item.path);
     this.#memory.record(item, excludedAs('work_tree'));
     return true;
@@ -424,7 +424,7 @@ export class Walk {
     const { root, side, watch } = this.#options;
     const { path } = item;
     const { call, code } = failure;
-    this.#memory.clear(item, watch);
+    this.#memory.forget(item, watch);
     this.#memory.recheckInNextWalk(path);
 
     const isProjectItself = path === '' || (call === 'readdir' && scope.isAboveParts);

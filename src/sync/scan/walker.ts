@@ -27,7 +27,7 @@ export class Walker {
     const memory = this.#memory;
     const scanMs = Date.now();
     const rootItem = memory.itemAt('');
-    if (this.#isMemoryIncomplete) memory.clear(rootItem, request.watch);
+    if (this.#isMemoryIncomplete) memory.forget(rootItem, request.watch);
     this.#isMemoryIncomplete = true;
 
     const suspects = memory.begin(scanMs, request.reported);
