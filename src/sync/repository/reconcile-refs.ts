@@ -11,12 +11,12 @@ import {
   linesOf,
   objectsOf,
   plainEntry,
-  reconcileGit,
   shortId,
   shortName,
   stagesOf,
   TAGS,
 } from '../rules/git-state.ts';
+import { reconcileGit } from '../rules/reconcile-git.ts';
 import { isText, mergeEnds, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import type { Repository } from './repository.ts';
 

@@ -99,8 +99,8 @@ export function withheldIn(
   agreed: States['agreed'],
 ): Map<string, ExclusionReason | 'unsent'> {
   const withheld = new Map<string, ExclusionReason | 'unsent'>();
-  for (const [path, { top }] of here.entries)
-    if (top !== undefined && !agreed.has(path)) withheld.set(top, 'unsent');
+  for (const [path, { top: ignoredRoot }] of here.entries)
+    if (ignoredRoot !== undefined && !agreed.has(path)) withheld.set(ignoredRoot, 'unsent');
   for (const [path, why] of here.excluded) if (why !== 'cache') withheld.set(path, why);
   return withheld;
 }

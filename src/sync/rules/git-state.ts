@@ -1,5 +1,5 @@
-import { shownPath, filePathProblem } from '../../protocol/sync/tree-path.ts';
 import { allowedValues, isDiskSetting } from '../../protocol/sync/git-config.ts';
+import { filePathProblem, shownPath } from '../../protocol/sync/tree-path.ts';
 import { foldersAbove } from './round/path-states.ts';
 
 /**
@@ -46,7 +46,7 @@ const REF_BYTES_MAX = 1024;
 const SHORT_ID_CHARS = 7;
 
 const NAMES_OBJECTS = /^(?:stash|file:(?:[A-Z_]+_HEAD|MERGE_AUTOSTASH))$/;
-const REF_THAT_COMES_HOME = /^refs\/(?:heads|tags|remotes|notes)\//;
+export const REF_THAT_COMES_HOME = /^refs\/(?:heads|tags|remotes|notes)\//;
 /** See git-check-ref-format(1). */
 // oxlint-disable-next-line no-control-regex -- that is what must not be there
 const INVALID_IN_REF = /[\0-\x20\x7f~^:?*[\\]|\.\.|@\{|\/[./]|\.lock(?:\/|$)|[./]$/;
@@ -61,7 +61,7 @@ export const isRef = (key: string): boolean => key.startsWith('refs/');
 export const isIndex = (key: string): boolean => key.startsWith(INDEX);
 export const isRefName = (name: string): boolean =>
   name.length <= REF_BYTES_MAX && !INVALID_IN_REF.test(name);
-const isOfMerge = (key: string): boolean =>
+export const isOfMerge = (key: string): boolean =>
   key.startsWith(FILE) && MERGE_FILES.includes(key.slice(FILE.length));
 /** Whether git writes this key as a side effect, so that it does not count as a change. */
 export const isIncidental = (key: string): boolean =>
@@ -158,40 +158,54 @@ const STASH_LINE = /^\S+ [^<>\0]*<[^<>\0]*> \d+ [+-]\d{4}(?:\t[^\0]*)?$/;
  * many digits.
  */
 export function isAcceptable(key: string, value: string | null, digits: number): boolean {
-  if (/[^\0-\xff]/.test(key + value) || (value?.length ?? 0) > GIT_FILE_BYTES_MAX) return false;
-  const isObject = (word: string): boolean =>
-    word.length === digits && /^0*[1-9a-f][0-9a-f]*$/.test(word);
-  const names = (text: string, folder: string): boolean =>
-    text.startsWith(SYMBOLIC + folder) && isRefName(text.slice(SYMBOLIC.length));
-  if (key === 'HEAD') return value !== null && (isObject(value) || names(value, BRANCHES));
-  if (isRef(key)) {
-    const folder = REF_THAT_COMES_HOME.exec(key)?.[0];
-    return (
-      folder !== undefined &&
-      isRefName(key) &&
-      (value === null || isObject(value) || names(value, folder))
-    );
-  }
-  if (isIndex(key)) {
-    const stages = stagesOf(value);
-    const isWellMade =
-      (value?.split(',') ?? []).every((text) => STAGE.test(text)) &&
-      stages.every(({ id }) => isObject(id));
-    const isInOrder = /^(?:0|1?2?3?)$/.test(stages.map(({ stage }) => stage).join(''));
-    return isWellMade && isInOrder && filePathProblem(key.slice(INDEX.length)) === null;
-  }
-  if (key.startsWith(CONFIG)) {
-    const name = key.slice(CONFIG.length);
-    const values = value ?? 'x';
-    const allowed = allowedValues(values.split('\0').map((one) => ({ key: name, value: one })));
-    return !isDiskSetting(name) && allowed.get(name)?.join('\0') === values;
-  }
-  if (key === SHALLOW) return linesOf(value).every(isObject);
-  if (
-    key === 'stash' ? !linesOf(value).every((line) => STASH_LINE.test(line)) : !GIT_FILES.has(key)
-  )
-    return false;
-  return !NAMES_OBJECTS.test(key) || linesOf(value).map(firstWord).every(isObject);
+  const isBytes = !/[^\0-\xff]/.test(key + value);
+  if (!isBytes || (value?.length ?? 0) > GIT_FILE_BYTES_MAX) return false;
+
+  if (key === 'HEAD') return value !== null && isRefValue(value, BRANCHES, digits);
+  if (isRef(key)) return isAcceptableRef(key, value, digits);
+  if (isIndex(key)) return isAcceptableIndexEntry(key.slice(INDEX.length), value, digits);
+  if (key.startsWith(CONFIG)) return isAcceptableSetting(key.slice(CONFIG.length), value);
+  return isAcceptableFile(key, linesOf(value), digits);
+}
+
+const isObjectId = (word: string, digits: number): boolean =>
+  word.length === digits && /^0*[1-9a-f][0-9a-f]*$/.test(word);
+
+/** Whether a value names an object, or another ref in this folder. */
+function isRefValue(value: string, folder: string, digits: number): boolean {
+  if (isObjectId(value, digits)) return true;
+  return value.startsWith(SYMBOLIC + folder) && isRefName(value.slice(SYMBOLIC.length));
+}
+
+function isAcceptableRef(ref: string, value: string | null, digits: number): boolean {
+  const folder = REF_THAT_COMES_HOME.exec(ref)?.[0];
+  if (folder === undefined || !isRefName(ref)) return false;
+  return value === null || isRefValue(value, folder, digits);
+}
+
+function isAcceptableIndexEntry(path: string, value: string | null, digits: number): boolean {
+  const stages = stagesOf(value);
+  const isWellFormed = (value?.split(',') ?? []).every((text) => STAGE.test(text));
+  const namesObjects = stages.every(({ id }) => isObjectId(id, digits));
+  const isInOrder = /^(?:0|1?2?3?)$/.test(stages.map(({ stage }) => stage).join(''));
+  return isWellFormed && namesObjects && isInOrder && filePathProblem(path) === null;
+}
+
+function isAcceptableSetting(name: string, value: string | null): boolean {
+  // A setting may be removed if it could be set to a harmless word.
+  const values = value ?? 'x';
+  const allowed = allowedValues(values.split('\0').map((one) => ({ key: name, value: one })));
+  return !isDiskSetting(name) && allowed.get(name)?.join('\0') === values;
+}
+
+function isAcceptableFile(key: string, lines: readonly string[], digits: number): boolean {
+  const beginsWithObject = (line: string): boolean => isObjectId(firstWord(line), digits);
+
+  if (key === SHALLOW) return lines.every((line) => isObjectId(line, digits));
+  if (key === 'stash')
+    return lines.every((line) => STASH_LINE.test(line) && beginsWithObject(line));
+  if (!GIT_FILES.has(key)) return false;
+  return !NAMES_OBJECTS.test(key) || lines.every(beginsWithObject);
 }
 
 export function stagesOf(
@@ -254,7 +268,8 @@ export function namesOfKeys(keys: readonly string[]): string[] {
     if (isRef(key)) return key.startsWith('refs/notes/') ? 'notes' : 'remote branches';
     if (isOfMerge(key)) return 'merge';
     if (key.startsWith(FILE)) return key.slice(FILE.length);
-    return isIndex(key) ? 'index' : key.startsWith(CONFIG) ? 'settings' : key;
+    if (isIndex(key)) return 'index';
+    return key.startsWith(CONFIG) ? 'settings' : key;
   };
   return [...new Set(keys.filter((key) => !isIncidental(key)).map(nameOf))].toSorted();
 }
@@ -300,97 +315,6 @@ export function withoutUncommitted({ agreed, there }: GitStates, lastCommit: Git
 }
 
 /**
- * Refs of the node that can't keep their names here. `storeDisplaced` stores them under other
- * names.
- */
-type Displaced = [ref: string, value: string][];
-
-interface GitInputs extends GitStates {
-  readonly nodeName: string;
-  /**
-   * The endpoints are on different branches, so HEAD, the index and a merge under way stay as they
-   * are here.
-   */
-  readonly isOnOtherBranch: boolean;
-  /** These branches must not move, since a work tree here has them checked out. */
-  readonly taken: ReadonlySet<string>;
-  /** Puts the node's commits of a branch on top of those here. Returns null if they don't fit. */
-  replay(agreed: string | null, here: string, there: string): Promise<string | null>;
-  /** Merges the entries of a path in the index. Returns null if they conflict. */
-  merge(agreed: string | null, here: string, there: string): Promise<string | null>;
-  notify(notice: string): void;
-}
-
-/**
- * Merges the node's changes of git's state with those here. Returns the delta to apply to the
- * repository here.
- */
-export async function reconcileGit(given: GitInputs): Promise<GitDelta> {
-  const { agreed, here, there, isOnOtherBranch } = given;
-  const decided = new Map<string, string | null>();
-  const aside: Displaced = [];
-  for (const [key, value] of deltaOf(agreed, there)) {
-    const mine = here.get(key) ?? null;
-    if (mine === value || key === SHALLOW || (agreed.size === 0 && isIndex(key))) continue;
-    if (isOnOtherBranch && (key === 'HEAD' || isIndex(key) || isOfMerge(key))) continue;
-    const winner = await decide(given, key, value, aside);
-    if (winner !== mine) decided.set(key, winner);
-  }
-  const head = there.get('HEAD') ?? '';
-  const isLeft = head !== agreed.get('HEAD') && head !== (decided.get('HEAD') ?? here.get('HEAD'));
-  if (
-    isLeft &&
-    branchOf(there) === null &&
-    ![...there].some(([key, value]) => isRef(key) && value === head)
-  ) {
-    aside.push([`${BRANCHES}detached`, head]);
-  }
-  storeDisplaced(given, decided, aside);
-  if (agreed.size > 0) return [...decided];
-  // Without an agreed state it is unknown who staged what, so the index follows the endpoint whose
-  // HEAD wins.
-  const commit = commitOf(withDelta(here, [...decided]));
-  const followsThere = isEmpty(here) || (commit !== commitOf(here) && commit === commitOf(there));
-  return [
-    ...decided,
-    ...(followsThere ? deltaOf(here, there).filter(([key]) => isIndex(key)) : []),
-  ];
-}
-
-/**
- * Returns the value that a key gets here. A ref of the node that can't have its own name here is
- * added to `aside`.
- */
-async function decide(
-  given: GitInputs,
-  key: string,
-  theirs: string | null,
-  aside: Displaced,
-): Promise<string | null> {
-  const old = given.agreed.get(key) ?? null;
-  const mine = given.here.get(key) ?? null;
-  if (given.taken.has(key)) {
-    if (theirs !== null) aside.push([key, theirs]);
-    return mine;
-  }
-  if (key === 'HEAD' && given.taken.has(branchOf(given.there) ?? '')) {
-    given.notify(
-      `${shortName(theirs ?? '')} is checked out in another work tree, so HEAD here stays as it is`,
-    );
-    return mine;
-  }
-  if (mine === old) return theirs;
-  if (key === 'stash') return mergedStashes(old, mine, theirs);
-  if (mine === null || theirs === null) return mine ?? theirs;
-  if (isIndex(key)) return (await given.merge(old, mine, theirs)) ?? mine;
-  if (!isRef(key) || key.startsWith('refs/remotes/') || theirs.startsWith(SYMBOLIC)) return mine;
-  const isBranch = key.startsWith(BRANCHES) && !mine.startsWith(SYMBOLIC);
-  const joined = isBranch ? await given.replay(objectsOf(key, old)[0] ?? null, mine, theirs) : null;
-  if (joined === null) aside.push([key, theirs]);
-  return joined ?? mine;
-}
-
-/**
  * Merges the stash lists. A stash that either side dropped is removed. New ones are kept, the
  * node's on top.
  */
@@ -399,15 +323,14 @@ export function mergedStashes(
   here: string | null,
   there: string | null,
 ): string | null {
-  const [old, mine, theirs] = [agreed, here, there].map(
-    (text) => new Set(linesOf(text).map(firstWord)),
-  );
-  const kept = linesOf(here).filter(
-    (line) => theirs?.has(firstWord(line)) || !old?.has(firstWord(line)),
-  );
-  const added = linesOf(there).filter(
-    (line) => !mine?.has(firstWord(line)) && !old?.has(firstWord(line)),
-  );
+  const idsAgreed = new Set(stashIdsOf(agreed));
+  const idsHere = new Set(stashIdsOf(here));
+  const idsThere = new Set(stashIdsOf(there));
+  const wasDroppedThere = (id: string): boolean => idsAgreed.has(id) && !idsThere.has(id);
+  const isNew = (id: string): boolean => !idsAgreed.has(id) && !idsHere.has(id);
+
+  const kept = linesOf(here).filter((line) => !wasDroppedThere(firstWord(line)));
+  const added = linesOf(there).filter((line) => isNew(firstWord(line)));
   return kept.length + added.length === 0 ? null : [...kept, ...added].join('\n');
 }
 
@@ -427,37 +350,4 @@ export function clashesWith(paths: readonly string[]): (path: string) => boolean
   const files = new Set(paths);
   const folders = new Set(paths.flatMap(foldersAbove));
   return (path) => folders.has(path) || foldersAbove(path).some((folder) => files.has(folder));
-}
-
-/** Stores the node's refs that can't have their own names here as `NAME.NODE`. */
-function storeDisplaced(
-  given: GitInputs,
-  decided: Map<string, string | null>,
-  aside: Displaced,
-): void {
-  const { here, there, nodeName } = given;
-  if (aside.length === 0 && ![...decided.keys()].some(isRef)) return;
-  const clashes = clashesWith(
-    [...here.keys()].filter((key) => isRef(key) && decided.get(key) !== null),
-  );
-  for (const [key, value] of decided) {
-    if (!isRef(key) || value === null || !clashes(key)) continue;
-    decided.delete(key);
-    if (decided.get('HEAD') === SYMBOLIC + key) decided.delete('HEAD');
-    if (!key.startsWith('refs/remotes/')) aside.push([key, value]);
-  }
-  const suffix = nodeName.replaceAll(/[^\w-]|^lock$/g, '_');
-  for (const [ref, value] of aside) {
-    const folder = REF_THAT_COMES_HOME.exec(ref)?.[0] ?? '';
-    const first = `${clashes(`${ref}.${suffix}`) ? folder + ref.slice(folder.length).replaceAll('/', '-') : ref}.${suffix}`;
-    const isFree = (name: string): boolean =>
-      !clashes(name) &&
-      [here, there, decided].every((state) => (state.get(name) ?? value) === value);
-    let name = first;
-    for (let number = 2; !isFree(name); number++) name = `${first}.${number}`;
-    if (here.get(name) !== value) decided.set(name, value);
-    given.notify(
-      `the commits of ${nodeName} are in ${shortName(name)}, since ${shortName(ref)} here can't take them`,
-    );
-  }
 }

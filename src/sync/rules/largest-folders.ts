@@ -1,5 +1,5 @@
-import { formatSize, MIB } from '../../util/index.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
+import { formatSize, MIB } from '../../util/index.ts';
 
 const SHOWN_MAX = 10;
 
@@ -19,13 +19,11 @@ interface Folder extends Weighed {
 export function largestFolders(files: Iterable<Weighed>): Weighed[] {
   const root: Folder = { path: '', weight: 0, below: new Map() };
   for (const file of files) addFile(root, file);
+
   let shown = [root];
   let largest: Folder | undefined = root;
   while (largest !== undefined) {
-    const parts: Folder[] = [...largest.below.values()];
-    const weight: number = parts.reduce((rest, part) => rest - part.weight, largest.weight);
-    const own = weight > 0 ? [{ path: largest.path, weight, below: new Map() }] : [];
-    const next: Folder[] = [...shown.toSpliced(shown.indexOf(largest), 1), ...parts, ...own];
+    const next: Folder[] = [...shown.toSpliced(shown.indexOf(largest), 1), ...partsOf(largest)];
     // Stop splitting when the list gets long: one folder's name says more than its many small
     // subfolders.
     if (largest !== root && (next.length > 2 * SHOWN_MAX || shown.length >= SHOWN_MAX)) break;
@@ -34,7 +32,17 @@ export function largestFolders(files: Iterable<Weighed>): Weighed[] {
     );
     largest = shown.find(({ below }) => below.size > 0);
   }
+
   return shown.slice(0, SHOWN_MAX).map(({ path, weight }) => ({ path, weight }));
+}
+
+/** A folder's subfolders, and the folder itself with the weight of only its own files. */
+function partsOf({ path, weight, below }: Folder): Folder[] {
+  const subfolders = [...below.values()];
+  const ownWeight = subfolders.reduce((rest, subfolder) => rest - subfolder.weight, weight);
+  return ownWeight > 0
+    ? [...subfolders, { path, weight: ownWeight, below: new Map() }]
+    : subfolders;
 }
 
 function addFile(root: Folder, { path, weight }: Weighed): void {

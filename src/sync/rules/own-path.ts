@@ -1,4 +1,5 @@
 import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
+
 /**
  * An executor shows a tree at its project's own path (the origin's), but never on top of these
  * system folders.
@@ -35,9 +36,10 @@ export function whyNotShown(path: string, kept: readonly string[]): string | nul
 
 /**
  * Lists the paths at which a project is shown: its own and, if the user came there through a
- * symbolic link, that one. `folder` is the command's directory below the root, and `typed` its path
- * in the submitter's shell. `parts` are the folders of the project that are shown, the command's
- * one first; '' is the root.
+ * symbolic link, that one.
+ * @param folder the command's directory below the root
+ * @param typed the path of that directory in the submitter's shell
+ * @param parts the folders of the project that are shown, the command's one first; '' is the root
  */
 export function shownFolders(
   root: string,
@@ -110,31 +112,52 @@ const NEEDS_NO_QUOTES = /^[\w./@+-]+$/;
  * Doubtful cases are left unchanged.
  */
 export function withHomeExpanded(line: string, home: string, paths: readonly string[]): string {
-  const rests = NEEDS_NO_QUOTES.test(home)
-    ? paths.flatMap((path) => belowHome(path, home) ?? [])
-    : [];
-  let spelled = '';
-  let done = 0;
-  let quote = '';
-  for (const { 0: part, index } of rests.length === 0 ? [] : line.matchAll(LINE_PARTS)) {
-    const after = line.slice(index + part.length);
-    if (part === quote) quote = '';
-    else if (quote === "'") quote = part.endsWith("'") ? '' : quote;
-    else if (
-      part === '<<' ||
-      part === 'HOME=' ||
-      (quote === '' ? ['#', "$'"] : ['$(', '`']).includes(part)
-    )
-      break;
-    else if (part === '"' || part === "'") quote ||= part;
-    else if (part.startsWith('$') ? part.includes('HOME') : quote === '' && /^["~]/.test(part)) {
-      if (!rests.some((rest) => after.startsWith(rest) && ENDS_NAME.test(after.slice(rest.length))))
-        continue;
-      spelled += line.slice(done, index) + home;
-      done = index + part.length;
+  const suffixes = paths.flatMap((path) => belowHome(path, home) ?? []);
+  if (suffixes.length === 0 || !NEEDS_NO_QUOTES.test(home)) return line;
+
+  const beginsWithSuffix = (text: string): boolean =>
+    suffixes.some((suffix) => text.startsWith(suffix) && ENDS_NAME.test(text.slice(suffix.length)));
+
+  let expanded = '';
+  let copiedUpTo = 0;
+  for (const { start, end } of mentionsOfHome(line)) {
+    if (!beginsWithSuffix(line.slice(end))) continue;
+    expanded += line.slice(copiedUpTo, start) + home;
+    copiedUpTo = end;
+  }
+  return expanded + line.slice(copiedUpTo);
+}
+
+type OpenQuote = '"' | "'" | null;
+
+/** Finds where a shell would put in the home folder, as far as the line can be followed. */
+function* mentionsOfHome(line: string): Generator<{ start: number; end: number }> {
+  let quote: OpenQuote = null;
+
+  for (const { 0: part, index } of line.matchAll(LINE_PARTS)) {
+    if (quote === "'") {
+      if (part.endsWith("'")) quote = null;
+    } else if (part === quote) {
+      quote = null;
+    } else if (part === '"' || part === "'") {
+      quote ??= part;
+    } else if (makesRestDoubtful(part, quote)) {
+      return;
+    } else if (standsForHome(part, quote)) {
+      yield { start: index, end: index + part.length };
     }
   }
-  return spelled + line.slice(done);
+}
+
+function makesRestDoubtful(part: string, quote: OpenQuote): boolean {
+  if (part === '<<' || part === 'HOME=') return true;
+  if (quote === null) return part === '#' || part === "$'";
+  return part === '$(' || part === '`';
+}
+
+function standsForHome(part: string, quote: OpenQuote): boolean {
+  if (part.startsWith('$')) return part.includes('HOME');
+  return quote === null && (part === '~' || part.startsWith('"$'));
 }
 
 /** Files in which CMake, autotools and Meson write the project's path. */

@@ -1,11 +1,7 @@
 // Compares the packages that an executor has installed (there) with those at the origin (here). It
-// describes the differences to the user, and builds the command that removes those that it can. A
-// package's `kind` is `generated` for files that are no package, and `link` for a linked folder,
-// whose `version` is its target. `script` says what that machine does with its install script, if
-// it has one. `hash` leaves out machine code (`is_native`), and is '' if the files are not
-// compared.
-import { namesOf, quoteWord, textOfBytes } from '../../util/index.ts';
+// describes the differences to the user, and builds the command that removes those that it can.
 import type { InstalledPackage, PrepareStep } from '../../protocol/sync/tree-session.ts';
+import { namesOf, quoteWord, textOfBytes } from '../../util/index.ts';
 
 const SHOWN_MAX = 3;
 /** An executor's notice of differences begins with this text, by which the origin recognises it. */
@@ -46,22 +42,26 @@ export function differencesOf(
   there: Packages,
   areSame = isRoughlySame,
 ): Difference[] {
-  const ours = byKey(here);
-  const theirs = byKey(there);
+  const hereByKey = byKey(here);
+  const thereByKey = byKey(there);
   const onlyThere = new Map(
-    there.filter((one) => !ours.has(keyOf(one))).map((one) => [one.name, one]),
+    there.filter((one) => !hereByKey.has(keyOf(one))).map((one) => [one.name, one]),
   );
+
   const found: Difference[] = [];
   for (const one of here) {
-    const same = theirs.get(keyOf(one));
-    const other = same ?? onlyThere.get(one.name);
-    if (same === undefined) onlyThere.delete(one.name);
+    const sameVersion = thereByKey.get(keyOf(one));
+    const other = sameVersion ?? onlyThere.get(one.name);
+    if (sameVersion === undefined) onlyThere.delete(one.name);
     const differs =
-      same === undefined ? other !== undefined || !one.is_optional : !areSame(one, same);
+      sameVersion === undefined
+        ? other !== undefined || !one.is_optional
+        : !areSame(one, sameVersion);
     if (differs) found.push({ name: one.name, here: one, there: other });
   }
   for (const [name, one] of onlyThere)
     if (!one.is_optional) found.push({ name, here: undefined, there: one });
+
   const rankOf = (one: Difference): number => Number((one.here ?? one.there)?.kind === undefined);
   return found.sort((one, other) => rankOf(one) - rankOf(other));
 }
@@ -113,22 +113,29 @@ export function fixUpCommand(
  * it is inferred from the files that a script left. If one script has run here, so have all others
  * that the settings here allow.
  */
-function skippedScripts(here: Packages, there: Packages): string[] {
-  const theirs = byKey(there);
-  const pairs = here.flatMap((one) => {
-    const other = theirs.get(keyOf(one));
-    return one.script === undefined || other === undefined || other.script === 'runs'
-      ? []
-      : [{ one, other }];
+function skippedScripts(packagesHere: Packages, packagesThere: Packages): string[] {
+  const thereByKey = byKey(packagesThere);
+  const notRunThere = packagesHere.flatMap((here) => {
+    const there = thereByKey.get(keyOf(here));
+    if (here.script === undefined || there === undefined || there.script === 'runs') return [];
+    return [{ here, there }];
   });
-  const isRicher = ({ one, other }: (typeof pairs)[number]): boolean =>
-    !other.is_native && (one.is_native === true || (one.files ?? 0) > (other.files ?? 0));
-  const haveRun =
-    pairs.some(({ one, other }) => one.is_native === true || !isIdentical(one, other)) ||
-    here.some((one) => one.kind === 'generated' && !theirs.has(keyOf(one)));
-  return pairs
-    .filter((pair) => isRicher(pair) || (haveRun && pair.one.script === 'runs'))
-    .map(({ one }) => one.name);
+
+  const anyHasRunHere =
+    notRunThere.some(({ here, there }) => here.is_native === true || !isIdentical(here, there)) ||
+    packagesHere.some((here) => here.kind === 'generated' && !thereByKey.has(keyOf(here)));
+
+  return notRunThere
+    .filter(
+      ({ here, there }) =>
+        hasLeftMoreHere(here, there) || (anyHasRunHere && here.script === 'runs'),
+    )
+    .map(({ here }) => here.name);
+}
+
+function hasLeftMoreHere(here: InstalledPackage, there: InstalledPackage): boolean {
+  if (there.is_native) return false;
+  return here.is_native === true || (here.files ?? 0) > (there.files ?? 0);
 }
 
 /**
@@ -144,6 +151,7 @@ function pipCommand(environment: string, differences: readonly Difference[]): st
     return [`${name}==${here.version}`];
   });
   const spare = differences.filter(({ here }) => here === undefined).map(({ name }) => name);
+
   const pip = `${environment}/bin/python -m pip --disable-pip-version-check`;
   const lines = [
     ...(wanted.length === 0 ? [] : [`${pip} install --no-deps ${wordsOf(wanted)}`]),

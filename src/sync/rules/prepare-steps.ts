@@ -1,19 +1,19 @@
 // Plans the "prepare steps": the commands, such as `npm ci`, by which an executor installs a
 // project's dependencies.
-import { err, namesOf, ok, type Result, textOfBytes } from '../../util/index.ts';
+import { type TypedParts, walkCommand } from '../../commands/rules/command-walk.ts';
+import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';
+import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import {
   PREPARE_INPUTS_MAX,
   PREPARE_STEPS_MAX,
   type PrepareStep,
 } from '../../protocol/sync/tree-session.ts';
-import { type TypedParts, walkCommand } from '../../commands/rules/command-walk.ts';
-import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';
-import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
+import { err, namesOf, ok, type Result, textOfBytes } from '../../util/index.ts';
 import {
   type DependencyRecipe,
   matchedSuffix,
-  recipesFor,
   recipeOf,
+  recipesFor,
 } from './dependency-recipes.ts';
 
 /** The dependencies of a project at its origin. Paths are bytes, relative to the root. */
@@ -59,13 +59,22 @@ export function prepareSteps(
 ): Result<readonly PrepareStep[], PrepareRefusal> {
   if (settings.run === false) return ok([]);
   if (settings.run !== null) return ok([configuredStep(settings.run, facts, settings)]);
+  return stepsByLockfiles(facts, settings);
+}
+
+function stepsByLockfiles(
+  facts: DependencyFacts,
+  settings: PrepareSettings,
+): Result<readonly PrepareStep[], PrepareRefusal> {
   const files = namesByFolder(facts.files);
   const steps = new Map<string, PrepareStep>();
-  const unknown: string[] = [];
+  const withoutLockfile: string[] = [];
+
   for (const folder of [...facts.folders].sort(outerFirst)) {
     const found = stepFor(folder, files, facts);
-    if (found === null && !isProduct(folder)) unknown.push(folder);
+    if (found === null && !isProduct(folder)) withoutLockfile.push(folder);
     if (found === null) continue;
+
     const key = `${found.folder}\0${found.run}`;
     // The inputs from the settings come first, because the list is cut at its limit.
     const known = steps.get(key) ?? {
@@ -75,7 +84,8 @@ export function prepareSteps(
     // The install of the root also makes the node_modules of its packages.
     steps.set(key, { ...known, makes: bounded([...known.makes, folder]) });
   }
-  if (unknown.length > 0) return refuseFoldersWithoutLock(unknown);
+
+  if (withoutLockfile.length > 0) return refuseFoldersWithoutLock(withoutLockfile);
   if (steps.size <= PREPARE_STEPS_MAX) return ok([...steps.values()]);
   const message = `${steps.size} folders have dependencies of their own; at most ${PREPARE_STEPS_MAX} are prepared. Say in .meshwork.toml what to run for all of them: [prepare] run = "COMMAND"`;
   return err({ code: 'needs_prepare', message });
@@ -124,13 +134,16 @@ function stepFor(
   const makers = recipesFor(folder);
   const part = makers[0] && matchedSuffix(makers[0], folder);
   if (part === undefined) return null;
+
   const beside = folder.slice(0, -part.length - 1);
   for (let lockFolder = beside; ; lockFolder = folderOf(lockFolder)) {
     const names = files.get(lockFolder);
     const near = makers.filter(({ isForAllBelow }) => lockFolder === beside || isForAllBelow);
-    const locked = near.filter(({ locks }) => locks.some((lock) => names?.has(lock) === true));
-    if (names !== undefined && locked.length > 0) {
-      const recipe = recipeAmong(locked, names, used.get(lockFolder));
+    const withLockfile = near.filter(({ locks }) =>
+      locks.some((lock) => names?.has(lock) === true),
+    );
+    if (names !== undefined && withLockfile.length > 0) {
+      const recipe = recipeAmong(withLockfile, names, used.get(lockFolder));
       return recipe && stepOf(recipe, lockFolder, folder, [...names].sort(), lists.get(folder));
     }
     if (lockFolder === '') return null;
@@ -142,12 +155,12 @@ function stepFor(
  * JavaScript recipes fit.
  */
 function recipeAmong(
-  locked: readonly DependencyRecipe[],
+  withLockfile: readonly DependencyRecipe[],
   names: ReadonlySet<string>,
   used: DependencyRecipe | undefined,
 ): DependencyRecipe | null {
-  if (used !== undefined && locked.includes(used)) return used;
-  const meant = locked.filter(
+  if (used !== undefined && withLockfile.includes(used)) return used;
+  const meant = withLockfile.filter(
     ({ isMeant }) => isMeant === undefined || isMeant((file) => names.has(file)),
   );
   return meant.length > 1 && meant.some(({ isForAllBelow }) => isForAllBelow)
@@ -156,8 +169,7 @@ function recipeAmong(
 }
 
 /**
- * The step that makes `folder`; null if the recipe has no command. `names`: the files beside the
- * lockfile, sorted.
+ * The step that makes `folder`; null if the recipe has no command. The names must be sorted.
  */
 function stepOf(
   { tool, run, inputs, list = '' }: DependencyRecipe,
@@ -167,10 +179,12 @@ function stepOf(
   listHash: string | undefined,
 ): PrepareStep | null {
   if (run === null) return null;
+
   // Only inputs that are sent count, since an executor would find the others missing.
   const decisive = inputs.flatMap((input) =>
     names.filter((name) => (typeof input === 'string' ? name === input : input.test(name))),
   );
+
   // The list is not sent. Its hash becomes part of an input's name, so executors of any release
   // notice a change.
   const listed = listHash === undefined ? [] : [`${childPath(folder, list)}#${listHash}`];
@@ -210,7 +224,8 @@ const bounded = (paths: readonly string[]): string[] =>
 
 function refuseFoldersWithoutLock(folders: readonly string[]): Result<never, PrepareRefusal> {
   const names = folders.map(textOfBytes);
-  const [are, them] = names.length === 1 ? ['is', 'it'] : ['are', 'them'];
+  const are = names.length === 1 ? 'is' : 'are';
+  const them = names.length === 1 ? 'it' : 'them';
   const example = JSON.stringify(names.slice(0, SHOWN_FOLDERS_MAX));
   return err({
     code: 'needs_prepare',
@@ -220,5 +235,7 @@ function refuseFoldersWithoutLock(folders: readonly string[]): Result<never, Pre
 
 function outerFirst(a: string, b: string): number {
   const depth = a.split('/').length - b.split('/').length;
-  return depth !== 0 ? depth : a < b ? -1 : a > b ? 1 : 0;
+  if (depth !== 0) return depth;
+  if (a === b) return 0;
+  return a < b ? -1 : 1;
 }

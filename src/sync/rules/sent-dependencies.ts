@@ -1,7 +1,7 @@
-import { escapeControls, managedVersions } from '../../util/index.ts';
-import { childPath, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import { compatible } from '../../commands/rules/tools/compatible-versions.ts';
-import { isBuildFolder, recipesFor, RECIPES } from './dependency-recipes.ts';
+import { childPath, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
+import { escapeControls, managedVersions } from '../../util/index.ts';
+import { isBuildFolder, RECIPES, recipesFor } from './dependency-recipes.ts';
 
 /**
  * Decides which dependencies are sent to a node as installed here. The node installs the rest.
@@ -21,11 +21,9 @@ export interface Installed {
   readonly interpreter: { readonly path: string; readonly name: string } | null;
 }
 
-/**
- * A node with the origin's platform, which may be sent dependencies. `isOwnPath`: it sees the
- * origin's paths.
- */
+/** A node with the origin's platform, which may be sent dependencies. */
 export interface Receiver {
+  /** It sees the project at the origin's path. */
   readonly isOwnPath: boolean;
   /** The versions of tools, by their names. */
   readonly toolsHere: Readonly<Record<string, string>>;
@@ -58,8 +56,8 @@ export interface SendingPlan {
 const NAMES = [...new Set(RECIPES.flatMap(({ makes, makesFiles }) => (makesFiles ? [] : makes)))];
 
 /** Whether a topmost ignored folder holds dependencies, as far as its name tells. */
-export const hasDependencyName = (top: string): boolean =>
-  recipesFor(top).length > 0 && !isBuildFolder(top);
+export const hasDependencyName = (ignoredRoot: string): boolean =>
+  recipesFor(ignoredRoot).length > 0 && !isBuildFolder(ignoredRoot);
 
 /**
  * Judges by the folder's name. Only a virtual environment's recipe says that a copy at another path
@@ -83,31 +81,35 @@ export function sendingPlanOf(
 ): SendingPlan {
   const all = folders.filter((folder) => !isBuildFolder(folder));
   if (receiver === null) return { names: [], staying: folders, reasons: [] };
+
   const checked = installed.map((one) => ({ folder: one.folder, why: whyUnfit(receiver, one) }));
   const working = new Set(checked.flatMap(({ folder, why }) => (why === null ? folder : [])));
   const reasons = checked.flatMap(({ folder, why }) =>
     why === null ? [] : `${shownPath(folder)} ${why}`,
   );
+
   const locks = new Set(lockfiles);
-  const remade = new Set(
+  const installsThere = new Set(
     all.filter((folder) => !working.has(folder)).map((folder) => installKeyOf(folder, locks)),
   );
-  const staying = all.filter((folder) => remade.has(installKeyOf(folder, locks)));
+  const staying = all.filter((folder) => installsThere.has(installKeyOf(folder, locks)));
   const sent = all.filter((folder) => !staying.includes(folder));
-  // A folder that a command makes there has unknown contents, and a new environment would lack its
-  // interpreter here.
-  const mayTravel = (made: string): boolean =>
-    !isBuildFolder(made) &&
-    !isVirtualEnv(made) &&
-    differingRuntime(receiver, made) === undefined &&
-    !staying.some((folder) =>
-      recipesFor(folder).some((recipe) => recipesFor(made).includes(recipe)),
-    );
-  return {
-    names: [...new Set([...sent, ...NAMES.filter(mayTravel)].map(nameOf))].sort(),
-    staying,
-    reasons,
-  };
+  const future = NAMES.filter((name) => mayTravelOnceMade(name, receiver, staying));
+
+  const names = new Set([...sent, ...future].map(nameOf));
+  return { names: [...names].sort(), staying, reasons };
+}
+
+/**
+ * A folder that a command makes there has unknown contents, and a new environment would lack its
+ * interpreter here.
+ */
+function mayTravelOnceMade(name: string, receiver: Receiver, staying: readonly string[]): boolean {
+  if (isBuildFolder(name) || isVirtualEnv(name)) return false;
+  if (differingRuntime(receiver, name) !== undefined) return false;
+
+  const recipesRunThere = staying.flatMap(recipesFor);
+  return !recipesFor(name).some((recipe) => recipesRunThere.includes(recipe));
 }
 
 function whyUnfit(
@@ -126,15 +128,25 @@ function whyUnfit(
 }
 
 /**
- * Names a runtime that differs there. `ldd` gives the C library: 1.x is musl, 2.x glibc, which runs
- * older builds.
+ * The version of `ldd` is that of the C library: 1.x is musl, and 2.x glibc, which runs older
+ * builds.
  */
-function differingRuntime({ toolsHere, toolsThere }: Receiver, folder: string): string | undefined {
-  const [here, there] = [toolsHere, toolsThere].map(({ ldd }) =>
-    ldd ? ldd.split('.').map(Number) : null,
-  );
-  if (here && there && (here[0] !== there[0] || (here[1] ?? 0) > (there[1] ?? 0)))
-    return 'the C library';
+function hasUnfitCLibrary({
+  toolsHere: { ldd: here },
+  toolsThere: { ldd: there },
+}: Receiver): boolean {
+  if (!here || !there) return false;
+
+  const [majorHere, minorHere = 0] = here.split('.').map(Number);
+  const [majorThere, minorThere = 0] = there.split('.').map(Number);
+  return majorHere !== majorThere || minorHere > minorThere;
+}
+
+/** Names a runtime that the folder's machine code needs, and that differs there. */
+function differingRuntime(receiver: Receiver, folder: string): string | undefined {
+  const { toolsHere, toolsThere } = receiver;
+  if (hasUnfitCLibrary(receiver)) return 'the C library';
+
   // An environment has an interpreter of its own.
   const runtimes = isVirtualEnv(folder)
     ? []

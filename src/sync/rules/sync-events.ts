@@ -22,21 +22,21 @@ export interface LeaseKey extends AttemptKey {
  * and ignored.
  */
 export type SyncInput =
-  /**
-   * The transfer goes on. Must come within SYNC_SILENCE_MS. `detail`: one line for people, without
-   * the node's name.
-   */
+  /** The transfer goes on. This must come within SYNC_SILENCE_MS. */
   | (LeaseKey & {
       readonly kind: 'sync_progress';
       readonly phase: SyncPhase;
+      /** One line for people, without the node's name. */
       readonly detail: string;
     })
   | (LeaseKey & { readonly kind: 'synced'; readonly cwd: string })
-  /**
-   * `final`: the node is not asked again for this job. A lost link is reported by `link_down`
-   * instead.
-   */
-  | (LeaseKey & { readonly kind: 'sync_failed'; readonly reason: Reason; readonly final: boolean });
+  /** A lost link is reported by `link_down` instead. */
+  | (LeaseKey & {
+      readonly kind: 'sync_failed';
+      readonly reason: Reason;
+      /** The node is not asked again for this job. */
+      readonly final: boolean;
+    });
 
 /**
  * Tells the executor's state machine how the file transfer for a lease goes. Ignored if there is no
@@ -47,8 +47,9 @@ export type LeaseInput =
   | (LeaseKey & { readonly kind: 'renew'; readonly ttlMs: number })
   /** The files are in place. The attempt may be started within `ttlMs`, and runs in `cwd`. */
   | (LeaseKey & { readonly kind: 'ready'; readonly cwd: string; readonly ttlMs: number })
-  /**
-   * The files will not come, so the slot is free. `wasted`: the origin fell silent, which counts
-   * against it.
-   */
-  | (LeaseKey & { readonly kind: 'unlease'; readonly wasted: boolean });
+  /** The files will not come, so the slot is free. */
+  | (LeaseKey & {
+      readonly kind: 'unlease';
+      /** The origin fell silent, which counts against it. */
+      readonly wasted: boolean;
+    });

@@ -1,18 +1,27 @@
-// Decides whether a dotfile, or a file in a dot folder, may configure ("steer") a tool. Jobs'
+// Decides whether a dotfile, or a file in a dot folder, may configure a tool. Jobs'
 // changes to it are held. No list of such names stays complete, so each is suspected, and
 // classified by its name or content.
-const anyOf = (words: string): string => words.trim().split(/\s+/).join('|');
+
+const anyOf = (...patterns: readonly RegExp[]): string =>
+  patterns.map(({ source }) => source).join('|');
 
 /** Release notes, files that only name other files, and what builds and test runs write. */
-const HARMLESS = new RegExp(
-  String.raw`^\.(?:${anyOf(String.raw`changeset changes snapshots sqlx benchmarks gitmodules (?:git)?keep
-    deps libs vite next nuxt svelte-kit parcel-cache (?:ts)?buildinfo nyc_output hypothesis (?:pytest|mypy|ruff)_cache
-    (?:git|meshwork|docker|npm|prettier|eslint)ignore env(?:\.(?:example|sample|template))? terraform\.lock\.hcl`)})$`,
+const HARMLESS_NAMES = anyOf(
+  /changeset|changes|snapshots|sqlx|benchmarks|gitmodules|(?:git)?keep/,
+  /deps|libs|vite|next|nuxt|svelte-kit|parcel-cache|(?:ts)?buildinfo/,
+  /nyc_output|hypothesis|(?:pytest|mypy|ruff)_cache/,
+  /(?:git|meshwork|docker|npm|prettier|eslint)ignore/,
+  /env(?:\.(?:example|sample|template))?|terraform\.lock\.hcl/,
 );
-const CONFIG_ENDING = new RegExp(
-  String.raw`\.(?:${anyOf(`json[c5]? toml ya?ml ini cfg conf xml properties plist hcl nix kdl cmake mk gradle kts
-    (?:ba|z|k|c|fi)?sh nu ps1 bat cmd [cm]?[jt]sx? py rb pl php lua vim el r md[cx]? markdown rst prompt`)})$`,
+const HARMLESS = new RegExp(String.raw`^\.(?:${HARMLESS_NAMES})$`);
+
+const CONFIG_EXTENSIONS = anyOf(
+  /json[c5]?|toml|ya?ml|ini|cfg|conf|xml|properties|plist|hcl|nix|kdl/,
+  /cmake|mk|gradle|kts/,
+  /(?:ba|z|k|c|fi)?sh|nu|ps1|bat|cmd|[cm]?[jt]sx?|py|rb|pl|php|lua|vim|el|r/,
+  /md[cx]?|markdown|rst|prompt/,
 );
+const CONFIG_ENDING = new RegExp(String.raw`\.(?:${CONFIG_EXTENSIONS})$`);
 const CONFIG_NAME =
   /(?:rc|rules|init|config|profile|settings|ignore|attributes|versions?)(?:[.-]local)?$/;
 const CONFIG_FOLDER = /(?:hooks|rules|prompts|instructions|skills|commands|agents|scripts)\//;
@@ -37,12 +46,12 @@ export function fromDotName(path: string): string | null {
 /**
  * Classifies a source by its path. `content` means that it has to be read: see `readsLikeSettings`.
  */
-export function classifyToolConfig(path: string): 'steers' | 'content' | 'plain' {
+export function classifyToolConfig(path: string): 'settings' | 'content' | 'plain' {
   const rest = fromDotName(path);
   if (rest === null || IN_DATA_FOLDER.test(rest)) return 'plain';
-  if (CONFIG_ENDING.test(rest)) return 'steers';
+  if (CONFIG_ENDING.test(rest)) return 'settings';
   if (DATA_NAME.test(rest)) return 'plain';
-  return CONFIG_NAME.test(rest) || CONFIG_FOLDER.test(rest) ? 'steers' : 'content';
+  return CONFIG_NAME.test(rest) || CONFIG_FOLDER.test(rest) ? 'settings' : 'content';
 }
 
 export const readsLikeSettings = (text: string): boolean =>

@@ -66,17 +66,22 @@ function reasonAndWayOf(
 }
 
 /** The ways to fetch the first of these paths, each as the end of a sentence. */
-function waysFor({ nodeName: node, tree }: RoundRequest, paths: readonly string[]) {
+function waysFor(
+  { nodeName: node, tree }: RoundRequest,
+  paths: readonly string[],
+): Record<'out' | 'copy' | 'archive' | 'next', string> {
   const [first = ''] = paths;
   const wordOf = (path: string): string => pathWord(textOfBytes(path));
   const path = wordOf(first);
   const copy = childPath(folderOf(first), `${node}-${nameOf(first)}`);
+
   const byCommand = (words: string, what: string): string => {
     // No later command gets into a private tree.
     if (tree !== SHARED_TREE)
       return `a command that runs without --clean can leave ${path} there, to be fetched`;
     return `${quotedCommand(`run --on ${node} ${words}`)} in the project's top folder ${what}`;
   };
+
   const itOrFirst = pluralize(paths, 'it', 'the first');
   return {
     out: byCommand(

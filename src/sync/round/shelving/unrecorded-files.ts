@@ -18,7 +18,7 @@ import {
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { ShelfFile, ShelfSet } from '../../shelf/shelf.ts';
 import type { ProjectStore } from '../state/project-store.ts';
-import { staysExcluded } from '../steps/renaming.ts';
+import { staysExcluded } from '../steps/safe-renames.ts';
 import type { Unshelving } from './unshelve-plan.ts';
 
 interface UnshelvedSet {

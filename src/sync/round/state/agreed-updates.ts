@@ -7,6 +7,7 @@ import {
   type AgreedUpdate,
   contentOf,
 } from '../../../protocol/sync/agreed-update.ts';
+import { ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
 import { ONLY_COPIES_PROTOCOL } from '../../../protocol/sync/only-copies.ts';
 import type { TreeCallOf } from '../../../protocol/sync/tree-calls.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
@@ -26,8 +27,9 @@ import type { SyncState } from './sync-state.ts';
 interface Told {
   readonly version: string | null;
   readonly files: ReadonlyMap<string, string>;
+  /** The paths that a tool can make again, joined by NULs. */
   readonly remakeable: string | null;
-  /** The revisions of the pair's stored maps from which the record was made. */
+  /** The revisions of the sync state's maps from which the record was made. */
   readonly filesRevision: number;
   readonly gitRevision: number;
 }
@@ -39,7 +41,7 @@ const NOTHING_TOLD: Told = {
   filesRevision: -1,
   gitRevision: -1,
 };
-const toldByPair = new WeakMap<SyncState, Told>();
+const lastToldTo = new WeakMap<SyncState, Told>();
 
 /**
  * What the round's last call has to tell the tree about which of its files are copies.
@@ -52,14 +54,16 @@ export async function newsOfCopies(
 ): Promise<Pick<TreeCallOf<'finish'>, 'agreed' | 'holdsOnlyCopies'>> {
   const keepsRecord = parts.tree.speaks(ONLY_COPIES_PROTOCOL) && parts.request.isMirror !== true;
   if (!keepsRecord) return { holdsOnlyCopies: mayHoldOnlyCopies(parts, situation) };
+
   const unwanted = hasBroughtAll ? productsOfCleanRun(parts, situation) : [];
-  return {
-    agreed: await agreedUpdateOf(
-      parts,
-      situation,
-      [...remakeableIn(parts, situation), ...unwanted].toSorted(),
-    ),
-  };
+  const remakeable = [...remakeableIn(parts, situation), ...unwanted].toSorted();
+  return { agreed: await agreedUpdateOf(parts, situation, remakeable) };
+}
+
+/** What the tree was last told, if its scan confirms that it has that version. */
+function recordInTree(syncState: SyncState, { scans }: Situation): Told {
+  const told = lastToldTo.get(syncState) ?? NOTHING_TOLD;
+  return told.version === scans.there.agreedVersion ? told : NOTHING_TOLD;
 }
 
 /** @returns undefined if the tree's record is up to date */
@@ -69,11 +73,10 @@ async function agreedUpdateOf(
   remakeable: string[],
 ): Promise<AgreedUpdate | undefined> {
   const { syncState } = parts;
-  const last = toldByPair.get(syncState);
-  const told =
-    last?.version === situation.scans.there.agreedVersion ? (last ?? NOTHING_TOLD) : NOTHING_TOLD;
+  const told = recordInTree(syncState, situation);
   const remakeableText = remakeable.join('\0');
   const fetched = await fetchedOutputs(parts, situation, new Set(remakeable));
+
   const hasOtherRoots = remakeableText !== told.remakeable;
   const hasOtherFiles = hasOtherRoots || syncState.agreed.revision !== told.filesRevision;
   const hasOtherGit = syncState.git.revision !== told.gitRevision;
@@ -85,7 +88,7 @@ async function agreedUpdateOf(
     filesRevision: syncState.agreed.revision,
     gitRevision: syncState.git.revision,
   };
-  toldByPair.set(syncState, { version, files, remakeable: remakeableText, ...revisions });
+  lastToldTo.set(syncState, { version, files, remakeable: remakeableText, ...revisions });
   return {
     from: told.version,
     to: version,
@@ -106,7 +109,7 @@ function remakeableIn({ request }: RoundParts, { scans, states }: Situation): st
   );
   const sent = pathsWhere(
     scans.there.entries,
-    ({ top }, path) => top === path && scans.here.isInstalled(path),
+    (entry, path) => ignoredRootOfEntry(entry) === path && scans.here.isInstalled(path),
   );
   return [...leftOut, ...sent, ...states.unportable];
 }
@@ -119,7 +122,10 @@ function remakeableIn({ request }: RoundParts, { scans, states }: Situation): st
 function productsOfCleanRun({ request }: RoundParts, { scans: { there } }: Situation): string[] {
   if (request.budget !== null || request.tree === SHARED_TREE) return [];
   const withLeftOut = foldersAboveAll(pathsWhere(there.excluded, (why) => !isRemade(why)));
-  return pathsWhere(there.entries, ({ top }, path) => top === path && !withLeftOut.has(path));
+  return pathsWhere(
+    there.entries,
+    (entry, path) => ignoredRootOfEntry(entry) === path && !withLeftOut.has(path),
+  );
 }
 
 function agreedContents(
@@ -129,7 +135,8 @@ function agreedContents(
   const contents = new Map<string, string>();
   for (const [path, entry] of agreed.all) {
     const content = contentOf(entry);
-    if (content !== null && !remakeable.has(entry.top ?? '')) contents.set(path, content);
+    if (content !== null && !remakeable.has(ignoredRootOfEntry(entry) ?? ''))
+      contents.set(path, content);
   }
   return contents;
 }
@@ -165,10 +172,12 @@ async function fetchedOutputs(
     jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)),
   );
   if (globs.isEmpty) return [];
+
   const named = pathsWhere(scans.there.entries, (entry, path) => {
-    if (entry.kind === 'folder' || remakeable.has(entry.top ?? '')) return false;
+    if (entry.kind === 'folder' || remakeable.has(ignoredRootOfEntry(entry) ?? '')) return false;
     return globs.matches(path) && !hasSameContent(entry, syncState.agreed.get(path));
   });
+
   const here = await store.endpoint.entriesAt(named);
   await fillInHashes(store.endpoint, here, named);
   return [...here].flatMap(([path, entry]): [string, string][] => {

@@ -86,9 +86,11 @@ export async function scanSentAhead(
 ): Promise<ScanThere | null> {
   const { count, nextCount } = syncState.facts;
   if (nextCount !== undefined || syncState.intentions.all.size > 0) return null;
+
   const scan = await tree.scanSentAhead(call);
   if (scan?.identity !== call.identity || scan.count !== count) return null;
   if (!seemsMadeSince(scan, nowMs)) return null;
+
   tree.advanceCount(storeNextCount(syncState));
   return scan;
 }

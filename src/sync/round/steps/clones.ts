@@ -60,12 +60,14 @@ function travelCheck(
 ): (folder: string) => boolean {
   // The nodes that a mirror stands for get `.git` as files, and none of an ignored folder.
   if (request.isMirror === true || !here.treeRules.git) return () => false;
+
   const overBudget = new Set(states.overBudget.map(({ name }) => name));
   const stays = (folder: string): boolean =>
     states.unportable.has(folder) ||
     overBudget.has(folder) ||
     here.excluded.has(folder) ||
     there.excluded.has(folder);
+
   return (folder) => {
     if ([folder, ...foldersAbove(folder)].some(stays) || here.leavesOut(folder, true)) return false;
     if (here.foldersWithGit.includes(folder)) return here.clones.includes(folder);
@@ -85,6 +87,7 @@ async function mayTravelFirstTime(
 ): Promise<boolean> {
   const isOnBothSides = states.here.has(folder) && states.there.has(folder);
   if (!isOnBothSides && !states.changed.has(folder)) return false;
+
   const inside = new Set([folder]);
   const secrets = pathsWhere(
     here.excluded,
@@ -92,6 +95,7 @@ async function mayTravelFirstTime(
   );
   const repository = secrets.length === 0 ? null : store.git.repositories.find(folder);
   if (repository === null) return true;
+
   const read = await repository.read().catch(describeFailure);
   return (
     typeof read !== 'string' &&
@@ -116,12 +120,14 @@ export function noticesOfMissingGit(
   const there = new Set([...Object.keys(scans.allFingerprintsThere), ...synced]);
   const isFolderThere = (path: string): boolean =>
     (plan.has(path) ? plan : states.there).get(path)?.kind === 'folder';
+
   const withoutGit = scans.here.foldersWithGit
     .filter(
       (folder) => !there.has(folder) && isFolderThere(folder) && hasRepositoryAround(folder, there),
     )
     .filter((folder) => store.git.repositories.find(folder) !== null);
   if (withoutGit.length === 0) return [];
+
   const what = `the .git of ${namesOfPaths(withoutGit)} did not go to ${request.nodeName}`;
   return [
     `${what}, so git in such a folder there acts on the repository around it: run git commands for it here`,
@@ -141,6 +147,7 @@ export function reportClonesLeft(
     .filter(
       (folder) => repositories.pathOfFolder(folder) !== null && !repositories.hasDotGit(folder),
     );
+
   const then = 'so git in such a folder here acts on the repository around it';
   report.notifyOf(left, (names) => `the .git of ${names} stayed on ${request.nodeName}, ${then}`);
 }

@@ -1,10 +1,11 @@
 // The first step of a round finds out what differs between the project and the tree, and whether
 // the tree's changes may come home at all.
+import { isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import { folderOf } from '../../../protocol/sync/tree-path.ts';
 import { clearOn } from '../../endpoint/only-copy.ts';
 import type { GitRound } from '../../repository/git-round.ts';
 import { changedThere, type JobInTree, whyAllHeld } from '../../rules/round/held-changes.ts';
-import { isSource, type MaybeEntry, pathsWhere } from '../../rules/round/path-states.ts';
+import { isSource, pathsWhere } from '../../rules/round/path-states.ts';
 import type { RoundJob, RoundRequest } from '../../thread/origin-interface.ts';
 import { namesOfPaths, quotedCommand } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
@@ -83,10 +84,9 @@ async function clearIgnoredForCleanRun(
   const isCleanRun = request.kind === 'overwrite' && request.budget === null;
   if (!isCleanRun) return false;
 
-  const isIgnored = (entry: MaybeEntry): boolean => entry?.top !== undefined;
   const ignoredRoots = pathsWhere(
     there.entries,
-    (entry, path) => isIgnored(entry) && !isIgnored(there.entries.get(folderOf(path))),
+    (entry, path) => isProductEntry(entry) && !isProductEntry(there.entries.get(folderOf(path))),
   );
   const excluded = pathsWhere(there.excluded, (why) => why !== 'special');
 

@@ -1,6 +1,6 @@
 // Finds the paths at which the scans differ from the agreed state. Where that state is missing or
 // can't be trusted, it is mended first.
-import type { Entries } from '../../../protocol/sync/file-entry.ts';
+import { type Entries, ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { NO_BYTES } from '../../endpoint/call-frame.ts';
 import { hashOf } from '../../files/file-content.ts';
@@ -87,7 +87,7 @@ function resetAgreedState({ request, syncState }: RoundParts, { here, there }: S
 
   // The node may have installed dependencies itself, so they don't count as changes of a job.
   const isDependency = (path: string): boolean =>
-    here.isInstalled(there.entries.get(path)?.top ?? '');
+    here.isInstalled(ignoredRootOfEntry(there.entries.get(path)) ?? '');
   const changedByJobs = new Set(
     keepsChangesThere ? there.newer.filter((path) => !isDependency(path)) : [],
   );
@@ -124,7 +124,7 @@ function agreeOnEmptyFilesInDoubt(syncState: SyncState, there: ScanThere): void 
 function forgetUnportableBuilds(syncState: SyncState, { there, unportable }: RoundScope): void {
   if (unportable.size === 0) return;
   for (const [path, entry] of there) {
-    if (unportable.has(entry.top ?? '')) syncState.agreed.set(path, null);
+    if (unportable.has(ignoredRootOfEntry(entry) ?? '')) syncState.agreed.set(path, null);
   }
 }
 

@@ -8,7 +8,7 @@ import { bytesOfText } from '../../../util/index.ts';
 import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
 import { clearOn } from '../../endpoint/only-copy.ts';
 import { nativePath } from '../../files/byte-files.ts';
-import { outdatedRecords, type OutdatedRecords } from '../../rules/round/carried-products.ts';
+import { outdatedRecords, type OutdatedRecords } from '../../rules/round/tool-records.ts';
 import { type EndpointName, fileOf, pathsWhere, timeOf } from '../../rules/round/path-states.ts';
 import { recordOf } from '../../rules/tool-caches.ts';
 import { fillInHashes } from '../contents/agreed-texts.ts';

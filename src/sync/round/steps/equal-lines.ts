@@ -27,8 +27,10 @@ export async function appendedAlike(
     hasGrownAlike(states, path) &&
     countOfEqualLines(states, path, writingOf(path)) !== 'once' &&
     !wasHeld(path);
+
   const suspects = filesOf(here, paths.filter(isSuspect));
   if (suspects.length === 0) return [];
+
   const hashed = await store.endpoint.hash(
     suspects.map(({ path, entry }) => ({ ...entry, path, prefixBytes: sizeOf(agreed.get(path)) })),
   );

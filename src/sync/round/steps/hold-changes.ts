@@ -10,8 +10,8 @@ import {
   type HoldReason,
   type HoldRules,
   needsWarning,
-  targetsOfProtectedLinks,
 } from '../../rules/round/held-changes.ts';
+import { targetsOfProtectedLinks } from '../../rules/round/runs-things.ts';
 import {
   type AtomicUnits,
   fileOf,
@@ -90,10 +90,12 @@ async function lostByLfs(
     entry?.kind === 'file' && mayBeLfsPointer(entry.size);
   const changesThere = changedThere(states);
   const isInLfs = lfsMatcher(bytesOfText(store.project.root));
+
   const suspects = changesThere
     .filter((path) => fileOf(here.get(path)) !== undefined && states.ignoredRootOf(path) === null)
     .filter((path) => (!there.has(path) || isLikePointer(there.get(path))) && isInLfs(path));
   if (suspects.length === 0) return new Set();
+
   await fetcher.fetch(filesOf(there, suspects));
   const newHashesThere = new Set(changesThere.map((path) => fileOf(there.get(path))?.hash));
   const isLost = (path: string): boolean =>

@@ -1,40 +1,36 @@
 // A folder of dependencies, such as `node_modules`, is either synced file by file or installed by
 // the node itself, never both. The scan here lists all such folders; this file hides from a round
-// those that its tree installs itself. In a request, `installed` names the folders that are synced,
-// and `prepared` the paths that the node installs. An entry's `top` is its topmost ignored folder.
-import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
+// those that its tree installs itself.
+import { type Entries, type Entry, ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
 import { childPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { bytesOfText } from '../../../util/index.ts';
 import { readPnpmStates, readUvRecords } from '../../endpoint/install-records.ts';
 import { clearOn } from '../../endpoint/only-copy.ts';
-import { filesOf, pathsWhere } from '../../rules/round/path-states.ts';
+import { filesOf, type MaybeEntry, pathsWhere } from '../../rules/round/path-states.ts';
 import { hasDependencyName, PNPM_STATE } from '../../rules/sent-dependencies.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
-import type { SyncState } from '../state/sync-state.ts';
-import type { ScanThere, TreeClient } from '../tree-client.ts';
-
-interface Parts {
-  readonly request: RoundRequest;
-  readonly syncState: SyncState;
-  readonly tree: TreeClient;
-}
+import type { RoundParts } from '../situation.ts';
+import type { ScanThere } from '../tree-client.ts';
 
 type Lists = Pick<ScanHere, 'entries' | 'excluded'>;
 
-/**
- * Caches the filtered lists, since rounds recognise "nothing changed" by getting the same objects
- * again.
- */
-const filtered = new WeakMap<
-  Entries,
-  { readonly of: ScanHere['excluded']; readonly key: string; readonly lists: Lists }
->();
+/** The lists of a scan without some folders, and what they were made from. */
+interface FilteredLists {
+  readonly scannedExcluded: ScanHere['excluded'];
+  readonly foldersKey: string;
+  readonly lists: Lists;
+}
 
-const travels = ({ installed = [], prepared }: RoundRequest, folder: string): boolean =>
-  installed.includes(nameOf(folder)) && !prepared.includes(folder);
+/** Rounds recognise that nothing has changed by getting the same objects again. */
+const listsByScan = new WeakMap<Entries, FilteredLists>();
 
-const installedIn = (here: ScanHere): string[] =>
+function travels(request: RoundRequest, folder: string): boolean {
+  const { installed: syncedNames = [], prepared: installedByNode } = request;
+  return syncedNames.includes(nameOf(folder)) && !installedByNode.includes(folder);
+}
+
+const dependencyFoldersOf = (here: ScanHere): string[] =>
   here.facts.dependencies
     .map(({ folder }) => bytesOfText(folder))
     .filter((folder) => here.isInstalled(folder));
@@ -43,11 +39,16 @@ const installedIn = (here: ScanHere): string[] =>
  * The folders of dependencies that the tree installed itself. Syncing them file by file would mix
  * two installs.
  */
-function installedThere({ request, syncState }: Parts, here: ScanHere, there: ScanThere): string[] {
+function installedThere(
+  { request, syncState }: RoundParts,
+  here: ScanHere,
+  there: ScanThere,
+): string[] {
   if (request.kind === 'overwrite' || syncState.facts.identities?.there !== there.identity)
     return [];
-  return installedIn(here).filter(
-    (top) => there.entries.get(top)?.top === top && !syncState.agreed.all.has(top),
+  return dependencyFoldersOf(here).filter(
+    (folder) =>
+      ignoredRootOfEntry(there.entries.get(folder)) === folder && !syncState.agreed.all.has(folder),
   );
 }
 
@@ -56,16 +57,18 @@ function installedThere({ request, syncState }: Parts, here: ScanHere, there: Sc
  * this tree.
  */
 export function withoutUnsyncedDependencies(
-  parts: Parts,
+  parts: RoundParts,
   here: ScanHere,
   there: ScanThere,
 ): ScanHere {
-  const unlike = installedThere(parts, here, there);
-  const stays = (top: string | null): boolean =>
-    top !== null && here.isInstalled(top) && (!travels(parts.request, top) || unlike.includes(top));
+  const ownInstallsThere = installedThere(parts, here, there);
+  const stays = (folder: string | null): boolean =>
+    folder !== null &&
+    here.isInstalled(folder) &&
+    (!travels(parts.request, folder) || ownInstallsThere.includes(folder));
   return {
     ...here,
-    ...listsWithout(here, installedIn(here).filter(stays)),
+    ...listsWithout(here, dependencyFoldersOf(here).filter(stays)),
     leavesOut: (path, isFolder) =>
       here.leavesOut(path, isFolder) || stays(here.ignoredRootOf(path, isFolder)),
   };
@@ -73,21 +76,28 @@ export function withoutUnsyncedDependencies(
 
 function listsWithout({ entries, excluded }: Lists, folders: readonly string[]): Lists {
   if (folders.length === 0) return { entries, excluded };
-  const key = folders.join('\0');
-  const known = filtered.get(entries);
-  if (known?.of === excluded && known.key === key) return known.lists;
-  const tops = new Set(folders);
-  const isGone = (path: string): boolean => tops.has(entries.get(path)?.top ?? '');
-  const lists = {
-    entries: new Map<string, Entry>(),
-    excluded: new Map([...excluded].filter(([at]) => !isGone(folderOf(at)))),
-  };
-  entries.forEach((entry, path) => {
-    if (!tops.has(entry.top ?? '')) lists.entries.set(path, entry);
-    else if (!isGone(folderOf(path))) lists.excluded.set(path, 'dependency');
-  });
-  filtered.set(entries, { of: excluded, key, lists });
+
+  const foldersKey = folders.join('\0');
+  const cached = listsByScan.get(entries);
+  if (cached?.scannedExcluded === excluded && cached.foldersKey === foldersKey) return cached.lists;
+
+  const lists = excludeFolders({ entries, excluded }, new Set(folders));
+  listsByScan.set(entries, { scannedExcluded: excluded, foldersKey, lists });
   return lists;
+}
+
+/** Lists each of these ignored folders as excluded, in place of all that lies in it. */
+function excludeFolders(scan: Lists, folders: ReadonlySet<string>): Lists {
+  const isHidden = (entry: MaybeEntry): boolean => folders.has(ignoredRootOfEntry(entry) ?? '');
+  const hasHiddenParent = (path: string): boolean => isHidden(scan.entries.get(folderOf(path)));
+
+  const entries = new Map<string, Entry>();
+  const excluded = new Map([...scan.excluded].filter(([path]) => !hasHiddenParent(path)));
+  scan.entries.forEach((entry, path) => {
+    if (!isHidden(entry)) entries.set(path, entry);
+    else if (!hasHiddenParent(path)) excluded.set(path, 'dependency');
+  });
+  return { entries, excluded };
 }
 
 /**
@@ -96,19 +106,23 @@ function listsWithout({ entries, excluded }: Lists, folders: readonly string[]):
  * @returns whether there was such a folder
  */
 export async function clearOtherInstalls(
-  parts: Parts,
+  parts: RoundParts,
   here: ScanHere,
   there: ScanThere,
 ): Promise<boolean> {
   const { request, syncState, tree } = parts;
   if (request.starting.length === 0 || request.jobs.length + there.running.length > 0) return false;
-  const wasSent = (why: string, top: string): boolean =>
-    why === 'dependency' && syncState.agreed.get(top)?.top === top && hasDependencyName(top);
+
+  const wasSent = (why: string, folder: string): boolean =>
+    why === 'dependency' &&
+    ignoredRootOfEntry(syncState.agreed.get(folder)) === folder &&
+    hasDependencyName(folder);
   const folders = new Set([
     ...installedThere(parts, here, there),
     ...pathsWhere(there.excluded, wasSent),
   ]);
   if (folders.size === 0) return false;
+
   for (const path of pathsWhere(syncState.agreed.all, (_, one) => isWithin(one, folders)))
     syncState.agreed.set(path, null);
   syncState.agreed.flush();
@@ -120,11 +134,12 @@ export async function clearOtherInstalls(
  * Sends the state files of uv and pnpm, so that they take the sent packages as up to date if they
  * do so here.
  */
-export function sendInstallRecords({ request, tree }: Parts, here: ScanHere): Promise<void> {
+export function sendInstallRecords({ request, tree }: RoundParts, here: ScanHere): Promise<void> {
   const caches = pathsWhere(here.excluded, (why) => why === 'cache');
   const root = bytesOfText(request.scan.project.root);
-  const tops = request.isSamePlace || !tree.speaks(4) ? [] : installedIn(here);
-  const paths = tops.map((top) => childPath(folderOf(top), PNPM_STATE));
-  const states = filesOf(here.entries, paths);
-  return tree.writeUvRecords([...readUvRecords(root, caches), ...readPnpmStates(root, states)]);
+  const foldersAtOtherPath =
+    request.isSamePlace || !tree.speaks(4) ? [] : dependencyFoldersOf(here);
+  const paths = foldersAtOtherPath.map((folder) => childPath(folderOf(folder), PNPM_STATE));
+  const pnpmStates = filesOf(here.entries, paths);
+  return tree.writeUvRecords([...readUvRecords(root, caches), ...readPnpmStates(root, pnpmStates)]);
 }

@@ -3,7 +3,7 @@
 import { closeSync } from 'node:fs';
 import { readAt } from '../../../platform/descriptors.ts';
 import { isSettled } from '../../../platform/disk-clock.ts';
-import type { FileEntry } from '../../../protocol/sync/file-entry.ts';
+import { type FileEntry, isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import { BODY_BYTES_MAX, type Placed, type Placing } from '../../../protocol/sync/tree-calls.ts';
 import { systemCodeOf } from '../../../util/index.ts';
 import { type FileOpener, isUnchanged, type OpenFile } from '../../endpoint/folder-endpoint.ts';
@@ -287,7 +287,7 @@ export class Sender {
     const entry = { ...currentEntry(store, change, file), size: bytes.length, hash: hashOf(bytes) };
 
     if (isSteady) store.scanner.note(path, entry, file.stat);
-    const isSource = entry.top === undefined;
+    const isSource = !isProductEntry(entry);
     if (isSource && store.contents.acceptsTexts && isText(bytes))
       store.contents.keep(entry.hash, bytes);
 

@@ -1,5 +1,10 @@
 // The fifth step of a round carries out the plan, first here and then there.
-import type { Entries, Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
+import {
+  type Entries,
+  type Entry,
+  type ExclusionReason,
+  ignoredRootOfEntry,
+} from '../../../protocol/sync/file-entry.ts';
 import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { fileOf, isSame, pathsWhere, type Plan } from '../../rules/round/path-states.ts';
 import type { RoundProgress } from '../../thread/origin-interface.ts';
@@ -134,7 +139,7 @@ function mustLeaveTree(
   const isExcludedByOption = whyExcluded === 'option';
   // After `npm link`, the published package must not stand in for the linked one.
   const isLinkedPackage =
-    whyExcluded === 'outward' && situation.scans.here.isInstalled(sent.top ?? '');
+    whyExcluded === 'outward' && situation.scans.here.isInstalled(ignoredRootOfEntry(sent) ?? '');
   return isTreeIdle(situation) && (isExcludedByOption || isLinkedPackage);
 }
 

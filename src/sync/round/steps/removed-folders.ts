@@ -1,115 +1,133 @@
 // A folder that a round removes may hold files that were never synced, such as `.env` or
 // `node_modules`, so that the other endpoint has no copy. They stay, and a notice names them. A
-// file is deleted along with the folder only if a tool can make it again (`remakeable`) or the user
-// asked for that (`unwanted`). The plan says what each path is to hold after the round, and a
-// scan's `excluded` gives the reason for each path that it leaves out.
+// file is deleted along with the folder only if a tool can make it again, or the user asked for
+// that.
+import type { ExclusionReason } from '../../../protocol/sync/file-entry.ts';
+import { folderOf, isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { bytesOfText } from '../../../util/index.ts';
+import { clearOn } from '../../endpoint/only-copy.ts';
+import { lstatOrNull } from '../../files/byte-files.ts';
+import { isRemade } from '../../rules/round/left-there.ts';
 import {
-  type MaybeEntry,
   foldersAbove,
   isFileOrLink,
   pathsWhere,
+  type Plan,
 } from '../../rules/round/path-states.ts';
-import { folderOf, isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
-import { lstatOrNull } from '../../files/byte-files.ts';
 import type { Scan } from '../../scan/scan-types.ts';
-import { clearOn } from '../../endpoint/only-copy.ts';
-import { firstStartMs, type RoundParts, type Situation } from '../situation.ts';
 import { namesOfPaths, quotedCommand } from '../notices/report.ts';
+import { firstStartMs, type RoundParts, type Situation } from '../situation.ts';
 import { RoundError } from '../tree-client.ts';
 
 /**
  * Tools make these caches again from the files beside them. Other caches, such as `.tox`, may hold
  * results.
  */
-const DERIVED =
+const DERIVED_CACHE =
   /(?:^|\/)(?:__pycache__|\.(?:mypy|ruff|pytest)_cache|\.eslintcache|\.DS_Store|\._[^/]*|[^/]*\.pyc)$/;
 
-type Plan = ReadonlyMap<string, MaybeEntry>;
-type Lists = Pick<Scan, 'entries' | 'excluded'>;
+/** The unsynced paths in the folders that a plan removes. */
+interface Leftovers {
+  readonly toDelete: readonly string[];
+  readonly toKeep: readonly string[];
+}
 
-/**
- * Splits the unsynced paths in removed folders into those to delete (`going`) and those to keep
- * (`staying`).
- * @param mayDelete selects the paths to delete in addition to the DERIVED caches
- */
-function leftovers(
-  { entries, excluded }: Lists,
+type MayDelete = (path: string, whyExcluded: ExclusionReason) => boolean;
+
+/** @param mayDelete selects the paths to delete in addition to the derived caches */
+function findLeftovers(
+  { entries, excluded }: Pick<Scan, 'entries' | 'excluded'>,
   plan: Plan,
-  mayDelete: (path: string, why: string) => boolean,
-) {
-  const removed = new Set(
+  mayDelete: MayDelete,
+): Leftovers {
+  const removedFolders = new Set(
     pathsWhere(
       plan,
-      (entry, path) => entry?.kind !== 'folder' && entries.get(path)?.kind === 'folder',
+      (planned, path) => planned?.kind !== 'folder' && entries.get(path)?.kind === 'folder',
     ),
   );
-  const going: string[] = [];
-  const staying: string[] = [];
-  if (removed.size === 0) return { going, staying };
+  if (removedFolders.size === 0) return { toDelete: [], toKeep: [] };
+
+  const toDelete: string[] = [];
+  const toKeep: string[] = [];
   for (const [path, why] of excluded) {
-    if (!isWithin(folderOf(path), removed)) continue;
-    ((why === 'cache' && DERIVED.test(path)) || mayDelete(path, why) ? going : staying).push(path);
+    if (!isWithin(folderOf(path), removedFolders)) continue;
+    if ((why === 'cache' && DERIVED_CACHE.test(path)) || mayDelete(path, why)) toDelete.push(path);
+    else toKeep.push(path);
   }
-  const unsynced = pathsWhere(entries, (_, path) => !plan.has(path) && removed.has(folderOf(path)));
-  return { going, staying: [...staying, ...unsynced] };
+
+  const unplanned = pathsWhere(
+    entries,
+    (_, path) => !plan.has(path) && removedFolders.has(folderOf(path)),
+  );
+  return { toDelete, toKeep: [...toKeep, ...unplanned] };
 }
 
 /**
- * Clears removed folders here. Dependencies and non-DERIVED caches are deleted only if `rm -r`
- * names the folder.
+ * Clears removed folders here. Dependencies and other than derived caches go only if `rm -r` names
+ * the folder.
  */
 export async function clearRemovedHere(
   { store, report, request }: RoundParts,
   { scans, jobs }: Situation,
   plan: Plan,
-) {
-  const cleared = new Set(jobs.flatMap((job) => job.cleared));
-  const isOld = (path: string): boolean =>
-    (lstatOrNull(`${bytesOfText(store.project.root)}/${path}`)?.ctimeMs ?? 0) <= firstStartMs(jobs);
-  const mayDelete = (path: string, why: string): boolean =>
-    (why === 'cache' || why === 'dependency') && isWithin(path, cleared) && isOld(path);
-  const { going, staying } = leftovers(scans.here, plan, mayDelete);
-  await clearOn(store.endpoint, going, (path) => (DERIVED.test(path) ? 'remakeable' : 'unwanted'));
+): Promise<void> {
+  const root = bytesOfText(store.project.root);
+  const namedByRm = new Set(jobs.flatMap((job) => job.cleared));
+  const isOlderThanJobs = (path: string): boolean =>
+    (lstatOrNull(`${root}/${path}`)?.ctimeMs ?? 0) <= firstStartMs(jobs);
+  const mayDelete: MayDelete = (path, why) =>
+    isRemade(why) && isWithin(path, namedByRm) && isOlderThanJobs(path);
+
+  const { toDelete, toKeep } = findLeftovers(scans.here, plan, mayDelete);
+  await clearOn(store.endpoint, toDelete, (path) =>
+    DERIVED_CACHE.test(path) ? 'remakeable' : 'unwanted',
+  );
+
   const what = `a folder was deleted on ${request.nodeName}`;
   report.notifyOf(
-    staying,
+    toKeep,
     (names) => `${what}, but what had not gone there is still here: ${names}`,
   );
 }
 
 /**
- * Deletes the dependencies that the node installed (`prepared`) from folders that the round removes
- * there. An `overwrite` round, which resets a private tree, deletes all but sockets, devices and
- * the like (`special`).
+ * Deletes the dependencies that the node installed from folders that the round removes there. An
+ * `overwrite` round deletes all but sockets, devices and the like.
  * @throws RoundError if a job would start with such a folder in the place of a file
  */
 export async function clearRemovedThere(
   { tree, syncState, report, request }: RoundParts,
   { scans }: Situation,
   plan: Plan,
-) {
-  const node = request.nodeName;
-  const prepared = new Set([...(syncState.facts.prepared ?? []), ...request.prepared]);
-  const mayDelete = (path: string, why: string): boolean =>
-    request.kind === 'overwrite' ? why !== 'special' : why === 'dependency' && prepared.has(path);
-  const { going, staying } = leftovers(scans.there, plan, mayDelete);
-  await clearOn(tree, going, () => (request.kind === 'overwrite' ? 'unwanted' : 'remakeable'));
-  const isCurrent = (path: string): boolean =>
+): Promise<void> {
+  const isOverwrite = request.kind === 'overwrite';
+  const installedByNode = new Set([...(syncState.facts.prepared ?? []), ...request.prepared]);
+  const mayDelete: MayDelete = (path, why) =>
+    isOverwrite ? why !== 'special' : why === 'dependency' && installedByNode.has(path);
+
+  const { toDelete, toKeep } = findLeftovers(scans.there, plan, mayDelete);
+  await clearOn(tree, toDelete, () => (isOverwrite ? 'unwanted' : 'remakeable'));
+
+  const isWantedOrPresent = (path: string): boolean =>
     request.prepared.includes(path) || scans.there.excluded.has(path);
-  syncState.update({ prepared: [...prepared].filter(isCurrent) });
-  const blocking = staying.filter((path) =>
-    foldersAbove(path).some((folder) => isFileOrLink(plan.get(folder))),
+  syncState.update({ prepared: [...installedByNode].filter(isWantedOrPresent) });
+
+  if (request.starting.length > 0) refuseIfInTheWayOfFile(toKeep, plan, request.nodeName);
+  const kept = `what had not come from ${request.nodeName} is still there`;
+  report.notifyOf(toKeep, (names) => `a folder is gone here, but ${kept}: ${names}`);
+}
+
+function refuseIfInTheWayOfFile(leftovers: readonly string[], plan: Plan, node: string): void {
+  const becomesFile = (folder: string): boolean => isFileOrLink(plan.get(folder));
+  const blocking = leftovers.filter((path) => foldersAbove(path).some(becomesFile));
+  const blocked = blocking.flatMap(foldersAbove).find(becomesFile);
+  if (blocked === undefined) return;
+
+  const what = `${shownPath(blocked)} is no folder here any more, but holds ${namesOfPaths(blocking)} on ${node}`;
+  const command = quotedCommand(`run --on ${node} --exclude /${shownPath(blocked)} -- COMMAND`);
+  throw new RoundError(
+    'refused',
+    `${what}, of which there is no copy here; nothing was run. First move or remove it there by ${command}.`,
   );
-  const blocked = blocking.flatMap(foldersAbove).find((folder) => isFileOrLink(plan.get(folder)));
-  if (blocked !== undefined && request.starting.length > 0) {
-    const what = `${shownPath(blocked)} is no folder here any more, but holds ${namesOfPaths(blocking)} on ${node}`;
-    const remedy = `move or remove it there by ${quotedCommand(`run --on ${node} --exclude /${shownPath(blocked)} -- COMMAND`)}`;
-    throw new RoundError(
-      'refused',
-      `${what}, of which there is no copy here; nothing was run. First ${remedy}.`,
-    );
-  }
-  const kept = `what had not come from ${node} is still there`;
-  report.notifyOf(staying, (names) => `a folder is gone here, but ${kept}: ${names}`);
 }

@@ -1,6 +1,10 @@
 // Copies a large file to a staged file on the tree's node, from which a later call places it. What
 // the node has already, in an older version or from an interrupted round, is not sent again.
-import type { Entries, FileEntry } from '../../../protocol/sync/file-entry.ts';
+import {
+  type Entries,
+  type FileEntry,
+  ignoredRootOfEntry,
+} from '../../../protocol/sync/file-entry.ts';
 import type { Chunk } from '../../../protocol/sync/manifest.ts';
 import type { Placing } from '../../../protocol/sync/tree-calls.ts';
 import { isUnchanged, type OpenFile, resumableName } from '../../endpoint/folder-endpoint.ts';
@@ -138,7 +142,7 @@ async function sendFromStart(
   chunksThere: readonly Chunk[],
 ): Promise<StagedFile | null> {
   // A dependency is unlikely to be edited, so the list of its chunks is not worth keeping.
-  const chunkLists = hasDependencyName(entry.top ?? '') ? null : store.chunkLists;
+  const chunkLists = hasDependencyName(ignoredRootOfEntry(entry) ?? '') ? null : store.chunkLists;
   const sent = await sendLarge(copy, file.fd, chunksThere, chunkLists);
   if (sent === null) return null;
   return { name: copy.name, hash: sent.hash, isUnchecked: chunksThere.length > 0 };

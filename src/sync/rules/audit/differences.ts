@@ -105,12 +105,14 @@ export function summaryOf(all: readonly JudgedDifference[], filesAlike: number):
       }),
     );
   }
+
   const unexplained = [...sums.values()].filter(({ reason }) => reason === null);
   const explained = [...sums.values()].filter(({ reason }) => reason !== null);
   // A project may have hundreds of caches, which must not crowd out the rest.
   const cachesLast = explained.toSorted(
     (one, other) => Number(isCache(one)) - Number(isCache(other)),
   );
+
   const differences = firstThatFit([...unexplained, ...cachesLast]);
   return {
     files_alike: filesAlike,

@@ -49,6 +49,7 @@ export function explainerOf(
     if (byRule !== null) return byRule;
     if (!account.hasAgreedState || account.pathsInDoubt.has(difference.path))
       return { reason: 'no_agreed_state' };
+
     const isRepository = [difference.here, difference.there].some(
       (state) => state?.kind === 'repository',
     );
@@ -64,16 +65,20 @@ function ruleFinder(account: RoundsAccount): (difference: Difference) => Explana
   const overBudget = new Map(
     scope.overBudget.flatMap(({ name, paths }) => paths.map((path) => [path, name || path])),
   );
+
   return ({ path, here, there }) => {
     const excluded = exclusionAround(account, path);
     if (excluded !== null) return excluded;
     if (account.isTemporary(path)) return { reason: 'temporary' };
+
     const build = unportableBuildAround(scope, path);
     if (build !== undefined) return { reason: 'other_place', folder: build };
     const large = overBudget.get(path);
     if (large !== undefined) return { reason: 'over_budget', folder: large };
+
     if (isWithin(path, collidingNames)) return { reason: 'same_name' };
-    if (scope.records.holds(path) || path.endsWith(PNPM_STATE)) return { reason: 'tool_record' };
+    if (scope.records.staysBehind(path) || path.endsWith(PNPM_STATE))
+      return { reason: 'tool_record' };
     const isLeftOut = here === undefined && account.leavesOut(path, there?.kind === 'folder');
     return isLeftOut ? { reason: 'ignore_file' } : null;
   };
@@ -127,6 +132,7 @@ function mayStay(
   // The files of such a folder have reasons of their own.
   if (!scope.here.has(folder) || !scope.there.has(folder)) return true;
   if (isWithin(folder, new Set(scope.overBudget.map(({ name }) => name)))) return true;
+
   const isLinkedWorkTree = there?.kind === 'repository' && !there.isFolder;
   const holdsWithheld = [...excludedHere].some(
     ([one, why]) => why !== 'cache' && one.startsWith(`${folder}/`),

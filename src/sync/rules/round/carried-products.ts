@@ -1,35 +1,37 @@
-// Decides which paths take part in a round (its `RoundScope`): all changed sources, and the
-// products that would work at the other endpoint and fit the budget. A Linux `target/`, for
-// example, is "unportable" to a Mac. A path that one scan excludes is left alone on both endpoints.
-// An entry's `top` is its ignored root: `target` for `target/debug/app`. A file `isBuilt` if it is
-// machine code or a build tool's state. A folder `isHollow` if it holds only excluded paths.
+// Decides which paths take part in a round: all changed sources, and the products that would work
+// at the other endpoint and fit the budget. A Linux `target/`, for example, would not work on a
+// Mac. A path that one scan excludes is left alone on both endpoints.
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
-import type { Entries, Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
-import { foldedPath, folderOf, isWithin } from '../../../protocol/sync/tree-path.ts';
+import {
+  type Entries,
+  type Entry,
+  type ExclusionReason,
+  ignoredRootOfEntry,
+  isProductEntry,
+} from '../../../protocol/sync/file-entry.ts';
+import { foldedPath, isWithin } from '../../../protocol/sync/tree-path.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
-import { isAboutProducts, isToolCache, recordFoldersIn, recordOf } from '../tool-caches.ts';
 import { OLDEST_US } from './file-times.ts';
 import {
   deletionsByMove,
   type EndpointName,
-  fileOf,
   filesOf,
   foldersAbove,
-  hasSameContent,
-  isFileOrLink,
   isLog,
   isSame,
   type MaybeEntry,
   pathsWhere,
-  roleOf,
   seemsTheSame,
   sizeOf,
   type States,
 } from './path-states.ts';
+import { otherEndpoint } from './renames.ts';
+import { unsyncedRecords, type UnsyncedRecords } from './tool-records.ts';
 
 interface ScannedEndpoint {
   readonly entries: Entries;
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
+  /** The disk takes names for one that differ only in case or Unicode form. */
   readonly foldsNames: boolean;
   /** The folders that have a repository of their own. */
   readonly repositories: readonly string[];
@@ -42,7 +44,7 @@ export interface ScannedProject extends ScannedEndpoint {
    * Whether this ignored root holds installed dependencies. These count neither as a build nor
    * against the budget.
    */
-  isInstalled(top: string): boolean;
+  isInstalled(ignoredRoot: string): boolean;
 }
 
 /** Limits for the ignored files that one round transfers. */
@@ -101,6 +103,7 @@ export interface RoundScope extends States {
   readonly records: UnsyncedRecords;
 }
 
+/** Begins with all paths that differ, and takes out those that can't travel, reason by reason. */
 export function scopeOf(
   agreed: Entries,
   here: ScannedProject,
@@ -108,71 +111,35 @@ export function scopeOf(
   rules: ScopeRules,
 ): RoundScope {
   const ignoredRootOf = ignoredRootFinder(agreed, here, there.entries);
-  const builds = new Set<string>();
-  for (const side of [here, there]) {
-    for (const [path, entry] of side.entries) {
-      const top = entry.kind === 'file' && entry.isBuilt === true ? ignoredRootOf(path) : null;
-      if (top !== null && !here.isInstalled(top)) builds.add(top);
-    }
-  }
-  const unignored =
-    rules.isSamePlace || rules.budget === null ? [] : unignoredBuilds(agreed, there.entries);
-  const unportable = new Set(rules.isSamePlace ? [] : [...builds, ...unignored]);
-  const isBuildOutput = buildOutputIn(new Set(unignored), agreed, here.entries, there.entries);
-  const unportableRootOf: RoundScope['unportableRootOf'] = (path, { top }) => {
-    if (top !== undefined && unportable.has(top)) return top;
-    if (top === undefined && !isBuildOutput(path)) return undefined;
-    return foldersAbove(path).find((folder) => unportable.has(folder));
-  };
+  const builds = findBuilds(here, there, ignoredRootOf);
+  const scanned = { agreed, here: here.entries, there: there.entries, ignoredRootOf, builds };
+  const { unportable, unportableRootOf, isPortable } = portabilityOf(scanned, rules);
   const excluded = new Set([...here.excluded.keys(), ...there.excluded.keys()]);
-  const changed = new Set<string>();
+
   const differing = differingPaths(agreed, here.entries, there.entries, unportable);
+  const changed = new Set<string>();
   for (const path of differing) {
-    const theirs = here.entries.has(path) ? undefined : there.entries.get(path);
-    if (
-      isWithin(path, excluded) ||
-      (theirs !== undefined && here.leavesOut(path, theirs.kind === 'folder'))
-    )
-      continue;
-    if (!rules.isSamePlace && path.endsWith(PNPM_STATE)) continue;
-    if (
-      unportable.size === 0 ||
-      !(unportable.has(ignoredRootOf(path) ?? '') || isBuildOutput(path))
-    )
+    if (!isWithin(path, excluded) && !wouldBeLeftOutHere(here, there, path) && isPortable(path))
       changed.add(path);
   }
-  const states = {
-    agreed,
-    here: here.entries,
-    there: there.entries,
-    changed,
-    ignoredRootOf,
-    builds,
-  };
-  const fileSets = ignoredFileSetsOf(states, changed).filter(({ name }) => !here.isInstalled(name));
-  const overBudget = setsOverBudget(fileSets, rules.budget);
-  const tooMuch = overBudget.flatMap(({ paths }) => paths);
-  // If a job moved a file into a folder that is over the budget, its old path must not be deleted
-  // here.
-  for (const path of [...tooMuch, ...deletionsByMove(states, tooMuch).keys()]) changed.delete(path);
-  const collidingNames =
-    here.foldsNames === there.foldsNames
-      ? []
-      : collidingPaths(states, here.foldsNames ? 'here' : 'there');
-  const foldedSet = new Set(collidingNames);
-  if (collidingNames.length > 0)
-    for (const path of changed) if (isWithin(path, foldedSet)) changed.delete(path);
-  const overBudgetRoots = overBudget.flatMap(({ name, paths }) => (name === '' ? paths : [name]));
-  const staying = [...unportable, ...collidingNames, ...overBudgetRoots];
-  const unlisted = [here, there].flatMap((side) =>
-    pathsWhere(side.excluded, (why) => HIDES_PRODUCTS.has(why)),
-  );
-  const records = unsyncedRecords(states, [...staying, ...unlisted]);
-  const keptRecords = [...changed].filter(records.holds);
-  for (const path of keptRecords) changed.delete(path);
+  const states = { ...scanned, changed };
+
+  const overBudget = dropOverBudget(states, here, rules.budget);
+  const collidingNames = dropCollidingNames(states, here, there);
+  const unsynced = [...unportable, ...collidingNames, ...overBudget.flatMap(rootsOfSet)];
+
+  const records = unsyncedRecords(states, [
+    ...unsynced,
+    ...unscannedFolders(here),
+    ...unscannedFolders(there),
+  ]);
+  const recordFiles = [...changed].filter(records.staysBehind);
+  for (const path of recordFiles) changed.delete(path);
+
   const repositories = new Set([...here.repositories, ...there.repositories]);
-  const hollow = hollowFolders(states, [...excluded, ...staying, ...keptRecords], repositories);
+  const hollow = hollowFolders(states, [...excluded, ...unsynced, ...recordFiles], repositories);
   for (const path of hollow) changed.delete(path);
+
   const passedOver = differing.filter((path) => !changed.has(path));
   return {
     ...states,
@@ -185,11 +152,111 @@ export function scopeOf(
   };
 }
 
+/** The states while paths are still being taken out of `changed`. */
+interface NarrowingStates extends States {
+  readonly changed: Set<string>;
+}
+
+function findBuilds(
+  here: ScannedProject,
+  there: ScannedEndpoint,
+  ignoredRootOf: States['ignoredRootOf'],
+): Set<string> {
+  const builds = new Set<string>();
+  for (const side of [here, there]) {
+    for (const [path, entry] of side.entries) {
+      if (entry.kind !== 'file' || entry.isBuilt !== true) continue;
+      const ignoredRoot = ignoredRootOf(path);
+      if (ignoredRoot !== null && !here.isInstalled(ignoredRoot)) builds.add(ignoredRoot);
+    }
+  }
+  return builds;
+}
+
+interface Portability extends Pick<RoundScope, 'unportable' | 'unportableRootOf'> {
+  /** Whether what lies at this path would work at the other endpoint. */
+  readonly isPortable: (path: string) => boolean;
+}
+
+function portabilityOf(
+  { agreed, here, there, builds, ignoredRootOf }: Omit<States, 'changed'>,
+  rules: ScopeRules,
+): Portability {
+  if (rules.isSamePlace)
+    return { unportable: new Set(), unportableRootOf: () => undefined, isPortable: () => true };
+
+  const unignored = rules.budget === null ? [] : unignoredBuilds(agreed, there);
+  const unportable = new Set([...builds, ...unignored]);
+  const isBuildOutput = buildOutputIn(new Set(unignored), agreed, here, there);
+
+  return {
+    unportable,
+    unportableRootOf: (path, entry) => {
+      const ignoredRoot = ignoredRootOfEntry(entry);
+      if (ignoredRoot !== null && unportable.has(ignoredRoot)) return ignoredRoot;
+      if (ignoredRoot === null && !isBuildOutput(path)) return undefined;
+      return foldersAbove(path).find((folder) => unportable.has(folder));
+    },
+    isPortable: (path) => {
+      if (path.endsWith(PNPM_STATE)) return false;
+      if (unportable.size === 0) return true;
+      return !unportable.has(ignoredRootOf(path) ?? '') && !isBuildOutput(path);
+    },
+  };
+}
+
+/** Whether only the tree has a path, and the rules here leave it out. */
+function wouldBeLeftOutHere(here: ScannedProject, there: ScannedEndpoint, path: string): boolean {
+  if (here.entries.has(path)) return false;
+  const entry = there.entries.get(path);
+  return entry !== undefined && here.leavesOut(path, entry.kind === 'folder');
+}
+
+/** Takes the sets that exceed the budget out of the changed paths, and returns them. */
+function dropOverBudget(
+  states: NarrowingStates,
+  here: ScannedProject,
+  budget: Budget | null,
+): readonly IgnoredFileSet[] {
+  const fileSets = ignoredFileSetsOf(states, states.changed).filter(
+    ({ name }) => !here.isInstalled(name),
+  );
+  const overBudget = setsOverBudget(fileSets, budget);
+  const paths = overBudget.flatMap((fileSet) => fileSet.paths);
+
+  // If a job moved a file into a folder that is over the budget, its old path must not be deleted
+  // here.
+  const oldPaths = deletionsByMove(states, paths).keys();
+  for (const path of [...paths, ...oldPaths]) states.changed.delete(path);
+  return overBudget;
+}
+
+const rootsOfSet = ({ name, paths }: IgnoredFileSet): string[] => (name === '' ? paths : [name]);
+
+/** Takes colliding names and all below them out of the changed paths, and returns the names. */
+function dropCollidingNames(
+  states: NarrowingStates,
+  here: ScannedEndpoint,
+  there: ScannedEndpoint,
+): string[] {
+  if (here.foldsNames === there.foldsNames) return [];
+  const colliding = new Set(collidingPaths(states, here.foldsNames ? 'here' : 'there'));
+  if (colliding.size === 0) return [];
+
+  for (const path of states.changed) {
+    if (isWithin(path, colliding)) states.changed.delete(path);
+  }
+  return [...colliding];
+}
+
 /**
  * A folder left out by `.meshworkignore`, by `--exclude` or as too large may hold products that no
  * scan lists.
  */
 const HIDES_PRODUCTS: ReadonlySet<ExclusionReason> = new Set(['ignore_file', 'option', 'too_many']);
+
+const unscannedFolders = ({ excluded }: ScannedEndpoint): string[] =>
+  pathsWhere(excluded, (why) => HIDES_PRODUCTS.has(why));
 
 const CMAKE_CACHE = '/CMakeCache.txt';
 
@@ -200,7 +267,7 @@ const CMAKE_CACHE = '/CMakeCache.txt';
 function unignoredBuilds(agreed: Entries, there: Entries): string[] {
   const caches = pathsWhere(
     there,
-    ({ top }, path) => top === undefined && path.endsWith(CMAKE_CACHE) && !agreed.has(path),
+    (entry, path) => !isProductEntry(entry) && path.endsWith(CMAKE_CACHE) && !agreed.has(path),
   );
   const folders = caches.map((path) => path.slice(0, -CMAKE_CACHE.length));
   return folders.filter((folder) => !there.has(`${folder}/CMakeLists.txt`));
@@ -216,15 +283,15 @@ function buildOutputIn(
   agreed: Entries,
   here: Entries,
   there: Entries,
-) {
+): (path: string) => boolean {
   const builtHere = new Set(
     [...folders].filter((one) => here.has(one + CMAKE_CACHE) || here.has(`${one}/CMakeFiles`)),
   );
   return (path: string): boolean => {
     if (!isWithin(path, folders) || agreed.has(path)) return false;
-    const mine = here.get(path);
-    if (mine === undefined || isWithin(path, builtHere)) return true;
-    return mine.kind === 'file' && (there.has(path) || mine.timeUs <= OLDEST_US);
+    const entryHere = here.get(path);
+    if (entryHere === undefined || isWithin(path, builtHere)) return true;
+    return entryHere.kind === 'file' && (there.has(path) || entryHere.timeUs <= OLDEST_US);
   };
 }
 
@@ -239,15 +306,20 @@ function ignoredRootFinder(
   there: Entries,
 ): States['ignoredRootOf'] {
   return (path) => {
-    const mine = here.entries.get(path);
-    if (mine !== undefined) return mine.top ?? null;
+    const entryHere = here.entries.get(path);
+    if (entryHere !== undefined) return ignoredRootOfEntry(entryHere);
+
     const entry = there.get(path) ?? agreed.get(path);
-    const top = here.ignoredRootOf(path, entry?.kind === 'folder');
-    if (top !== null || entry?.top === undefined) return top;
-    const isItsOwn = !here.entries.has(entry.top) && `${path}/`.startsWith(`${entry.top}/`);
-    return isItsOwn && agreed.get(path)?.top === (agreed.has(path) ? entry.top : undefined)
-      ? entry.top
-      : null;
+    const rootByRulesHere = here.ignoredRootOf(path, entry?.kind === 'folder');
+    if (rootByRulesHere !== null) return rootByRulesHere;
+
+    const claimedRoot = ignoredRootOfEntry(entry);
+    if (claimedRoot === null || here.entries.has(claimedRoot)) return null;
+    if (!`${path}/`.startsWith(`${claimedRoot}/`)) return null;
+
+    const wasAgreedOtherwise =
+      agreed.has(path) && ignoredRootOfEntry(agreed.get(path)) !== claimedRoot;
+    return wasAgreedOtherwise ? null : claimedRoot;
   };
 }
 
@@ -259,16 +331,20 @@ function differingPaths(
 ): string[] {
   const paths: string[] = [];
   // An unportable folder may be large and always differs, so it is skipped at once.
-  const isUnportable = ({ top }: Entry): boolean => top !== undefined && unportable.has(top);
+  const isUnportable = ({ top: ignoredRoot }: Entry): boolean =>
+    ignoredRoot !== undefined && unportable.has(ignoredRoot);
+
   let foundHere = 0;
   let foundThere = 0;
   for (const [path, old] of agreed) {
-    const mine = here.get(path);
-    const theirs = there.get(path);
-    if (mine !== undefined) foundHere += 1;
-    if (theirs !== undefined) foundThere += 1;
-    if (!isSame(mine, old) || !isSame(theirs, old)) paths.push(path);
+    const entryHere = here.get(path);
+    const entryThere = there.get(path);
+    if (entryHere !== undefined) foundHere += 1;
+    if (entryThere !== undefined) foundThere += 1;
+    if (!isSame(entryHere, old) || !isSame(entryThere, old)) paths.push(path);
   }
+
+  // A side has new paths only if it has more entries than the agreed ones that were found in it.
   if (foundHere < here.size)
     for (const [path, entry] of here)
       if (!isUnportable(entry) && !agreed.has(path)) paths.push(path);
@@ -288,23 +364,38 @@ export function ignoredFileSetsOf(
 ): IgnoredFileSet[] {
   const fileSets = new Map<string, IgnoredFileSet>();
   for (const path of changed) {
-    const top = ignoredRootOf(path);
-    if (top === null) continue;
+    const ignoredRoot = ignoredRootOf(path);
+    if (ignoredRoot === null) continue;
+
     const old = agreed.get(path);
-    const mine = here.get(path);
-    const theirs = there.get(path);
-    const name = top === path && (mine ?? theirs ?? old)?.kind !== 'folder' ? '' : top;
+    const entryHere = here.get(path);
+    const entryThere = there.get(path);
+    const name =
+      ignoredRoot === path && (entryHere ?? entryThere ?? old)?.kind !== 'folder'
+        ? ''
+        : ignoredRoot;
+
     const fileSet = fileSets.get(name) ?? { name, paths: [], bytes: 0 };
     fileSets.set(name, fileSet);
     fileSet.paths.push(path);
-    if (seemsTheSame(mine, theirs)) continue;
-    const bytes = Math.max(
-      isSame(mine, old) ? 0 : sizeOf(mine),
-      isSame(theirs, old) ? 0 : sizeOf(theirs),
-    );
-    fileSet.bytes += isLog(path) && bytes > sizeOf(old) ? bytes - sizeOf(old) : bytes;
+    fileSet.bytes += bytesToTransfer(path, old, entryHere, entryThere);
   }
   return [...fileSets.values()];
+}
+
+function bytesToTransfer(
+  path: string,
+  agreed: MaybeEntry,
+  here: MaybeEntry,
+  there: MaybeEntry,
+): number {
+  if (seemsTheSame(here, there)) return 0;
+
+  const bytesHere = isSame(here, agreed) ? 0 : sizeOf(here);
+  const bytesThere = isSame(there, agreed) ? 0 : sizeOf(there);
+  const bytes = Math.max(bytesHere, bytesThere);
+  const isGrownLog = isLog(path) && bytes > sizeOf(agreed);
+  return isGrownLog ? bytes - sizeOf(agreed) : bytes;
 }
 
 /**
@@ -333,14 +424,15 @@ export function setsOverBudget(
  * Unicode form.
  */
 function collidingPaths(states: States, folding: EndpointName): string[] {
-  const [narrow, wide] =
-    folding === 'here' ? [states.here, states.there] : [states.there, states.here];
+  const receiver = states[folding];
+  const sender = states[otherEndpoint(folding)];
   const added = [...states.changed].filter(
-    (path) => wide.has(path) && !narrow.has(path) && !states.agreed.has(path),
+    (path) => sender.has(path) && !receiver.has(path) && !states.agreed.has(path),
   );
   if (added.length === 0) return [];
+
   const counts = new Map<string, number>();
-  for (const key of [...wide.keys()].map(foldedPath)) counts.set(key, (counts.get(key) ?? 0) + 1);
+  for (const key of [...sender.keys()].map(foldedPath)) counts.set(key, (counts.get(key) ?? 0) + 1);
   return added.filter((path) => (counts.get(foldedPath(path)) ?? 0) > 1);
 }
 
@@ -350,7 +442,7 @@ function collidingPaths(states: States, folding: EndpointName): string[] {
  */
 function hollowFolders(
   states: States,
-  staying: readonly string[],
+  unsynced: readonly string[],
   repositories: ReadonlySet<string>,
 ): Set<string> {
   const { agreed, here, there, changed } = states;
@@ -359,15 +451,20 @@ function hollowFolders(
     const entry = here.get(path) ?? there.get(path);
     return entry?.kind === 'folder' && entry.isHollow === true;
   });
-  const holding = new Set([...staying, ...emptied].flatMap(foldersAbove));
+  const aboveUnsynced = new Set([...unsynced, ...emptied].flatMap(foldersAbove));
+
   const isHollow = (path: string): boolean => {
     const entry = here.get(path) ?? there.get(path);
     const isNew =
       entry?.kind === 'folder' && !agreed.has(path) && here.has(path) !== there.has(path);
-    return isNew && !repositories.has(path) && (entry.isHollow === true || holding.has(path));
+    return isNew && !repositories.has(path) && (entry.isHollow === true || aboveUnsynced.has(path));
   };
+
   const hollow = new Set([...changed].filter(isHollow));
-  for (const path of hollow.size === 0 ? [] : changed) {
+  if (hollow.size === 0) return hollow;
+
+  // A folder is needed after all if anything in it travels.
+  for (const path of changed) {
     if (isHollow(path) || !(here.has(path) || there.has(path))) continue;
     for (const folder of foldersAbove(path)) hollow.delete(folder);
   }
@@ -400,10 +497,12 @@ export function newestUnsyncedProduct(
 /** For each unportable folder of one endpoint, the time of its newest file. */
 export function newestUnportable(scope: RoundScope, side: EndpointName): Map<string, number> {
   const newest = new Map<string, number>();
-  for (const [path, entry] of scope.unportable.size === 0 ? [] : scope[side]) {
-    const top = scope.unportableRootOf(path, entry);
-    if (entry.kind === 'file' && top !== undefined)
-      newest.set(top, Math.max(entry.timeUs, newest.get(top) ?? 0));
+  if (scope.unportable.size === 0) return newest;
+
+  for (const [path, entry] of scope[side]) {
+    const ignoredRoot = scope.unportableRootOf(path, entry);
+    if (entry.kind === 'file' && ignoredRoot !== undefined)
+      newest.set(ignoredRoot, Math.max(entry.timeUs, newest.get(ignoredRoot) ?? 0));
   }
   return newest;
 }
@@ -424,98 +523,10 @@ export function overBudgetThere(
   )) {
     if (isSame(entry, agreed.get(path)) || seemsTheSame(entry, here.get(path)) || isTaken(path))
       continue;
-    const top = ignoredRootOf(path) ?? path;
-    const { files = 0, bytes = 0 } = left.get(top) ?? {};
-    left.set(top, { path: top, files: files + 1, bytes: bytes + entry.size });
+    const ignoredRoot = ignoredRootOf(path) ?? path;
+    const { files = 0, bytes = 0 } = left.get(ignoredRoot) ?? {};
+    left.set(ignoredRoot, { path: ignoredRoot, files: files + 1, bytes: bytes + entry.size });
   }
+
   return [...left.values()].sort((one, other) => other.bytes - one.bytes);
-}
-
-/**
- * A tool's record of what it has built, such as `.tsbuildinfo`, is synced with its products. Where
- * it can't be, it is deleted on the endpoint at which it would be wrong, so that the tool rebuilds:
- *
- * | the record                                                | is dropped                                     |
- * |-----------------------------------------------------------|------------------------------------------------|
- * | was written on both sides                                 | on both, since neither knows of all that is built |
- * | stays on its side, or so does a product beside it         | where products beside it are replaced          |
- * | may lie in dependencies that each side installs by itself | where products beside those are replaced       |
- */
-
-interface UnsyncedRecords {
-  /**
-   * `clashing` has the records that both sides wrote. `holds` tells whether a file of a record must
-   * stay behind.
-   */
-  readonly clashing: ReadonlySet<string>;
-  readonly holds: (path: string) => boolean;
-}
-
-/**
- * Finds the records that do not travel in this round.
- * @param staying the ignored paths that don't travel either
- */
-function unsyncedRecords(states: States, staying: readonly string[]): UnsyncedRecords {
-  const { agreed, here, there, changed, ignoredRootOf } = states;
-  const written = { here: new Set<string>(), there: new Set<string>() };
-  for (const path of changed) {
-    const record = recordOf(path);
-    if (
-      record === null ||
-      ignoredRootOf(path) === null ||
-      seemsTheSame(here.get(path), there.get(path))
-    )
-      continue;
-    for (const side of ['here', 'there'] as const) {
-      const entry = fileOf(states[side].get(path));
-      if (entry !== undefined && !seemsTheSame(entry, agreed.get(path))) written[side].add(record);
-    }
-  }
-  const clashing = new Set([...written.here].filter((record) => written.there.has(record)));
-  const incomplete = new Set(staying.flatMap((path) => ['', path, ...foldersAbove(path)]));
-  const holds = (path: string): boolean => {
-    const record = clashing.size + incomplete.size === 0 ? null : recordOf(path);
-    if (record === null || ignoredRootOf(path) === null) return false;
-    // The products of `a/.gradle` or `a/node_modules/.cache/b.tsbuildinfo` lie in `a`.
-    const folder = folderOf(record).replace(/(?:^|\/)(?:\.|node_modules(?:\/|$)).*/, '');
-    return clashing.has(record) || (isAboutProducts(record) && incomplete.has(folder));
-  };
-  return { clashing, holds };
-}
-
-export interface OutdatedRecords {
-  /** The products that the plan replaces or deletes. */
-  readonly replaced: readonly string[];
-  /** The files of the records that would be wrong afterwards. */
-  readonly files: readonly string[];
-  /** Folders that no scan lists, and that may hold more such records. */
-  readonly folders: readonly string[];
-}
-
-/**
- * Finds the build records to delete on one side.
- * @param dependencies the folders that this side installs by itself
- */
-export function outdatedRecords(
-  states: States & { readonly records: UnsyncedRecords },
-  plan: ReadonlyMap<string, MaybeEntry>,
-  side: EndpointName,
-  dependencies: readonly string[],
-): OutdatedRecords {
-  const { records, ignoredRootOf } = states;
-  const entries = states[side];
-  const replaced = pathsWhere(plan, (entry, path) => {
-    if (!isFileOrLink(entries.get(path)) || hasSameContent(entry, entries.get(path))) return false;
-    return roleOf(states, path) === 'product' && recordOf(path) === null && !isToolCache(path);
-  });
-  const around = new Set(replaced.flatMap((path) => ['', ...foldersAbove(path)]));
-  const isOutdated = (entry: MaybeEntry, path: string): boolean =>
-    entry?.kind === 'file' &&
-    records.holds(path) &&
-    (records.clashing.has(recordOf(path) ?? '') || around.has(folderOf(ignoredRootOf(path) ?? '')));
-  return {
-    replaced,
-    files: around.size + records.clashing.size === 0 ? [] : pathsWhere(entries, isOutdated),
-    folders: dependencies.filter((folder) => around.has(folderOf(folder))).flatMap(recordFoldersIn),
-  };
 }

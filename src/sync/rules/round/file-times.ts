@@ -2,8 +2,13 @@
 // product for up to date if it is newer than its sources: if `a.c` is edited here at 10:00 and
 // `a.o` is built there at 10:01 from the old text, `a.o` would never be rebuilt. So such a source
 // is "raised": it gets a time just after every product that was made without it. All times are
-// microseconds since 1970. An entry's `top` is its topmost ignored folder; sources have none.
-import type { Entries, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
+// microseconds since 1970.
+import {
+  type Entries,
+  type ExclusionReason,
+  type FileEntry,
+  isProductEntry,
+} from '../../../protocol/sync/file-entry.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { append } from '../../../util/index.ts';
 import {
@@ -15,6 +20,7 @@ import {
   largestOf,
   type MaybeEntry,
   pathsWhere,
+  type Plan,
   roleOf,
   type States,
   timeOf,
@@ -62,8 +68,9 @@ interface IncomingFile {
   readonly path: string;
   readonly side: EndpointName | 'both';
   readonly isSource: boolean;
+  /** As in `TimeRules.isWritten`. */
   readonly isWritten: boolean;
-  readonly isNew: boolean;
+  readonly hasNewContent: boolean;
   readonly isLocalEdit: boolean;
 }
 
@@ -77,70 +84,118 @@ export function raiseSources(
   plan: Map<string, MaybeEntry>,
   rules: TimeRules,
 ): readonly string[] {
-  const { agreed, here, there } = states;
+  const { agreed, there } = states;
   // A tree that has never had files has built nothing.
   const incoming = agreed.size + there.size === 0 ? [] : incomingFiles(states, plan, rules);
-  const times = new SourceTimes(states, plan);
-  const newestOf = (files: readonly IncomingFile[]): number =>
-    largestOf(
-      files.map(({ path }) => timeOf(plan.get(path))).filter((timeUs) => timeUs < rules.limitUs),
-    );
-  const builtThereUs = newestOf(
-    incoming.filter(({ side, isSource }) => side === 'there' && !isSource),
+  const raising = { states, plan, rules, incoming, times: new SourceTimes(states, plan) };
+
+  raiseIgnoredSources(raising);
+
+  const hasSources = incoming.some(({ isSource }) => isSource);
+  const newestAgreedUs = hasSources ? newestProduct(states, agreed, rules.limitUs, plan) : 0;
+  for (const side of ['there', 'both', 'here'] as const)
+    raiseSourcesFrom(side, raising, newestAgreedUs);
+
+  return raiseAboveAllProducts(raising);
+}
+
+/** What the steps of `raiseSources` work on. */
+interface Raising {
+  readonly states: States;
+  readonly plan: Map<string, MaybeEntry>;
+  readonly rules: TimeRules;
+  readonly incoming: readonly IncomingFile[];
+  readonly times: SourceTimes;
+}
+
+function newestPlannedUs({ plan, rules }: Raising, files: readonly IncomingFile[]): number {
+  const times = files.map(({ path }) => timeOf(plan.get(path)));
+  return largestOf(times.filter((timeUs) => timeUs < rules.limitUs));
+}
+
+function raiseIgnoredSources(raising: Raising): void {
+  const { states, plan, incoming } = raising;
+  const builtThere = incoming.filter(({ side, isSource }) => side === 'there' && !isSource);
+  const builtUs = newestPlannedUs(raising, builtThere);
+  if (builtUs === 0) return;
+
+  for (const path of ignoredSources(states, incoming)) raiseAlone(plan, path, builtUs);
+}
+
+/** Raises the sources that come from one side above all that was made without them. */
+function raiseSourcesFrom(
+  side: IncomingFile['side'],
+  raising: Raising,
+  newestAgreedUs: number,
+): void {
+  const { plan, rules, incoming, times } = raising;
+  const sources = incoming.filter((file) => file.side === side && file.isSource);
+  const madeWithout = incoming.filter((file) => file.side !== side || side === 'both');
+  const products = madeWithout.filter(({ isSource }) => !isSource);
+  const newestProductUs = Math.max(
+    newestPlannedUs(raising, products),
+    side === 'here' ? 0 : rules.newestUnsyncedUs.here,
+    side === 'there' ? 0 : rules.newestUnsyncedUs.there,
   );
-  for (const path of builtThereUs === 0 ? [] : ignoredSources(states, incoming))
-    raiseAlone(plan, path, builtThereUs);
+
+  for (const { path, isWritten } of sources) {
+    if (!isWritten) raiseAlone(plan, path, newestProductUs);
+  }
+  const written = sources.filter(({ isWritten }) => isWritten);
+  times.raise(pathsOf(written), newestProductUs);
+
   // A source that was written since the last round is older than an agreed product only where the
   // clocks differ.
-  const agreedUs = incoming.some(({ isSource }) => isSource)
-    ? newestProduct(states, agreed, rules.limitUs, plan)
-    : 0;
-  for (const side of ['there', 'both', 'here'] as const) {
-    const others = incoming.filter((one) => one.side !== side || side === 'both');
-    const newestUnsyncedUs = [
-      side === 'here' ? 0 : rules.newestUnsyncedUs.here,
-      side === 'there' ? 0 : rules.newestUnsyncedUs.there,
-    ];
-    const topUs = Math.max(
-      newestOf(others.filter(({ isSource }) => !isSource)),
-      ...newestUnsyncedUs,
-    );
-    const sources = incoming.filter((one) => one.side === side && one.isSource);
-    for (const { path, isWritten } of sources) if (!isWritten) raiseAlone(plan, path, topUs);
-    const written = sources.filter(({ isWritten }) => isWritten);
-    times.raise(pathsOf(written), topUs);
-    times.raise(pathsOf(written.filter(({ isNew }) => isNew)), agreedUs);
-    // A file that git does not ignore may have been generated there from what a person has edited
-    // meanwhile.
-    const generated = others.filter(({ isNew, isSource }) => isNew && isSource);
-    const edits = written.filter(({ isNew, isLocalEdit }) => isNew && isLocalEdit);
-    times.raise(pathsOf(edits), newestOf(generated), new Set(pathsOf(generated)));
-  }
-  const builtOn = new Set(incoming.filter(({ isSource }) => !isSource).map(({ side }) => side));
-  const wasBuiltWithout = (path: string): boolean =>
-    rules.newestUnsyncedUs.here + rules.newestUnsyncedUs.there > 0 ||
-    builtOn.has(here.has(path) ? 'here' : 'there');
-  const gone = pathsWhere(plan, (entry, path) => {
-    if (entry !== undefined || states.ignoredRootOf(path) !== null) return false;
-    const wasSource = isFileOrLink(here.get(path)) || isFileOrLink(there.get(path));
-    return wasSource && (rules.held.has(path) || wasBuiltWithout(path));
-  });
-  const stillToRaise = [
+  const edited = written.filter(({ hasNewContent }) => hasNewContent);
+  times.raise(pathsOf(edited), newestAgreedUs);
+
+  // A file that git does not ignore may have been generated there from what a person has edited
+  // meanwhile.
+  const generated = madeWithout.filter(({ hasNewContent, isSource }) => hasNewContent && isSource);
+  const localEdits = edited.filter(({ isLocalEdit }) => isLocalEdit);
+  times.raise(
+    pathsOf(localEdits),
+    newestPlannedUs(raising, generated),
+    new Set(pathsOf(generated)),
+  );
+}
+
+/**
+ * Raises the sources from whose other versions any product may have been built. Those that were
+ * sent during a job need only pass the products there, and are not returned.
+ */
+function raiseAboveAllProducts(raising: Raising): string[] {
+  const { states, plan, rules, times } = raising;
+  const sources = [
     ...rules.stillToRaise,
     ...[...rules.held].filter((path) => plan.has(path)),
-    ...times.siblings(gone),
+    ...times.siblings(deletedButBuiltIn(raising)),
   ];
-  if (stillToRaise.length + rules.sentDuringJobs.length === 0) return [];
-  const thereUs = Math.max(
-    newestProduct(states, there, rules.limitUs),
-    rules.newestUnsyncedUs.there,
+  if (sources.length === 0 && rules.sentDuringJobs.length === 0) return [];
+
+  const newestOn = (side: EndpointName): number =>
+    Math.max(newestProduct(states, states[side], rules.limitUs), rules.newestUnsyncedUs[side]);
+  const newestThereUs = newestOn('there');
+  times.raise(sources, Math.max(newestThereUs, newestOn('here')));
+  times.raise(rules.sentDuringJobs, newestThereUs);
+  return sources;
+}
+
+/** The sources that the plan deletes, and that a product may still contain. */
+function deletedButBuiltIn({ states, plan, rules, incoming }: Raising): string[] {
+  const { here, there } = states;
+  const hasUnsyncedProducts = rules.newestUnsyncedUs.here + rules.newestUnsyncedUs.there > 0;
+  const sidesThatBuilt = new Set(
+    incoming.filter(({ isSource }) => !isSource).map(({ side }) => side),
   );
-  times.raise(
-    stillToRaise,
-    Math.max(thereUs, newestProduct(states, here, rules.limitUs), rules.newestUnsyncedUs.here),
-  );
-  times.raise(rules.sentDuringJobs, thereUs);
-  return stillToRaise;
+
+  return pathsWhere(plan, (entry, path) => {
+    if (entry !== undefined || states.ignoredRootOf(path) !== null) return false;
+    if (!isFileOrLink(here.get(path)) && !isFileOrLink(there.get(path))) return false;
+
+    const sideWithFile = here.has(path) ? 'here' : 'there';
+    return rules.held.has(path) || hasUnsyncedProducts || sidesThatBuilt.has(sideWithFile);
+  });
 }
 
 // Python's `__pycache__`, and caches like it, take a source for unchanged if it has its old size
@@ -163,7 +218,7 @@ interface CacheRules extends Pick<TimeRules, 'limitUs' | 'held'> {
 /**
  * Raises the sources that a cache could mistake for the version that they replace. The round then
  * waits for that second to begin, so an ordinary edit is raised only where a cache lies beside or
- * above it. A withdrawn change always counts, and with every second of its job, which may have run
+ * above it. A held change always counts, and with every second of its job, which may have run
  * other versions than the last one.
  */
 export function raisePastCaches(
@@ -173,35 +228,47 @@ export function raisePastCaches(
 ): void {
   const times = new SourceTimes(states, plan);
   for (const side of ['here', 'there'] as const) {
-    let cached: ReadonlySet<string> | undefined;
-    const isCached = (path: string): boolean => {
-      const folders = (cached ??= new Set(
-        pathsWhere(rules.excluded[side], (why) => why === 'cache').map(folderOf),
-      ));
-      return ['', ...foldersAbove(path)].some((folder) => folders.has(folder));
-    };
-    const pathsByEnd = new Map<number, string[]>();
-    for (const [path, planned] of plan) {
-      const old = fileOf(states[side].get(path));
-      if (
-        old === undefined ||
-        planned?.kind !== 'file' ||
-        planned === old ||
-        hasSameContent(planned, old)
-      )
-        continue;
-      const endUs = endOfSecond(old.timeUs);
-      if (planned.timeUs > endUs || old.timeUs >= rules.limitUs) continue;
-      const isMistakable = rules.held.has(path)
-        ? planned.timeUs >= startOfSecond(Math.min(old.timeUs, rules.jobsSinceUs))
-        : planned.timeUs >= startOfSecond(old.timeUs) &&
-          planned.size === old.size &&
-          isCached(path);
-      if (isMistakable) append(pathsByEnd, endUs, path);
-    }
-    for (const [endUs, paths] of [...pathsByEnd].sort(([one], [other]) => one - other))
-      times.raise(paths, endUs);
+    const pathsBySecond = mistakableFiles(
+      states[side],
+      plan,
+      rules,
+      cacheCheck(rules.excluded[side]),
+    );
+    const earliestFirst = [...pathsBySecond].sort(([one], [other]) => one - other);
+    for (const [endUs, paths] of earliestFirst) times.raise(paths, endUs);
   }
+}
+
+/** Returns a test of whether a cache lies beside or above a path. Few rounds ever use it. */
+function cacheCheck(excluded: ReadonlyMap<string, ExclusionReason>): (path: string) => boolean {
+  let foldersWithCache: ReadonlySet<string> | undefined;
+  return (path) => {
+    foldersWithCache ??= new Set(pathsWhere(excluded, (why) => why === 'cache').map(folderOf));
+    return ['', ...foldersAbove(path)].some((folder) => foldersWithCache?.has(folder));
+  };
+}
+
+/** Groups the files to raise by the end of the second in which their old version was written. */
+function mistakableFiles(
+  entries: Entries,
+  plan: Plan,
+  rules: CacheRules,
+  isCached: (path: string) => boolean,
+): Map<number, string[]> {
+  const pathsBySecond = new Map<number, string[]>();
+  for (const [path, planned] of plan) {
+    const old = fileOf(entries.get(path));
+    if (old === undefined || planned?.kind !== 'file' || hasSameContent(planned, old)) continue;
+
+    const endUs = endOfSecond(old.timeUs);
+    if (planned.timeUs > endUs || old.timeUs >= rules.limitUs) continue;
+
+    const isHeld = rules.held.has(path);
+    const startUs = startOfSecond(isHeld ? Math.min(old.timeUs, rules.jobsSinceUs) : old.timeUs);
+    if (planned.timeUs < startUs) continue;
+    if (isHeld || (planned.size === old.size && isCached(path))) append(pathsBySecond, endUs, path);
+  }
+  return pathsBySecond;
 }
 
 /**
@@ -216,17 +283,17 @@ export function newestProduct(
 ): number {
   let newest = 0;
   for (const [path, entry] of entries) {
-    const timeUs = entry.top === undefined ? 0 : timeOf(entry);
+    const timeUs = !isProductEntry(entry) ? 0 : timeOf(entry);
     if (timeUs <= newest || timeUs >= limitUs || except?.has(path) === true) continue;
     if (roleOf(states, path) === 'product') newest = timeUs;
   }
   return newest;
 }
 
-function raiseAlone(plan: Map<string, MaybeEntry>, path: string, topUs: number): void {
+function raiseAlone(plan: Map<string, MaybeEntry>, path: string, aboveUs: number): void {
   const entry = fileOf(plan.get(path));
-  if (entry !== undefined && topUs > 0 && entry.timeUs <= topUs)
-    plan.set(path, { ...entry, timeUs: topUs + 1 });
+  if (entry !== undefined && aboveUs > 0 && entry.timeUs <= aboveUs)
+    plan.set(path, { ...entry, timeUs: aboveUs + 1 });
 }
 
 /**
@@ -241,7 +308,7 @@ function ignoredSources(
   const edits = pathsOf(incoming.filter(({ isLocalEdit, isWritten }) => isLocalEdit && isWritten));
   const written = edits.filter((path) => ignoredRootOf(path) === path);
   const kinds = new Set(
-    written.length === 0 ? [] : pathsWhere(here, ({ top }) => top === undefined).map(siblingKey),
+    written.length === 0 ? [] : pathsWhere(here, (entry) => !isProductEntry(entry)).map(siblingKey),
   );
   return written.filter((path) => siblingKey(path) !== null && kinds.has(siblingKey(path)));
 }
@@ -259,23 +326,45 @@ function incomingFiles(
 ): IncomingFile[] {
   const incoming: IncomingFile[] = [];
   for (const [path, entry] of plan) {
-    const role = entry?.kind === 'file' ? roleOf(states, path) : 'log';
+    if (entry?.kind !== 'file') continue;
+    const role = roleOf(states, path);
     if (role === 'log') continue;
-    const old = states.agreed.get(path);
-    const mine = states.here.get(path);
-    const theirs = states.there.get(path);
-    const isAs = (one: MaybeEntry): boolean =>
-      hasSameContent(entry, one) && timeOf(entry) === timeOf(one);
-    if (isAs(old) || (isAs(mine) && isAs(theirs))) continue;
-    const side = isAs(mine) ? 'here' : isAs(theirs) ? 'there' : 'both';
+    const side = sideThatProvides(states, path, entry);
+    if (side === null) continue;
+
     const isWritten = side === 'both' || rules.isWritten(path, side);
-    const isNew = !hasSameContent(entry, old);
+    const hasNewContent = !hasSameContent(entry, states.agreed.get(path));
     const isLocalEdit = side === 'here' && rules.isLocalEdit(path);
-    if (isWritten || isNew)
-      incoming.push({ path, side, isSource: role === 'source', isWritten, isNew, isLocalEdit });
+    if (isWritten || hasNewContent)
+      incoming.push({
+        path,
+        side,
+        isSource: role === 'source',
+        isWritten,
+        hasNewContent,
+        isLocalEdit,
+      });
   }
   return incoming;
 }
+
+/** Where a planned file comes from; null if it is the agreed one, or both endpoints have it. */
+function sideThatProvides(
+  { agreed, here, there }: States,
+  path: string,
+  planned: FileEntry,
+): IncomingFile['side'] | null {
+  if (hasSameContentAndTime(planned, agreed.get(path))) return null;
+
+  const isHere = hasSameContentAndTime(planned, here.get(path));
+  const isThere = hasSameContentAndTime(planned, there.get(path));
+  if (isHere && isThere) return null;
+  if (isHere) return 'here';
+  return isThere ? 'there' : 'both';
+}
+
+const hasSameContentAndTime = (one: MaybeEntry, other: MaybeEntry): boolean =>
+  hasSameContent(one, other) && timeOf(one) === timeOf(other);
 
 /**
  * Reads and raises the times that sources will have after a round. It writes new times into the
@@ -291,24 +380,26 @@ export class SourceTimes {
   }
 
   /**
-   * Raises these sources above `topUs`. Newer sources move along in their order, except those that
-   * `stay`.
+   * Raises these sources above `aboveUs`. Newer sources move along in their order, except those
+   * that `stay`.
    */
-  raise(paths: readonly string[], topUs: number, stay: ReadonlySet<string> = new Set()): void {
-    if (topUs === 0) return;
+  raise(paths: readonly string[], aboveUs: number, stay: ReadonlySet<string> = new Set()): void {
+    if (aboveUs === 0) return;
     let oldestUs = Number.POSITIVE_INFINITY;
     for (const path of paths)
       oldestUs = Math.min(oldestUs, this.#sourceAt(path)?.timeUs ?? oldestUs);
-    if (oldestUs > topUs) return;
+    if (oldestUs > aboveUs) return;
+
     const moved = this.#all().filter(
-      ([path, { timeUs }]) => timeUs >= oldestUs && timeUs <= topUs && !stay.has(path),
+      ([path, { timeUs }]) => timeUs >= oldestUs && timeUs <= aboveUs && !stay.has(path),
     );
+
     const order = [...new Set(moved.map(([, { timeUs }]) => timeUs))].sort(
       (one, other) => one - other,
     );
-    const raised = new Map(order.map((timeUs, at) => [timeUs, topUs + 1 + at]));
+    const raised = new Map(order.map((timeUs, at) => [timeUs, aboveUs + 1 + at]));
     for (const [path, entry] of moved)
-      this.#plan.set(path, { ...entry, timeUs: raised.get(entry.timeUs) ?? topUs });
+      this.#plan.set(path, { ...entry, timeUs: raised.get(entry.timeUs) ?? aboveUs });
   }
 
   /**
@@ -326,7 +417,7 @@ export class SourceTimes {
     return [...newest.values()].map(([path]) => path);
   }
 
-  #all() {
+  #all(): (readonly [path: string, entry: FileEntry])[] {
     const paths = new Set([...this.#states.agreed.keys(), ...this.#plan.keys()]);
     return [...paths].flatMap((path) => {
       const entry = this.#sourceAt(path);
@@ -338,14 +429,17 @@ export class SourceTimes {
    * A source's entry after the round. Undefined if the endpoints differ in it and the plan leaves
    * it alone.
    */
-  #sourceAt(path: string) {
+  #sourceAt(path: string): FileEntry | undefined {
     const { agreed, here, there, ignoredRootOf } = this.#states;
     const isPlanned = this.#plan.has(path);
     const entry = fileOf(isPlanned ? this.#plan.get(path) : here.get(path));
     if (entry === undefined || ignoredRootOf(path) !== null) return undefined;
-    const isAlike = (one: MaybeEntry): boolean =>
-      hasSameContent(one, entry) && timeOf(one) === entry.timeUs;
-    return isPlanned || (isAlike(agreed.get(path)) && isAlike(there.get(path))) ? entry : undefined;
+    if (isPlanned) return entry;
+
+    const isInSync =
+      hasSameContentAndTime(entry, agreed.get(path)) &&
+      hasSameContentAndTime(entry, there.get(path));
+    return isInSync ? entry : undefined;
   }
 }
 

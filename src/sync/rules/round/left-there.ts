@@ -1,7 +1,12 @@
 // Finds the files that jobs wrote in a tree, that its scan lists, and that a round did not bring
 // home. Every such file counts, whatever kept it there. Only caches and the dependencies that a
 // node installs itself are passed over.
-import type { Entries, Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
+import {
+  type Entries,
+  type Entry,
+  type ExclusionReason,
+  ignoredRootOfEntry,
+} from '../../../protocol/sync/file-entry.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
 import { recordOf } from '../tool-caches.ts';
 import type { RoundScope } from './carried-products.ts';
@@ -45,7 +50,7 @@ export interface LeftFiles {
 interface RulesHere {
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
   leavesOut(path: string, isFolder: boolean): boolean;
-  isInstalled(top: string): boolean;
+  isInstalled(ignoredRoot: string): boolean;
 }
 
 /** What tells the writes of jobs from older files. */
@@ -75,29 +80,13 @@ export function writtenAndPassedOver(
   start: JobsStart,
   isDealtWith: (path: string) => boolean,
 ): LeftFiles[] {
-  const { agreed, here, there, unportable, unportableRootOf, ignoredRootOf } = scope;
+  const { agreed, here, there, unportable } = scope;
   const built =
     unportable.size === 0
       ? []
-      : pathsWhere(there, ({ top }) => top !== undefined && unportable.has(top));
+      : pathsWhere(there, (entry) => unportable.has(ignoredRootOfEntry(entry) ?? ''));
   const overBudget = new Set(scope.overBudget.flatMap(({ paths }) => paths));
-  const folded = new Set(scope.collidingNames);
-
-  const reasonAt = (path: string, entry: Entry): Pick<LeftFiles, 'path' | 'why'> | null => {
-    const excludedRoot = rootAmong(path, rules.excluded);
-    const why = excludedRoot === undefined ? undefined : rules.excluded.get(excludedRoot);
-    if (excludedRoot !== undefined && why !== undefined)
-      return isRemade(why) ? null : { path: excludedRoot, why };
-    const build = unportableRootOf(path, entry);
-    if (build !== undefined) return { path: build, why: 'unportable' };
-    const top = ignoredRootOf(path);
-    if (overBudget.has(path)) return { path: top ?? path, why: 'over budget' };
-    const foldedRoot = rootAmong(path, folded);
-    if (foldedRoot !== undefined) return { path: foldedRoot, why: 'folded' };
-    const isToolsOwn = recordOf(path) !== null || path.endsWith(PNPM_STATE);
-    if (top !== null && (isToolsOwn || rules.isInstalled(top))) return null;
-    return { path, why: rules.leavesOut(path, false) ? 'ignore_file' : 'unknown' };
-  };
+  const reasonAt = reasonFinder(scope, rules, overBudget);
 
   return [...new Set([...scope.passedOver, ...built])].flatMap((path) => {
     const entry = there.get(path);
@@ -108,6 +97,36 @@ export function writtenAndPassedOver(
     const reason = reasonAt(path, entry);
     return reason === null ? [] : [{ ...reason, files: 1, bytes: sizeOf(entry) }];
   });
+}
+
+/** Says why a file stayed, and under which path to name it. Null means that nobody misses it. */
+type ReasonAt = (path: string, entry: Entry) => Pick<LeftFiles, 'path' | 'why'> | null;
+
+function reasonFinder(
+  scope: RoundScope,
+  rules: RulesHere,
+  overBudget: ReadonlySet<string>,
+): ReasonAt {
+  const collidingNames = new Set(scope.collidingNames);
+
+  return (path, entry) => {
+    const excludedRoot = rootAmong(path, rules.excluded) ?? path;
+    const why = rules.excluded.get(excludedRoot);
+    if (why !== undefined) return isRemade(why) ? null : { path: excludedRoot, why };
+
+    const build = scope.unportableRootOf(path, entry);
+    if (build !== undefined) return { path: build, why: 'unportable' };
+
+    const ignoredRoot = scope.ignoredRootOf(path);
+    if (overBudget.has(path)) return { path: ignoredRoot ?? path, why: 'over budget' };
+
+    const collidingName = rootAmong(path, collidingNames);
+    if (collidingName !== undefined) return { path: collidingName, why: 'folded' };
+
+    const isToolsOwn = recordOf(path) !== null || path.endsWith(PNPM_STATE);
+    if (ignoredRoot !== null && (isToolsOwn || rules.isInstalled(ignoredRoot))) return null;
+    return { path, why: rules.leavesOut(path, false) ? 'ignore_file' : 'unknown' };
+  };
 }
 
 /** Files that take no part in a round are not read, so their size and time have to do. */

@@ -85,11 +85,13 @@ export function countOfEqualLines(
   if (writing.there === 'overwritten') return 'once';
   const twice = mergeKindOf(states, path, writing) === null ? 'in doubt' : 'twice';
   if (writing.there === 'appended') return twice;
-  const isListed = MADE_OF_LINES.test(path) && roleOf(states, path) !== 'product';
-  if (!states.agreed.has(path)) return isListed && writing.isFromJob ? 'in doubt' : 'once';
+
+  const isFileOfLines = MADE_OF_LINES.test(path) && roleOf(states, path) !== 'product';
+  if (!states.agreed.has(path)) return isFileOfLines && writing.isFromJob ? 'in doubt' : 'once';
+
   const isInPlaceHere = writing.isFromJob || fileOf(states.here.get(path))?.isRewritten === true;
   if (!isInPlaceHere || fileOf(states.there.get(path))?.isRewritten !== true) return 'once';
-  if (isListed) return twice;
+  if (isFileOfLines) return twice;
   return writing.isFromJob && roleOf(states, path) === 'source' ? 'in doubt' : 'once';
 }
 

@@ -125,25 +125,29 @@ export function deletionsByMove(
   { agreed, there, changed }: States,
   paths: Iterable<string>,
 ): Map<string, string> {
-  // A move keeps size and time, and both are known before a file is read.
-  const fingerprintOf = (entry: MaybeEntry): string | null =>
-    entry?.kind === 'file'
-      ? `${entry.size} ${entry.timeUs}`
-      : entry?.kind === 'link'
-        ? entry.target
-        : null;
-  const targets = new Map(
-    [...paths].map((path) => [agreed.has(path) ? null : fingerprintOf(there.get(path)), path]),
-  );
-  targets.delete(null);
-  const moved = new Map<string, string>();
-  for (const path of targets.size === 0 ? [] : changed) {
-    const target = there.has(path) ? undefined : targets.get(fingerprintOf(agreed.get(path)));
-    if (target === undefined) continue;
-    for (const one of [path, ...foldersAbove(path)])
-      if (changed.has(one) && !there.has(one)) moved.set(one, target);
+  const targets = new Map<string | null, string>();
+  for (const path of paths) {
+    const fingerprint = keptByMove(there.get(path));
+    if (fingerprint !== null && !agreed.has(path)) targets.set(fingerprint, path);
   }
-  return moved;
+  if (targets.size === 0) return new Map();
+
+  const deletions = new Map<string, string>();
+  for (const path of changed) {
+    const target = there.has(path) ? undefined : targets.get(keptByMove(agreed.get(path)));
+    if (target === undefined) continue;
+
+    for (const deleted of [path, ...foldersAbove(path)]) {
+      if (changed.has(deleted) && !there.has(deleted)) deletions.set(deleted, target);
+    }
+  }
+  return deletions;
+}
+
+/** A move keeps a file's size and time, and both are known before the file is read. */
+function keptByMove(entry: MaybeEntry): string | null {
+  if (entry?.kind === 'file') return `${entry.size} ${entry.timeUs}`;
+  return entry?.kind === 'link' ? entry.target : null;
 }
 
 /**
@@ -186,6 +190,13 @@ export function largestOf(numbers: Iterable<number>): number {
 /** The endings of the files that SQLite keeps beside a database. */
 export const DATABASE_SUFFIXES = ['-wal', '-shm', '-journal'];
 
+/** The names of a database and its journals, if the file were one of these. */
+export function databaseFilesOf(path: string): [database: string, ...journals: string[]] {
+  const ending = DATABASE_SUFFIXES.find((suffix) => path.endsWith(suffix)) ?? '';
+  const database = path.slice(0, path.length - ending.length);
+  return [database, ...DATABASE_SUFFIXES.map((suffix) => database + suffix)];
+}
+
 /**
  * A unit is a build folder, or a database with the files beside it. A mix of two versions of it
  * would be damaged.
@@ -200,43 +211,51 @@ export interface AtomicUnit {
 export type AtomicUnits = ReadonlyMap<string, AtomicUnit>;
 
 /** The units that hold a changed path. */
-export function atomicUnitsOf({
-  agreed,
-  here,
-  there,
-  changed,
-  builds,
-  ignoredRootOf,
-}: States): AtomicUnits {
-  const sides = [agreed, here, there];
+export function atomicUnitsOf(states: States): AtomicUnits {
+  const sides = [states.agreed, states.here, states.there];
   const units = new Map<string, AtomicUnit>();
-  const built = new Map<string | null, AtomicUnit & { members: string[] }>();
-  const buildOf = (path: string): string | null =>
-    builds.size === 0 || isLog(path) ? null : ignoredRootOf(path);
-  for (const path of changed) {
-    const top = buildOf(path);
-    if (top !== null && builds.has(top)) {
-      built.set(top, { name: top, kind: 'build', members: [] });
+  const changedBuilds = new Map<string | null, AtomicUnit & { members: string[] }>();
+
+  for (const path of states.changed) {
+    const build = buildAround(states, path);
+    if (build !== null) {
+      changedBuilds.set(build, { name: build, kind: 'build', members: [] });
       continue;
     }
-    const name = path.slice(
-      0,
-      path.length - (DATABASE_SUFFIXES.find((ending) => path.endsWith(ending))?.length ?? 0),
-    );
-    const beside = DATABASE_SUFFIXES.map((ending) => name + ending);
-    if (!beside.some((one) => sides.some((side) => side.get(one)?.kind === 'file'))) continue;
-    const members = [name, ...beside].filter((one) => sides.some((side) => side.has(one)));
-    const unit: AtomicUnit = { name, kind: 'database', members };
-    for (const member of members) units.set(member, unit);
+    const database = databaseAt(sides, path);
+    if (database === null) continue;
+    for (const member of database.members) units.set(member, database);
   }
-  for (const side of built.size === 0 ? [] : sides) {
+  if (changedBuilds.size === 0) return units;
+
+  for (const side of sides) {
     for (const path of side.keys()) {
-      const unit = units.has(path) ? undefined : built.get(buildOf(path));
-      unit?.members.push(path);
-      if (unit !== undefined) units.set(path, unit);
+      const build = units.has(path) ? undefined : changedBuilds.get(buildAround(states, path));
+      if (build === undefined) continue;
+      build.members.push(path);
+      units.set(path, build);
     }
   }
   return units;
+}
+
+/** The build folder to which a path belongs. A log belongs to none. */
+function buildAround({ builds, ignoredRootOf }: States, path: string): string | null {
+  if (builds.size === 0 || isLog(path)) return null;
+  const ignoredRoot = ignoredRootOf(path);
+  return ignoredRoot !== null && builds.has(ignoredRoot) ? ignoredRoot : null;
+}
+
+/** A file counts as a database only if one of the sides has a journal for it. */
+function databaseAt(sides: readonly Entries[], path: string): AtomicUnit | null {
+  const [name, ...journals] = databaseFilesOf(path);
+  const hasJournal = journals.some((journal) =>
+    sides.some((side) => side.get(journal)?.kind === 'file'),
+  );
+  if (!hasJournal) return null;
+
+  const members = [name, ...journals].filter((file) => sides.some((side) => side.has(file)));
+  return { name, kind: 'database', members };
 }
 
 export function withWholeUnits(paths: Iterable<string>, units: AtomicUnits): Set<string> {

@@ -1,23 +1,22 @@
-// Decides which paths of a round's plan (what each path is to hold afterwards) must wait for a
-// later round, mostly because a program is writing to them. A "unit" is a build folder or a
-// database, and a mix of two versions of it would be damaged. So a file that waits keeps others of
-// its unit waiting, but no more than it must: a test runner has its log open in the build folder
-// for as long as it runs. An "outward" round runs while a job does: it sends edits there, and
-// brings only logs home.
+// Decides which paths of a plan must wait for a later round, mostly because a program is writing to
+// them. A mix of two versions of a build folder or a database would be damaged. So a file that
+// waits keeps others of its unit waiting, but no more than it must: a test runner has its log open
+// in the build folder for as long as it runs.
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { isBuildState } from '../machine-code.ts';
-import type { Reconciled } from './reconcile.ts';
 import {
   type AtomicUnit,
   type AtomicUnits,
+  databaseFilesOf,
   type EndpointName,
-  type States,
-  DATABASE_SUFFIXES,
   foldersAbove,
   isLog,
   isSame,
+  type Plan,
   roleOf,
+  type States,
 } from './path-states.ts';
+import type { Reconciled } from './reconcile.ts';
 
 /** Says whether the file there is new, or begins with the agreed content. */
 type HasGrown = (path: string) => boolean;
@@ -36,21 +35,32 @@ export function postponedPaths(
 ): Set<string> {
   const isPlanned = (path: string): boolean => plan.has(path);
   const waiting = withWaitingMembers(states, plan, units, stuck.filter(isPlanned), openThere);
-  const left = new Set(waiting.filter(isPlanned));
-  // A folder stays as long as something in it does, and nothing is placed below a file or link that
-  // stays.
+  return withPathsAboveAndBelow(states, plan, waiting.filter(isPlanned));
+}
+
+/**
+ * A folder stays as long as something in it does, and nothing is placed below a file or link that
+ * stays.
+ */
+function withPathsAboveAndBelow(
+  states: States,
+  plan: Plan,
+  waiting: readonly string[],
+): Set<string> {
+  const postponed = new Set(waiting);
   const blocking = new Set<string>();
-  for (const path of left) {
+  for (const path of postponed) {
     const sides = [states.here.get(path), states.there.get(path)];
     if (sides.some((entry) => entry?.kind !== 'folder')) blocking.add(path);
     if (sides.every((entry) => entry === undefined)) continue;
     for (const folder of foldersAbove(path))
-      if (plan.has(folder) && plan.get(folder)?.kind !== 'folder') left.add(folder);
+      if (plan.has(folder) && plan.get(folder)?.kind !== 'folder') postponed.add(folder);
   }
-  if (blocking.size === 0) return left;
+
+  if (blocking.size === 0) return postponed;
   for (const [path, entry] of plan)
-    if (entry !== undefined && isWithin(path, blocking)) left.add(path);
-  return left;
+    if (entry !== undefined && isWithin(path, blocking)) postponed.add(path);
+  return postponed;
 }
 
 /**
@@ -74,19 +84,21 @@ function withWaitingMembers(
   const isAsThere = (path: string): boolean => isSame(plan.get(path), states.there.get(path));
   const isUnchangedHere = (path: string): boolean =>
     isSame(states.here.get(path), states.agreed.get(path));
+
   const inUse = filesInUse(openThere, units);
-  const whole = new Set<AtomicUnit>();
-  const homeward = new Set<AtomicUnit>();
+  const waitingWhole = new Set<AtomicUnit>();
+  const waitingToComeHome = new Set<AtomicUnit>();
   for (const path of stuck) {
     const unit = units.get(path);
     if (unit === undefined) continue;
-    if (needsWholeUnit(path, unit) || !isAsThere(path) || !isUnchangedHere(path)) whole.add(unit);
-    else if (!inUse.has(path)) homeward.add(unit);
+    if (needsWholeUnit(path, unit) || !isAsThere(path) || !isUnchangedHere(path))
+      waitingWhole.add(unit);
+    else if (!inUse.has(path)) waitingToComeHome.add(unit);
   }
   return [
     ...stuck,
-    ...[...whole].flatMap(({ members }) => members),
-    ...[...homeward].flatMap(({ members }) => members.filter(isAsThere)),
+    ...[...waitingWhole].flatMap(({ members }) => members),
+    ...[...waitingToComeHome].flatMap(({ members }) => members.filter(isAsThere)),
   ];
 }
 
@@ -106,13 +118,6 @@ function filesInUse(open: Iterable<string>, units: AtomicUnits): Set<string> {
       if (units.has(one)) inUse.add(one);
   }
   return inUse;
-}
-
-/** The names of a database and its journals, if the file were one of these. */
-function databaseFilesOf(path: string): string[] {
-  const ending = DATABASE_SUFFIXES.find((one) => path.endsWith(one)) ?? '';
-  const database = path.slice(0, path.length - ending.length);
-  return [database, ...DATABASE_SUFFIXES.map((one) => database + one)];
 }
 
 /**
@@ -155,18 +160,22 @@ export function notOutward(
   const isChangedThere = (path: string): boolean => !isSame(there.get(path), agreed.get(path));
   const isGrownLog = (path: string): boolean =>
     isLog(path) && hasGrown(path) && isSame(here.get(path), agreed.get(path));
+
   const paths = [...plan.keys()];
   const logs = paths.filter((path) => isChangedThere(path) && isGrownLog(path));
   const newFolders = logs
     .flatMap(foldersAbove)
     .filter((folder) => !agreed.has(folder) && !here.has(folder));
-  const coming = new Set([...logs, ...newFolders]);
-  const isQuiet =
-    !isBuilding && paths.every((path) => isLog(path) || coming.has(path) || !isChangedThere(path));
-  const left = paths.filter((path) => {
-    if (coming.has(path) || isSame(here.get(path), there.get(path))) return false;
+  const comingHome = new Set([...logs, ...newFolders]);
+
+  const maySendProducts =
+    !isBuilding &&
+    paths.every((path) => isLog(path) || comingHome.has(path) || !isChangedThere(path));
+  const postponed = paths.filter((path) => {
+    if (comingHome.has(path) || isSame(here.get(path), there.get(path))) return false;
     if (isChangedThere(path) || !isSame(plan.get(path), here.get(path))) return true;
-    return !isQuiet && roleOf(states, path) === 'product';
+    return !maySendProducts && roleOf(states, path) === 'product';
   });
-  return [...left, ...losers.map(({ path }) => path)];
+
+  return [...postponed, ...losers.map(({ path }) => path)];
 }

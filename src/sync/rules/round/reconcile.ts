@@ -2,21 +2,23 @@ import type { FileEntry } from '../../../protocol/sync/file-entry.ts';
 import { folderOf } from '../../../protocol/sync/tree-path.ts';
 import { isBuildState } from '../machine-code.ts';
 import {
-  type MaybeEntry,
+  type AtomicUnit,
+  type AtomicUnits,
+  type EndpointName,
+  entryAfter,
   FOLDER,
   foldersAbove,
   hasSameContent,
   isFileOrLink,
   isSame,
   largestOf,
-  modeOf,
+  type MaybeEntry,
   pathsWhere,
-  type EndpointName,
+  type Plan,
   type States,
   timeOf,
-  type AtomicUnit,
-  type AtomicUnits,
 } from './path-states.ts';
+import { otherEndpoint } from './renames.ts';
 
 /**
  * Decides what both sides have after a round. `scopeOf` has said before which paths take part.
@@ -24,12 +26,11 @@ import {
  * files later times.
  *
  * For each path the first row that fits holds. "Changed" means that the content or the kind is not
- * the agreed one. A change "waits" if it is held. A "unit" is a build folder or a database. A
- * file's `twin` is a hard link to it.
+ * the agreed one.
  *
  * | here                | there               | both sides get                              | goes on the shelf |
  * |---------------------|---------------------|---------------------------------------------|-------------------|
- * | anything            | a change that waits | what is here                                | the change        |
+ * | anything            | a held change       | what is here                                | the change        |
  * | its unit is touched | and they clash (2)  | the whole unit of the side that wins        | the other, whole  |
  * | changed             | changed, and merges | the merged text (`mergeKindOf`) (6)         |                   |
  * | the same content    | the same content    | that, with the time that was changed (5)    |                   |
@@ -86,64 +87,100 @@ export interface Reconciled {
   readonly losers: readonly Loser[];
 }
 
+/** The result while it is being made. */
+interface Draft extends Reconciled {
+  readonly losers: Loser[];
+}
+
 export function reconcile(states: States, rules: ReconcileRules): Reconciled {
   const { agreed, here, there, changed } = states;
+  const { plan, losers } = decideClashingUnits(states, rules);
+
+  for (const path of changed) {
+    if (plan.has(path)) continue;
+    const versions = { agreed: agreed.get(path), here: here.get(path), there: there.get(path) };
+    const { entry, lost } = decidePath(path, versions, rules);
+    plan.set(path, entry);
+    if (lost !== undefined) losers.push({ path, entry: versions[lost], side: lost });
+  }
+
+  for (const path of pathsWithoutFolder(states, plan).sort())
+    keepFoldersAbove(path, states, { plan, losers }, rules);
+  return { plan, losers };
+}
+
+/** Plans the units that one side wins whole. The other's is kept if it has content of its own. */
+function decideClashingUnits(states: States, rules: ReconcileRules): Draft {
   const plan = new Map<string, MaybeEntry>();
   const losers: Loser[] = [];
+
   for (const unit of new Set(rules.units.values())) {
     const members = unit.members.filter((path) => !rules.holdReasons.has(path));
     const winner = winnerOfUnit(states, { ...unit, members }, rules);
     if (winner === null) continue;
-    for (const path of members) if (changed.has(path)) plan.set(path, states[winner].get(path));
-    const side = winner === 'here' ? 'there' : 'here';
-    const isLost = (path: string): boolean => {
-      const entry = states[side].get(path);
-      const isKnown =
-        hasSameContent(entry, agreed.get(path)) || hasSameContent(entry, states[winner].get(path));
-      return changed.has(path) && isFileOrLink(entry) && !isKnown;
-    };
-    if (members.some(isLost))
-      for (const path of members) losers.push({ path, entry: states[side].get(path), side });
+
+    const changedMembers = members.filter((path) => states.changed.has(path));
+    for (const path of changedMembers) plan.set(path, states[winner].get(path));
+
+    const side = otherEndpoint(winner);
+    if (!changedMembers.some((path) => hasOwnContent(states, side, path))) continue;
+    for (const path of members) losers.push({ path, entry: states[side].get(path), side });
   }
-  for (const path of changed) {
-    if (plan.has(path)) continue;
-    const versions = { agreed: agreed.get(path), here: here.get(path), there: there.get(path) };
-    const { entry, lost } = decide(path, versions, rules);
-    plan.set(path, entry);
-    if (lost !== undefined) losers.push({ path, entry: versions[lost], side: lost });
-  }
-  keepFoldersAbove(states, plan, losers, rules);
   return { plan, losers };
+}
+
+function hasOwnContent(states: States, side: EndpointName, path: string): boolean {
+  const entry = states[side].get(path);
+  return (
+    isFileOrLink(entry) &&
+    !hasSameContent(entry, states.agreed.get(path)) &&
+    !hasSameContent(entry, states[otherEndpoint(side)].get(path))
+  );
 }
 
 type Versions = Readonly<Record<'agreed' | EndpointName, MaybeEntry>>;
 
 interface Decision {
   readonly entry: MaybeEntry;
+  /** The side whose version goes on the shelf. */
   readonly lost?: EndpointName;
 }
 
-function decide(path: string, versions: Versions, rules: ReconcileRules): Decision {
+function decidePath(path: string, versions: Versions, rules: ReconcileRules): Decision {
   const { agreed, here, there } = versions;
   if (rules.holdReasons.has(path)) return { entry: here };
-  if (here?.kind === 'folder' && there?.kind === 'folder')
-    return { entry: here.mode === modeOf(agreed) && agreed?.kind === 'folder' ? there : here };
+  if (here?.kind === 'folder' && there?.kind === 'folder') {
+    const isUnchangedHere = agreed?.kind === 'folder' && here.mode === agreed.mode;
+    return { entry: isUnchangedHere ? there : here };
+  }
+
   const decision = decideContent(path, versions, rules);
-  const { entry } = decision;
-  if (entry?.kind !== 'file' || here?.kind !== 'file' || there?.kind !== 'file') return decision;
-  const pick = <K extends 'mode' | 'twin'>(key: K): FileEntry[K] => {
-    if (agreed?.kind !== 'file') return entry[key];
-    return there[key] === agreed[key]
-      ? here[key]
-      : here[key] === agreed[key]
-        ? there[key]
-        : entry[key];
+  const entry = withChangedAttributes(decision.entry, versions);
+  return entry === decision.entry ? decision : { ...decision, entry };
+}
+
+/** Takes a file's mode and hard link from the side that changed them: see note 3 of the table. */
+function withChangedAttributes(entry: MaybeEntry, { agreed, here, there }: Versions): MaybeEntry {
+  if (entry?.kind !== 'file' || agreed?.kind !== 'file') return entry;
+  if (here?.kind !== 'file' || there?.kind !== 'file') return entry;
+
+  const sourceOf = (attribute: 'mode' | 'twin'): FileEntry => {
+    if (there[attribute] === agreed[attribute]) return here;
+    if (here[attribute] === agreed[attribute]) return there;
+    return entry;
   };
-  const mode = pick('mode');
-  const twin = pick('twin');
-  return mode === entry.mode && twin === entry.twin
-    ? decision
-    : { ...decision, entry: { ...entry, mode, twin } };
+  const { mode } = sourceOf('mode');
+  const { twin } = sourceOf('twin');
+  return mode === entry.mode && twin === entry.twin ? entry : { ...entry, mode, twin };
+}
+
+/** Of two equal contents, picks the one whose time was changed, or the later one if both were. */
+function versionWithChangedTime({ agreed, here, there }: Versions): MaybeEntry {
+  const hasAgreedTime = (entry: MaybeEntry): boolean =>
+    agreed !== undefined && timeOf(entry) === timeOf(agreed);
+  if (hasAgreedTime(there)) return here;
+  if (hasAgreedTime(here)) return there;
+  return timeOf(here) > timeOf(there) ? here : there;
 }
 
 function decideContent(
@@ -153,15 +190,11 @@ function decideContent(
 ): Decision {
   const merged = rules.merged.get(path);
   if (merged !== undefined) return { entry: merged };
-  if (hasSameContent(here, there)) {
-    const isChanged = (entry: MaybeEntry): boolean =>
-      agreed === undefined || timeOf(entry) !== timeOf(agreed);
-    return {
-      entry: !isChanged(there) || (isChanged(here) && timeOf(here) > timeOf(there)) ? here : there,
-    };
-  }
+  if (hasSameContent(here, there))
+    return { entry: versionWithChangedTime({ agreed, here, there }) };
   if (hasSameContent(there, agreed)) return { entry: here };
   if (hasSameContent(here, agreed)) return { entry: there };
+
   if (here === undefined || there === undefined) return { entry: here ?? there };
   if (here.kind === 'folder') return { entry: here, lost: 'there' };
   if (there.kind === 'folder') return { entry: there, lost: 'here' };
@@ -175,16 +208,17 @@ function decideContent(
  */
 function buildsClash(
   { here, there }: States,
-  mine: readonly string[],
-  theirs: readonly string[],
+  changesHere: readonly string[],
+  changesThere: readonly string[],
 ): boolean {
   const differs = (path: string): boolean => !hasSameContent(here.get(path), there.get(path));
-  const changedThere = new Set(theirs);
-  if (mine.some((path) => changedThere.has(path) && differs(path))) return true;
-  const treesOf = (paths: readonly string[]): string[] =>
+  const changedThere = new Set(changesThere);
+  if (changesHere.some((path) => changedThere.has(path) && differs(path))) return true;
+
+  const foldersWithBuildState = (paths: readonly string[]): string[] =>
     paths.filter((path) => isBuildState(path) && differs(path)).map((path) => `${folderOf(path)}/`);
-  const others = treesOf(theirs);
-  return treesOf(mine).some((one) =>
+  const others = foldersWithBuildState(changesThere);
+  return foldersWithBuildState(changesHere).some((one) =>
     others.some((other) => one.startsWith(other) || other.startsWith(one)),
   );
 }
@@ -203,67 +237,74 @@ function winnerOfUnit(
       (path) =>
         states.changed.has(path) && !isSame(states[side].get(path), states.agreed.get(path)),
     );
-  const mine = changedOn('here');
-  const theirs = changedOn('there');
-  if (mine.length === 0 || theirs.length === 0) return null;
-  if (kind === 'build' && !buildsClash(states, mine, theirs)) return null;
-  const written = mine.filter((path) => isFileOrLink(states.here.get(path)));
-  const writtenThere = theirs.filter((path) => isFileOrLink(states.there.get(path)));
-  if (writtenThere.length === 0) return written.length === 0 ? null : 'here';
-  if (written.length === 0) return 'there';
-  const winners = new Set(written.map(rules.winnerAt));
+  const changesHere = changedOn('here');
+  const changesThere = changedOn('there');
+  if (changesHere.length === 0 || changesThere.length === 0) return null;
+  if (kind === 'build' && !buildsClash(states, changesHere, changesThere)) return null;
+
+  const writtenHere = changesHere.filter((path) => isFileOrLink(states.here.get(path)));
+  const writtenThere = changesThere.filter((path) => isFileOrLink(states.there.get(path)));
+  if (writtenHere.length === 0 && writtenThere.length === 0) return null;
+  if (writtenThere.length === 0) return 'here';
+  if (writtenHere.length === 0) return 'there';
+
+  const winners = new Set(writtenHere.map(rules.winnerAt));
   if (winners.has('here')) return 'here';
-  const newest = (side: EndpointName, paths: string[]): number =>
-    largestOf(paths.map((one) => timeOf(states[side].get(one))));
-  return !winners.has('there') && newest('here', written) > newest('there', writtenThere)
-    ? 'here'
-    : 'there';
+  if (winners.has('there')) return 'there';
+
+  const newestHere = largestOf(writtenHere.map((path) => timeOf(states.here.get(path))));
+  const newestThere = largestOf(writtenThere.map((path) => timeOf(states.there.get(path))));
+  return newestHere > newestThere ? 'here' : 'there';
+}
+
+/** The planned paths above which a folder would be missing after the round. */
+function pathsWithoutFolder({ agreed }: States, plan: Plan): string[] {
+  // Most paths lie in folders that stay anyway, and the next path mostly lies in the same one.
+  let lastIntactFolder = '';
+
+  return pathsWhere(plan, (entry, path) => {
+    const parent = folderOf(path);
+    if (entry === undefined || parent === lastIntactFolder) return false;
+
+    const isIntact = foldersAbove(path).every(
+      (folder) => entryAfter(plan, agreed, folder)?.kind === 'folder',
+    );
+    if (isIntact) lastIntactFolder = parent;
+    return !isIntact;
+  });
 }
 
 /**
- * Gives each planned path its parent folders. If a file has replaced one, here wins: see note 4 of
- * the table.
+ * Gives a planned path its parent folders. If a file has replaced one, here wins: see note 4 of the
+ * table.
  */
 function keepFoldersAbove(
-  states: States,
-  plan: Map<string, MaybeEntry>,
-  losers: Loser[],
+  path: string,
+  { agreed, here, there }: States,
+  { plan, losers }: Draft,
   rules: ReconcileRules,
 ): void {
-  const { agreed, here, there } = states;
-  const planned = (path: string): MaybeEntry => (plan.has(path) ? plan : agreed).get(path);
-  // Most paths lie in folders that stay anyway, and the next path mostly lies in the same one.
-  let sound = '';
-  const endangered = pathsWhere(plan, (entry, path) => {
-    const folder = folderOf(path);
-    if (entry === undefined || folder === sound) return false;
-    if (foldersAbove(path).some((one) => planned(one)?.kind !== 'folder')) return true;
-    sound = folder;
-    return false;
-  });
-  for (const path of endangered.sort()) {
-    const entry = plan.get(path);
-    if (entry === undefined) continue;
-    const isMine =
-      isSame(entry, here.get(path)) &&
-      (!isSame(entry, agreed.get(path)) || rules.holdReasons.has(path));
-    for (const folder of foldersAbove(path).toReversed()) {
-      const over = planned(folder);
-      if (over?.kind === 'folder') continue;
-      const kept = [here, there, agreed]
-        .map((side) => side.get(folder))
-        .find((one) => one?.kind === 'folder');
-      if (over === undefined) {
-        plan.set(folder, kept ?? FOLDER);
-      } else if (isMine && here.get(folder)?.kind === 'folder') {
-        losers.push({ path: folder, entry: over, side: 'there' });
-        plan.set(folder, kept);
-      } else {
-        if (entry.kind !== 'folder')
-          losers.push({ path, entry, side: there.has(path) ? 'there' : 'here' });
-        plan.set(path, undefined);
-        break;
-      }
+  const entry = plan.get(path);
+  if (entry === undefined) return;
+  const isWantedHere =
+    isSame(entry, here.get(path)) &&
+    (!isSame(entry, agreed.get(path)) || rules.holdReasons.has(path));
+
+  for (const folder of foldersAbove(path).toReversed()) {
+    const inItsPlace = entryAfter(plan, agreed, folder);
+    if (inItsPlace?.kind === 'folder') continue;
+
+    if (inItsPlace === undefined) {
+      const versions = [here, there, agreed].map((side) => side.get(folder));
+      plan.set(folder, versions.find((version) => version?.kind === 'folder') ?? FOLDER);
+    } else if (isWantedHere && here.get(folder)?.kind === 'folder') {
+      losers.push({ path: folder, entry: inItsPlace, side: 'there' });
+      plan.set(folder, here.get(folder));
+    } else {
+      if (entry.kind !== 'folder')
+        losers.push({ path, entry, side: there.has(path) ? 'there' : 'here' });
+      plan.set(path, undefined);
+      return;
     }
   }
 }
@@ -279,8 +320,12 @@ export function inPlacingOrder(
   const gone: string[] = [];
   const folders: string[] = [];
   const others: string[] = [];
-  for (const [path, entry] of plan)
-    (entry === undefined ? gone : entry.kind === 'folder' ? folders : others).push(path);
+  for (const [path, entry] of plan) {
+    if (entry === undefined) gone.push(path);
+    else if (entry.kind === 'folder') folders.push(path);
+    else others.push(path);
+  }
+
   others.sort();
   if (files === 'by time')
     others.sort((one, other) => timeOf(plan.get(one)) - timeOf(plan.get(other)));

@@ -1,19 +1,21 @@
 // Detects renames. No scan sees one happen, but a rename keeps the sizes and times of files, while
 // a copy or a checkout gives them new times. A rename that is missed or ambiguous is synced as a
-// deletion and a new file. An entry names two other paths: `top`, its topmost ignored folder, and
-// `twin`, another path of the same hard-linked file.
+// deletion and a new file.
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
+import { append } from '../../../util/index.ts';
 import {
-  type MaybeEntry,
   type EndpointName,
-  type States,
+  type FileAt,
   fileOf,
+  filesOf,
   foldersAbove,
   isSame,
+  largestOf,
+  type MaybeEntry,
   pathsWhere,
+  type States,
 } from './path-states.ts';
-import { append } from '../../../util/index.ts';
 
 export interface Rename {
   readonly from: string;
@@ -52,11 +54,12 @@ export function movedBy<V>(
 export const renamedPath = (path: string, { from, to }: Rename): string =>
   `${path}/`.startsWith(`${from}/`) ? to + path.slice(from.length) : path;
 
-/** Renames the paths that an entry refers to (`top`, `twin`), since they may move with it. */
-export function movedEntry({ value, by }: Moved<Entry>): Entry {
-  const top = value.top === undefined ? {} : { top: renamedPath(value.top, by) };
-  const twin = fileOf(value)?.twin;
-  return { ...value, ...top, ...(twin === undefined ? {} : { twin: renamedPath(twin, by) }) };
+/** An entry names its ignored root and the other name of a hard link, which may move with it. */
+export function movedEntry({ value: entry, by }: Moved<Entry>): Entry {
+  const moved = { ...entry };
+  if (moved.top !== undefined) moved.top = renamedPath(moved.top, by);
+  if (moved.kind === 'file' && moved.twin !== undefined) moved.twin = renamedPath(moved.twin, by);
+  return moved;
 }
 
 export function afterRenames(entries: Entries, renames: readonly Rename[]): Entries {
@@ -129,59 +132,102 @@ export function renamedFolders(
   const { agreed, changed } = states;
   const own = states[side];
   const other = states[otherEndpoint(side)];
-  const isGone = (path: string): boolean => agreed.has(path) && !own.has(path);
-  const isNew = (path: string): boolean => own.has(path) && !agreed.has(path);
-  const gone = new Set(
-    [...changed].filter((path) => isGone(path) && other.get(path)?.kind === 'folder'),
+  const gone = [...changed].filter((path) => agreed.has(path) && !own.has(path));
+  const goneFolders = new Set(gone.filter((path) => other.get(path)?.kind === 'folder'));
+  if (goneFolders.size === 0) return [];
+
+  const added = [...changed].filter((path) => own.has(path) && !agreed.has(path));
+  const newFolders = new Set(added.filter((path) => own.get(path)?.kind === 'folder'));
+  const goneFiles = filesOf(agreed, gone);
+  const moves = possibleMoves(goneFiles, filesOf(own, added), fingerprintOf);
+  const goneByFolder = groupBy(
+    goneFiles.map(({ path }) => path),
+    foldersAbove,
   );
-  if (gone.size === 0) return [];
-  const made = new Set(
-    [...changed].filter((path) => isNew(path) && own.get(path)?.kind === 'folder'),
-  );
-  const lost = filesIn(agreed, [...changed].filter(isGone));
-  const fingerprintOn = (entries: Entries) => (path: string) =>
-    `${fingerprintOf(entries.get(path))} ${nameOf(path)}`;
-  const lookalikes = groupBy(filesIn(own, [...changed].filter(isNew)), fingerprintOn(own));
-  const lostByFolder = groupBy(lost, foldersAbove);
-  // For each vanished folder: how many of its files lie untouched in which new folder.
-  const votes = new Map<string, Map<string, number>>();
-  const vote = (from: string, to: string, count: number): void => {
-    const counts = votes.get(from) ?? new Map<string, number>();
-    votes.set(from, counts.set(to, (counts.get(to) ?? 0) + count));
-  };
-  for (const path of lost) {
-    const matches = lookalikes.get(fingerprintOn(agreed)(path)) ?? [];
-    for (const match of matches.length > LOOKALIKES_MAX ? [] : matches) {
-      for (let [from, to] = [folderOf(path), folderOf(match)]; gone.has(from) && made.has(to);) {
-        vote(from, to, 1);
-        if (nameOf(from) !== nameOf(to)) break;
-        [from, to] = [folderOf(from), folderOf(to)];
-      }
-    }
+
+  const renames: Rename[] = [];
+  for (const [from, votes] of votesForNewNames(moves, goneFolders, newFolders)) {
+    const to = clearWinner(votes);
+    if (to === null || other.has(to) || agreed.get(from)?.kind !== 'folder') continue;
+
+    const rename = { from, to };
+    const files = goneByFolder.get(from) ?? [];
+    const kept = files.filter((path) => own.has(renamedPath(path, rename)));
+    if (isRespelling(rename) || 2 * kept.length >= files.length) renames.push(rename);
   }
-  const spellings = groupBy(made, foldedPath);
-  for (const from of gone)
-    for (const to of spellings.get(foldedPath(from)) ?? []) vote(from, to, Infinity);
-  const found = [...votes].flatMap(([from, counts]) => {
-    const ranked = [...counts].sort(([, a], [, b]) => Number(a < b) - Number(a > b));
-    const [[to, count] = ['', 0], [, second] = ['', 0]] = ranked;
-    const files = lostByFolder.get(from) ?? [];
-    const kept = files.filter((path) => own.has(renamedPath(path, { from, to })));
-    const isClear = count > second && (count === Infinity || 2 * kept.length >= files.length);
-    return isClear && !other.has(to) && agreed.get(from)?.kind === 'folder' ? [{ from, to }] : [];
-  });
-  // If the files of several folders moved into one folder, that is no rename.
-  const byTarget = new Map<string, Rename[]>();
-  for (const rename of found) append(byTarget, rename.to, rename);
-  const single = found.filter(({ to }) => byTarget.get(to)?.length === 1);
-  const ends = new Set(single.flatMap(({ from, to }) => [from, to]));
-  return single.filter(
-    ({ from, to }) => !isWithin(folderOf(from), ends) && !isWithin(folderOf(to), ends),
-  );
+  return outermost(withoutSharedTargets(renames));
 }
 
-const filesIn = (entries: Entries, paths: readonly string[]): string[] =>
-  paths.filter((path) => entries.get(path)?.kind === 'file');
+/** Pairs each vanished file with the new files that have its name and its fingerprint. */
+function possibleMoves(
+  gone: readonly FileAt[],
+  added: readonly FileAt[],
+  fingerprintOf: typeof stampOf,
+): Rename[] {
+  const keyOf = ({ path, entry }: FileAt): string => `${fingerprintOf(entry)} ${nameOf(path)}`;
+  const lookalikes = new Map<string, string[]>();
+  for (const file of added) append(lookalikes, keyOf(file), file.path);
+
+  return gone.flatMap((file) => {
+    const matches = lookalikes.get(keyOf(file)) ?? [];
+    return matches.length > LOOKALIKES_MAX ? [] : matches.map((to) => ({ from: file.path, to }));
+  });
+}
+
+/** For each new folder, how many files of one vanished folder lie untouched in it. */
+type Votes = Map<string, number>;
+
+/** Counts the votes for each vanished folder. Another spelling of its name outvotes all files. */
+function votesForNewNames(
+  moves: readonly Rename[],
+  goneFolders: ReadonlySet<string>,
+  newFolders: ReadonlySet<string>,
+): Map<string, Votes> {
+  const votesByFolder = new Map<string, Votes>();
+  const vote = (from: string, to: string, count: number): void => {
+    const votes: Votes = votesByFolder.get(from) ?? new Map();
+    votes.set(to, (votes.get(to) ?? 0) + count);
+    votesByFolder.set(from, votes);
+  };
+
+  // A file votes for the folders above it, up to the first one whose name has changed.
+  for (let { from, to } of moves) {
+    while (nameOf(from) === nameOf(to)) {
+      from = folderOf(from);
+      to = folderOf(to);
+      if (!goneFolders.has(from) || !newFolders.has(to)) break;
+      vote(from, to, 1);
+    }
+  }
+
+  const spellings = groupBy(newFolders, foldedPath);
+  for (const from of goneFolders) {
+    for (const to of spellings.get(foldedPath(from)) ?? []) vote(from, to, Infinity);
+  }
+  return votesByFolder;
+}
+
+function clearWinner(votes: Votes): string | null {
+  const most = largestOf(votes.values());
+  return soleOf(pathsWhere(votes, (count) => count === most));
+}
+
+const soleOf = (paths: readonly string[]): string | null =>
+  paths.length === 1 ? (paths[0] ?? null) : null;
+
+/** If the files of several folders moved into one folder, that is no rename. */
+function withoutSharedTargets(renames: readonly Rename[]): Rename[] {
+  const byTarget = new Map<string, Rename[]>();
+  for (const rename of renames) append(byTarget, rename.to, rename);
+  return renames.filter(({ to }) => byTarget.get(to)?.length === 1);
+}
+
+function outermost(renames: readonly Rename[]): Rename[] {
+  const folders = new Set(renames.flatMap(({ from, to }) => [from, to]));
+  return renames.filter(
+    ({ from, to }) => !isWithin(folderOf(from), folders) && !isWithin(folderOf(to), folders),
+  );
+}
 
 /**
  * Finds the files that a plan deletes on one side and makes anew by another name, since the other
@@ -196,26 +242,27 @@ export function renamedFiles(
   const { agreed } = states;
   const own = states[on];
   const other = states[otherEndpoint(on)];
-  const isPlain = (entry: MaybeEntry): boolean =>
+  const isFileWithOneName = (entry: MaybeEntry): boolean =>
     entry?.kind === 'file' && entry.twin === undefined;
   const gone = pathsWhere(
     plan,
-    (entry, path) => entry === undefined && isPlain(own.get(path)) && !other.has(path),
+    (entry, path) => entry === undefined && isFileWithOneName(own.get(path)) && !other.has(path),
   );
   if (gone.length === 0) return [];
+
   const fingerprintOf = (entry: MaybeEntry): string => `${stampOf(entry)} ${fileOf(entry)?.hash}`;
   const untouched = gone.filter((path) => isSame(own.get(path), agreed.get(path)));
   const sources = groupBy(untouched, (path) => fingerprintOf(agreed.get(path)));
+
   const made = pathsWhere(
     plan,
-    (entry, path) => isPlain(entry) && !own.has(path) && !agreed.has(path),
+    (entry, path) => isFileWithOneName(entry) && !own.has(path) && !agreed.has(path),
   );
-  return [...groupBy(made, (path) => fingerprintOf(other.get(path)))].flatMap(
-    ([fingerprint, [to, ...more]]) => {
-      const [from, ...others] = sources.get(fingerprint) ?? [];
-      return from !== undefined && to !== undefined && more.length + others.length === 0
-        ? [{ from, to }]
-        : [];
-    },
-  );
+  const targets = groupBy(made, (path) => fingerprintOf(other.get(path)));
+
+  return [...targets].flatMap(([fingerprint, newPaths]) => {
+    const from = soleOf(sources.get(fingerprint) ?? []);
+    const to = soleOf(newPaths);
+    return from === null || to === null ? [] : [{ from, to }];
+  });
 }

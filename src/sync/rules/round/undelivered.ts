@@ -30,6 +30,7 @@ const OWN_TO_EACH: ReadonlySet<ExclusionReason> = new Set(['dependency', 'cache'
 export function undeliveredPaths({ states, agreed, isPlaced, excludedThere }: RoundEnd): string[] {
   const { here, there, changed, overBudget, records, unportableRootOf } = states;
   const ownThere = new Set(pathsWhere(excludedThere, (why) => OWN_TO_EACH.has(why)));
+
   const isUndelivered = (mine: MaybeEntry, path: string): boolean => {
     if (
       isSameVersion(mine, agreed.get(path)) ||
@@ -39,8 +40,9 @@ export function undeliveredPaths({ states, agreed, isPlaced, excludedThere }: Ro
       return false;
     if (!isFileOrLink(mine) && !isFileOrLink(there.get(path))) return false;
     if (mine !== undefined && unportableRootOf(path, mine) !== undefined) return false;
-    return !isWithin(path, ownThere) && !records.holds(path) && !path.endsWith(PNPM_STATE);
+    return !isWithin(path, ownThere) && !records.staysBehind(path) && !path.endsWith(PNPM_STATE);
   };
+
   // A path that the scan here merely leaves out is in neither of these lists.
   const deleted = [...changed, ...overBudget.flatMap(({ paths }) => paths)].filter(
     (path) => !here.has(path),

@@ -9,7 +9,7 @@ const each = (verdict: string, paths: string) =>
 
 it.each([
   ...each(
-    'steers',
+    'settings',
     `.cargo/config .cargo/config.toml a/.NVIM.lua .github/hooks/x .github/copilot-instructions.md .npmrc .clinerules
     .gdbinit .gitattributes .cursorignore .tool-versions .roo/rules/a.txt .changeset/.hidden/a.json .yarn/plugins/a.cjs
     .cache/run.sh .data/config.toml .unheard-of/a.json`,

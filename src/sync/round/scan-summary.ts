@@ -1,0 +1,152 @@
+// Sums up what kind of project a scan shows: its builds, its dependencies and its settings files.
+import { realpathSync } from 'node:fs';
+import { posix } from 'node:path';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { type Entries, ignoredRootOfEntry } from '../../protocol/sync/file-entry.ts';
+import { nameOf } from '../../protocol/sync/tree-path.ts';
+import { bytesOfText, textOfBytes } from '../../util/index.ts';
+import { nativePath, readByteText } from '../files/byte-files.ts';
+import { isCompiledSource } from '../rules/machine-code.ts';
+import { type Installed, isVirtualEnv } from '../rules/sent-dependencies.ts';
+import type { ScanHere } from '../scan/scan-types.ts';
+import type { Survey } from '../thread/origin-interface.ts';
+
+/**
+ * The most symbolic links that are followed from a virtual environment's `bin/python` to its
+ * interpreter.
+ */
+const INTERPRETER_LINKS_MAX = 4;
+
+/**
+ * Settings and tests may name local servers, which affects where a job runs. Templates and
+ * lockfiles are skipped.
+ */
+const SETTINGS =
+  /(?:^|\/)\.env[^/]*$|\.(?:env|json|ya?ml|toml|ini|cfg|conf|properties)$|(?:config|settings|conftest)\.\w+$/;
+
+const TEST = /(?:^|\/)test_[^/]*$|[._](?:test|spec)\.\w+$/;
+
+const NO_SETTINGS =
+  /\.(?:example|sample|template|md)\b|(?:^|\/)(?:package\.json$|\.git|\.vscode\/)|lock\.\w+$/;
+
+/**
+ * The most settings and test files that a survey lists, since each of them is checked before every
+ * job.
+ */
+const SETTINGS_MAX = 64;
+
+/** Caches the summary of each scan, since a batch of jobs asks for it again and again. */
+const summaries = new WeakMap<Entries, ScanSummary>();
+
+export interface ScanSummary extends Pick<
+  Survey,
+  'ignoredFolders' | 'settings' | 'compiles' | 'installed'
+> {
+  /** The ignored roots that hold machine code or a build tool's state, except dependencies. */
+  readonly builds: ReadonlySet<string>;
+}
+
+/** @param root the project's path, as bytes */
+export function summaryOfScan(scan: ScanHere, root: string): ScanSummary {
+  const summary = summaries.get(scan.entries) ?? summarize(scan, root);
+  summaries.set(scan.entries, summary);
+  return summary;
+}
+
+function summarize(scan: ScanHere, root: string): ScanSummary {
+  const folders = scan.facts.dependencies.map(({ folder }) => bytesOfText(folder));
+  const dependencies = new Set(folders.filter((folder) => scan.isInstalled(folder)));
+  const found = classifyEntries(scan.entries, dependencies, root);
+
+  const builds = new Set([...found.rootsWithBuiltFiles].filter((path) => !dependencies.has(path)));
+  const installed = [...dependencies].map((folder) => ({
+    folder,
+    hasMachineCode: found.rootsWithBuiltFiles.has(folder),
+    needsOwnPath: isVirtualEnv(folder) || found.rootsLinkedToOwnPath.has(folder),
+    interpreter: isVirtualEnv(folder) ? interpreterOf(root, folder, scan.entries) : null,
+  }));
+
+  return {
+    builds,
+    installed,
+    ignoredFolders: found.ignoredFolders,
+    settings: likeliestSettings(found.settingsAndTests).map((path) =>
+      textOfBytes(`${root}/${path}`),
+    ),
+    compiles: found.hasCompiledSources || builds.size > 0,
+  };
+}
+
+interface ClassifiedEntries {
+  readonly rootsWithBuiltFiles: Set<string>;
+  /** The ignored roots with a symbolic link that names the project's absolute path. */
+  readonly rootsLinkedToOwnPath: Set<string>;
+  readonly ignoredFolders: string[];
+  readonly settingsAndTests: string[];
+  hasCompiledSources: boolean;
+}
+
+/** Answers all questions in one pass, since a project may have very many entries. */
+function classifyEntries(
+  entries: Entries,
+  dependencies: ReadonlySet<string>,
+  root: string,
+): ClassifiedEntries {
+  const found: ClassifiedEntries = {
+    rootsWithBuiltFiles: new Set(),
+    rootsLinkedToOwnPath: new Set(),
+    ignoredFolders: [],
+    settingsAndTests: [],
+    hasCompiledSources: false,
+  };
+
+  entries.forEach((entry, path) => {
+    const rootOrSelf = ignoredRootOfEntry(entry) ?? path;
+    found.hasCompiledSources ||= !dependencies.has(rootOrSelf) && isCompiledSource(path);
+    if (entry.kind === 'folder') {
+      if (ignoredRootOfEntry(entry) === path) found.ignoredFolders.push(path);
+      return;
+    }
+
+    const liesAmongSources = rootOrSelf === path;
+    if (liesAmongSources && (SETTINGS.test(path) || TEST.test(path)))
+      found.settingsAndTests.push(path);
+    if (entry.kind === 'file' && entry.isBuilt === true) found.rootsWithBuiltFiles.add(rootOrSelf);
+    if (entry.kind === 'link' && entry.target.startsWith(`${root}/`))
+      found.rootsLinkedToOwnPath.add(rootOrSelf);
+  });
+  return found;
+}
+
+/** Settings come before tests, and files near the root before deeper ones. */
+function likeliestSettings(paths: readonly string[]): string[] {
+  return paths
+    .filter((path) => !NO_SETTINGS.test(path))
+    .map((path) => ({ path, isTest: Number(TEST.test(path)), depth: path.split('/').length }))
+    .toSorted((one, other) => one.isTest - other.isTest || one.depth - other.depth)
+    .slice(0, SETTINGS_MAX)
+    .map(({ path }) => path);
+}
+
+/**
+ * Finds a virtual environment's interpreter. A copied one still needs the original's library, which
+ * `home` names.
+ */
+function interpreterOf(root: string, folder: string, entries: Entries): Installed['interpreter'] {
+  let path = `${root}/${folder}/bin/python`;
+  for (let links = 0; links < INTERPRETER_LINKS_MAX && path.startsWith(`${root}/`); links++) {
+    const entry = entries.get(path.slice(root.length + 1));
+    if (entry?.kind === 'link') path = posix.resolve(path, '..', entry.target);
+  }
+
+  if (path.startsWith(`${root}/${folder}/`)) {
+    const home = /^home *= *(\/.*)$/m.exec(readByteText(`${root}/${folder}/pyvenv.cfg`) ?? '')?.[1];
+    if (home !== undefined) path = `${home}/python3`;
+  }
+
+  if (path.startsWith(`${root}/`)) return null;
+  return {
+    path: textOfBytes(path),
+    name: nameOf(ifThere(() => realpathSync(nativePath(path)), UNREADABLE) ?? ''),
+  };
+}

@@ -1,0 +1,247 @@
+// Decides which renames of folders may be repeated on the other endpoint. A rename also moves what
+// rounds leave out, so it could expose a secret, or get around the rules that hold changes.
+import { classifySecret, DecidedSecrets } from '../../../commands/rules/secret-files.ts';
+import {
+  type Entry,
+  type ExclusionReason,
+  ignoredRootOfEntry,
+} from '../../../protocol/sync/file-entry.ts';
+import { bytesOfText } from '../../../util/index.ts';
+import { lstatOrNull, readIgnoreFile } from '../../files/byte-files.ts';
+import { OWNER_READS } from '../../files/folder-modes.ts';
+import { Patterns } from '../../patterns/ignore-matcher.ts';
+import { heldChanges } from '../../rules/round/held-changes.ts';
+import { isRemade } from '../../rules/round/left-there.ts';
+import {
+  type EndpointName,
+  FOLDER,
+  foldersAbove,
+  isSource,
+} from '../../rules/round/path-states.ts';
+import {
+  isRespelling,
+  type Moved,
+  movedBy,
+  type Rename,
+  renamedPath,
+} from '../../rules/round/renames.ts';
+import { isVirtualEnv } from '../../rules/sent-dependencies.ts';
+import { fromDotName } from '../../rules/tool-config-files.ts';
+import type { ScanHere } from '../../scan/scan-types.ts';
+import type { ScanRequest } from '../../thread/executor-interface.ts';
+import { type RoundParts, type Situation, withheldIn } from '../situation.ts';
+import { holdRulesOf } from './hold-changes.ts';
+
+/**
+ * Whether nothing but a rename can bring this change. A disk that takes both names for one would
+ * put a copy into the old folder, if anything keeps that in being, and the next round would carry
+ * the old name back.
+ */
+const needsRealRename = ({ scans }: Situation, on: EndpointName, rename: Rename): boolean =>
+  scans[on].foldsNames && isRespelling(rename);
+
+/**
+ * Keeps the renames that may be made on that endpoint. A notice names the others if no copy can
+ * stand in for them.
+ */
+export function safeRenames(
+  parts: RoundParts,
+  situation: Situation,
+  on: EndpointName,
+  renames: readonly Rename[],
+): Rename[] {
+  if (renames.length === 0) return [];
+
+  const unsafeMoves =
+    on === 'here'
+      ? unsafeMovesHere(parts, situation, renames)
+      : unsafeMovesThere(parts, situation, renames);
+  const unsafe = new Set(
+    [...unsafeMoves, ...movedRepositories(situation, renames)].map(({ by }) => by),
+  );
+  const safe = renames.filter(
+    (rename) => !unsafe.has(rename) && mayFolderMove(situation, on, rename),
+  );
+
+  const impossible = renames.filter(
+    (rename) => needsRealRename(situation, on, rename) && !safe.includes(rename),
+  );
+  reportOldSpellings(parts, on, impossible);
+  return safe;
+}
+
+function reportOldSpellings(
+  { request, report }: RoundParts,
+  on: EndpointName,
+  renames: readonly Rename[],
+): void {
+  const where = on === 'here' ? 'here' : `on ${request.nodeName}`;
+  const why = 'it holds a repository, or files that are left out only under that spelling';
+  report.notifyOf(
+    renames.map(({ from }) => from),
+    (names) =>
+      `${names} keeps its old spelling ${where}, and so on both sides, since ${why}: rename it on that disk`,
+  );
+}
+
+/** Judges the renamed folder itself, whatever it holds. */
+function mayFolderMove(situation: Situation, on: EndpointName, rename: Rename): boolean {
+  const { states, scans } = situation;
+  if (scans[on].excluded.has(rename.to)) return false;
+
+  const ignoredRoot = states.ignoredRootOf(rename.from);
+  if (ignoredRoot === null) return isSource(states, rename.to);
+  if (states.ignoredRootOf(rename.to) !== renamedPath(ignoredRoot, rename)) return false;
+
+  const isMadeByTool = states.builds.has(ignoredRoot) || scans.here.isInstalled(ignoredRoot);
+  return !isMadeByTool || needsRealRename(situation, on, rename);
+}
+
+/**
+ * Finds the paths here that would be sent under their new names, and folders that can't be read.
+ */
+function unsafeMovesHere(
+  parts: RoundParts,
+  { states, scans: { here } }: Situation,
+  renames: readonly Rename[],
+): Moved<unknown>[] {
+  const staysWithheld = (move: Moved<ExclusionReason>): boolean =>
+    isRemade(move.value)
+      ? staysIgnored(parts, here, move)
+      : staysExcluded(here, parts.request.scan, move);
+  const isUnreadableFolder = (entry: Entry): boolean =>
+    entry.kind === 'folder' && ((entry.mode ?? OWNER_READS) & OWNER_READS) !== OWNER_READS;
+  const unsentProducts = [...withheldIn(here, states.agreed)].filter(([, why]) => why === 'unsent');
+
+  return [
+    ...movedBy(renames, here.excluded).filter((move) => !staysWithheld(move)),
+    ...movedBy(renames, states.here).filter(({ value }) => isUnreadableFolder(value)),
+    ...movedBy(renames, unsentProducts).filter((move) => !staysIgnored(parts, here, move)),
+  ];
+}
+
+/** Finds the paths there that would come home under their new names, or cease to work. */
+function unsafeMovesThere(
+  { request }: RoundParts,
+  situation: Situation,
+  renames: readonly Rename[],
+): Moved<unknown>[] {
+  const { here, there } = situation.scans;
+  const mayExcludedPathMove = (move: Moved<ExclusionReason>): boolean => {
+    if (!isRemade(move.value)) return staysExcluded(here, request.scan, move);
+    // A Python virtual environment works at one path only, so it is not moved unless a job is
+    // running.
+    const wouldBreak =
+      isVirtualEnv(move.from) &&
+      there.running.length === 0 &&
+      !needsRealRename(situation, 'there', move);
+    return leavesOut(here, move.to) && !wouldBreak;
+  };
+  const becomesSource = ({ from, to, value }: Moved<Entry>): boolean =>
+    ignoredRootOfEntry(value) === from &&
+    !here.entries.has(to) &&
+    here.ignoredRootOf(to, value.kind === 'folder') === null;
+
+  return [
+    ...movedBy(renames, there.excluded).filter((move) => !mayExcludedPathMove(move)),
+    ...movedBy(renames, situation.states.there).filter(becomesSource),
+  ];
+}
+
+/**
+ * Git's agreed state is stored by each repository's folder, so such a folder must not be renamed.
+ */
+function movedRepositories({ scans }: Situation, renames: readonly Rename[]): Moved<unknown>[] {
+  const folders = [...scans.here.repositories, ...scans.there.repositories];
+  return movedBy(
+    renames,
+    folders.map((folder) => [folder, true] as const),
+  );
+}
+
+const leavesOut = (here: ScanHere, path: string): boolean =>
+  here.excluded.has(path) || here.leavesOut(path, true) || here.leavesOut(path, false);
+
+function staysIgnored(
+  { store }: RoundParts,
+  here: ScanHere,
+  { from, to, by }: Moved<unknown>,
+): boolean {
+  const root = bytesOfText(store.project.root);
+  // The ignore files in a folder move with it.
+  const movingFolders = foldersAbove(from).filter((folder) => folder.length >= by.from.length);
+  const movingPatterns = new Patterns();
+  for (const folder of movingFolders)
+    movingPatterns.add(folder, readIgnoreFile(`${root}/${folder}/.gitignore`));
+
+  if (here.ignoredRootOf(to, true) !== null || leavesOut(here, to)) return true;
+  return movingPatterns.match(from, true) || lstatOrNull(`${root}/${from}/.gitignore`) !== null;
+}
+
+/** Whether an excluded path would still be kept back under its new name. */
+export function staysExcluded(
+  here: ScanHere,
+  { secrets }: ScanRequest,
+  { from, to, value: why }: Moved<ExclusionReason>,
+): boolean {
+  const isExcludedByPattern = why === 'ignore_file' || why === 'option';
+  if (isExcludedByPattern) return leavesOut(here, to);
+  if (why === 'work_tree') return false;
+  if (why !== 'secret') return true;
+
+  const newKind = classifySecret(to, false);
+  const choices = new DecidedSecrets(secrets);
+  const isSentByChoice = (choices.ofName(to) ?? choices.ofFolders(to)) === 'send';
+  return newKind !== 'plain' && newKind === classifySecret(from, true) && !isSentByChoice;
+}
+
+/** Keeps only the renames in which no path would be held. */
+export async function withoutHeldPaths(
+  parts: RoundParts,
+  situation: Situation,
+  renames: readonly Rename[],
+): Promise<Rename[]> {
+  if (renames.length === 0) return [];
+
+  const held = await heldPathsWith(parts, situation, renames);
+  const atOrAboveHeld = new Set(held.flatMap((path) => [path, ...foldersAbove(path)]));
+
+  return renames.filter((rename) => {
+    const { from, to } = rename;
+    // Programs here find the same files by either spelling, so what is held within the folder can
+    // be held afterwards.
+    if (needsRealRename(situation, 'here', rename))
+      return !held.includes(from) && !held.includes(to);
+    if (atOrAboveHeld.has(from) || atOrAboveHeld.has(to)) return false;
+
+    // A source that gets a dot name may be a tool's settings. Its content must be checked, so it is
+    // copied instead.
+    const getsDotName = fromDotName(to) !== null && isSource(situation.states, to);
+    return !getsDotName;
+  });
+}
+
+/**
+ * The paths that are held anyway, and those that would be if all that these renames move here came
+ * from the tree. So files that exist only here count, too.
+ */
+async function heldPathsWith(
+  parts: RoundParts,
+  situation: Situation,
+  renames: readonly Rename[],
+): Promise<string[]> {
+  const { states, scans } = situation;
+  const unlisted = [...scans.here.excluded.keys()].map((path) => [path, FOLDER] as const);
+  const moves = movedBy(renames, [...states.here, ...unlisted]);
+  const asIfFromTree = {
+    ...states,
+    there: new Map([...states.there, ...moves.map(({ to, value }) => [to, value] as const)]),
+    changed: new Set(moves.map(({ to }) => to)),
+  };
+
+  const rules = await holdRulesOf(parts, situation);
+  return [
+    ...heldChanges(states, rules).holdReasons.keys(),
+    ...heldChanges(asIfFromTree, { ...rules, reasonToHoldAll: null }).holdReasons.keys(),
+  ];
+}
