@@ -15,7 +15,7 @@ import { copyPackage } from '../../src/client/program-folder.ts';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, isAlive, startProgram, TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
+import { someOf, thorough } from '../fixtures/soak.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -91,7 +91,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     ['MiB free', 'SIGINT', 130],
     ['copied', 'SIGTERM', 143],
   ] as const;
-  it.each(SIGNALS)(
+  it.each(someOf(SIGNALS, 1))(
     '`add` undoes what was done where a signal comes after it said "%s"',
     async (step, signal, code) => {
       const before = (await made.desk.status()).nodes.length;

@@ -191,9 +191,9 @@ describe.runIf(thorough)('a node that goes', () => {
       const what = tree('deaf');
       const running = await startTree(what);
       await mesh.node('peer').crash();
+      expect(living(what)).toBe(3);
       // The origin waits some seconds for that daemon to be back.
       const ran = await running.done;
-      expect(processesNamed(what.words)).not.toEqual([]);
       await mesh.node('peer').up();
       await mesh.node('peer').down();
       await gone(what);

@@ -286,6 +286,7 @@ describe('a name', () => {
       ]);
       expect(text(joined)).toMatch(/^joined the mesh of renamed /);
       await node('fourth').must(['restart', '--name', 'fourth']);
+      await node('admin').sees('the fourth by its old name', isLinkedTo('fourth'));
       await node('admin').sees('the sixth by its name', isLinkedTo('sixth'));
       await run(home, ['down']);
       expect((await run(home, ['up'])).stdout.toString()).toMatch(/^started: sixth /);
@@ -390,6 +391,8 @@ describe('leave', () => {
   );
 
   it.runIf(thorough)('the last admin is told what it means to leave', async () => {
+    // It was just restarted, and tells only the nodes that it is linked to.
+    await node('fourth').sees('the admin', isLinkedTo('admin'));
     await node('fourth').must(['leave']);
     await node('admin').sees(
       'that the fourth is no admin any more',

@@ -290,8 +290,10 @@ describe.runIf(thorough)('the same platform', () => {
     async () => {
       const older = { tools: { ...TOOLS, node: '18.20.4' } };
       await setFacts({ origin: { cpu_percent: 95 }, calm: older, busy: { cpu_percent: 95 } });
-      const report = await explain(['--', 'node --test']);
-      expect(reasonsAgainst(report, 'calm')).toMatch(/has node 18\.20\.4 instead of 20\.19\.5/);
+      // `setFacts` waits for the names of tools, and not for their versions.
+      await expect
+        .poll(async () => reasonsAgainst(await explain(['--', 'node --test']), 'calm'))
+        .toMatch(/has node 18\.20\.4 instead of 20\.19\.5/);
       const kept = await runJson(['--', 'node --test']);
       expect(kept.executed_on).not.toBe('calm');
       expect(kept.route).toMatch(/calm has node 18/);

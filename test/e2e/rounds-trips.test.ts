@@ -77,6 +77,12 @@ const ROWS: readonly (readonly [work: string, trips: number, count: () => Promis
       return counted;
     },
   ],
+  // More items would form groups, whose sizes depend on measured times: see `dispatch.test.ts`.
+  [
+    '`map` of two items on two slots',
+    6,
+    () => link.count(['map', '--on', 'there', '--', 'true', ':::', 'a', 'b'], { cwd: root }),
+  ],
   ['the first command in a project', 6, () => runIn(newProject(), 'true')],
 ];
 
@@ -102,16 +108,6 @@ describe.skipIf(!thorough || lacks('make'))('round trips', () => {
     });
     expect(ran.stdout.toString()).toBe('');
     expect(ran.stderr.toString()).toContain('blocked is not a folder');
-  });
-
-  // The sizes of groups depend on measured times, so a busy machine changes them, and
-  // `dispatch.test.ts` holds them exactly. The bound here leaves room for that.
-  it('`map` waits for fewer round trips than its items would as single commands', async () => {
-    const items = 8;
-    const tripsMax = 2 * items;
-    const words = ['map', '--on', 'there', '--', 'true', ':::', ...'x'.repeat(items)];
-    const trips = await link.fewest(tripsMax, () => link.count(words, { cwd: root }));
-    expect(trips).toBeLessThanOrEqual(tripsMax);
   });
 
   it('round trips are measured, and `status` and `explain` show how long one takes', async () => {

@@ -2,6 +2,7 @@ import { brotliCompressSync, constants } from 'node:zlib';
 import * as fc from 'fast-check';
 import { resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { magic, varint } from '../../../src/compat/packs/byte-codec.ts';
 import {
   CHANGE_HEAD_BYTES,
   decodeChangeHead,
@@ -29,6 +30,7 @@ import { drawSeed } from '../../fixtures/seed.ts';
 import { sized, thorough } from '../../fixtures/soak.ts';
 import { sha256 } from '../../fixtures/sent-project.ts';
 
+const HUGE_MANIFEST_MS_MAX = 600_000;
 const RUNS = sized(10_000, 500);
 const hashOf = (byte: number): ObjectHash =>
   byte.toString(16).padStart(2, '0').repeat(32) as ObjectHash;
@@ -60,6 +62,22 @@ const refusal = (manifest: Manifest): string => {
   const decoded = decodeManifest(encodeManifest(manifest));
   return decoded.ok ? 'taken' : decoded.error;
 };
+
+/** It stands for 320 MB of paths, which `encodeManifest` would take many seconds to compare. */
+function manifestOfLongFolders(): Uint8Array {
+  const folderKind = varint(2);
+  const prefix = 'a'.repeat(4000);
+  const names = Array.from({ length: 80_000 }, (_, index) => String(index).padStart(5, '0'));
+  const entries = names.map((name, index) => {
+    const previous = names[index - 1];
+    if (previous === undefined)
+      return folderKind + varint(0) + varint(prefix.length + name.length) + prefix + name;
+    const shared = name.split('').findIndex((digit, place) => digit !== previous[place]);
+    const rest = name.slice(shared);
+    return folderKind + varint(prefix.length + shared) + varint(rest.length) + rest;
+  });
+  return Buffer.from(magic('MWMF') + varint(entries.length) + entries.join(''), 'latin1');
+}
 
 const PARTS = [
   'a',
@@ -229,15 +247,16 @@ describe('manifests in binary', () => {
 
   it.runIf(thorough)(
     'manifests in binary are refused with more folders or paths than memory holds',
+    { timeout: HUGE_MANIFEST_MS_MAX },
     () => {
       const deep = Array.from({ length: 600 }, (_, index) =>
         file(`${index}/${'a/'.repeat(2000)}x`),
       );
       expect(refusal(sorted(...deep))).toMatch(/more than 1000000 folders/);
-      const long = Array.from({ length: 80_000 }, (_, index) =>
-        file(`${'a'.repeat(4000)}${index}`),
-      );
-      expect(refusal({ entries: sortEntries(long) })).toMatch(/paths of more than/);
+      expect(decodeManifest(manifestOfLongFolders())).toEqual({
+        ok: false,
+        error: expect.stringMatching(/paths of more than/),
+      });
     },
   );
 

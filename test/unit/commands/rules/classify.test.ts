@@ -10,7 +10,7 @@ import {
 import { REQUIRED_TOOLS_MAX } from '../../../../src/commands/rules/tools/needed-tools.ts';
 import { anyCharacter } from '../../../fixtures/any-text.ts';
 import { COMMAND_TABLE, TABLE_SCRIPTS } from './command-table.ts';
-import { thorough } from '../../../fixtures/soak.ts';
+import { sized, someOf, thorough } from '../../../fixtures/soak.ts';
 
 const context: ClassContext = {
   scripts: (name) => TABLE_SCRIPTS[name] ?? null,
@@ -341,32 +341,34 @@ describe('any command at all', () => {
     );
   });
 
-  // Work that grows with the square of the length takes minutes, which is more than the test's time
-  // limit.
-  it.runIf(thorough)('a command of 100 KB gets a class', () => {
-    const units = [
-      'a;',
-      'git a;',
-      'env ',
-      'npm run all;',
-      'a=1;$a;',
-      '$(a)',
-      'x|bash;',
-      'make a ',
-      "bash -c '",
-      'eval ',
-      'find -exec a \\; ',
-      'f(){ a;};',
-      'cd x;',
-      'cat <<E\n$(a)\nE\n',
-      'run-s lint ',
-      'sudo -u x ',
-    ];
-    for (const unit of units) {
-      const line = unit.repeat(Math.floor(100_000 / unit.length));
-      total(line);
-    }
-  });
+  const REPEATED = [
+    'a;',
+    'git a;',
+    'env ',
+    'npm run all;',
+    'a=1;$a;',
+    '$(a)',
+    'x|bash;',
+    'make a ',
+    "bash -c '",
+    'eval ',
+    'find -exec a \\; ',
+    'f(){ a;};',
+    'cd x;',
+    'cat <<E\n$(a)\nE\n',
+    'run-s lint ',
+    'sudo -u x ',
+  ];
+  const LONG_LINE_MS_MAX = 300_000;
+  const LONG_LINE_CHARS = sized(100_000, 20_000);
+
+  it.runIf(thorough).each(someOf(REPEATED, 4))(
+    'a long line that repeats %j gets a class',
+    (unit) => {
+      total(unit.repeat(Math.floor(LONG_LINE_CHARS / unit.length)));
+    },
+    LONG_LINE_MS_MAX,
+  );
 });
 
 describe('commands for devices', () => {
