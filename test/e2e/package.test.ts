@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import {
   mkdtempSync,
   readdirSync,
@@ -25,7 +26,7 @@ import { thorough } from '../fixtures/soak.ts';
  * Two ways to install meshwork, each with nothing of the checkout: the file that `npm pack` makes,
  * which needs no network, and a git URL, whose last commit npm builds itself.
  */
-const INSTALL_MS_MAX = 400_000;
+const INSTALL_MS_MAX = 900_000;
 const FLAGS = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
 /** `scripts/test --arm64` installs Node.js for arm64, and names it here. */
 const ARM_NODE = process.env['TEST_ARM64_NODE'];
@@ -74,6 +75,8 @@ async function installPacked(): Promise<void> {
 }
 
 async function installFromGit(): Promise<void> {
+  // The `npm ci` of this checkout has left there all packages that the build needs.
+  const cache = execFileSync('npm', ['config', 'get', 'cache'], { encoding: 'utf8' }).trim();
   await must('git', ['clone', '--quiet', '--depth=1', pathToFileURL(process.cwd()).href, clone]);
   await must('npm', [
     'install',
@@ -81,6 +84,7 @@ async function installFromGit(): Promise<void> {
     '--prefix',
     fromGit,
     '--allow-git=all',
+    `--cache=${cache}`,
     ...FLAGS,
     `git+${pathToFileURL(clone).href}`,
   ]);

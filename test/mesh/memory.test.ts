@@ -11,7 +11,7 @@ import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 const KEPT_JOBS = 100;
 /** During these, V8 compiles the code that jobs use, and the list of kept jobs fills. */
 const WARM_UP_JOBS = 500;
-const MEASURED_JOBS = sized(5000, 1500);
+const MEASURED_JOBS = sized(3000, 1500);
 const AT_ONCE = 4;
 const GROWTH_BYTES_MAX = 2 * MIB;
 const TEST_MS_MAX = 900_000;

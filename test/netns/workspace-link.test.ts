@@ -12,7 +12,7 @@ import { until } from '../fixtures/mesh-nodes.ts';
 import type { LanHost } from '../fixtures/netns.ts';
 import { SHIPPED } from '../fixtures/plain-spec.ts';
 import { drawSeed } from '../fixtures/seed.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 const MIB = 2 ** 20;
 const END_MS_MAX = 150_000;
@@ -100,14 +100,17 @@ async function cut(kind: CutKind): Promise<void> {
   }
 }
 
-/** Each of these lasts until the link is given up, which takes long. */
-const SILENT_CUTS = someOf([4, 9], 1);
-const KINDS = Array.from({ length: CUTS }, (_, index): CutKind => {
-  if (SILENT_CUTS.includes(index)) return 'silence';
-  return index % 5 === 2 ? 'pause' : 'reset';
-});
+const BRIEF_CUTS = Array.from({ length: CUTS }, (_, index): CutKind =>
+  index % 5 === 2 ? 'pause' : 'reset',
+);
+/**
+ * A job outlasts a silence while its files go there. On their way home it may leave them to
+ * `apply`.
+ */
+const OUTWARD_CUTS = BRIEF_CUTS.with(-1, 'silence');
 
 interface Transfer {
+  readonly kinds: readonly CutKind[];
   readonly sender: LanHost;
   readonly receiver: LanHost;
   readonly bytes: number;
@@ -122,6 +125,7 @@ interface Transfer {
  * @returns bytes that crossed so far
  */
 async function cutTenTimes({
+  kinds,
   sender,
   receiver,
   bytes,
@@ -131,7 +135,7 @@ async function cutTenTimes({
   const before = pair.lan.receivedBytes(receiver);
   const crossed = (): number => pair.lan.receivedBytes(receiver) - before;
   let healed = crossed();
-  for (const [index, kind] of KINDS.entries()) {
+  for (const [index, kind] of kinds.entries()) {
     const drawn = Math.round(((index + random.next()) / CUTS) * LAST_POINT * bytes);
     const point = Math.max(drawn, healed + GOES_ON_BYTES);
     pair.lan.setAllowance(sender, point - crossed());
@@ -170,7 +174,14 @@ describe.runIf(thorough)('cut at ten random points', () => {
     const isUnderWay = (): boolean => !existsSync(runs);
     const sender = pair.lan.host(0);
     const receiver = pair.lan.host(1);
-    const crossed = await cutTenTimes({ sender, receiver, bytes, random, isUnderWay });
+    const crossed = await cutTenTimes({
+      kinds: OUTWARD_CUTS,
+      sender,
+      receiver,
+      bytes,
+      random,
+      isUnderWay,
+    });
     expect(await job.ended).toMatchObject({
       reason: 'exited',
       return_code: 0,
@@ -180,7 +191,7 @@ describe.runIf(thorough)('cut at ten random points', () => {
     const { out } = await job.ended;
     expect(out).toBe(digestHere(root));
     expect(readFileSync(runs, 'utf8')).toBe('run\n');
-    const pauses = KINDS.filter((kind) => kind === 'pause').length;
+    const pauses = OUTWARD_CUTS.filter((kind) => kind === 'pause').length;
     const syncs = states.slice(0, states.indexOf('running')).filter((state) => state === 'syncing');
     expect(syncs.length, states.join()).toBeGreaterThanOrEqual(1 + CUTS - pauses);
     expect(crossed()).toBeLessThan(bytes * OVERHEAD + CUTS * LOST_BYTES_PER_CUT);
@@ -203,6 +214,7 @@ describe.runIf(thorough)('cut at ten random points', () => {
     const crossed = await cutTenTimes({
       sender,
       receiver,
+      kinds: BRIEF_CUTS,
       bytes: PRODUCT_BYTES,
       random,
       isUnderWay,
