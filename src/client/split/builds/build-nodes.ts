@@ -3,7 +3,8 @@ import { MS_PER_SECOND } from '../../../util/index.ts';
 import { reasonsText } from '../../../protocol/refusal-reasons.ts';
 import { waitUpTo } from '../../../platform/pause.ts';
 import { requireNode } from '../../nodes.ts';
-import type { ApiClient, JobSpec, NodeReport } from '../../types.ts';
+import { nullIfRefused } from '../../run-reports.ts';
+import type { ApiClient, JobRecord, JobSpec, NodeReport } from '../../types.ts';
 import type { BuildLog } from './build-log.ts';
 import {
   compareCompiler,
@@ -23,8 +24,8 @@ export interface Survey {
   readonly nodes: CompilerPaths;
 }
 
-const freeSlotsOf = ({ slots, jobs_running: jobs, jobs_slotless: slotless }: NodeReport): number =>
-  Math.max(0, (slots ?? 0) - (jobs ?? 0) + (slotless ?? 0));
+const takenSlotsOf = (node: NodeReport): number =>
+  (node.jobs_running ?? 0) - (node.jobs_slotless ?? 0);
 
 export class BuildNodes {
   readonly here: NodeReport;
@@ -35,6 +36,9 @@ export class BuildNodes {
   readonly #run: JobSpec;
   readonly #log: BuildLog;
   readonly #surveys = new Map<string, Promise<Survey>>();
+  /** What the nodes have last said of their load. */
+  #latest: readonly NodeReport[] = [];
+  #jobsAtStart: readonly JobRecord[] = [];
 
   /** @param run the user's job, whose options choose the nodes */
   static async find(api: ApiClient, run: JobSpec, log: BuildLog): Promise<BuildNodes> {
@@ -45,6 +49,9 @@ export class BuildNodes {
     const chosen = target.kind === 'node' ? [requireNode(target.node, status)] : status.nodes;
     const inReach = chosen.filter(({ id, reachable }) => reachable && id !== status.local_node);
     await Promise.all(inReach.map((node) => nodes.#consider(node)));
+    // A node's load is a second old, and may still count the slots of the build before this one.
+    if (nodes.others.some((node) => takenSlotsOf(node) > 0))
+      nodes.#jobsAtStart = (await api.call('jobs', { all: false })).jobs;
     return nodes;
   }
 
@@ -57,7 +64,8 @@ export class BuildNodes {
 
   /** The slot of the split run's own job counts as free. */
   get slotsHere(): number {
-    return Math.min(freeSlotsOf(this.here) + 1, this.here.slots || 1);
+    const here = this.#latest.find(({ id }) => id === this.here.id) ?? this.here;
+    return Math.max(1, (here.slots ?? 1) - Math.max(0, takenSlotsOf(here) - 1));
   }
 
   /** The compiler is not known yet, but a node of another platform will hardly have it. */
@@ -65,7 +73,18 @@ export class BuildNodes {
     const alike = this.others.filter(
       ({ os, arch }) => os === this.here.os && arch === this.here.arch,
     );
-    return alike.reduce((sum, node) => sum + freeSlotsOf(node), this.slotsHere);
+    return alike.reduce((sum, node) => sum + this.#freeSlotsOf(node), this.slotsHere);
+  }
+
+  /** How many jobs wait for a slot, in the whole mesh. */
+  get queuedCount(): number {
+    return this.#latest.reduce((sum, node) => sum + (node.jobs_queued ?? 0), 0);
+  }
+
+  /** Other work comes and goes during a long build. Without a daemon, the last load stays. */
+  async updateLoad(): Promise<void> {
+    const status = await this.#api.call('status', {}).catch(nullIfRefused);
+    if (status !== null) this.#latest = status.nodes.filter(({ reachable }) => reachable);
   }
 
   /** Asks each node once for each compiler. Never rejects. */
@@ -78,6 +97,16 @@ export class BuildNodes {
   /** After this, the log says which nodes were left out, however short the build was. */
   async surveysEnded(): Promise<void> {
     await Promise.all(this.#surveys.values());
+  }
+
+  /**
+   * The slots of another spread build are not listed. They count as free, since builds take turns.
+   */
+  #freeSlotsOf({ id, slots }: NodeReport): number {
+    const holders = this.#jobsAtStart.filter(
+      (job) => job.executed_on_id === id && job.state !== 'finished' && job.slotless !== true,
+    );
+    return Math.max(0, (slots ?? 0) - holders.length);
   }
 
   async #consider(node: NodeReport): Promise<void> {

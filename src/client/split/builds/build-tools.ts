@@ -10,6 +10,7 @@ import { pathWord, quoteWord } from '../../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
 import { setsJobCount } from '../../../commands/rules/parallel-builds.ts';
 import { foldersOf, LAUNCHER, withoutCatchers } from '../catching.ts';
+import { presetWithParents, treeOfPreset } from '../cmake-presets.ts';
 import type { BuildCatchers } from './build-catchers.ts';
 import type { ProgramCall, StartChanges } from './caught-programs.ts';
 
@@ -20,7 +21,7 @@ const CAUGHT_LAUNCHER = new RegExp(
   'm',
 );
 /** The tree's compiler is a link to ccache, or the project has looked for ccache by itself. */
-const FOUND_CCACHE = /^\w+:(?:FILEPATH|STRING)=.*\/ccache(?:\/.*)?$/m;
+const FOUND_CCACHE = /^\w+:(?:FILEPATH|STRING)=.*\/ccache(?:\/(?:bin\/|libexec\/)?[^/\n]+)?$/m;
 const MESON_BUILDS: readonly string[] = ['compile', 'install', 'test'];
 
 export interface ToolContext {
@@ -99,50 +100,58 @@ const treeWord = (tree: string, { commandFolder }: ToolContext): string =>
   pathWord(relative(commandFolder, tree) || '.');
 
 function planCmake(call: ProgramCall, context: ToolContext): ToolPlan {
-  const [mode, tree = ''] = call.args;
-  // These run other programs, among which may be a build or a test runner.
-  if (mode === '-E' || call.args.includes('-P')) return { env: {} };
-  if (mode !== '--build') {
-    const getsLauncher = context.jobCount !== null && configuresNewTree(call);
-    const launchers = CMAKE_LAUNCHERS.map((name) => [name, call.env[name] || LAUNCHER]);
-    return { env: { ...uncaught(call), ...(getsLauncher && Object.fromEntries(launchers)) } };
-  }
-  const folder = resolve(call.cwd, tree);
-  const isPreset = tree.startsWith('-');
-  const remedy = isPreset ? presetRemedy() : cmakeRemedy(folder, context);
-  const isChosen = hasJobCount(call) || call.env.CMAKE_BUILD_PARALLEL_LEVEL !== '';
-  const count = isChosen || isPreset ? null : jobCountFor(folder, remedy, context);
-  const env = {
-    ...withLauncher(call, context.catchers, ['compilers', 'tools']),
-    ...(count !== null && { CMAKE_BUILD_PARALLEL_LEVEL: String(count) }),
-  };
-  return { env, builds: 'parallel', remedy };
+  const [mode] = call.args;
+  // `cmake -E env` and its like run other programs, which are caught in their turn.
+  if (mode === '-E') return { env: {} };
+  const env = withLauncher(call, context.catchers, ['compilers', 'tools']);
+  if (mode === '--workflow' || call.args.includes('-P')) return { env };
+  if (mode !== '--build') return planConfiguring(call, context);
+  const { tree, hasJobs } = cmakeBuildOf(call);
+  if (tree === null) return { env, builds: 'parallel' };
+  const remedy = cmakeRemedy(tree, context);
+  const isChosen = hasJobs || hasJobCount(call) || call.env.CMAKE_BUILD_PARALLEL_LEVEL !== '';
+  const count = isChosen ? null : jobCountFor(remedy, context);
+  const level = count === null ? {} : { CMAKE_BUILD_PARALLEL_LEVEL: String(count) };
+  return { env: { ...env, ...level }, builds: 'parallel', remedy };
+}
+
+/** The tree of `cmake --build` if it can be told, and whether a preset sets the number of jobs. */
+function cmakeBuildOf({ args, cwd }: ProgramCall): { tree: string | null; hasJobs: boolean } {
+  const [name] = valuesOf(args, '--preset');
+  if (name === undefined) return { tree: resolve(cwd, args[1] ?? ''), hasJobs: false };
+  const presets = presetWithParents('buildPresets', name, cwd) ?? [];
+  const [configuring = ''] = presets.flatMap(({ configurePreset }) => configurePreset ?? []);
+  const hasJobs = presets.some(({ jobs }) => jobs !== undefined);
+  return { tree: treeOfPreset(configuring, cwd), hasJobs };
 }
 
 /** Compilers that are not caught would all run here at once, so their build gets no more jobs. */
-const jobCountFor = (tree: string, remedy: string | null, context: ToolContext): number | null =>
-  remedy === null || FOUND_CCACHE.test(textOf(tree, CMAKE_CACHE)) ? context.jobCount : null;
+const jobCountFor = (remedy: string | null, { jobCount }: ToolContext): number | null =>
+  remedy === null ? jobCount : null;
 
-/** Without -B, the tree is the current folder, one that an argument names, or that of a preset. */
-function configuresNewTree({ args, cwd }: ProgramCall): boolean {
-  const named = valuesOf(args, '-B');
-  if (named.length === 0 && args.some((word) => /^--(?:preset|workflow)|CMakeCache/.test(word)))
-    return false;
-  const possible = named.length > 0 ? named : ['.', ...args];
-  return !possible.some((folder) => existsSync(resolve(cwd, folder, CMAKE_CACHE)));
+function planConfiguring(call: ProgramCall, { jobCount }: ToolContext): ToolPlan {
+  if (jobCount === null || !configuresNewTree(call)) return { env: uncaught(call) };
+  const launchers = CMAKE_LAUNCHERS.map((name) => [name, call.env[name] || LAUNCHER]);
+  return { env: { ...uncaught(call), ...Object.fromEntries(launchers) } };
 }
 
-const launcherOptions = (names: readonly string[]): string =>
-  names.map((name) => `-D${name}=${LAUNCHER}`).join(' ');
-
-const presetRemedy = (): string =>
-  `configure the preset once with \`${launcherOptions(CMAKE_LAUNCHERS)}\`, unless you have`;
+/** Without -B or a preset, the tree is the current folder or one that an argument names. */
+function configuresNewTree({ args, cwd }: ProgramCall): boolean {
+  const isNew = (tree: string | null): boolean =>
+    tree !== null && !tree.endsWith(CMAKE_CACHE) && !existsSync(resolve(cwd, tree, CMAKE_CACHE));
+  const named = valuesOf(args, '-B');
+  if (named.length > 0) return named.every(isNew);
+  const [preset] = valuesOf(args, '--preset');
+  if (preset === undefined) return ['.', ...args].every(isNew);
+  return isNew(treeOfPreset(preset, resolve(cwd, ...valuesOf(args, '-S'))));
+}
 
 function cmakeRemedy(tree: string, context: ToolContext): string | null {
   const cache = textOf(tree, CMAKE_CACHE);
-  if (!cache.includes('CMAKE_CXX_FLAGS:') && !cache.includes('CMAKE_C_FLAGS:')) return null;
-  if (CAUGHT_LAUNCHER.test(cache)) return null;
-  return `run \`cmake ${launcherOptions(CMAKE_LAUNCHERS)} ${treeWord(tree, context)}\` once`;
+  const hasCompiler = /^CMAKE_C(?:XX)?_FLAGS:/m.test(cache);
+  if (!hasCompiler || CAUGHT_LAUNCHER.test(cache) || FOUND_CCACHE.test(cache)) return null;
+  const options = CMAKE_LAUNCHERS.map((name) => `-D${name}=${LAUNCHER}`).join(' ');
+  return `run \`cmake ${options} ${treeWord(tree, context)}\` once`;
 }
 
 function planNinja(call: ProgramCall, context: ToolContext): ToolPlan {
@@ -150,7 +159,7 @@ function planNinja(call: ProgramCall, context: ToolContext): ToolPlan {
   const tree = treeOf(call);
   const isOfCmake = isCmakeTree(tree);
   const remedy = isOfCmake ? cmakeRemedy(tree, context) : mesonRemedy(tree, context);
-  const count = hasJobCount(call) ? null : jobCountFor(tree, remedy, context);
+  const count = hasJobCount(call) ? null : jobCountFor(remedy, context);
   return {
     env: withLauncher(call, context.catchers, isOfCmake ? ['compilers', 'tools'] : ['tools']),
     firstArgs: count === null ? [] : [`-j${count}`],

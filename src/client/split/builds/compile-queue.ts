@@ -10,8 +10,9 @@
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { messageOf, MS_PER_SECOND, shortened } from '../../../util/index.ts';
-import type { ApiClient, JobSpec, NodeReport } from '../../types.ts';
+import type { ApiClient, JobSpec } from '../../types.ts';
 import type { BuildLog } from './build-log.ts';
+import type { BuildNodes } from './build-nodes.ts';
 import type { CaughtProgram } from './caught-programs.ts';
 import type { CompileSlot } from './compile-slot.ts';
 import { readsFileInAssembly, type SendableFile } from './compiler-arguments.ts';
@@ -21,7 +22,7 @@ import { type CompilerPaths, SlotPool } from './slot-pool.ts';
 /** While a slot compiles one file, the next is preprocessed. */
 const FILES_PER_SLOT = 2;
 const PREPROCESSORS_MAX = 8;
-const GIVE_BACK_EVERY_MS = MS_PER_SECOND;
+const LOAD_EVERY_MS = MS_PER_SECOND;
 /** A shell ends with one of these if it can't start a program. */
 const NOT_STARTED_CODES: readonly number[] = [126, 127];
 const MESSAGE_CHARS_MAX = 200;
@@ -44,9 +45,7 @@ export interface QueueOptions {
   /** The user's job, with its batch. */
   readonly run: JobSpec;
   readonly log: BuildLog;
-  readonly here: NodeReport;
-  /** How many files may compile here at once. */
-  readonly slotsHere: number;
+  readonly nodes: BuildNodes;
 }
 
 export class CompileQueue {
@@ -59,13 +58,11 @@ export class CompileQueue {
   constructor(options: QueueOptions) {
     this.#options = options;
     this.#pool = new SlotPool(options.api, options.run, options.log, () => this.#advance());
-    const giveBack = (): void =>
-      void this.#pool.giveBack(this.#files.size > 0).then(() => this.#advance());
-    this.#timer = setInterval(giveBack, GIVE_BACK_EVERY_MS).unref();
+    this.#timer = setInterval(() => void this.#followLoad(), LOAD_EVERY_MS).unref();
   }
 
   get hasRoomHere(): boolean {
-    return this.#count('here') < this.#options.slotsHere;
+    return this.#count('here') < this.#options.nodes.slotsHere;
   }
 
   /** @param sending null if the file has to compile here */
@@ -79,6 +76,13 @@ export class CompileQueue {
   close(): Promise<void> {
     clearInterval(this.#timer);
     return this.#pool.close();
+  }
+
+  async #followLoad(): Promise<void> {
+    const { nodes } = this.#options;
+    if (this.#files.size > 0) await nodes.updateLoad();
+    this.#pool.giveBack(this.#files.size > 0, nodes.queuedCount);
+    this.#advance();
   }
 
   #count(...names: readonly Stage['name'][]): number {
@@ -121,12 +125,12 @@ export class CompileQueue {
   }
 
   #fillSlotsHere(): void {
-    const { log, here } = this.#options;
+    const { log, nodes } = this.#options;
     while (this.hasRoomHere) {
       const file = this.#nextForHere();
       if (file === undefined) return;
       this.#enter(file, { name: 'here' }, async () => {
-        if ((await file.compileHere()) === 0) log.countCompiled(here);
+        if ((await file.compileHere()) === 0) log.countCompiled(nodes.here);
       });
     }
   }

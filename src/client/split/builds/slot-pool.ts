@@ -2,7 +2,6 @@
 // when they are idle, or when other jobs wait and they have had their turn.
 import { MS_PER_SECOND } from '../../../util/index.ts';
 import { waitUpTo } from '../../../platform/pause.ts';
-import { nullIfRefused } from '../../run-reports.ts';
 import type { ApiClient, JobSpec, NodeReport } from '../../types.ts';
 import type { BuildLog } from './build-log.ts';
 import { CompileSlot } from './compile-slot.ts';
@@ -72,13 +71,15 @@ export class SlotPool {
     this.#onChange();
   }
 
-  /** @param isBuilding while files compile, a slot that is queued keeps its place */
-  async giveBack(isBuilding: boolean): Promise<void> {
+  /**
+   * @param isBuilding while files compile, a slot that is queued keeps its place
+   * @param queuedCount how many jobs wait in the mesh, with those of this build
+   */
+  giveBack(isBuilding: boolean, queuedCount: number): void {
     for (const slot of this.#slots)
       if (slot.idleMs > IDLE_MS_MAX && (slot.state === 'open' || !isBuilding)) slot.close();
     const due = [...this.#slots].filter(({ state, ageMs }) => state === 'open' && ageMs > TURN_MS);
-    if (due.length === 0) return;
-    const waiting = await this.#countOthersWaiting();
+    const waiting = queuedCount - [...this.#slots].filter(({ state }) => state === 'queued').length;
     // It is not known for which node a job waits, so each one frees a slot for it.
     for (const node of new Set(due.map((slot) => slot.node))) {
       const freed = this.#slotsOf(node).filter((slot) => this.#yielded.has(slot)).length;
@@ -100,13 +101,5 @@ export class SlotPool {
 
   #slotsOf(node: NodeReport): CompileSlot[] {
     return [...this.#slots].filter((slot) => slot.node === node);
-  }
-
-  async #countOthersWaiting(): Promise<number> {
-    // Without a daemon the slots' jobs end, and report that themselves.
-    const status = await this.#api.call('status', {}).catch(nullIfRefused);
-    const nodes = status?.nodes.filter(({ reachable }) => reachable) ?? [];
-    const queued = nodes.reduce((sum, node) => sum + (node.jobs_queued ?? 0), 0);
-    return queued - [...this.#slots].filter(({ state }) => state === 'queued').length;
   }
 }

@@ -28,7 +28,8 @@ import { type Compiler, installCommandFor } from './compilers.ts';
 
 /** A compiler that is a link to one of these is already spread as the user wants it. */
 const OTHER_SPREADERS: readonly string[] = ['distcc', 'icecc', 'sccache'];
-const CMAKE_BY_PATH = /\/cmake['"]?\s/;
+const CMAKE_BY_PATH = /\/bin\/cmake['"]?\s/;
+const BUILDER_BY_PATH = /\/bin\/(?:g?make|ninja)\b/;
 
 interface Spreading {
   readonly nodes: BuildNodes;
@@ -67,7 +68,10 @@ export class SpreadBuild {
   /** What comes first in the command's PATH. A CMake that is not caught would note the catchers. */
   get path(): string {
     const { compilers, tools, launcher } = this.#catchers;
-    return CMAKE_BY_PATH.test(lineOf(this.#run.command)) ? launcher : compilers + delimiter + tools;
+    const line = lineOf(this.#run.command);
+    if (CMAKE_BY_PATH.test(line)) return launcher;
+    // Otherwise the catcher of the build tool adds the launcher, so that no other `env` is caught.
+    return [compilers, tools, ...(BUILDER_BY_PATH.test(line) ? [launcher] : [])].join(delimiter);
   }
 
   /**
@@ -113,11 +117,11 @@ export class SpreadBuild {
     const api = await connectNextDaemon(this.#home);
     this.#api = api;
     const nodes = await BuildNodes.find(api, this.#run, this.#log);
-    const { here, slotsHere, others, refusals } = nodes;
+    const { here, others, refusals } = nodes;
     if (findInPath('distcc', process.env) === null)
       return `this machine lacks distcc, which \`${installCommandFor(here.os)}\` installs`;
     if (others.length === 0) return ['no other node can take part', ...refusals].join('; ');
-    const queue = new CompileQueue({ api, run: this.#run, log: this.#log, here, slotsHere });
+    const queue = new CompileQueue({ api, run: this.#run, log: this.#log, nodes });
     return { nodes, queue };
   }
 
