@@ -9,10 +9,9 @@ import { git, GIT_ENVIRONMENT, pathOf, sourceFiles, sourceText, writeFiles } fro
 import { comparison, MIB, scaled } from './report.mjs';
 import { withTestbed } from './testbed.mjs';
 
-export const LARGE_TABLE = {
+const LARGE_TABLE = {
   title: 'Large projects',
-  about:
-    'On the LAN, until the command has ended. Medians of 3, except for the builds, which run once.',
+  about: 'On the LAN, until the command has ended. Medians of 3.',
   columns: ['work', 'beside', 'meshwork', 'the other', 'ratio', 'target'],
 };
 const ROUNDS = 3;

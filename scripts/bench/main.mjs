@@ -12,7 +12,7 @@ import { spawnSync } from 'node:child_process';
 import { cpus, loadavg, release, tmpdir, totalmem } from 'node:os';
 import { parseArgs } from 'node:util';
 import { leaveCleanly } from '../loopback-mesh.mjs';
-import { compile } from './compile.mjs';
+import { builds } from './builds.mjs';
 import { estimates } from './estimates.mjs';
 import { headline } from './headline.mjs';
 import { firstSync, insert, unchanged } from './large-projects.mjs';
@@ -37,7 +37,7 @@ const PARTS = {
   'first-sync': firstSync,
   insert,
   unchanged,
-  compile,
+  builds,
   overhead,
   estimates,
   split,
@@ -48,6 +48,7 @@ const PACKAGES = {
   cc: 'gcc',
   distccd: 'distcc',
   ip: 'iproute2',
+  ninja: 'ninja-build',
   ssh: 'openssh-client',
   sshd: 'openssh-server',
 };

@@ -34,9 +34,9 @@ function bench(words: string, env: Record<string, string> = {}) {
 it.runIf(thorough && canRun).each([
   ['--only nothing', {}, 'there is no part nothing: give headline, streams'],
   [
-    '--only compile',
+    '--only builds',
     { PATH: '/nowhere' },
-    /distcc, distccd not found\. On Debian: apt-get install .*make distcc$/,
+    /distcc, distccd not found\. On Debian: apt-get install .*ninja-build .*distcc$/,
   ],
 ])('the benchmark refuses %s before it starts anything', async (words, env, message) => {
   const { exitCode, stdout, stderr } = await bench(words, env).run;

@@ -1,0 +1,289 @@
+/** `run --split` with real build tools, compilers and distcc. */
+import { existsSync, renameSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { shellWords } from '../../src/client/split/shell-lines.ts';
+import { commandHistory } from '../../src/client/split/suite-history.ts';
+import type { Check } from '../../src/protocol/doctor.ts';
+import { homeAt } from '../../src/settings/home-paths.ts';
+import { BUILD_MS_MAX, BuildMesh, UNITS } from '../fixtures/build-mesh.ts';
+import { McpSession } from '../fixtures/mcp-client.ts';
+import { lacks } from '../fixtures/needs.ts';
+import { CLI, processesAt, until } from '../fixtures/nodes.ts';
+import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
+import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
+import { thorough } from '../fixtures/soak.ts';
+
+const MAKEFILE = `all: ${UNITS.map((unit) => `out/${unit}.o`).join(' ')}
+out/%.o: %.c
+\t@mkdir -p out && $(CC) -O2 -MD $(CFLAGS) -c $< -o $@
+`;
+const CMAKE_LISTS = `cmake_minimum_required(VERSION 3.17)
+project(units C)
+add_library(units ${UNITS.map((unit) => `${unit}.c`).join(' ')})
+`;
+const MESON_BUILD = `project('units', 'c', default_options: ['buildtype=release'])
+static_library('units', ${UNITS.map((unit) => `'${unit}.c'`).join(', ')})
+`;
+
+/** @param more each unit ends with this text */
+function filesWith(more = ''): Record<string, string> {
+  const sourceOf = (unit: string): string =>
+    `#include "common.h"\nnumber ${unit}(number n) { return n * 3; }\n${more}\n`;
+  return {
+    ...Object.fromEntries(UNITS.map((unit) => [`${unit}.c`, sourceOf(unit)])),
+    'common.h': 'typedef int number;\n',
+    Makefile: MAKEFILE,
+    'CMakeLists.txt': CMAKE_LISTS,
+    'meson.build': MESON_BUILD,
+  };
+}
+
+const ON_BOTH = { return_code: 0, executed_on: 'here, there', notices: [] };
+const onlyHere = (notice: RegExp) => ({
+  return_code: 0,
+  executed_on: 'here',
+  notices: [expect.stringMatching(notice)],
+});
+const commandIn = (notices: readonly string[]): string => /`(.*)`/.exec(notices.join())?.[1] ?? '';
+const hasTools = !lacks('Linux', 'distcc', 'gcc', 'make');
+
+describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
+  const mesh = new BuildMesh();
+
+  const hide = (program: string): void => {
+    const path = join(mesh.path, program);
+    renameSync(path, `${path}.hidden`);
+    onTestFinished(() => renameSync(`${path}.hidden`, path));
+  };
+  const doctorOnBuilds = async (): Promise<Check[]> => {
+    const { stdout } = await mesh.node('here').run(['doctor', '--json']);
+    const { checks } = JSON.parse(stdout.toString()) as { checks: Check[] };
+    return checks.filter(({ name }) => name === 'builds');
+  };
+
+  it('makes the objects and dependency files of a plain one, and is one job in the list', async () => {
+    const project = mesh.project(filesWith('char large[1000000] = {1};'));
+    await project.plain('make CFLAGS=-g');
+    const plain = project.takeObjects();
+    const list = () => mesh.node('there').ask((api) => api.call('jobs', { all: true }));
+    const before = await list();
+    const run = await project.spread('make -j2 CFLAGS=-g');
+    expect(run).toMatchObject(ON_BOTH);
+    expect(run.route).toMatch(/^3 files compiled on here and there, in /);
+    expect(project.takeObjects()).toEqual(plain);
+    expect((await list()).jobs).toHaveLength(before.jobs.length + 1);
+  });
+
+  it.runIf(thorough && !lacks('clang'))(
+    "makes the same objects with the user's CC=clang",
+    async () => {
+      const project = mesh.project(filesWith());
+      await project.plain('CC=clang make');
+      const plain = project.takeObjects();
+      expect(await project.spread('CC=clang make -j2')).toMatchObject(ON_BOTH);
+      expect(project.takeObjects()).toEqual(plain);
+    },
+  );
+
+  it.runIf(thorough && !lacks('ccache')).each([
+    ['before the compiler', 'make -j2 CC="ccache gcc"'],
+    ['under the name of the compiler', 'PATH="$PWD/links:$PATH" make -j2 CC=gcc'],
+  ])('fills the cache that a plain build reads, with ccache %s', async (_, line) => {
+    const project = mesh.project(filesWith());
+    await project.plain('mkdir links && ln -s "$(command -v ccache)" links/gcc');
+    expect(await project.spread(line)).toMatchObject(ON_BOTH);
+    project.takeObjects();
+    expect(await project.plain(`${line} && ccache --print-stats`)).toMatch(/^cache_miss\s3$/m);
+  });
+
+  it.runIf(thorough && !lacks('cmake', 'ninja', 'meson')).each([
+    ['CMake for ninja', 'cmake -G Ninja -B build', 'cmake --build build'],
+    ['CMake for make', 'mkdir build && (cd build && cmake ..)', 'cmake --build build'],
+    ['Meson', 'CC=gcc meson setup build', 'meson compile -C build'],
+  ])(
+    'needs no -j with %s, and leaves a tree that does without meshwork',
+    async (_, setup, build) => {
+      const project = mesh.project(filesWith());
+      expect(await project.spread(`${setup} && ${build}`)).toMatchObject(ON_BOTH);
+      await project.plain("grep -rE 'catchers|meshwork-split' build", 1);
+      expect(await project.plain(build)).not.toMatch(/unit\d/);
+      const spread = project.takeObjects();
+      await project.plain(build);
+      expect((await project.split(build)).stdout).not.toMatch(/unit\d/);
+      expect(project.takeObjects()).toEqual(spread);
+    },
+  );
+
+  it.runIf(thorough && !lacks('cmake', 'ninja', 'meson')).each([
+    ['CMake', 'cmake -G Ninja -B build', 'cmake -B build && ninja -C build'],
+    ['Meson', 'CC=$(command -v gcc) meson setup build', 'ninja -C build'],
+  ])('gives the line that opens an earlier tree of %s to it', async (_, setup, build) => {
+    const project = mesh.project(filesWith());
+    await project.plain(setup);
+    const whole = await project.split(build);
+    expect(whole).toMatchObject(onlyHere(/calls its compilers by their paths/));
+    await project.plain(commandIn(whole.notices));
+    expect(await project.spread(build)).toMatchObject(ON_BOTH);
+  });
+
+  it.runIf(thorough)('gives the line for a make whose CC is a path', async () => {
+    const project = mesh.project(filesWith());
+    const { notices } = await project.split(`make -j2 CC=${mesh.path}/gcc`);
+    expect(await project.spread(`${commandIn(notices)} -B -j2`)).toMatchObject(ON_BOTH);
+  });
+
+  it.runIf(thorough)('leaves a plain make serial, and gives the -j to type', async () => {
+    expect(await mesh.project(filesWith()).split('make')).toMatchObject(onlyHere(/`make -j2`/));
+  });
+
+  it.runIf(thorough)('compiles here what depends on this machine', async () => {
+    const run = await mesh.project(filesWith()).split('make -j2 CFLAGS=-march=native');
+    expect(run).toMatchObject(onlyHere(/^3 files had to compile here, because of -march=native$/));
+  });
+
+  it.each([
+    ['warnings', '-Wall', 0],
+    ['errors', '-Wall -Werror', 2],
+  ])('prints the %s of a plain one, in colour at a terminal', async (_, flags, code) => {
+    const project = mesh.project(filesWith('#define IDLE int idle\nvoid f(void) { IDLE; }'));
+    const make = ['make', '-Bk', `CFLAGS=${flags}`];
+    const atTerminal = (words: readonly string[]): string =>
+      `TERM=xterm ${shellWords(['script', '-qec', shellWords(words), '/dev/null'])}`;
+    // make may print its own lines in the middle of a compiler's.
+    const messagesIn = (output: string): string[] =>
+      output
+        .replaceAll(/make: .*\r*\n/g, '')
+        .split(/\r*\n/)
+        .filter((line) => /idle/i.test(line))
+        .toSorted();
+    const plain = await project.plain(atTerminal(make), code);
+    expect(plain).toContain('\u001B[');
+    const meshwork = [process.execPath, CLI, '--home', mesh.node('here').home];
+    const line = atTerminal([...meshwork, 'run', '--split', '--', ...make, '-j2']);
+    const spread = await project.plain(`touch ${mesh.path}/../marks/spreads; ${line}`, code);
+    expect(messagesIn(spread)).toEqual(messagesIn(plain));
+  });
+
+  it.runIf(thorough)(
+    'leaves out a node with another version of the compiler, as doctor says',
+    async () => {
+      expect(await doctorOnBuilds()).toMatchObject([
+        { found: expect.stringMatching(/^can compile/) },
+      ]);
+      mesh.mark('other-version');
+      const run = await mesh.project(filesWith()).split('make -j2');
+      expect(run).toMatchObject(onlyHere(/^there was left out.*another version of cc: "cc 4.2.1"/));
+      expect(await doctorOnBuilds()).toMatchObject([
+        { node: 'there', ok: true, found: expect.stringMatching(/^can't compile.*4\.2\.1/) },
+      ]);
+    },
+  );
+
+  it.runIf(thorough).each([
+    ['here', 'distcc'],
+    ['there', 'distccd'],
+  ])('runs whole without distcc %s, and says how to install it', async (node, program) => {
+    hide(program);
+    const run = await mesh.project(filesWith()).split('make -j2');
+    expect(run).toMatchObject(onlyHere(/lacks distcc.*`sudo apt install distcc`/));
+    const remedy = expect.stringContaining('apt install distcc');
+    expect(await doctorOnBuilds()).toMatchObject([{ node, ok: true, remedy }]);
+  });
+
+  it.runIf(thorough)('does without a node whose compiler does not start', async () => {
+    mesh.mark('broken-there');
+    const run = await mesh.project(filesWith()).spread('make -j2');
+    expect(run).toMatchObject(onlyHere(/^there dropped out.*no such library/));
+  });
+
+  it.runIf(thorough)('leaves no process and no file on the other node after Ctrl-C', async () => {
+    const project = mesh.project(filesWith());
+    mesh.mark('spreads');
+    mesh.mark('held-there');
+    const running = project.start('--split', '--', 'make', '-j2');
+    const folderThere = await mesh.untilCompilesThere();
+    running.child.kill('SIGINT');
+    expect((await running.done).code).toBe(130);
+    await until('the files there are gone', () => !existsSync(folderThere));
+    await until(
+      'no process is left',
+      () => [folderThere, project.root].flatMap(processesAt).length === 0,
+    );
+  });
+
+  it.runIf(thorough)('gives its slot to a job that waits, while it goes on building', async () => {
+    const project = mesh.project(filesWith());
+    const building = project.spread('until [ -e enough ]; do make -B -j3; done');
+    await mesh.untilCompilesThere();
+    const withSlot = ['--local', '--cpus', '1'];
+    await mesh.node('there').must(['run', ...withSlot, '--', 'touch', 'enough'], project.options);
+    expect(await building).toMatchObject(ON_BOTH);
+  });
+
+  it.runIf(thorough)(
+    'is followed by the split tests of the same command, also through MCP',
+    async () => {
+      const test = "require('node:test')('passes', () => {});";
+      const project = mesh.project({ ...filesWith(), 'a.test.js': test });
+      const mcp = await McpSession.start(mesh.node('here').home, project.root, project.options.env);
+      onTestFinished(() => mcp.close());
+      mesh.mark('spreads');
+      const asked = {
+        command: 'make -j2 && node --test',
+        split: true,
+        cwd: project.root,
+        wait_s: 200,
+      };
+      expect((await mcp.call('cluster_bash', asked)).document).toMatchObject({
+        return_code: 0,
+        tests: { passed: 1 },
+        compiled: [{ node: 'here' }, { node: 'there' }],
+      });
+    },
+  );
+
+  it.runIf(thorough)(
+    'is offered after a long parallel build, and made under [split] auto',
+    async () => {
+      const project = mesh.project(filesWith());
+      const offer = (line: string) => {
+        const spec = lineSpec(line, { cwd: project.root, target: { kind: 'bash' }, sync: SHIPPED });
+        return mesh.node('here').ask((api) => api.call('split_offer', { spec, took_ms: 31_000 }));
+      };
+      expect((await offer('make -j2')).hint).toContain('2 nodes could share this build');
+      expect((await offer('make')).hint).toBeNull();
+      const history = commandHistory(homeAt(mesh.node('here').home), project.root, 'make -j2');
+      await history.write({ alone_ms: 40_000, costs_ms: [], was_hinted: true });
+      await project.plain(String.raw`printf '[split]\nauto = true\n' >.meshwork.toml`);
+      mesh.mark('spreads');
+      const { stderr } = await project.start('--auto', '--shim', '--', 'make', '-j2').done;
+      expect(stderr.toString()).toContain('3 files compiled on here and there');
+    },
+  );
+
+  it.runIf(thorough)('makes the objects of a plain one although a node is killed', async () => {
+    const project = mesh.project(filesWith());
+    await project.plain('make');
+    const plain = project.takeObjects();
+    mesh.mark('held-there');
+    const building = project.spread('make -j2');
+    await mesh.untilCompilesThere();
+    await mesh.node('there').crash();
+    const run = await building.finally(async () => {
+      mesh.unmark('held-there');
+      await mesh.node('there').up();
+      await mesh.started.linked();
+    });
+    expect(run).toMatchObject(onlyHere(/^there dropped out/));
+    expect(project.takeObjects()).toEqual(plain);
+  });
+});
+
+describe.runIf(thorough && hasTools && hasCommit(FOURTH_RELEASE))('a node of 1.0.0', () => {
+  const mesh = new BuildMesh(() => buildAt(FOURTH_RELEASE).cli);
+
+  it('compiles for a spread build', { timeout: BUILD_MS_MAX }, async () => {
+    expect(await mesh.project(filesWith()).spread('make -j2')).toMatchObject(ON_BOTH);
+  });
+});
