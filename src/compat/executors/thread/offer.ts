@@ -7,7 +7,7 @@ import {
 } from '../../../sync/rules/dependency-recipes.ts';
 import { foldersAbove, isSame, seemsTheSame } from '../../../sync/rules/round/path-states.ts';
 import type { RoundRequest } from '../../../sync/thread/origin-interface.ts';
-import type { Entries } from '../../../protocol/sync/file-entry.ts';
+import { type Entries, isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import { encodeManifest, type ManifestEntry, sortEntries } from '../../packs/manifest-codec.ts';
 import {
   type ManifestHash,
@@ -85,7 +85,7 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
   const lister = new ManifestBuilder(parts);
   for (const [path, entry] of there.value.entries) {
     const at = { path: path as TreePath };
-    if (isWithin(path, left) || (request.budget === null && entry.top !== undefined)) continue;
+    if (isWithin(path, left) || (request.budget === null && isProductEntry(entry))) continue;
     if (entry.kind === 'file')
       await lister.addFile(at.path, entry.mode, Math.floor(entry.timeUs / 1000), entry.hash);
     else if (entry.kind === 'folder') lister.entries.push({ kind: 'folder', ...at });
