@@ -59,6 +59,7 @@ const HAS_VARYING_OUTPUT = /^meshwork (status|jobs|explain -- make|run --split)\
 const NEEDS_OF_ALL = ['make', 'cc', 'mount namespaces'];
 const FURTHER_NEEDS: Readonly<Record<string, readonly string[]>> = {
   [MACS_PAGE]: ['user namespaces', 'aarch64-linux-gnu-gcc'],
+  'docs/builds.md': ['cmake', 'ninja', 'distcc'],
   'docs/recipes.md': ['cmake'],
 };
 
