@@ -94,7 +94,10 @@ export function limitLog(
       lines: 0,
       suppressed: 0,
     }));
-    if (nowMs() - kind.sinceMs >= LOG_WINDOW_MS) [kind.sinceMs, kind.lines] = [nowMs(), 0];
+    if (nowMs() - kind.sinceMs >= LOG_WINDOW_MS) {
+      kind.sinceMs = nowMs();
+      kind.lines = 0;
+    }
     if (kind.lines >= LOG_LINES_PER_WINDOW_MAX) return void (kind.suppressed += 1);
     kind.lines += 1;
     const { suppressed } = kind;

@@ -142,7 +142,7 @@ export class DrainControl {
 }
 
 function strandedText(jobs: number, name: string, undrain: string): string {
-  const [wait, them] =
-    jobs === 1 ? ['1 queued job waits', 'it'] : [`${jobs} queued jobs wait`, 'them'];
+  const wait = jobs === 1 ? '1 queued job waits' : `${jobs} queued jobs wait`;
+  const them = jobs === 1 ? 'it' : 'them';
   return `${wait}, since no other node than ${name} can take ${them}: \`${undrain}\` lets ${them} run, \`${cliCommand('cancel JOB')}\` gives one up (\`${cliCommand('jobs')}\` shows their ids)`;
 }

@@ -63,22 +63,21 @@ export interface LocalProjectsOptions extends ThisNode {
   readonly executorJobs: Pick<ExecutorService, 'runningJobs' | 'post'>;
 }
 
-/**
- * Connects the sync parts of this node. As an origin, `sync` fills a tree before a job and
- * `returns` brings its changes home. As an executor, `sessions` serves trees and `preparer`
- * installs dependencies. "Old" nodes have no rounds: for an old executor, rounds use a mirror (a
- * stand-in tree here), and `shipped` records the jobs that were sent from it.
- */
+/** Connects the parts of this node that sync project files, as an origin and as an executor. */
 export class LocalProjects implements ProjectSync {
   readonly service: ProjectService;
   readonly secrets: SecretDecisions;
+  /** Serves this node's trees to their origins. */
   readonly sessions: TreeSessions;
   readonly preparer: DependencyInstaller;
+  /** Fills a tree on another node before a job. */
   readonly sync: JobStarts;
   readonly rounds: RoundQueue;
+  /** Brings a job's changes home. */
   readonly returns: AllJobEnds;
   /** Projects that last only as long as their client, such as those of `doctor --try`. */
   readonly temporary: TemporaryProjects;
+  /** Sends files to executors whose release has no rounds, by way of a stand-in tree here. */
   readonly #oldStarts: OldStarts;
   readonly #options: LocalProjectsOptions;
   readonly #registry: ProjectRegistry;

@@ -52,11 +52,12 @@ const NO_RUNNER_READ = readFailed('the runner is not running');
 export type RunRequest = Omit<RunnerRun, 't' | 'log_bytes_max' | 'contain'> &
   Partial<Pick<RunnerRun, 'log_bytes_max'>>;
 export type ReadRequest = Omit<RunnerRead, 't'>;
-/**
- * The result of `steer`. `ended`: the attempt is over. `older`: the runner's release does not know
- * this request.
- */
-type SteerEnd = Steered | 'ended' | 'older';
+type SteerEnd =
+  | Steered
+  /** The attempt is over. */
+  | 'ended'
+  /** The runner's release does not know this request. */
+  | 'older';
 
 export interface RunHandlers {
   /**
@@ -73,14 +74,11 @@ export interface RunHandlers {
   readonly onEnded: (result: RunResult) => void;
 }
 
-/**
- * An attempt that an earlier daemon started and the runner still has. `durable`: it runs in the
- * background.
- */
+/** An attempt that an earlier daemon started and the runner still has. */
 export type KeptAttempt =
   | (AttemptKey & {
       readonly kind: 'running';
-      readonly durable: boolean;
+      readonly isBackground: boolean;
       readonly stdinBytes: number;
     })
   | (AttemptKey & { readonly kind: 'ended'; readonly result: RunResult });
@@ -244,7 +242,7 @@ export class RunnerClient {
   }
 
   /**
-   * Moves the attempt to the background ("durable"). From now on the command never waits for its
+   * Moves the attempt to the background. From now on the command never waits for its
    * output's readers.
    */
   detach(name: AttemptKey): void {
@@ -382,7 +380,12 @@ export class RunnerClient {
     const name = attemptKey(message);
     const kept: KeptAttempt =
       message.t === 'runner.kept'
-        ? { ...name, kind: 'running', durable: message.durable, stdinBytes: message.stdin_bytes }
+        ? {
+            ...name,
+            kind: 'running',
+            isBackground: message.durable,
+            stdinBytes: message.stdin_bytes,
+          }
         : { ...name, kind: 'ended', result: runResultSchema.parse(message) };
     this.kept.push(kept);
     const result = kept.kind === 'ended' ? kept.result : null;

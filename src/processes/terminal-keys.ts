@@ -86,7 +86,8 @@ async function descriptorsOf(
       Number.parseInt(events, 16) & POLLIN ? Number(fd) : [],
     );
   }
-  const [address, count] = wait === 'poll' ? [first, second] : [second, first];
+  const address = wait === 'poll' ? first : second;
+  const count = wait === 'poll' ? second : first;
   if (address === 0) return [];
   const indexes = Array.from({ length: Math.min(count, DESCRIPTORS_MAX) }, (_, at) => at);
   const list = Buffer.alloc(

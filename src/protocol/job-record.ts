@@ -130,8 +130,10 @@ type SchemaOf<Field, Schema extends z.ZodType> = Field extends { initial: infer 
     : Schema
   : z.ZodOptional<Schema>;
 
-export const fieldSchema = ({ initial }: ResultField, type: z.ZodType): z.ZodType =>
-  initial === undefined ? type.optional() : initial === null ? type.nullable() : type;
+export function fieldSchema({ initial }: ResultField, type: z.ZodType): z.ZodType {
+  if (initial === undefined) return type.optional();
+  return initial === null ? type.nullable() : type;
+}
 
 const resultShape = mapFields(RESULT_FIELDS, (field) => fieldSchema(field, TYPES[field.type])) as {
   [Name in ResultName]: SchemaOf<ResultFields[Name], (typeof TYPES)[ResultFields[Name]['type']]>;

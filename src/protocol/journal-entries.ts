@@ -62,12 +62,11 @@ export const originEntrySchema = z.discriminatedUnion('e', [
     nesting: count,
     place: placeEntrySchema.nullable(),
     queue_ms: z.number().nonnegative(),
-    /**
-     * `reruns` has a text for each lost attempt, `avoided` their nodes, and `lost_at` the place of
-     * the last one.
-     */
+    /** A text for each attempt that was lost. */
     reruns: texts,
+    /** The nodes of those attempts. */
     avoided: z.array(nodeIdSchema).max(ATTEMPTS_MAX),
+    /** The place of the last of them. */
     lost_at: placeEntrySchema.nullable(),
     notices: texts,
     cancel_asked: z.boolean(),
@@ -84,17 +83,16 @@ export const originEntrySchema = z.discriminatedUnion('e', [
   ofAttempt('started', { place: placeEntrySchema, queue_ms: z.number().nonnegative() }),
   /** The executor did not start the attempt, so the job waits again. */
   ofAttempt('requeued', {}),
-  /**
-   * The outcome is unknown and another attempt follows. `over`: the executor said that no outcome
-   * will come.
-   */
+  /** The outcome is unknown and another attempt follows. */
   ofAttempt('rerun', {
+    /** The executor said that no outcome will come. */
     over: z.boolean(),
     text: z.string().max(4096),
     stdout_before: count,
     stderr_before: count,
   }),
   z.strictObject({ e: z.literal('cancel'), job: jobIdSchema }),
+  /** The job went to the background. */
   z.strictObject({
     e: z.literal('detached'),
     job: jobIdSchema,
@@ -110,11 +108,12 @@ export const originEntrySchema = z.discriminatedUnion('e', [
   }),
   /** Replaces an earlier `finished`, because the outcome or a notice came late. */
   z.strictObject({ e: z.literal('late'), record: jobRecordSchema }),
-  /**
-   * The outcome is unknown, so the executor is asked once it is back. `unwanted`: it is told to end
-   * the attempt.
-   */
-  ofAttempt('loose', { place: placeEntrySchema, unwanted: z.boolean() }),
+  /** The outcome is unknown, so the executor is asked once it is back. */
+  ofAttempt('loose', {
+    place: placeEntrySchema,
+    /** The executor is then told to end the attempt. */
+    unwanted: z.boolean(),
+  }),
   /** The origin expects no further report about an attempt that was `loose`. */
   ofAttempt('settled', {}),
   /** The record of a finished job was deleted, for its age or because there were too many. */
@@ -129,13 +128,11 @@ export type DroppedEntry = Extract<OriginEntry, { e: 'dropped' }>;
  * its daemon.
  */
 export const attemptEntrySchema = z.discriminatedUnion('e', [
-  /**
-   * Written before the runner gets the attempt. `durable`: in the background. `lender`: whose slot
-   * it borrows.
-   */
+  /** Written before the runner gets the attempt. */
   ofAttempt('started', {
     mesh,
     from: nodeIdSchema,
+    /** The attempt runs in the background. */
     durable: z.boolean(),
     cwd: z.string().max(PATH_CHARS_MAX),
     command: z.string().max(SHOWN_COMMAND_CHARS_MAX),
@@ -144,6 +141,7 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
     cpus: z.number().nonnegative(),
     memory_bytes: z.number().nonnegative(),
     parent: jobIdSchema.nullable(),
+    /** The attempt whose slot this one borrows. */
     lender: z.strictObject(attemptShape).nullable(),
     slotless: z.literal(true).optional(),
     ...ancestorsField,
@@ -152,12 +150,10 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
     unrecorded: z.boolean().optional(),
     at_ms,
   }),
-  /**
-   * `detached`: it went on in the background, as in the origin's journal. `acked`: its origin has
-   * stored the end.
-   */
+  /** The attempt went to the background. */
   ofAttempt('detached', {}),
   ofAttempt('ended', { ...attemptResultSchema.shape, at_ms }),
+  /** The origin has stored the end. */
   ofAttempt('acked', {}),
   /** The output was deleted. Only this entry remains of the attempt. */
   ofAttempt('dropped', { at_ms, mesh }),

@@ -269,9 +269,9 @@ export class StreamMux {
   }
 
   nextId(): number {
+    const lowestId = this.#lastId % 2 === 0 ? 2 : 1;
     do {
-      this.#lastId =
-        this.#lastId + 2 > STREAM_ID_MAX ? (this.#lastId % 2 === 0 ? 2 : 1) : this.#lastId + 2;
+      this.#lastId = this.#lastId + 2 > STREAM_ID_MAX ? lowestId : this.#lastId + 2;
     } while (this.#outgoing.has(this.#lastId) || this.#incoming.has(this.#lastId));
     return this.#lastId;
   }

@@ -245,8 +245,14 @@ export class SchedulingSimulator {
       switch (effect.kind) {
         case 'check': {
           const { job, attempt } = effect.reserve;
-          const verdict = { ok: true, cwd: '/work', toolsFound: [] } as const;
-          const checked = { kind: 'checked', job, attempt, from: effect.from, verdict } as const;
+          const checkResult = { ok: true, cwd: '/work', toolsFound: [] } as const;
+          const checked = {
+            kind: 'checked',
+            job,
+            attempt,
+            from: effect.from,
+            checkResult,
+          } as const;
           const judgeMs = this.#isSlow() ? this.random.next() * SLOW_MS : this.random.next() * 4;
           this.#later(node, judgeMs, () => this.stepExecutor(node, checked));
           break;

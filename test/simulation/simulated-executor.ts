@@ -115,11 +115,11 @@ export class SimulatedExecutor {
         const { job, attempt, workspace } = effect.reserve;
         const reasons = this.#around.refusalsOf?.(effect.reserve) ?? [];
         const taken = { ok: true, cwd: workspace ? NOT_PLACED : '/work', toolsFound: [] } as const;
-        const verdict = reasons.length === 0 ? taken : ({ ok: false, reasons } as const);
+        const checkResult = reasons.length === 0 ? taken : ({ ok: false, reasons } as const);
         const { random, slowShare } = this.#around;
         const judgeMs = random.next() * (random.next() < slowShare ? SLOW_MS : 4);
         return this.#later(judgeMs, () =>
-          this.step({ kind: 'checked', job, attempt, from: effect.from, verdict }),
+          this.step({ kind: 'checked', job, attempt, from: effect.from, checkResult }),
         );
       }
       case 'send':
@@ -183,7 +183,9 @@ export class SimulatedExecutor {
       instance: this.#runner.instance,
       startedAtMs: this.#wallMs,
     };
-    this.#journal.record(startedEntry({ ...key, from, durable, nesting, grant, ...shown }));
+    this.#journal.record(
+      startedEntry({ ...key, from, isBackground: durable, nesting, grant, ...shown }),
+    );
     this.#runner.run(key, durable, this.#handlers(key));
   }
 

@@ -89,7 +89,7 @@ export class SimulatedRunner {
   get kept(): KeptAttempt[] {
     return [...this.#runs.values()].map(({ name, durable, result }) =>
       result === null
-        ? { ...name, kind: 'running', durable, stdinBytes: 0 }
+        ? { ...name, kind: 'running', isBackground: durable, stdinBytes: 0 }
         : { ...name, kind: 'ended', result },
     );
   }

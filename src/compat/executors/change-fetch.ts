@@ -24,12 +24,14 @@ export interface FetchRequest extends AttemptKey {
   readonly patienceMs: number;
 }
 
-/**
- * `gone`: the executor has deleted the pack. `away`: it is out of reach. `bad`: it sent less than
- * it announced.
- */
 export interface FetchRefusal {
-  readonly code: 'gone' | 'away' | 'bad';
+  readonly code:
+    /** The executor has deleted the pack. */
+    | 'gone'
+    /** The executor is out of reach. */
+    | 'away'
+    /** The executor sent less than it announced. */
+    | 'bad';
   readonly message: string;
 }
 
@@ -83,7 +85,8 @@ export class ChangeFetch {
       if (typeof end === 'object' && end.code !== 'busy')
         return { code: end.code === 'expired' ? 'gone' : 'bad', message: end.message };
       if (sizeOf(part) > before) {
-        [emptyReads, receivedAtMs] = [0, performance.now()];
+        emptyReads = 0;
+        receivedAtMs = performance.now();
         continue;
       }
       // Only empty reads that the executor itself ended count as its fault. A lost link says

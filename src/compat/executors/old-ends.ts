@@ -1,5 +1,38 @@
 import { existsSync } from 'node:fs';
+import { nowMs } from '../../platform/machine-loop.ts';
+import { pause } from '../../platform/pause.ts';
+import { endedByItself } from '../../protocol/jobs.ts';
+import {
+  cappedChanges,
+  type ChangePack,
+  type Changes,
+  NO_CHANGES,
+  NONE_OMITTED,
+} from '../../protocol/sync/changes.ts';
+import { SHARED_TREE, type TreeMessage } from '../../protocol/sync/tree-session.ts';
+import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
+import {
+  heldNotice,
+  lateNotice,
+  lostNotice,
+  notSentNotices,
+  whyInterrupted,
+} from '../../sync/origin/end-notices.ts';
+import {
+  APPLY_TIMEOUT_MS,
+  type JobEnd,
+  JobEnds,
+  RETRY_MS,
+  type ReturnResult,
+} from '../../sync/origin/job-ends.ts';
+import { downgradedText, isOldExecutor } from '../../sync/origin/old-executors.ts';
+import { settingsOf } from '../../sync/origin/project-parts.ts';
+import type { ProjectService } from '../../sync/origin/project-service.ts';
+import type { RoundQueue } from '../../sync/origin/round-queue.ts';
+import { unmatchedNotices } from '../../sync/origin/round-records.ts';
 import { OutputGlobs } from '../../sync/patterns/output-globs.ts';
+import { pinsProject } from '../../sync/rules/newest-products.ts';
+import type { RoundOutcome, TreeTerms } from '../../sync/thread/origin-interface.ts';
 import {
   type AttemptKey,
   bytesOfText,
@@ -8,44 +41,11 @@ import {
   messageOf,
   type NodeId,
 } from '../../util/index.ts';
-import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
-import { pinsProject } from '../../sync/rules/newest-products.ts';
-import { pause } from '../../platform/pause.ts';
-import { downgradedText, isOldExecutor } from '../../sync/origin/old-executors.ts';
-import { settingsOf } from '../../sync/origin/project-parts.ts';
-import type { RoundOutcome, TreeTerms } from '../../sync/thread/origin-interface.ts';
-import {
-  cappedChanges,
-  type ChangePack,
-  type Changes,
-  NO_CHANGES,
-  NONE_OMITTED,
-} from '../../protocol/sync/changes.ts';
-import { endedByItself } from '../../protocol/jobs.ts';
-import { SHARED_TREE, type TreeMessage } from '../../protocol/sync/tree-session.ts';
-import {
-  APPLY_TIMEOUT_MS,
-  type JobEnd,
-  JobEnds,
-  RETRY_MS,
-  type ReturnResult,
-} from '../../sync/origin/job-ends.ts';
-import {
-  heldNotice,
-  notSentNotices,
-  lateNotice,
-  lostNotice,
-  whyInterrupted,
-} from '../../sync/origin/end-notices.ts';
-import type { RoundQueue } from '../../sync/origin/round-queue.ts';
-import { unmatchedNotices } from '../../sync/origin/round-records.ts';
-import type { ProjectService } from '../../sync/origin/project-service.ts';
-import { nowMs } from '../../platform/machine-loop.ts';
-import { ChangeFetch, type FetchRequest } from './change-fetch.ts';
-import { withMirrorLock, type Mirrors, requestOf } from './mirrors.ts';
+import type { FetchedPack } from '../thread-interface.ts';
+import { ChangeFetch, type FetchRefusal, type FetchRequest } from './change-fetch.ts';
+import { type Mirrors, requestOf, withMirrorLock } from './mirrors.ts';
 import type { OldStarts } from './old-starts.ts';
 import type { ShippedJob, ShippedJobs } from './shipped-jobs.ts';
-import type { FetchedPack } from '../thread-interface.ts';
 
 /**
  * Extra time for which sent manifests are kept, since each is written before the record of the job
@@ -61,11 +61,8 @@ export interface OldEndsOptions extends Mirrors {
   readonly isOpen: (job: JobId) => boolean;
 }
 
-/**
- * The outcome of bringing a pack home, or a failure with a message (`why`). `gone`: the node
- * deleted the pack.
- */
-type PackOutcome = RoundOutcome | { readonly code: 'away' | 'gone' | 'bad'; readonly why: string };
+/** The outcome of bringing a pack home, or why that has failed. */
+type PackOutcome = RoundOutcome | { readonly code: FetchRefusal['code']; readonly why: string };
 
 type Bringing = Pick<FetchRequest, 'patienceMs' | 'signal'> & Pick<FetchedPack, 'isInOrder'>;
 
@@ -77,10 +74,7 @@ const notBrought = (why: string): PackOutcome => ({
 /**
  * Extends `JobEnds` to jobs that were sent as a manifest, by this release or an earlier one. Such a
  * job leaves a change pack on its executor. This class unpacks it into the mirror, a local copy of
- * that executor's tree, and a round applies it from there. In a job's record, `held` describes the
- * pack on the node, `why_cut` says why its changes are to wait on the shelf, and `home` is the
- * result of bringing them. `terms` are the job's sync settings. A pack `isInOrder` if none of a job
- * that ended later has come before it.
+ * that executor's tree, and a round applies it from there.
  */
 export class AllJobEnds extends JobEnds {
   readonly #options: OldEndsOptions;

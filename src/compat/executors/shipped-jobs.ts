@@ -51,6 +51,7 @@ const shippedJobSchema = z.object({
   held: z.object({ pack_bytes: z.int().nonnegative(), pack_sha256: z.string() }).nullable(),
   /** When the job was sent, or when it ended. */
   at_ms: z.number(),
+  /** The job's settings for syncing. */
   terms: z.custom<TreeTerms>().optional(),
   bound_here: texts,
   /** Why the changes are to wait on the shelf; null if the command ended by itself. */

@@ -206,8 +206,10 @@ class FrameInbox {
     }
     const payload = this.#frames.shift() ?? null;
     // After the manifest, only the time spent waiting for packs counts.
-    if (this.#usedBytes === null) [this.#usedBytes, this.#waitedMs] = [0, 0];
-    else this.#usedBytes = FRAME_HEAD_BYTES + (payload?.length ?? 0);
+    if (this.#usedBytes === null) {
+      this.#usedBytes = 0;
+      this.#waitedMs = 0;
+    } else this.#usedBytes = FRAME_HEAD_BYTES + (payload?.length ?? 0);
     return ok(payload);
   }
 
@@ -236,8 +238,10 @@ class FrameInbox {
     await new Promise<void>((resolve) => (this.#wake = resolve));
     clearTimeout(timer);
     this.#waitedMs = Math.min(this.#waitedMs + performance.now() - sinceMs, SLOW_MS_MAX);
-    if (this.#waitedMs >= SLOW_MS_MAX && this.#waitedBytes >= SLOW_BYTES_MIN)
-      [this.#waitedMs, this.#waitedBytes] = [0, 0];
+    if (this.#waitedMs >= SLOW_MS_MAX && this.#waitedBytes >= SLOW_BYTES_MIN) {
+      this.#waitedMs = 0;
+      this.#waitedBytes = 0;
+    }
   }
 
   #endIfSlow(): void {

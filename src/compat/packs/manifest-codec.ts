@@ -1,5 +1,3 @@
-import type { Result } from '../../util/index.ts';
-import { ByteReader, magic, Malformed, tryDecode, varint } from './byte-codec.ts';
 import {
   type Chunk,
   CHUNKS_PER_FILE_MAX,
@@ -12,11 +10,13 @@ import {
 import {
   isAbsoluteLink,
   isPortableLink,
+  kindProblem,
   parseChangedPath,
   parseTreePath,
   shownPath,
-  kindProblem,
 } from '../../protocol/sync/tree-path.ts';
+import { compareTexts, type Result } from '../../util/index.ts';
+import { ByteReader, magic, Malformed, tryDecode, varint } from './byte-codec.ts';
 
 /**
  * A manifest in binary form: `MWMF`, version, entries (see below). Each manifest has exactly one
@@ -44,7 +44,7 @@ export function decodeManifest(bytes: Uint8Array): Result<Manifest, string> {
 
 /** Sorts the given array itself, by path. */
 export function sortEntries(entries: ManifestEntry[]): ManifestEntry[] {
-  return entries.sort((one, other) => (one.path < other.path ? -1 : one.path > other.path ? 1 : 0));
+  return entries.sort((one, other) => compareTexts(one.path, other.path));
 }
 
 /**

@@ -10,7 +10,6 @@ import {
 } from '../../jobs/rules/scheduling/placement.ts';
 import { isKnownReason } from '../../protocol/refusal-reasons.ts';
 import type { Expectation } from '../../jobs/rules/scheduling/score.ts';
-import { reserveMessage } from '../../jobs/rules/scheduling/slot-search.ts';
 import { pause } from '../../platform/pause.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 import type { ExplainReport } from '../../protocol/control-socket.ts';
@@ -18,6 +17,7 @@ import type { JobMessage, Reason } from '../../protocol/jobs.ts';
 import { clusterNotices, type PreparedJob } from '../../jobs/index.ts';
 import { speedFields } from '../node-views.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
+import { reserveMessage } from '../../jobs/rules/scheduling/reserve-message.ts';
 
 /** How long a node may take to say whether it would run a job. */
 const ANSWER_MS_MAX = 2000;

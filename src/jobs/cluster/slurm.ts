@@ -126,7 +126,8 @@ export class Slurm implements Launcher {
       stop: () => {
         clearInterval(timer);
         this.#client.stop();
-        this.#onMachines = this.#onViews = () => undefined;
+        this.#onMachines = () => undefined;
+        this.#onViews = () => undefined;
         own.stop();
       },
     };

@@ -1,8 +1,5 @@
 // A restarted daemon must know which attempts it gave to the runner, so that it never starts one
-// twice. So the executor writes each start and end to a journal. Ended attempts are "dropped" if
-// they exceed `RetentionLimits`; a short entry then keeps their ids. If the file was damaged, a
-// `lacking` entry says that attempts of one runner may be missing. The entry is valid until another
-// runner process, with another id (`instance`), has replaced that runner.
+// twice. So the executor writes each start and end to a journal.
 import { z } from 'zod';
 import { countOf, type Logger, type MeshId, MIB } from '../../util/index.ts';
 import { AttemptRecords, type RetentionLimits } from '../rules/executor/attempt-records.ts';
@@ -24,7 +21,11 @@ export class AttemptJournal {
   /** A notice for `status` if part of the journal could not be read; otherwise null. */
   readonly notice: string | null;
   readonly #journal: StateJournal<AttemptEntry | GapEntry>;
-  #missingMarker: GapEntry | null = null;
+  /**
+   * Says that the file was damaged, so that attempts of one runner process may be missing. It holds
+   * until another process has replaced that runner.
+   */
+  #gap: GapEntry | null = null;
 
   /** Never throws: without its journal a node still runs jobs, and `status` says so. */
   static open(path: string, bounds: RetentionLimits, log: Logger): AttemptJournal {
@@ -38,13 +39,10 @@ export class AttemptJournal {
       log,
       schema: z.union([attemptEntrySchema, gapEntrySchema]),
       apply: (entry) => {
-        if (entry.e === 'lacking') this.#missingMarker = entry;
+        if (entry.e === 'lacking') this.#gap = entry;
         else this.records.apply(entry);
       },
-      entries: () => [
-        ...(this.#missingMarker === null ? [] : [this.#missingMarker]),
-        ...this.records.entries(),
-      ],
+      entries: () => [...(this.#gap === null ? [] : [this.#gap]), ...this.records.entries()],
       rewriteBytesMin: MIB,
     });
     const { skippedCount } = this.#journal;
@@ -53,19 +51,18 @@ export class AttemptJournal {
   }
 
   /**
-   * Writes a `lacking` entry if the journal was damaged, and forgets one that is about an earlier
+   * Notes a gap if the journal was damaged, and forgets one that is about an earlier
    * runner.
    * @param runnerId null if there is no runner
    * @returns whether the journal has all attempts that this runner got
    */
   updateCompleteness(runnerId: string | null): boolean {
     if (this.notice !== null && runnerId !== null) {
-      this.#missingMarker = { e: 'lacking', instance: runnerId };
-      this.#journal.append(this.#missingMarker);
+      this.#gap = { e: 'lacking', instance: runnerId };
+      this.#journal.append(this.#gap);
     }
-    if (this.#missingMarker !== null && this.#missingMarker.instance !== runnerId)
-      this.#missingMarker = null;
-    return this.notice === null && this.#missingMarker === null;
+    if (this.#gap !== null && this.#gap.instance !== runnerId) this.#gap = null;
+    return this.notice === null && this.#gap === null;
   }
 
   /**

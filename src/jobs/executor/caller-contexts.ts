@@ -1,7 +1,6 @@
 // A command should behave as in the shell where it was typed. So a job brings its submitter's
-// "context": limits, locale, shell functions, git identity, and local ports to forward to the
-// origin. This file checks that context when a slot is asked for, and applies it at the start.
-// `differs` lists, for notices, what can't be matched.
+// context: limits, locale, shell functions, git identity, and local ports to forward to the origin.
+// This file checks that context when a slot is asked for, and applies it at the start.
 import { err, type JobId, messageOf, type NodeId, ok, type Result } from '../../util/index.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import { type JobMessageOf, REASON_CHARS_MAX, SETTINGS_MAX } from '../../protocol/jobs.ts';
@@ -16,7 +15,7 @@ import {
 import type { ExecutorServiceOptions } from './executor-options.ts';
 import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
 import { reportIfBlocked } from '../../platform/user-files.ts';
-import type { Verdict } from '../rules/executor/executor-state.ts';
+import type { CheckResult } from '../rules/executor/executor-state.ts';
 import type { RunEffect } from './run-request.ts';
 
 /**
@@ -41,7 +40,7 @@ export class CallerContexts {
    * Checks a request for a slot. `from` may be this node. If the check itself fails, that counts as
    * a refusal.
    */
-  async verdictOn(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<Verdict> {
+  async checkRequest(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<CheckResult> {
     const { check, log } = this.#options;
     try {
       return await unlessBlocked(
@@ -58,15 +57,15 @@ export class CallerContexts {
   }
 
   /**
-   * Extends a verdict with the parts of the submitter's context that this node refuses or can't
+   * Extends a result with the parts of the submitter's context that this node refuses or can't
    * provide.
    */
   async #verify(
-    verdict: Verdict,
+    checkResult: CheckResult,
     { context, command }: JobMessageOf<'job.reserve'>,
     from: NodeId,
-  ): Promise<Verdict> {
-    if (context === undefined || !verdict.ok) return verdict;
+  ): Promise<CheckResult> {
+    if (context === undefined || !checkResult.ok) return checkResult;
     const { config, login } = this.#options;
     const { exec } = config;
     const at = {
@@ -81,9 +80,9 @@ export class CallerContexts {
       return { ok: false, reasons: refusals.map((text) => reasonOf('not_accepted', text)) };
     const differs = [
       ...notices.map((text) => text.slice(0, REASON_CHARS_MAX)),
-      ...(verdict.differs ?? []),
+      ...(checkResult.differs ?? []),
     ];
-    return { ...verdict, differs: differs.slice(0, SETTINGS_MAX) };
+    return { ...checkResult, differs: differs.slice(0, SETTINGS_MAX) };
   }
 
   /**
@@ -148,9 +147,9 @@ export class CallerContexts {
  * it times out.
  */
 function unlessBlocked(
-  check: () => Promise<Verdict>,
+  check: () => Promise<CheckResult>,
   reserve: JobMessageOf<'job.reserve'>,
-): Promise<Verdict> {
+): Promise<CheckResult> {
   return new Promise((resolve, reject) => {
     const refuse = (text: string): void =>
       resolve({ ok: false, reasons: [reasonOf('full', text)] });

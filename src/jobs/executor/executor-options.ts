@@ -1,6 +1,6 @@
 // What `ExecutorService` needs from the rest of the daemon, and what it offers to job queries.
 import type { AttemptKey, JobId, MeshId, NodeId } from '../../util/index.ts';
-import type { Verdict } from '../rules/executor/executor-state.ts';
+import type { CheckResult } from '../rules/executor/executor-state.ts';
 import type { Executor } from '../rules/executor/executor.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ClientEnvironment } from '../../protocol/job-spec.ts';
@@ -16,14 +16,15 @@ export interface ExecutorServiceOptions extends ThisNode {
   readonly executor: Executor;
   readonly attempts: AttemptJournal;
   readonly jobLinks: Pick<JobLinks, 'origin'>;
-  readonly check: (from: NodeId, reserve: JobMessageOf<'job.reserve'>) => Promise<Verdict>;
+  readonly check: (from: NodeId, reserve: JobMessageOf<'job.reserve'>) => Promise<CheckResult>;
   readonly accessRefusal: (origin: NodeId) => string | null;
   readonly originJobs: {
     environmentOf(job: JobId): ClientEnvironment | null;
     keepsLeftovers?(job: JobId): boolean;
   };
   readonly projects: { placeOfParent(job: JobId): ProjectPlace | null };
-  readonly workspaces?: AttemptTrees;
+  /** The trees in which attempts of other nodes run. */
+  readonly workspaces?: AttemptTrees | undefined;
   readonly ports?: { readonly executor: Pick<ExecutorPorts, 'openBackPorts' | 'ended'> };
 }
 
@@ -34,11 +35,8 @@ export interface ExecutorJobs {
    * here.
    */
   records(prefix: string, endedSinceMs?: number): readonly JobRecord[];
-  /**
-   * When the record of a job with this id prefix was deleted; null if not known. `only`: its mesh;
-   * null: any.
-   */
-  droppedAt(prefix: string, only: MeshId | null): number | null;
+  /** When the record of a job with this id prefix was deleted; null if that is not known. */
+  droppedAt(prefix: string, onlyInMesh: MeshId | null): number | null;
   /**
    * Ends the job's processes, whoever its origin is.
    * @returns false if no attempt of it runs here

@@ -1,59 +1,54 @@
 // The executor's I/O. The pure `Executor` decides; this class checks requests, hands attempts to
-// the runner, connects their streams, and writes the journal and the audit log. A `durable` job
-// runs in the background and outlives its client. `workspaces` manages the trees, and a job
-// `isShipped` if it runs in one. A `launcher`, such as Slurm's `srun`, starts commands on another
-// machine. `instance` is the id of the runner's process. The journal entry `detached` says that a
-// job became durable, not that a link is lost.
+// the runner, connects their streams, and writes the journal and the audit log.
+import type { Applied } from '../../commands/index.ts';
+import { whyNoInput } from '../../commands/rules/exec-policy.ts';
+import { AuditedRefusals } from '../../mesh/index.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
+import { pause } from '../../platform/pause.ts';
+import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
+import { blockedPaths, blockedText } from '../../platform/user-files.ts';
 import {
-  leftoverGroups,
   type JobTree,
   killTrees,
+  leftoverGroups,
   type RunHandlers,
   type Runner,
 } from '../../processes/index.ts';
+import { type JobRecord, SHOWN_COMMAND_CHARS_MAX } from '../../protocol/job-record.ts';
+import { type AttemptSpec, runsInBackground } from '../../protocol/job-spec.ts';
 import {
+  emptyResult,
+  type JobMessage,
+  type JobMessageOf,
+  type Reason,
+  type RunResult,
+} from '../../protocol/jobs.ts';
+import type { AttemptEntry } from '../../protocol/journal-entries.ts';
+import type { AttemptTrees } from '../../sync/index.ts';
+import {
+  attemptKey,
   type AttemptKey,
+  attemptName,
+  cliCommand,
+  err,
   type JobId,
   type MeshId,
-  type NodeId,
-  type Result,
-  attemptKey,
-  attemptName,
-  err,
   MS_PER_SECOND,
+  type NodeId,
   ok,
-  cliCommand,
+  type Result,
   unreachable,
 } from '../../util/index.ts';
-import {
-  type AttemptFacts,
-  endedEntry,
-  type KeptAttempt,
-  startedEntry,
-} from '../rules/executor/attempt-records.ts';
 import { RUNNER_SILENT } from '../rules/executor/admission.ts';
+import { type AttemptFacts, endedEntry, startedEntry } from '../rules/executor/attempt-records.ts';
 import type {
   AttemptResult,
   ExecutorEffect,
   ExecutorInput,
 } from '../rules/executor/executor-state.ts';
-import { whyNoInput } from '../../commands/rules/exec-policy.ts';
-import { pause } from '../../platform/pause.ts';
-import { blockedPaths, blockedText } from '../../platform/user-files.ts';
 import { SHELL_COMMAND } from '../rules/run-object.ts';
-import { SHOWN_COMMAND_CHARS_MAX, type JobRecord } from '../../protocol/job-record.ts';
-import type { AttemptSpec } from '../../protocol/job-spec.ts';
-import {
-  emptyResult,
-  type JobMessage,
-  type JobMessageOf,
-  type RunResult,
-} from '../../protocol/jobs.ts';
-import type { AttemptEntry } from '../../protocol/journal-entries.ts';
-import { type EndedBy, GroupItems, OUTCOME_CHARS_MAX } from './group-items.ts';
 import { auditedCommand, type AuditedJob } from './audited-command.ts';
-import { MemoryWatch } from './memory-watch.ts';
-import { RunnerHeartbeat } from './runner-heartbeat.ts';
+import { CallerContexts, NOTHING_APPLIED } from './caller-contexts.ts';
 import type { ExecutorJobs, ExecutorServiceOptions } from './executor-options.ts';
 import {
   ExecutorStreams,
@@ -61,14 +56,12 @@ import {
   STREAMS_IN_USE,
   streamsAreFree,
 } from './executor-streams.ts';
-import { AuditedRefusals } from '../../mesh/index.ts';
-import { nowMs } from '../../platform/machine-loop.ts';
-import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
-import type { Applied } from '../../commands/index.ts';
-import { CallerContexts, NOTHING_APPLIED } from './caller-contexts.ts';
-import type { AttemptTrees } from '../../sync/index.ts';
-import { type RunEffect, runRequestOf, environmentOf } from './run-request.ts';
+import { type EndedBy, GroupItems, OUTCOME_CHARS_MAX } from './group-items.ts';
 import { recordsOfAttempts, shownCommand } from './job-end.ts';
+import { MemoryWatch } from './memory-watch.ts';
+import { restoreAttempts } from './restore-attempts.ts';
+import { environmentOf, type RunEffect, runRequestOf } from './run-request.ts';
+import { RunnerHeartbeat } from './runner-heartbeat.ts';
 
 /** How often records of old attempts are deleted. That is also done whenever an attempt ends. */
 const RETENTION_MS = 600_000;
@@ -179,8 +172,8 @@ export class ExecutorService implements ExecutorJobs {
     return facts?.unrecorded === true ? facts.from : null;
   }
 
-  droppedAt(prefix: string, only: MeshId | null = null): number | null {
-    return this.#options.attempts.records.droppedAt(prefix, only);
+  droppedAt(prefix: string, onlyInMesh: MeshId | null = null): number | null {
+    return this.#options.attempts.records.droppedAt(prefix, onlyInMesh);
   }
 
   cancel(job: JobId): boolean {
@@ -262,65 +255,19 @@ export class ExecutorService implements ExecutorJobs {
    * request is served.
    */
   async restore(): Promise<void> {
-    const { attempts, workspaces } = this.#options;
-    const runner = this.#options.runner();
-    const kept = runner?.kept ?? [];
-    const has =
-      workspaces === undefined
-        ? kept
-        : await takeOverWorkspaces(attempts.records.running, kept, workspaces);
-    const restored = attempts.records.restore(has, Date.now());
-    for (const entry of restored.entries) this.#record(entry);
-    for (const each of has) if (each.kind === 'ended') workspaces?.release(attemptKey(each));
-    const isWhole = attempts.updateCompleteness(runner?.instance ?? null) && restored.isWhole;
-    const { given, unjournaled } = restored;
-    this.post({ kind: 'restored', attempts: restored.attempts, given, unjournaled, isWhole });
-    if (runner !== null) this.#takeOverAttempts(runner);
+    const { attempts, workspaces, runner, log } = this.#options;
+    const follow = (attempt: EndedBy): Omit<RunHandlers, 'onStarted'> => {
+      this.#running.set(attemptName(attempt), attempt.job);
+      if (this.#startsChildren) this.memory.started(attemptKey(attempt), null);
+      return this.#handlersOf(attempt);
+    };
+
+    await restoreAttempts({ attempts, workspaces, runner, log, post: this.post, follow });
     this.#dropExpired();
   }
 
   compact(): void {
     this.#options.attempts.compact(this.#options.mesh().id);
-  }
-
-  /**
-   * Takes over the attempts that the runner still has. Those that are not in the journal are ended.
-   */
-  #takeOverAttempts(runner: Runner): void {
-    for (const attempt of runner.kept) {
-      const key = attemptKey(attempt);
-      const known = this.#options.attempts.records.get(attempt);
-      if (attempt.kind === 'ended') {
-        runner.acknowledge(key);
-        if (known === undefined) runner.drop(key);
-        continue;
-      }
-      if (known?.end !== null) {
-        this.#endUnjournaled(runner, key);
-        continue;
-      }
-      const by = { ...key, by: known.from };
-      this.#running.set(attemptName(key), key.job);
-      if (this.#startsChildren) this.memory.started(key, null);
-      runner.adopt(key, { onStarted: () => undefined, ...this.#handlersOf(by) });
-    }
-  }
-
-  #endUnjournaled(runner: Runner, key: AttemptKey): void {
-    const forget = (): void => {
-      runner.acknowledge(key);
-      runner.drop(key);
-      this.post({
-        kind: 'ended',
-        ...key,
-        result: emptyResult({ kind: 'unknown', message: 'its record was lost' }),
-      });
-    };
-    runner.adopt(key, { onStarted: () => undefined, onEnded: forget });
-    this.#options.log.warn('the runner has an attempt that is not in the journal: it is ended', {
-      ...key,
-    });
-    runner.cancel(key.job, key.attempt);
   }
 
   async close(): Promise<void> {
@@ -335,7 +282,7 @@ export class ExecutorService implements ExecutorJobs {
    * `#postponed`.
    */
   #carryOut(effect: ExecutorEffect): void {
-    const key = 'attach' in effect ? effect.attach : 'job' in effect ? effect : null;
+    const key = attemptOfEffect(effect);
     const postponed = key === null ? undefined : this.#postponed.get(attemptName(key));
     if (postponed !== undefined) {
       postponed.push(effect);
@@ -352,9 +299,7 @@ export class ExecutorService implements ExecutorJobs {
       case 'attach':
         return this.#streams.attach(effect);
       case 'detach':
-        this.#record({ e: 'detached', ...attemptKey(effect) });
-        this.#options.runner()?.detach(attemptKey(effect));
-        return this.#streams.close(effect);
+        return this.#moveToBackground(attemptKey(effect));
       case 'resize':
         this.#options.runner()?.resize(attemptKey(effect), effect.size);
         return;
@@ -372,6 +317,12 @@ export class ExecutorService implements ExecutorJobs {
     }
   }
 
+  #moveToBackground(key: AttemptKey): void {
+    this.#record({ e: 'detached', ...key });
+    this.#options.runner()?.detach(key);
+    this.#streams.close(key);
+  }
+
   #send(to: NodeId, message: JobMessage): void {
     const link = this.#options.jobLinks.origin(to);
     if (message.t === 'job.ended') this.#streams.sendEnded(link, message);
@@ -379,15 +330,15 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   /**
-   * Checks a request for a slot, maybe this node's own, and posts the verdict. Logs refusals,
+   * Checks a request for a slot, maybe this node's own, and posts the result. Logs refusals,
    * except of dry runs.
    */
   async #check(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<void> {
     if (!reserve.dry_run) this.#heartbeat.pingAhead();
-    const verdict = await this.#contexts.verdictOn(from, reserve);
-    if (!verdict.ok && !reserve.dry_run)
-      this.#auditRefusal(from, reserve, verdict.reasons.map(({ text }) => text).join('; '));
-    this.post({ kind: 'checked', job: reserve.job, attempt: reserve.attempt, from, verdict });
+    const checkResult = await this.#contexts.checkRequest(from, reserve);
+    if (!checkResult.ok && !reserve.dry_run)
+      this.#auditRefusal(from, reserve, checkResult.reasons.map(({ text }) => text).join('; '));
+    this.post({ kind: 'checked', job: reserve.job, attempt: reserve.attempt, from, checkResult });
   }
 
   #auditRefusal(by: NodeId, refused: AttemptKey & AuditedJob, why: string): void {
@@ -401,104 +352,139 @@ export class ExecutorService implements ExecutorJobs {
     });
   }
 
-  /**
-   * Starts an attempt only once the runner answers: a silent runner might start the command much
-   * later.
-   */
+  /** Starts an attempt only once the runner answers: a silent one might start it much later. */
   #runWhenReady(effect: RunEffect): void {
-    const { from, start, isShipped } = effect;
+    const { from, start } = effect;
     const link = this.#options.jobLinks.origin(from);
-    const later: ExecutorEffect[] = [];
-    this.#postponed.set(attemptName(start), later);
-    const run = (
+    const postponed: ExecutorEffect[] = [];
+    this.#postponed.set(attemptName(start), postponed);
+
+    const runOrRefuse = (
       applied: Result<Required<Applied>, string>,
-      code: 'other' | 'denied' = 'other',
+      code: Reason['code'] = 'other',
     ): void =>
-      this.#heartbeat.whenAnswered((answers) => {
+      this.#heartbeat.whenAnswered((runnerAnswers) => {
         this.#postponed.delete(attemptName(start));
-        const obstacle = !applied.ok
-          ? applied.error
-          : answers
-            ? this.#run(effect, link, applied.value)
-            : RUNNER_SILENT;
-        if (obstacle !== null) {
-          this.#contexts.ended(start.job);
-          if (isShipped) this.#options.workspaces?.release(attemptKey(start), true);
-          this.post({ kind: 'not_run', ...attemptKey(start), reason: { code, text: obstacle } });
-        }
-        for (const each of later) this.#carryOut(each);
+        const obstacle = applied.ok
+          ? this.#run(effect, { link, runnerAnswers }, applied.value)
+          : applied.error;
+        if (obstacle !== null) this.#reportNotRun(effect, { code, text: obstacle });
+        for (const each of postponed) this.#carryOut(each);
       });
-    // `job.reserve` does not say whether a command gets stdin, so that part of the policy is
-    // checked only here.
-    const isFed = inputOf(start.spec) === 'stdin' && from !== this.#options.self();
-    const denied = isFed ? whyNoInput(start.spec.command, this.#options.config.exec.deny) : null;
-    if (denied !== null) {
-      this.#auditRefusal(from, { ...start, ...start.spec }, denied);
-      return run(err(denied), 'denied');
+
+    const denial = this.#whyStdinIsDenied(effect);
+    if (denial !== null) {
+      this.#auditRefusal(from, { ...start, ...start.spec }, denial);
+      return runOrRefuse(err(denial), 'denied');
     }
-    if (start.spec.context === undefined) return run(ok(NOTHING_APPLIED));
-    void this.#contexts.apply(effect, environmentOf(this.#options, effect, effect.cwd)).then(run);
+
+    if (start.spec.context === undefined) return runOrRefuse(ok(NOTHING_APPLIED));
+    void this.#contexts
+      .apply(effect, environmentOf(this.#options, effect, effect.cwd))
+      .then(runOrRefuse);
+  }
+
+  /**
+   * `job.reserve` does not say whether a command gets stdin, so this is checked only at its start.
+   */
+  #whyStdinIsDenied({ from, start: { spec } }: RunEffect): string | null {
+    if (inputOf(spec) !== 'stdin' || from === this.#options.self()) return null;
+    return whyNoInput(spec.command, this.#options.config.exec.deny);
+  }
+
+  #reportNotRun({ start, runsInTree }: RunEffect, reason: Reason): void {
+    this.#contexts.ended(start.job);
+    if (runsInTree) this.#options.workspaces?.release(attemptKey(start), true);
+    this.post({ kind: 'not_run', ...attemptKey(start), reason });
   }
 
   /**
    * Gives an attempt to the runner once the journal has it.
    * @returns null, or why that is impossible
    */
-  #run(effect: RunEffect, link: JobLink | null, applied: Required<Applied>): string | null {
-    const { from, start, cwd, grant, isShipped } = effect;
-    const { job, attempt, spec, streams } = start;
-    const { workspaces, login } = this.#options;
-    if (isShipped && workspaces?.begin(from, { job, attempt }) !== true)
+  #run(
+    effect: RunEffect,
+    { link, runnerAnswers }: { readonly link: JobLink | null; readonly runnerAnswers: boolean },
+    applied: Required<Applied>,
+  ): string | null {
+    const { from, start, runsInTree } = effect;
+    const { workspaces, attempts } = this.#options;
+    if (!runnerAnswers) return RUNNER_SILENT;
+    if (runsInTree && workspaces?.begin(from, attemptKey(start)) !== true)
       return 'its workspace is gone';
+
     const runner = this.#options.runner();
     if (link === null || link.mux.isDead) return 'the link to the origin is down';
     if (runner === null) return 'the runner is starting again';
-    if (streams !== null && !streamsAreFree(link.mux, streams)) return STREAMS_IN_USE;
-    const { durable, nesting, unrecorded } = spec;
-    const listed = spec.shell === true ? SHELL_COMMAND : shownCommand(spec.command);
-    const shown = {
-      command: listed.slice(0, SHOWN_COMMAND_CHARS_MAX),
-      cwd,
-      instance: runner.instance,
-    };
-    const given = { job, attempt, from, durable, nesting, grant, reconnectMs: spec.reconnect_ms };
-    const entry = {
-      ...given,
-      ...shown,
-      mesh: this.#options.mesh().id,
-      unrecorded,
-      startedAtMs: Date.now(),
-    };
+    if (start.streams !== null && !streamsAreFree(link.mux, start.streams)) return STREAMS_IN_USE;
+
     // Without this entry a restart of this daemon would end the command. A job in the background
     // must outlive that.
-    if (!this.#record(startedEntry(entry)) && durable) {
-      this.#options.attempts.records.withdraw({ job, attempt });
+    const isJournaled = this.#record(this.#startEntryOf(effect, runner));
+    if (!isJournaled && runsInBackground(start.spec)) {
+      attempts.records.withdraw(attemptKey(start));
       return 'cannot write its journal of jobs, so it takes none that must outlive its daemon';
     }
+
+    this.#handToRunner(effect, link, runner, applied);
+    return null;
+  }
+
+  #startEntryOf({ from, start, cwd, grant }: RunEffect, runner: Runner): AttemptEntry {
+    const { job, attempt, spec } = start;
+    const command = spec.shell === true ? SHELL_COMMAND : shownCommand(spec.command);
+    return startedEntry({
+      job,
+      attempt,
+      from,
+      cwd,
+      grant,
+      command: command.slice(0, SHOWN_COMMAND_CHARS_MAX),
+      isBackground: runsInBackground(spec),
+      nesting: spec.nesting,
+      reconnectMs: spec.reconnect_ms,
+      unrecorded: spec.unrecorded,
+      instance: runner.instance,
+      mesh: this.#options.mesh().id,
+      startedAtMs: Date.now(),
+    });
+  }
+
+  #handToRunner(
+    effect: RunEffect,
+    link: JobLink,
+    runner: Runner,
+    applied: Required<Applied>,
+  ): void {
+    const { from, start, cwd } = effect;
+    const { job, attempt, spec } = start;
+    const { login, launcher, audit } = this.#options;
     const by = { job, attempt, by: from };
     this.#running.set(attemptName(by), job);
+
     const request = runRequestOf(this.#options, effect, applied);
     if (spec.group !== undefined)
       this.items.started(by, spec.group.commands, { cwd, user: login.user });
-    this.#streams.run(link, runner, this.#options.launcher.adaptRun(request), start, {
+    this.#streams.run(link, runner, launcher.adaptRun(request), start, {
       onStarted: (pid) => {
-        if (pid !== null && this.#startsChildren) this.memory.started(by, pid);
-        if (request.timeout_ms !== null && this.#startsChildren)
-          this.#deadlines.set(attemptName(by), {
-            job,
-            attempt,
-            kind: 'timeout',
-            atMs: nowMs() + request.timeout_ms,
-          });
+        if (this.#startsChildren) this.#watchProcess(by, pid, request.timeout_ms);
         this.post({ kind: 'started', job, attempt });
       },
       ...this.#handlersOf(by),
     });
+
+    // The audit entry is written while the runner is already starting the command.
     const input = inputOf(spec);
     const how = { cwd, user: login.user, ...(input && { input }) };
-    // The audit entry is written while the runner is already starting the command.
-    this.#options.audit.append({ event: 'start', ...by, ...auditedCommand(spec), ...how });
-    return null;
+    audit.append({ event: 'start', ...by, ...auditedCommand(spec), ...how });
+  }
+
+  #watchProcess(key: AttemptKey, pid: number | null, timeoutMs: number | null): void {
+    if (pid !== null) this.memory.started(key, pid);
+    if (timeoutMs === null) return;
+
+    const atMs = nowMs() + timeoutMs;
+    this.#deadlines.set(attemptName(key), { ...attemptKey(key), kind: 'timeout', atMs });
   }
 
   /** Ends the commands that a silent runner should have ended by now. */
@@ -606,32 +592,12 @@ export class ExecutorService implements ExecutorJobs {
   }
 }
 
-const inputOf = ({ terminal, stdin }: AttemptSpec): 'terminal' | 'stdin' | null =>
-  terminal !== null ? 'terminal' : stdin ? 'stdin' : null;
+function inputOf({ terminal, stdin }: AttemptSpec): 'terminal' | 'stdin' | null {
+  if (terminal !== null) return 'terminal';
+  return stdin ? 'stdin' : null;
+}
 
-/**
- * After a restart, takes over the trees (`workspaces`) of running attempts, and collects the
- * changes of ended ones.
- * @param running the attempts that the journal lists as running
- * @param kept the attempts that the runner still has
- * @returns `kept` with the changes added, and the attempts in trees that the runner lost, with an
- *   unknown outcome
- */
-async function takeOverWorkspaces(
-  running: readonly AttemptFacts[],
-  kept: readonly KeptAttempt[],
-  workspaces: AttemptTrees,
-): Promise<readonly KeptAttempt[]> {
-  const inTrees = running.filter(({ cwd }) => workspaces.isInTrees(cwd));
-  await workspaces.restore(inTrees);
-  const all = new Map(kept.map((one) => [attemptName(one), one]));
-  for (const key of inTrees.map(attemptKey)) {
-    const known = all.get(attemptName(key));
-    if (known?.kind === 'running') continue;
-    const result =
-      known?.result ?? emptyResult({ kind: 'unknown', message: 'the runner that ran it is gone' });
-    const changes = await workspaces.collect(key, result.outcome);
-    all.set(attemptName(key), { kind: 'ended', ...key, result: { ...result, changes } });
-  }
-  return [...all.values()];
+function attemptOfEffect(effect: ExecutorEffect): AttemptKey | null {
+  if ('attach' in effect) return effect.attach;
+  return 'job' in effect ? effect : null;
 }

@@ -1,7 +1,5 @@
-// Pipes an attempt's stdin, stdout and stderr between the runner and the origin. A `mux` carries
-// many streams over one connection, and a receiver grants credit for the bytes that it will take.
-// If the link is lost, the attempt is "parked": the runner keeps its output until the origin
-// attaches again and says how much it has.
+// Pipes an attempt's stdin, stdout and stderr between the runner and the origin. If the link is
+// lost, the runner keeps the output until the origin attaches again and says how much it has.
 import { attemptKey, type AttemptKey, attemptName, type NodeId } from '../../util/index.ts';
 import type { ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
 import type { RunHandlers, Runner, RunRequest } from '../../processes/index.ts';
@@ -268,7 +266,7 @@ export class ExecutorStreams {
    * where it stopped.
    */
   #resume(
-    { from, attach, isRunning, isDurable }: Attach,
+    { from, attach, isRunning, isBackground }: Attach,
     streams: OriginStreams,
     link: JobLink,
     runner: Runner,
@@ -283,7 +281,7 @@ export class ExecutorStreams {
     // job does so.
     const how = {
       ...key,
-      holds: isRunning && !isDurable,
+      holds: isRunning && !isBackground,
       follow: true,
       window_bytes: STREAM_WINDOW_BYTES,
     };

@@ -1,6 +1,4 @@
-// Checks a request for a slot (`job.reserve`) against this node: trust, the `exec.*` policy, tools
-// and the directory. An `explicit` request comes from a user who named this node; settings that
-// differ then give a notice (`differs`), not a refusal. With `workspace`, the job runs in a tree.
+// Checks a request for a slot against this node: trust, the `exec.*` policy, tools and directory.
 import { relative } from 'node:path';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
@@ -13,7 +11,7 @@ import { groupRefusals } from './group-items.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { maySet, otherSettings } from '../../commands/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
-import type { Verdict } from '../rules/executor/executor-state.ts';
+import type { CheckResult } from '../rules/executor/executor-state.ts';
 
 const TOOL_PREFIX = 'tool:';
 const SETTINGS_REMEDY = 'make that file alike on both nodes, or run the command with --local';
@@ -33,7 +31,7 @@ export async function checkJob(
   from: NodeId,
   reserve: JobMessageOf<'job.reserve'>,
   link: { readonly protocol?: number } | null = null,
-): Promise<Verdict> {
+): Promise<CheckResult> {
   const reasons: Reason[] = [];
   const { exec } = context.config;
   const isLocal = from === context.self();
@@ -83,17 +81,23 @@ export async function checkJob(
     machine: context.probe.facts(),
     isForOlder: isBeforeProtocol4(link),
   };
-  const differs = await otherSettings(reserve.settings ?? [], reader);
-  if (!reserve.explicit) reasons.push(...differs.map((text) => reasonOf('tool_version', text)));
+
+  const { explicit: isNodeChosenByUser, workspace: runsInTree } = reserve;
+  const differingSettings = await otherSettings(reserve.settings ?? [], reader);
+  // A user who has chosen this node gets only notices about them.
+  if (!isNodeChosenByUser)
+    reasons.push(...differingSettings.map((text) => reasonOf('tool_version', text)));
   const found = {
     toolsFound,
-    differs: differs.map((text) => `${text}: ${SETTINGS_REMEDY}`.slice(0, REASON_CHARS_MAX)),
+    differs: differingSettings.map((text) =>
+      `${text}: ${SETTINGS_REMEDY}`.slice(0, REASON_CHARS_MAX),
+    ),
   };
   // `exec.cwd_root` does not apply to workspaces: they are made for jobs and contain nothing of
   // this machine.
-  if (reserve.workspace && !isLocal)
+  if (runsInTree && !isLocal)
     return reasons.length > 0 ? { ok: false, reasons } : { ok: true, cwd: '', ...found };
-  const directory = await context.directories.resolve(reserve.cwd, !isLocal && reserve.explicit);
+  const directory = await context.directories.resolve(reserve.cwd, !isLocal && isNodeChosenByUser);
   if (!directory.ok) reasons.push({ code: directory.code, text: directory.message });
   else if (!isLocal && !isBelow(exec.cwd_root, directory.cwd)) {
     const text = `runs commands only in or below ${exec.cwd_root}, not in ${directory.cwd}`;

@@ -84,7 +84,7 @@ function recordOf(newest: AttemptFacts, node: ThisNode): JobRecord {
     origin_id: newest.from,
     origin: node.nameIfKnown(newest.from),
     command: newest.command,
-    background: newest.durable,
+    background: newest.isBackground,
     submitted_ms: newest.startedAtMs,
     ...NO_RECORD,
     finished_ms: newest.end?.atMs ?? null,

@@ -1,21 +1,20 @@
-// Builds the request by which the runner starts an attempt. If the job runs in a tree
-// (`isShipped`), or is submitted by one that does, its `place` wraps the command so that it enters
-// the view and sees the project at the origin's path. `keeps_leftovers` spares the processes that
-// the command leaves running; an `unrecorded` shell gets no log.
+// Builds the request by which the runner starts an attempt.
+import { type Applied, environmentHere, jobEnvironment } from '../../commands/index.ts';
+import { type Command, executionOf } from '../../protocol/job-spec.ts';
+import { isDefaultHome } from '../../settings/home-paths.ts';
+import type { ProjectPlace } from '../../sync/index.ts';
 import {
+  attemptKey,
   droppedByShell,
   isDyldVariable,
   MS_PER_SECOND,
-  wrapInShell,
   type Variables,
+  wrapInShell,
 } from '../../util/index.ts';
 import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
-import { type Command, executionOf } from '../../protocol/job-spec.ts';
-import { groupRequest } from './group-items.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
-import { type Applied, environmentHere, jobEnvironment } from '../../commands/index.ts';
-import { isDefaultHome } from '../../settings/home-paths.ts';
 import type { ResolvedRun } from './executor-streams.ts';
+import { groupRequest } from './group-items.ts';
 
 export type RunEffect = Extract<ExecutorEffect, { kind: 'run' }>;
 
@@ -29,22 +28,23 @@ export function runRequestOf(
   effect: RunEffect,
   applied: Required<Applied>,
 ): ResolvedRun {
-  const { start, cwd, isShipped } = effect;
+  const { start, cwd } = effect;
   const { job, attempt, spec } = start;
   const { exec } = node.config;
-  const place =
-    (isShipped ? node.workspaces?.placeOf({ job, attempt }) : node.projects.placeOfParent(job)) ??
-    null;
-  const shownCwd = isShipped ? (place?.cwd ?? cwd) : (place?.fromTree(cwd) ?? cwd);
+
+  const { place, shownCwd } = projectPlaceOf(node, effect);
   const env = { ...environmentOf(node, effect, shownCwd), ...applied.variables };
-  const wrap = (one: Command): Command => {
-    const inner = withContext(one, applied.lines, env, place !== null);
+  const wrap = (command: Command): Command => {
+    const inner = withContext(command, applied.lines, env, place !== null);
     return place?.enter(inner, shownCwd, Object.keys(spec.env)) ?? inner;
   };
+
   const timeoutMs = Math.min(
     spec.timeout_ms ?? Infinity,
     exec.timeout_max_s * MS_PER_SECOND || Infinity,
   );
+  const sparesLeftoverProcesses =
+    effect.from === node.self() && node.originJobs.keepsLeftovers?.(job) === true;
   return {
     job,
     attempt,
@@ -58,10 +58,26 @@ export function runRequestOf(
     output_bytes_max: exec.output_max_bytes === 0 ? null : exec.output_max_bytes,
     user: node.user,
     ...(place?.links !== undefined && { links: place.links }),
-    ...(effect.from === node.self() &&
-      node.originJobs.keepsLeftovers?.(job) === true && { keeps_leftovers: true }),
+    ...(sparesLeftoverProcesses && { keeps_leftovers: true }),
     ...(spec.unrecorded === true ? { log_bytes_max: 0 } : {}),
   };
+}
+
+/**
+ * Where the command sees its project. A job that runs in a tree, or is submitted by one that does,
+ * enters a view which shows the tree at the origin's path. For other jobs, the place is null.
+ */
+function projectPlaceOf(
+  node: ExecutorServiceOptions,
+  { start, cwd, runsInTree }: RunEffect,
+): { readonly place: ProjectPlace | null; readonly shownCwd: string } {
+  if (runsInTree) {
+    const place = node.workspaces?.placeOf(attemptKey(start)) ?? null;
+    return { place, shownCwd: place?.cwd ?? cwd };
+  }
+
+  const place = node.projects.placeOfParent(start.job);
+  return { place, shownCwd: place?.fromTree(cwd) ?? cwd };
 }
 
 /**

@@ -1,12 +1,19 @@
 // Merges, checks, sorts and limits the job records that the nodes of the mesh report.
-import { append, DAY_MS, type JobId, type NodeId, cliCommand } from '../../util/index.ts';
+import type { ListedJob } from '../../protocol/control-socket.ts';
 import {
   JOBS_LISTED_MAX,
   type PlainQuestion,
   type WatchQuestion,
 } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
-import type { ListedJob } from '../../protocol/control-socket.ts';
+import {
+  append,
+  cliCommand,
+  compareTexts,
+  DAY_MS,
+  type JobId,
+  type NodeId,
+} from '../../util/index.ts';
 
 /**
  * Size of a list of records as JSON. It leaves room for the rest of the message in a frame of 1
@@ -97,9 +104,7 @@ export function validRecords(
  */
 export function sortRecords(records: readonly JobRecord[]): JobRecord[] {
   const rank = ({ state }: JobRecord): number => (state === 'finished' ? 1 : 0);
-  return [...records].sort(
-    (a, b) => rank(a) - rank(b) || (a.job < b.job ? 1 : a.job > b.job ? -1 : 0),
-  );
+  return [...records].sort((a, b) => rank(a) - rank(b) || compareTexts(b.job, a.job));
 }
 
 /**

@@ -5,11 +5,13 @@ import {
   STREAM_WINDOW_BYTES,
 } from '../../protocol/stream-mux.ts';
 
-/**
- * `ended`: the source is complete. `lost`: its stream broke off or was stopped. `gone`: the sink's
- * reader left.
- */
-type SourceEnd = 'ended' | 'lost' | 'gone';
+type SourceEnd =
+  /** The source is complete. */
+  | 'ended'
+  /** Its stream broke off or was stopped. */
+  | 'lost'
+  /** The sink's reader has left. */
+  | 'gone';
 
 /**
  * The transfer from one source stream into the sink. `done` says how it ended, and `stop` aborts

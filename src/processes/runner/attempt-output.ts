@@ -51,8 +51,8 @@ export interface OutputHandlers {
 }
 
 /**
- * An attempt's output log and its readers. Slow readers pause the command, unless it is `durable`
- * (background).
+ * An attempt's output log and its readers. Slow readers pause the command, unless it runs in the
+ * background.
  */
 export class AttemptOutput {
   readonly log: OutputLog;
@@ -60,11 +60,11 @@ export class AttemptOutput {
   readonly #handlers: OutputHandlers;
   readonly #aheadBytesMax: number;
   readonly #isRecorded: boolean;
-  isDurable: boolean;
+  isBackground: boolean;
   #isDropped = false;
 
   constructor(folder: string, order: OutputOrder, handlers: OutputHandlers, log: Logger) {
-    this.isDurable = order.durable;
+    this.isBackground = order.durable;
     this.#isRecorded = order.log_bytes_max > 0;
     this.#aheadBytesMax = order.terminal === null ? AHEAD_BYTES_MAX : FAR_AHEAD_BYTES_MAX;
     this.#handlers = handlers;
@@ -84,7 +84,7 @@ export class AttemptOutput {
    * output.
    */
   get isLost(): boolean {
-    return this.isDurable && this.#isRecorded && this.log.isInMemory;
+    return this.isBackground && this.#isRecorded && this.log.isInMemory;
   }
 
   /**
@@ -105,7 +105,7 @@ export class AttemptOutput {
    */
   read(mux: StreamMux, order: ReadOrder, onEnd: (end: ReadEnd) => void): void {
     const { stream, offset } = order;
-    if (!order.holds || this.isDurable || this.log.isEnded)
+    if (!order.holds || this.isBackground || this.log.isEnded)
       return new LogReader(this.log, mux, order, { onEnd }).start();
     const holder = this.#holders.get(stream) ?? { reader: null, offset: 0 };
     cutOff(holder);
@@ -133,7 +133,7 @@ export class AttemptOutput {
 
   /** Moves the command to the background: from now on, it waits for no reader. */
   detach(): void {
-    this.isDurable = true;
+    this.isBackground = true;
     this.#holders.clear();
     this.#handlers.onCapacity();
   }
@@ -152,7 +152,7 @@ export class AttemptOutput {
     if (holder.reader !== reader) return;
     holder.reader = null;
     if (cutBy === 'link') this.#handlers.onCapacity();
-    if (this.isDurable || cutBy !== 'reader') return;
+    if (this.isBackground || cutBy !== 'reader') return;
     this.#holders.delete(stream);
     this.#handlers.onReaderGone(stream);
     this.#handlers.onCapacity();
@@ -180,7 +180,7 @@ export class AttemptOutput {
     for (const [stream, { offset }] of this.#holders) {
       if (offsetIn(end, stream) > offset - KEPT_BEHIND_BYTES) return false;
     }
-    if (this.isDurable && this.#isRecorded) this.#isDropped = true;
+    if (this.isBackground && this.#isRecorded) this.#isDropped = true;
     return true;
   }
 }

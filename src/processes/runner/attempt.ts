@@ -212,7 +212,7 @@ export class Attempt {
    * as `look` does.
    */
   async steer(steering: Steering): Promise<Steered> {
-    await this.#command?.steering.steer(steering, this.output.isDurable ? null : this.#size);
+    await this.#command?.steering.steer(steering, this.output.isBackground ? null : this.#size);
     const isAsked = steering.act === 'look' && steering.asks_reading === true;
     const reading = isAsked
       ? { is_reading: (await this.#command?.steering.isReading()) ?? false }

@@ -66,8 +66,7 @@ export class Attempts {
   }
 
   /**
-   * Messages that tell a new daemon about all attempts here. `durable` says that one runs in the
-   * background.
+   * Messages that tell a new daemon about all attempts here.
    */
   kept(): FromRunner[] {
     const kept: FromRunner[] = [];
@@ -75,7 +74,7 @@ export class Attempts {
       kept.push({
         t: 'runner.kept',
         ...key,
-        durable: attempt.output.isDurable,
+        durable: attempt.output.isBackground,
         stdin_bytes: attempt.stdinBytes,
       });
     for (const key of this.#lost.values())
@@ -149,7 +148,7 @@ export class Attempts {
    */
   cancelAll(only: 'foreground' | 'all'): void {
     for (const { attempt } of this.#running.values()) {
-      if (only === 'all' || !attempt.output.isDurable) attempt.end('cancelled');
+      if (only === 'all' || !attempt.output.isBackground) attempt.end('cancelled');
     }
   }
 

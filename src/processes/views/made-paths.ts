@@ -9,15 +9,15 @@ import { withParents } from '../../platform/with-parents.ts';
 /** A folder or symlink that was made. */
 interface MadePath {
   /** The topmost folder or link that was made for it. */
-  readonly top: string;
+  readonly topmostMade: string;
   readonly path: string;
   /** Where it leads if it is a link. Earlier releases did not note that. */
   readonly target?: string | undefined;
 }
 
 function parseLine(line: string): MadePath {
-  const [top = '', path = '', target] = line.split('\t');
-  return { top, path, target };
+  const [topmostMade = '', path = '', target] = line.split('\t');
+  return { topmostMade, path, target };
 }
 
 /**
@@ -38,8 +38,8 @@ export class MadePaths {
     this.#listFile = list;
   }
 
-  record({ top, path, target }: MadePath & { readonly target: string }): void {
-    const line = `${top}\t${path}\t${target}`;
+  record({ topmostMade, path, target }: MadePath & { readonly target: string }): void {
+    const line = `${topmostMade}\t${path}\t${target}`;
     this.#isWanted = true;
     if (!this.#read().includes(line)) appendFileSync(this.#listFile, `${line}\n`);
   }
@@ -60,8 +60,8 @@ export class MadePaths {
       if (isOwn && (await whenThere(userFiles.realpath(path))) === null)
         await userFiles.unlink(path);
       if ((await whenThere(userFiles.lstat(path))) === null) {
-        const top = await userFiles.mkdir(dirname(path), { recursive: true });
-        this.record({ top: top ?? path, path, target: tree });
+        const topmostMade = await userFiles.mkdir(dirname(path), { recursive: true });
+        this.record({ topmostMade: topmostMade ?? path, path, target: tree });
         await userFiles.symlink(tree, path);
       }
       return (await userFiles.realpath(path)) === (await userFiles.realpath(tree));
@@ -116,7 +116,7 @@ export class MadePaths {
     }
     if (this.#isWanted) return;
     const settled = new Set(
-      lines.filter((line) => !busy.some((path) => isAtOrBelow(parseLine(line).top, path))),
+      lines.filter((line) => !busy.some((path) => isAtOrBelow(parseLine(line).topmostMade, path))),
     );
     const kept = this.#read().filter((line) => !settled.has(line));
     replaceFile(this.#listFile, kept.map((line) => `${line}\n`).join(''));
@@ -135,8 +135,8 @@ export async function topmostMissing(path: string): Promise<string | null> {
 }
 
 /** The path itself, and the folders above it that were made for it. */
-const pathsOf = ({ top, path }: MadePath): string[] =>
-  withParents(path).filter((one) => isAtOrBelow(top, one));
+const pathsOf = ({ topmostMade, path }: MadePath): string[] =>
+  withParents(path).filter((one) => isAtOrBelow(topmostMade, one));
 
 /**
  * Removes a link or an empty folder.

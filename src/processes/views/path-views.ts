@@ -282,15 +282,16 @@ export class PathViews {
   async #viewOfEachCommand(plan: ViewPlan): Promise<PathView> {
     const port = String(await freePort());
     const paths = await Promise.all(
-      plan.shown.map(async ({ path }) => ({ path, top: await topmostMissing(path) })),
+      plan.shown.map(async ({ path }) => ({ path, topmostMade: await topmostMissing(path) })),
     );
     return {
       isAlive: true,
       enter: (command, cwd, named = []) => {
         // Missing paths are noted now, since the command may outlive this daemon. Existing paths
         // are never removed.
-        for (const { path, top } of paths)
-          if (top !== null) this.#made.record({ top, path, target: ownPathOf(path, plan.shown) });
+        for (const { path, topmostMade } of paths)
+          if (topmostMade !== null)
+            this.#made.record({ topmostMade, path, target: ownPathOf(path, plan.shown) });
         return { kind: 'argv', argv: wordsWithOwnView(plan, port, command, cwd, named) };
       },
       close: () => undefined,
@@ -299,9 +300,10 @@ export class PathViews {
 
   #noteMade(line: string, shown: readonly ShownFolder[]): void {
     if (!line.startsWith(MADE)) return;
-    const top = line.slice(MADE.length);
+    const topmostMade = line.slice(MADE.length);
     for (const { path } of shown)
-      if (isAtOrBelow(top, path)) this.#made.record({ top, path, target: ownPathOf(path, shown) });
+      if (isAtOrBelow(topmostMade, path))
+        this.#made.record({ topmostMade, path, target: ownPathOf(path, shown) });
   }
 
   /**

@@ -1,6 +1,5 @@
 // The calls by which an origin reads and updates the git repositories of a tree on an executor, and
-// their answers. A repository's state is its refs, index and settings. A "mark" is a fingerprint of
-// a state, a "delta" a change to it.
+// their answers.
 import { z } from 'zod';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { filePathProblem } from './tree-path.ts';
@@ -23,6 +22,7 @@ const repository = z
   .string()
   .max(TREE_PATH_BYTES_MAX)
   .refine(isRepositoryFolder, 'is no folder of a project');
+/** A fingerprint of a repository's state: its refs, index and settings. */
 const mark = z.string().max(64);
 const count = z.int().nonnegative();
 const format = z.enum(['sha1', 'sha256']);

@@ -15,14 +15,49 @@ export interface GitSetting {
 const SETTINGS_MAX = 4096;
 const VALUE_CHARS_MAX = 4096;
 export const GIT_CONFIG_BYTES_MAX = 256 * 1024;
-const PLAIN_KEYS: ReadonlySet<string> = new Set(
-  `core.repositoryformatversion core.filemode core.bare core.symlinks core.ignorecase core.autocrlf core.eol core.safecrlf
-  core.quotepath core.precomposeunicode core.sparsecheckout core.sparsecheckoutcone core.abbrev core.trustctime core.checkstat
-  core.commentchar extensions.objectformat extensions.partialclone user.name user.email status.showuntrackedfiles
-  status.relativepaths status.branch status.short status.renames diff.renames diff.noprefix diff.mnemonicprefix
-  diff.algorithm diff.context diff.ignoresubmodules diff.submodule log.date log.decorate format.pretty color.ui
-  versionsort.suffix tag.sort branch.sort init.defaultbranch merge.conflictstyle`.split(/\s+/),
-);
+const PLAIN_KEYS: ReadonlySet<string> = new Set([
+  'core.repositoryformatversion',
+  'core.filemode',
+  'core.bare',
+  'core.symlinks',
+  'core.ignorecase',
+  'core.autocrlf',
+  'core.eol',
+  'core.safecrlf',
+  'core.quotepath',
+  'core.precomposeunicode',
+  'core.sparsecheckout',
+  'core.sparsecheckoutcone',
+  'core.abbrev',
+  'core.trustctime',
+  'core.checkstat',
+  'core.commentchar',
+  'extensions.objectformat',
+  'extensions.partialclone',
+  'user.name',
+  'user.email',
+  'status.showuntrackedfiles',
+  'status.relativepaths',
+  'status.branch',
+  'status.short',
+  'status.renames',
+  'diff.renames',
+  'diff.noprefix',
+  'diff.mnemonicprefix',
+  'diff.algorithm',
+  'diff.context',
+  'diff.ignoresubmodules',
+  'diff.submodule',
+  'log.date',
+  'log.decorate',
+  'format.pretty',
+  'color.ui',
+  'versionsort.suffix',
+  'tag.sort',
+  'branch.sort',
+  'init.defaultbranch',
+  'merge.conflictstyle',
+]);
 const NAMED_KEY =
   /^(?:branch\..*\.(?:merge|remote|rebase)|remote\..*\.(?:fetch|url|tagopt|promisor|partialclonefilter)|submodule\..*\.(?:url|active|branch|ignore))$/;
 /** Only these keys may have several values. Of all others the last value counts. */

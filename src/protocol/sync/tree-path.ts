@@ -42,11 +42,18 @@ const GIT_FOLDER =
   /^(?:objects|objects\/info|objects\/pack|refs|refs\/heads|refs\/tags|reftable|hooks|info|branches)$/;
 
 /** Names of files and folders that make other programs run things. */
-const PROTECTED = new Set(
-  '.git .claude .mcp.json .vscode .idea .envrc .husky .meshwork.toml opencode.json opencode.jsonc'.split(
-    ' ',
-  ),
-);
+const PROTECTED = new Set([
+  '.git',
+  '.claude',
+  '.mcp.json',
+  '.vscode',
+  '.idea',
+  '.envrc',
+  '.husky',
+  '.meshwork.toml',
+  'opencode.json',
+  'opencode.jsonc',
+]);
 /**
  * Workspaces of VS Code hold tasks, and mise runs what its settings say when a shell enters their
  * folder.

@@ -203,7 +203,7 @@ function* wantedOf(mirror: Mirror, entry: FileEntry, wanted: Set<string>): Gener
   const objects = entry.chunks ?? [entry];
   if (!objects.some(({ hash }) => wanted.has(hash))) return;
   const state = isGitState(entry.path) ? mirror.gitState(entry.path) : null;
-  const fd = openRegular(bufferOf(`${mirror.top}/${entry.path}`))?.fd ?? null;
+  const fd = openRegular(bufferOf(`${mirror.rootBytes}/${entry.path}`))?.fd ?? null;
   try {
     let offset = 0;
     for (const { hash, size } of objects) {

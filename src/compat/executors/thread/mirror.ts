@@ -55,9 +55,9 @@ export interface MirrorSettings {
  * in it.
  */
 export class Mirror {
-  /** The mirror's folder: `root` as text, and `top` with one character per byte. */
   readonly root: string;
-  readonly top: string;
+  /** The same path, with one character per byte. */
+  readonly rootBytes: string;
   readonly meta: string;
   readonly served: TreeServer;
   readonly git: GitEndpoint;
@@ -75,7 +75,9 @@ export class Mirror {
     // `.gitattributes`.
     writeFileSync(join(tree.meta, '.gitconfig'), GIT_SETTINGS);
     const env = { ...settings.env, HOME: tree.meta, XDG_CONFIG_HOME: tree.meta };
-    [this.root, this.top, this.meta] = [tree.root, bytesOfText(tree.root), tree.meta];
+    this.root = tree.root;
+    this.rootBytes = bytesOfText(tree.root);
+    this.meta = tree.meta;
     // Without an agreed state no file in a mirror counts as changed: a job's pack is kept until a
     // round has applied it.
     const earlier = { newerIn: () => Promise.resolve([]), forget: () => undefined };
@@ -91,7 +93,7 @@ export class Mirror {
   }
 
   get identity(): string | null {
-    const stat = lstatOrNull(this.top);
+    const stat = lstatOrNull(this.rootBytes);
     return stat === null ? null : identityOf(stat);
   }
 
@@ -100,7 +102,8 @@ export class Mirror {
     const isObjects = (path: string): boolean =>
       splitAtGit(path)?.inside.startsWith('objects/') === true;
     return entries.every(
-      ({ kind, path }) => kind !== 'file' || !isObjects(path) || lstatOrNull(`${this.top}/${path}`),
+      ({ kind, path }) =>
+        kind !== 'file' || !isObjects(path) || lstatOrNull(`${this.rootBytes}/${path}`),
     );
   }
 
@@ -154,7 +157,7 @@ export class Mirror {
    * missing.
    */
   gitState(path: string): Uint8Array | null {
-    const content = readBytes(`${this.top}/${path}`, GIT_INDEX_BYTES_MAX);
+    const content = readBytes(`${this.rootBytes}/${path}`, GIT_INDEX_BYTES_MAX);
     const inside = splitAtGit(path)?.inside;
     if (content !== null && inside === 'index') return normalisedIndex(content) ?? content;
     return content !== null && inside === 'config' ? safeConfig(content) : content;

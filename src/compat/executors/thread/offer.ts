@@ -1,19 +1,13 @@
+// Describes a mirror, the local stand-in for an old executor's tree, as such a node expects a
+// project: as a manifest that has `.git` as files, and ignore rules.
 import { brotliCompressSync, constants } from 'node:zlib';
-import { MeshError, normalisedText } from '../../../util/index.ts';
-import {
-  excludesBeside,
-  PLAIN_EXCLUDES,
-  PLAIN_IGNORED,
-} from '../../../sync/rules/dependency-recipes.ts';
-import { foldersAbove, isSame, seemsTheSame } from '../../../sync/rules/round/path-states.ts';
-import type { RoundRequest } from '../../../sync/thread/origin-interface.ts';
+import { closingAsync } from '../../../platform/descriptors.ts';
 import { type Entries, isProductEntry } from '../../../protocol/sync/file-entry.ts';
-import { encodeManifest, type ManifestEntry, sortEntries } from '../../packs/manifest-codec.ts';
 import {
+  MANIFEST_ENTRIES_MAX,
   type ManifestHash,
   type ObjectHash,
   type TreePath,
-  MANIFEST_ENTRIES_MAX,
   WHOLE_FILE_BYTES_MAX,
 } from '../../../protocol/sync/manifest.ts';
 import {
@@ -29,31 +23,34 @@ import {
 } from '../../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../../protocol/sync/tree-rules.ts';
 import {
-  type IgnoreRules,
   IGNORED_APART_MAX,
+  type IgnoreRules,
   RULE_FILES_MAX,
   RULES_CHARS_MAX,
 } from '../../../protocol/sync/tree-session.ts';
 import {
+  bufferOf,
   listFolder,
   lstatOrNull,
-  bufferOf,
   readIgnoreFile,
 } from '../../../sync/files/byte-files.ts';
 import { Chunker } from '../../../sync/files/chunker.ts';
 import { hashSteps, openRegular } from '../../../sync/files/file-content.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
+import type { ProjectStore } from '../../../sync/round/state/project-store.ts';
+import {
+  excludesBeside,
+  PLAIN_EXCLUDES,
+  PLAIN_IGNORED,
+} from '../../../sync/rules/dependency-recipes.ts';
+import { foldersAbove, isSame, seemsTheSame } from '../../../sync/rules/round/path-states.ts';
 import { IGNORE_FILE } from '../../../sync/scan/folder-contents.ts';
 import type { Scan, ScanHere } from '../../../sync/scan/scan-types.ts';
-import type { ProjectStore } from '../../../sync/round/state/project-store.ts';
-import { GIT_FILE_MODE, isGitState, type Mirror, type SentStore } from './mirror.ts';
+import type { RoundRequest } from '../../../sync/thread/origin-interface.ts';
+import { MeshError, normalisedText } from '../../../util/index.ts';
+import { encodeManifest, type ManifestEntry, sortEntries } from '../../packs/manifest-codec.ts';
 import type { Offer } from '../../thread-interface.ts';
-import { closingAsync } from '../../../platform/descriptors.ts';
-
-// Describes a mirror (a local stand-in for an old executor's tree) as such a node expects a
-// project: as a manifest that has `.git` as files, and ignore rules. Only an ignored entry has a
-// `top`: the topmost ignored path at or above it. Without a `budget`, no ignored file is sent. The
-// executor keeps its own versions of the paths in `apart`.
+import { GIT_FILE_MODE, isGitState, type Mirror, type SentStore } from './mirror.ts';
 
 /** The folders of git that a manifest names even if they are empty. */
 const GIT_FOLDER =
@@ -75,13 +72,13 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
   const asked = { rules, outputs: [], prepared: request.prepared, filesMax: MANIFEST_ENTRIES_MAX };
   const there = await mirror.served.scanner.scan(asked, 'thorough');
   if (!there.ok) throw new MeshError('io', there.error.message);
-  const apart = unsentOf(
+  const keptByExecutor = unsentOf(
     request,
     store.syncState(request.node, request.tree).agreed.all,
     here.value,
     there.value,
   );
-  const left = new Set([...apart, ...here.value.excluded.keys()]);
+  const left = new Set([...keptByExecutor, ...here.value.excluded.keys()]);
   const lister = new ManifestBuilder(parts);
   for (const [path, entry] of there.value.entries) {
     const at = { path: path as TreePath };
@@ -107,7 +104,7 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
     files: entries.length,
     bytes: entries.reduce((sum, entry) => sum + (entry.kind === 'file' ? entry.size : 0), 0),
     rules: ignoreRulesOf(rules, there.value, mirror),
-    apart: [...apart].slice(0, IGNORED_APART_MAX),
+    apart: [...keptByExecutor].slice(0, IGNORED_APART_MAX),
   };
 }
 
@@ -121,9 +118,9 @@ function unsentOf(
   here: ScanHere,
   there: Scan,
 ): Set<string> {
-  const apart = new Set(newerThere);
+  const keptByExecutor = new Set(newerThere);
   for (const side of budget === null ? [] : [here, there]) {
-    for (const [path, { top }] of side.entries) {
+    for (const [path, { top: ignoredRoot }] of side.entries) {
       const mine = here.entries.get(path);
       const theirs = there.entries.get(path);
       // Rounds do not copy the modes of folders to a mirror, so two folders always count as alike.
@@ -133,17 +130,17 @@ function unsentOf(
       const isAlike =
         seemsTheSame(mine, theirs) ||
         (mine !== undefined && isSame(theirs, agreed.get(path)) && agreed.has(path));
-      if (top !== undefined && !isAlike) apart.add(top);
+      if (ignoredRoot !== undefined && !isAlike) keptByExecutor.add(ignoredRoot);
     }
   }
-  return apart;
+  return keptByExecutor;
 }
 
 /**
  * Rules beyond the limits are dropped. The executor then sends more files back, which stay in the
  * mirror.
  */
-function ignoreRulesOf(rules: TreeRules, scan: Scan, { top }: Mirror): IgnoreRules {
+function ignoreRulesOf(rules: TreeRules, scan: Scan, { rootBytes }: Mirror): IgnoreRules {
   const own = (folder: string, text: string): IgnoreRules[number] => ({
     folder,
     text,
@@ -161,7 +158,7 @@ function ignoreRulesOf(rules: TreeRules, scan: Scan, { top }: Mirror): IgnoreRul
     ...plainParts.map(({ folder }) => own(folder, PLAIN_IGNORED + PLAIN_EXCLUDES)),
     ...besideRecipes.map((path) => own(folderOf(path), excludesBeside(nameOf(path)) ?? '')),
     ...ignoreFiles.map((path) =>
-      own(folderOf(path), normalisedText(readIgnoreFile(`${top}/${path}`))),
+      own(folderOf(path), normalisedText(readIgnoreFile(`${rootBytes}/${path}`))),
     ),
     own('', rules.exclude.join('\n')),
   ];
@@ -186,7 +183,7 @@ class ManifestBuilder {
   }
 
   async addFile(path: TreePath, mode: number, mtimeMs: number, hash: string | null): Promise<void> {
-    const where = `${this.#parts.mirror.top}/${path}`;
+    const where = `${this.#parts.mirror.rootBytes}/${path}`;
     const stat = lstatOrNull(where);
     const gone = (): MeshError =>
       new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);
@@ -211,12 +208,12 @@ class ManifestBuilder {
 
   async addGit(folder: string): Promise<void> {
     const { mirror, gitStates } = this.#parts;
-    for (const { name, kind } of listFolder(`${mirror.top}/${folder}`) ?? []) {
+    for (const { name, kind } of listFolder(`${mirror.rootBytes}/${folder}`) ?? []) {
       const path = childPath(folder, name) as TreePath;
       if (kind === 'folder' && GIT_FOLDER.test(path)) this.entries.push({ kind, path });
       if (kind === 'folder') await this.addGit(path);
       if (kind !== 'file' || treePathProblem(path) !== null) continue;
-      const mtimeMs = Math.floor(lstatOrNull(`${mirror.top}/${path}`)?.mtimeMs ?? 0);
+      const mtimeMs = Math.floor(lstatOrNull(`${mirror.rootBytes}/${path}`)?.mtimeMs ?? 0);
       const state = isGitState(path) ? mirror.gitState(path) : null;
       if (state === null) await this.addFile(path, GIT_FILE_MODE, mtimeMs, null);
       else {

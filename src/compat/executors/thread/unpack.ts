@@ -175,18 +175,17 @@ const STASH_REF = 'refs/stash';
  * Writes a job's changes into the mirror. Later rounds may have changed the mirror since the job
  * got its files. So the agreed state of each path in the pack is first reset to what the job
  * started with. The next round then sees edits made in the project meanwhile as changes, and merges
- * or keeps them. The mirror is a tree on this machine that stands in for the old executor. `base`
- * lists the files that the job was sent. The pack's `earlier` paths were made by earlier jobs.
- * `isInOrder` says that no pack of a later job has come yet.
+ * or keeps them. The mirror is a tree on this machine that stands in for the old executor.
  */
 export class PackApplier {
   readonly #notices: string[] = [];
   readonly #parts: MirrorParts;
   readonly #pack: ChangePackFile;
   readonly #terms: FetchedPack;
+  /** The files that the job was sent. */
   readonly #base: ReadonlyMap<string, ManifestEntry>;
   readonly #baseFolders: ReadonlySet<string>;
-  readonly #pair: SyncState;
+  readonly #syncState: SyncState;
   /**
    * The paths that earlier packs wrote, each with its hash if it came from the shared tree, or else
    * ''.
@@ -201,7 +200,7 @@ export class PackApplier {
     this.#terms = terms;
     this.#base = new Map(base.entries.map((entry) => [entry.path, entry]));
     this.#baseFolders = new Set(base.entries.flatMap(({ path }) => foldersAbove(path)));
-    this.#pair = parts.store.syncState(parts.request.node, parts.request.tree);
+    this.#syncState = parts.store.syncState(parts.request.node, parts.request.tree);
     this.#reported = new StoredMap(join(parts.mirror.meta, 'told'));
     this.#folders = new TreeFolders(parts.mirror.root, null);
   }
@@ -230,12 +229,12 @@ export class PackApplier {
   #removeOldOutputs(): void {
     const globs = new OutputGlobs(this.#parts.request.jobs.flatMap(({ outputs }) => outputs));
     for (const path of globs.isEmpty ? [] : this.#reported.all.keys()) {
-      if (!this.#pair.agreed.all.has(path) && globs.matches(path)) this.#remove(path);
+      if (!this.#syncState.agreed.all.has(path) && globs.matches(path)) this.#remove(path);
     }
   }
 
   async #applyFiles(all: readonly ManifestEntry[], deleted: readonly string[]): Promise<void> {
-    const { agreed } = this.#pair;
+    const { agreed } = this.#syncState;
     const changed = all.filter((entry) => !this.#isBeginningOfReported(entry));
     const following = new Set<string>([
       ...changed.flatMap((entry) => (this.#continuesReported(entry) ? [entry.path] : [])),
@@ -284,18 +283,18 @@ export class PackApplier {
   }
 
   #resetAgreed(path: string): void {
-    const { agreed } = this.#pair;
+    const { agreed } = this.#syncState;
     const now = agreed.get(path);
     const sent = this.#base.get(path);
-    const top = now?.top === undefined ? {} : { top: now.top };
-    const old: Entry | null =
-      sent !== undefined ? entryOf(sent) : this.#baseFolders.has(path) ? { kind: 'folder' } : null;
+    const ignoredRoot = now?.top === undefined ? {} : { top: now.top };
+    const sentFolder: Entry | null = this.#baseFolders.has(path) ? { kind: 'folder' } : null;
+    const old = sent === undefined ? sentFolder : entryOf(sent);
     const isSame =
       sent?.kind === 'file' &&
       now?.kind === 'file' &&
       sent.hash === now.hash &&
       sent.mode === now.mode;
-    if (!isSame) agreed.set(path, old && { ...old, ...top });
+    if (!isSame) agreed.set(path, old && { ...old, ...ignoredRoot });
   }
 
   /**
@@ -304,7 +303,7 @@ export class PackApplier {
    * places an older manifest.
    */
   #reportedAt(path: string): AgreedFile | null {
-    const now = fileOf(this.#pair.agreed.get(path));
+    const now = fileOf(this.#syncState.agreed.get(path));
     const sent = this.#base.get(path);
     const isReported =
       this.#terms.isShared && now !== undefined && this.#reported.get(path) === now.hash;
@@ -428,7 +427,7 @@ export class PackApplier {
       else this.#write(path, [content]);
     }
     const after = await this.#gitStateOf(repository);
-    const agreed = new AgreedStates(this.#pair.git);
+    const agreed = new AgreedStates(this.#syncState.git);
     const agreement = agreed.all.get(repository);
     if (agreement !== undefined && before !== null && after !== null) {
       const state = withDelta(agreed.stateOf(repository), deltaOf(before, after));

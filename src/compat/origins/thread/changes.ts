@@ -24,11 +24,8 @@ const isGitObject = (path: string): boolean =>
 const identityOf = ({ size, mtimeMs, ino }: Stats): string => `${size} ${mtimeMs} ${ino}`;
 
 /**
- * Finds what has changed in a tree compared with its old origin, and chooses which changes to send
- * back. The ledger (tree-state.ts) says which version of each path that origin has. A row's `stamp`
- * is the file's size, mtime, ctime and inode then. `sinceMs` is when the idle tree was last filled.
- * `job.bring` is the budget for ignored files; with null, only outputs and files that the origin
- * has go home. The `top` of a lone ignored file is ''.
+ * Finds what has changed in a tree compared with the versions that its old origin has, and chooses
+ * which changes to send back.
  */
 export class TreeChanges {
   changed: Found[] = [];
@@ -36,7 +33,7 @@ export class TreeChanges {
   /** The paths in `changed` that earlier jobs made. They go home because `--out` names them. */
   readonly earlier = new Set<string>();
   readonly left: LeftThere[] = [];
-  leftMs = 0;
+  newestUnsentProductMs = 0;
   unmatched: string[] = [];
   readonly problems: string[] = [];
   readonly #ledger: Ledger;
@@ -96,8 +93,8 @@ export class TreeChanges {
     this.#dropHousekeeping();
   }
 
-  #walk(top: string, enters: (folder: string) => boolean): Promise<Found[]> {
-    return this.#reader.walk(top, enters, (path, why) => {
+  #walk(start: string, enters: (folder: string) => boolean): Promise<Found[]> {
+    return this.#reader.walk(start, enters, (path, why) => {
       this.#unreadable.add(path);
       this.problems.push(`${shownPath(path)} ${why}`);
     });
@@ -166,16 +163,16 @@ export class TreeChanges {
    */
   #classify(one: Found, isMoved: boolean, products: Map<string, Found[]>): void {
     const { path, stat, isEmpty } = one;
-    const top = this.#reader.ignoredRootOf(path, isEmpty);
+    const ignoredRoot = this.#reader.ignoredRootOf(path, isEmpty);
     const isSent = (this.#ledger.rows.get(path)?.content ?? DELETED) !== DELETED;
     const isNews =
       isSent || isMoved || mayHaveChangedSince(stat.ctimeMs, this.#ledger.facts.sinceMs);
     const isOutput = !isEmpty && this.#outputs.matches(path);
-    if (top === null || isOutput || (isSent && this.#job.bring === null)) {
+    if (ignoredRoot === null || isOutput || (isSent && this.#job.bring === null)) {
       this.changed.push(one);
-      if (top !== null && !isNews) this.earlier.add(path);
+      if (ignoredRoot !== null && !isNews) this.earlier.add(path);
     } else if (isNews && (isSent || !this.#isNeverSent(path, isEmpty))) {
-      append(products, top, one);
+      append(products, ignoredRoot, one);
     }
   }
 
@@ -184,33 +181,36 @@ export class TreeChanges {
    * bytes first.
    */
   #spendBudget(products: ReadonlyMap<string, readonly Found[]>): void {
-    const { bring } = this.#job;
-    const budget = { files: bring?.filesMax ?? -1, bytes: bring?.bytesMax ?? -1 };
-    const groups = [...products].map(([top, all]) => {
+    const { bring: productBudget } = this.#job;
+    const budget = { files: productBudget?.filesMax ?? -1, bytes: productBudget?.bytesMax ?? -1 };
+    const groups = [...products].map(([ignoredRoot, all]) => {
       const isSent = ({ path }: Found): boolean => this.#ledger.rows.all.has(path);
       const isLeftOut = (one: Found): boolean =>
-        isDependency(top) || this.#reader.matcher.isLeftOut(one.path, one.isEmpty);
+        isDependency(ignoredRoot) || this.#reader.matcher.isLeftOut(one.path, one.isEmpty);
       const free = all.filter((one) => isSent(one) || !isLeftOut(one));
-      return { top, all, free, ...sizeOf(free) };
+      return { ignoredRoot, all, free, ...sizeOf(free) };
     });
-    for (const { top, all, free, files, bytes } of groups.toSorted(
+    for (const { ignoredRoot, all, free, files, bytes } of groups.toSorted(
       (one, other) => one.bytes - other.bytes,
     )) {
       const fits = files <= budget.files && bytes <= budget.bytes;
-      if (fits) [budget.files, budget.bytes] = [budget.files - files, budget.bytes - bytes];
-      else if (top !== '' && bring !== null)
-        this.deleted = this.deleted.filter((path) => !path.startsWith(`${top}/`));
+      if (fits) {
+        budget.files -= files;
+        budget.bytes -= bytes;
+      } else if (ignoredRoot !== '' && productBudget !== null)
+        this.deleted = this.deleted.filter((path) => !path.startsWith(`${ignoredRoot}/`));
       const going = new Set(fits ? free : []);
       for (const one of going) this.changed.push(one);
       const staying = all.filter((one) => !going.has(one) && !one.isEmpty);
-      this.leftMs = staying.reduce(
+      this.newestUnsentProductMs = staying.reduce(
         (newest, { stat }) => Math.max(newest, stat.mtimeMs),
-        this.leftMs,
+        this.newestUnsentProductMs,
       );
-      if (top === '')
+      if (ignoredRoot === '')
         for (const one of staying)
           this.left.push({ path: textOfBytes(one.path), ...sizeOf([one]) });
-      else if (staying.length > 0) this.left.push({ path: textOfBytes(top), ...sizeOf(staying) });
+      else if (staying.length > 0)
+        this.left.push({ path: textOfBytes(ignoredRoot), ...sizeOf(staying) });
     }
   }
 

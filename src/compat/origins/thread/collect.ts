@@ -1,7 +1,4 @@
-// The ledger has a row for each path: the version that the old origin has, or gets `by` an
-// attempt's change pack. Its facts say if the tree may have changes that no pack has (`isBusy`),
-// whose packs the origin may lack (`awaited`), and the newest mtime of unsent products (`leftMs`).
-// `job.bring` is the budget for ignored files, or null.
+// Packs what a job has changed in a tree for an old origin, and notes it in the tree's ledger.
 import {
   type Stats,
   closeSync,
@@ -65,7 +62,7 @@ interface CollectRequest {
   readonly job: OldJob;
   readonly attempt: string;
   /** The job was cancelled, timed out or lost, so its origin holds its changes back. */
-  readonly isCut: boolean;
+  readonly wasInterrupted: boolean;
   readonly pack: string;
 }
 
@@ -101,7 +98,7 @@ class Collector {
   }
 
   async collect(): Promise<ChangePack> {
-    const { ledger, job, attempt, isCut } = this.#collecting;
+    const { ledger, job, attempt, wasInterrupted } = this.#collecting;
     const changes = this.#changes;
     await changes.find();
     if (Math.max(changes.changed.length, changes.deleted.length) > MANIFEST_ENTRIES_MAX)
@@ -116,7 +113,7 @@ class Collector {
     const written = changed.length + deleted.length === 0 ? {} : await this.#writer.finish(list);
     // In a shared tree it is unknown which job changed what. So the jobs that still run send the
     // changed sources.
-    const othersBring = isCut && this.#isShared;
+    const othersBring = wasInterrupted && this.#isShared;
     for (const path of deleted) this.#reported.set(path, { content: DELETED });
     for (const [path, row] of this.#reported) {
       if (othersBring && this.#reader.ignoredRootOf(path, false) === null) continue;
@@ -127,12 +124,15 @@ class Collector {
       );
       ledger.rows.set(path, { ...row, by: attempt, earlier: contents });
     }
-    const { manifest, leftMs, awaited } = ledger.facts;
+    const { manifest, newestUnsentProductMs, awaitedPacks } = ledger.facts;
     ledger.save({
       // A job that still waits for its files has a manifest without these changes.
-      isBusy: this.#hasPending || ledger.tree.leases.size > 1,
-      leftMs: Math.max(leftMs, changes.leftMs),
-      awaited: [...awaited.filter((other) => ledger.isPending(other)), ...(isCut ? [] : [attempt])],
+      mayHaveUnpackedChanges: this.#hasPending || ledger.tree.leases.size > 1,
+      newestUnsentProductMs: Math.max(newestUnsentProductMs, changes.newestUnsentProductMs),
+      awaitedPacks: [
+        ...awaitedPacks.filter((other) => ledger.isPending(other)),
+        ...(wasInterrupted ? [] : [attempt]),
+      ],
     });
     return {
       ...summaryOf(list, changes),
@@ -164,7 +164,7 @@ class Collector {
     const parsed = parseChangedPath(name);
     if (!parsed.ok) return void problems.push(parsed.error);
     const path = parsed.value;
-    const kind = stat.isDirectory() ? 'folder' : stat.isFile() ? 'file' : 'link';
+    const kind = kindOf(stat);
     const wrong = kindProblem(path, kind) ?? (stat.size > FILE_BYTES_MAX ? 'is too large' : null);
     if (wrong !== null) return void problems.push(`${shownPath(path)} ${wrong}: it stays there`);
     const startedMs = Date.now();
@@ -235,8 +235,8 @@ class Collector {
     const { ledger, job } = this.#collecting;
     if (job.bring === null) return [];
     const ignoredRootOf = (path: string, isFolder = false): string[] => {
-      const top = this.#reader.ignoredRootOf(path, isFolder);
-      return top === null ? [] : [top || path];
+      const ignoredRoot = this.#reader.ignoredRootOf(path, isFolder);
+      return ignoredRoot === null ? [] : [ignoredRoot || path];
     };
     const known = deleted.some((path) => ignoredRootOf(path).length === 0)
       ? [...ledger.rows.all.keys()]
@@ -386,4 +386,9 @@ class PackWriter {
     this.#written.add(hash);
     return true;
   }
+}
+
+function kindOf(stat: Found['stat']): 'folder' | 'file' | 'link' {
+  if (stat.isDirectory()) return 'folder';
+  return stat.isFile() ? 'file' : 'link';
 }

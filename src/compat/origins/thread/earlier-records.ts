@@ -55,6 +55,7 @@ const sessionSchema = z.object({
   returns: z.boolean(),
   outputs: z.array(z.string()),
   prepared: z.array(z.string()),
+  /** The budget for ignored files. If null, only outputs and files that the origin has go home. */
   bring: z.object({ bytesMax: z.number(), filesMax: z.number() }).nullable().default(null),
   asked: z.unknown().default(null),
 });
@@ -97,7 +98,7 @@ export function takeOverEarlierRecords(ledger: Ledger): void {
   ledger.notePlaced(manifest);
   ledger.save({
     sinceMs: state?.readDoubleLE(STATE.timeAt) ?? 0,
-    leftMs: reported?.ownNewestMs ?? 0,
+    newestUnsentProductMs: reported?.ownNewestMs ?? 0,
   });
 }
 

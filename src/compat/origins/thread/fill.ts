@@ -1,7 +1,5 @@
 // Fills a tree for an old origin (protocol 1 or 2): gets its manifest, asks for missing contents,
-// and places the files. The ledger records what that origin has. A tree `isBusy` if jobs may have
-// changes in it that no change pack has yet. `soleUser` is the attempt for which an idle tree was
-// filled: if that never starts, the tree is idle again.
+// and places the files.
 import { join } from 'node:path';
 import { attemptName, err, KIB, ok, type Result } from '../../../util/index.ts';
 import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
@@ -67,9 +65,17 @@ export async function fillTree(filling: FillContext): Promise<FillResult<null>> 
       return closingAsync(
         new TreeReader(tree.root, { isGit: open.is_git, rules: open.rules }),
         async (reader) => {
-          const isBusy =
-            tree.name === SHARED_TREE && (ledger.facts.isBusy || tree.running.length > 0);
-          const planning = { open, manifest: manifest.value, before, ledger, reader, isBusy };
+          const mayHaveUnpackedChanges =
+            tree.name === SHARED_TREE &&
+            (ledger.facts.mayHaveUnpackedChanges || tree.running.length > 0);
+          const planning = {
+            open,
+            manifest: manifest.value,
+            before,
+            ledger,
+            reader,
+            mayHaveUnpackedChanges,
+          };
           return await use(await planOf(planning), planning);
         },
       );
@@ -108,7 +114,7 @@ async function place(
   spool: Spool,
 ): Promise<FillResult<null>> {
   const { open, talk, trees, env } = filling;
-  const { ledger, manifest, isBusy } = planning;
+  const { ledger, manifest, mayHaveUnpackedChanges } = planning;
   const { tree } = ledger;
   const written = writtenBy(plan);
   for (const entry of written) {
@@ -135,7 +141,7 @@ async function place(
   } finally {
     ledger.rows.flush();
   }
-  if (!isBusy && plan.steps.length > 0) {
+  if (!mayHaveUnpackedChanges && plan.steps.length > 0) {
     const indexes = manifest.entries.filter(({ path }) => isGitFile(path, 'index'));
     const git = new GitEndpoint({
       root: tree.root,
@@ -146,10 +152,10 @@ async function place(
     await git.refresh(indexes.map(({ path }) => folderOf(folderOf(path))));
   }
   ledger.notePlaced(manifest);
-  const use = isBusy
-    ? { soleUser: undefined }
-    : { soleUser: attemptName(open), sinceMs: Date.now() };
-  ledger.save({ isBusy: true, ...use });
+  const use = mayHaveUnpackedChanges
+    ? { filledOnlyFor: undefined }
+    : { filledOnlyFor: attemptName(open), sinceMs: Date.now() };
+  ledger.save({ mayHaveUnpackedChanges: true, ...use });
   tree.save();
   return ok(null);
 }

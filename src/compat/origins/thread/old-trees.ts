@@ -55,9 +55,8 @@ export type OldOriginFiles = Pick<AllExecutorOperations, 'fillOld' | 'settleOld'
 /**
  * Adds to an executor's operations those for old origins (protocols 1 and 2), and for trees that an
  * earlier release left here. An old origin runs no rounds: it sends a manifest, and later fetches a
- * pack of the job's changes. The facts of a tree's ledger say if it may have changes that no pack
- * has (`isBusy`), and whose packs the origin may lack (`awaited`). With neither, the tree is
- * "settled" and may be removed.
+ * pack of the job's changes. A tree is settled, and may be removed, once all its changes are in
+ * packs that the origin has.
  */
 export class AllExecutorOperations extends ExecutorOperations implements ExecutorFiles {
   protected override readonly earlier: LegacyState = {
@@ -84,7 +83,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     }
   }
 
-  async collectOld(id: string, job: OldJob, isCut: boolean): Promise<ChangePack> {
+  async collectOld(id: string, job: OldJob, wasInterrupted: boolean): Promise<ChangePack> {
     const tree = this.treeOf(id);
     const attempt = attemptOf(id);
     const pack = packFileOf(this.#packsOf(tree), attempt);
@@ -92,7 +91,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
       return await this.#withLedger(tree, async (ledger) => {
         if (ledger.facts.manifest === null)
           throw new Error('what was placed there is not known any more');
-        const changes = await collectTree({ ledger, job, attempt, isCut, pack });
+        const changes = await collectTree({ ledger, job, attempt, wasInterrupted, pack });
         this.#settle(tree, attempt);
         return changes;
       });
@@ -119,7 +118,8 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     await this.queue.run(this.treeOf(id).id, async () => {
       const tree = this.treeOf(id);
       const facts = readFacts(tree);
-      if (facts?.isBusy === false) writeFacts(tree, { ...facts, isBusy: true });
+      if (facts?.mayHaveUnpackedChanges === false)
+        writeFacts(tree, { ...facts, mayHaveUnpackedChanges: true });
       // For an old origin's private tree `returns` is false even if changes are wanted, since no
       // round fetches them.
       const isWanted = returns || (JSON.parse(note) as SessionNote).old?.returns === true;
@@ -137,8 +137,8 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     if (tree === null || !isUnused) return;
     await this.queue.run(tree.id, async () => {
       const facts = readFacts(tree);
-      if (facts?.soleUser !== attemptOf(id)) return;
-      writeFacts(tree, { ...facts, isBusy: false });
+      if (facts?.filledOnlyFor !== attemptOf(id)) return;
+      writeFacts(tree, { ...facts, mayHaveUnpackedChanges: false });
       this.#settle(tree, attemptOf(id));
     });
   }
@@ -152,7 +152,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     const tree = this.trees.all().find(({ leases }) => leases.get(attempt)?.note === null);
     const note = tree === undefined ? null : earlierNoteOf(tree);
     if (tree !== undefined && note !== null) {
-      this.#ledgerOf(tree).save({ isBusy: true });
+      this.#ledgerOf(tree).save({ mayHaveUnpackedChanges: true });
       tree.begin(attempt, JSON.stringify(note), note.old.returns && tree.name === SHARED_TREE);
     }
     return super.reopen(key);
@@ -180,7 +180,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
   async #settleFetched(trees: readonly Tree[]): Promise<void> {
     for (const tree of trees.filter(({ isUnsettled }) => isUnsettled)) {
       await this.queue.run(tree.id, async () => {
-        if ((readFacts(tree)?.awaited.length ?? 0) > 0) this.#settle(tree, null);
+        if ((readFacts(tree)?.awaitedPacks.length ?? 0) > 0) this.#settle(tree, null);
       });
     }
   }
@@ -225,11 +225,15 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
    */
   #settle(tree: Tree, ending: string | null): void {
     const facts = readFacts(tree);
-    if (facts === null || facts.isBusy || tree.running.some((attempt) => attempt !== ending))
+    if (
+      facts === null ||
+      facts.mayHaveUnpackedChanges ||
+      tree.running.some((attempt) => attempt !== ending)
+    )
       return;
     const packs = new Set(ifThere(() => readdirSync(this.#packsOf(tree))));
-    if (facts.awaited.some((attempt) => packs.has(packFileOf('', attempt)))) return;
-    writeFacts(tree, { ...facts, awaited: [] });
+    if (facts.awaitedPacks.some((attempt) => packs.has(packFileOf('', attempt)))) return;
+    writeFacts(tree, { ...facts, awaitedPacks: [] });
     tree.settle();
   }
 

@@ -1,7 +1,4 @@
-// Makes a tree match an old origin's file list (manifest); the ledger's `rows` note each placed
-// version. If the tree `isBusy`, jobs may have changes in it that the origin lacks, and a step that
-// `isDisputed` would overwrite one. The tree keeps its own versions of the ignored paths in
-// `apart`.
+// Makes a tree match an old origin's manifest, and notes each placed version in the tree's ledger.
 import { renameSync, rmdirSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { foldersAboveAll } from '../../../sync/rules/round/path-states.ts';
@@ -57,7 +54,7 @@ export class PlanPlacer {
         note: (path, _file, stat) => void this.#stats.set(path, stat),
       },
       owner,
-      isQuiet: () => !planning.isBusy,
+      isQuiet: () => !planning.mayHaveUnpackedChanges,
     });
   }
 
@@ -69,19 +66,19 @@ export class PlanPlacer {
     { steps, deletions, rows }: Plan,
     onPlaced: (files: number) => Promise<unknown>,
   ): Promise<void> {
-    const { ledger, manifest, reader, isBusy } = this.#planning;
+    const { ledger, manifest, reader, mayHaveUnpackedChanges } = this.#planning;
     const timeOf = timesOf(steps, this.#planning);
     const folders = foldersAboveAll(
       manifest.entries.map(({ path, kind }) => (kind === 'folder' ? `${path}/` : path)),
     );
-    if (!isBusy) await reader.unlockForGood(folders);
+    if (!mayHaveUnpackedChanges) await reader.unlockForGood(folders);
     await this.#delete(deletions, folders);
     for (const [path, row] of rows) ledger.rows.set(path, row);
     const above = [...foldersAboveAll(steps.map(({ entry }) => entry.path))].toSorted();
     for (const path of above) {
       const stat = reader.statAt(path);
       if (stat?.isDirectory() === true) continue;
-      if (stat !== undefined) await this.#clearWay(path, isBusy);
+      if (stat !== undefined) await this.#clearWay(path, mayHaveUnpackedChanges);
       await this.#place([{ path, entry: { kind: 'folder' } }], new Uint8Array(0));
     }
     let done = 0;
@@ -91,7 +88,7 @@ export class PlanPlacer {
       await this.#placeBatch(batch, timeOf);
       await onPlaced((done += batch.length));
     }
-    if (!isBusy) await this.#removeExtras(folders);
+    if (!mayHaveUnpackedChanges) await this.#removeExtras(folders);
     await this.#endpoint.finish();
     // Wait until the file system's clock has advanced, so that any later write changes a file's
     // timestamps.
@@ -122,13 +119,13 @@ export class PlanPlacer {
    * Frees a path. A file or ref that a job changed is kept under another name, unless a tool can
    * make it again.
    */
-  async #clearWay(path: string, isDisputed: boolean): Promise<void> {
+  async #clearWay(path: string, overwritesChangeOfJob: boolean): Promise<void> {
     const { reader } = this.#planning;
-    const top = reader.ignoredRootOf(path, false);
-    const isRemade = top !== null && (isDependency(top) || COMPILED.test(path));
+    const ignoredRoot = reader.ignoredRootOf(path, false);
+    const isRemade = ignoredRoot !== null && (isDependency(ignoredRoot) || COMPILED.test(path));
     const isKept = isInGit(path) ? path.startsWith('refs/', gitPartAt(path)) : !isRemade;
-    if (!isDisputed || !isKept)
-      return clearOn(this.#endpoint, [path], isDisputed ? () => 'remakeable' : byOrigin);
+    if (!overwritesChangeOfJob || !isKept)
+      return clearOn(this.#endpoint, [path], overwritesChangeOfJob ? () => 'remakeable' : byOrigin);
     let number = 1;
     while (reader.statAt(`${path}.meshwork-kept-${number}`) !== undefined) number += 1;
     const where = reader.folders.find(path);
@@ -137,10 +134,11 @@ export class PlanPlacer {
   }
 
   async #placeBatch(steps: readonly Step[], timeOf: (entry: FileEntry) => number): Promise<void> {
-    for (const { entry, stat, isDisputed } of steps) {
+    for (const { entry, stat, overwritesChangeOfJob } of steps) {
       const isInTheWay = stat !== undefined && !stat.isFile() && !stat.isSymbolicLink();
-      const isBusyFolder = this.#planning.isBusy && stat?.isDirectory() === true;
-      if (isDisputed || isInTheWay) await this.#clearWay(entry.path, isDisputed || isBusyFolder);
+      const isBusyFolder = this.#planning.mayHaveUnpackedChanges && stat?.isDirectory() === true;
+      if (overwritesChangeOfJob || isInTheWay)
+        await this.#clearWay(entry.path, overwritesChangeOfJob || isBusyFolder);
     }
     const present = await this.#endpoint.entriesAt(steps.map(({ entry }) => entry.path));
     const placings: Placing[] = [];
@@ -183,7 +181,9 @@ export class PlanPlacer {
   }
 
   #hasChangedSincePlan({ entry, stat }: Step): boolean {
-    const now = this.#planning.isBusy ? this.#planning.reader.statAt(entry.path) : stat;
+    const now = this.#planning.mayHaveUnpackedChanges
+      ? this.#planning.reader.statAt(entry.path)
+      : stat;
     return (
       now?.isDirectory() !== true && (now?.mtimeMs !== stat?.mtimeMs || now?.size !== stat?.size)
     );
@@ -210,11 +210,11 @@ export class PlanPlacer {
     return closingAsync(
       new TreeReader(ledger.tree.root, { isGit: open.is_git, rules: open.rules }),
       async (reader) => {
-        const apart = new Set(open.ignored?.apart);
+        const keptByTree = new Set(open.ignored?.apart);
         const stays = (path: string, isFolder: boolean): boolean => {
           if (open.clean || folders.has(path)) return false;
           if (ledger.tree.name !== SHARED_TREE) return isFolder && isDependency(path);
-          return isWithin(path, apart) || reader.ignoredRootOf(path, isFolder) !== null;
+          return isWithin(path, keptByTree) || reader.ignoredRootOf(path, isFolder) !== null;
         };
         const extras: string[] = [];
         const onUnreadable = (path: string): void =>

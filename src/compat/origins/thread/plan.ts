@@ -1,3 +1,6 @@
+// Plans what to write and delete so that a tree matches an old origin's manifest. An idle tree is
+// made equal to it. In a tree that jobs use, only what the origin has changed is placed, and
+// nothing that jobs have changed is lost.
 import type { Stats } from 'node:fs';
 import { foldedPath, isProtected, isWithin } from '../../../protocol/sync/tree-path.ts';
 import type { WsOpen } from '../../../protocol/sync/tree-session.ts';
@@ -14,17 +17,9 @@ import {
 import { isInGit, type TreeReader } from './tree-reader.ts';
 import { type FileEntry, isSameContent, type ManifestEntry } from '../../packs/manifest-codec.ts';
 
-// Plans what to write and delete so that a tree matches an old origin's manifest. An idle tree is
-// made equal to it. In a tree that jobs use, only what the origin has changed is placed, and
-// nothing that jobs have changed is lost. A ledger row has the version of a path that the origin
-// has, or gets `by` an attempt's change pack, and the `earlier` ones. A pack is pending until it is
-// fetched. `open.ignored` is absent if the origin sends no ignored files, and the tree keeps its
-// own versions of those in `apart`. `leftMs` is the newest mtime of the products that never went
-// home.
-
 /**
- * New mtimes (see `timesOf`) lie 1 ms apart, or less to fit in this span, since the command waits
- * for the last one.
+ * New mtimes (see `timesOf`) lie 1 ms apart, or less to fit in this span, since the command
+ * waits for the last one.
  */
 const SPREAD_MS_MAX = 200;
 
@@ -37,7 +32,7 @@ export interface Step {
   /** The file keeps the time that it has here. */
   readonly keepsTime: boolean;
   /** A job has changed what is at the path, and no change pack has that change yet. */
-  readonly isDisputed: boolean;
+  readonly overwritesChangeOfJob: boolean;
 }
 
 export interface Plan {
@@ -48,13 +43,14 @@ export interface Plan {
 }
 
 export interface PlanContext {
+  /** The origin's request. It lacks `ignored` if the origin sends no ignored files. */
   readonly open: WsOpen;
   readonly manifest: HashedManifest;
   /** The manifest that was placed before, by path. */
   readonly before: ReadonlyMap<string, ManifestEntry>;
   readonly ledger: Ledger;
   readonly reader: TreeReader;
-  readonly isBusy: boolean;
+  readonly mayHaveUnpackedChanges: boolean;
 }
 
 export const rowOf = (entry: ManifestEntry, stat: Stats | undefined): Row =>
@@ -69,7 +65,7 @@ export const rowOf = (entry: ManifestEntry, stat: Stats | undefined): Row =>
 const mtimeOf = (entry: ManifestEntry): number => (entry.kind === 'file' ? entry.mtimeMs : 0);
 
 export async function planOf(planning: PlanContext): Promise<Plan> {
-  const { manifest, before, ledger, reader, isBusy } = planning;
+  const { manifest, before, ledger, reader, mayHaveUnpackedChanges } = planning;
   const rows = new Map<string, Row | null>();
   const deletions = await deletionsOf(planning, rows);
   // A file whose name changes only in case is deleted first, since the file system may ignore case.
@@ -84,16 +80,18 @@ export async function planOf(planning: PlanContext): Promise<Plan> {
     const isOvertaken = ledger.isPending(row?.by) && row?.earlier?.includes(content) === true;
     const isUnchanged =
       was !== undefined && isSameContent(was, entry) && mtimeOf(was) === mtimeOf(entry);
-    if (isBusy && row !== undefined && (isOvertaken || isUnchanged)) continue;
+    if (mayHaveUnpackedChanges && row !== undefined && (isOvertaken || isUnchanged)) continue;
     const stat = reader.statAt(path);
     const now = await reader.contentAt(path, stat, row, entry.kind === 'file' ? entry.size : -1);
     const isWritten = now !== content || respelled.has(foldedPath(path));
-    if (isBusy && now !== content && row?.content === content) continue;
+    if (mayHaveUnpackedChanges && now !== content && row?.content === content) continue;
     const keepsTime = !isWritten && (entry.kind !== 'file' || canKeepTime(entry, stat, planning));
     const hasMode =
       entry.kind !== 'file' || isInGit(path) || ((stat?.mode ?? 0) & 0o7777) === entry.mode;
-    const isDisputed = isBusy && now !== content && now !== DELETED && now !== row?.content;
-    if (!keepsTime || !hasMode) steps.push({ entry, stat, isWritten, keepsTime, isDisputed });
+    const overwritesChangeOfJob =
+      mayHaveUnpackedChanges && now !== content && now !== DELETED && now !== row?.content;
+    if (!keepsTime || !hasMode)
+      steps.push({ entry, stat, isWritten, keepsTime, overwritesChangeOfJob });
     else if (JSON.stringify(row) !== JSON.stringify(rowOf(entry, stat)))
       rows.set(path, rowOf(entry, stat));
   }
@@ -124,9 +122,9 @@ async function deletionsOf(
   planning: PlanContext,
   rows: Map<string, Row | null>,
 ): Promise<string[]> {
-  const { open, manifest, before, ledger, reader, isBusy } = planning;
+  const { open, manifest, before, ledger, reader, mayHaveUnpackedChanges } = planning;
   const wanted = new Set<string>(manifest.entries.map(({ path }) => path));
-  const apart = new Set(open.ignored?.apart);
+  const keptByTree = new Set(open.ignored?.apart);
   const deletions: string[] = [];
   for (const [path, row] of ledger.rows.all) {
     if (wanted.has(path)) continue;
@@ -134,15 +132,17 @@ async function deletionsOf(
     // for `apply`.
     const isAhead =
       ledger.isPending(row.by) || (row.by !== undefined && !before.has(path) && isProtected(path));
-    if (isBusy && isAhead) continue;
+    if (mayHaveUnpackedChanges && isAhead) continue;
     rows.set(path, null);
-    const top = reader.ignoredRootOf(path, false);
+    const ignoredRoot = reader.ignoredRootOf(path, false);
     const isOwnProduct =
-      top !== null && row.by !== undefined && (open.ignored === undefined || isAhead);
-    if (isOwnProduct || isWithin(path, apart) || (top === '' && apart.has(''))) continue;
+      ignoredRoot !== null && row.by !== undefined && (open.ignored === undefined || isAhead);
+    if (isOwnProduct || isWithin(path, keptByTree) || (ignoredRoot === '' && keptByTree.has('')))
+      continue;
     const stat = reader.statAt(path);
     if (stat === undefined || (stat.isDirectory() && row.content !== FOLDER)) continue;
-    if (!isBusy || (await reader.contentAt(path, stat, row)) === row.content) deletions.push(path);
+    if (!mayHaveUnpackedChanges || (await reader.contentAt(path, stat, row)) === row.content)
+      deletions.push(path);
   }
   return deletions;
 }
@@ -155,7 +155,7 @@ async function deletionsOf(
  */
 export function timesOf(
   steps: readonly Step[],
-  { open, before, ledger, reader, isBusy }: PlanContext,
+  { open, before, ledger, reader, mayHaveUnpackedChanges }: PlanContext,
 ) {
   const nowMs = Date.now() + 1;
   const files = steps.flatMap(({ entry, stat, keepsTime }) =>
@@ -166,10 +166,11 @@ export function timesOf(
       ? [{ path: entry.path, ownMs: entry.mtimeMs, hereMs: stat?.mtimeMs ?? 0 }]
       : [],
   );
-  const hasUnseenProducts = isBusy || (open.ignored === undefined && before.size > 0);
+  const hasUnseenProducts =
+    mayHaveUnpackedChanges || (open.ignored === undefined && before.size > 0);
   const mustBeRaised = ({ ownMs, hereMs }: (typeof files)[number]): boolean =>
     hasUnseenProducts ||
-    ownMs <= Math.max(ledger.facts.leftMs, hereMs) ||
+    ownMs <= Math.max(ledger.facts.newestUnsentProductMs, hereMs) ||
     ownMs > nowMs + CLOCK_SKEW_MS_MAX;
   const firstMs = files
     .filter(mustBeRaised)

@@ -1,6 +1,5 @@
-// Origins of protocols 1 and 2 expect a list of what a job changed. So a `Row` records what each
-// path held before the job: its content's hash, and a `stamp` of its metadata, which shows without
-// reading whether the hash still holds.
+// Origins of protocols 1 and 2 expect a list of what a job changed. This file reads a tree, so that
+// each path can be compared with what it held before the job.
 import { lstatSync, readlinkSync, type Stats } from 'node:fs';
 import { MIB, systemCodeOf } from '../../../util/index.ts';
 import { isBuildFolder, isDependencyFolder } from '../../../sync/rules/dependency-recipes.ts';

@@ -32,8 +32,10 @@ export const DELETED = '';
 export const FOLDER = 'folder';
 
 /** The hash of a file. For links and folders, a text that is no hash. */
-export const contentOf = (entry: ManifestEntry): string =>
-  entry.kind === 'file' ? entry.hash : entry.kind === 'link' ? `link ${entry.target}` : FOLDER;
+export function contentOf(entry: ManifestEntry): string {
+  if (entry.kind === 'file') return entry.hash;
+  return entry.kind === 'link' ? `link ${entry.target}` : FOLDER;
+}
 
 /** What the origin has at a path, or will have once it has fetched a pack. */
 export interface Row {
@@ -47,38 +49,65 @@ export interface Row {
   readonly earlier?: readonly string[] | undefined;
 }
 
-const factsSchema = z.object({
+export interface Facts {
   /** The manifest that was last placed completely. */
-  manifest: manifestHashSchema.nullable(),
+  readonly manifest: ManifestHash | null;
+  /** If jobs may have made changes that no pack has yet, only the origin's changes are placed. */
+  readonly mayHaveUnpackedChanges: boolean;
   /**
-   * Jobs may have made changes that no pack has yet, so only what the origin has changed may be
-   * placed.
+   * The attempt for which the idle tree was filled: if that never starts, the tree is idle again.
+   * It is cleared once the tree is filled for another attempt.
    */
-  isBusy: z.boolean(),
-  /**
-   * The attempt for which the idle tree was filled. It is cleared once the tree is filled for
-   * another attempt.
-   */
-  soleUser: z.string().optional(),
+  readonly filledOnlyFor?: string | undefined;
   /**
    * When the tree was last filled while idle. All jobs that have shared the tree since then began
    * after that time.
    */
-  sinceMs: z.number(),
+  readonly sinceMs: number;
   /** The newest mtime among the products that were not sent to the origin. */
-  leftMs: z.number(),
+  readonly newestUnsentProductMs: number;
   /** Attempts that ended by themselves, and whose packs the origin may still lack. */
+  readonly awaitedPacks: string[];
+}
+
+const storedFactsSchema = z.object({
+  manifest: manifestHashSchema.nullable(),
+  isBusy: z.boolean(),
+  soleUser: z.string().optional(),
+  sinceMs: z.number(),
+  leftMs: z.number(),
   awaited: z.array(z.string()),
 });
-export type Facts = z.infer<typeof factsSchema>;
 
 export const ledgerFolderOf = ({ meta }: Tree): string => join(meta, 'old-origin');
 const factsFileOf = (tree: Tree): string => join(ledgerFolderOf(tree), 'facts.json');
-export const readFacts = (tree: Tree): Facts | null => readRecord(factsFileOf(tree), factsSchema);
+
+export function readFacts(tree: Tree): Facts | null {
+  const stored = readRecord(factsFileOf(tree), storedFactsSchema);
+  if (stored === null) return null;
+
+  return {
+    manifest: stored.manifest,
+    mayHaveUnpackedChanges: stored.isBusy,
+    filledOnlyFor: stored.soleUser,
+    sinceMs: stored.sinceMs,
+    newestUnsentProductMs: stored.leftMs,
+    awaitedPacks: stored.awaited,
+  };
+}
 
 export function writeFacts(tree: Tree, facts: Facts): void {
+  const stored: z.infer<typeof storedFactsSchema> = {
+    manifest: facts.manifest,
+    isBusy: facts.mayHaveUnpackedChanges,
+    soleUser: facts.filledOnlyFor,
+    sinceMs: facts.sinceMs,
+    leftMs: facts.newestUnsentProductMs,
+    awaited: facts.awaitedPacks,
+  };
+
   mkdirSync(ledgerFolderOf(tree), { recursive: true, mode: PRIVATE_FOLDER_MODE });
-  replaceRecord(factsFileOf(tree), JSON.stringify(facts));
+  replaceRecord(factsFileOf(tree), JSON.stringify(stored));
 }
 
 export interface HashedManifest extends Manifest {
@@ -113,8 +142,14 @@ export class Ledger {
     this.tree = tree;
     this.#packs = packs;
     this.rows = new StoredMap(join(ledgerFolderOf(tree), 'rows'));
-    const isBusy = tree.isUnsettled || tree.running.length > 0;
-    this.facts = readFacts(tree) ?? { manifest: null, isBusy, sinceMs: 0, leftMs: 0, awaited: [] };
+    const mayHaveUnpackedChanges = tree.isUnsettled || tree.running.length > 0;
+    this.facts = readFacts(tree) ?? {
+      manifest: null,
+      mayHaveUnpackedChanges,
+      sinceMs: 0,
+      newestUnsentProductMs: 0,
+      awaitedPacks: [],
+    };
   }
 
   /**

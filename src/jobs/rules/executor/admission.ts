@@ -1,6 +1,6 @@
 import { assert, type AttemptKey, type NodeId, RecentMap } from '../../../util/index.ts';
 import type { AttemptOf, AttemptTable } from './attempt-table.ts';
-import type { Grant, Verdict } from './executor-state.ts';
+import type { Grant, CheckResult } from './executor-state.ts';
 import { usableMemory, shortOfMemory } from './available-memory.ts';
 import { grantOf, ownsSlot, Reservations } from './reservations.ts';
 import type { WaitsFor } from './waiting-origins.ts';
@@ -114,24 +114,23 @@ export class Admission {
   }
 
   /**
-   * Decides whether a job gets a slot now, without taking it. `keptForOthers`: slots promised to
-   * other origins.
+   * Decides whether a job gets a slot now, without taking it.
    */
   decide(
     { from, reserve }: AttemptOf<'checking'>,
-    verdict: Verdict,
-    keptForOthers: number,
+    checkResult: CheckResult,
+    slotsPromisedToOthers: number,
     nowMs: number,
   ): Admitted {
     const facts = this.#options.facts();
     const reasons = [
       ...this.#batteryReasons(from, facts),
-      ...this.#requirementReasons(reserve, verdict, facts),
+      ...this.#requirementReasons(reserve, checkResult, facts),
     ];
-    if (!verdict.ok || reasons.length > 0) {
+    if (!checkResult.ok || reasons.length > 0) {
       return {
         ok: false,
-        reasons: verdict.ok ? reasons : [...verdict.reasons, ...reasons],
+        reasons: checkResult.ok ? reasons : [...checkResult.reasons, ...reasons],
         waitsFor: null,
       };
     }
@@ -144,7 +143,7 @@ export class Admission {
         'resources',
       );
     }
-    const hasSlot = this.slotsFreeFor(from, nowMs) - keptForOthers > 0;
+    const hasSlot = this.slotsFreeFor(from, nowMs) - slotsPromisedToOthers > 0;
     const shortage =
       this.#reservations.shortage(reserve, null, facts) ?? this.#memoryShortage(reserve);
     const isSlotless = this.#canRunSlotless(reserve);
@@ -188,18 +187,18 @@ export class Admission {
 
   /**
    * Lists the job's unmet requirements. Memory that other jobs have reserved counts as available,
-   * since the job can wait for it. Missing tools are left out if `verdict` is a refusal, which
+   * since the job can wait for it. Missing tools are left out if `checkResult` is a refusal, which
    * names them already.
    */
   #requirementReasons(
     reserve: JobMessageOf<'job.reserve'>,
-    verdict: Verdict,
+    checkResult: CheckResult,
     facts: Facts,
   ): Reason[] {
     const load = this.#options.load();
     const available = load.memory_available_bytes + this.#reservations.reserved.memoryBytes;
     const hasTool = (tool: string): boolean =>
-      Object.hasOwn(facts.tools, tool) || !verdict.ok || verdict.toolsFound.includes(tool);
+      Object.hasOwn(facts.tools, tool) || !checkResult.ok || checkResult.toolsFound.includes(tool);
     return requirementReasons(
       reserve.requires,
       facts,

@@ -100,8 +100,7 @@ export class AttemptRecords {
         if (known === undefined) this.#running.set(name, factsOf(entry));
         return;
       case 'detached':
-        // Here this means that the job went to the background (`durable`), not that a link is lost.
-        if (known !== undefined) this.#put({ ...known, durable: true });
+        if (known !== undefined) this.#put({ ...known, isBackground: true });
         return;
       case 'ended':
         if (known?.end !== null) return;
@@ -250,12 +249,12 @@ function givenAttemptOf({
   job,
   attempt,
   from,
-  durable,
+  isBackground,
   nesting,
   grant,
   reconnectMs,
 }: AttemptFacts): GivenAttempt {
-  return { job, attempt, from, durable, nesting, grant, reconnectMs };
+  return { job, attempt, from, isBackground, nesting, grant, reconnectMs };
 }
 
 type EntryOf<E extends AttemptEntry['e']> = Extract<AttemptEntry, { e: E }>;
@@ -270,14 +269,15 @@ function factsOf(entry: EntryOf<'started'>): AttemptFacts {
     locks,
     lender,
     slotless,
+    durable: isBackground,
     ...facts
   } = fields;
   const grant = { cpus, memoryBytes, parent, ancestors, locks, lender, slotless };
-  return { ...facts, grant, reconnectMs, startedAtMs, end: null };
+  return { ...facts, isBackground, grant, reconnectMs, startedAtMs, end: null };
 }
 
 export function startedEntry(facts: Omit<AttemptFacts, 'end'>): EntryOf<'started'> {
-  const { job, attempt, mesh, from, durable, cwd, command, instance, nesting } = facts;
+  const { job, attempt, mesh, from, isBackground, cwd, command, instance, nesting } = facts;
   const { cpus, memoryBytes, parent, ancestors, locks, lender, slotless } = facts.grant;
   const grant = { cpus, memory_bytes: memoryBytes, parent, ancestors, locks, lender, slotless };
   const rest = {
@@ -291,7 +291,7 @@ export function startedEntry(facts: Omit<AttemptFacts, 'end'>): EntryOf<'started
     attempt,
     mesh,
     from,
-    durable,
+    durable: isBackground,
     cwd,
     command,
     instance,

@@ -1,6 +1,5 @@
-// An attempt must never run twice, so the executor also remembers attempts that are over: as
-// "given" if a runner got the command, or as "unused" if none did. It may tell the origin that
-// nothing ran only if the attempt is unused.
+// An attempt must never run twice, so the executor also remembers attempts that are over. It may
+// tell the origin that nothing ran only if it knows that no runner got the command.
 import {
   type AttemptKey,
   attemptName,
@@ -80,9 +79,9 @@ export class AttemptTable {
   readonly #live = new Map<string, Live>();
   readonly #ended = new Map<string, AttemptOf<'ended'>>();
   /** Attempts that a runner got and that are over. Only their names are still known. */
-  readonly #given = new RecentMap<string, true>(REMEMBERED_ATTEMPTS_MAX);
+  readonly #givenToRunner = new RecentMap<string, true>(REMEMBERED_ATTEMPTS_MAX);
   /** Attempts whose command was never given to a runner. Only a new lease can start them. */
-  readonly #unused = new RecentMap<string, true>(REMEMBERED_ATTEMPTS_MAX);
+  readonly #neverGivenToRunner = new RecentMap<string, true>(REMEMBERED_ATTEMPTS_MAX);
   #knowsAll = true;
 
   get(key: AttemptKey): Attempt | undefined {
@@ -94,7 +93,7 @@ export class AttemptTable {
     const text = attemptName(attempt);
     if (attempt.kind !== 'ended') {
       this.#live.set(text, attempt);
-      if (attempt.kind === 'running') this.#unused.delete(text);
+      if (attempt.kind === 'running') this.#neverGivenToRunner.delete(text);
       return;
     }
     this.#live.delete(text);
@@ -118,7 +117,7 @@ export class AttemptTable {
    */
   forgetUnused(key: AttemptKey): void {
     this.#live.delete(attemptName(key));
-    this.#unused.set(attemptName(key), true);
+    this.#neverGivenToRunner.set(attemptName(key), true);
   }
 
   forgetChecked(key: AttemptKey): void {
@@ -132,9 +131,9 @@ export class AttemptTable {
 
   remember(key: AttemptKey): void {
     const name = attemptName(key);
-    if (this.#given.size >= REMEMBERED_ATTEMPTS_MAX && !this.#given.has(name))
+    if (this.#givenToRunner.size >= REMEMBERED_ATTEMPTS_MAX && !this.#givenToRunner.has(name))
       this.#knowsAll = false;
-    this.#given.set(name, true);
+    this.#givenToRunner.set(name, true);
   }
 
   /**
@@ -145,7 +144,7 @@ export class AttemptTable {
   }
 
   wasGiven(key: AttemptKey): boolean {
-    return this.#ended.has(attemptName(key)) || this.#given.has(attemptName(key));
+    return this.#ended.has(attemptName(key)) || this.#givenToRunner.has(attemptName(key));
   }
 
   /**
@@ -153,8 +152,8 @@ export class AttemptTable {
    */
   isProvablyUnused(key: AttemptKey): boolean {
     if (this.wasGiven(key)) return false;
-    if (!this.#knowsAll && !this.#unused.has(attemptName(key))) return false;
-    this.#unused.set(attemptName(key), true);
+    if (!this.#knowsAll && !this.#neverGivenToRunner.has(attemptName(key))) return false;
+    this.#neverGivenToRunner.set(attemptName(key), true);
     return true;
   }
 
@@ -193,7 +192,7 @@ export class AttemptTable {
  */
 export function dueMs(attempt: GrantHolder, reconnectMs: number): number {
   if (attempt.kind === 'leased') return attempt.expiresAtMs;
-  const { link, durable, killed } = attempt;
-  if (link.kind !== 'down' || durable || killed) return Number.POSITIVE_INFINITY;
+  const { link, isBackground, killed } = attempt;
+  if (link.kind !== 'down' || isBackground || killed) return Number.POSITIVE_INFINITY;
   return link.sinceMs + (attempt.reconnectMs ?? reconnectMs);
 }

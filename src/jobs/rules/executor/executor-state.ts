@@ -49,7 +49,7 @@ export interface Grant {
 export interface GivenAttempt extends AttemptKey {
   readonly from: NodeId;
   /** The attempt goes on without its client and its origin (`--background`). */
-  readonly durable: boolean;
+  readonly isBackground: boolean;
   /**
    * How long the attempt survives a lost link, if its origin asked for another time than the
    * executor's setting.
@@ -70,20 +70,28 @@ export interface Place {
   readonly cwd: string;
   /** Nothing proves that `cwd` has the same files as the submitter's directory. */
   readonly isOtherDirectory?: boolean;
+  /** What this node can't make as it is at the origin, as phrases for notices. */
   readonly differs?: readonly string[];
 }
 
-export type Verdict =
-  /**
-   * `toolsFound`: required tools that this node's facts do not list, but that were found on the
-   * PATH of jobs.
-   */
-  | (Place & { readonly ok: true; readonly toolsFound: readonly string[] })
+/**
+ * Whether this node's trust, policy, tools and directories allow a job. Slots are not considered.
+ */
+export type CheckResult =
+  | (Place & {
+      readonly ok: true;
+      /** Required tools that this node's facts do not list, but that are on the PATH of jobs. */
+      readonly toolsFound: readonly string[];
+    })
   | { readonly ok: false; readonly reasons: readonly Reason[] };
 
 export type ExecutorInput =
   | { readonly kind: 'message'; readonly from: NodeId; readonly message: JobMessage }
-  | (AttemptKey & { readonly kind: 'checked'; readonly from: NodeId; readonly verdict: Verdict })
+  | (AttemptKey & {
+      readonly kind: 'checked';
+      readonly from: NodeId;
+      readonly checkResult: CheckResult;
+    })
   | { readonly kind: 'started'; readonly job: JobId; readonly attempt: number }
   | {
       readonly kind: 'ended';
@@ -98,17 +106,21 @@ export type ExecutorInput =
       readonly reason: Reason;
     }
   /**
-   * Answers an `attach` effect: the streams are connected. `stdinOffset`: bytes of stdin that had
-   * arrived.
+   * Answers an `attach` effect: the streams are connected.
    */
   | {
       readonly kind: 'attach_ready';
       readonly job: JobId;
       readonly attempt: number;
+      /** How many bytes of stdin had arrived. */
       readonly stdinOffset: number;
     }
-  /** `heardAtMs`: when the last byte came over the link. */
-  | { readonly kind: 'link_down'; readonly peer: NodeId; readonly heardAtMs?: number | undefined }
+  | {
+      readonly kind: 'link_down';
+      readonly peer: NodeId;
+      /** When the last byte came over the link. */
+      readonly heardAtMs?: number | undefined;
+    }
   | { readonly kind: 'slots_changed'; readonly slots: number }
   | { readonly kind: 'runner_answers'; readonly answers: boolean }
   /** The runner's process is gone and its commands were killed, so their outcomes are unknown. */
@@ -146,7 +158,7 @@ export type ExecutorEffect =
       readonly start: JobMessageOf<'job.start'>;
       readonly cwd: string;
       readonly grant: Grant;
-      readonly isShipped: boolean;
+      readonly runsInTree: boolean;
     }
   /**
    * Connect the attempt with the streams that the message names, instead of earlier ones; answer
@@ -157,9 +169,12 @@ export type ExecutorEffect =
       readonly from: NodeId;
       readonly attach: JobMessageOf<'job.attach'>;
       readonly isRunning: boolean;
-      readonly isDurable: boolean;
+      readonly isBackground: boolean;
     }
-  /** The attempt is durable from now on. Close its streams without any effect on the command. */
+  /**
+   * The attempt runs in the background from now on. Close its streams without any effect on the
+   * command.
+   */
   | { readonly kind: 'detach'; readonly job: JobId; readonly attempt: number }
   | {
       readonly kind: 'resize';

@@ -56,7 +56,7 @@ const OWNER_CHECK_MS = 1000;
  * E4 A job runs here for one origin at a time, because its processes are found and ended by the
  *    job's id.
  * E5 No slot leaks. A lease ends when it expires, at the latest. A running attempt ends by `ended`.
- *    If its origin is gone for too long and it is not durable, it is killed.
+ *    If its origin is gone for too long and it runs in the foreground, it is killed.
  * E6 An origin that attaches gets the result again, until it acknowledges it. If too many results
  *    wait for that, the oldest are dropped.
  * E7 Of two attempts that hold the same lock, one is nested in the other.
@@ -224,8 +224,8 @@ export class Executor {
       case 'job.cancel':
         return this.#end(attempt, nowMs, message.signal);
       case 'job.detach':
-        if (attempt.kind !== 'running' || attempt.durable) return;
-        this.#attempts.put({ ...attempt, durable: true });
+        if (attempt.kind !== 'running' || attempt.isBackground) return;
+        this.#attempts.put({ ...attempt, isBackground: true });
         this.#answers.push({ kind: 'detach', ...key });
         return;
       case 'job.ack':
@@ -297,14 +297,14 @@ export class Executor {
    * runs get no lease.
    */
   #onChecked(input: Extract<ExecutorInput, { kind: 'checked' }>, nowMs: number): void {
-    const { from, verdict } = input;
+    const { from, checkResult } = input;
     const checking = this.#attempts.get(input);
     if (checking?.kind !== 'checking' || checking.from !== from) return;
     const { reserve } = checking;
     this.#attempts.forgetChecked(checking);
     const admitted = this.#admission.decide(
       checking,
-      verdict,
+      checkResult,
       this.#waiters.keptForOthers(from, nowMs),
       nowMs,
     );
@@ -315,7 +315,7 @@ export class Executor {
     const locked = isPossible ? this.#whyLocked(from, reserve, admitted.ok, nowMs) : null;
     if (locked !== null)
       return this.#answers.refused(from, reserve, [reasonOf('locked', locked)], true, nowMs);
-    if (!admitted.ok || !verdict.ok) {
+    if (!admitted.ok || !checkResult.ok) {
       const waitsFor = admitted.ok ? null : admitted.waitsFor;
       if (waitsFor !== null && !reserve.dry_run) this.#waiters.add(from, waitsFor);
       return this.#answers.refused(
@@ -326,12 +326,12 @@ export class Executor {
         nowMs,
       );
     }
-    const { cwd } = verdict;
+    const { cwd } = checkResult;
     if (reserve.dry_run)
       return this.#answers.reserved({ ...checking, lease: null, place: { cwd } }, nowMs);
     const leased = newLease(
       checking,
-      { lease: this.#options.newLeaseId(), place: verdict, grant: admitted.grant },
+      { lease: this.#options.newLeaseId(), place: checkResult, grant: admitted.grant },
       nowMs,
     );
     this.#attempts.put(leased);
@@ -371,14 +371,14 @@ export class Executor {
       this.#end(leased, nowMs);
       return this.#answers.notStarted(from, start, obstacle);
     }
-    const { durable, nesting, reconnect_ms: reconnectMs } = start.spec;
+    const { durable: isBackground, nesting, reconnect_ms: reconnectMs } = start.spec;
     const { place, grant } = leased;
     const fresh = { isStarted: false, link: { kind: 'up' }, killed: false, reconnectMs } as const;
     this.#attempts.put({
       ...attemptKey(start),
       kind: 'running',
       from,
-      durable,
+      isBackground,
       nesting,
       grant,
       ...fresh,
@@ -389,7 +389,7 @@ export class Executor {
       start,
       cwd: place.cwd,
       grant,
-      isShipped: leased.reserve.workspace,
+      runsInTree: leased.reserve.workspace,
     });
   }
 
@@ -409,7 +409,7 @@ export class Executor {
         from,
         attach,
         isRunning,
-        isDurable: known.durable,
+        isBackground: known.isBackground,
       });
     }
     if (known !== undefined) this.#end(known, nowMs);
@@ -458,12 +458,12 @@ export class Executor {
   #onEnded(key: AttemptKey, result: AttemptResult, nowMs: number): void {
     const attempt = this.#attempts.get(key);
     if (attempt?.kind !== 'running') return;
-    const { from, durable, nesting, grant, link } = attempt;
+    const { from, isBackground, nesting, grant, link } = attempt;
     const ended = {
       ...attemptKey(attempt),
       kind: 'ended',
       from,
-      durable,
+      isBackground,
       nesting,
       grant,
       link,
@@ -485,7 +485,7 @@ export class Executor {
   }
 
   /**
-   * Leases end with their link. A foreground attempt waits for its origin for a while, a durable
+   * Leases end with their link. A foreground attempt waits for its origin for a while, a background
    * one goes on.
    */
   #onLinkDown(peer: NodeId, heardAtMs: number, nowMs: number): void {

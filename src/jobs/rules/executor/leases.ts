@@ -1,6 +1,5 @@
 // A lease begins with `job.reserve`, and is used up by `job.start`. If the project's files are sent
-// first (the request has `workspace`, and the job is "shipped"), the lease is renewed meanwhile,
-// and is `ready` once they are in place.
+// first, the lease is renewed until they are in place.
 import type { JobMessageOf, Reason } from '../../../protocol/jobs.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
 import type { AttemptOf, AttemptTable } from './attempt-table.ts';
@@ -19,13 +18,13 @@ export function newLease(
   offer: Pick<Leased, 'lease' | 'place' | 'grant'>,
   nowMs: number,
 ): Leased {
-  const isReady = !checked.reserve.workspace;
+  const waitsForFiles = checked.reserve.workspace;
   return {
     ...checked,
     ...offer,
     kind: 'leased',
     expiresAtMs: nowMs + LEASE_TTL_MS,
-    isReady,
+    isReady: !waitsForFiles,
     isRenewed: false,
   };
 }

@@ -1,6 +1,5 @@
-// A "nested" job is submitted by another job, its parent, which waits for it. If both needed a
-// slot, a full node would deadlock. So the parent (the `lender`) lends its slot, cpus and memory to
-// one nested job at a time (the borrower). A `slotless` job, such as a shell, takes no slot.
+// A job that submits another job waits for it. If both needed a slot, a full node would deadlock.
+// So a parent lends its slot, cpus and memory to one nested job at a time.
 import {
   type AttemptKey,
   attemptKey,

@@ -1,6 +1,3 @@
-// `place` is an attempt's node, and its `instance` the runner process there. A detached job is
-// `asked` once `job.attach` was sent. An `unwanted` attempt is cancelled when its node is back,
-// since nobody needs its result.
 import { type AttemptKey, type JobId, type NodeId, unreachable } from '../../../util/index.ts';
 import { limitAdvice } from '../node-away-text.ts';
 import { withAvoided, type OriginJob, termsOf, withRefusal } from './job-table.ts';
@@ -153,11 +150,11 @@ export class AttemptWatch {
   onAttached(from: NodeId, message: JobMessageOf<'job.attached'>, nowMs: number): void {
     if (message.running && this.#unresolved.resume(message, from)) return;
     const sent = this.#findSent(from, message);
-    if (sent?.state.kind !== 'detached' || !sent.state.asked) return;
+    if (sent?.state.kind !== 'detached' || !sent.state.isAttachSent) return;
     const { place: at, cancelDeadlineMs } = sent.state;
     const startedAtMs = sent.state.startedAtMs ?? nowMs;
     if (cancelDeadlineMs === null) {
-      const away = message.running ? {} : { hasEndedAway: true };
+      const away = message.running ? {} : { hasEndedWhileUnreachable: true };
       return this.#shared.move(
         sent.job,
         { kind: 'running', place: at, startedAtMs, ...away },
@@ -175,7 +172,7 @@ export class AttemptWatch {
     const unresolved = this.#unresolved.take(message, from);
     if (unresolved !== null) return this.#shared.emit({ kind: 'given_up', unresolved });
     const sent = this.#findSent(from, message);
-    if (sent?.state.kind !== 'detached' || !sent.state.asked) return;
+    if (sent?.state.kind !== 'detached' || !sent.state.isAttachSent) return;
     const { place: at } = sent.state;
     if (message.kind === 'not_started' && message.instance === at.instance) {
       return this.#requeueUnstarted(sent, { code: 'unreachable', text: message.message }, nowMs);
@@ -232,7 +229,7 @@ export class AttemptWatch {
    */
   forecastOf(job: OriginJob): AwayForecast | null {
     const { state } = job;
-    if (!wasSent(state) || (state.kind === 'detached' && state.asked)) return null;
+    if (!wasSent(state) || (state.kind === 'detached' && state.isAttachSent)) return null;
     if (state.kind === 'cancelling') return { fate: 'given_up', atMs: state.deadlineMs };
     const silentMs = this.#silentSinceMs(state.place.node);
     if (silentMs === null) return null;
@@ -299,7 +296,7 @@ export class AttemptWatch {
     for (const resumed of this.#unresolved.resumed) {
       const { unresolved, away } = resumed;
       if (away === null) continue;
-      const known = { startedAtMs: null, cancelDeadlineMs: null, asked: false };
+      const known = { startedAtMs: null, cancelDeadlineMs: null, isAttachSent: false };
       const endsAtMs = away.sinceMs + this.#shared.timings.reconnectMs;
       const state = {
         kind: 'detached',
@@ -333,7 +330,7 @@ export class AttemptWatch {
     const { job: id } = job.submission;
     const { place: at } = state;
     if (cancelDeadlineOf(state) !== null) return;
-    if (state.kind !== 'detached' || state.asked)
+    if (state.kind !== 'detached' || state.isAttachSent)
       this.#sendCancel({ job: id, attempt: job.attempt }, at.node);
     if (state.kind !== 'detached')
       return this.#awaitCancel(
@@ -416,7 +413,7 @@ export class AttemptWatch {
     const cancelMs = known.cancelDeadlineMs ?? Number.POSITIVE_INFINITY;
     const deadlineMs = Math.min(nowMs + this.#shared.timings.refusedMs, cancelMs, endsAtMs);
     const times = { ...known, sinceMs: nowMs, endsAtMs, deadlineMs };
-    const state: DetachedState = { kind: 'detached', place: at, asked: false, ...times };
+    const state: DetachedState = { kind: 'detached', place: at, isAttachSent: false, ...times };
     const absence = this.#nodeView(at.node)?.restarting === true ? 'restarting' : 'unreachable';
     this.#shared.move(
       job,
@@ -431,7 +428,7 @@ export class AttemptWatch {
    */
   #reattach(id: JobId, nowMs: number): void {
     const job = this.#shared.table.get(id);
-    if (job?.state.kind !== 'detached' || job.state.asked) return;
+    if (job?.state.kind !== 'detached' || job.state.isAttachSent) return;
     const { state, attempt } = job;
     if (state.cancelDeadlineMs !== null) this.#sendCancel({ job: id, attempt }, state.place.node);
     // The node may be a laptop that goes to sleep again before it answers, so a job with a long
@@ -439,7 +436,7 @@ export class AttemptWatch {
     const longMs =
       state.cancelDeadlineMs === null ? this.#shared.options.longWaitMs?.(id) : undefined;
     const deadlineMs = nowMs + Math.max(ATTACH_TIMEOUT_MS, longMs ?? 0);
-    this.#shared.table.put({ ...job, state: { ...state, asked: true, deadlineMs } });
+    this.#shared.table.put({ ...job, state: { ...state, isAttachSent: true, deadlineMs } });
     this.#shared.emit({ kind: 'attach', job: id, attempt, place: state.place, unresolved: false });
   }
 
@@ -486,7 +483,7 @@ export class AttemptWatch {
     if (cancelDeadlineMs !== null && nowMs >= cancelDeadlineMs) {
       return `${at.name} did not say that the command is gone: it may still run`;
     }
-    if (state.asked) {
+    if (state.isAttachSent) {
       if (nowMs < state.deadlineMs) return null;
       return `${at.name} does not say what became of the command: it may have run`;
     }
@@ -517,7 +514,7 @@ export class AttemptWatch {
       return this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
     if (job.attempt >= ATTEMPTS_MAX) {
       const rejected = [
-        { id: at.node, name: at.name, reasons: [reason], relaxable: false, isTemporary: false },
+        { id: at.node, name: at.name, reasons: [reason], fitsWithAnyOs: false, isTemporary: false },
       ];
       const message = `it was not started in ${job.attempt} attempts, last on ${at.name}: ${reason.text}; nothing ran`;
       return this.#shared.refuse(job, 'refused', message, rejected, nowMs);
@@ -544,10 +541,15 @@ export class AttemptWatch {
   }
 
   /**
-   * Queues a retry, on another node if possible. `over`: the attempt has ended.
+   * Queues a retry, on another node if possible.
    * @returns false if none is possible
    */
-  #runAgain({ job, state }: SentOriginJob, message: string, over: boolean, nowMs: number): boolean {
+  #runAgain(
+    { job, state }: SentOriginJob,
+    message: string,
+    hasEnded: boolean,
+    nowMs: number,
+  ): boolean {
     const { place: at } = state;
     const { job: id } = job.submission;
     if (job.reruns.length >= termsOf(job).retries || job.attempt >= ATTEMPTS_MAX) return false;
@@ -559,8 +561,8 @@ export class AttemptWatch {
     );
     if (!this.#search.isPlaceable(next, nowMs)) return false;
     const unresolved = { job: id, attempt: job.attempt, place: at, mustBeEnded: true };
-    if (!over) this.#addUnresolved(unresolved);
-    this.#shared.emit({ kind: 'rerun', unresolved, over, text });
+    if (!hasEnded) this.#addUnresolved(unresolved);
+    this.#shared.emit({ kind: 'rerun', unresolved, over: hasEnded, text });
     this.#shared.move(
       { ...next, impossibleSinceMs: null },
       { kind: 'queued' },
@@ -590,17 +592,16 @@ function lossReasonOf({ outcome }: JobMessageOf<'job.ended'>, state: SentState):
   // While a link is up, every cancel passes through the origin. So any other cancel means that the
   // node shut down.
   const isAsked =
-    outcome.kind !== 'cancelled' || (state.kind === 'running' && state.hasEndedAway === true);
+    outcome.kind !== 'cancelled' ||
+    (state.kind === 'running' && state.hasEndedWhileUnreachable === true);
   return isAsked ? null : `${state.place.name} ended the command as it went down`;
 }
 
 /** Until when a cancelled job waits for its node; null if it is not cancelled. */
-const cancelDeadlineOf = (state: SentState): number | null =>
-  state.kind === 'cancelling'
-    ? state.deadlineMs
-    : state.kind === 'detached'
-      ? state.cancelDeadlineMs
-      : null;
+function cancelDeadlineOf(state: SentState): number | null {
+  if (state.kind === 'cancelling') return state.deadlineMs;
+  return state.kind === 'detached' ? state.cancelDeadlineMs : null;
+}
 
 const wasSent = (state: OriginJobState): state is SentState =>
   state.kind !== 'queued' && state.kind !== 'reserving' && state.kind !== 'syncing';

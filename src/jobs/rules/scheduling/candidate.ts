@@ -62,7 +62,7 @@ export interface Rejection {
   readonly name: string;
   readonly reasons: readonly Reason[];
   /** Whether `--os any` alone would make the node a candidate. */
-  readonly relaxable: boolean;
+  readonly fitsWithAnyOs: boolean;
   /**
    * Whether the rejection is temporary: the node is only silent, out of reach or short of memory.
    */

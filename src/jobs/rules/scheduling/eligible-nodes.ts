@@ -1,27 +1,25 @@
 // One step of placement: of the nodes that could run a job, picks those that automatic routing
-// considers. The target `any` takes the best node; `bash` also keeps light and short commands here.
-// `hard` and `tools` are a node's reasons against the job, and `ground` becomes the explanation for
-// the user. `mustLeave` says why this machine can't run it: it lacks the tool for `containers`, or
-// it fails a `requirement`, which counts as the user's choice (`isUserPlaced`).
-import { formatDuration, MS_PER_SECOND } from '../../../util/index.ts';
-import type { Reason } from '../../../protocol/jobs.ts';
-import { freeSlots, type Candidate } from './candidate.ts';
-import { reasonsOf, type Assessment } from './node-objections.ts';
+// considers.
 import {
   isUserPlaced,
   type PlacementRequest,
   SHORT_COMMAND_S,
   whatKeepsHere,
 } from '../../../commands/rules/placement-request.ts';
+import { leavesOnlyIfWorthIt } from '../../../protocol/job-spec.ts';
+import type { Reason } from '../../../protocol/jobs.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
+import { formatDuration, MS_PER_SECOND } from '../../../util/index.ts';
+import { type Candidate, freeSlots } from './candidate.ts';
+import { type Assessment, reasonsOf } from './node-objections.ts';
 import { objectionText, relativeObjectionText, staysText } from './route-text.ts';
 import type { Expectation } from './score.ts';
 
 /**
- * On what ground nodes were chosen. A `note` is empty, or says that the project's products are
+ * Why these nodes were chosen. A `note` is empty, or says that the project's products are
  * elsewhere.
  */
-export type Ground =
+export type Explanation =
   /** A rule has decided, and `why` says all that there is to say. */
   | { readonly kind: 'rule'; readonly why: string }
   /** All capable nodes were chosen, and compete. */
@@ -31,12 +29,12 @@ export type Ground =
 
 export interface Choice {
   readonly nodes: readonly Candidate[];
-  readonly ground: Ground;
+  readonly explanation: Explanation;
   /** Why the other capable nodes are not considered; null if they are. */
   readonly othersStayOut: Reason | null;
 }
 
-const byRule = (why: string): Ground => ({ kind: 'rule', why });
+const byRule = (why: string): Explanation => ({ kind: 'rule', why });
 
 /**
  * Chooses the nodes that may get the job, by its class, the project's products and the time that it
@@ -50,43 +48,47 @@ export function chooseNodes(
 ): Choice {
   const label = request.classReason;
   const here = assessed.find((item) => item.node.isSelf);
-  const hereMeets = here !== undefined && here.hard.length === 0;
+  const isAllowedHere = here !== undefined && here.exclusions.length === 0;
+
   const hasToolElsewhere = assessed.some(
-    ({ node, tools }) => !node.isSelf && node.state !== 'left' && tools.length === 0,
+    ({ node, missingTools }) => !node.isSelf && node.state !== 'left' && missingTools.length === 0,
   );
   const leaves =
     request.mustLeave === 'containers' ? hasToolElsewhere : request.mustLeave !== undefined;
   if (request.jobClass === 'bound' && !leaves) {
-    const ground = byRule(`${label}, so it stays here`);
+    const explanation = byRule(`${label}, so it stays here`);
     const only = reasonOf('other', 'bound commands stay here unless a node is named');
-    return { nodes: hereMeets ? [self] : [], ground, othersStayOut: only };
+    return { nodes: isAllowedHere ? [self] : [], explanation, othersStayOut: only };
   }
   if (request.mustLeave !== undefined && request.usesContainers)
     return chooseForContainers(assessed, self, request);
+
   const { choice, note = '' } = followProducts(assessed, request);
   if (choice !== undefined) return choice;
-  const hereCapable = hereMeets && here.tools.length === 0;
+
+  const isCapableHere = isAllowedHere && here.missingTools.length === 0;
   const stays =
-    request.target.kind === 'bash' &&
+    leavesOnlyIfWorthIt(request) &&
     (request.jobClass === 'light' ||
       (request.jobClass === 'other' && self.load?.overloaded !== true));
-  if (stays && hereCapable) {
+  if (stays && isCapableHere) {
     const only =
       request.jobClass === 'light'
         ? 'light commands stay here'
         : 'only heavy commands leave a calm node';
-    const ground = byRule(`${label}, so it stays here${note}`);
-    return { nodes: [self], ground, othersStayOut: reasonOf('other', only) };
+    const explanation = byRule(`${label}, so it stays here${note}`);
+    return { nodes: [self], explanation, othersStayOut: reasonOf('other', only) };
   }
+
   const isShort = expected.source === 'history' && expected.hereS < SHORT_COMMAND_S;
   const staysAsShort =
-    request.target.kind === 'bash' && isShort && hasCapacity(self) && hereCapable;
-  if (staysAsShort || (request.isTooShortToSend === true && hereMeets)) {
+    leavesOnlyIfWorthIt(request) && isShort && hasCapacity(self) && isCapableHere;
+  if (staysAsShort || (request.isTooShortToSend === true && isAllowedHere)) {
     const takes = formatDuration(expected.hereS * MS_PER_SECOND);
-    const ground = byRule(`${label}, but takes only about ${takes}, so it stays here${note}`);
+    const explanation = byRule(`${label}, but takes only about ${takes}, so it stays here${note}`);
     const limit = formatDuration(SHORT_COMMAND_S * MS_PER_SECOND);
     const only = reasonOf('other', `commands known to take less than ${limit} stay here`);
-    return { nodes: [self], ground, othersStayOut: only };
+    return { nodes: [self], explanation, othersStayOut: only };
   }
   return { ...chooseCapable(assessed, self, request, note), othersStayOut: null };
 }
@@ -100,16 +102,17 @@ function chooseForContainers(
   self: Candidate,
   request: PlacementRequest,
 ): Choice {
-  const { nodes, ground } = chooseCapable(assessed, self, request, '');
+  const { nodes, explanation } = chooseCapable(assessed, self, request, '');
   const [largest] = nodes.toSorted(
     (one, other) => other.facts.cores - one.facts.cores || (one.id < other.id ? -1 : 1),
   );
-  if (largest === undefined || nodes.length === 1) return { nodes, ground, othersStayOut: null };
+  if (largest === undefined || nodes.length === 1)
+    return { nodes, explanation, othersStayOut: null };
   const text = `container commands of a project keep to one node, ${largest.name}`;
   const lack =
     request.mustLeave === 'containers' ? 'lacks its tool' : 'does not meet what is required';
   const why = `${request.classReason}, but this node ${lack}, and ${text}`;
-  return { nodes: [largest], ground: byRule(why), othersStayOut: reasonOf('other', text) };
+  return { nodes: [largest], explanation: byRule(why), othersStayOut: reasonOf('other', text) };
 }
 
 /**
@@ -121,22 +124,22 @@ function chooseCapable(
   self: Candidate,
   request: PlacementRequest,
   note: string,
-): Pick<Choice, 'nodes' | 'ground'> {
+): Pick<Choice, 'nodes' | 'explanation'> {
   const capable = assessed.filter((item) => reasonsOf(item).length === 0).map((item) => item.node);
   const staysHere = isUserPlaced(request) ? null : whatKeepsHere(request);
-  const staying = (although: string): Ground | null =>
+  const staying = (although: string): Explanation | null =>
     staysHere === null ? null : byRule(staysText(request.classReason, staysHere, although));
   if (capable.length > 0)
-    return { nodes: capable, ground: staying(note) ?? { kind: 'capable', note } };
+    return { nodes: capable, explanation: staying(note) ?? { kind: 'capable', note } };
   const here = assessed.find((item) => item.node.isSelf);
   // A container command is not run here: "command not found" would hide why it can't go to the node
   // with its tool.
-  if (here === undefined || here.hard.length > 0 || request.mustLeave === 'containers')
-    return { nodes: [], ground: { kind: 'capable', note } };
-  const lack = objectionText('this node', here.tools);
+  if (here === undefined || here.exclusions.length > 0 || request.mustLeave === 'containers')
+    return { nodes: [], explanation: { kind: 'capable', note } };
+  const lack = objectionText('this node', here.missingTools);
   return {
     nodes: [self],
-    ground: staying(`, although ${lack}`) ?? { kind: 'last resort', lack, note },
+    explanation: staying(`, although ${lack}`) ?? { kind: 'last resort', lack, note },
   };
 }
 
@@ -164,8 +167,8 @@ function followProducts(
     return { note: `, although ${named} are on ${name}${why}` };
   }
   const othersStayOut = reasonOf('products', `${named} are on ${name}`);
-  const ground = byRule(`${classReason}, and goes where ${named} are`);
-  return { choice: { nodes: [there.node], ground, othersStayOut } };
+  const explanation = byRule(`${classReason}, and goes where ${named} are`);
+  return { choice: { nodes: [there.node], explanation, othersStayOut } };
 }
 
 const hasCapacity = (node: Candidate): boolean =>

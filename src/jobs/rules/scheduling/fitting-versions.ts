@@ -52,8 +52,9 @@ export function fitVersions(
       (ours === '' || rules.compatible(tool, ours, version) ? POINTS.here : 0);
     const usual = versionOf(there, tool);
     const isMissing = isCalled && !Object.hasOwn(there.tools, tool);
-    const ofUnknown = ours === '' && pin === undefined ? POINTS.both : POINTS.pin;
-    const toBeat = isMissing ? -1 : usual === '' ? ofUnknown : pointsOf(usual);
+    const pointsIfUnknown = ours === '' && pin === undefined ? POINTS.both : POINTS.pin;
+    const usualPoints = usual === '' ? pointsIfUnknown : pointsOf(usual);
+    const toBeat = isMissing ? -1 : usualPoints;
     const [best] = (toBeat === POINTS.both ? [] : managedVersions(there.tools, family))
       .filter((version) => pointsOf(version) > toBeat)
       .toSorted(

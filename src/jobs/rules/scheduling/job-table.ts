@@ -47,6 +47,7 @@ export interface OriginJob {
   readonly patientUntilMs: number;
   /** Since when no node could take the job; null while a node can, or could after `undrain`. */
   readonly impossibleSinceMs: number | null;
+  /** At some time, a node could have taken the job. */
   readonly wasPlaceable: boolean;
   /**
    * Since when the job has waited for a faster node although a slow one is free; null if it has

@@ -1,6 +1,4 @@
-// One step of placement: collects the reasons why a node can't or shouldn't run a job. `workspace`
-// describes the project's files, if they are sent. `mustLeave` is set if this machine fails a
-// requirement or lacks a container tool.
+// One step of placement: collects the reasons why a node can't or shouldn't run a job.
 import type { NodeId, Random } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 import { type Candidate, isDrained, type UnseenMember } from './candidate.ts';
@@ -34,17 +32,17 @@ export interface Assessment {
    * Reasons that always exclude the node: state, link, roles, stated requirements, project files,
    * earlier refusals.
    */
-  readonly hard: readonly Reason[];
+  readonly exclusions: readonly Reason[];
   /**
    * Programs of the command that the node lacks. They exclude only other nodes: here the shell
    * itself reports them.
    */
-  readonly tools: readonly Reason[];
+  readonly missingTools: readonly Reason[];
   /**
    * The node has another platform, or its builds could not come home. These reasons affect only
    * automatic routing.
    */
-  readonly platform: readonly Reason[];
+  readonly platformMismatches: readonly Reason[];
 }
 
 export function assessNode(
@@ -80,9 +78,9 @@ export function assessNode(
   );
   return {
     node: given,
-    hard: [...stated, ...refused],
-    tools,
-    platform: node.isSelf ? [] : routingReasons(node, self, request, context.rules),
+    exclusions: [...stated, ...refused],
+    missingTools: tools,
+    platformMismatches: node.isSelf ? [] : routingReasons(node, self, request, context.rules),
   };
 }
 
@@ -108,28 +106,32 @@ function routingReasons(
   return [reasonOf('other', `${why}, so what it builds could not come home`)];
 }
 
-/**
- * The reasons against sending the project's files to the node. There are none for this node, which
- * has the files. `binding` collects those that count. `refused` (the files can't be sent) always
- * does. The others count if the job `isGuarded`: the user neither named a node nor required what
- * this machine lacks. `staysHere` also counts against a named node if it has `bindsNamed`, which is
- * set where the command would only seem to succeed there.
- */
+/** The reasons against sending the project's files to the node. This node has them already. */
 function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
   if (node.isSelf) return [];
-  const refused = request.workspace?.refused ?? request.workspace?.refusedBy?.(node.id) ?? null;
-  const staysHere = whatKeepsHere(request);
-  const needsOwnPath = request.workspace?.needsOwnPath ?? null;
-  const isGuarded = isAutomatic(request) && !isUserPlaced(request);
-  const isBinding = isGuarded || staysHere?.bindsNamed === true;
-  const binding = isBinding && staysHere?.text !== refused?.text ? [refused, staysHere] : [refused];
-  if (isGuarded && needsOwnPath !== null && !node.ownPaths) {
-    binding.push({ code: 'sync', text: `has the project at another path, and ${needsOwnPath}` });
+  const { workspace } = request;
+  const isChosenByMeshwork = isAutomatic(request) && !isUserPlaced(request);
+  const reasons: Reason[] = [];
+
+  const whyUnsendable = workspace?.refused ?? workspace?.refusedBy?.(node.id) ?? null;
+  if (whyUnsendable !== null) reasons.push(reasonOf(whyUnsendable.code, whyUnsendable.text));
+
+  const whyStay = whatKeepsHere(request);
+  if (whyStay !== null && whyStay.text !== whyUnsendable?.text) {
+    // Where the command would only seem to succeed, even the user's choice of a node is refused.
+    if (isChosenByMeshwork || whyStay.bindsNamed === true)
+      reasons.push(reasonOf(whyStay.code, whyStay.text));
   }
-  const missing = isGuarded ? (request.workspace?.whyAvoided(node.id) ?? null) : null;
-  if (missing !== null && missing !== staysHere?.text)
-    binding.push({ code: 'products', text: missing });
-  return binding.flatMap((reason) => (reason === null ? [] : reasonOf(reason.code, reason.text)));
+  if (!isChosenByMeshwork) return reasons;
+
+  const needsOwnPath = workspace?.needsOwnPath ?? null;
+  if (needsOwnPath !== null && !node.ownPaths)
+    reasons.push(reasonOf('sync', `has the project at another path, and ${needsOwnPath}`));
+
+  const missingProducts = workspace?.whyAvoided(node.id) ?? null;
+  if (missingProducts !== null && missingProducts !== whyStay?.text)
+    reasons.push(reasonOf('products', missingProducts));
+  return reasons;
 }
 
 /**
@@ -184,9 +186,9 @@ function toolCheck(
 const listsTool = (node: Candidate, tool: string): boolean => Object.hasOwn(node.facts.tools, tool);
 
 export const reasonsOf = (item: Assessment): Reason[] => [
-  ...item.hard,
-  ...item.tools,
-  ...item.platform,
+  ...item.exclusions,
+  ...item.missingTools,
+  ...item.platformMismatches,
 ];
 
 /**

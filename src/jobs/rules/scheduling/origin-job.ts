@@ -1,6 +1,4 @@
-// The states of a job at its origin, and the inputs and effects of the `Origin` state machine. A
-// `route` tells the user why a node was chosen. A job `isShipped` if its project's files are sent;
-// a `durable` one runs in the background.
+// The states of a job at its origin, and the inputs and effects of the `Origin` state machine.
 import type { LeaseKey, SyncInput, SyncPhase } from '../../../sync/rules/sync-events.ts';
 import type { AttemptKey, ErrorCode, JobId, LeaseId, NodeId } from '../../../util/index.ts';
 import type { NodeAway } from '../../../protocol/job-record.ts';
@@ -39,6 +37,7 @@ export interface Submission {
   readonly terms?: JobTerms;
 }
 
+/** Where an attempt has got its slot. */
 export interface AttemptPlace {
   readonly node: NodeId;
   readonly name: string;
@@ -56,6 +55,7 @@ export interface AttemptPlace {
    * a message.
    */
   readonly differs?: readonly string[];
+  /** The sentence that tells the user why this node was chosen. */
   readonly route: string;
   readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;
   /**
@@ -81,7 +81,7 @@ export type OriginJobState =
       readonly tools: AttemptPlace['tools'];
       readonly differs: readonly string[];
       readonly loadFactor: number;
-      readonly isShipped: boolean;
+      readonly runsInTree: boolean;
       readonly tried: readonly NodeId[];
       readonly askedAtMs: number;
       readonly deadlineMs: number;
@@ -97,15 +97,12 @@ export type OriginJobState =
     }
   /** At `deadlineMs` a silent executor is asked what became of the attempt. */
   | { readonly kind: 'starting'; readonly place: AttemptPlace; readonly deadlineMs: number }
-  /**
-   * `hasEndedAway`: the command ended while its node was unreachable, so a person there may have
-   * cancelled it.
-   */
   | {
       readonly kind: 'running';
       readonly place: AttemptPlace;
       readonly startedAtMs: number;
-      readonly hasEndedAway?: boolean;
+      /** If so, a person at that node may have cancelled the command. */
+      readonly hasEndedWhileUnreachable?: boolean;
     }
   | DetachedState
   | {
@@ -132,7 +129,7 @@ export interface DetachedState {
   /** When the job is given up if its node stays silent and refuses no connection. */
   readonly endsAtMs: number;
   /** `job.attach` was sent over the present link. */
-  readonly asked: boolean;
+  readonly isAttachSent: boolean;
   /**
    * Set once the job is cancelled: at this time the client is told that nobody knows whether the
    * command has ended.
@@ -242,7 +239,7 @@ export type OriginEffect =
     }
   /**
    * Send `job.attach`: with streams if a client reads the job, without them for an unresolved or
-   * durable one.
+   * background one.
    */
   | (AttemptKey & {
       readonly kind: 'attach';

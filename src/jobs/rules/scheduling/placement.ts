@@ -1,8 +1,6 @@
 // Picks the nodes to ask for a slot. It collects each node's reasons against the job
-// (`node-objections.ts`), narrows the rest by the command's class (`eligible-nodes.ts`), and orders
-// them by estimated finish (`ranking.ts`). A `route` is the sentence that tells the user why a node
-// was chosen (`routes.ts`). `hard` reasons always exclude a node, `tools` are programs that it
-// lacks, and `platform` reasons yield to `--os any`: a node with only those is `relaxable`.
+// (`node-objections.ts`), narrows the rest by the command's class (`eligible-nodes.ts`), orders
+// them by estimated finish (`ranking.ts`), and says why each was chosen (`routes.ts`).
 import {
   type ErrorCode,
   type NodeId,
@@ -122,7 +120,9 @@ function placeOn(
   why: string,
 ): Placement {
   const assessed = assessNode(node, self, request, context);
-  const reasons = node.isSelf ? assessed.hard : [...assessed.hard, ...assessed.tools];
+  const reasons = node.isSelf
+    ? assessed.exclusions
+    : [...assessed.exclusions, ...assessed.missingTools];
   const others = context.nodes
     .filter((other) => other.id !== node.id)
     .map((other) => rejection(assessNode(other, self, request, context), reasonOf('other', why)));
@@ -131,7 +131,7 @@ function placeOn(
       id: node.id,
       name: node.name,
       reasons,
-      relaxable: false,
+      fitsWithAnyOs: false,
       ...retryFlagsOf(node, reasons),
     };
     const message = impossibleMessage([refused], self.id);
@@ -161,12 +161,12 @@ function placeAutomatically(
   context: PlacementContext,
 ): Placement {
   const strict = context.nodes.map((node) => assessNode(node, self, request, context));
-  // A job that can't run here (`mustLeave`) may go to another platform, but only if no node of this
+  // A job that can't run here may go to another platform, but only if no node of this
   // one can run it.
   const isAnyPlatform =
     request.mustLeave !== undefined && strict.every((item) => reasonsOf(item).length > 0);
   const assessed = isAnyPlatform
-    ? strict.map((item) => (hasCapabilities(item) ? { ...item, platform: [] } : item))
+    ? strict.map((item) => (hasCapabilities(item) ? { ...item, platformMismatches: [] } : item))
     : strict;
   const expected = expectedOf(self, request, context);
   const choice = chooseNodes(assessed, self, request, expected);
@@ -203,8 +203,8 @@ function placeAutomatically(
   };
 }
 
-const hasCapabilities = ({ hard, tools }: Assessment): boolean =>
-  tools.length === 0 && hard.every(({ code }) => code !== 'capability');
+const hasCapabilities = ({ exclusions, missingTools }: Assessment): boolean =>
+  missingTools.length === 0 && exclusions.every(({ code }) => code !== 'capability');
 
 const UNSEEN_REASONS: readonly Reason[] = [
   reasonOf('state', 'is known, but nothing was heard of it since this node started, or for a day'),
@@ -213,7 +213,7 @@ const UNSEEN_REASONS: readonly Reason[] = [
 
 function unseenRejection({ id, name, mismatch }: UnseenMember): Rejection {
   const reasons = mismatch === undefined ? UNSEEN_REASONS : [reasonOf('other', mismatch)];
-  return { id, name, reasons, relaxable: false, isTemporary: false };
+  return { id, name, reasons, fitsWithAnyOs: false, isTemporary: false };
 }
 
 function expectedOf(
@@ -230,33 +230,34 @@ function expectedOf(
 }
 
 function slowRejection({ node, faster, thereS, fasterS }: PassedOver): Rejection {
-  const [there, sooner] = [thereS, fasterS].map((seconds) =>
-    formatDuration(seconds * MS_PER_SECOND),
-  );
+  const there = formatDuration(thereS * MS_PER_SECOND);
+  const sooner = formatDuration(fasterS * MS_PER_SECOND);
   const text = `is slow (about ${there} there, ${sooner} with the wait for ${faster.name})`;
   return {
     id: node.id,
     name: node.name,
     reasons: [reasonOf('other', text)],
-    relaxable: false,
+    fitsWithAnyOs: false,
     isTemporary: true,
   };
 }
 
 /**
- * Says why a node was not chosen. `othersStayOut`: why not even capable nodes were considered; null
- * if they were.
+ * Says why a node was not chosen.
+ * @param othersStayOut why not even capable nodes were considered; null if they were
  */
 function rejection(item: Assessment, othersStayOut: Reason | null): Rejection {
   const reasons = reasonsOf(item);
-  const relaxable =
-    othersStayOut === null && reasons.length > 0 && reasons.length === item.platform.length;
+  const fitsWithAnyOs =
+    othersStayOut === null &&
+    reasons.length > 0 &&
+    reasons.length === item.platformMismatches.length;
   const all = othersStayOut === null ? reasons : [...reasons, othersStayOut];
   return {
     id: item.node.id,
     name: item.node.name,
     reasons: all,
-    relaxable,
+    fitsWithAnyOs,
     ...retryFlagsOf(item.node, all),
   };
 }
@@ -329,8 +330,10 @@ function codeOf(reasons: readonly Reason[], node?: Pick<Candidate, 'mismatch'>):
 function impossibleMessage(rejected: readonly Rejection[], self: NodeId): string {
   const isShared = (name: string): boolean =>
     rejected.filter((node) => node.name === name).length > 1;
-  const whichOf = ({ id, name }: Rejection): string =>
-    id === self ? ' (here)' : isShared(name) ? ` (${id.slice(0, ID_CHARS_SHOWN)})` : '';
+  const whichOf = ({ id, name }: Rejection): string => {
+    if (id === self) return ' (here)';
+    return isShared(name) ? ` (${id.slice(0, ID_CHARS_SHOWN)})` : '';
+  };
   const lines = rejected.map(
     (node) => `  ${node.name}${whichOf(node)}: ${reasonsText(node.reasons)}`,
   );

@@ -153,8 +153,10 @@ export class ReachWatch {
       contact = { sinceMs: heardAtMs ?? nowMs, heardAtMs, probes: 0, isSilent: false };
       this.#contacts.set(node, contact);
     }
-    if (hasStalled && !contact.isSilent) Object.assign(contact, { sinceMs: nowMs, probes: 0 });
-    else if (nowMs - contact.sinceMs < CHECK_MS / 2) return;
+    if (hasStalled && !contact.isSilent) {
+      contact.sinceMs = nowMs;
+      contact.probes = 0;
+    } else if (nowMs - contact.sinceMs < CHECK_MS / 2) return;
     contact.isSilent ||= contact.probes >= probesMax;
     contact.probes += 1;
     // Further pings would only pile up behind those that are under way.

@@ -79,14 +79,14 @@ export function leftOutText(nodes: readonly Rejection[], relaxHint: string): str
   // The nodes that an option would allow come first, so that its hint is never among those that are
   // only counted.
   const named = nodes
-    .toSorted((a, b) => Number(b.relaxable) - Number(a.relaxable))
+    .toSorted((a, b) => Number(b.fitsWithAnyOs) - Number(a.fitsWithAnyOs))
     .slice(0, NODES_NAMED_MAX);
-  const lastRelaxable = named.findLast(({ relaxable }) => relaxable);
+  const lastThatFitsWithAnyOs = named.findLast(({ fitsWithAnyOs }) => fitsWithAnyOs);
   const objections = named.map((node, at) => {
     const whole = objectionText(node.name, node.reasons);
     // A remedy is a sentence of its own, which has room only at the end.
     const text = at === nodes.length - 1 ? whole : firstSentenceOf(whole);
-    return node === lastRelaxable ? `${text} (${relaxHint})` : text;
+    return node === lastThatFitsWithAnyOs ? `${text} (${relaxHint})` : text;
   });
   const more = nodes.length - named.length;
   return listText(

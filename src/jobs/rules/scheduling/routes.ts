@@ -29,21 +29,21 @@ const RIVALS_NAMED_MAX = 2;
  */
 export function routeSentences(findings: Findings): (item: Scored) => string {
   const { request, choice } = findings;
-  const { ground } = choice;
-  if (ground.kind === 'rule') return () => ground.why;
-  const leftOut = whyLeftOut(findings, ground.note !== '');
-  if (ground.kind === 'last resort') {
+  const { explanation } = choice;
+  if (explanation.kind === 'rule') return () => explanation.why;
+  const leftOut = whyLeftOut(findings, explanation.note !== '');
+  if (explanation.kind === 'last resort') {
     const cause = leftOut === '' ? 'no other node can take it' : leftOut;
     return () =>
-      `${request.classReason}, and runs here although ${ground.lack}, since ${cause}${ground.note}`;
+      `${request.classReason}, and runs here although ${explanation.lack}, since ${cause}${explanation.note}`;
   }
   const start = `${request.classReason}, ${request.jobClass === 'bound' ? 'but' : 'and'}`;
   if (choice.nodes.length > 1) {
-    const end = (leftOut === '' ? '' : `, while ${leftOut}`) + ground.note;
+    const end = (leftOut === '' ? '' : `, while ${leftOut}`) + explanation.note;
     return (item) => `${start} ${whyPreferred(item, findings)}${end}`;
   }
-  if (leftOut === '' && ground.note === '') return () => `${start} the mesh has no other node`;
-  const end = (leftOut === '' ? '' : `, since ${leftOut}`) + ground.note;
+  if (leftOut === '' && explanation.note === '') return () => `${start} the mesh has no other node`;
+  const end = (leftOut === '' ? '' : `, since ${leftOut}`) + explanation.note;
   return ({ node }) => `${start} only ${calledInRoute(node)} can take it${end}`;
 }
 

@@ -123,9 +123,7 @@ export function scoreOf(
   const queueWaitS = slots > 0 ? 0 : (runS * (1 - slots)) / Math.max(1, node.facts.slots);
   const syncBytes = node.isSelf || expected.bytesTo === null ? null : expected.bytesTo(node.id);
   const { rttMs = 0, bytesPerS = SYNC_BYTES_PER_S } = node;
-  const trips =
-    ROUND_TRIPS[syncBytes === null ? 'noFiles' : syncBytes === 0 ? 'unchanged' : 'edited'];
-  const rttS = (trips * rttMs) / MS_PER_SECOND;
+  const rttS = (roundTripsFor(syncBytes) * rttMs) / MS_PER_SECOND;
   const syncS =
     syncBytes === null ? 0 : SYNC_SCAN_S + syncBytes / Math.min(bytesPerS, SYNC_BYTES_PER_S);
   const slownessSource = known === null ? 'cores' : 'history';
@@ -166,4 +164,10 @@ function timeShare(cores: number, otherThreads: number, parallelShare: number): 
   const timeWith = (threads: number): number =>
     Math.max(1, (threads + otherThreads) / cores) / threads;
   return (1 - parallelShare) * timeWith(1) + parallelShare * timeWith(Math.max(1, cores));
+}
+
+/** @param syncBytes null if no files are sent */
+function roundTripsFor(syncBytes: number | null): number {
+  if (syncBytes === null) return ROUND_TRIPS.noFiles;
+  return syncBytes === 0 ? ROUND_TRIPS.unchanged : ROUND_TRIPS.edited;
 }

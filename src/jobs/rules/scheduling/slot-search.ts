@@ -1,29 +1,16 @@
 // No node knows all free slots, so an origin asks: it sends `job.reserve` to the best node, and
-// after a refusal to the next. A full node sends `job.slot_free` later. A refusal is temporary if
-// waiting helps, else final. Jobs with one `signature` are placed alike. A "nested" job was
-// submitted by another job, and may borrow that parent's slot. A node is `avoided` if an attempt of
-// the job was lost there. A job `wasPlaceable` if some node could once take it.
-import {
-  assert,
-  formatSize,
-  isProvidedBy,
-  type JobId,
-  namesOf,
-  type NodeId,
-  RecentMap,
-} from '../../../util/index.ts';
+// after a refusal to the next. A full node sends `job.slot_free` later.
 import { GROUP_MS_MIN } from '../../../protocol/groups.ts';
-import { shortOfMemory } from '../executor/available-memory.ts';
-import { type Candidate, freeSlots, type Rejection } from './candidate.ts';
-import { type OriginJob, withSignature, termsOf, withRefusal } from './job-table.ts';
-import type { AttemptPlace, OriginJobState, Submission } from './origin-job.ts';
-import type { NodeReplies } from './node-replies.ts';
-import type { OriginState } from './origin-state.ts';
-import { isUserPlaced } from '../../../commands/rules/placement-request.ts';
-import { place, type Placement, type RankedCandidate } from './placement.ts';
+import type { JobMessageOf } from '../../../protocol/jobs.ts';
 import { reasonsText } from '../../../protocol/refusal-reasons.ts';
-import { NESTING_MAX } from '../../../protocol/job-spec.ts';
-import { type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs.ts';
+import { assert, type JobId, type NodeId, RecentMap } from '../../../util/index.ts';
+import { type Candidate, freeSlots, type Rejection } from './candidate.ts';
+import { type OriginJob, termsOf, withRefusal, withSignature } from './job-table.ts';
+import type { AttemptPlace, OriginJobState, Submission } from './origin-job.ts';
+import type { OriginState } from './origin-state.ts';
+import { place, type Placement, type RankedCandidate } from './placement.ts';
+import { reserveMessage, sendsProject } from './reserve-message.ts';
+import { whyWaitingText } from './wait-text.ts';
 
 export const QUEUED_JOBS_MAX = 4096;
 const ORIGIN_JOBS_MAX = 8192;
@@ -84,8 +71,8 @@ export class SlotSearch {
   }
 
   /**
-   * Puts a job into the queue. `restored`: what an earlier daemon had noted of the job; {} for a
-   * new one.
+   * Puts a job into the queue.
+   * @param restored what an earlier daemon had noted of the job; empty for a new one
    */
   enqueue(submission: Submission, restored: Partial<OriginJob>, nowMs: number): OriginJob {
     const job = withSignature({
@@ -144,7 +131,7 @@ export class SlotSearch {
     const job = table.get(message.job);
     const state = job?.attempt === message.attempt ? job.state : undefined;
     if (job !== undefined && state?.kind === 'reserving' && state.node === from) {
-      const { node, name, route, tools, loadFactor, isShipped, askedAtMs: reservedAtMs } = state;
+      const { node, name, route, tools, loadFactor, runsInTree, askedAtMs: reservedAtMs } = state;
       const { instance, cwd, other_directory: isOtherDirectory = false } = message;
       const differs = [...state.differs, ...(message.differs ?? [])];
       const details = {
@@ -164,7 +151,7 @@ export class SlotSearch {
         reservedAtMs,
         syncMs: 0,
       };
-      if (isShipped) this.#shared.beginSync(job, at, nowMs);
+      if (runsInTree) this.#shared.beginSync(job, at, nowMs);
       else this.#shared.start(job, at, nowMs);
       return;
     }
@@ -422,7 +409,7 @@ export class SlotSearch {
   ): void {
     const { submission, attempt } = job;
     const { id: node, name, route, tools, isSelf, installed, spared, score, differs = [] } = next;
-    const isShipped = sendsProject(submission, isSelf);
+    const runsInTree = sendsProject(submission, isSelf);
     const asked = {
       node,
       name,
@@ -430,7 +417,7 @@ export class SlotSearch {
       tools,
       differs,
       loadFactor: score.loadFactor,
-      isShipped,
+      runsInTree,
       tried,
       askedAtMs: nowMs,
     };
@@ -568,98 +555,10 @@ const waitsForUndrainOf = (id: NodeId, placement: Placement): boolean =>
   placement.kind === 'impossible' &&
   placement.rejected.some((node) => node.id === id && node.drained === true);
 
-function whyWaitingText(
-  { submission }: OriginJob,
-  placement: Placement,
-  replies: NodeReplies,
-): string {
-  if (placement.kind === 'impossible') {
-    const drained = placement.rejected.find((node) => node.drained);
-    if (drained === undefined) return 'no node that could take it is in reach now';
-    return `no other node can take it than ${drained.name}, which ${reasonsText(drained.reasons)}`;
-  }
-  const { ordered, expected } = placement;
-  const locked = ordered.flatMap(({ id, name }) => {
-    const reason = replies.locks.reasonAt(id, submission);
-    return reason === null ? [] : `${name} ${reason}`;
-  });
-  if (locked.length > 0) return namesOf(locked);
-  const { memoryPeakBytes: neededBytes = 0 } = expected;
-  const [first, ...more] = ordered;
-  const usableBytes = first?.score.usableMemoryBytes ?? null;
-  if (more.length === 0) {
-    if (first === undefined) return 'no node is free';
-    return `${first.name} ${usableBytes === null ? replies.whyFull(first.id) : shortOfMemory(neededBytes, usableBytes)}`;
-  }
-  const isTight = ordered.some(({ score }) => score.usableMemoryBytes !== null);
-  const memory = isTight ? `, or lack the ${formatSize(neededBytes)} of memory that it needs` : '';
-  return `all ${ordered.length} nodes that can run it are full${memory}`;
-}
-
 function withoutMemoryNeed(job: OriginJob): OriginJob {
   const { submission } = job;
   const { memoryPeakBytes: _, ...placement } = submission.placement;
   return withSignature({ ...job, submission: { ...submission, placement } });
-}
-
-const sendsProject = ({ placement }: Submission, isSelf: boolean): boolean =>
-  placement.workspace !== undefined && !isSelf;
-
-interface ReserveOptions {
-  readonly attempt: number;
-  readonly dryRun: boolean;
-  readonly isSelf: boolean;
-  /** The tool versions that the node's version managers (nvm, pyenv, …) are to provide. */
-  readonly installed?: readonly string[] | undefined;
-  readonly spared?: readonly string[] | undefined;
-  readonly ancestors?: readonly JobId[] | undefined;
-}
-
-/**
- * Makes the message that asks for a slot. With `dryRun`, as in `explain`, the node only says
- * whether it has one.
- */
-export function reserveMessage(
-  submission: Submission,
-  { attempt, dryRun, isSelf, installed = [], spared = [], ancestors = [] }: ReserveOptions,
-): JobMessageOf<'job.reserve'> {
-  const { memoryPeakBytes, slotless, locks } = submission.placement;
-  return {
-    t: 'job.reserve',
-    job: submission.job,
-    attempt,
-    dry_run: dryRun,
-    command: submission.command,
-    requires: submission.placement.requires,
-    tools: toolsWanted(submission, installed).filter((tool) => !spared.includes(tool)),
-    ...(submission.variables === undefined ? {} : { variables: [...submission.variables] }),
-    ...(submission.settings === undefined || isSelf ? {} : { settings: submission.settings }),
-    ...(submission.context === undefined ? {} : { context: submission.context }),
-    ...(submission.group === undefined ? {} : { group: submission.group }),
-    cwd: submission.cwd,
-    explicit: isUserPlaced(submission.placement),
-    workspace: sendsProject(submission, isSelf),
-    parent: submission.terms?.parent ?? null,
-    ...(memoryPeakBytes === undefined ? {} : { memory_peak_bytes: memoryPeakBytes }),
-    ...(slotless ? { slotless } : {}),
-    ...(locks === undefined ? {} : { locks: [...locks] }),
-    ...(ancestors.length === 0 ? {} : { ancestors: ancestors.slice(0, NESTING_MAX) }),
-  };
-}
-
-/**
- * The programs that the executor must have. If the user named the executor, those missing here too
- * are left out.
- */
-function toolsWanted(
-  { placement: { target, tools, toolsHere } }: Submission,
-  installed: readonly string[],
-): string[] {
-  const wanted = target.kind === 'node' ? tools.filter((tool) => toolsHere.includes(tool)) : tools;
-  const others = wanted.filter(
-    (tool) => tool.length <= TOOL_CHARS_MAX && !isProvidedBy(installed, tool),
-  );
-  return [...installed, ...others].slice(0, TOOLS_WANTED_MAX);
 }
 
 /**

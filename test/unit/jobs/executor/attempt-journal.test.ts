@@ -23,7 +23,7 @@ function started(number: number, command = 'make'): AttemptEntry {
     job: jobId(number),
     attempt: 1,
     from: ORIGIN,
-    durable: true,
+    isBackground: true,
     nesting: 0,
     grant,
     ...shown,

@@ -371,7 +371,7 @@ describe('a daemon that starts again', () => {
     const first = new Rig(home, new StubRunner());
     await first.start({ durable: true });
     await first.die();
-    const runner = new StubRunner([{ ...key, kind: 'running', durable: true, stdinBytes: 0 }]);
+    const runner = new StubRunner([{ ...key, kind: 'running', isBackground: true, stdinBytes: 0 }]);
     const second = new Rig(home, runner);
     expect(runner.calls).toEqual(['adopt']);
     expect(second.executors.runningJobs).toEqual([JOB]);
@@ -403,7 +403,7 @@ describe('a daemon that starts again', () => {
   });
 
   test.each([
-    ['runs on', [{ ...key, kind: 'running', durable: true, stdinBytes: 0 } as const]],
+    ['runs on', [{ ...key, kind: 'running', isBackground: true, stdinBytes: 0 } as const]],
     ['ended meanwhile', [{ ...key, kind: 'ended', result: RESULT } as const]],
     ['nobody knows', []],
   ])(
@@ -441,7 +441,7 @@ describe('a daemon that starts again', () => {
   );
 
   test('a daemon that starts again ends what the runner has and its journal has not', async () => {
-    const runner = new StubRunner([{ ...key, kind: 'running', durable: true, stdinBytes: 0 }]);
+    const runner = new StubRunner([{ ...key, kind: 'running', isBackground: true, stdinBytes: 0 }]);
     const rig = new Rig(folder(), runner);
     expect(runner.calls).toEqual(['adopt', 'cancel']);
     rig.end();

@@ -6,7 +6,6 @@ import { FACTS } from '../rules/scheduling/nodes.ts';
 import type { NodeProbe } from '../../../../src/platform/machine/system-probe.ts';
 import type { JobId, NodeId } from '../../../../src/util/ids.ts';
 import { classListsWith } from '../../../../src/commands/rules/classify.ts';
-import { reserveMessage } from '../../../../src/jobs/rules/scheduling/slot-search.ts';
 import { checkJob, requiredTools, toolsHere } from '../../../../src/jobs/executor/job-check.ts';
 import { prepareJob } from '../../../../src/jobs/origin/preparation/job-preparation.ts';
 import type { Command, CwdEvidence, JobSpec } from '../../../../src/protocol/job-spec.ts';
@@ -15,6 +14,7 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 import { checkCommand } from '../../../../src/jobs/origin/preparation/check-command.ts';
+import { reserveMessage } from '../../../../src/jobs/rules/scheduling/reserve-message.ts';
 
 const folder = temporaryFolders();
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;

@@ -77,7 +77,7 @@ describe('a runner that outlives its daemon', () => {
       expect(kept(rig.runner)).toEqual({
         ...first(daemon.job),
         kind: 'running',
-        durable: false,
+        isBackground: false,
         stdinBytes: 0,
       });
       expect(alive(daemon.job).length).toBeGreaterThan(0);
@@ -101,7 +101,7 @@ describe('a runner that outlives its daemon', () => {
         patience: { ...DEFAULT_TIMEOUTS, reconnectMs: 500 },
       });
       expect(one.runner.pid).toBe(daemon.runnerPid);
-      expect(kept(one.runner)).toMatchObject({ kind: 'running', durable: true });
+      expect(kept(one.runner)).toMatchObject({ kind: 'running', isBackground: true });
       one.runner.release();
       writeFileSync(go, '');
       await until('the command has ended', () => alive(daemon.job).length === 0);

@@ -99,8 +99,8 @@ class World {
       slotless,
     };
     const asked = this.step({ kind: 'message', from, message: reserve });
-    const verdict = { ok: true, cwd: '/', toolsFound: [] } as const;
-    const checked = { kind: 'checked', job: jobId(number), attempt: 1, from, verdict } as const;
+    const checkResult = { ok: true, cwd: '/', toolsFound: [] } as const;
+    const checked = { kind: 'checked', job: jobId(number), attempt: 1, from, checkResult } as const;
     for (const effect of [...asked, ...this.step(checked)]) {
       if (effect.kind !== 'send') continue;
       const { message } = effect;

@@ -14,7 +14,7 @@ it('a dropped job is still known to have been given to a runner, in every attemp
   const book = new AttemptRecords(BOUNDS);
   const key = { job: JOB, attempt: 2 };
   const grant = { cpus: 0, memoryBytes: 0, parent: null, lender: null };
-  const given = { ...key, from: FROM, durable: true, nesting: 0, grant };
+  const given = { ...key, from: FROM, isBackground: true, nesting: 0, grant };
   book.apply(startedEntry({ ...given, cwd: '/', command: 'true', instance: 'r', startedAtMs: 0 }));
   const outcome = { kind: 'exited', code: 0 } as const;
   const result = {

@@ -20,7 +20,7 @@ const started = (number: number, attempt = 1): AttemptEntry => {
     job: jobId(number),
     attempt,
     from: ORIGIN,
-    durable: false,
+    isBackground: false,
     nesting: 1,
     grant,
     ...shown,
@@ -132,7 +132,7 @@ describe('after a restart of the daemon', () => {
     const restored = book.restore([{ ...key(1), kind: 'running' }], 9);
     expect(restored).toMatchObject({ entries: [], given: [] });
     expect(restored.attempts).toEqual([
-      { ...key(1), kind: 'running', from: ORIGIN, durable: false, nesting: 1, grant },
+      { ...key(1), kind: 'running', from: ORIGIN, isBackground: false, nesting: 1, grant },
     ]);
   });
 

@@ -175,7 +175,7 @@ function detailOf(message: JobMessage): string {
     : '';
 }
 
-const verdict = { ok: true, cwd: '/work', toolsFound: [] } as const;
+const checkResult = { ok: true, cwd: '/work', toolsFound: [] } as const;
 const REACH: Record<State, (world: World) => void> = {
   unknown: () => undefined,
   checking: (world) => void expect(world.receive(reserve)).toBe('check'),
@@ -245,7 +245,7 @@ const REACH: Record<State, (world: World) => void> = {
 };
 
 const NO_GRANT = { cpus: 0, memoryBytes: 0, parent: null, lender: null };
-const GIVEN = { ...key, from: ORIGIN, durable: false, nesting: 0, grant: NO_GRANT };
+const GIVEN = { ...key, from: ORIGIN, isBackground: false, nesting: 0, grant: NO_GRANT };
 function restore(world: World, attempts: readonly RestoredAttempt[]): void {
   expect(
     world.step({ kind: 'restored', attempts, given: [], unjournaled: [], isWhole: true }),
@@ -258,12 +258,17 @@ const HAPPEN: Record<Event, (world: World) => string> = {
   'dry run of another job': (world) => {
     const dry = { ...reserve, job: OTHER_JOB, dry_run: true };
     expect(world.receive(dry, OTHER)).toBe('check');
-    return world.step({ kind: 'checked', job: OTHER_JOB, attempt: 1, from: OTHER, verdict });
+    return world.step({ kind: 'checked', job: OTHER_JOB, attempt: 1, from: OTHER, checkResult });
   },
-  'checked: yes': (world) => world.step({ kind: 'checked', ...key, from: ORIGIN, verdict }),
+  'checked: yes': (world) => world.step({ kind: 'checked', ...key, from: ORIGIN, checkResult }),
   'checked: no': (world) => {
     const reasons = [{ code: 'files', text: 'has other files' } as const];
-    return world.step({ kind: 'checked', ...key, from: ORIGIN, verdict: { ok: false, reasons } });
+    return world.step({
+      kind: 'checked',
+      ...key,
+      from: ORIGIN,
+      checkResult: { ok: false, reasons },
+    });
   },
   release: (world) => world.receive({ t: 'job.release', ...key, lease: LEASE }),
   'release, other lease': (world) =>

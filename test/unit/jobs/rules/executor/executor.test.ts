@@ -73,7 +73,7 @@ class World {
       job,
       attempt,
       from,
-      verdict: { ok: true, cwd: '/', toolsFound },
+      checkResult: { ok: true, cwd: '/', toolsFound },
     } as const;
     return [...first, ...this.step(checked)].flatMap(textOf);
   }
@@ -137,10 +137,10 @@ describe('slots', () => {
     const world = new World(1);
     for (const number of [1, 2])
       world.step({ kind: 'message', from: A, message: world.message(number) });
-    const verdict = { ok: true, cwd: '/', toolsFound: [] } as const;
+    const checkResult = { ok: true, cwd: '/', toolsFound: [] } as const;
     const answers = [1, 2].flatMap((number) => {
       const { job, attempt } = world.message(number);
-      return world.step({ kind: 'checked', job, attempt, from: A, verdict }).flatMap(textOf);
+      return world.step({ kind: 'checked', job, attempt, from: A, checkResult }).flatMap(textOf);
     });
     expect(answers).toEqual(['A reserved', 'A full']);
     expect(world.executor.slotsFree).toBe(0);
@@ -176,8 +176,8 @@ test("a job that runs for one origin is not started for another: its end ends al
     const reserve = { ...world.message(1), attempt };
     const { job, command } = reserve;
     world.step({ kind: 'message', from, message: reserve });
-    const verdict = { ok: true, cwd: '/', toolsFound: [] } as const;
-    const [granted] = world.step({ kind: 'checked', job, attempt, from, verdict });
+    const checkResult = { ok: true, cwd: '/', toolsFound: [] } as const;
+    const [granted] = world.step({ kind: 'checked', job, attempt, from, checkResult });
     if (
       granted?.kind !== 'send' ||
       granted.message.t !== 'job.reserved' ||

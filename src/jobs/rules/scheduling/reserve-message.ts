@@ -1,0 +1,66 @@
+// Builds `job.reserve`, the message that asks a node for a slot.
+import { isUserPlaced } from '../../../commands/rules/placement-request.ts';
+import { NESTING_MAX } from '../../../protocol/job-spec.ts';
+import { type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs.ts';
+import { isProvidedBy, type JobId } from '../../../util/index.ts';
+import type { Submission } from './origin-job.ts';
+
+export const sendsProject = ({ placement }: Submission, isSelf: boolean): boolean =>
+  placement.workspace !== undefined && !isSelf;
+
+interface ReserveOptions {
+  readonly attempt: number;
+  readonly dryRun: boolean;
+  readonly isSelf: boolean;
+  /** The tool versions that the node's version managers (nvm, pyenv, …) are to provide. */
+  readonly installed?: readonly string[] | undefined;
+  readonly spared?: readonly string[] | undefined;
+  readonly ancestors?: readonly JobId[] | undefined;
+}
+
+/**
+ * Makes the message that asks for a slot. With `dryRun`, as in `explain`, the node only says
+ * whether it has one.
+ */
+export function reserveMessage(
+  submission: Submission,
+  { attempt, dryRun, isSelf, installed = [], spared = [], ancestors = [] }: ReserveOptions,
+): JobMessageOf<'job.reserve'> {
+  const { memoryPeakBytes, slotless, locks } = submission.placement;
+  return {
+    t: 'job.reserve',
+    job: submission.job,
+    attempt,
+    dry_run: dryRun,
+    command: submission.command,
+    requires: submission.placement.requires,
+    tools: toolsWanted(submission, installed).filter((tool) => !spared.includes(tool)),
+    ...(submission.variables === undefined ? {} : { variables: [...submission.variables] }),
+    ...(submission.settings === undefined || isSelf ? {} : { settings: submission.settings }),
+    ...(submission.context === undefined ? {} : { context: submission.context }),
+    ...(submission.group === undefined ? {} : { group: submission.group }),
+    cwd: submission.cwd,
+    explicit: isUserPlaced(submission.placement),
+    workspace: sendsProject(submission, isSelf),
+    parent: submission.terms?.parent ?? null,
+    ...(memoryPeakBytes === undefined ? {} : { memory_peak_bytes: memoryPeakBytes }),
+    ...(slotless ? { slotless } : {}),
+    ...(locks === undefined ? {} : { locks: [...locks] }),
+    ...(ancestors.length === 0 ? {} : { ancestors: ancestors.slice(0, NESTING_MAX) }),
+  };
+}
+
+/**
+ * The programs that the executor must have. If the user named the executor, those missing here too
+ * are left out.
+ */
+function toolsWanted(
+  { placement: { target, tools, toolsHere } }: Submission,
+  installed: readonly string[],
+): string[] {
+  const wanted = target.kind === 'node' ? tools.filter((tool) => toolsHere.includes(tool)) : tools;
+  const others = wanted.filter(
+    (tool) => tool.length <= TOOL_CHARS_MAX && !isProvidedBy(installed, tool),
+  );
+  return [...installed, ...others].slice(0, TOOLS_WANTED_MAX);
+}

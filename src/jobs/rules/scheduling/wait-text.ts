@@ -1,0 +1,38 @@
+// Tells the user why a job waits in the queue.
+import { reasonsText } from '../../../protocol/refusal-reasons.ts';
+import { formatSize, namesOf } from '../../../util/index.ts';
+import { shortOfMemory } from '../executor/available-memory.ts';
+import type { OriginJob } from './job-table.ts';
+import type { NodeReplies } from './node-replies.ts';
+import type { Placement } from './placement.ts';
+
+export function whyWaitingText(
+  { submission }: OriginJob,
+  placement: Placement,
+  replies: NodeReplies,
+): string {
+  if (placement.kind === 'impossible') {
+    const drained = placement.rejected.find((node) => node.drained);
+    if (drained === undefined) return 'no node that could take it is in reach now';
+    return `no other node can take it than ${drained.name}, which ${reasonsText(drained.reasons)}`;
+  }
+
+  const { ordered, expected } = placement;
+  const locked = ordered.flatMap(({ id, name }) => {
+    const reason = replies.locks.reasonAt(id, submission);
+    return reason === null ? [] : `${name} ${reason}`;
+  });
+  if (locked.length > 0) return namesOf(locked);
+
+  const { memoryPeakBytes: neededBytes = 0 } = expected;
+  const [first, ...more] = ordered;
+  const usableBytes = first?.score.usableMemoryBytes ?? null;
+  if (more.length === 0) {
+    if (first === undefined) return 'no node is free';
+    return `${first.name} ${usableBytes === null ? replies.whyFull(first.id) : shortOfMemory(neededBytes, usableBytes)}`;
+  }
+
+  const isTight = ordered.some(({ score }) => score.usableMemoryBytes !== null);
+  const memory = isTight ? `, or lack the ${formatSize(neededBytes)} of memory that it needs` : '';
+  return `all ${ordered.length} nodes that can run it are full${memory}`;
+}
