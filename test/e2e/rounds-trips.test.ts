@@ -44,6 +44,10 @@ async function make(): Promise<Counted> {
   return counted;
 }
 
+/**
+ * `map` has no row: the sizes of its groups depend on measured times, so `dispatch.test.ts` holds
+ * them on a virtual clock.
+ */
 const ROWS: readonly (readonly [work: string, trips: number, count: () => Promise<Counted>])[] = [
   [
     '`true` without files',
@@ -77,12 +81,7 @@ const ROWS: readonly (readonly [work: string, trips: number, count: () => Promis
       return counted;
     },
   ],
-  // More items would form groups, whose sizes depend on measured times: see `dispatch.test.ts`.
-  [
-    '`map` of two items on two slots',
-    6,
-    () => link.count(['map', '--on', 'there', '--', 'true', ':::', 'a', 'b'], { cwd: root }),
-  ],
+
   ['the first command in a project', 6, () => runIn(newProject(), 'true')],
 ];
 

@@ -104,10 +104,10 @@ const BRIEF_CUTS = Array.from({ length: CUTS }, (_, index): CutKind =>
   index % 5 === 2 ? 'pause' : 'reset',
 );
 /**
- * A job outlasts a silence while its files go there. On their way home it may leave them to
- * `apply`.
+ * A job outlasts a silence while its files go there. On their way home it waits only
+ * CHANGES_WAIT_MS.
  */
-const OUTWARD_CUTS = BRIEF_CUTS.with(-1, 'silence');
+const OUTWARD_CUTS = BRIEF_CUTS.with(CUTS - 1, 'silence');
 
 interface Transfer {
   readonly kinds: readonly CutKind[];
