@@ -179,9 +179,11 @@ export class FileEntries {
    */
   async finish(slice: TimeSlice): Promise<void> {
     this.#markHardLinks();
+    // This comes first, since the search for built files caches the new stamps of changed files.
+    // Those would then get hashes, and a node sends only files without one ahead of a round.
+    this.#renewUnproved();
     for (const ignoredRoot of this.#changedRoots) await this.#markBuiltFile(ignoredRoot, slice);
     this.#changedRoots.clear();
-    this.#renewUnproved();
 
     if (this.#noted.length === 0) this.#hashCache.forgetOthers(this.#scannedPaths);
     for (const path of this.#rewritten)
