@@ -33,6 +33,8 @@ export const PATHS_PER_CALL_MAX = 4096;
  */
 export const AHEAD_BYTES_MAX = 4 * MIB;
 export const AHEAD_FILE_BYTES_MAX = MIB;
+/** A file list is compared in this many sections, see `sync/endpoint/list-sections.ts`. */
+export const LIST_SECTIONS = 64;
 const REPOSITORIES_MAX = 4096;
 export const FAULT_CHARS_MAX = 2000;
 
@@ -175,6 +177,10 @@ export const treeCallSchema = z.discriminatedUnion('op', [
      * answer.
      */
     version: z.string().max(64).nullable(),
+    /**
+     * Since version 5, from an origin without a list: a hash of each section of its agreed state.
+     */
+    sections: z.array(contentHashSchema).length(LIST_SECTIONS).readonly().optional(),
     /** The `Scan.identity` of the tree with which the origin has an agreed state. */
     identity: z.string().max(256).nullable(),
     /**
@@ -282,6 +288,10 @@ export const TREE_ANSWERS = {
      * gone.
      */
     isWhole: z.boolean(),
+    /**
+     * With `isWhole`: the call's `sections` that the tree has, too, and that `entries` leaves out.
+     */
+    sameSections: z.array(count).max(LIST_SECTIONS).readonly().optional(),
     entries: longList(z.tuple([filePathSchema, entrySchema.nullable()])),
     /** The paths that the scan left out, and why. Null: as in the list that the origin has. */
     out: longList(z.tuple([anyPath, z.enum(EXCLUSION_REASONS)])).nullable(),

@@ -30,6 +30,7 @@ import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-fra
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { TreeList } from '../endpoint/tree-list.ts';
 import { hashOf } from '../files/file-content.ts';
+import { sectionsOfAgreed } from '../endpoint/list-sections.ts';
 
 /** Aborts a round with a fault that is reported to its jobs. */
 export class RoundError extends Error {
@@ -67,6 +68,8 @@ export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
 /** Keeps the tree's file list between rounds, so that a scan need only send the difference. */
 interface ListCache {
   list: TreeList | null;
+  /** Stands in for the list after a restart. */
+  readonly agreed: { readonly all: Entries };
 }
 
 /** An answer whose value has not been checked yet. */
@@ -78,6 +81,8 @@ interface RawAnswer {
 
 /** From this protocol on, a node carries out `finish` before it starts a job. */
 const ORDERED_FINISH_PROTOCOL = 4;
+/** From this protocol on, a node compares its tree with the sections of the agreed state. */
+const SECTIONS_PROTOCOL = 5;
 
 /**
  * The endpoint for a tree on another node. Every answer is validated. All methods throw a
@@ -117,10 +122,31 @@ export class TreeClient implements Endpoint {
 
   async scan(call: ScanCall): Promise<ScanThere> {
     const known = this.#cache.list;
-    const answer = await this.#call({ op: 'look', ...call, version: known?.version ?? null });
-    const seen = this.#applyScan(answer, known);
+    const seen =
+      known === null
+        ? await this.#scanWithoutList(call)
+        : this.#applyScan(await this.#call({ op: 'look', ...call, version: known.version }), known);
     this.#cache.list = new TreeList(seen.version, seen.entries, seen.excluded);
     return seen;
+  }
+
+  /** Gets the whole list, but for the sections in which the tree is as it was agreed. */
+  async #scanWithoutList(call: ScanCall): Promise<ScanThere> {
+    const agreed = this.#cache.agreed.all;
+    const isWorthOffering = agreed.size > 0 && this.speaks(SECTIONS_PROTOCOL);
+    const offered = isWorthOffering ? sectionsOfAgreed(agreed) : undefined;
+    const sections = offered?.map(({ hash }) => hash);
+    const { value, body } = await this.#call({ op: 'look', ...call, version: null, sections });
+
+    const asAgreed = (value.sameSections ?? []).flatMap((index) => {
+      const section = offered?.[index];
+      if (section === undefined) throw this.#invalid('a section that was not offered');
+      return section.entries;
+    });
+    const entries = [...asAgreed, ...value.entries].toSorted(([one], [other]) =>
+      one < other ? -1 : 1,
+    );
+    return this.#applyScan({ value: { ...value, entries }, body }, null);
   }
 
   /**

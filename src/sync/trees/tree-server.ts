@@ -44,6 +44,7 @@ import { noteSentSecrets } from './sent-secrets.ts';
 import type { TreeQuota } from './tree-quota.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 import { countRound, type Tree } from './tree.ts';
+import { withoutKnownSections } from '../endpoint/list-sections.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;
@@ -297,7 +298,9 @@ export class TreeServer {
       identity,
       version,
       isWhole: sentList === null,
-      entries: sentList === null ? [...entries] : difference,
+      ...(sentList === null
+        ? withoutKnownSections(entries, call.sections)
+        : { entries: difference }),
       out: sentList?.excluded === excluded ? null : [...excluded],
       repositories,
       foldsNames,

@@ -1,9 +1,15 @@
 import { expect, it } from 'vitest';
-import type { TreeAnswer, TreeCall } from '../../../../src/protocol/sync/tree-calls.ts';
+import {
+  type TreeAnswer,
+  type TreeCall,
+  type TreeCallOf,
+} from '../../../../src/protocol/sync/tree-calls.ts';
 import { decodeCallFrame, encodeCallFrame } from '../../../../src/sync/endpoint/call-frame.ts';
 import { hashOf } from '../../../../src/sync/files/file-content.ts';
 import { type ScanCall, TreeClient } from '../../../../src/sync/round/tree-client.ts';
 import type { CallTree, RoundRequest } from '../../../../src/sync/thread/origin-interface.ts';
+import { type Entries, type FileEntry } from '../../../../src/protocol/sync/file-entry.ts';
+import { withoutKnownSections } from '../../../../src/sync/endpoint/list-sections.ts';
 
 const REWRITTEN = hashOf(Buffer.from('BBBB'));
 const LOOK: TreeAnswer<'look'> = {
@@ -40,7 +46,7 @@ it('a round checks an end that was read from the node against the file there, no
     nodeName: 'b',
     isFar: false,
   } as RoundRequest;
-  const tree = new TreeClient(ask, request, { list: null });
+  const tree = new TreeClient(ask, request, { list: null, agreed: { all: new Map() } });
   const hashOfLog = async () =>
     (await tree.hash([{ path: 'a.log', size: 4, timeUs: 0, prefixBytes: 0 }]))[0]?.hash;
   await tree.scan({} as ScanCall);
@@ -50,4 +56,63 @@ it('a round checks an end that was read from the node against the file there, no
     { path: 'other', offset: 0, size: 1 },
   ]);
   expect(await hashOfLog()).toBe(REWRITTEN);
+});
+
+const fileEntry = (more: Partial<FileEntry> = {}): FileEntry => ({
+  kind: 'file',
+  size: 4,
+  mode: 0o644,
+  timeUs: 1,
+  hash: REWRITTEN,
+  ...more,
+});
+const AGREED: Entries = new Map(
+  Array.from({ length: 500 }, (_, at) => [`folder-${at}/file`, fileEntry()]),
+);
+
+/** Scans a tree with these entries as an origin does after its restart. */
+async function scanAfterRestart(inTree: Entries, agreed = AGREED) {
+  let listed = 0;
+  const answer: CallTree = async (frame) => {
+    const { call } = decodeCallFrame(frame).value as { call: TreeCallOf<'look'> };
+    const value = { ...LOOK, ahead: undefined, ...withoutKnownSections(inTree, call.sections) };
+    listed = value.entries.length;
+    return encodeCallFrame({ value: { value }, body: Buffer.alloc(0), isFar: false });
+  };
+  const request = { scan: { project: { key: 'key' } }, tree: '1', nodeName: 'b' } as RoundRequest;
+  const tree = new TreeClient(answer, request, { list: null, agreed: { all: agreed } });
+  expect((await tree.scan({} as ScanCall)).entries).toEqual(inTree);
+  return listed;
+}
+
+it('after a restart, a tree that is as agreed lists nothing, in whatever order it has its files', async () => {
+  expect(await scanAfterRestart(new Map([...AGREED].toReversed()))).toBe(0);
+});
+
+const OTHER_FIELDS: Omit<Required<FileEntry>, 'kind'> = {
+  size: 5,
+  mode: 0o755,
+  timeUs: 2,
+  hash: null,
+  twin: 'a',
+  top: 'folder-7',
+  isBuilt: true,
+  isRewritten: true,
+};
+
+it.each(Object.entries(OTHER_FIELDS))(
+  'after a restart, a tree lists only the section of a file with another %s',
+  async (field, value) => {
+    const inTree = new Map(AGREED).set('folder-7/file', fileEntry({ [field]: value }));
+    expect(await scanAfterRestart(inTree)).toBeLessThan(20);
+  },
+);
+
+it('after a restart, the origin learns of a file that was deleted in the tree', async () => {
+  expect(await scanAfterRestart(new Map([...AGREED].slice(1)))).toBeLessThan(20);
+});
+
+it('after a restart, a tree lists a file that was agreed without being read', async () => {
+  const unread = new Map([['a', fileEntry({ hash: null })]]);
+  expect(await scanAfterRestart(unread, unread)).toBe(1);
 });
