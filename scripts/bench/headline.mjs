@@ -15,6 +15,7 @@ const ROUNDS = 3;
 const ROUNDS_IN_A_LOOP = 7;
 const SHORT_PAUSE_MS = 130_000;
 const LONG_PAUSE_MS = 20 * 60_000;
+const AFTER_RESTART_MS = 5000;
 const EDITED = 'README.md';
 const COMMAND = `tail -n 1 ${EDITED}`;
 /** The highest ratios to ssh and rsync. */
@@ -82,7 +83,7 @@ async function timeFirstCommand(bed, rounds) {
 
 /** One project on one testbed, with the times that were taken in it so far. */
 class Desk {
-  times = { loop: [], shortPause: [], longPause: [], restart: [], idleBuild: [] };
+  times = { loop: [], shortPause: [], longPause: [], restart: [], afterRestart: [], idleBuild: [] };
 
   constructor(bed, root) {
     this.bed = bed;
@@ -138,6 +139,9 @@ async function workWithPauses(linux, mac, scale) {
     for (const desk of [linux, mac]) {
       await desk.bed.restartDaemons();
       await desk.timeCommand('restart');
+      await desk.bed.restartDaemons();
+      await pause(AFTER_RESTART_MS);
+      await desk.timeCommand('afterRestart');
     }
   }
   return { mib, idleShare: idleMs / (LONG_PAUSE_MS * scale) };
@@ -154,8 +158,13 @@ function rowsOf(system, desk, firstCommand, targets) {
     ['', 'after 20 minutes', ...comparison(...desk.mediansOf('longPause'), targets.pause)],
     [
       '',
-      'after a restart of both daemons',
+      'straight after a restart of both daemons',
       ...comparison(...desk.mediansOf('restart'), targets.restart),
+    ],
+    [
+      '',
+      '5 s after such a restart',
+      ...comparison(...desk.mediansOf('afterRestart'), targets.restart),
     ],
     ['', 'the first command, on the LAN', ...comparison(...firstCommand, targets.first)],
   ];

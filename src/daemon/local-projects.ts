@@ -29,6 +29,7 @@ import {
   TemporaryProjects,
   TreeJobs,
   TreeSessions,
+  reloadProjectInUse,
 } from '../sync/index.ts';
 import type { TreeMessage, TreeMessageOf } from '../protocol/sync/tree-session.ts';
 import {
@@ -245,6 +246,11 @@ export class LocalProjects implements ProjectSync {
    * be running.
    */
   linkUp(peer: NodeId): void {
+    void reloadProjectInUse(peer, {
+      ...this.#options,
+      registry: this.#registry,
+      projects: this.service,
+    });
     this.temporary.linkUp(peer);
     this.returns.shelveHeld();
     this.#liveRounds.wake();

@@ -24,6 +24,7 @@ export { ProjectRegistry } from './origin/project-registry.ts';
 export { ProjectService } from './origin/project-service.ts';
 export { PROJECT_SETTINGS_NAME, readProjectLocks } from './origin/project-settings.ts';
 export { RepeatedNotices } from './origin/start/repeated-notices.ts';
+export { reloadProjectInUse } from './origin/reload-in-use.ts';
 export { RoundQueue } from './origin/round-queue.ts';
 export { SecretDecisions, variableKey } from './origin/secret-decisions.ts';
 export { TreeJobs } from './origin/tree-jobs.ts';

@@ -5,6 +5,7 @@ import { isAtOrBelow, type NodeId } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
+import type { Project } from '../thread/executor-interface.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 
 /** With automatic routing, this many of the nodes that ran the project last are told. */
@@ -12,7 +13,7 @@ const LIKELY_NODES_MAX = 2;
 const FIRST_PROTOCOL_WITH_EARLY_SCANS = 5;
 
 export interface EarlyScanOptions extends Pick<ThisNode, 'link' | 'mesh'> {
-  readonly registry: Pick<ProjectRegistry, 'all'>;
+  readonly registry: Pick<ProjectRegistry, 'all' | 'warmNodes'>;
 }
 
 /**
@@ -29,11 +30,29 @@ export function requestEarlyScans({ cwd, target }: JobSpec, options: EarlyScanOp
     target.kind === 'node'
       ? namedAmong(withTree, target.node, options)
       : withTree.slice(-LIKELY_NODES_MAX);
-  for (const node of likely) {
-    const link = options.link(node);
-    if (link !== null && link.protocol >= FIRST_PROTOCOL_WITH_EARLY_SCANS)
-      link.send({ t: 'ws.expect', project: project.key });
-  }
+  for (const node of likely) requestEarlyScan(node, project.key, options);
+}
+
+/** A named node without a tree has nothing to scan, but the request starts its sync thread. */
+export function announceFirstSync(
+  { target }: JobSpec,
+  project: Project,
+  options: EarlyScanOptions,
+): void {
+  if (target.kind !== 'node') return;
+  const [node] = namedAmong([...options.mesh().trust.members.keys()], target.node, options);
+  if (node !== undefined && !options.registry.warmNodes(project).includes(node))
+    requestEarlyScan(node, project.key, options);
+}
+
+export function requestEarlyScan(
+  node: NodeId,
+  key: Project['key'],
+  options: Pick<ThisNode, 'link'>,
+): void {
+  const link = options.link(node);
+  if (link !== null && link.protocol >= FIRST_PROTOCOL_WITH_EARLY_SCANS)
+    link.send({ t: 'ws.expect', project: key });
 }
 
 function namedAmong(nodes: readonly NodeId[], typed: string, { mesh }: EarlyScanOptions): NodeId[] {

@@ -37,7 +37,7 @@ import type { Project, ScanRefusal, ScanRequest } from '../thread/executor-inter
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import type { SurveyRequest } from '../thread/origin-interface.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
-import { requestEarlyScans } from './early-scans.ts';
+import { requestEarlyScans, announceFirstSync } from './early-scans.ts';
 import {
   installFingerprint,
   installNotice,
@@ -132,9 +132,11 @@ export class ProjectService {
     if (sync === null || !this.mayLeave(spec, classified)) return null;
 
     // The items of a batch come by the thousand, and the first ones bring the trees up to date.
-    if (spec.batch === undefined || this.#jobs.size === 0) requestEarlyScans(spec, this.#options);
+    const tellsNodesAhead = spec.batch === undefined || this.#jobs.size === 0;
+    if (tellsNodesAhead) requestEarlyScans(spec, this.#options);
     const project = await this.#findProject(spec.cwd, sync);
     if (project === null) return null;
+    if (tellsNodesAhead) announceFirstSync(spec, project, this.#options);
 
     const reasonToStay = await outside(rootsOf(project));
     const isPlacedByUser = isUserPlaced({ target: spec.target, mustLeave: classified.mustLeave });

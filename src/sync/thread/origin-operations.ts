@@ -28,12 +28,7 @@ import { findProject, homeFolders } from '../scan/project-root.ts';
 import { diffOf } from '../round/shelving/diff.ts';
 import { recoverHere } from '../round/state/intentions.ts';
 import { confirmCount } from '../round/state/round-counts.ts';
-import {
-  identitiesIn,
-  PROJECT_FILE,
-  ProjectStore,
-  SHELF_FILE,
-} from '../round/state/project-store.ts';
+import { identitiesIn, ProjectStore, SHELF_FILE } from '../round/state/project-store.ts';
 import { quotedCommand } from '../round/notices/report.ts';
 import { runRound } from '../round/round.ts';
 import { keepWithinLimit } from '../round/shelving/shelf-limit.ts';
@@ -45,6 +40,7 @@ import type { ThreadSettings } from './thread-messages.ts';
 import { folderBytes } from '../trees/tree-quota.ts';
 import { sentSecrets } from '../trees/sent-secrets.ts';
 import { removeConflictCopies } from '../round/shelving/conflict-copies.ts';
+import { PROJECT_FILE, storesIn } from '../round/state/store-paths.ts';
 
 /** At most this many idle projects stay in memory and keep their file watchers. */
 const IDLE_STORES_MAX = 8;
@@ -74,7 +70,7 @@ export class OriginOperations {
 
   constructor(settings: ThreadSettings) {
     this.#settings = settings;
-    this.#folder = join(settings.folder, 'projects');
+    this.#folder = storesIn(settings.folder);
   }
 
   /**
@@ -86,6 +82,12 @@ export class OriginOperations {
     named: string | null,
   ): Promise<Result<Project | null, ScanRefusal>> {
     return findProject(cwd, named, homeFolders([this.#settings.home]));
+  }
+
+  /** Whether the project's file list is in memory, or an operation is at work on the project. */
+  async isLoaded(key: string): Promise<boolean> {
+    const used = this.#stores.get(key);
+    return used !== undefined && (used.users > 0 || used.store.scanner.lastScan !== null);
   }
 
   /** Scans a project, for the choice of a node. No content is read or sent. */

@@ -16,10 +16,10 @@ import { Shelf } from '../../shelf/shelf.ts';
 import { FolderEndpoint } from '../../endpoint/folder-endpoint.ts';
 import { type Intention, openIntentionLog, type Provenance } from './intention-log.ts';
 import { readSyncFacts, SyncState } from './sync-state.ts';
+import { PROJECT_FILE } from './store-paths.ts';
 
 /** How many agreed states of one project stay in memory. */
 const SYNC_STATES_IN_MEMORY_MAX = 16;
-export const PROJECT_FILE = 'project.json';
 export const SHELF_FILE = 'shelf';
 /** It has a folder for each tree, named `NODE.TREE`. */
 const SYNC_STATES_FOLDER = 'agreed';
