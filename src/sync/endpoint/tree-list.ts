@@ -3,8 +3,11 @@ import type { Placed, Placing, TreeCallOf } from '../../protocol/sync/tree-calls
 import { treeRulesSchema } from '../../protocol/sync/tree-rules.ts';
 import { hashOf } from '../files/file-content.ts';
 import { isShallowEqual } from '../scan/snapshot-map.ts';
+import { withChanges, differenceSearch } from '../rules/related-maps.ts';
 
 export type Difference = readonly [path: string, entry: Entry | null][];
+
+const findDifferences = differenceSearch<Entry>(isShallowEqual);
 
 /**
  * What an origin knows of a tree: its last scan, and what was placed since. Both nodes keep the
@@ -48,13 +51,12 @@ export class TreeList {
   }
 
   differenceTo(now: Entries): Difference {
-    const difference: [string, Entry | null][] = [];
-    const old = this.withDifference([]);
-    if (old === now) return difference;
-    for (const [path, entry] of now)
-      if (!isShallowEqual(old.get(path), entry)) difference.push([path, entry]);
-    for (const path of old.keys()) if (!now.has(path)) difference.push([path, null]);
-    return difference;
+    const sinceScan = this.#seen === now ? [] : findDifferences(now, this.#seen);
+    return [...new Set([...sinceScan, ...this.#placed.keys()])].flatMap((path): Difference => {
+      const listed = this.#placed.has(path) ? this.#placed.get(path) : this.#seen.get(path);
+      const entry = now.get(path) ?? null;
+      return isShallowEqual(listed ?? null, entry) ? [] : [[path, entry]];
+    });
   }
 
   /**
@@ -63,13 +65,6 @@ export class TreeList {
    */
   withDifference(difference: Difference): Entries {
     if (this.#placed.size + difference.length === 0) return this.#seen;
-    const entries = new Map(this.#seen);
-    for (const changes of [this.#placed, difference]) {
-      for (const [path, entry] of changes) {
-        if (entry === null) entries.delete(path);
-        else entries.set(path, entry);
-      }
-    }
-    return entries;
+    return withChanges(this.#seen, [...this.#placed, ...difference]);
   }
 }

@@ -3,6 +3,7 @@ import { dirname } from 'node:path';
 import { NEWLINE, parseJson } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
+import { beginFamily, noteChange } from '../rules/related-maps.ts';
 
 /** The file is compacted once it holds this many more outdated pairs than the map has entries. */
 const OUTDATED_MIN = 1024;
@@ -45,6 +46,7 @@ export class StoredMap<V> {
       this.#pairsInFile += pairs?.length ?? 0;
       start = end + 1;
     }
+    beginFamily(this.#values);
   }
 
   /** The map itself, which later calls of `set` change. */
@@ -60,6 +62,7 @@ export class StoredMap<V> {
   set(key: string, value: V | null): void {
     if (value === (this.#values.get(key) ?? null)) return;
     this.#change(key, value);
+    noteChange(this.#values, key);
     this.#unwritten.push([key, value]);
   }
 
@@ -83,6 +86,7 @@ export class StoredMap<V> {
   clear(): void {
     rmSync(this.#path, { force: true });
     this.#values.clear();
+    beginFamily(this.#values);
     this.revision += 1;
     this.#unwritten = [];
     this.#pairsInFile = 0;

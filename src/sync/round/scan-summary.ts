@@ -2,7 +2,7 @@
 import { realpathSync } from 'node:fs';
 import { posix } from 'node:path';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import { type Entries, ignoredRootOfEntry } from '../../protocol/sync/file-entry.ts';
+import { type Entries, ignoredRootOfEntry, type Entry } from '../../protocol/sync/file-entry.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, textOfBytes } from '../../util/index.ts';
 import { nativePath, readByteText } from '../files/byte-files.ts';
@@ -10,6 +10,8 @@ import { isCompiledSource } from '../rules/machine-code.ts';
 import { type Installed, isVirtualEnv } from '../rules/sent-dependencies.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import type { Survey } from '../thread/origin-interface.ts';
+import { builtFilesIn, ignoredRootsIn } from '../rules/round/path-states.ts';
+import { pathSearch } from '../rules/related-maps.ts';
 
 /**
  * The most symbolic links that are followed from a virtual environment's `bin/python` to its
@@ -53,75 +55,57 @@ export function summaryOfScan(scan: ScanHere, root: string): ScanSummary {
   return summary;
 }
 
+const compiledSourcesIn = pathSearch<Entry>((_, path) => isCompiledSource(path));
+const linksIn = pathSearch<Entry>(({ kind }) => kind === 'link');
+const settingsAndTestsIn = pathSearch<Entry>((entry, path) => {
+  const liesAmongSources = (ignoredRootOfEntry(entry) ?? path) === path;
+  if (entry.kind === 'folder' || !liesAmongSources) return false;
+  return (SETTINGS.test(path) || TEST.test(path)) && !NO_SETTINGS.test(path);
+});
+
 function summarize(scan: ScanHere, root: string): ScanSummary {
+  const { entries } = scan;
   const folders = scan.facts.dependencies.map(({ folder }) => bytesOfText(folder));
   const dependencies = new Set(folders.filter((folder) => scan.isInstalled(folder)));
-  const found = classifyEntries(scan.entries, dependencies, root);
+  const ignoredRootOrSelf = (path: string): string => ignoredRootOfEntry(entries.get(path)) ?? path;
+  const rootsWithBuiltFiles = new Set(builtFilesIn(entries).map(ignoredRootOrSelf));
+  const rootsLinkedToOwnPath = new Set(absoluteLinksInto(root, entries).map(ignoredRootOrSelf));
 
-  const builds = new Set([...found.rootsWithBuiltFiles].filter((path) => !dependencies.has(path)));
+  const builds = new Set(
+    [...rootsWithBuiltFiles].filter((path) => !dependencies.has(path)).toSorted(),
+  );
   const installed = [...dependencies].map((folder) => ({
     folder,
-    hasMachineCode: found.rootsWithBuiltFiles.has(folder),
-    needsOwnPath: isVirtualEnv(folder) || found.rootsLinkedToOwnPath.has(folder),
-    interpreter: isVirtualEnv(folder) ? interpreterOf(root, folder, scan.entries) : null,
+    hasMachineCode: rootsWithBuiltFiles.has(folder),
+    needsOwnPath: isVirtualEnv(folder) || rootsLinkedToOwnPath.has(folder),
+    interpreter: isVirtualEnv(folder) ? interpreterOf(root, folder, entries) : null,
   }));
+  const hasCompiledSources = compiledSourcesIn(entries).some(
+    (path) => !dependencies.has(ignoredRootOrSelf(path)),
+  );
 
   return {
     builds,
     installed,
-    ignoredFolders: found.ignoredFolders,
-    settings: likeliestSettings(found.settingsAndTests).map((path) =>
+    ignoredFolders: ignoredRootsIn(entries).filter((path) => entries.get(path)?.kind === 'folder'),
+    settings: likeliestSettings(settingsAndTestsIn(entries)).map((path) =>
       textOfBytes(`${root}/${path}`),
     ),
-    compiles: found.hasCompiledSources || builds.size > 0,
+    compiles: hasCompiledSources || builds.size > 0,
   };
 }
 
-interface ClassifiedEntries {
-  readonly rootsWithBuiltFiles: Set<string>;
-  /** The ignored roots with a symbolic link that names the project's absolute path. */
-  readonly rootsLinkedToOwnPath: Set<string>;
-  readonly ignoredFolders: string[];
-  readonly settingsAndTests: string[];
-  hasCompiledSources: boolean;
-}
-
-/** Answers all questions in one pass, since a project may have very many entries. */
-function classifyEntries(
-  entries: Entries,
-  dependencies: ReadonlySet<string>,
-  root: string,
-): ClassifiedEntries {
-  const found: ClassifiedEntries = {
-    rootsWithBuiltFiles: new Set(),
-    rootsLinkedToOwnPath: new Set(),
-    ignoredFolders: [],
-    settingsAndTests: [],
-    hasCompiledSources: false,
-  };
-
-  entries.forEach((entry, path) => {
-    const rootOrSelf = ignoredRootOfEntry(entry) ?? path;
-    found.hasCompiledSources ||= !dependencies.has(rootOrSelf) && isCompiledSource(path);
-    if (entry.kind === 'folder') {
-      if (ignoredRootOfEntry(entry) === path) found.ignoredFolders.push(path);
-      return;
-    }
-
-    const liesAmongSources = rootOrSelf === path;
-    if (liesAmongSources && (SETTINGS.test(path) || TEST.test(path)))
-      found.settingsAndTests.push(path);
-    if (entry.kind === 'file' && entry.isBuilt === true) found.rootsWithBuiltFiles.add(rootOrSelf);
-    if (entry.kind === 'link' && entry.target.startsWith(`${root}/`))
-      found.rootsLinkedToOwnPath.add(rootOrSelf);
+function absoluteLinksInto(root: string, entries: Entries): string[] {
+  return linksIn(entries).filter((path) => {
+    const entry = entries.get(path);
+    return entry?.kind === 'link' && entry.target.startsWith(`${root}/`);
   });
-  return found;
 }
 
 /** Settings come before tests, and files near the root before deeper ones. */
 function likeliestSettings(paths: readonly string[]): string[] {
   return paths
-    .filter((path) => !NO_SETTINGS.test(path))
+    .toSorted()
     .map((path) => ({ path, isTest: Number(TEST.test(path)), depth: path.split('/').length }))
     .toSorted((one, other) => one.isTest - other.isTest || one.depth - other.depth)
     .slice(0, SETTINGS_MAX)

@@ -30,7 +30,12 @@ import {
   ignoredFileSetsOf,
   setsOverBudget,
 } from '../rules/round/carried-products.ts';
-import { isSame, pathsWhere, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
+import {
+  pathsWhere,
+  seemsTheSame,
+  sizeOf,
+  differencesBetween,
+} from '../rules/round/path-states.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
 import type { SendCost, SendCosts, Survey, SurveyRequest } from '../thread/origin-interface.ts';
@@ -163,15 +168,15 @@ function costsOfTree(
 ): SendCosts {
   const installedBytes = new Map(summary.installed.map(({ folder }) => [folder, 0]));
   const changed: string[] = [];
-  scan.entries.forEach((entry, path) => {
-    const old = agreed.get(path);
-    if (seemsTheSame(entry, old) || isSame(entry, old)) return;
+  for (const path of differencesBetween(agreed, scan.entries)) {
+    const entry = scan.entries.get(path);
+    if (entry === undefined || seemsTheSame(entry, agreed.get(path))) continue;
 
     const ignoredRoot = ignoredRootOfEntry(entry) ?? '';
     const bytesSoFar = installedBytes.get(ignoredRoot);
     if (bytesSoFar === undefined) changed.push(path);
     else installedBytes.set(ignoredRoot, bytesSoFar + sizeOf(entry) + FILE_COST_BYTES);
-  });
+  }
 
   const isPortable = (path: string): boolean => !isInBuild(scan, summary, path);
   const withBuilds = costOfPaths(scan, agreed, changed, budget);

@@ -163,12 +163,14 @@ function standsForHome(part: string, quote: OpenQuote): boolean {
 /** Files in which CMake, autotools and Meson write the project's path. */
 const BUILD_TREE = /(?:^|\/)(?:CMakeCache\.txt|config\.status|meson-private\/coredata\.dat)$/;
 
+export const isBuildTreeFile = (path: string): boolean => BUILD_TREE.test(path);
+
 /**
  * Whether a file, or a link with that target, works only where the project is seen at `root`. All
  * are bytes.
  */
 export const needsOwnPath = (path: string, target: string | null, root: string): boolean =>
-  BUILD_TREE.test(path) || (target !== null && `${target}/`.startsWith(`${root}/`));
+  isBuildTreeFile(path) || (target !== null && `${target}/`.startsWith(`${root}/`));
 
 export const mentionsPath = (text: string, root: string): boolean =>
   replaceRoot(text, root, '') !== text;

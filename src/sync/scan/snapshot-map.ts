@@ -1,3 +1,5 @@
+import { withChanges } from '../rules/related-maps.ts';
+
 export function isShallowEqual<V>(one: V, other: V): boolean {
   if (one === other) return true;
   if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null)
@@ -12,8 +14,7 @@ export function isShallowEqual<V>(one: V, other: V): boolean {
  */
 export class SnapshotMap<V> {
   #last: ReadonlyMap<string, V> = new Map();
-  #changed = new Map<string, V>();
-  readonly #deleted = new Set<string>();
+  readonly #changes = new Map<string, V | null>();
 
   /**
    * Null deletes the path.
@@ -23,31 +24,15 @@ export class SnapshotMap<V> {
     const last = this.#last.get(path) ?? null;
     const isSame = isShallowEqual<V | null>(last, value);
 
-    if (value === null && !isSame) this.#deleted.add(path);
-    else if (this.#deleted.size > 0) this.#deleted.delete(path);
-
-    if (value !== null && !isSame) this.#changed.set(path, value);
-    else if (this.#changed.size > 0) this.#changed.delete(path);
+    if (!isSame) this.#changes.set(path, value);
+    else if (this.#changes.size > 0) this.#changes.delete(path);
 
     return isSame ? (last as Value) : value;
   }
 
   snapshot(): ReadonlyMap<string, V> {
-    if (this.#changed.size + this.#deleted.size === 0) return this.#last;
-
-    const next = this.#last.size === 0 ? this.#changed : this.#lastWithChanges();
-    this.#changed = new Map();
-    this.#deleted.clear();
-    this.#last = next;
-    return next;
-  }
-
-  #lastWithChanges(): Map<string, V> {
-    const next = new Map<string, V>();
-    this.#last.forEach((value, path) => {
-      if (!this.#deleted.has(path)) next.set(path, value);
-    });
-    this.#changed.forEach((value, path) => next.set(path, value));
-    return next;
+    if (this.#changes.size > 0) this.#last = withChanges(this.#last, this.#changes);
+    this.#changes.clear();
+    return this.#last;
   }
 }

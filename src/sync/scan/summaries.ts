@@ -3,7 +3,7 @@
 import { escapeControls, textOfBytes } from '../../util/index.ts';
 import { isDependencyFile } from '../rules/dependency-recipes.ts';
 import { whyTooLarge } from '../rules/largest-folders.ts';
-import { needsOwnPath } from '../rules/own-path.ts';
+import { needsOwnPath, isBuildTreeFile } from '../rules/own-path.ts';
 import type { ProjectFacts, ScanRefusal } from '../thread/executor-interface.ts';
 import {
   type Entries,
@@ -23,7 +23,8 @@ import type { Remark } from './treatment.ts';
 import { type PathClassifier, mustListAsTracked } from './path-classifier.ts';
 import type { Repository, Scope } from './scope.ts';
 import type { WalkResult } from './walk-memory.ts';
-import { pathsWhere, sizeOf } from '../rules/round/path-states.ts';
+import { sizeOf } from '../rules/round/path-states.ts';
+import { pathSearch } from '../rules/related-maps.ts';
 
 const NOTICES_MAX = 16;
 const OUTWARD_MAX = 16;
@@ -67,17 +68,19 @@ export function clonesAmong(
 
 const isSource = (entry: Entry): boolean => !isProductEntry(entry) && entry.kind !== 'folder';
 
+const sourcesIn = pathSearch(isSource);
+
 export function refusalOfSize(
   entries: Entries,
   filesMax: number,
   bytesMax: number,
 ): ScanRefusal | null {
-  const sources = [...entries.values()].filter(isSource);
-  const hasTooMany = sources.length > filesMax;
-  if (!hasTooMany && sources.reduce((bytes, entry) => bytes + sizeOf(entry), 0) <= bytesMax)
-    return null;
+  const paths = sourcesIn(entries);
+  const hasTooMany = paths.length > filesMax;
+  const countBytes = (): number =>
+    paths.reduce((bytes, path) => bytes + sizeOf(entries.get(path)), 0);
+  if (!hasTooMany && (bytesMax === Infinity || countBytes() <= bytesMax)) return null;
 
-  const paths = pathsWhere(entries, isSource);
   const files = paths.map((path) => ({ path, weight: hasTooMany ? 1 : sizeOf(entries.get(path)) }));
   if (hasTooMany) return { code: 'too_large', message: whyTooLarge(files, 'files_max', filesMax) };
   return { code: 'too_large', message: whyTooLarge(files, 'project_bytes_max', bytesMax) };
@@ -85,19 +88,22 @@ export function refusalOfSize(
 
 type EntryFacts = Pick<ProjectFacts, 'lockfiles' | 'buildTree'>;
 
-export function factsOfEntries(entries: Entries, root: string, scopes: Scopes): EntryFacts {
-  const lockfiles: string[] = [];
-  const needingOwnPath: string[] = [];
-  entries.forEach((entry, path) => {
-    if (entry.kind === 'folder') return;
-    const ignoredRoot = ignoredRootOfEntry(entry);
-    if (ignoredRoot !== null && scopes.get(ignoredRoot)?.listsDependencies === true) return;
+const lockfilesIn = pathSearch<Entry>((entry, path) => isSource(entry) && isDependencyFile(path));
+const linksAndBuildTreesIn = pathSearch<Entry>(
+  ({ kind }, path) => kind === 'link' || (kind === 'file' && isBuildTreeFile(path)),
+);
 
-    if (needsOwnPath(path, entry.kind === 'link' ? entry.target : null, root))
-      needingOwnPath.push(textOfBytes(path));
-    if (ignoredRoot === null && isDependencyFile(path)) lockfiles.push(textOfBytes(path));
+export function factsOfEntries(entries: Entries, root: string, scopes: Scopes): EntryFacts {
+  const needingOwnPath = linksAndBuildTreesIn(entries).filter((path) => {
+    const entry = entries.get(path);
+    const ignoredRoot = ignoredRootOfEntry(entry);
+    if (ignoredRoot !== null && scopes.get(ignoredRoot)?.listsDependencies === true) return false;
+    return needsOwnPath(path, entry?.kind === 'link' ? entry.target : null, root);
   });
-  return { lockfiles: lockfiles.toSorted(), buildTree: needingOwnPath.toSorted()[0] ?? null };
+  return {
+    lockfiles: lockfilesIn(entries).map(textOfBytes).toSorted(),
+    buildTree: needingOwnPath.map(textOfBytes).toSorted()[0] ?? null,
+  };
 }
 
 interface TrackedPaths {

@@ -17,7 +17,12 @@ import { tipsOf } from '../../rules/git-state.ts';
 import { remakeableLeftOut } from '../../rules/remakeable.ts';
 import { overBudgetThere } from '../../rules/round/carried-products.ts';
 import { isRemade } from '../../rules/round/left-there.ts';
-import { foldersAboveAll, hasSameContent, pathsWhere } from '../../rules/round/path-states.ts';
+import {
+  foldersAboveAll,
+  hasSameContent,
+  pathsWhere,
+  ignoredRootsIn,
+} from '../../rules/round/path-states.ts';
 import { isSelfChecking } from '../../rules/tool-caches.ts';
 import { fillInHashes } from '../contents/agreed-texts.ts';
 import type { RoundParts, Situation } from '../situation.ts';
@@ -107,10 +112,7 @@ function remakeableIn({ request }: RoundParts, { scans, states }: Situation): st
   const leftOut = remakeableLeftOut(scans.there, request.prepared).filter(
     (path) => !isSelfChecking(path),
   );
-  const sent = pathsWhere(
-    scans.there.entries,
-    (entry, path) => ignoredRootOfEntry(entry) === path && scans.here.isInstalled(path),
-  );
+  const sent = ignoredRootsIn(scans.there.entries).filter((path) => scans.here.isInstalled(path));
   return [...leftOut, ...sent, ...states.unportable];
 }
 

@@ -16,6 +16,7 @@ import { hasDependencyName } from '../../rules/sent-dependencies.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { BATCH_BYTES } from '../contents/pipeline.ts';
 import type { RoundParts } from '../situation.ts';
+import { withChanges } from '../../rules/related-maps.ts';
 
 export interface HashedEndpoint {
   /** The scan's entries, with the hashes that were found. */
@@ -132,7 +133,7 @@ async function hashOn(
   }
 
   detachFromUnsyncedHardLinks(scope, scanned, updated);
-  const entries = updated.size === 0 ? scanned : new Map([...scanned, ...updated]);
+  const entries = updated.size === 0 ? scanned : withChanges(scanned, updated);
   return { entries, unsteady, grew };
 }
 

@@ -24,9 +24,12 @@ import {
   seemsTheSame,
   sizeOf,
   type States,
+  builtFilesIn,
+  differencesBetween,
 } from './path-states.ts';
 import { otherEndpoint } from './renames.ts';
 import { unsyncedRecords, type UnsyncedRecords } from './tool-records.ts';
+import { pathSearch } from '../related-maps.ts';
 
 interface ScannedEndpoint {
   readonly entries: Entries;
@@ -164,8 +167,7 @@ function findBuilds(
 ): Set<string> {
   const builds = new Set<string>();
   for (const side of [here, there]) {
-    for (const [path, entry] of side.entries) {
-      if (entry.kind !== 'file' || entry.isBuilt !== true) continue;
+    for (const path of builtFilesIn(side.entries)) {
       const ignoredRoot = ignoredRootOf(path);
       if (ignoredRoot !== null && !here.isInstalled(ignoredRoot)) builds.add(ignoredRoot);
     }
@@ -259,16 +261,16 @@ const unscannedFolders = ({ excluded }: ScannedEndpoint): string[] =>
   pathsWhere(excluded, (why) => HIDES_PRODUCTS.has(why));
 
 const CMAKE_CACHE = '/CMakeCache.txt';
+const unignoredCachesIn = pathSearch<Entry>(
+  (entry, path) => !isProductEntry(entry) && path.endsWith(CMAKE_CACHE),
+);
 
 /**
  * Finds the folders that CMake has filled there, although git does not ignore them. They would not
  * work here.
  */
 function unignoredBuilds(agreed: Entries, there: Entries): string[] {
-  const caches = pathsWhere(
-    there,
-    (entry, path) => !isProductEntry(entry) && path.endsWith(CMAKE_CACHE) && !agreed.has(path),
-  );
+  const caches = unignoredCachesIn(there).filter((path) => !agreed.has(path));
   const folders = caches.map((path) => path.slice(0, -CMAKE_CACHE.length));
   return folders.filter((folder) => !there.has(`${folder}/CMakeLists.txt`));
 }
@@ -329,29 +331,14 @@ function differingPaths(
   there: Entries,
   unportable: ReadonlySet<string>,
 ): string[] {
-  const paths: string[] = [];
-  // An unportable folder may be large and always differs, so it is skipped at once.
-  const isUnportable = ({ top: ignoredRoot }: Entry): boolean =>
-    ignoredRoot !== undefined && unportable.has(ignoredRoot);
-
-  let foundHere = 0;
-  let foundThere = 0;
-  for (const [path, old] of agreed) {
-    const entryHere = here.get(path);
-    const entryThere = there.get(path);
-    if (entryHere !== undefined) foundHere += 1;
-    if (entryThere !== undefined) foundThere += 1;
-    if (!isSame(entryHere, old) || !isSame(entryThere, old)) paths.push(path);
-  }
-
-  // A side has new paths only if it has more entries than the agreed ones that were found in it.
-  if (foundHere < here.size)
-    for (const [path, entry] of here)
-      if (!isUnportable(entry) && !agreed.has(path)) paths.push(path);
-  if (foundThere === there.size) return paths;
-  for (const [path, entry] of there)
-    if (!isUnportable(entry) && !agreed.has(path) && !here.has(path)) paths.push(path);
-  return paths;
+  // An unportable folder may be large and always differs, so its new paths are dropped at once.
+  const counts = (path: string): boolean => {
+    if (unportable.size === 0 || agreed.has(path)) return true;
+    return !unportable.has(ignoredRootOfEntry(here.get(path) ?? there.get(path)) ?? '');
+  };
+  const changedHere = differencesBetween(agreed, here).filter(counts);
+  const changedThere = differencesBetween(agreed, there).filter(counts);
+  return changedThere.length === 0 ? changedHere : [...new Set([...changedHere, ...changedThere])];
 }
 
 /**

@@ -1,6 +1,12 @@
 // The three states that a round compares (agreed, here and there), and the helpers that all its
 // rules use.
-import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entry.ts';
+import {
+  type Entries,
+  type Entry,
+  type FileEntry,
+  ignoredRootOfEntry,
+} from '../../../protocol/sync/file-entry.ts';
+import { differenceSearch, pathSearch } from '../related-maps.ts';
 
 /** What lies at a path. It is undefined if nothing does. */
 export type MaybeEntry = Entry | undefined;
@@ -164,6 +170,17 @@ export function pathsWhere<T>(
   });
   return paths;
 }
+
+/** The paths at which two lists are not the same, in the sense of `isSame`. */
+export const differencesBetween = differenceSearch<Entry>(isSame);
+
+/** The topmost ignored folders and files of a list. */
+export const ignoredRootsIn = pathSearch<Entry>(
+  (entry, path) => ignoredRootOfEntry(entry) === path,
+);
+
+/** The files that a scan has marked as machine code or a build tool's state. */
+export const builtFilesIn = pathSearch<Entry>((entry) => fileOf(entry)?.isBuilt === true);
 
 export interface FileAt {
   readonly path: string;

@@ -11,6 +11,7 @@ import {
   type MaybeEntry,
   pathsWhere,
   seemsTheSame,
+  differencesBetween,
 } from './path-states.ts';
 
 export interface RoundEnd {
@@ -47,8 +48,9 @@ export function undeliveredPaths({ states, agreed, isPlaced, excludedThere }: Ro
   const deleted = [...changed, ...overBudget.flatMap(({ paths }) => paths)].filter(
     (path) => !here.has(path),
   );
+  const written = differencesBetween(agreed, here).filter((path) => here.has(path));
   return [
-    ...pathsWhere(here, isUndelivered),
+    ...written.filter((path) => isUndelivered(here.get(path), path)),
     ...deleted.filter((path) => isUndelivered(undefined, path)),
   ];
 }

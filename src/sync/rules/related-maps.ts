@@ -1,0 +1,143 @@
+// Lets a round search the file lists of a large project in proportion to what has changed. Most
+// lists are an earlier list with a few changes. Such lists form a family, which knows the paths at
+// which its members may differ. A search tests every path of one member, and only those paths of
+// the others.
+
+/** With more changed paths a new family begins, and the next search tests every path again. */
+export const CHANGED_PATHS_MAX = 1024;
+
+type PathMap<Value> = ReadonlyMap<string, Value>;
+
+/** A null value deletes the path. */
+export type PathChange<Value> = readonly [path: string, value: Value | null];
+
+interface Family {
+  /** At every other path, all members have the same value, and always had. */
+  readonly changedPaths: Set<string>;
+}
+
+const families = new WeakMap<PathMap<unknown>, Family>();
+
+/** Returns a copy of the map with these changes. Nobody may change the copy afterwards. */
+export function withChanges<Value>(
+  map: PathMap<Value>,
+  changes: Iterable<PathChange<Value>>,
+): PathMap<Value> {
+  const copy = new Map<string, Value>();
+  // The constructor would make an array for each pair.
+  map.forEach((value, path) => copy.set(path, value));
+
+  let family = families.get(map);
+  for (const [path, value] of changes) {
+    if (value === null) copy.delete(path);
+    else copy.set(path, value);
+    family = familyAfterChange(family, path);
+  }
+  families.set(copy, family ?? { changedPaths: new Set() });
+  return copy;
+}
+
+/** The owner of a map that changes in place calls this for every change, or never. */
+export function noteChange(map: PathMap<unknown>, path: string): void {
+  const family = familyAfterChange(families.get(map), path);
+  if (family === undefined) beginFamily(map);
+}
+
+/** Call this in place of `noteChange` after a map was filled or emptied as a whole. */
+export function beginFamily(map: PathMap<unknown>): void {
+  families.set(map, { changedPaths: new Set() });
+}
+
+/** @returns undefined if the changed map can't belong to this family */
+function familyAfterChange(family: Family | undefined, path: string): Family | undefined {
+  if (family === undefined || family.changedPaths.size >= CHANGED_PATHS_MAX) return undefined;
+  family.changedPaths.add(path);
+  return family;
+}
+
+/**
+ * Makes a search for the paths whose values pass a test. Make it once, since it holds its earlier
+ * results. The paths come in no particular order.
+ * @param test must depend on nothing but its arguments
+ */
+export function pathSearch<Value>(
+  test: (value: Value, path: string) => boolean,
+): (map: PathMap<Value>) => readonly string[] {
+  const foundByFamily = new WeakMap<Family, readonly string[]>();
+
+  return (map) => {
+    const family = families.get(map);
+    const foundEarlier = family && foundByFamily.get(family);
+    if (family !== undefined && foundEarlier !== undefined) {
+      return retested(foundEarlier, family.changedPaths, (path) => {
+        const value = map.get(path);
+        return value !== undefined && test(value, path);
+      });
+    }
+
+    const found: string[] = [];
+    map.forEach((value, path) => {
+      if (test(value, path)) found.push(path);
+    });
+    if (family !== undefined) foundByFamily.set(family, found);
+    return found;
+  };
+}
+
+/**
+ * Makes a search, like `pathSearch`, for the paths that only one of two maps has, or at which their
+ * values are not the same.
+ * @param isSame must depend on nothing but its arguments
+ */
+export function differenceSearch<Value>(
+  isSame: (one: Value, other: Value) => boolean,
+): (one: PathMap<Value>, other: PathMap<Value>) => readonly string[] {
+  const foundByFamilies = new WeakMap<Family, WeakMap<Family, readonly string[]>>();
+  const differ = (one: Value | undefined, other: Value | undefined): boolean =>
+    one === undefined || other === undefined ? one !== other : !isSame(one, other);
+
+  return (one, other) => {
+    const oneFamily = families.get(one);
+    const otherFamily = families.get(other);
+    if (oneFamily === undefined || otherFamily === undefined)
+      return compareWhole(one, other, isSame);
+
+    const foundByOther = foundByFamilies.get(oneFamily) ?? new WeakMap<Family, readonly string[]>();
+    const foundEarlier = foundByOther.get(otherFamily);
+    if (foundEarlier !== undefined) {
+      const changedPaths = new Set([...oneFamily.changedPaths, ...otherFamily.changedPaths]);
+      return retested(foundEarlier, changedPaths, (path) => differ(one.get(path), other.get(path)));
+    }
+
+    const found = compareWhole(one, other, isSame);
+    foundByFamilies.set(oneFamily, foundByOther.set(otherFamily, found));
+    return found;
+  };
+}
+
+function compareWhole<Value>(
+  one: PathMap<Value>,
+  other: PathMap<Value>,
+  isSame: (one: Value, other: Value) => boolean,
+): string[] {
+  const differing: string[] = [];
+  let sharedPaths = 0;
+  one.forEach((value, path) => {
+    const otherValue = other.get(path);
+    if (otherValue !== undefined) sharedPaths += 1;
+    if (otherValue === undefined || !isSame(value, otherValue)) differing.push(path);
+  });
+  if (sharedPaths === other.size) return differing;
+
+  for (const path of other.keys()) if (!one.has(path)) differing.push(path);
+  return differing;
+}
+
+function retested(
+  foundEarlier: readonly string[],
+  changedPaths: ReadonlySet<string>,
+  passes: (path: string) => boolean,
+): string[] {
+  const stillFound = foundEarlier.filter((path) => !changedPaths.has(path));
+  return [...stillFound, ...[...changedPaths].filter(passes).toSorted()];
+}

@@ -1,0 +1,65 @@
+import * as fc from 'fast-check';
+import { expect, it, vi } from 'vitest';
+import {
+  beginFamily,
+  CHANGED_PATHS_MAX,
+  differenceSearch,
+  noteChange,
+  pathSearch,
+  withChanges,
+} from '../../../../src/sync/rules/related-maps.ts';
+
+const manyPaths = (count: number, value: number | null) =>
+  Array.from({ length: count }, (_, index) => [`${index}`, value] as const);
+const value = fc.option(fc.nat(3));
+const changes = fc.oneof(
+  { weight: 12, arbitrary: fc.array(fc.tuple(fc.nat(8).map(String), value), { maxLength: 3 }) },
+  { weight: 1, arbitrary: value.map((each) => manyPaths(CHANGED_PATHS_MAX - 2, each)) },
+  { weight: 1, arbitrary: value.map((each) => manyPaths(CHANGED_PATHS_MAX + 2, each)) },
+);
+const step = fc.record({ changes, isInPlace: fc.boolean(), from: fc.nat(), searched: fc.nat() });
+
+it('a search finds what a test of every path finds, in old and new maps of any history', () => {
+  const property = fc.property(fc.array(step, { minLength: 20 }), (steps) => {
+    const findOnes = pathSearch<number>((number) => number === 1);
+    const findDifferences = differenceSearch<number>(Object.is);
+    const changing = new Map<string, number>();
+    beginFamily(changing);
+    const maps: ReadonlyMap<string, number>[] = [changing, new Map()];
+    const mapAt = (index: number) => maps[index % maps.length] ?? changing;
+
+    for (const one of steps) {
+      if (!one.isInPlace) maps.push(withChanges(mapAt(one.from), one.changes));
+      for (const [path, number] of one.isInPlace ? one.changes : []) {
+        if (number === null) changing.delete(path);
+        else changing.set(path, number);
+        noteChange(changing, path);
+      }
+      const map = mapAt(one.searched);
+      const paths = [...new Set([...map.keys(), ...changing.keys()])].toSorted();
+      expect(findOnes(map).toSorted()).toEqual(paths.filter((path) => map.get(path) === 1));
+      expect(findDifferences(changing, map).toSorted()).toEqual(
+        paths.filter((path) => map.get(path) !== changing.get(path)),
+      );
+    }
+  });
+  fc.assert(property, { numRuns: 30 });
+});
+
+it('a second search tests only the paths that have changed', () => {
+  const isOne = vi.fn((number: number) => number === 1);
+  const findOnes = pathSearch(isOne);
+  const map = withChanges(new Map<string, number>(), manyPaths(5000, 0));
+  findOnes(map);
+  isOne.mockClear();
+
+  expect(findOnes(withChanges(map, [['7', 1]]))).toEqual(['7']);
+  expect(isOne).toHaveBeenCalledTimes(1);
+});
+
+it('a map whose owner notes no changes is searched whole each time', () => {
+  const findOnes = pathSearch<number>((number) => number === 1);
+  const map = new Map([['a', 1]]);
+  findOnes(map);
+  expect(findOnes(map.set('b', 1))).toEqual(['a', 'b']);
+});
