@@ -1,11 +1,10 @@
 // A restart takes a project out of memory, although its user goes on working. So when a node links
 // up, the project that last ran there is loaded again on both sides, before a command waits for it.
-import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf, type NodeId } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { whenThere } from '../../platform/if-there.ts';
-import { whenResponsive } from '../../platform/user-files.ts';
+import { userFiles, whenResponsive } from '../../platform/user-files.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
 import { IN_USE_MS } from '../thread/projects-in-use.ts';
 import { requestEarlyScan } from './early-scans.ts';
@@ -36,7 +35,7 @@ export async function reloadProjectInUse(node: NodeId, options: ReloadOptions): 
 }
 
 async function isInUse(key: string, { home }: ReloadOptions): Promise<boolean> {
-  const file = await whenThere(stat(join(storesIn(home.workspaces), key, PROJECT_FILE)));
+  const file = await whenThere(userFiles.stat(join(storesIn(home.workspaces), key, PROJECT_FILE)));
   return file !== null && Date.now() - file.mtimeMs < IN_USE_MS;
 }
 

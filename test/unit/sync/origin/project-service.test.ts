@@ -74,7 +74,9 @@ class Rig {
         self: () => SELF,
         name: 'here',
         link: () => null,
-        mesh: () => ({ trust: { members: { size: this.isAlone ? 1 : 2 } } }),
+        mesh: () => ({
+          trust: { members: new Map((this.isAlone ? [SELF] : [SELF, WARM]).map((id) => [id, {}])) },
+        }),
         hasThisPlatform: () => this.isAlike,
       }),
       receiverOf: () => null,
