@@ -38,7 +38,7 @@ interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
 }
 
 /** The bytes that a node would be sent, and the ignored files that it would miss as too large. */
-type Transfer = SendCosts['alike'];
+type Transfer = SendCosts['withBuilds'];
 
 export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
   const { scanned, purpose, productsAt, imagesAt } = facts;
@@ -82,7 +82,7 @@ function costsOf({ survey, nodesWithTree }: JobProject, node: NodeId): SendCosts
 }
 
 function transferTo({ scanned, canUseBuilds }: PlacementFacts, node: NodeId): Transfer {
-  const { alike: withBuilds, unlike: withoutBuilds } = costsOf(scanned, node);
+  const { withBuilds, withoutBuilds } = costsOf(scanned, node);
   return canUseBuilds(node) ? withBuilds : withoutBuilds;
 }
 
@@ -125,7 +125,7 @@ function whyTooLarge({ scanned, productsAt }: PlacementFacts, { missed }: Transf
 /** Keeps the job here if every node, with a tree or without, would miss large ignored files. */
 function whyTooLargeForAll(facts: PlacementFacts): StaysHere | null {
   const { survey, nodesWithTree } = facts.scanned;
-  const { alike: withBuilds, unlike: withoutBuilds } = survey.cold;
+  const { withBuilds, withoutBuilds } = survey.cold;
   const transfers = [withoutBuilds, ...nodesWithTree.map((node) => transferTo(facts, node))];
   if (transfers.some((transfer) => whyTooLarge(facts, transfer) === null)) return null;
   return { code: 'products', text: whyTooLarge(facts, withBuilds) ?? '' };

@@ -195,7 +195,7 @@ export class ProjectService {
    * missed, the limit stays, since it also applies to what comes home.
    */
   #withLargeProducts(scanned: JobProject): JobProject {
-    if (scanned.survey.cold.alike.missed.length === 0) return scanned;
+    if (scanned.survey.cold.withBuilds.missed.length === 0) return scanned;
     return { ...scanned, budget: this.#budgetOf(scanned.sync, { isUnlimited: true }) };
   }
 

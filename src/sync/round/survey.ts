@@ -184,7 +184,7 @@ function costsOfTree(
     summary.builds.size === 0
       ? withBuilds
       : costOfPaths(scan, agreed, changed.filter(isPortable), budget);
-  return { alike: withBuilds, unlike: withoutBuilds, installedBytes, pauseReason };
+  return { withBuilds, withoutBuilds, installedBytes, pauseReason };
 }
 
 function costOfPaths(

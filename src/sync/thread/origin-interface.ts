@@ -29,9 +29,9 @@ export interface SendCost {
 
 export interface SendCosts {
   /** For a node with this platform and path. */
-  readonly alike: SendCost;
+  readonly withBuilds: SendCost;
   /** For a node that gets no build folders. */
-  readonly unlike: SendCost;
+  readonly withoutBuilds: SendCost;
   /** The additional bytes to send for each of the `installed` folders. */
   readonly installedBytes: ReadonlyMap<string, number>;
   /** A message that says why rounds with the node's tree are paused; null if they are not. */

@@ -63,7 +63,7 @@ it.runIf(thorough)(
       expect(
         await thread.files.survey({ scan, isBusy: false, budget: null, warm: [] }),
       ).toMatchObject({
-        value: { cold: { alike: { bytes: 5_000_008 } } },
+        value: { cold: { withBuilds: { bytes: 5_000_008 } } },
       });
       const opened = await thread.files.open({
         job,

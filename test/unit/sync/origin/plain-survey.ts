@@ -2,8 +2,8 @@ import type { SendCost, SendCosts, Survey } from '../../../../src/sync/thread/or
 
 /** What a node lacks, whether or not build folders pass to it. */
 export const lacking = (bytes: number, missed: SendCost['missed'] = []): SendCosts => ({
-  alike: { bytes, missed },
-  unlike: { bytes, missed },
+  withBuilds: { bytes, missed },
+  withoutBuilds: { bytes, missed },
   installedBytes: new Map(),
   pauseReason: null,
 });
