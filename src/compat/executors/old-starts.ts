@@ -59,7 +59,7 @@ export class OldStarts implements OldStarter {
         stranded === null
           ? []
           : [`what job ${stranded} changed is missing, since ${downgradedText(terms.nodeName)}`];
-      start.onFilled({ ...outcome, startNotices: [...warnings, ...outcome.startNotices] });
+      start.onRoundEnded({ ...outcome, startNotices: [...warnings, ...outcome.startNotices] });
       // The node would overwrite the tree that holds the stranded job's changes. A reversed key
       // gives it a new tree.
       const project =

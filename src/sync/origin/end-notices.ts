@@ -55,9 +55,9 @@ function withheldSecretsNotices({ withheld, terms }: EndedJob, outcome: Outcome)
 }
 
 function unsentBuildsNotices(job: EndedJob, outcome: Outcome): string[] {
-  const { boundHere: unsentBuilds, namesBuild, terms, changes } = job;
+  const { boundHere: unsentBuilds, namesBuild: commandNamesUnsentBuild, terms, changes } = job;
   if (unsentBuilds.length === 0 || outcome.kind !== 'exited') return [];
-  const mayHaveUsedOldBuild = namesBuild && changes.left_there.length === 0;
+  const mayHaveUsedOldBuild = commandNamesUnsentBuild && changes.left_there.length === 0;
   if (outcome.code === 0 && !mayHaveUsedOldBuild) return [];
 
   const notice = `${namesOf(unsentBuilds, unsentBuilds.length, WITHHELD_NAMES_MAX)} did not go along, since ${terms.nodeName} ${otherPlaceText(terms)}: it needs a build of its own`;

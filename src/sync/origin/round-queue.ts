@@ -212,7 +212,7 @@ export class RoundQueue {
     };
 
     this.#waiting.delete(demand);
-    if (!isGivenUp(demand)) demand.starting?.onFilled(outcome);
+    if (!isGivenUp(demand)) demand.starting?.onRoundEnded(outcome);
     demand.resolve(outcome);
   }
 
@@ -251,7 +251,7 @@ export class RoundQueue {
     this.#records.record(finished);
     if (hasSettledTree(finished)) this.#noteNeedOfClosingRound(finished);
 
-    for (const demand of demands) if (!isGivenUp(demand)) demand.starting?.onFilled(outcome);
+    for (const demand of demands) if (!isGivenUp(demand)) demand.starting?.onRoundEnded(outcome);
     return outcome;
   }
 

@@ -46,7 +46,7 @@ export interface Demand {
     readonly job: JobId;
     readonly onProgress: (progress: RoundProgress) => void;
     /** Called before the project's next round begins, so that the next round knows of the job. */
-    readonly onFilled: (outcome: RoundOutcome) => void;
+    readonly onRoundEnded: (outcome: RoundOutcome) => void;
     /**
      * Set if the terms are a guess. The round gets the node's answers only once this returns true;
      * false aborts it.

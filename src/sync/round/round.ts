@@ -34,10 +34,10 @@ const PASSES_MAX = 3;
 export async function runRound(
   store: ProjectStore,
   request: RoundRequest,
-  ask: CallTree,
+  callTree: CallTree,
   onCounted?: (count: string | null) => void,
 ): Promise<RoundOutcome> {
-  const round = beginRound(store, request, ask);
+  const round = beginRound(store, request, callTree);
 
   let fault: RoundFault | null = null;
   try {

@@ -23,9 +23,9 @@ export interface Round extends RoundParts {
   >;
 }
 
-export function beginRound(store: ProjectStore, request: RoundRequest, ask: CallTree): Round {
+export function beginRound(store: ProjectStore, request: RoundRequest, callTree: CallTree): Round {
   const syncState = store.syncState(request.node, request.tree);
-  const tree = new TreeClient(ask, request, syncState);
+  const tree = new TreeClient(callTree, request, syncState);
   const parts = { request, store, syncState, tree, report: new Report() };
   const atMs = Math.max(Date.now(), syncState.facts.atMs + 1);
 

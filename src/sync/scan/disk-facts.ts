@@ -7,6 +7,8 @@ import { listNames, lstatOrNull, nativePath, temporaryName } from '../files/byte
 
 /** The number of fraction bits in a double. It gives the rounding error of `mtimeMs`. */
 const MANTISSA_BITS = 52;
+/** Rounding errs by up to half the gap between two doubles; this has a small margin on top. */
+const ERROR_US_PER_GAP_MS = 501;
 
 /** The fields of `stat` by which a change of a file or folder is detected. */
 export type Stamp = Pick<Stats, 'ino' | 'size' | 'mtimeMs' | 'ctimeMs'>;
@@ -34,7 +36,8 @@ export function timeUsOf(path: string | Buffer, { mtimeMs }: Pick<Stats, 'mtimeM
   const timeUs = Math.min(wholeMs * 1000 + Math.floor(restUs), Number.MAX_SAFE_INTEGER);
 
   // `mtimeMs` was rounded to a double, perhaps across a whole microsecond.
-  const errorUs = 501 * 2 ** (Math.floor(Math.log2(mtimeMs)) - MANTISSA_BITS);
+  const gapBetweenDoublesMs = 2 ** (Math.floor(Math.log2(mtimeMs)) - MANTISSA_BITS);
+  const errorUs = gapBetweenDoublesMs * ERROR_US_PER_GAP_MS;
   if (restUs === 0 || Math.abs(restUs - Math.round(restUs)) > errorUs) return timeUs;
 
   const exactUs = Number((exactStat(path)?.mtimeNs ?? 0n) / 1000n);

@@ -405,14 +405,16 @@ export class PathClassifier {
    */
   #mayIncludeBelow(folder: string, holdsSources: boolean): boolean {
     return this.#includeLines.some((pattern) => {
-      const plain = pattern.replace(/^\//, '');
-      if (holdsSources && !pattern.slice(0, -1).includes('/')) return true;
-      if (!plain.includes('/')) return false;
+      const isBareName = !pattern.replace(/\/$/, '').includes('/');
+      if (holdsSources && isBareName) return true;
 
-      const literal = plain.slice(0, plain.search(/[*?[\\]|$/));
+      const fromRoot = pattern.replace(/^\//, '');
+      if (!fromRoot.includes('/')) return false;
+
+      const beforeWildcard = fromRoot.slice(0, fromRoot.search(/[*?[\\]|$/));
       return (
-        literal.startsWith(`${folder}/`) ||
-        (!isDependencyFolder(folder) && `${folder}/`.startsWith(literal))
+        beforeWildcard.startsWith(`${folder}/`) ||
+        (!isDependencyFolder(folder) && `${folder}/`.startsWith(beforeWildcard))
       );
     });
   }

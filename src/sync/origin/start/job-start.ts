@@ -294,7 +294,7 @@ export class JobStart {
       signal,
       withheld: withheldOf(scanned),
       onProgress: (progress) => this.#report('syncing', progress),
-      onFilled: ({ fault, startNotices, notices }) => {
+      onRoundEnded: ({ fault, startNotices, notices }) => {
         if (fault !== null) return this.#fail(fault);
         this.#notices.push(...startNotices, ...notices);
         this.#stage = { name: 'awaiting ready', scanned };
@@ -381,7 +381,8 @@ export class JobStart {
     const starting: Demand['starting'] = {
       job: this.job.key.job,
       onProgress: (progress) => this.#report('syncing', progress),
-      onFilled: (outcome) => void this.#failOnError(async () => this.#onFilled(terms, outcome)),
+      onRoundEnded: (outcome) =>
+        void this.#failOnError(async () => this.#onRoundEnded(terms, outcome)),
       isGuessRight,
     };
     return reportIfBlocked(
@@ -392,7 +393,7 @@ export class JobStart {
   }
 
   /** Stores what later rounds need of the job, and hands the tree over to the executor. */
-  #onFilled(terms: TreeTerms, outcome: RoundOutcome): void {
+  #onRoundEnded(terms: TreeTerms, outcome: RoundOutcome): void {
     if (this.#stage.name !== 'filling' || preventsStart(outcome.fault)) return;
     const { scanned } = this.#stage;
     const { rounds, jobs } = this.#options;

@@ -36,7 +36,7 @@ export interface OldStart {
    * Called before the executor learns of the job. Unless the round has failed, `ws.ready` or
    * `ws.failed` follows.
    */
-  readonly onFilled: (outcome: RoundOutcome) => void;
+  readonly onRoundEnded: (outcome: RoundOutcome) => void;
   readonly onWanted: (sent: SentFiles) => void;
 }
 

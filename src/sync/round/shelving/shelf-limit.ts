@@ -14,7 +14,7 @@ import {
   versionOnShelf,
 } from '../../shelf/shelf.ts';
 import type { RoundRequest, ShelfTerms } from '../../thread/origin-interface.ts';
-import { fillInHashes } from '../contents/agreed-texts.ts';
+import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { quotedCommand, Report } from '../notices/report.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import { removeConflictCopies } from './conflict-copies.ts';

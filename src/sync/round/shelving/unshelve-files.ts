@@ -16,7 +16,7 @@ import {
 import { blockedWhileOpen, postponedPaths } from '../../rules/round/postponed.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import { type ShelfFile, shelvedIgnoredRoot } from '../../shelf/shelf.ts';
-import { backUpHere } from '../contents/agreed-texts.ts';
+import { backUpHere } from '../contents/hash-and-back-up.ts';
 import { quotedCommand, type Report } from '../notices/report.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import { expendableByShelf } from '../steps/expendable.ts';

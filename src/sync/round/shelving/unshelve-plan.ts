@@ -35,7 +35,7 @@ import { reconcile, type Reconciled } from '../../rules/round/reconcile.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import { type ShelfFile, shelvedIgnoredRoot } from '../../shelf/shelf.ts';
 import type { UndoRequest } from '../../thread/origin-interface.ts';
-import { fillInHashes } from '../contents/agreed-texts.ts';
+import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { mergeFile } from '../contents/merge-texts.ts';
 import type { Report } from '../notices/report.ts';
 import type { ProjectStore } from '../state/project-store.ts';

@@ -24,7 +24,7 @@ import {
   ignoredRootsIn,
 } from '../../rules/round/path-states.ts';
 import { isSelfChecking } from '../../rules/tool-caches.ts';
-import { fillInHashes } from '../contents/agreed-texts.ts';
+import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import type { RoundParts, Situation } from '../situation.ts';
 import type { SyncState } from './sync-state.ts';
 
@@ -62,7 +62,7 @@ export async function newsOfCopies(
 
   const unwanted = hasBroughtAll ? productsOfCleanRun(parts, situation) : [];
   const remakeable = [...remakeableIn(parts, situation), ...unwanted].toSorted();
-  return { agreed: await agreedUpdateOf(parts, situation, remakeable) };
+  return { agreed: await takeNextUpdate(parts, situation, remakeable) };
 }
 
 /** What the tree was last told, if its scan confirms that it has that version. */
@@ -72,7 +72,7 @@ function recordInTree(syncState: SyncState, { scans }: Situation): Told {
 }
 
 /** @returns undefined if the tree's record is up to date */
-async function agreedUpdateOf(
+async function takeNextUpdate(
   parts: RoundParts,
   situation: Situation,
   remakeable: string[],

@@ -11,7 +11,7 @@ import { nativePath } from '../../files/byte-files.ts';
 import { outdatedRecords, type OutdatedRecords } from '../../rules/round/tool-records.ts';
 import { type EndpointName, fileOf, pathsWhere, timeOf } from '../../rules/round/path-states.ts';
 import { recordOf } from '../../rules/tool-caches.ts';
-import { fillInHashes } from '../contents/agreed-texts.ts';
+import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import type { Round } from '../running-round.ts';
 import type { RoundParts, Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
@@ -33,15 +33,15 @@ export async function dropToolRecords(
   decided: Decided,
 ): Promise<void> {
   const { store, tree } = round;
-  const here = outdatedOn('here', situation, decided);
-  const there = outdatedOn('there', situation, decided);
+  const outdatedHere = outdatedOn('here', situation, decided);
+  const outdatedThere = outdatedOn('there', situation, decided);
 
-  const filesThere = await notInUse(tree, there.files);
-  await clearOn(tree, [...filesThere, ...there.folders], () => 'remakeable');
+  const filesThere = await notInUse(tree, outdatedThere.files);
+  await clearOn(tree, [...filesThere, ...outdatedThere.folders], () => 'remakeable');
 
-  const filesHere = await notInUse(store.endpoint, here.files);
+  const filesHere = await notInUse(store.endpoint, outdatedHere.files);
   await clearOn(store.endpoint, filesHere, () => 'remakeable');
-  await dropFromToolFoldersHere(round, situation, decided, here);
+  await dropFromToolFoldersHere(round, situation, decided, outdatedHere);
 }
 
 function outdatedOn(

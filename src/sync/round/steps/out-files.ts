@@ -20,7 +20,7 @@ import {
   pathsWhere,
   timeOf,
 } from '../../rules/round/path-states.ts';
-import { fillInHashes } from '../contents/agreed-texts.ts';
+import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { Fetcher } from '../contents/fetcher.ts';
 import { pluralize } from '../notices/report.ts';
 import type { ShelfWriter } from '../shelving/shelf-writer.ts';

@@ -201,11 +201,12 @@ function whereGitIsBusy(
   { there, fingerprintsHere }: Scans,
   fingerprintsBefore: GitFingerprints,
 ): ScanAttempt['gitIsBusy'] {
-  if (!there.isSteady) return 'there';
+  const gitMovedThere = !there.isSteady;
+  if (gitMovedThere) return 'there';
   if (kind !== 'overwrite' && isAnyBusy(there.marks, 'locked')) return 'there';
 
-  const movedDuringScans = Object.entries(fingerprintsBefore).some(
+  const gitMovedHere = Object.entries(fingerprintsBefore).some(
     ([folder, { mark }]) => folder in fingerprintsHere && mark !== fingerprintsHere[folder]?.mark,
   );
-  return movedDuringScans || isAnyBusy(fingerprintsHere, 'locked') ? 'only here' : 'nowhere';
+  return gitMovedHere || isAnyBusy(fingerprintsHere, 'locked') ? 'only here' : 'nowhere';
 }

@@ -24,7 +24,7 @@ import {
 } from '../../rules/round/path-states.ts';
 import { recordOf } from '../../rules/tool-caches.ts';
 import type { ShelfFile } from '../../shelf/shelf.ts';
-import { backUpHere } from '../contents/agreed-texts.ts';
+import { backUpHere } from '../contents/hash-and-back-up.ts';
 import type { Fetcher } from '../contents/fetcher.ts';
 import type { ShelfWriter } from '../shelving/shelf-writer.ts';
 import { type Compared, provenanceOf, type RoundParts, type Situation } from '../situation.ts';
