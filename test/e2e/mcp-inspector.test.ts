@@ -11,7 +11,7 @@ import { thorough } from '../fixtures/soak.ts';
  * A second, independent client: MCP Inspector's command line. It is no dependency: npm fetches it
  * for this test.
  */
-const INSPECTOR = '@modelcontextprotocol/inspector@0.15.0';
+const INSPECTOR = '@modelcontextprotocol/inspector-cli@0.15.0';
 const INSTALL_MS_MAX = 200_000;
 
 let root = '';
@@ -61,7 +61,7 @@ interface Inspected {
 }
 
 async function inspect(...args: string[]): Promise<Inspected> {
-  const program = join(root, 'node_modules/.bin/mcp-inspector');
+  const program = join(root, 'node_modules/.bin/mcp-inspector-cli');
   const server = ['--cli', process.execPath, CLI, '--home', home, 'mcp'];
   const ran = await startProgram(program, [...server, ...args], { cwd: project }).done;
   if (ran.code !== 0) throw new Error(`inspector ended with ${ran.code}: ${ran.stderr}`);
