@@ -1,7 +1,7 @@
 // Two public projects, built on one node, by `run --split` on two, and by distcc with its own
 // daemon.
 import { hash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LINKS } from './network.mjs';
 import { check, inTurns } from './programs.mjs';
@@ -42,6 +42,8 @@ const PROJECTS = [
       const options = { cwd: path(), env: process.env };
       const archive = await programs.run(['npm', 'pack', '--silent', OPUS_PACKAGE], options);
       await programs.run(['tar', 'xzf', archive.trim()], options);
+      // The release of opus 1.3.1 lacks this file, which only sets the default type of build.
+      writeFileSync(path('package/deps/opus/opus_buildtype.cmake'), '');
       return path('package/deps/opus');
     },
   },

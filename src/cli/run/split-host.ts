@@ -59,7 +59,8 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
     const exitCode = await runWithCatchers(call, spec, session, orders, build.path);
     const tookMs = performance.now() - beganMs;
     await waitForSharedSignal({ exitCode }, () => stoppedBy() !== null);
-    const ofBuild = await build.end(tookMs, stoppedBy() !== null);
+    const hasTested = session.readCalls().length > 0;
+    const ofBuild = await build.end({ tookMs, isCancelled: stoppedBy() !== null, hasTested });
     const calls = await endedCalls(session);
     const summary =
       calls.length === 0
@@ -153,12 +154,9 @@ function withoutTests(
 ): SplitFacts {
   if (ofBuild === null) return nothingCaught(call, settings);
   const { junit } = call.options;
-  const notices = [...ofBuild.notices];
-  if (notices.length === 0 && ofBuild.compiled === undefined)
-    notices.push('nothing was spread: meshwork saw no file compiled, and no runner that it knows');
-  if (junit !== undefined)
-    notices.push(`${junit} is not written: no runner that meshwork knows was started here`);
-  return { ...ofBuild, notices };
+  if (junit === undefined) return ofBuild;
+  const unwritten = `${junit} is not written: no runner that meshwork knows was started here`;
+  return { ...ofBuild, notices: [...ofBuild.notices, unwritten] };
 }
 
 function nothingCaught({ options }: JobCall, { run }: SplitSettings): SplitFacts {

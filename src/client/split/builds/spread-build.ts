@@ -31,6 +31,13 @@ const OTHER_SPREADERS: readonly string[] = ['distcc', 'icecc', 'sccache'];
 const CMAKE_BY_PATH = /\/bin\/cmake['"]?\s/;
 const BUILDER_BY_PATH = /\/bin\/(?:g?make|ninja)\b/;
 
+interface CommandEnd {
+  readonly tookMs: number;
+  readonly isCancelled: boolean;
+  /** The command has also started a test runner that was caught. */
+  readonly hasTested: boolean;
+}
+
 interface Spreading {
   readonly nodes: BuildNodes;
   readonly queue: CompileQueue;
@@ -78,7 +85,7 @@ export class SpreadBuild {
    * Gives all slots back, once the command has ended.
    * @returns null if the command has called neither a compiler nor a build tool
    */
-  async end(tookMs: number, isCancelled: boolean): Promise<SplitFacts | null> {
+  async end({ tookMs, isCancelled, hasTested }: CommandEnd): Promise<SplitFacts | null> {
     this.#programs.close();
     const spreading = await this.#spreading;
     if (spreading === null) return null;
@@ -87,6 +94,11 @@ export class SpreadBuild {
       if (!isCancelled) await spreading.nodes.surveysEnded();
     }
     for (const notice of this.#adviceFor(spreading)) this.#log.note(notice);
+    const wasInVain = this.#builds.size > 0 && this.#lastFile === null && this.#remedy === null;
+    if (wasInVain && !hasTested && !isCancelled)
+      this.#log.note(
+        'nothing was spread: meshwork saw no compilation, and no runner that it knows',
+      );
     const facts = this.#log.facts(tookMs);
     this.#api?.close();
     return facts;
