@@ -61,6 +61,8 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     const { checks } = JSON.parse(stdout.toString()) as { checks: Check[] };
     return checks.filter(({ name }) => name === 'builds');
   };
+  // doctor does not wait long for a node that has stalled.
+  const expectOfDoctor = () => expect.poll(doctorOnBuilds, { timeout: BUILD_MS_MAX });
 
   it('makes the objects and dependency files of a plain one, and is one job in the list', async () => {
     const project = mesh.project(filesWith('char large[1000000] = {1};'));
@@ -168,13 +170,11 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   it.runIf(thorough)(
     'leaves out a node with another version of the compiler, as doctor says',
     async () => {
-      expect(await doctorOnBuilds()).toMatchObject([
-        { found: expect.stringMatching(/^can compile/) },
-      ]);
+      await expectOfDoctor().toMatchObject([{ found: expect.stringMatching(/^can compile/) }]);
       mesh.mark('other-version');
-      const run = await mesh.project(filesWith()).split('make -j2');
+      const run = await mesh.project(filesWith()).splitUntilAnswered('make -j2');
       expect(run).toMatchObject(onlyHere(/^there was left out.*another version of cc: "cc 4.2.1"/));
-      expect(await doctorOnBuilds()).toMatchObject([
+      await expectOfDoctor().toMatchObject([
         { node: 'there', ok: true, found: expect.stringMatching(/^can't compile.*4\.2\.1/) },
       ]);
     },
@@ -185,10 +185,13 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     ['there', 'distccd'],
   ])('runs whole without distcc %s, and says how to install it', async (node, program) => {
     hide(program);
-    const run = await mesh.project(filesWith()).split('make -j2');
+    const project = mesh.project(filesWith());
+    const run = await (node === 'here'
+      ? project.split('make -j2')
+      : project.splitUntilAnswered('make -j2'));
     expect(run).toMatchObject(onlyHere(/lacks distcc.*`sudo apt install distcc`/));
     const remedy = expect.stringContaining('apt install distcc');
-    expect(await doctorOnBuilds()).toMatchObject([{ node, ok: true, remedy }]);
+    await expectOfDoctor().toMatchObject([{ node, ok: true, remedy }]);
   });
 
   it.runIf(thorough)('does without a node whose compiler does not start', async () => {

@@ -154,9 +154,10 @@ export class SpreadBuild {
     const linkedTo = basename(ifThere(() => realpathSync.native(call.program), UNREADABLE) ?? '');
     if (linkedTo === 'ccache') return file.start(planCcache(call, this.#catchers));
     if (OTHER_SPREADERS.includes(linkedTo) || !isFileOfBuild(call)) return file.runUncaught();
+    const spreading = await this.#begin();
+    // Only after that wait is the last file's end known, if both reports have come in one read.
     this.#hadFilesAtOnce ||= this.#lastFile?.isOver === false;
     this.#lastFile = file;
-    const spreading = await this.#begin();
     if (typeof spreading === 'string') return file.runUncaught();
     const { nodes, queue } = spreading;
     const sending = this.#sendingOf(call, nodes);
