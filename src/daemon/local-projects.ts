@@ -249,6 +249,7 @@ export class LocalProjects implements ProjectSync {
     void reloadProjectInUse(peer, {
       ...this.#options,
       registry: this.#registry,
+      jobs: this.#jobs,
       projects: this.service,
     });
     this.temporary.linkUp(peer);

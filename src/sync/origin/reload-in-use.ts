@@ -12,9 +12,11 @@ import type { ProjectRegistry } from './project-registry.ts';
 import type { ProjectService } from './project-service.ts';
 import { settingsOf } from './project-parts.ts';
 import { PROJECT_FILE, storesIn } from '../round/state/store-paths.ts';
+import { hadLastRound, type TreeJobs } from './tree-jobs.ts';
 
 export interface ReloadOptions extends Pick<ThisNode, 'home' | 'link' | 'log'> {
   readonly registry: Pick<ProjectRegistry, 'all'>;
+  readonly jobs: Pick<TreeJobs, 'all'>;
   readonly files: Pick<ProjectFiles, 'findProject' | 'isLoaded' | 'survey'>;
   readonly projects: Pick<ProjectService, 'scanRequest'>;
 }
@@ -23,7 +25,7 @@ export interface ReloadOptions extends Pick<ThisNode, 'home' | 'link' | 'log'> {
 export async function reloadProjectInUse(node: NodeId, options: ReloadOptions): Promise<void> {
   const { registry, files, log } = options;
   const last = registry.all.findLast(({ warm }) => warm.some((one) => one.node === node));
-  if (last === undefined) return;
+  if (last === undefined || awaitsRound(last.key, options)) return;
 
   try {
     if (!(await isInUse(last.key, options))) return;
@@ -32,6 +34,17 @@ export async function reloadProjectInUse(node: NodeId, options: ReloadOptions): 
   } catch (error) {
     log.info('a project was not loaded ahead of its next command', { error: messageOf(error) });
   }
+}
+
+/**
+ * Such a project is left to its next round, which first puts back the files that a crash has left
+ * moved aside or half written. An earlier scan would list them as deleted or changed, and where the
+ * file watcher reports late, a periodic round would go by that list.
+ */
+function awaitsRound(key: string, { jobs }: ReloadOptions): boolean {
+  return jobs.all.some(
+    ({ terms, stage }) => terms.scan.project.key === key && !hadLastRound(stage),
+  );
 }
 
 async function isInUse(key: string, { home }: ReloadOptions): Promise<boolean> {

@@ -18,7 +18,13 @@ const TOWER = 'a'.repeat(52) as NodeId;
 const KEY = '1'.repeat(32);
 
 /** @returns how often each side was asked to scan a project that has run on the tower */
-async function scansWhenLinking({ node = TOWER, usedAgoMs = 0, isLoaded = false, keyNow = KEY }) {
+async function scansWhenLinking({
+  node = TOWER,
+  usedAgoMs = 0,
+  isLoaded = false,
+  keyNow = KEY,
+  stage = 'returned',
+}) {
   const workspaces = folder();
   const root = folder();
   const store = join(storesIn(workspaces), KEY);
@@ -33,6 +39,7 @@ async function scansWhenLinking({ node = TOWER, usedAgoMs = 0, isLoaded = false,
   const survey = vi.fn();
   await reloadProjectInUse(node, {
     registry,
+    jobs: { all: [{ stage, terms: { scan: { project: { key: KEY } } } }] },
     home: { workspaces },
     log: silentLogger,
     link: () => ({ protocol: 5, send }),
@@ -52,6 +59,10 @@ it('a project in use is loaded on both sides when its node links up', async () =
 
 it('a project that is still in memory is not scanned again when its node links up', async () => {
   expect(await scansWhenLinking({ isLoaded: true })).toEqual({ here: 0, there: 1 });
+});
+
+it('a project with a running job is not scanned ahead of its round when a node links up', async () => {
+  expect(await scansWhenLinking({ stage: 'running' })).toEqual({ here: 0, there: 0 });
 });
 
 it('a folder that now belongs to another project is not scanned when a node links up', async () => {
