@@ -4,7 +4,7 @@ import { hash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LINKS } from './network.mjs';
-import { check, inTurns } from './programs.mjs';
+import { check, inTurns, until } from './programs.mjs';
 import { comparison, scaled } from './report.mjs';
 import { freePort } from './ssh.mjs';
 import { meshwork, withTestbed } from './testbed.mjs';
@@ -75,7 +75,7 @@ async function targetsOf(here, tree, scale) {
 }
 
 async function measureProject(bed, project, env, scale) {
-  const { here, path } = bed;
+  const { here, path, mesh } = bed;
   const tree = path(project.name);
   const source = await project.fetch(bed);
   const cmake = ['cmake', '-G', 'Ninja', '-S', source, '-B', tree, '-DCMAKE_BUILD_TYPE=Release'];
@@ -87,11 +87,14 @@ async function measureProject(bed, project, env, scale) {
     ]);
   await configure('');
   const build = ['cmake', '--build', tree, ...(await targetsOf(here, tree, scale))];
+  const isIdle = async () =>
+    (await mesh.status('here')).nodes.every((node) => node.jobs_running === 0);
   let expected;
   const contender = (launcher, run) => ({
     async prepare() {
       await configure(launcher);
       for (const object of objectsIn(tree)) rmSync(object);
+      await until('idle nodes', isIdle);
     },
     run,
     verify() {

@@ -215,6 +215,24 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     );
   });
 
+  it.runIf(thorough)(
+    'goes on while the other node is full, and uses it once it is free',
+    async () => {
+      const project = mesh.project(filesWith());
+      const holding = 'touch held; until [ -e out/unit3.o ]; do sleep 0.1; done';
+      const holder = mesh
+        .node('there')
+        .must(['run', '--local', '--cpus', '1', '--', holding], project.options);
+      await until('the slot is held', () => existsSync(join(project.root, 'held')));
+      await mesh.untilJobsRun(1);
+      const run = await project.split(
+        `make -j2 && touch ${mesh.path}/../marks/spreads && make -B -j2`,
+      );
+      await holder;
+      expect(run).toMatchObject(ON_BOTH);
+    },
+  );
+
   it.runIf(thorough)('gives its slot to a job that waits, while it goes on building', async () => {
     const project = mesh.project(filesWith());
     const building = project.spread('until [ -e enough ]; do make -B -j3; done');

@@ -1,10 +1,10 @@
 // The nodes that may compile for a build, and which of them have each of its compilers.
 import { MS_PER_SECOND } from '../../../util/index.ts';
 import { reasonsText } from '../../../protocol/refusal-reasons.ts';
-import { waitUpTo } from '../../../platform/pause.ts';
+import { pollFor, waitUpTo } from '../../../platform/pause.ts';
 import { requireNode } from '../../nodes.ts';
 import { nullIfRefused } from '../../run-reports.ts';
-import type { ApiClient, JobRecord, JobSpec, NodeReport } from '../../types.ts';
+import type { ApiClient, JobSpec, NodeReport } from '../../types.ts';
 import type { BuildLog } from './build-log.ts';
 import {
   compareCompiler,
@@ -17,6 +17,9 @@ import type { CompilerPaths } from './slot-pool.ts';
 
 /** A node that takes longer to describe its compiler joins the build when it has. */
 const SURVEY_MS_MAX = 5 * MS_PER_SECOND;
+/** A node measures its load once a second, and sends it within another. */
+const LOAD_AGE_MS_MAX = 2 * MS_PER_SECOND;
+const LOAD_POLL_MS = 100;
 
 export interface Survey {
   /** Null if the program is neither gcc nor clang. */
@@ -38,7 +41,9 @@ export class BuildNodes {
   readonly #surveys = new Map<string, Promise<Survey>>();
   /** What the nodes have last said of their load. */
   #latest: readonly NodeReport[] = [];
-  #jobsAtStart: readonly JobRecord[] = [];
+  /** The fewest slots that each node has had in use, since later loads count this build's own. */
+  readonly #fewestTaken = new Map<string, number>();
+  #freshLoad: Promise<unknown> | null = null;
 
   /** @param run the user's job, whose options choose the nodes */
   static async find(api: ApiClient, run: JobSpec, log: BuildLog): Promise<BuildNodes> {
@@ -49,9 +54,6 @@ export class BuildNodes {
     const chosen = target.kind === 'node' ? [requireNode(target.node, status)] : status.nodes;
     const inReach = chosen.filter(({ id, reachable }) => reachable && id !== status.local_node);
     await Promise.all(inReach.map((node) => nodes.#consider(node)));
-    // A node's load is a second old, and may still count the slots of the build before this one.
-    if (nodes.others.some((node) => takenSlotsOf(node) > 0))
-      nodes.#jobsAtStart = (await api.call('jobs', { all: false })).jobs;
     return nodes;
   }
 
@@ -85,6 +87,20 @@ export class BuildNodes {
   async updateLoad(): Promise<void> {
     const status = await this.#api.call('status', {}).catch(nullIfRefused);
     if (status !== null) this.#latest = status.nodes.filter(({ reachable }) => reachable);
+    for (const node of this.others) {
+      const latest = this.#latest.find(({ id }) => id === node.id) ?? node;
+      this.#fewestTaken.set(node.id, Math.min(this.#takenAtLeast(node), takenSlotsOf(latest)));
+    }
+  }
+
+  /** A node that seems full may only not have told yet that the build before this one has ended. */
+  async waitForFreshLoad(): Promise<void> {
+    const isNoneFull = async (): Promise<true | null> => {
+      await this.updateLoad();
+      return this.others.every((node) => this.#freeSlotsOf(node) > 0) || null;
+    };
+    this.#freshLoad ??= pollFor(isNoneFull, LOAD_POLL_MS, LOAD_AGE_MS_MAX);
+    await this.#freshLoad;
   }
 
   /** Asks each node once for each compiler. Never rejects. */
@@ -99,14 +115,12 @@ export class BuildNodes {
     await Promise.all(this.#surveys.values());
   }
 
-  /**
-   * The slots of another spread build are not listed. They count as free, since builds take turns.
-   */
-  #freeSlotsOf({ id, slots }: NodeReport): number {
-    const holders = this.#jobsAtStart.filter(
-      (job) => job.executed_on_id === id && job.state !== 'finished' && job.slotless !== true,
-    );
-    return Math.max(0, (slots ?? 0) - holders.length);
+  #freeSlotsOf(node: NodeReport): number {
+    return Math.max(0, (node.slots ?? 0) - this.#takenAtLeast(node));
+  }
+
+  #takenAtLeast(node: NodeReport): number {
+    return this.#fewestTaken.get(node.id) ?? takenSlotsOf(node);
   }
 
   async #consider(node: NodeReport): Promise<void> {

@@ -78,6 +78,10 @@ function withLauncher(
   };
 }
 
+/** Whether the call may get the mesh's free slots as its number of jobs. */
+export const wantsJobCount = (call: ProgramCall): boolean =>
+  (basename(call.program) === 'ninja' || call.args[0] === '--build') && !hasJobCount(call);
+
 const hasJobCount = ({ args, env }: ProgramCall): boolean =>
   [...args, ...env.MAKEFLAGS.split(' ')].some(setsJobCount);
 

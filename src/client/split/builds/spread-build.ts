@@ -15,7 +15,7 @@ import { lineOf, type SplitFacts } from '../own-run.ts';
 import { type BuildCatchers, COMPILER_NAME, installBuildCatchers } from './build-catchers.ts';
 import { BuildLog } from './build-log.ts';
 import { BuildNodes } from './build-nodes.ts';
-import { planCcache, planTool } from './build-tools.ts';
+import { planCcache, planTool, wantsJobCount } from './build-tools.ts';
 import {
   type CaughtProgram,
   CaughtPrograms,
@@ -115,8 +115,9 @@ export class SpreadBuild {
     }
     const { refusals, freeSlots } = spreading.nodes;
     const wasSerial = this.#builds.has('serial') && !this.#builds.has('parallel');
-    if (!wasSerial || this.#hadFilesAtOnce || freeSlots < 2) return refusals;
-    const advice = `If its Makefile allows more, \`make -j${freeSlots}\` uses all free slots`;
+    if (!wasSerial || this.#hadFilesAtOnce) return refusals;
+    const count = Math.max(2, freeSlots);
+    const advice = `If its Makefile allows more, \`make -j${count}\` uses all free slots`;
     return [...refusals, `make compiled one file at a time. ${advice}`];
   }
 
@@ -139,6 +140,8 @@ export class SpreadBuild {
 
   async #onTool(tool: CaughtProgram): Promise<void> {
     const spreading = await this.#begin();
+    if (typeof spreading !== 'string' && wantsJobCount(tool.call))
+      await spreading.nodes.waitForFreshLoad();
     const plan = planTool(tool.call, {
       catchers: this.#catchers,
       jobCount: typeof spreading === 'string' ? null : spreading.nodes.freeSlots,
