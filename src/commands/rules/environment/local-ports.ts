@@ -111,13 +111,13 @@ export function localPortsInFile(file: string, text: string): NamedPort[] {
     : [];
   const settings = lines.map((line) => SETTING.exec(line)?.slice(1) ?? []);
   const valuesOf = (some: string[][]): ClientEnvironment => Object.fromEntries(some);
-  const all = valuesOf(settings);
   const found = lines.flatMap((line, at) => {
+    if (!MENTION.test(line)) return [];
     const [name = '', value = ''] = settings[at] ?? [];
     if (!ONLY_HOST.test(value) || localPortsIn(line).length > 0)
       return localPortsNamedBy({ [name]: line });
     const near = [settings[at - 1] ?? [], settings[at + 1] ?? []];
-    return namedBy(file, value, portOfHost(name, { ...all, ...valuesOf(near) }));
+    return namedBy(file, value, portOfHost(name, valuesOf([...settings, ...near])));
   });
   return found.slice(0, FOUND_MAX).map((one) => ({ ...one, by: file }));
 }
