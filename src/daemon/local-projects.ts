@@ -126,7 +126,7 @@ export class LocalProjects implements ProjectSync {
       post: (input) => options.originJobs.post(input),
       notify: (job, notices, sent) => options.originJobs.noteSync(job, notices, sent),
       announce: (job, notice) => options.originJobs.announce(job, notice),
-      shownAs: (job, path) => this.placeOfParent(job)?.fromTree(path) ?? path,
+      pathForSubmitter: (job, path) => this.placeOfParent(job)?.fromTree(path) ?? path,
       onStarted: () => this.#liveRounds.wake(),
     });
     this.preparer = new DependencyInstaller(shared);

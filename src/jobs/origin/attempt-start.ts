@@ -74,7 +74,7 @@ function startOverLink(parts: OriginParts, linked: LinkedAttempt): void {
   watchOutput(active, stage.sentEnvironment);
 
   journalStart(parts, linked);
-  const connected = connect(parts, linked, 'start');
+  const connected = connectAttempt(parts, linked, 'start');
   announceStart(parts, linked);
   // No tunnel leads to a server here unless the user has been told of it.
   watchPorts(parts, linked, { mayTunnelBack: tunnelNoticeOf(place) !== null });
@@ -143,7 +143,7 @@ function journalStart(
 }
 
 /** Makes this attempt the one that the job's streams and messages belong to. */
-function connect(
+function connectAttempt(
   { config }: OriginParts,
   { active, stage, attempt, place, link }: LinkedAttempt,
   request: ConnectedAttempt['request'],
@@ -225,7 +225,8 @@ function attemptSpecOf(
   };
 
   if (knowsContext(link)) return { ...spec, context, group };
-  // Of the context, an older node can get only the time zone, as a variable.
+  // Of the context, an older node can get only the time zone, as a variable. A group for such a
+  // node was refused before this.
   return { ...spec, env: withZoneVariable(context ?? {}, spec.env) };
 }
 
@@ -251,7 +252,7 @@ export function attachAttempt(
   const streams = active?.streams?.open(link.mux) ?? null;
   if (active?.stage.at === 'scheduled') {
     const linked = { ...placed, active, stage: active.stage, link };
-    connect(parts, linked, 'attach');
+    connectAttempt(parts, linked, 'attach');
     watchPorts(parts, linked, { mayTunnelBack: true });
   }
 

@@ -53,11 +53,11 @@ async function examineAndSchedule(parts: PartsWithEnds, active: ActiveJob): Prom
   active.stage = { at: 'examining' };
   try {
     const prepared = await reportIfBlocked(
-      () => examine(parts, active),
+      () => examineJob(parts, active),
       spec.cwd,
       (detail) => reportSlowDisk(parts, active, detail),
     );
-    if (isUnfinished(parts, active)) schedule(parts, active, prepared);
+    if (isUnfinished(parts, active)) submitToScheduler(parts, active, prepared);
   } catch (error) {
     if (!(error instanceof MeshError))
       parts.log.error('a job could not be prepared', { job, error: messageOf(error) });
@@ -68,7 +68,7 @@ async function examineAndSchedule(parts: PartsWithEnds, active: ActiveJob): Prom
   }
 }
 
-async function examine(parts: OriginParts, active: ActiveJob): Promise<PreparedJob> {
+async function examineJob(parts: OriginParts, active: ActiveJob): Promise<PreparedJob> {
   const { job, spec, environment } = active;
 
   const pwd = environment?.['PWD'];
@@ -90,7 +90,7 @@ function reportSlowDisk(parts: OriginParts, active: ActiveJob, detail: string): 
   if (runsInBackground(active.spec)) answerUnfinished(parts, active);
 }
 
-function schedule(parts: OriginParts, active: ActiveJob, prepared: PreparedJob): void {
+function submitToScheduler(parts: OriginParts, active: ActiveJob, prepared: PreparedJob): void {
   const { notices = [], silentPorts, ...submission } = prepared;
   for (const notice of notices) addResultNotice(active, notice);
   active.silentPorts = silentPorts;

@@ -20,12 +20,17 @@ import type { OriginParts } from './origin-parts.ts';
  */
 export function sendToExecutor(parts: OriginParts, to: NodeId, message: JobMessage): boolean {
   const link = parts.jobLinks.executor(to);
-  const isSent = link !== null && link.send(completed(parts, message, to, link));
+  const isSent = link !== null && link.send(withDaemonDetails(parts, message, to, link));
   if (!isSent) parts.log.debug('not sent: no link', { to, message: message.t });
   return isSent;
 }
 
-function completed(parts: OriginParts, message: JobMessage, to: NodeId, link: JobLink): JobMessage {
+function withDaemonDetails(
+  parts: OriginParts,
+  message: JobMessage,
+  to: NodeId,
+  link: JobLink,
+): JobMessage {
   switch (message.t) {
     case 'job.reserve':
       return adaptedToRelease(message, link, contextForNode(parts, to, message.context));

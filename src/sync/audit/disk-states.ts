@@ -20,7 +20,10 @@ export interface AuditedFolder {
   readonly root: string;
   readonly side: 'project' | 'tree';
   /** It is never asked what a file holds. It is only corrected. */
-  readonly scanner: Pick<Scanner<unknown, Scan>, 'known' | 'note' | 'stopWatching' | 'flush'>;
+  readonly scanner: Pick<
+    Scanner<unknown, Scan>,
+    'entryIfUnchanged' | 'note' | 'stopWatching' | 'flush'
+  >;
 }
 
 /** @throws MeshError `too_large`, or the system's error if the root can't be read */
@@ -71,7 +74,7 @@ async function hashSome(
     const readMs = Date.now();
     const hash = await found.hash();
     states.set(path, { ...state, hash });
-    const believed = corrects ? scanner.known(path, found.stat) : null;
+    const believed = corrects ? scanner.entryIfUnchanged(path, found.stat) : null;
     if (hash !== null && believed?.kind === 'file')
       scanner.note(path, { ...believed, hash, readMs }, found.stat);
     return 'skip';

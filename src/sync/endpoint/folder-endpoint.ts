@@ -110,7 +110,7 @@ export interface FolderEndpointOptions {
 export interface OpenFile {
   readonly fd: number;
   readonly stat: Stats;
-  readonly where: Buffer;
+  readonly diskPath: Buffer;
 }
 export type FileOpener = (path: string) => OpenFile | null;
 
@@ -167,14 +167,14 @@ export class FolderEndpoint implements Endpoint {
     return this.#withFolders(
       (folders) =>
         use((path) => {
-          const where = folders.find(path);
-          if (where === null) return null;
-          const open = (): ReturnType<typeof openRegular> => openRegular(where);
+          const diskPath = folders.find(path);
+          if (diskPath === null) return null;
+          const open = (): ReturnType<typeof openRegular> => openRegular(diskPath);
           const file =
             this.#options.side === 'here'
               ? open()
-              : (ifThere(open, ['EACCES']) ?? openUnreadable(where));
-          return file === null ? null : { fd: file.fd, stat: file.stat, where };
+              : (ifThere(open, ['EACCES']) ?? openUnreadable(diskPath));
+          return file === null ? null : { fd: file.fd, stat: file.stat, diskPath };
         }),
       this.#options.side === 'here' && statSync(this.#options.root).uid === process.geteuid?.(),
     );
@@ -185,9 +185,9 @@ export class FolderEndpoint implements Endpoint {
     return this.#withFolders((folders) => {
       const entries = new Map<string, Entry>();
       for (const path of paths) {
-        const where = ifThere(() => folders.find(path), NO_ACCESS);
-        const stat = where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
-        if (where === null || stat === undefined) continue;
+        const diskPath = ifThere(() => folders.find(path), NO_ACCESS);
+        const stat = diskPath === null ? undefined : lstatSync(diskPath, { throwIfNoEntry: false });
+        if (diskPath === null || stat === undefined) continue;
         const file = {
           kind: 'file',
           size: stat.size,
@@ -197,11 +197,14 @@ export class FolderEndpoint implements Endpoint {
         if (stat.isDirectory())
           entries.set(path, { kind: 'folder', mode: stat.mode & FOLDER_MODE_BITS });
         else if (stat.isSymbolicLink())
-          entries.set(path, { kind: 'link', target: readlinkSync(where, 'latin1') });
+          entries.set(path, { kind: 'link', target: readlinkSync(diskPath, 'latin1') });
         else
           entries.set(
             path,
-            this.#options.memory.known(path, stat) ?? { ...file, timeUs: timeUsOf(where, stat) },
+            this.#options.memory.entryIfUnchanged(path, stat) ?? {
+              ...file,
+              timeUs: timeUsOf(diskPath, stat),
+            },
           );
       }
       return entries;
@@ -229,9 +232,9 @@ export class FolderEndpoint implements Endpoint {
     file: OpenFile,
   ): Generator<void, Hashed | null> {
     const { memory } = this.#options;
-    const known = memory.known(path, file.stat);
+    const known = memory.entryIfUnchanged(path, file.stat);
     const wasSeen =
-      (known?.kind === 'file' ? known.timeUs : timeUsOf(file.where, file.stat)) === timeUs;
+      (known?.kind === 'file' ? known.timeUs : timeUsOf(file.diskPath, file.stat)) === timeUs;
     const sum = createHash('sha256');
     const readMs = Date.now();
     let prefixHash = '';
@@ -490,10 +493,10 @@ export function isUnchanged({ fd, stat }: OpenFile): boolean {
 }
 
 /** Opens a file of a tree that a job has made unreadable. */
-function openUnreadable(where: Buffer): ReturnType<typeof openRegular> {
-  const stat = lstatSync(where, { throwIfNoEntry: false });
+function openUnreadable(diskPath: Buffer): ReturnType<typeof openRegular> {
+  const stat = lstatSync(diskPath, { throwIfNoEntry: false });
   const file =
-    stat?.isFile() === true ? withReadable(where, stat.mode, () => openRegular(where)) : null;
+    stat?.isFile() === true ? withReadable(diskPath, stat.mode, () => openRegular(diskPath)) : null;
   // Taking the permission away again has changed the file's ctime.
   return file === null ? null : { fd: file.fd, stat: fstatSync(file.fd) };
 }

@@ -61,15 +61,15 @@ export class InPlaceWriter {
    * @returns false if the file was not as seen
    */
   write(
-    { path, where }: { readonly path: string; readonly where: Buffer },
+    { path, diskPath }: { readonly path: string; readonly diskPath: Buffer },
     files: Pick<JournalEntry, 'fresh' | 'offset' | 'kept'>,
     isAsSeen: (stat: Stats) => boolean,
     begin: () => void,
     finish: (fd: number) => void,
   ): boolean {
     return withOpen((open) => {
-      const fd = open(where, WRITE);
-      const end = open(where, WRITE | constants.O_APPEND);
+      const fd = open(diskPath, WRITE);
+      const end = open(diskPath, WRITE | constants.O_APPEND);
       const fresh = open(files.fresh, 'r');
       const kept = open(files.kept, 'w');
       const stat = fstatSync(fd);
@@ -86,7 +86,7 @@ export class InPlaceWriter {
         ...files,
         ino: stat.ino,
         size: stat.size,
-        timeUs: timeUsOf(where, stat),
+        timeUs: timeUsOf(diskPath, stat),
         blocks,
       };
       this.#journal.set(path, note);
@@ -97,7 +97,7 @@ export class InPlaceWriter {
         isUntouched = isAsSeen(fstatSync(fd));
         if (isUntouched) overwrite({ fd, end, fresh }, note, size);
       } catch (error) {
-        if (isUntouched) rollBack(where, note);
+        if (isUntouched) rollBack(diskPath, note);
         this.#forget(path, note);
         throw error;
       }
@@ -109,8 +109,8 @@ export class InPlaceWriter {
 
   rollBackAll(folders: TreeFolders): void {
     for (const [path, note] of this.#journal.all) {
-      const where = ifThere(() => folders.find(path), NO_ACCESS);
-      if (where !== null) ifThere(() => rollBack(where, note), [...NO_ACCESS, 'EISDIR']);
+      const diskPath = ifThere(() => folders.find(path), NO_ACCESS);
+      if (diskPath !== null) ifThere(() => rollBack(diskPath, note), [...NO_ACCESS, 'EISDIR']);
       this.#forget(path, note);
     }
   }
@@ -153,9 +153,9 @@ function overwrite(
  * Rolls a write back, unless the file has a byte that is neither old nor new: then somebody has
  * edited it since.
  */
-function rollBack(where: Buffer, note: JournalEntry): void {
+function rollBack(diskPath: Buffer, note: JournalEntry): void {
   withOpen((open) => {
-    const fd = open(where, WRITE);
+    const fd = open(diskPath, WRITE);
     const fresh = open(note.fresh, 'r');
     const kept = open(note.kept, 'r');
     const { ino, size } = fstatSync(fd);

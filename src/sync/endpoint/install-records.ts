@@ -22,7 +22,7 @@ const RECORD_MODE = 0o644;
 
 function statsAt(root: string, paths: readonly string[]): (BigIntStats | null)[] {
   const folders = new TreeFolders(textOfBytes(root), null, 'theirs');
-  const statOf = (where: Buffer | null) => where && lstatSync(where, { bigint: true });
+  const statOf = (diskPath: Buffer | null) => diskPath && lstatSync(diskPath, { bigint: true });
   return closing(folders, () =>
     paths.map((path) => ifThere(() => statOf(folders.find(path)), NO_ACCESS)),
   );

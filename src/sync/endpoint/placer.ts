@@ -68,7 +68,7 @@ const OWN_CONTENT = { isOwnContent: true };
 
 export type ScanCache = Pick<
   Scanner<never, never>,
-  'known' | 'expectReads' | 'note' | 'noteFolder'
+  'entryIfUnchanged' | 'expectReads' | 'note' | 'noteFolder'
 >;
 
 export interface PlacerOptions {
@@ -91,12 +91,12 @@ export interface PlacerOptions {
 }
 
 /**
- * A path that is about to change. `where` reaches it through its open folder, and so follows no
+ * A path that is about to change. `diskPath` reaches it through its open folder, and so follows no
  * symbolic link.
  */
 interface TargetPath {
   readonly path: string;
-  readonly where: Buffer;
+  readonly diskPath: Buffer;
   readonly stat: Stats | undefined;
   readonly seen: Entry | undefined;
 }
@@ -143,10 +143,10 @@ export class Placer {
     if (prefix === null) return entry === undefined;
     if (unlocks) folders.unlock();
 
-    const where = pathIn(prefix, nameOf(path));
+    const diskPath = pathIn(prefix, nameOf(path));
     // A new file in an idle tree needs no `lstat`, since creating the file fails if one exists.
     const isSurelyNew = isQuiet && seen === undefined && bytes !== null;
-    const dest = { path, where, seen, stat: isSurelyNew ? undefined : freshStat(where) };
+    const dest = { path, diskPath, seen, stat: isSurelyNew ? undefined : freshStat(diskPath) };
     if (entry === undefined && dest.stat === undefined) return true;
     if (entry?.kind === 'folder' && dest.stat?.isDirectory() === true)
       return this.#setMode(dest, entry);
@@ -156,12 +156,12 @@ export class Placer {
     if (seen?.kind === 'folder' && entry === undefined) {
       // What is left in the folder is new or left out of scans. Either way the folder is no longer
       // agreed.
-      ifThere(() => rmdirSync(where), ['ENOTEMPTY', 'EEXIST']);
+      ifThere(() => rmdirSync(diskPath), ['ENOTEMPTY', 'EEXIST']);
       return true;
     }
     const replaced = this.#removeOld(dest, entry !== undefined);
     if (entry?.kind === 'folder') folders.make(path, () => undefined);
-    else if (entry !== undefined) this.#makeLink(where, prefix, entry.target);
+    else if (entry !== undefined) this.#makeLink(diskPath, prefix, entry.target);
     replaced();
     return entry?.kind !== 'folder' || this.#setMode(dest, entry);
   }
@@ -179,16 +179,16 @@ export class Placer {
     return folders.setMode(path, mode | inherited);
   }
 
-  #isAsSeen({ path, where, stat, seen }: TargetPath, wanted: Entry | undefined): boolean {
+  #isAsSeen({ path, diskPath, stat, seen }: TargetPath, wanted: Entry | undefined): boolean {
     if (stat === undefined || seen === undefined) return stat === seen;
     if (seen.kind === 'folder') return stat.isDirectory();
     if (seen.kind === 'link')
-      return stat.isSymbolicLink() && readlinkSync(where, 'latin1') === seen.target;
+      return stat.isSymbolicLink() && readlinkSync(diskPath, 'latin1') === seen.target;
     if (!stat.isFile() || stat.size !== seen.size) return false;
-    const known = this.#options.memory.known(path, stat);
+    const known = this.#options.memory.entryIfUnchanged(path, stat);
     if (known?.kind === 'file' && known.timeUs === seen.timeUs) return true;
     // Placing another name of a hard link has changed the ctime of this one, and maybe its time.
-    const timeUs = timeUsOf(where, stat);
+    const timeUs = timeUsOf(diskPath, stat);
     return (
       timeUs === seen.timeUs ||
       (stat.nlink > 1 && wanted?.kind === 'file' && timeUs === wanted.timeUs)
@@ -199,19 +199,19 @@ export class Placer {
    * Removes what lies at the path.
    * @returns a function to call once its replacement is in place
    */
-  #removeOld({ path, where, stat, seen }: TargetPath, isReplaced: boolean): () => void {
+  #removeOld({ path, diskPath, stat, seen }: TargetPath, isReplaced: boolean): () => void {
     const { replacedFiles, isQuiet } = this.#options;
-    if (stat?.isDirectory() === true) rmdirSync(where);
-    else if (stat !== undefined && isQuiet) unlinkSync(where);
+    if (stat?.isDirectory() === true) rmdirSync(diskPath);
+    else if (stat !== undefined && isQuiet) unlinkSync(diskPath);
     else if (stat !== undefined)
-      return replacedFiles.move(path, where, stat, hashOfEntry(seen), isReplaced);
+      return replacedFiles.move(path, diskPath, stat, hashOfEntry(seen), isReplaced);
     return () => undefined;
   }
 
-  #makeLink(where: Buffer, prefix: string, target: string): void {
-    symlinkSync(bufferOf(target), where);
+  #makeLink(diskPath: Buffer, prefix: string, target: string): void {
+    symlinkSync(bufferOf(target), diskPath);
     const owner = this.#ownerIn(prefix);
-    if (owner !== null) lchownSync(where, owner.uid, owner.gid);
+    if (owner !== null) lchownSync(diskPath, owner.uid, owner.gid);
   }
 
   /** @param stagedLink a staged hard link to a file that has the content already */
@@ -235,7 +235,7 @@ export class Placer {
     if (content === undefined) {
       if (dest.seen?.kind !== 'file' || dest.seen.hash !== entry.hash) return false;
       if (!this.#mustBreakHardLink(dest, dest.seen, entry)) return this.#setAttributes(dest, entry);
-      copyWithHoles(dest.where, ready);
+      copyWithHoles(dest.diskPath, ready);
     }
     return this.#replaceBy(ready, dest, entry, bytes, OWN_CONTENT);
   }
@@ -251,7 +251,7 @@ export class Placer {
       return this.place({ ...placing, entry: { ...entry, isRewritten: undefined } }, bytes);
 
     const isInIgnoredFolder = isProductEntry(entry) && ignoredRootOfEntry(entry) !== dest.path;
-    if (placed === true && isInIgnoredFolder) touchFolderOf(dest.where);
+    if (placed === true && isInIgnoredFolder) touchFolderOf(dest.diskPath);
     return placed;
   }
 
@@ -259,12 +259,12 @@ export class Placer {
   #writeDirectly(dest: TargetPath, entry: FileEntry, bytes: Uint8Array): Placed {
     this.#options.receipts.mark('doubt');
     this.#removeOld(dest, true);
-    const fd = openSync(dest.where, CREATE, entry.mode);
+    const fd = openSync(dest.diskPath, CREATE, entry.mode);
     try {
       return this.#cacheHash(dest.path, entry, this.#finish(fd, dest, entry, bytes), OWN_CONTENT);
     } catch (error) {
       // A half-written file would count as a job's change.
-      unlinkSync(dest.where);
+      unlinkSync(dest.diskPath);
       throw error;
     }
   }
@@ -301,7 +301,7 @@ export class Placer {
     const written = this.#moveIn(ready, dest, entry, made);
     if (written === null) return false;
 
-    const stat = lstatSync(dest.where);
+    const stat = lstatSync(dest.diskPath);
     const isUntouched = stat.size === written.size && stat.mtimeMs === written.mtimeMs;
     if (isUntouched) this.#cacheHash(dest.path, entry, stat, proof);
     return true;
@@ -319,7 +319,7 @@ export class Placer {
     content: Placing['content'],
     bytes: Uint8Array | null,
   ): boolean {
-    const { stat, where } = dest;
+    const { stat, diskPath } = dest;
     if (entry.isRewritten !== true || content === undefined || stat?.isFile() !== true)
       return false;
     if (stat.nlink > 1 || entry.twin !== undefined || !this.#canSetTime(stat)) return false;
@@ -327,7 +327,7 @@ export class Placer {
       bytes === null
         ? beginsAsText(Buffer.from(this.#options.staged(String(content))))
         : isText(bytes.subarray(0, TEXT_PROBE_BYTES));
-    return isNewText && beginsAsText(where);
+    return isNewText && beginsAsText(diskPath);
   }
 
   /**
@@ -340,7 +340,7 @@ export class Placer {
     // copied.
     const isSameDisk = dest.stat === undefined || dest.stat.dev === made.dev;
     if (isSameDisk && ifThere(swapIn, [OTHER_DISK]) !== null) return made;
-    const near = this.#options.replacedFiles.temporaryBeside(dest.path, dest.where);
+    const near = this.#options.replacedFiles.temporaryBeside(dest.path, dest.diskPath);
     copyWithHoles(ready, near, constants.COPYFILE_EXCL);
     rmSync(ready);
     const copied = this.#finish(
@@ -350,7 +350,7 @@ export class Placer {
       null,
     );
     // Somebody may have saved the file while the copy was made.
-    const now = { ...dest, stat: freshStat(dest.where) };
+    const now = { ...dest, stat: freshStat(dest.diskPath) };
     if (now.stat !== undefined && !this.#isAsSeen(now, entry)) return null;
     this.#swapInWitnessed(near, now, entry);
     return copied;
@@ -376,14 +376,14 @@ export class Placer {
    */
   #swapIn(ready: string | Buffer, dest: TargetPath, entry: FileEntry): void {
     const { side, replacedFiles, isQuiet } = this.#options;
-    const { path, where, stat, seen } = dest;
-    const mayBeDatabase = (): boolean => entry.isRewritten === true && !beginsAsText(where);
+    const { path, diskPath, stat, seen } = dest;
+    const mayBeDatabase = (): boolean => entry.isRewritten === true && !beginsAsText(diskPath);
     if (stat?.isFile() === true && (side === 'there' || isProductEntry(entry) || mayBeDatabase())) {
-      if (!isQuiet) replacedFiles.link(path, where, stat, hashOfEntry(seen));
-      return renameSync(ready, where);
+      if (!isQuiet) replacedFiles.link(path, diskPath, stat, hashOfEntry(seen));
+      return renameSync(ready, diskPath);
     }
     const replaced = this.#removeOld(dest, true);
-    if (ifThere(() => linkSync(ready, where), NO_LINKS) === null) renameSync(ready, where);
+    if (ifThere(() => linkSync(ready, diskPath), NO_LINKS) === null) renameSync(ready, diskPath);
     else unlinkSync(ready);
     replaced();
   }
@@ -414,7 +414,9 @@ export class Placer {
   }
 
   #setAttributes(dest: TargetPath, entry: FileEntry): Placed {
-    const open = withReadable(dest.where, dest.stat?.mode ?? 0, () => openRegular(dest.where));
+    const open = withReadable(dest.diskPath, dest.stat?.mode ?? 0, () =>
+      openRegular(dest.diskPath),
+    );
     if (open === null) return false;
     const stamp = (): true =>
       this.#cacheHash(dest.path, entry, this.#setTimeAndMode(open.fd, entry), {
@@ -454,13 +456,13 @@ export class Placer {
    */
   #stageHardLink(path: string, entry: FileEntry): string | null {
     const { folders, memory, staged, owner, replacedFiles } = this.#options;
-    const where = entry.twin === undefined ? null : folders.find(entry.twin);
-    const stat = where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
-    if (entry.twin === undefined || where === null || stat?.isFile() !== true) return null;
+    const diskPath = entry.twin === undefined ? null : folders.find(entry.twin);
+    const stat = diskPath === null ? undefined : lstatSync(diskPath, { throwIfNoEntry: false });
+    if (entry.twin === undefined || diskPath === null || stat?.isFile() !== true) return null;
     if (stat.ino === this.#inodeAt(path) || (owner !== null && stat.uid !== owner.uid)) return null;
     const isMeant =
-      hashOfEntry(memory.known(entry.twin, stat)) === entry.hash ||
-      timeUsOf(where, stat) === entry.timeUs;
+      hashOfEntry(memory.entryIfUnchanged(entry.twin, stat)) === entry.hash ||
+      timeUsOf(diskPath, stat) === entry.timeUs;
     if (!isMeant) return null;
     const name = staged();
     const root = folders.enter('') ?? '';
@@ -480,7 +482,7 @@ export class Placer {
   /** Writes the content, sets the file's owner, permissions and time, and closes it. */
   #finish(
     fd: number,
-    { where, stat }: TargetPath,
+    { diskPath, stat }: TargetPath,
     entry: FileEntry,
     bytes: Uint8Array | null,
   ): Stats {
@@ -490,7 +492,7 @@ export class Placer {
       const owner =
         side === 'there'
           ? ofTree
-          : this.#ownerIn(where.toString('latin1', 0, where.lastIndexOf('/') + 1), stat);
+          : this.#ownerIn(diskPath.toString('latin1', 0, diskPath.lastIndexOf('/') + 1), stat);
       if (owner !== null) ifThere(() => fchownSync(fd, owner.uid, owner.gid), ['EPERM']);
       return this.#setTimeAndMode(fd, entry);
     });
@@ -543,8 +545,8 @@ export class Placer {
 }
 
 /** False also for a file that can't be read. */
-function beginsAsText(where: Buffer): boolean {
-  const file = ifThere(() => openRegular(where), NO_ACCESS);
+function beginsAsText(diskPath: Buffer): boolean {
+  const file = ifThere(() => openRegular(diskPath), NO_ACCESS);
   return file !== null && closing(file, () => isText(readAt(file.fd, 0, TEXT_PROBE_BYTES)));
 }
 
@@ -552,9 +554,12 @@ function beginsAsText(where: Buffer): boolean {
  * Folder times are not synced, but `make` may have an ignored folder as a target, so a write
  * updates its time.
  */
-function touchFolderOf(where: Buffer): void {
+function touchFolderOf(diskPath: Buffer): void {
   const now = new Date();
-  ifThere(() => utimesSync(where.subarray(0, where.lastIndexOf('/') + 1), now, now), NO_ACCESS);
+  ifThere(
+    () => utimesSync(diskPath.subarray(0, diskPath.lastIndexOf('/') + 1), now, now),
+    NO_ACCESS,
+  );
 }
 
 const hashOfEntry = (entry: Entry | null | undefined): string | null =>

@@ -46,14 +46,14 @@ function renameOne(source: TreeFolders, target: TreeFolders, { from, to }: Renam
     if (old === null || lstatSync(old, { throwIfNoEntry: false }) === undefined) return false;
     // If a file lies where a folder is needed, it stays, and making the folder fails.
     const prefix = target.make(folderOf(to), () => undefined);
-    const where = pathIn(prefix, nameOf(to));
-    if (lstatSync(where, { throwIfNoEntry: false }) !== undefined) {
+    const diskPath = pathIn(prefix, nameOf(to));
+    if (lstatSync(diskPath, { throwIfNoEntry: false }) !== undefined) {
       // A disk that ignores case finds the very same file by its new spelling, but lists it by the
       // old one.
       const isRespelled = foldedPath(from) === foldedPath(to) && folderOf(from) === folderOf(to);
       if (!isRespelled || listNames(prefix).includes(nameOf(to))) return false;
     }
-    renameSync(old, where);
+    renameSync(old, diskPath);
     return true;
   } catch (error) {
     if (systemCodeOf(error) === '' || isDiskFull(error)) throw error;

@@ -70,15 +70,15 @@ export class ReplacedFiles {
    */
   move(
     path: string,
-    where: Buffer,
+    diskPath: Buffer,
     stat: Stats,
     hash: string | null,
     isReplaced: boolean,
   ): () => void {
     const note = { path, size: stat.size, mtimeMs: stat.mtimeMs, hash, isUnreplaced: isReplaced };
-    const aside = this.#putAside(path, where, note, (to) => {
+    const aside = this.#putAside(path, diskPath, note, (to) => {
       this.#notes.flush();
-      renameSync(where, to);
+      renameSync(diskPath, to);
     });
     return () => {
       this.#notes.set(aside, { ...note, isUnreplaced: false });
@@ -89,18 +89,18 @@ export class ReplacedFiles {
   }
 
   /** Keeps a hard link to a file before another one is renamed over it, if the disk allows that. */
-  link(path: string, where: Buffer, stat: Stats, hash: string | null): void {
+  link(path: string, diskPath: Buffer, stat: Stats, hash: string | null): void {
     const note = { path, size: stat.size, mtimeMs: stat.mtimeMs, hash, isUnreplaced: false };
-    this.#putAside(path, where, note, (to) => ifThere(() => linkSync(where, to), NO_LINKS));
+    this.#putAside(path, diskPath, note, (to) => ifThere(() => linkSync(diskPath, to), NO_LINKS));
   }
 
   /** Names a temporary file beside `path`, which is removed later even if this process dies. */
-  temporaryBeside(path: string, where: Buffer): Buffer {
+  temporaryBeside(path: string, diskPath: Buffer): Buffer {
     const name = this.#nextName();
     const note = { path: null, size: 0, mtimeMs: 0, hash: null, isUnreplaced: false };
     this.#notes.set(`${this.#root}/${childPath(folderOf(path), name)}`, note);
     this.#notes.flush();
-    return beside(where, name);
+    return beside(diskPath, name);
   }
 
   /**
@@ -154,11 +154,11 @@ export class ReplacedFiles {
     folders: TreeFolders,
   ): void {
     folders.make(folderOf(note.path), () => undefined);
-    const where = folders.find(note.path);
-    if (where === null) return;
+    const diskPath = folders.find(note.path);
+    if (diskPath === null) return;
     folders.unlock();
-    const now = lstatOrNull(where.toString('latin1'));
-    if (now === null) return renameSync(bufferOf(aside), where);
+    const now = lstatOrNull(diskPath.toString('latin1'));
+    if (now === null) return renameSync(bufferOf(aside), diskPath);
     if (!isChanged) return;
     const content = now.isFile() ? readBytes(aside, APPENDED_TO_BYTES_MAX) : null;
     if (
@@ -167,20 +167,20 @@ export class ReplacedFiles {
       hashOf(content.subarray(0, note.size)) === note.hash
     ) {
       const fd = ifThere(
-        () => openSync(where, constants.O_WRONLY | constants.O_APPEND | constants.O_NOFOLLOW),
+        () => openSync(diskPath, constants.O_WRONLY | constants.O_APPEND | constants.O_NOFOLLOW),
         NO_ACCESS,
       );
       if (fd !== null) appendFileSync(fd, content.subarray(note.size));
       if (fd !== null) return closeSync(fd);
     }
     let number = 1;
-    const kept = (): string => `${where.toString('latin1')}.meshwork-kept-${number}`;
+    const kept = (): string => `${diskPath.toString('latin1')}.meshwork-kept-${number}`;
     while (lstatOrNull(kept()) !== null) number += 1;
     renameSync(bufferOf(aside), bufferOf(kept()));
   }
 
   /** @returns the absolute path at which the file lies now */
-  #putAside(path: string, where: Buffer, note: KeptFile, put: (to: Buffer) => void): string {
+  #putAside(path: string, diskPath: Buffer, note: KeptFile, put: (to: Buffer) => void): string {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     const name = this.#nextName();
     const tryAt = (aside: string, to: Buffer, codes: readonly string[]): string | null => {
@@ -202,7 +202,7 @@ export class ReplacedFiles {
     const aside =
       tryAt(own, bufferOf(own), [OTHER_DISK]) ??
       tryAt(inRoot, bufferOf(inRoot), [OTHER_DISK, 'EACCES']);
-    return aside ?? tryAt(near, beside(where, name), []) ?? near;
+    return aside ?? tryAt(near, beside(diskPath, name), []) ?? near;
   }
 
   #nextName(): string {
@@ -211,5 +211,5 @@ export class ReplacedFiles {
   }
 }
 
-const beside = (where: Buffer, name: string): Buffer =>
-  Buffer.concat([where.subarray(0, where.lastIndexOf('/') + 1), Buffer.from(name)]);
+const beside = (diskPath: Buffer, name: string): Buffer =>
+  Buffer.concat([diskPath.subarray(0, diskPath.lastIndexOf('/') + 1), Buffer.from(name)]);

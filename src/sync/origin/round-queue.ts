@@ -27,17 +27,15 @@ import { type Demand, type DueRound, roundJobOf, roundRequestOf } from './round-
 import type { SecretDecisions } from './secret-decisions.ts';
 import { hadLastRound, treeIdOf, type TreeJob, type TreeName } from './tree-jobs.ts';
 
-/**
- * How long a node may be silent in a round before a job's start, and (the short limit) in rounds
- * that are retried.
- */
-const TIMEOUT_MS = 30_000;
-const SHORT_TIMEOUT_MS = 2000;
+/** How long a node may be silent in a round before a job's start. */
+const START_ROUND_TIMEOUT_MS = 30_000;
+/** How long it may be silent in the other rounds, which are retried. */
+const RETRIED_ROUND_TIMEOUT_MS = 2000;
 /**
  * For this long, the round before one item of a batch also counts for the items submitted before
  * that round began.
  */
-const REUSE_MS = 1000;
+const ROUND_REUSE_MS = 1000;
 
 export interface RoundQueueOptions extends ThisNode, RoundRecordsOptions {
   readonly files: Pick<ProjectFiles, 'round' | 'audit'>;
@@ -115,7 +113,7 @@ export class RoundQueue {
       conflicts: home.conflicts,
     };
     const channel = this.channelOf(link);
-    return files.audit(request, (call) => channel.call(call, TIMEOUT_MS));
+    return files.audit(request, (call) => channel.call(call, START_ROUND_TIMEOUT_MS));
   }
 
   /** The jobs whose changes no full round has brought yet, the oldest first. */
@@ -193,7 +191,7 @@ export class RoundQueue {
     const last = this.#reusable.get(treeIdOf(terms));
     if (last?.item?.batch !== item.batch) return null;
     if (why === 'start' && last.why !== 'start') return null;
-    if (last.beganMs <= Math.max(item.submittedMs, nowMs() - REUSE_MS)) return null;
+    if (last.beganMs <= Math.max(item.submittedMs, nowMs() - ROUND_REUSE_MS)) return null;
 
     // The changes of an interrupted job must be held back before another job works on them.
     const hasChangesToHold = this.jobsIn(terms).some(
@@ -239,7 +237,7 @@ export class RoundQueue {
 
   async #round(due: DueRound, channel: TreeChannel): Promise<RoundOutcome> {
     const { demands } = due;
-    const { callTree, hasScanAhead } = callerFor(due, channel);
+    const { callTree, hasScanAhead } = treeCallerFor(due, channel);
     const request = { ...roundRequestOf(due, this.#options), hasScanAhead };
 
     const beganMs = nowMs();
@@ -293,11 +291,11 @@ const holdsUpStart = ({ why }: Demand): boolean => why === 'start' || why === 'i
  * Makes the function by which the sync thread calls the tree during a round. After a job that ran
  * alone, the node may have sent its scan unasked; an empty call fetches that.
  */
-function callerFor(
+function treeCallerFor(
   { demands, jobs }: DueRound,
   channel: TreeChannel,
 ): { readonly callTree: CallTree; readonly hasScanAhead: boolean } {
-  const timeoutMs = demands.some(holdsUpStart) ? TIMEOUT_MS : SHORT_TIMEOUT_MS;
+  const timeoutMs = demands.some(holdsUpStart) ? START_ROUND_TIMEOUT_MS : RETRIED_ROUND_TIMEOUT_MS;
   const onlyJob = jobs.length === 1 ? jobs[0] : undefined;
   const scanAhead =
     onlyJob?.stage === 'done' ? channel.takeExpected(attemptName(onlyJob), timeoutMs) : null;
@@ -310,7 +308,7 @@ function callerFor(
     const answer = await (wantsScanAhead ? scanAhead() : channel.call(call, timeoutMs));
 
     for (const { starting } of demands) {
-      if ((await starting?.isGuessRight?.()) === false)
+      if ((await starting?.isGrantAsGuessed?.()) === false)
         throw new MeshError('job_unreachable', 'it was given up');
     }
     return answer;

@@ -51,7 +51,7 @@ export interface Demand {
      * Set if the terms are a guess. The round gets the node's answers only once this returns true;
      * false aborts it.
      */
-    readonly isGuessRight?: (() => Promise<boolean>) | undefined;
+    readonly isGrantAsGuessed?: (() => Promise<boolean>) | undefined;
   };
   /**
    * The job that is about to start is an item of a batch. The time is

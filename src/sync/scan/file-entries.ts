@@ -115,7 +115,7 @@ export class FileEntries {
   #tryApplyCachedHash(path: string): boolean {
     const seen = this.#scannedPaths.get(path);
     if (seen?.entry?.kind !== 'file') return false;
-    const cached = this.#cached(path, seen);
+    const cached = this.#cachedIfUnchanged(path, seen);
     if (cached === null) return false;
 
     this.set(seen, entryOf(seen.size, seen.entry.mode, cached.timeUs, cached.hash, seen.entry));
@@ -211,7 +211,7 @@ export class FileEntries {
     const isProved =
       file.isOwnContent === true ||
       this.#proofs.wasClosed(path, stat) ||
-      this.#cached(path, before)?.hash === hash;
+      this.#cachedIfUnchanged(path, before)?.hash === hash;
     // No scan could read a file again whose mode locks its owner out, and `undo` of that mode needs
     // the hash.
     const isKept = isProved || (stat.mode & OWNER_READS) === 0;
@@ -222,7 +222,7 @@ export class FileEntries {
     if (isDoubted) this.#doubtedHashes.set(path, hash);
 
     this.#trackRewrite(path, stat, this.#hashCache.get(path));
-    const isCode = this.#cached(path, stat)?.isCode ?? null;
+    const isCode = this.#cachedIfUnchanged(path, stat)?.isCode ?? null;
     this.#hashCache.set(path, stat, timeUs, isDoubted ? null : hash, isCode);
     this.#noted.push(path);
   }
@@ -232,7 +232,11 @@ export class FileEntries {
    * scan.
    * @param ignoredRootOf is asked about a file that is new
    */
-  known(path: string, stat: Stats, ignoredRootOf: (path: string) => string | null): Entry | null {
+  entryIfUnchanged(
+    path: string,
+    stat: Stats,
+    ignoredRootOf: (path: string) => string | null,
+  ): Entry | null {
     const seen = this.#scannedPaths.get(path);
     const entry = seen?.entry ?? null;
     if (stat.isDirectory()) return entry?.kind === 'folder' ? entry : null;
@@ -240,7 +244,7 @@ export class FileEntries {
 
     const file = entry?.kind === 'file' ? entry : null;
     const mode = stat.mode & MODE_MASK;
-    const known = this.#cached(path, stat);
+    const known = this.#cachedIfUnchanged(path, stat);
     const hash = known?.hash ?? this.#doubtedHashes.get(path);
     if (known === null || hash === undefined)
       return file?.mode === mode && isSameStamp(seen, stat) ? file : null;
@@ -264,7 +268,7 @@ export class FileEntries {
     const toRead = new Set(this.#proofs.toReadAgain().map(({ path }) => path));
     for (const path of this.#proofs.unproved) {
       const seen = this.#scannedPaths.get(path);
-      const known = seen === undefined ? null : this.#cached(path, seen);
+      const known = seen === undefined ? null : this.#cachedIfUnchanged(path, seen);
       if (seen?.entry?.kind !== 'file' || known === null) {
         this.#proofs.forget(path);
         continue;
@@ -301,7 +305,7 @@ export class FileEntries {
     return this.#rewritten.has(path) || undefined;
   }
 
-  #cached(path: string, stamp: Stamp): CachedFile | null {
+  #cachedIfUnchanged(path: string, stamp: Stamp): CachedFile | null {
     const known = this.#hashCache.get(path);
     return isSameStamp(known, stamp) ? known : null;
   }
@@ -351,11 +355,12 @@ export class FileEntries {
   ): Promise<ScannedPath | undefined> {
     // The checks that need no open file come first.
     for (const file of files) {
-      if (this.#cached(file.path, file)?.isCode === true || isBuildState(file.path)) return file;
+      if (this.#cachedIfUnchanged(file.path, file)?.isCode === true || isBuildState(file.path))
+        return file;
     }
 
     for (const file of files) {
-      if (this.#cached(file.path, file)?.isCode === false) continue;
+      if (this.#cachedIfUnchanged(file.path, file)?.isCode === false) continue;
       if (slice.isOver()) await slice.pause();
       if (this.#isMachineCode(file)) return file;
     }
@@ -365,7 +370,7 @@ export class FileEntries {
   #isMachineCode(seen: ScannedPath): boolean {
     const { path, entry } = seen;
     if (entry?.kind !== 'file' || entry.size === 0) return false;
-    const known = this.#cached(path, seen);
+    const known = this.#cachedIfUnchanged(path, seen);
     if (known !== null && known.isCode !== null) return known.isCode;
 
     const isCode = isUnportableContent(headOf(`${this.#root}/${path}`));

@@ -33,7 +33,7 @@ import { SettingsFiles } from '../repository/settings-files.ts';
  * If running git failed, it is retried only after this time, since a git that hangs costs a minute
  * each time.
  */
-const RETRY_MS = 300_000;
+const FAILED_GIT_RETRY_MS = 300_000;
 const PARTIAL_CLONE_KEY = /^(?:extensions\.partialclone|remote\..*\.promisor)$/i;
 const TRUE = /^(?:true|yes|on|1)$/i;
 
@@ -56,7 +56,7 @@ class InputStamps {
     if (
       stat !== null &&
       mayHaveChangedSince(stat.ctimeMs, this.#beganMs) &&
-      stat.ctimeMs < Date.now() + RETRY_MS
+      stat.ctimeMs < Date.now() + FAILED_GIT_RETRY_MS
     )
       this.#untilMs = 0;
     return file;
@@ -64,7 +64,7 @@ class InputStamps {
 
   /** Makes the result expire after a while, since reading it failed. */
   expireLater(): void {
-    this.#untilMs = Math.min(this.#untilMs, Date.now() + RETRY_MS);
+    this.#untilMs = Math.min(this.#untilMs, Date.now() + FAILED_GIT_RETRY_MS);
   }
 
   areSame(): boolean {

@@ -126,8 +126,8 @@ export class Scanner<Rules, Seen extends Scan> {
    * The entry of the last scan or note, if `stat` shows that the file has not changed since; else
    * null.
    */
-  known(path: string, stat: Stats): Entry | null {
-    return this.#walker.files.known(path, stat, this.#ignoredRootOf);
+  entryIfUnchanged(path: string, stat: Stats): Entry | null {
+    return this.#walker.files.entryIfUnchanged(path, stat, this.#ignoredRootOf);
   }
 
   /**

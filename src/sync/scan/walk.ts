@@ -50,7 +50,7 @@ const OVERSHOOT_FACTOR = 4;
  * File watchers miss writes through mmap(2), so a file is checked by every scan for this long after
  * each change.
  */
-const RECHECKED_MS = 5000;
+const RECHECK_AFTER_CHANGE_MS = 5000;
 /** Checking the time slice costs as much as an `lstat`, so it is done once for this many names. */
 const NAMES_PER_SLICE_CHECK = 64;
 const MISSING_CODES: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP']);
@@ -396,7 +396,7 @@ export class Walk {
     const mayChangeByOtherName = stat.nlink > 1 && !scope.listsDependencies;
     const untilMs = mayChangeByOtherName
       ? Infinity
-      : Math.min(stat.mtimeMs, stat.ctimeMs) + RECHECKED_MS;
+      : Math.min(stat.mtimeMs, stat.ctimeMs) + RECHECK_AFTER_CHANGE_MS;
     if (mustClassifyAgain || untilMs > scanMs) recheckedUntilMs.set(item.path, untilMs);
     else recheckedUntilMs.delete(item.path);
   }

@@ -48,7 +48,7 @@ export class PlanPlacer {
       root: tree.root,
       own: ledgerFolderOf(tree),
       memory: {
-        known: () => null,
+        entryIfUnchanged: () => null,
         expectReads: () => undefined,
         noteFolder: () => undefined,
         note: (path, _file, stat) => void this.#stats.set(path, stat),

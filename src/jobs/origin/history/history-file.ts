@@ -62,9 +62,12 @@ export function readHistory(path: string, log: Logger): KeptHistory {
   if (!read.ok || read.value === null) return { durations: { nodes: [], runs: [] }, memory: [] };
 
   const { ids, nodes, runs, memory = [] } = read.value;
-  const sampled = runs.map(([key, figures]) => ({ key, samples: samplesOf(figures, ids) }));
+  const sampledRuns = runs.map(([key, flatSamples]) => ({
+    key,
+    samples: samplesOf(flatSamples, ids),
+  }));
   return {
-    durations: { nodes, runs: sampled.filter(({ samples }) => samples.length > 0) },
+    durations: { nodes, runs: sampledRuns.filter(({ samples }) => samples.length > 0) },
     memory: memory.map(([key, peaks]) => ({ key, peaks })),
   };
 }

@@ -123,7 +123,7 @@ export function lateRecordOf(
 ): JobRecord {
   const wasEndedByExecutor = ended.outcome.kind === 'cancelled' && !at.cancelAsked;
   const end = wasEndedByExecutor
-    ? lost(executorDownText(place.name))
+    ? lostEnd(executorDownText(place.name))
     : endOfOutcome(ended.outcome, place);
   return {
     ...record,
@@ -235,13 +235,13 @@ function endOf(
   result: JobResult,
   { cancelAsked, lostBecause, origin, spec }: RecordContext,
 ): JobEnd {
-  if (result.kind === 'refused') return failed('refused', result.code, result.message);
-  if (result.kind === 'unknown') return failed('unknown', 'unknown_outcome', result.message);
+  if (result.kind === 'refused') return failedEnd('refused', result.code, result.message);
+  if (result.kind === 'unknown') return failedEnd('unknown', 'unknown_outcome', result.message);
   if (result.kind === 'ended' && result.ended.outcome.kind !== 'cancelled')
     return endOfOutcome(result.ended.outcome, result.place);
 
   // The job was cancelled, before or while it ran. Its end depends on who did that.
-  if (lostBecause !== null) return lost(lostBecause);
+  if (lostBecause !== null) return lostEnd(lostBecause);
   if (result.kind === 'cancelled')
     return { reason: 'cancelled', returnCode: CANCELLED_CODE, signal: null };
   if (cancelAsked) return endOfOutcome(result.ended.outcome, result.place);
@@ -249,18 +249,18 @@ function endOf(
   // Its executor did. Exit code 130 would wrongly say that the user ended it.
   const { name } = result.place;
   const awayMs = result.ended.origin_away_ms;
-  return lost(
+  return lostEnd(
     awayMs === undefined
       ? executorDownText(name)
       : originAwayText(name, origin.name, awayMs, waitsLong(spec)),
   );
 }
 
-function failed(reason: JobEnd['reason'], code: ErrorCode, message: string): JobEnd {
+function failedEnd(reason: JobEnd['reason'], code: ErrorCode, message: string): JobEnd {
   return { reason, returnCode: null, signal: null, error: { code, message } };
 }
 
-const lost = (message: string): JobEnd => failed('lost', 'lost', message);
+const lostEnd = (message: string): JobEnd => failedEnd('lost', 'lost', message);
 
 /** The error of a command that ran, but whose output or changes did not all arrive. */
 const incompleteError = (message: string): NonNullable<JobRecord['error']> => ({

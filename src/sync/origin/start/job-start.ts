@@ -210,7 +210,7 @@ export class JobStart {
   /** Resolves with null if the start is aborted before the executor answers. */
   #askForTree(scanned: JobProject): Promise<TreeGrant | null> {
     this.#stage = { name: 'awaiting tree', scanned };
-    this.job.link.send(treeMessageOf(this.job, scanned, this.#options.shownAs));
+    this.job.link.send(treeMessageOf(this.job, scanned, this.#options.pathForSubmitter));
     return new Promise((resolve) => {
       this.#resolveGrant = resolve;
       this.#abort.signal.addEventListener('abort', () => resolve(null));
@@ -286,7 +286,7 @@ export class JobStart {
     if (signal.aborted) return;
 
     await old.send({
-      wish: treeRequestOf(this.job, scanned, this.#installSteps, this.#options.shownAs),
+      wish: treeRequestOf(this.job, scanned, this.#installSteps, this.#options.pathForSubmitter),
       terms,
       spec,
       scanned,
@@ -344,23 +344,23 @@ export class JobStart {
 
   /**
    * Runs a round with every other node that works on the project, and then the job's own.
-   * @param isGuessRight is given if the grant is a guess
+   * @param isGrantAsGuessed is given if the grant is a guess
    */
   async #fill(
     scanned: JobProject,
     grant: TreeGrant,
-    isGuessRight?: () => Promise<boolean>,
+    isGrantAsGuessed?: () => Promise<boolean>,
   ): Promise<void> {
     const terms = this.#planSending(scanned, grant, this.#receiverOf(grant));
     if (!terms.ok) return this.#fail(terms.error);
 
     this.#notices.push(...(await syncOtherTrees(this.#options, terms.value, scanned.item)));
     if (this.#installSteps.length > 0) await this.#readInstallHere(scanned);
-    const { fault } = await this.#runOwnRound(scanned, terms.value, isGuessRight);
+    const { fault } = await this.#runOwnRound(scanned, terms.value, isGrantAsGuessed);
 
     // The round's first call arrived before `ws.tree`, which uses another socket. `#sendByRound`
     // repeats the round.
-    const wasTooEarly = fault?.code === 'gone' && isGuessRight !== undefined;
+    const wasTooEarly = fault?.code === 'gone' && isGrantAsGuessed !== undefined;
     if (wasTooEarly) this.#stage = { name: 'awaiting tree', scanned };
     if (fault !== null && this.#stage.name === 'filling') this.#fail(fault);
   }
@@ -375,7 +375,7 @@ export class JobStart {
   #runOwnRound(
     scanned: JobProject,
     terms: TreeTerms,
-    isGuessRight?: () => Promise<boolean>,
+    isGrantAsGuessed?: () => Promise<boolean>,
   ): Promise<RoundOutcome> {
     const { signal } = this.#abort;
     const starting: Demand['starting'] = {
@@ -383,7 +383,7 @@ export class JobStart {
       onProgress: (progress) => this.#report('syncing', progress),
       onRoundEnded: (outcome) =>
         void this.#failOnError(async () => this.#onRoundEnded(terms, outcome)),
-      isGuessRight,
+      isGrantAsGuessed,
     };
     return reportIfBlocked(
       () => this.#options.rounds.run({ terms, why: 'start', item: scanned.item, starting, signal }),

@@ -55,7 +55,7 @@ export interface JobStartsOptions extends ThisNode {
   readonly receiverOf: (node: NodeId) => Receiver | null;
   readonly post: (input: SyncInput) => void;
   /** The path by which the job's submitter knows a path of this machine. */
-  readonly shownAs: (job: JobId, path: string) => string;
+  readonly pathForSubmitter: (job: JobId, path: string) => string;
   readonly notify: (job: JobId, notices: readonly string[], sent: SentFiles) => void;
   /** Tells the job's client at once what is going to happen. */
   readonly announce: (job: JobId, notice: string) => void;

@@ -50,7 +50,7 @@ export function treeRequestOf(
   { key, spec }: LeasedJob,
   scanned: JobProject,
   installSteps: readonly PrepareStep[],
-  shownAs: JobStartsOptions['shownAs'],
+  pathForSubmitter: JobStartsOptions['pathForSubmitter'],
 ): TreeRequest {
   const { project, survey, folder, sync } = scanned;
   const git = survey.sharedGit ?? null;
@@ -60,13 +60,13 @@ export function treeRequestOf(
     ...key,
     project: project.key,
     label: basename(rootsOf(project)[0] ?? project.root).slice(0, LABEL_CHARS_MAX),
-    root: shownAs(key.job, project.root),
+    root: pathForSubmitter(key.job, project.root),
     // The executor learns which projects share a repository, but not its path.
     ...(git === null
       ? {}
       : { repository: hashOf(Buffer.from(git.folder)).slice(0, REPOSITORY_KEY_CHARS) }),
     folder,
-    typed: shownAs(key.job, spec.cwd),
+    typed: pathForSubmitter(key.job, spec.cwd),
     ...(project.parts === undefined
       ? {}
       : { parts: project.parts.map((part) => bytesOfText(part.folder)) }),
@@ -87,13 +87,14 @@ export function treeRequestOf(
 export function treeMessageOf(
   job: LeasedJob,
   scanned: JobProject,
-  shownAs: JobStartsOptions['shownAs'],
+  pathForSubmitter: JobStartsOptions['pathForSubmitter'],
 ): TreeMessageOf<'ws.tree'> {
   const { compiles, home, installed } = scanned.survey;
   const interpreters = new Set(installed.flatMap(({ interpreter }) => interpreter?.path ?? []));
+  const noInstallSteps: PrepareStep[] = [];
   return {
     t: 'ws.tree',
-    ...treeRequestOf(job, scanned, [], shownAs),
+    ...treeRequestOf(job, scanned, noInstallSteps, pathForSubmitter),
     home,
     is_private: needsPrivateTree(job.spec, scanned),
     compiles,

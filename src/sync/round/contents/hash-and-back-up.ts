@@ -70,7 +70,11 @@ function storeIfUnchanged(
   size: number,
 ): boolean {
   if (size > TEXT_BYTES_MAX)
-    return contents.keepFile(hash, file.where, () => file.stat.size === size && isUnchanged(file));
+    return contents.keepFile(
+      hash,
+      file.diskPath,
+      () => file.stat.size === size && isUnchanged(file),
+    );
 
   const bytes = readAt(file.fd, 0, size);
   if (hashOf(bytes) !== hash) return false;

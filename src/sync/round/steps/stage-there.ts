@@ -161,14 +161,15 @@ async function hashIfSteady(
 export function currentEntry(
   { scanner }: ProjectStore,
   { path, entry }: FileToSend,
-  { stat, where }: OpenFile,
+  { stat, diskPath }: OpenFile,
 ): FileEntry {
   const hasSameSize = stat.size === entry.size;
   // `mtimeMs` is rounded, so it is compared with the middle of the entry's microsecond.
   const hasSameTime = Math.abs(stat.mtimeMs * 1000 - entry.timeUs - 0.5) < 1;
   if (hasSameSize && hasSameTime) return entry;
 
-  const timeUs = fileOf(scanner.known(path, stat) ?? undefined)?.timeUs ?? timeUsOf(where, stat);
+  const timeUs =
+    fileOf(scanner.entryIfUnchanged(path, stat) ?? undefined)?.timeUs ?? timeUsOf(diskPath, stat);
   if (hasSameSize && timeUs === entry.timeUs) return entry;
   return { ...entry, size: stat.size, timeUs, hash: null };
 }

@@ -174,7 +174,7 @@ export class RoundsRig {
         this.posted.push(input);
         if (input.kind !== 'sync_progress') this.#onPosted.get(input.job)?.(input);
       },
-      shownAs: (_, path) => path,
+      pathForSubmitter: (_, path) => path,
       announce: () => undefined,
       notify: (job, notices) => void this.notices.set(job, notices),
       onStarted: () => this.ticker.wake(),

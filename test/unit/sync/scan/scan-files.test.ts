@@ -57,14 +57,16 @@ test('a note holds at once, in later scans and after a restart, until the file c
   symlinkSync('a', made.at('link'));
   const first = await made.scan();
   for (const path of ['link', '.gitignore'])
-    expect(made.scanner.known(path, lstatSync(made.at(path)))).toBe(first.entries.get(path));
+    expect(made.scanner.entryIfUnchanged(path, lstatSync(made.at(path)))).toBe(
+      first.entries.get(path),
+    );
   made.write({ 'out/a': '1' });
   utimesSync(made.at('out/a'), 1e6, 1e6);
   const stat = lstatSync(made.at('out/a'));
-  expect(made.scanner.known('out/a', stat)).toBeNull();
+  expect(made.scanner.entryIfUnchanged('out/a', stat)).toBeNull();
   made.scanner.note('out/a', PLACED, stat);
   const entry = { kind: 'file', size: 1, mode: stat.mode & 0o777, top: 'out', ...NOTED };
-  expect(made.scanner.known('out/a', stat)).toEqual(entry);
+  expect(made.scanner.entryIfUnchanged('out/a', stat)).toEqual(entry);
   // Its time lies in the past, so it is not read again although it changed a moment ago.
   setClock(made, 'out/a', 3000);
   expect((await made.scan()).entries.get('out/a')).toEqual(entry);
@@ -73,7 +75,7 @@ test('a note holds at once, in later scans and after a restart, until the file c
   made.write({ 'out/other': '2' });
   utimesSync(made.at('out/other'), 1e6, 1e6);
   renameSync(made.at('out/other'), made.at('out/a'));
-  expect(made.scanner.known('out/a', lstatSync(made.at('out/a')))).toBeNull();
+  expect(made.scanner.entryIfUnchanged('out/a', lstatSync(made.at('out/a')))).toBeNull();
   expect((await made.scan()).entries.get('out/a')).toMatchObject({ hash: null, timeUs: 1e12 });
 });
 
