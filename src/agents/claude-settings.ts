@@ -116,12 +116,12 @@ function trustsAnyOf(stateFile: string, folders: readonly string[]): boolean {
  * repository.
  */
 function mainCheckout(folder: string): string {
-  const top = withParents(folder).find((one) => existsSync(join(one, '.git')));
-  if (top === undefined) return folder;
-  const git = join(top, '.git');
-  if (statSync(git).isDirectory()) return top;
+  const workTreeRoot = withParents(folder).find((one) => existsSync(join(one, '.git')));
+  if (workTreeRoot === undefined) return folder;
+  const git = join(workTreeRoot, '.git');
+  if (statSync(git).isDirectory()) return workTreeRoot;
   const linked = /^gitdir: (.*)\/\.git\/worktrees\/[^/]+\s*$/.exec(readFileSync(git, 'utf8'))?.[1];
-  return linked === undefined ? top : resolve(top, linked);
+  return linked === undefined ? workTreeRoot : resolve(workTreeRoot, linked);
 }
 
 /**

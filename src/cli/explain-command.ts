@@ -41,7 +41,7 @@ export async function explainCommand(
 }
 
 /** One sentence: where the command would run, and why. */
-function verdictOf({ error, route, would_run_on: node }: ExplainReport): string {
+function placementLineOf({ error, route, would_run_on: node }: ExplainReport): string {
   // Keep only an error's first line, since its reasons are listed below. From a route, drop the
   // leading place name.
   const [why = ''] = error?.message.split(/, so nothing ran:\n|\n/) ?? [sentenceOf(route)];
@@ -55,7 +55,7 @@ function filesToSendText(bytes: number | null): string {
 
 export function explainView(report: ExplainReport): string {
   const lines = [
-    escapeControls(verdictOf(report)),
+    escapeControls(placementLineOf(report)),
     '',
     `class     ${report.class} (${escapeControls(report.class_reason)})`,
     `tools     ${report.tools.length === 0 ? 'none of its own' : report.tools.map((tool) => escapeControls(tool)).join(', ')}`,

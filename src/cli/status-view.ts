@@ -67,8 +67,9 @@ export function statusView(
   const isNameEnough = new Set(nodes.map(({ name }) => name)).size === nodes.length;
   const leftOutFirst = LEFT_OUT_FIRST.filter((header) => header !== 'ID' || isNameEnough);
   const narrow = narrowed(rows, columns, leftOutFirst);
-  const cut = (some: Rows): Rows => withShortNames(fitted(some, columns, LAST_COLUMN), columns);
-  const lines = [textTable(narrowed(narrow, columns, LEFT_OUT_LAST, cut), paint)];
+  const fitToColumns = (some: Rows): Rows =>
+    withShortNames(fitted(some, columns, LAST_COLUMN), columns);
+  const lines = [textTable(narrowed(narrow, columns, LEFT_OUT_LAST, fitToColumns), paint)];
   for (const notice of [...status.notices, ...awayNotices(jobs)]) {
     lines.push(paint('yellow', wrapped(`! ${escapeControls(notice)}`, columns, '  ')));
   }

@@ -75,7 +75,7 @@ function treeView(tree: AuditReport['trees'][number], paint: Paint): string {
   const { differences, more, unexplained } = tree;
   const node = escapeControls(tree.node);
   const lines = [
-    `${paint('bold', node)}: ${countOf(tree.files_alike, 'file')} alike, ${verdictOf(tree)}`,
+    `${paint('bold', node)}: ${countOf(tree.files_alike, 'file')} alike, ${differencesTextOf(tree)}`,
   ];
   if (differences.length > 0)
     lines.push(textTable(differences.map(rowOf), paint).replaceAll(/^/gm, '  '));
@@ -87,7 +87,11 @@ function treeView(tree: AuditReport['trees'][number], paint: Paint): string {
   return lines.join('\n');
 }
 
-function verdictOf({ differences, more, unexplained }: AuditReport['trees'][number]): string {
+function differencesTextOf({
+  differences,
+  more,
+  unexplained,
+}: AuditReport['trees'][number]): string {
   const count = differences.length + more;
   if (count === 0) return 'no difference';
   if (unexplained > 0) return `${countOf(count, 'difference')}, ${unexplained} without a reason`;

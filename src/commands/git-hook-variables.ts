@@ -10,7 +10,7 @@ import { withParents } from '../platform/with-parents.ts';
 import { type SmallFileReader, realPathOf } from '../platform/small-file-reader.ts';
 
 interface Repository {
-  readonly top: string;
+  readonly workTreeRoot: string;
   readonly own: string;
   /** Linked work trees share this folder. */
   readonly shared: string;
@@ -24,7 +24,7 @@ const GIT_VARIABLES: Readonly<
   Record<string, readonly [what: string, usual: (of: Repository) => string | null]>
 > = {
   GIT_DIR: ['repository', ({ own }) => own],
-  GIT_WORK_TREE: ['work tree', ({ top }) => top],
+  GIT_WORK_TREE: ['work tree', ({ workTreeRoot }) => workTreeRoot],
   GIT_COMMON_DIR: ['repository', ({ shared }) => shared],
   GIT_INDEX_FILE: ['index', ({ own }) => join(own, 'index')],
   GIT_QUARANTINE_PATH: ['folder of objects', () => null],
@@ -57,12 +57,14 @@ export async function gitReasonToStay(
   const valueOf = (name: string): string => (env[name] === inherited?.[name] && env[name]) || '';
   const set = Object.entries(GIT_VARIABLES).filter(([name]) => valueOf(name) !== '');
   const found = set.length === 0 ? null : await repositoryAt(cwd, reader);
-  const travels = found !== null && (roots?.some((root) => isAtOrBelow(root, found.top)) ?? true);
+  const travels =
+    found !== null && (roots?.some((root) => isAtOrBelow(root, found.workTreeRoot)) ?? true);
   for (const [name, [what, usual]] of set) {
     const value = valueOf(name);
     const place = travels ? usual(found) : null;
     // Git resolves these two variables before it changes to the top of the work tree.
-    const from = name === 'GIT_DIR' || name === 'GIT_WORK_TREE' ? cwd : (found?.top ?? cwd);
+    const from =
+      name === 'GIT_DIR' || name === 'GIT_WORK_TREE' ? cwd : (found?.workTreeRoot ?? cwd);
     if (place === null || (await realPathOf(resolve(from, value))) !== (await realPathOf(place)))
       return held(
         `${name} names ${namesOf([value])}, and only git on this machine has that ${what}`,
@@ -89,12 +91,15 @@ export async function gitReasonToStay(
  * The repository that git finds from a folder if no variable names one (gitrepository-layout(5)).
  */
 async function repositoryAt(cwd: string, reader: SmallFileReader): Promise<Repository | null> {
-  for (const top of withParents(await realPathOf(cwd))) {
-    const mark = join(top, '.git');
+  for (const workTreeRoot of withParents(await realPathOf(cwd))) {
+    const mark = join(workTreeRoot, '.git');
     if (!(await reader.exists(mark))) continue;
-    const own = resolve(top, /^gitdir: (.+)/.exec((await reader.text(mark)) ?? '')?.[1] ?? mark);
+    const own = resolve(
+      workTreeRoot,
+      /^gitdir: (.+)/.exec((await reader.text(mark)) ?? '')?.[1] ?? mark,
+    );
     return {
-      top,
+      workTreeRoot,
       own,
       shared: resolve(own, (await reader.text(join(own, 'commondir')))?.trim() ?? '.'),
     };

@@ -80,7 +80,7 @@ export class WorkingDirectory {
     const repository = await repositoryAround(base);
     const home = (await folderAt(this.#userHome)) ?? this.#userHome;
     const isProject = (folder: string): boolean => !isAtOrBelow(folder, home);
-    const worktrees = repository === null ? [] : [...repository.worktrees, repository.top];
+    const worktrees = repository === null ? [] : [...repository.worktrees, repository.workTreeRoot];
     return [...new Set([base, ...worktrees])].filter(isProject);
   }
 }
@@ -133,29 +133,30 @@ const orNull = <T>(read: Promise<T>): Promise<T | null> => whenThere(read, UNREA
  */
 export async function repositoryAround(
   folder: string,
-): Promise<{ top: string; worktrees: string[] } | null> {
-  for (const top of withParents(folder).slice(0, LEVELS_UP_MAX)) {
-    const gitFolder = await gitFolderOf(top);
-    if (gitFolder !== null) return { top, worktrees: await worktreesOf(top, gitFolder) };
+): Promise<{ workTreeRoot: string; worktrees: string[] } | null> {
+  for (const workTreeRoot of withParents(folder).slice(0, LEVELS_UP_MAX)) {
+    const gitFolder = await gitFolderOf(workTreeRoot);
+    if (gitFolder !== null)
+      return { workTreeRoot, worktrees: await worktreesOf(workTreeRoot, gitFolder) };
   }
   return null;
 }
 
 /** `.git` itself, or the folder that the file `.git` of a linked work tree or submodule names. */
-async function gitFolderOf(top: string): Promise<string | null> {
-  const path = join(top, '.git');
+async function gitFolderOf(workTreeRoot: string): Promise<string | null> {
+  const path = join(workTreeRoot, '.git');
   if ((await orNull(stat(join(path, 'HEAD')))) !== null) return path;
   const named = /^gitdir: (.+?)\r?\n?$/.exec(await textOf(path))?.[1];
-  return named === undefined ? null : resolve(top, named);
+  return named === undefined ? null : resolve(workTreeRoot, named);
 }
 
-/** All work trees of the repository that exist, `top` among them. */
-async function worktreesOf(top: string, gitFolder: string): Promise<string[]> {
+/** All work trees of the repository that exist, `workTreeRoot` among them. */
+async function worktreesOf(workTreeRoot: string, gitFolder: string): Promise<string[]> {
   const commonText = await textOf(join(gitFolder, 'commondir'));
   const common = resolve(gitFolder, commonText.trim());
   // A bare repository has no main work tree, and the git folder of a submodule lies elsewhere.
   const aroundCommon = basename(common) === '.git' ? [dirname(common)] : [];
-  const main = commonText === '' ? [top] : aroundCommon;
+  const main = commonText === '' ? [workTreeRoot] : aroundCommon;
   const names = (await orNull(readdir(join(common, 'worktrees')))) ?? [];
   const linked = names
     .sort()

@@ -26,13 +26,16 @@ const NAME = new RegExp(`^[0-9a-f]{${NAME_CHARS}}$`);
  */
 export function moveToPlainPath(folder: string, home: string): void {
   const found = lstatSync(folder, { throwIfNoEntry: false });
-  const top = join(home, PLAIN_FOLDER);
-  if (!AWKWARD.test(folder) || AWKWARD.test(top) || found?.isSymbolicLink() === true) return;
-  const usual = join(top, createHash('sha256').update(folder).digest('hex').slice(0, NAME_CHARS));
+  const plainRoot = join(home, PLAIN_FOLDER);
+  if (!AWKWARD.test(folder) || AWKWARD.test(plainRoot) || found?.isSymbolicLink() === true) return;
+  const usual = join(
+    plainRoot,
+    createHash('sha256').update(folder).digest('hex').slice(0, NAME_CHARS),
+  );
   // Trees that lie there are those of a MESHWORK_HOME that was moved or removed by hand, and may
   // hold the only results.
   const isTaken = (ifThere(() => readdirSync(usual)) ?? []).length > 0;
-  const plain = isTaken ? join(top, randomBytes(NAME_CHARS / 2).toString('hex')) : usual;
+  const plain = isTaken ? join(plainRoot, randomBytes(NAME_CHARS / 2).toString('hex')) : usual;
   mkdirSync(plain, { recursive: true, mode: 0o700 });
   // A rename can't move trees to another file system, so they stay.
   const isMoved =

@@ -138,11 +138,11 @@ export class ExecutorPorts {
     const used = [...this.#back].filter(([, { jobs }]) => jobs.delete(job));
     this.#closeUnused();
     for (const [port, { origin }] of used) {
-      const cut = (): void =>
+      const closeConnections = (): void =>
         void (
           this.#back.get(port)?.origin === origin || this.#tunnels.resetPort(origin, port, true)
         );
-      if (!this.#back.has(port)) setTimeout(cut, LAST_BYTES_MS).unref();
+      if (!this.#back.has(port)) setTimeout(closeConnections, LAST_BYTES_MS).unref();
     }
   }
 

@@ -51,7 +51,7 @@ async function doctorCommand(
   return ok ? 0 : EXIT_FAULTS;
 }
 
-function verdictOf(checks: readonly Check[]): string {
+function closingLineOf(checks: readonly Check[]): string {
   const faults = checks.filter(({ ok }) => !ok).length;
   if (faults > 0) return `${faults} of ${checks.length} checks found a fault.`;
   const advised = checks.filter(({ remedy }) => remedy !== null).length;
@@ -76,7 +76,7 @@ export function doctorView(checks: readonly Check[], columns: number | null, pai
     // A remedy is never wrapped, since users copy it.
     if (remedy !== null) lines.push(`${indent}${paint('green', `→ ${escapeControls(remedy)}`)}`);
   }
-  return [...lines, '', verdictOf(checks)].join('\n');
+  return [...lines, '', closingLineOf(checks)].join('\n');
 }
 
 const EXIT_TAMPERED = 1;

@@ -16,7 +16,7 @@ import {
 import { defaultClassTexts } from './default-class-patterns.ts';
 import { goalsOf } from './build-goals.ts';
 import type { Command } from '../../protocol/job-spec.ts';
-import { asksForHelpOrVersion, GOAL_TOOLS, type Verdict } from './inner-commands.ts';
+import { asksForHelpOrVersion, GOAL_TOOLS, type ClassWithReason } from './inner-commands.ts';
 import {
   type Invocation,
   type TypedParts,
@@ -202,16 +202,16 @@ interface Containers {
  * machine: any command may be in it.
  */
 export function classify(command: Command, context: ClassContext): Classification {
-  const { walk, verdict } = classifyWalk(command, context);
+  const { walk, strictest } = classifyWalk(command, context);
   return {
-    class: verdict.class,
-    reason: shorten(verdict.reason),
+    class: strictest.class,
+    reason: shorten(strictest.reason),
     ...needsOf(walk),
     invocations: walk.invocations,
     typed: typedOf(walk),
     servesOrWatches: walk.invocations.some((invocation) => servesOrWatches(invocation, context)),
     purpose:
-      verdict.class === 'bound' || verdict.class === 'light'
+      strictest.class === 'bound' || strictest.class === 'light'
         ? 'other'
         : purposeOfWalk(walk, context),
     containers: containersOf(walk, context),
@@ -248,49 +248,52 @@ function containersOf(
 
 /** Returns only the class, which is faster than `classify`. */
 export const classOf = (command: Command, context: ClassContext): CommandClass =>
-  classifyWalk(command, context).verdict.class;
+  classifyWalk(command, context).strictest.class;
 
 function classifyWalk(
   command: Command,
   context: ClassContext,
-): { readonly walk: Walk; readonly verdict: Verdict } {
+): { readonly walk: Walk; readonly strictest: ClassWithReason } {
   const { lists, isAttended = false } = context;
   const isClassedBySetting: WalkContext['isClassedBySetting'] = (name, args) =>
     matchClass(lists.settings, name, args) !== null;
   const walk = walkCommand(command, { ...context, isClassedBySetting });
-  let verdict: Verdict | null = null;
+  let strictest: ClassWithReason | null = null;
   for (const invocation of walk.invocations) {
     const next = classifyInvocation(invocation, lists, isAttended);
-    if (next !== null && (verdict === null || isStricter(next.class, verdict.class)))
-      verdict = next;
-    if (verdict?.class === 'bound') break;
+    if (next !== null && (strictest === null || isStricter(next.class, strictest.class)))
+      strictest = next;
+    if (strictest?.class === 'bound') break;
   }
   return {
     walk,
-    verdict: stricterIfUnread(verdict ?? { class: 'light', reason: 'it runs no command' }, walk),
+    strictest: stricterIfUnread(
+      strictest ?? { class: 'light', reason: 'it runs no command' },
+      walk,
+    ),
   };
 }
 
-function stricterIfUnread(verdict: Verdict, walk: Walk): Verdict {
-  if (walk.hasHitLimit && verdict.class !== 'bound') {
+function stricterIfUnread(strictest: ClassWithReason, walk: Walk): ClassWithReason {
+  if (walk.hasHitLimit && strictest.class !== 'bound') {
     return { class: 'bound', reason: 'it runs more commands, or deeper ones, than are looked at' };
   }
-  if (walk.hasSyntaxError && verdict.class === 'light') {
+  if (walk.hasSyntaxError && strictest.class === 'light') {
     return { class: 'other', reason: 'a shell would refuse the line as it is' };
   }
-  return verdict;
+  return strictest;
 }
 
 /**
  * The class of one command; null if it only runs other commands, which then decide, as with `env`.
- * Settings win over all else. Next comes its `verdict`, a class that the walk has derived from its
- * arguments.
+ * Settings win over all else. Next comes its `classByArguments`, which the walk has derived from
+ * its arguments.
  */
 function classifyInvocation(
   invocation: Invocation,
   lists: ClassLists,
   isAttended: boolean,
-): Verdict | null {
+): ClassWithReason | null {
   const { name, args, via } = invocation;
   const setting = matchClass(lists.settings, name, args);
   if (setting !== null)
@@ -298,7 +301,7 @@ function classifyInvocation(
       class: setting.class,
       reason: `\`${setting.pattern}\` is ${setting.class} by settings`,
     };
-  if (invocation.verdict !== null) return invocation.verdict;
+  if (invocation.classByArguments !== null) return invocation.classByArguments;
   if (asksForHelpOrVersion(args))
     return { class: 'light', reason: `\`${name} ${args[0]?.text ?? ''}\` is light` };
   const match = matchClass(lists.builtIn, name, args);

@@ -19,7 +19,7 @@ import {
   NOTHING,
   seeThroughWrappers,
   SHELLS,
-  type Verdict,
+  type ClassWithReason,
 } from './inner-commands.ts';
 import { hasParenthesisAfter, parseShellLine } from './shell-line.ts';
 import {
@@ -82,7 +82,7 @@ export interface Invocation {
   /**
    * A class that follows from its arguments or its script's name, rather than from the class lists.
    */
-  readonly verdict: Verdict | null;
+  readonly classByArguments: ClassWithReason | null;
   /** The package script or wrapper that runs it, named in reasons. */
   readonly via: string | null;
   /** The names of the package scripts that it is a part of, the outermost first. */
@@ -410,7 +410,7 @@ class Walker implements Walk {
       onPath: !path.includes('/') && !scope.pathUnknown && !scope.hasOwnSearchPath,
       hasOwnSearchPath: scope.hasOwnSearchPath && !path.includes('/') && !scope.pathUnknown,
       onlyRunsOthers: innerCommands.onlyRunsOthers,
-      verdict: innerCommands.verdict,
+      classByArguments: innerCommands.classByArguments,
       via: scope.via,
       scripts: scope.runningScripts,
       directory: scope.directory,
@@ -427,7 +427,7 @@ class Walker implements Walk {
     const first = { ...argv[0], written: argv[0]?.text ?? '', text: './unknown', dynamic: true };
     this.addInvocation([first, ...argv.slice(1)], scope, {
       ...NOTHING,
-      verdict: { class: 'other', reason },
+      classByArguments: { class: 'other', reason },
     });
   }
 
@@ -487,7 +487,10 @@ class Walker implements Walk {
     }
     if (text === null) {
       const reason = `\`${call.label}\` is ${byName}, by the script's name`;
-      return this.addInvocation(argv, scope, { ...NOTHING, verdict: { class: byName, reason } });
+      return this.addInvocation(argv, scope, {
+        ...NOTHING,
+        classByArguments: { class: byName, reason },
+      });
     }
     this.addInvocation(argv, scope, { ...NOTHING, onlyRunsOthers: true });
     if (scope.runningScripts.includes(call.name)) return;

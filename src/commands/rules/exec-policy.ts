@@ -63,8 +63,9 @@ function mayRunItsInput({ name, argv, args, hereDoc }: Invocation): boolean {
   if (STDIN.test((name === '.' || name === 'source' ? args : argv)[0]?.text ?? '')) return true;
   if ((!SHELLS.has(canonicalName(name)) && argv[0]?.dynamic !== true) || asksForHelpOrVersion(args))
     return false;
-  // A shell has a `verdict` only if it runs a program that another command writes, as into a pipe.
-  return seeThroughWrappers('sh', args, { piped: true, hereDoc }).verdict !== null;
+  // A shell has a `classByArguments` only if it runs a program that another command writes, as into
+  // a pipe.
+  return seeThroughWrappers('sh', args, { piped: true, hereDoc }).classByArguments !== null;
 }
 
 const refuse = (code: Reason['code'], text: string): Result<never, Reason> =>
@@ -98,7 +99,7 @@ function deniedBy(walk: Walk, deny: readonly string[]): Result<never, Reason> | 
   }
   if (
     walk.invocations.some(
-      (one) => one.verdict !== null && mayRunItsInput(one) && SHELLS.has(one.name),
+      (one) => one.classByArguments !== null && mayRunItsInput(one) && SHELLS.has(one.name),
     )
   )
     return refuse('denied', PIPED_SHELL);

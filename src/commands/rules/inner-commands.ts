@@ -15,7 +15,7 @@ import { literal } from './word-paths.ts';
  * A class that follows from a command's arguments rather than from the class lists, with a reason
  * to show the user.
  */
-export interface Verdict {
+export interface ClassWithReason {
   readonly class: CommandClass;
   readonly reason: string;
 }
@@ -41,7 +41,7 @@ export interface InnerCommands {
    * stricter (`sudo`).
    */
   readonly onlyRunsOthers: boolean;
-  readonly verdict: Verdict | null;
+  readonly classByArguments: ClassWithReason | null;
 }
 
 export const NOTHING: InnerCommands = {
@@ -51,7 +51,7 @@ export const NOTHING: InnerCommands = {
   hasOwnSearchPath: false,
   assignsPath: false,
   onlyRunsOthers: false,
-  verdict: null,
+  classByArguments: null,
 };
 
 export interface Input {
@@ -67,7 +67,7 @@ const FINDERS = byNames({
   'fd fdfind': new Set(['-x', '--exec', '-X', '--exec-batch']),
 });
 
-const bound = (reason: string): Verdict => ({ class: 'bound', reason });
+const bound = (reason: string): ClassWithReason => ({ class: 'bound', reason });
 
 /**
  * Finds the commands that a command wraps, interprets or starts, or else the class that its words
@@ -96,7 +96,7 @@ export function seeThroughWrappers(
         hasOwnSearchPath: wrapper.hasOwnSearchPath === true,
         assignsPath: wrapper.bringsTools === true || assigned.includes('PATH'),
         onlyRunsOthers: true,
-        verdict: wrapper.runsTasks === true ? taskVerdict(key, argv[0]?.text ?? '') : null,
+        classByArguments: wrapper.runsTasks === true ? classOfTask(key, argv[0]?.text ?? '') : null,
       };
     }
   }
@@ -106,14 +106,14 @@ export function seeThroughWrappers(
   if (finder !== undefined) return { ...NOTHING, argvs: executedBy(finder, args), label: name };
   const isDenoTask = canonical === 'deno' && args[0]?.text === 'task';
   if (INTERPRETERS.has(canonical) && !isDenoTask) return unwrapInterpreter(canonical, args, input);
-  return { ...NOTHING, verdict: verdictByOperands(canonical, args) };
+  return { ...NOTHING, classByArguments: classByOperands(canonical, args) };
 }
 
 /**
  * In `hatch run docs:serve` the word may be a task of the project. Classifies it by name; null if
  * that fails.
  */
-function taskVerdict(runner: string, word: string): Verdict | null {
+function classOfTask(runner: string, word: string): ClassWithReason | null {
   const task = word.replace(/^.*#/, '');
   const found = /\.\w+$/.test(task) ? 'other' : classOfScriptName(task);
   return found === 'other'
@@ -133,7 +133,7 @@ function unwrapParallel(name: string, args: readonly CommandArg[]): InnerCommand
   const { argv } = unwrap(PARALLEL, own);
   const options = own.slice(0, own.length - argv.length);
   if (options.some(({ text }) => REMOTE_OPTION.test(text))) {
-    return { ...NOTHING, verdict: bound(`\`${name}\` runs it on other machines by ssh`) };
+    return { ...NOTHING, classByArguments: bound(`\`${name}\` runs it on other machines by ssh`) };
   }
   const found = { ...NOTHING, label: name, onlyRunsOthers: true };
   if (options.some(({ text }) => text === '-q' || text === '--quote'))
@@ -141,7 +141,7 @@ function unwrapParallel(name: string, args: readonly CommandArg[]): InnerCommand
   if (argv.length > 0) return { ...found, lines: [argv.map(({ text }) => text).join(' ')] };
   const inputs = args[end]?.text === ':::' ? args.slice(end + 1) : [];
   if (inputs.length > 0) return { ...found, lines: inputs.map(({ text }) => text) };
-  return { ...NOTHING, verdict: asksForHelpOrVersion(args) ? null : unseenProgram(name) };
+  return { ...NOTHING, classByArguments: asksForHelpOrVersion(args) ? null : unseenProgram(name) };
 }
 
 /**
@@ -160,7 +160,7 @@ function unwrapShell(name: string, args: readonly CommandArg[], input: Input): I
       const line = args.slice(i + 1).find((arg) => !/^[-+]/.test(arg.text));
       if (line === undefined) return NOTHING;
       if (line.dynamic && UNSEEN_PROGRAM.test(line.text))
-        return { ...NOTHING, verdict: unseenProgram(name) };
+        return { ...NOTHING, classByArguments: unseenProgram(name) };
       const parameters = args.slice(args.indexOf(line) + 1);
       return {
         ...NOTHING,
@@ -173,18 +173,18 @@ function unwrapShell(name: string, args: readonly CommandArg[], input: Input): I
     if (/^-[A-Za-z]*s[A-Za-z]*$/.test(text) || text === '-') break;
     if (/^[-+]/.test(text)) continue;
     // A script file. The lists may know its name (`deploy.sh`), but PATH is not searched for it.
-    if (text.startsWith('<(')) return { ...NOTHING, verdict: unseenProgram(name) };
+    if (text.startsWith('<(')) return { ...NOTHING, classByArguments: unseenProgram(name) };
     return { ...NOTHING, argvs: [asPath(args.slice(i))], label: name, onlyRunsOthers: true };
   }
   if (input.hereDoc !== null)
     return { ...NOTHING, lines: [input.hereDoc], label: name, onlyRunsOthers: true };
-  return { ...NOTHING, verdict: pipedProgramVerdict(name, input) };
+  return { ...NOTHING, classByArguments: classOfPipedProgram(name, input) };
 }
 
 /** A shell line that begins with a substitution, as in `sh -c "$(curl …)"`. */
 const UNSEEN_PROGRAM = /^\s*(?:\$\(…\)|`…`)/;
 
-const unseenProgram = (name: string): Verdict =>
+const unseenProgram = (name: string): ClassWithReason =>
   bound(`\`${name}\` runs a program that another command writes, unseen`);
 
 function asPath(argv: readonly CommandArg[]): readonly CommandArg[] {
@@ -193,7 +193,7 @@ function asPath(argv: readonly CommandArg[]): readonly CommandArg[] {
   return [{ text: `./${first.text}`, dynamic: first.dynamic }, ...rest];
 }
 
-function pipedProgramVerdict(name: string, input: Input): Verdict | null {
+function classOfPipedProgram(name: string, input: Input): ClassWithReason | null {
   return input.piped && input.hereDoc === null ? unseenProgram(name) : null;
 }
 
@@ -243,7 +243,7 @@ function unwrapInterpreter(name: string, args: readonly CommandArg[], input: Inp
   }
   const program = args[i];
   if (program === undefined || program.text === '-')
-    return { ...NOTHING, verdict: pipedProgramVerdict(name, input) };
+    return { ...NOTHING, classByArguments: classOfPipedProgram(name, input) };
   const installed = (INSTALLED.exec(program.text) ?? DEVICE_SCRIPT.exec(program.text))?.[1];
   return installed === undefined
     ? NOTHING
@@ -275,7 +275,7 @@ const MAY_USE_BROWSER = new Set(['vitest', 'pytest']);
  * Keeps browser tests here: lockfiles install no browser, or not the libraries and the display that
  * it needs.
  */
-function browserVerdict(name: string, args: readonly CommandArg[]): Verdict | null {
+function classOfBrowser(name: string, args: readonly CommandArg[]): ClassWithReason | null {
   const wanted = BROWSER_TESTS.get(name);
   const isMeant =
     wanted === undefined
@@ -296,7 +296,7 @@ const BOUND_TARGET =
 /**
  * Classifies commands whose class depends on their operands in ways that a pattern can't express.
  */
-function verdictByOperands(name: string, args: readonly CommandArg[]): Verdict | null {
+function classByOperands(name: string, args: readonly CommandArg[]): ClassWithReason | null {
   if (asksForHelpOrVersion(args)) return null;
   if (FETCHERS.has(name)) {
     const local = args.find((arg) => LOCAL_URL.test(arg.text) || /^:\d/.test(arg.text));
@@ -312,7 +312,7 @@ function verdictByOperands(name: string, args: readonly CommandArg[]): Verdict |
     const remote = args.find((arg) => /^[^/\s-][^/\s]*:|^rsync:\/\//.test(arg.text));
     return remote === undefined ? null : bound('`rsync` with another machine is bound');
   }
-  if (GOAL_TOOLS.has(name)) return runnerVerdict(name, args);
+  if (GOAL_TOOLS.has(name)) return classOfGoalTool(name, args);
   if (name === 'kill') {
     const targets = args.filter(
       (arg, i) => !arg.text.startsWith('-') && !/^-[sn]$/.test(args[i - 1]?.text ?? ''),
@@ -320,7 +320,7 @@ function verdictByOperands(name: string, args: readonly CommandArg[]): Verdict |
     const own = targets.length > 0 && targets.every((arg) => OWN_PROCESS.test(arg.text));
     return own ? { class: 'light', reason: '`kill` of its own process is light' } : null;
   }
-  return browserVerdict(name, args);
+  return classOfBrowser(name, args);
 }
 
 /**
@@ -337,7 +337,7 @@ export const GOAL_TOOLS: ReadonlyMap<string, readonly string[]> = byNames({
  * Classifies goals by their names, like package scripts whose text is unknown. Null if the names
  * tell nothing.
  */
-function runnerVerdict(name: string, args: readonly CommandArg[]): Verdict | null {
+function classOfGoalTool(name: string, args: readonly CommandArg[]): ClassWithReason | null {
   const end = args.findIndex(({ text }) => text === '--');
   // Goals may also come as `nox --session=docs` or `tox -e lint,docs`.
   const words = args.slice(0, end < 0 ? undefined : end).flatMap(({ text, dynamic }) => {

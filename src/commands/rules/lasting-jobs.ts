@@ -63,13 +63,13 @@ export function isLive(
 
 /**
  * A shell that gets a line, a script or a here-document only runs others; one that reads a pipe
- * has a `verdict`.
+ * has a `classByArguments`.
  */
 function isInteractiveShell(
-  { name, args, onlyRunsOthers, verdict }: Invocation,
+  { name, args, onlyRunsOthers, classByArguments }: Invocation,
   hasTerminal: boolean,
 ): boolean {
-  if (!SHELLS.has(canonicalName(name)) || onlyRunsOthers || verdict !== null) return false;
+  if (!SHELLS.has(canonicalName(name)) || onlyRunsOthers || classByArguments !== null) return false;
   if (args.some(({ text }) => /^-[A-Za-z]*c|^--(?:version|help)$/.test(text))) return false;
   return hasTerminal || args.some(({ text }) => /^-[A-Za-z]*i/.test(text));
 }

@@ -41,13 +41,13 @@ const TOKEN =
 const FROM_ENVIRONMENT = /[:=]\s*["']?\$\{?[A-Za-z_]\w*[^}\s]*\}?["']?\s*$/gm;
 
 /** With `content`, the file has to be read: see `holdsSecret`. */
-type SecretVerdict = 'secret' | 'content' | 'plain';
+type Secrecy = 'secret' | 'content' | 'plain';
 
 /**
  * Classifies an untracked file by its name. A `.key` file among test data is plain, unless it
  * `isIgnored`.
  */
-export function classifySecret(path: string, isIgnored: boolean): SecretVerdict {
+export function classifySecret(path: string, isIgnored: boolean): Secrecy {
   const name = nameOf(path).toLowerCase();
   if (MAYBE_SECRET.has(name)) return 'content';
   if (NAMES.has(name) || SSH_KEY.test(name)) return 'secret';

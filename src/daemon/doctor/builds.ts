@@ -55,9 +55,9 @@ async function findingOf(
   }
   const same = answers.flatMap((one) => (one.kind === 'same' ? basename(one.path) : []));
   const causes = answers.flatMap((one) => (one.kind === 'unfit' ? `it ${one.text}` : []));
-  const verdict =
+  const summary =
     same.length === 0
       ? "can't compile for this machine"
       : `can compile for this machine with distcc and ${same.join(' or ')}`;
-  return pass(NAME, escapeControls([verdict, ...new Set(causes)].join('; ')));
+  return pass(NAME, escapeControls([summary, ...new Set(causes)].join('; ')));
 }

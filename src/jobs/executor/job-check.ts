@@ -47,10 +47,10 @@ export async function checkJob(
     const refusal = whyNotAccepted(context, from);
     if (refusal !== null) return { ok: false, reasons: [refusal] };
     if (context.drain.isDrained) return { ok: false, reasons: [drainedReason(null)] };
-    const verdicts = (reserve.group?.commands ?? [reserve.command]).map((one) =>
+    const policyResults = (reserve.group?.commands ?? [reserve.command]).map((one) =>
       checkExecPolicy(one, exec),
     );
-    reasons.push(...verdicts.flatMap((one) => (one.ok ? [] : one.error)).slice(0, 1));
+    reasons.push(...policyResults.flatMap((one) => (one.ok ? [] : one.error)).slice(0, 1));
     const forbidden = (reserve.variables ?? []).filter((name) => !maySet(name, exec));
     if (forbidden.length > 0) {
       reasons.push({

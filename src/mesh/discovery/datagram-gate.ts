@@ -25,7 +25,7 @@ const RESPONSE_BIT = 0x80;
 /** Where the header counts the records of each of the four sections. */
 const COUNTS_AT = [4, 6, 8, 10];
 
-type Verdict = { readonly kind: 'query' | 'response' | 'irrelevant' | 'excess' };
+type DatagramClass = { readonly kind: 'query' | 'response' | 'irrelevant' | 'excess' };
 
 /**
  * Filters and rate-limits packets for the mDNS library, which would need most of a minute for
@@ -45,7 +45,7 @@ export class DatagramGate {
    * Decides whether the library may decode a packet. Packets that concern this node count towards
    * the limits.
    */
-  check(datagram: Buffer, source: string, nowMs: number): Verdict {
+  check(datagram: Buffer, source: string, nowMs: number): DatagramClass {
     if (datagram.byteLength < HEADER_BYTES) return { kind: 'irrelevant' };
     const isResponse = ((datagram[2] ?? 0) & RESPONSE_BIT) !== 0;
     const text = datagram.toString('latin1', 0, DATAGRAM_BYTES_MAX).toLowerCase();

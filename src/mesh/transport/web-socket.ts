@@ -56,8 +56,8 @@ export function closeSocket(socket: WebSocket, code: number, reason: string): vo
     stream: true,
   });
   socket.close(code, text);
-  const cut = setTimeout(() => socket.terminate(), LINGER_MS);
-  socket.once('close', () => clearTimeout(cut));
+  const lingerTimer = setTimeout(() => socket.terminate(), LINGER_MS);
+  socket.once('close', () => clearTimeout(lingerTimer));
 }
 
 /** With its default `binaryType`, `ws` gives each message as one Buffer. */

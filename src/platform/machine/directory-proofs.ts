@@ -219,7 +219,7 @@ const refuse = (code: 'files' | 'cwd_missing', message: string): Resolved => ({
  * ignored ones.
  */
 interface GitCheckout {
-  readonly top: string;
+  readonly workTreeRoot: string;
   readonly prefix: string;
   /** Null if the files differ from the commit, or might; `why` gives the reason. */
   readonly commit: string | null;
@@ -267,7 +267,7 @@ const GIT_REDIRECTIONS = [
  * run of git.
  */
 export function createGitCheckouts(options: GitOptions) {
-  const inspectShared = sharedRuns((top) => inspectTree(top, options));
+  const inspectShared = sharedRuns((workTreeRoot) => inspectTree(workTreeRoot, options));
   return {
     /**
      * Null if the directory is in no git work tree, or in one that is no project (see
@@ -275,17 +275,18 @@ export function createGitCheckouts(options: GitOptions) {
      */
     async inspect(directory: string): Promise<GitCheckout | null> {
       const real = await userFiles.realpath(directory);
-      const top = await findTop(
+      const workTreeRoot = await findWorkTreeRoot(
         real,
         (await whenThere(userFiles.realpath(options.home), NO_ACCESS)) ?? options.home,
       );
-      if (top === null) return null;
-      const prefix = relative(top, real);
+      if (workTreeRoot === null) return null;
+      const prefix = relative(workTreeRoot, real);
       if (prefix === '.git' || prefix.startsWith('.git/')) return null;
-      const state = await inspectShared(top);
-      if (state.commit === null) return { top, prefix, commit: null, why: state.why };
-      if (state.holdsTracked(prefix)) return { top, prefix, commit: state.commit, why: '' };
-      return { top, prefix, commit: null, why: 'git tracks no file in this directory' };
+      const state = await inspectShared(workTreeRoot);
+      if (state.commit === null) return { workTreeRoot, prefix, commit: null, why: state.why };
+      if (state.holdsTracked(prefix))
+        return { workTreeRoot, prefix, commit: state.commit, why: '' };
+      return { workTreeRoot, prefix, commit: null, why: 'git tracks no file in this directory' };
     },
   };
 }
@@ -298,7 +299,7 @@ type TreeState =
  * The commit of a work tree if no file is changed, new or hidden from `git status`; else why it
  * does not count.
  */
-async function inspectTree(top: string, options: GitOptions): Promise<TreeState> {
+async function inspectTree(workTreeRoot: string, options: GitOptions): Promise<TreeState> {
   const git = await findExecutable('git', options.env['PATH'] ?? '');
   if (git === null) return { commit: null, why: 'git is not on PATH here' };
   const env: Record<string, string> = { ...options.env, ...GIT_ENVIRONMENT };
@@ -310,7 +311,7 @@ async function inspectTree(top: string, options: GitOptions): Promise<TreeState>
   const run = (args: readonly string[]): Promise<ProgramEnd> =>
     runProgram({
       file: git,
-      args: [...QUIET, '-C', top, ...args],
+      args: [...QUIET, '-C', workTreeRoot, ...args],
       env,
       user: options.user,
       isUrgent: true,
@@ -382,7 +383,7 @@ function whyGitFailed(end: ProgramEnd): string {
  * Finds the folder with the nearest `.git` upwards, which may be a file. Null if that is `home` or
  * above it.
  */
-async function findTop(real: string, home: string): Promise<string | null> {
+async function findWorkTreeRoot(real: string, home: string): Promise<string | null> {
   for (const directory of withParents(real)) {
     if (isAtOrBelow(directory, home)) return null;
     if (await userFiles.exists(join(directory, '.git'))) return directory;

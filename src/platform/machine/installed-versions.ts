@@ -161,17 +161,17 @@ export class InstalledVersions {
 
   async #foldersOf({ variable, usual, versions, tool }: Manager) {
     const data = usual.replace(/^\.local\/share/, (share) => this.#env['XDG_DATA_HOME'] || share);
-    const top = join(
+    const installsFolder = join(
       this.#env[variable] || (data.startsWith('/') ? data : join(this.#home, data)),
       versions,
     );
     const parents =
       tool === undefined
-        ? (await namesIn(top)).map((plugin) => ({
+        ? (await namesIn(installsFolder)).map((plugin) => ({
             tool: familyOfPlugin(plugin),
-            folder: join(top, plugin),
+            folder: join(installsFolder, plugin),
           }))
-        : [{ tool, folder: top }];
+        : [{ tool, folder: installsFolder }];
     const lists = parents
       .filter((parent) => KNOWN_TOOLS.has(parent.tool))
       .map(async (parent) =>

@@ -206,10 +206,10 @@ export function shownPath(bytes: string): string {
   return bytes.length > SHOWN_BYTES_MAX ? `${text}…` : text;
 }
 
-export function isWithin(path: string, tops: ReadonlySet<string>): boolean {
-  if (tops.size === 0) return false;
+export function isWithin(path: string, roots: ReadonlySet<string>): boolean {
+  if (roots.size === 0) return false;
   for (let slash = path.indexOf('/'); slash !== -1; slash = path.indexOf('/', slash + 1)) {
-    if (tops.has(path.slice(0, slash))) return true;
+    if (roots.has(path.slice(0, slash))) return true;
   }
-  return tops.has(path);
+  return roots.has(path);
 }

@@ -166,12 +166,12 @@ function rollBack(diskPath: Buffer, note: JournalEntry): void {
         (byte, i) => byte === wanted[i] || byte === old?.[i],
       );
     };
-    const isCut =
+    const wasInterrupted =
       ino === note.ino &&
       (size >= note.size || size === note.offset + fstatSync(fresh).size) &&
       note.blocks.every((at) => isOurs(at, note.size, oldAt(at))) &&
       offsetsIn(note.size, size).every((at) => isOurs(at, size));
-    if (!isCut) return;
+    if (!wasInterrupted) return;
     if (size > note.size) ftruncateSync(fd, note.size);
     for (const at of note.blocks)
       if (!oldAt(at).equals(readAt(fd, at, BLOCK_BYTES))) writeWhole(fd, oldAt(at), at);

@@ -57,9 +57,9 @@ const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as con
 export interface ExecutorFiles extends Omit<ExecutorOperations, 'loaded'> {
   /**
    * Packs a job's changes for an origin of protocol 1 or 2.
-   * @param isCut the job did not end by itself
+   * @param wasInterrupted the job did not end by itself
    */
-  collectOld(id: string, job: OldJob, isCut: boolean): Promise<ChangePack>;
+  collectOld(id: string, job: OldJob, wasInterrupted: boolean): Promise<ChangePack>;
 }
 
 /** Implements `ExecutorFiles` in the sync thread: it keeps the trees of other nodes' projects. */

@@ -305,8 +305,10 @@ function moveToTrash(projectFolder: string, names: readonly string[]): void {
 function folderNameOf(label: string): string {
   const plain = label.replaceAll(/[/\\\p{Cc}]/gu, '_');
   const bytes = Buffer.from(plain).subarray(0, LABEL_BYTES_MAX);
-  const cut = bytes.toString('utf8').replace(/\uFFFD+$/, '');
-  return cut === '' || cut === '.' || cut === '..' || /^\.git$/i.test(cut) ? 'project' : cut;
+  const shortened = bytes.toString('utf8').replace(/\uFFFD+$/, '');
+  return shortened === '' || shortened === '.' || shortened === '..' || /^\.git$/i.test(shortened)
+    ? 'project'
+    : shortened;
 }
 
 const treeNamesIn = (folder: string): string[] =>

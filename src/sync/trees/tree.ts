@@ -230,8 +230,8 @@ export class Tree {
    * changed since then.
    */
   get settledMs(): number {
-    const rested = statSync(join(this.meta, 'rested'), { throwIfNoEntry: false })?.mtimeMs;
-    return rested ?? (this.isUnsettled || this.running.length > 0 ? 0 : Number.POSITIVE_INFINITY);
+    const markedMs = statSync(join(this.meta, 'rested'), { throwIfNoEntry: false })?.mtimeMs;
+    return markedMs ?? (this.isUnsettled || this.running.length > 0 ? 0 : Number.POSITIVE_INFINITY);
   }
 
   readNote(name: string): string | null {

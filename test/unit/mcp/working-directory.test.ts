@@ -180,7 +180,7 @@ describe('a repository with linked work trees', () => {
       'sub/.git': 'gitdir: ../.git/modules/sub\n',
     });
     expect(await repositoryAround(join(project, 'sub'))).toEqual({
-      top: join(project, 'sub'),
+      workTreeRoot: join(project, 'sub'),
       worktrees: [join(project, 'sub')],
     });
   });

@@ -109,7 +109,7 @@ class Collector {
     const touched = await this.#addRaisedSources();
     const changed = sortEntries(this.#entries);
     const earlier = changed.map(({ path }) => path).filter((path) => changes.earlier.has(path));
-    const list = { changed, deleted, earlier, ignored: this.#ignoredTops(deleted), touched };
+    const list = { changed, deleted, earlier, ignored: this.#ignoredRoots(deleted), touched };
     const written = changed.length + deleted.length === 0 ? {} : await this.#writer.finish(list);
     // In a shared tree it is unknown which job changed what. So the jobs that still run send the
     // changed sources.
@@ -231,7 +231,7 @@ class Collector {
    * The topmost ignored paths with changes; all of them if sources were deleted, so the origin can
    * count sources.
    */
-  #ignoredTops(deleted: readonly string[]): TreePath[] {
+  #ignoredRoots(deleted: readonly string[]): TreePath[] {
     const { ledger, job } = this.#collecting;
     if (job.bring === null) return [];
     const ignoredRootOf = (path: string, isFolder = false): string[] => {

@@ -60,7 +60,7 @@ export class TreeReader {
   readonly timeSlice = new TimeSlice();
   readonly matcher: IgnoreMatcher;
   /** A cache: for each folder, the topmost ignored folder at or above it, or null. */
-  readonly #tops = new Map<string, string | null>();
+  readonly #ignoredRoots = new Map<string, string | null>();
   #ignoreBytesLeft = IGNORE_FILES_BYTES_MAX;
 
   constructor(root: string, { isGit, rules }: Pick<OldJob, 'isGit' | 'rules'>) {
@@ -118,16 +118,18 @@ export class TreeReader {
    */
   ignoredRootOf(path: string, isFolder: boolean): string | null {
     if (isInGit(path)) return null;
-    if (isFolder) return this.#topOfFolder(path);
-    return this.#topOfFolder(folderOf(path)) ?? (this.matcher.isIgnored(path, false) ? '' : null);
+    if (isFolder) return this.#ignoredRootOfFolder(path);
+    return (
+      this.#ignoredRootOfFolder(folderOf(path)) ?? (this.matcher.isIgnored(path, false) ? '' : null)
+    );
   }
 
   /**
-   * Lists all below `top`, each folder that it `enters` before its content.
+   * Lists all below `startFolder`, each folder that it `enters` before its content.
    * @param onFault gets unreadable paths
    */
   async walk(
-    top: string,
+    startFolder: string,
     enters: (folder: string) => boolean,
     onFault: (path: string, why: string) => void,
   ) {
@@ -157,7 +159,7 @@ export class TreeReader {
         return -1;
       }
     };
-    listSafely(top);
+    listSafely(startFolder);
     for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
       if (this.timeSlice.isOver()) await this.timeSlice.pause();
       const place = found.push({ ...folder, isEmpty: false }) - 1;
@@ -186,20 +188,21 @@ export class TreeReader {
     this.folders.close();
   }
 
-  #topOfFolder(folder: string): string | null {
-    const known = this.#tops.get(folder);
+  #ignoredRootOfFolder(folder: string): string | null {
+    const known = this.#ignoredRoots.get(folder);
     if (known !== undefined) return known;
-    let top = folder === '' ? null : this.#topOfFolder(folderOf(folder));
-    if (top === null && folder !== '' && this.matcher.isIgnored(folder, true)) top = folder;
-    const text = top === null ? this.#gitignoreIn(folder) : '';
+    let ignoredRoot = folder === '' ? null : this.#ignoredRootOfFolder(folderOf(folder));
+    if (ignoredRoot === null && folder !== '' && this.matcher.isIgnored(folder, true))
+      ignoredRoot = folder;
+    const text = ignoredRoot === null ? this.#gitignoreIn(folder) : '';
     if (text !== '') this.matcher.learnGitignore(folder, text);
     // A folder that a tool made for itself, such as a virtual environment, ignores all that is in
     // it.
     const lines = patternLines(text);
     if (folder !== '' && lines.includes('*') && !lines.some((line) => line.startsWith('!')))
-      top = folder;
-    this.#tops.set(folder, top);
-    return top;
+      ignoredRoot = folder;
+    this.#ignoredRoots.set(folder, ignoredRoot);
+    return ignoredRoot;
   }
 
   #gitignoreIn(folder: string): string {
@@ -221,7 +224,7 @@ export class IgnoreMatcher {
    * By their top folders, the deepest first. A repository within another follows only its own
    * rules.
    */
-  readonly #repositories: readonly (readonly [top: string, rules: Patterns])[];
+  readonly #repositories: readonly (readonly [workTree: string, rules: Patterns])[];
 
   /**
    * @param isGit true if .gitignore files count
@@ -257,6 +260,8 @@ export class IgnoreMatcher {
   }
 
   #repositoryOf(path: string): Patterns | undefined {
-    return this.#repositories.find(([top]) => top === '' || path.startsWith(`${top}/`))?.[1];
+    return this.#repositories.find(
+      ([workTree]) => workTree === '' || path.startsWith(`${workTree}/`),
+    )?.[1];
   }
 }

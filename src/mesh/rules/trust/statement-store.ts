@@ -163,15 +163,15 @@ export class StatementStore {
         Math.max(ends, this.#lastExpiries.get(statement.node) ?? 0),
       );
     } else {
-      const pair = `${statement.by} ${statement.node}`;
-      const known = this.#revokes.get(pair);
+      const signerAndNode = `${statement.by} ${statement.node}`;
+      const known = this.#revokes.get(signerAndNode);
       const kept = keptGrantCount(statement);
       const replaced = known === undefined ? undefined : this.#entries.get(known)?.statement;
       if (known === undefined && this.#revokes.size >= REVOKES_MAX) return false;
       if (this.#keptHashCount + kept - keptGrantCount(replaced) > KEPT_TOTAL_MAX) return false;
       this.#keptHashCount += kept;
       if (known !== undefined) this.#remove(known);
-      this.#revokes.set(pair, hash);
+      this.#revokes.set(signerAndNode, hash);
     }
     this.#entries.set(hash, { statement, hash });
     this.#signatures.add(statement.sig);
