@@ -58,7 +58,8 @@ export interface LinkTableOptions {
    */
   readonly onMismatch: (peer: NodeId, text: string) => void;
   /**
-   * `target`: the id of a peer, or `targetOf` a `--peer` address. `failure` is null if it answered.
+   * @param target the id of a peer, or `targetOf` a `--peer` address
+   * @param failure null if it answered.
    */
   readonly onDialled: (target: string, address: Address, failure: DialFailure | null) => void;
   /** The known addresses of a peer changed, and should be saved for the next start. */

@@ -231,12 +231,10 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
    * later links.
    */
   request('reach', { node: nodeIdSchema, peers: z.array(address).min(1).max(PEERS_MAX) }),
-  /**
-   * `force`: even if the others have no admin then. `purge`: MESHWORK_HOME is removed next, so no
-   * new key is made.
-   */
   request('leave', {
+    /** Leave even if the others have no admin then. */
     force: z.boolean().optional(),
+    /** MESHWORK_HOME is removed next, so no new key is made. */
     purge: z.boolean().optional(),
     /** With `purge`: other nodes also remove trees that hold only copies. */
     gives_up: z.boolean().optional(),
@@ -262,10 +260,6 @@ export interface ApiErrorBody {
 }
 
 export type ApiDaemonMessage =
-  /**
-   * With `rounds`, the daemon supports `paths` of `apply` and `sync.live` of a job. Earlier
-   * releases ignore both.
-   */
   | {
       readonly t: 'hello';
       readonly protocol: number;
@@ -273,6 +267,10 @@ export type ApiDaemonMessage =
       readonly version: string;
       /** The daemon obeys `locks` of a job. */
       readonly locks?: true;
+      /**
+       * The daemon supports `paths` of `apply` and `sync.live` of a job. Earlier releases ignore
+       * both.
+       */
       readonly rounds?: true;
     }
   | { readonly t: 'event'; readonly id: number; readonly event: JobEvent | GroupEvent }
@@ -283,12 +281,16 @@ export type ApiDaemonMessage =
       readonly ok: false;
       readonly error: ApiErrorBody;
     }
-  /**
-   * The last message of a daemon that shuts down cleanly. `comes_back`: another daemon takes over
-   * its jobs at once. `last_request`: it has acted on no request with a higher id, and will not.
-   * Earlier releases leave this out.
-   */
-  | { readonly t: 'bye'; readonly comes_back: boolean; readonly last_request?: number };
+  /** The last message of a daemon that shuts down cleanly. */
+  | {
+      readonly t: 'bye';
+      /** Another daemon takes over its jobs at once. */
+      readonly comes_back: boolean;
+      /**
+       * It has acted on no request with a higher id, and will not. Earlier releases leave this out.
+       */
+      readonly last_request?: number;
+    };
 
 export type JobEvent =
   | { readonly kind: 'accepted'; readonly job: string }
@@ -347,16 +349,17 @@ export interface RunObject extends Readonly<
   readonly here_ms?: number;
 }
 
-/** `by_hand`: `ports open` has opened the port, and its job does nothing else. */
 export type ListedPort = JobPort & {
   readonly job: string;
   readonly command: string;
-  /** Present if `meshwork ports open` has opened it. */
+  /** Present if `meshwork ports open` has opened it. Its job does nothing else then. */
   readonly by_hand?: true;
 };
 
-/** `waits_for`: the jobs that must end, or start, before a waiting one gets a slot. */
-export type ListedJob = JobRecord & { readonly waits_for?: readonly string[] };
+export type ListedJob = JobRecord & {
+  /** The jobs that must end, or start, before a waiting one gets a slot. */
+  readonly waits_for?: readonly string[];
+};
 
 export interface JobsReport {
   readonly notices: readonly string[];
@@ -655,8 +658,12 @@ export interface ApiResults {
     readonly names_build?: true;
     readonly locks?: readonly string[];
   };
-  /** `cancelled`: the executor was asked to end the job. `job` is the whole id. */
-  readonly cancel: { readonly cancelled: boolean; readonly job: string };
+  readonly cancel: {
+    /** The executor was asked to end the job. */
+    readonly cancelled: boolean;
+    /** The whole id. */
+    readonly job: string;
+  };
   readonly run_in_place: { readonly notices: readonly string[] };
   readonly unmark: { readonly unmarked: string };
   readonly attach: RunObject;
@@ -678,25 +685,21 @@ export interface ApiResults {
   };
   readonly job: JobRecord;
   readonly wait: JobRecord;
-  /**
-   * `job` is the whole id. `run_again`: a new attempt began while this one was followed. Read that
-   * one from 0.
-   */
   readonly logs: LogRead & {
+    /** The whole id. */
     readonly job: string;
     readonly attempt: number;
+    /** A new attempt began while this one was followed. Read that one from 0. */
     readonly run_again: number | null;
   };
   readonly estimate: { readonly seconds: readonly (number | null)[] };
-  /**
-   * `flags`: the options of `up` that the daemon had. If not `detached`, its caller must start the
-   * next one.
-   */
   readonly restart: {
     readonly jobs_running: number;
+    /** The options of `up` that the daemon had. */
     readonly flags: readonly string[];
     /** The `MESHWORK_*` settings from its environment. */
     readonly env: Readonly<Record<string, string>>;
+    /** If false, its caller must start the next daemon. */
     readonly detached: boolean;
   };
   readonly apply: ApplyReport;

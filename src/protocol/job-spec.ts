@@ -155,12 +155,11 @@ const contextSchema = z
       .refine(
         (functions) => Object.entries(functions).flat().join('').length <= FUNCTIONS_CHARS_MAX,
       ),
-    /**
-     * The time zone. `rule` is a TZ value that needs no zone database. `name` is null if the zone's
-     * file has none.
-     */
+    /** The time zone. */
     zone: z.object({
+      /** Null if the zone's file has no name. */
       name: z.string().regex(ZONE_NAME).nullable(),
+      /** A TZ value that needs no zone database. */
       rule: z.string().regex(ZONE_RULE),
     }),
     /** The value of TERM, if the node may replace it by a type that it knows. */

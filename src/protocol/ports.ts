@@ -23,27 +23,40 @@ const ports = z.array(portSchema).max(PORTS_MAX);
 const tunnelId = z.string().min(1).max(64);
 
 export const tunnelMessageSchema = z.discriminatedUnion('t', [
-  /**
-   * Origin → executor, repeatedly: asks for the ports of these attempts. `back` lists the ports
-   * that may still lead to the origin. `forward` is a port of the executor that the user asked for
-   * with `ports open`, whoever listens on it.
-   */
+  /** Origin → executor, repeatedly: asks for the ports of these attempts. */
   z.object({
     t: z.literal('port.ask'),
     jobs: z
-      .array(z.object({ ...attemptShape, back: ports, forward: portSchema.optional() }))
+      .array(
+        z.object({
+          ...attemptShape,
+          /** The ports that may still lead to the origin. */
+          back: ports,
+          /**
+           * A port of the executor that the user asked for with `ports open`, whoever listens on
+           * it.
+           */
+          forward: portSchema.optional(),
+        }),
+      )
       .max(JOBS_ASKED_MAX),
   }),
   /**
    * Executor → origin: the ports on which each attempt listens, and those that lead back to the
-   * origin. `listens` includes an accepted `forward`. `unlisted` is the lowest port that did not
-   * fit into the list.
+   * origin.
    */
   z.object({
     t: z.literal('port.list'),
     jobs: z
       .array(
-        z.object({ ...attemptShape, listens: ports, back: ports, unlisted: portSchema.optional() }),
+        z.object({
+          ...attemptShape,
+          /** Includes an accepted `forward`. */
+          listens: ports,
+          back: ports,
+          /** The lowest port that did not fit into the list. */
+          unlisted: portSchema.optional(),
+        }),
       )
       .max(JOBS_ASKED_MAX),
   }),

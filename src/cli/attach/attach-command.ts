@@ -147,11 +147,7 @@ async function waitForStart(api: ApiClient, found: JobRecord): Promise<JobRecord
   return record;
 }
 
-/**
- * Asks the job's node how the command stands; null if it has ended. `offset` is how far its output
- * has come, `modes` are those set at its terminal (null without one), and `barred` says why this
- * client may only watch, not type.
- */
+/** Asks the job's node how the command stands; null if it has ended. */
 async function inspectJob(api: ApiClient, job: string): Promise<Steered | null> {
   try {
     return await api.call('steer', { job, steering: { act: 'look' } });

@@ -173,8 +173,9 @@ export async function runWithoutJob(
 
 /**
  * Runs the command here, as a child with the environment, terminal and streams of this process.
- * `why` is shown unless it is ''. `stdinRead` is what this process has read of its stdin already,
- * which the command gets first. The command also inherits the descriptors in `open`.
+ * @param why is shown unless it is ''
+ * @param stdinRead what this process has read of its stdin already; the command gets it first
+ * @param open further descriptors that the command inherits
  */
 export async function runInPlace(
   spec: JobSpec,

@@ -46,11 +46,9 @@ export const changePackSchema = z.object({
     .max(LEFT_THERE_MAX)
     .refine((left) => fitsIntoMessage(left.map(({ path }) => path)), TOO_LONG),
   left_more: count,
-  /**
-   * `unmatched`: the job's output globs that fit no file. `problem`: why some changes are not in
-   * the pack.
-   */
+  /** The job's output globs that fit no file. */
   unmatched: z.array(z.string().max(GLOB_CHARS_MAX)).max(OUTPUT_GLOBS_MAX),
+  /** Why some changes are not in the pack. */
   problem: z.string().max(CHANGE_PROBLEM_CHARS_MAX).nullable(),
   /**
    * The manifest that the changes are relative to: the one that was placed last, maybe for a later

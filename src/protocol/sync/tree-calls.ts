@@ -296,11 +296,9 @@ export const TREE_ANSWERS = {
     /** The paths that the scan left out, and why. Null: as in the list that the origin has. */
     out: longList(z.tuple([anyPath, z.enum(EXCLUSION_REASONS)])).nullable(),
     repositories,
-    /**
-     * `foldsNames`: the disk ignores the case of names. `marks`: a fingerprint of each git
-     * repository's state.
-     */
+    /** The disk ignores the case of names. */
     foldsNames: z.boolean(),
+    /** A fingerprint of each git repository's state. */
     marks: gitFingerprintsSchema,
     /** False if git's state changed during the scan. */
     isSteady: z.boolean(),

@@ -2,13 +2,19 @@ import { isUtf8 } from 'node:buffer';
 import { structuredPatch } from 'diff';
 import { KIB } from '../../util/index.ts';
 
-/**
- * One side of a change. `content` is null if the file is binary or too large; `target` is a byte
- * string.
- */
+/** One side of a change. */
 export type Version =
-  | { readonly kind: 'file'; readonly mode: number; readonly content: Uint8Array | null }
-  | { readonly kind: 'link'; readonly target: string };
+  | {
+      readonly kind: 'file';
+      readonly mode: number;
+      /** Null if the file is binary or too large. */
+      readonly content: Uint8Array | null;
+    }
+  | {
+      readonly kind: 'link';
+      /** A byte string. */
+      readonly target: string;
+    };
 
 /**
  * The limit for one file's hunks as JSON. A file that becomes a link has two patches, and both fit
