@@ -18,13 +18,11 @@ import { withoutJobServer } from '../protocol/inherited-variables.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import type {
   ApiDaemonMessage,
-  ApiHello,
-  ApiMethod,
-  ApiParams,
   ApiResults,
   GroupEvent,
   JobEvent,
-} from '../protocol/control-socket.ts';
+} from '../protocol/control-reports.ts';
+import type { ApiHello, ApiMethod, ApiParams } from '../protocol/control-requests.ts';
 import type { ClientEnvironment } from '../protocol/job-spec.ts';
 import type { StreamMux } from '../protocol/stream-mux.ts';
 import { PROTOCOL_VERSION } from '../protocol/version.ts';

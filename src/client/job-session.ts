@@ -1,7 +1,7 @@
 import type { Readable } from 'node:stream';
 import { once } from 'node:events';
 import { hasCode, type JobId, MeshError, messageOf, cliCommand, nullOn } from '../util/index.ts';
-import type { GroupEvent, JobEvent, RunObject } from '../protocol/control-socket.ts';
+import type { GroupEvent, JobEvent, RunObject } from '../protocol/control-reports.ts';
 import type { JobSpec, TerminalSize } from '../protocol/job-spec.ts';
 import type { StopSignal } from '../protocol/jobs.ts';
 import type { Steered, Steering } from '../protocol/steering.ts';

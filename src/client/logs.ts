@@ -1,5 +1,5 @@
 import { MeshError } from '../util/index.ts';
-import type { ApiResults } from '../protocol/control-socket.ts';
+import type { ApiResults } from '../protocol/control-reports.ts';
 import type { LogStream } from '../protocol/job-query.ts';
 import { STREAM_WINDOW_BYTES } from '../protocol/stream-mux.ts';
 import { connectionLost, type DaemonLink } from './connection.ts';

@@ -1,6 +1,6 @@
 import { MeshError, type NodeId } from '../util/index.ts';
 import { lookupNode } from '../mesh/rules/node-lookup.ts';
-import type { NodeReport, StatusReport } from '../protocol/control-socket.ts';
+import type { NodeReport, StatusReport } from '../protocol/control-reports.ts';
 
 /** Finds the node that a person means, by the same rules as the daemon. */
 export const resolveNode = (typed: string, { nodes }: StatusReport) =>

@@ -1,5 +1,5 @@
 import { errorCodeOf, messageOf, MeshError, namesOf } from '../util/index.ts';
-import type { RunObject } from '../protocol/control-socket.ts';
+import type { RunObject } from '../protocol/control-reports.ts';
 import { NO_RECORD, runObjectOf } from '../jobs/rules/run-object.ts';
 import type { Changes, LeftThere } from '../protocol/sync/changes.ts';
 

@@ -3,7 +3,8 @@
  * validation code.
  */
 export type { Changes, LeftThere } from '../protocol/sync/changes.ts';
-export type * from '../protocol/control-socket.ts';
+export type * from '../protocol/control-reports.ts';
+export type * from '../protocol/control-requests.ts';
 export type { Check } from '../protocol/doctor.ts';
 export type { LoadSample, LogRead, LogStream } from '../protocol/job-query.ts';
 export type { NodeAway, JobRecord, JobTrace } from '../protocol/job-record.ts';

@@ -7,7 +7,7 @@ import type {
   ReportedLoad,
   ReportedSpeed,
   StatusReport,
-} from '../protocol/control-socket.ts';
+} from '../protocol/control-reports.ts';
 import type { Facts, Load } from '../protocol/facts.ts';
 import type { NodeAway } from '../protocol/job-record.ts';
 import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';

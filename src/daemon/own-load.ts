@@ -7,7 +7,7 @@ import { system } from '../platform/system/this-system.ts';
 import type { Executor } from '../jobs/rules/executor/executor.ts';
 import type { Origin } from '../jobs/rules/scheduling/origin.ts';
 import type { DetectedFacts, MeasuredLoad } from '../platform/machine/machine-interface.ts';
-import type { SettingsReport } from '../protocol/control-socket.ts';
+import type { SettingsReport } from '../protocol/control-reports.ts';
 import type { Facts, Load } from '../protocol/facts.ts';
 import type { LoadHistoryReport } from '../protocol/job-query.ts';
 import { formatHostPort } from '../settings/config-schema.ts';

@@ -28,7 +28,8 @@ import {
   settingsOf,
   variableKey,
 } from '../sync/index.ts';
-import type { ApiParams, ApiResults, SecretsReport } from '../protocol/control-socket.ts';
+import type { ApiResults, SecretsReport } from '../protocol/control-reports.ts';
+import type { ApiParams } from '../protocol/control-requests.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { joinedChanges, NO_CHANGES } from '../protocol/sync/changes.ts';
 import { type ClientEnvironment, ENV_NAME } from '../protocol/job-spec.ts';

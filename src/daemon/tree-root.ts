@@ -2,7 +2,8 @@
 // tree is made.
 import type { MeshJobs } from '../jobs/index.ts';
 import { whenResponsive } from '../platform/user-files.ts';
-import type { ApiParams, ApiResults } from '../protocol/control-socket.ts';
+import type { ApiResults } from '../protocol/control-reports.ts';
+import type { ApiParams } from '../protocol/control-requests.ts';
 import type { ProjectFiles } from '../sync/index.ts';
 import type { LocalProjects } from './local-projects.ts';
 

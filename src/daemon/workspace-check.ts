@@ -4,7 +4,7 @@ import { cliCommand, err, MeshError, type NodeId, type Result } from '../util/in
 import type { ThisNode } from '../mesh/index.ts';
 import { lookupNode } from '../mesh/rules/node-lookup.ts';
 import { whenResponsive } from '../platform/user-files.ts';
-import type { ApiParams } from '../protocol/control-socket.ts';
+import type { ApiParams } from '../protocol/control-requests.ts';
 import { AUDIT_PROTOCOL, type AuditReport, type TreeAudit } from '../protocol/sync/audit.ts';
 import { type Project, type ProjectFiles, settingsOf } from '../sync/index.ts';
 import type { LocalProjects } from './local-projects.ts';

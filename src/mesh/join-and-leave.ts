@@ -5,13 +5,13 @@ import { MeshError, namesOf, type NodeId, cliCommand } from '../util/index.ts';
 import { pollFor } from '../platform/pause.ts';
 import type { Address } from './transport/link-interface.ts';
 import type {
-  ApiParams,
   InviteReport,
   JoinReport,
   LeaveReport,
   PromoteReport,
   RevokeReport,
-} from '../protocol/control-socket.ts';
+} from '../protocol/control-reports.ts';
+import type { ApiParams } from '../protocol/control-requests.ts';
 import type { Facts } from '../protocol/facts.ts';
 import { lookupNode } from './rules/node-lookup.ts';
 import { adminsOf, evaluateTrust } from './rules/trust/trust-set.ts';

@@ -11,7 +11,7 @@ import {
   PORT_MAX,
 } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
-import type { ApiResults, ListedPort } from '../protocol/control-socket.ts';
+import type { ApiResults, ListedPort } from '../protocol/control-reports.ts';
 import type { JobPort } from '../protocol/job-record.ts';
 import { type JobSpec, PORTS_MAX } from '../protocol/job-spec.ts';
 import { JOBS_ASKED_MAX, type TunnelMessageOf } from '../protocol/ports.ts';

@@ -1,7 +1,7 @@
 // The messages between the server of `meshwork ui` and its page. The server escapes control
 // characters in texts.
 import type { Check } from '../protocol/doctor.ts';
-import type { DiffReport, NodeReport } from '../protocol/control-socket.ts';
+import type { DiffReport, NodeReport } from '../protocol/control-reports.ts';
 import type { JobRecord } from '../protocol/job-record.ts';
 import type { LoadSample } from '../protocol/job-query.ts';
 

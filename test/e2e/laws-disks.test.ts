@@ -4,7 +4,7 @@ import { readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { MIB } from '../../src/util/units.ts';
-import type { RunObject, WorkspacesReport } from '../../src/protocol/control-socket.ts';
+import type { RunObject, WorkspacesReport } from '../../src/protocol/control-reports.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { startProgram, TestMesh, until } from '../fixtures/nodes.ts';
 import { sh } from '../fixtures/round-trips.ts';

@@ -4,7 +4,7 @@
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import type { WorkspacesReport } from '../../src/protocol/control-socket.ts';
+import type { WorkspacesReport } from '../../src/protocol/control-reports.ts';
 import { KIB } from '../../src/util/units.ts';
 import { type MeshOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';

@@ -5,7 +5,7 @@
 import { appendFileSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { ExplainReport, RunObject } from '../../src/protocol/control-socket.ts';
+import type { ExplainReport, RunObject } from '../../src/protocol/control-reports.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { type StatusJson, type TestFacts, TestMesh } from '../fixtures/nodes.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';

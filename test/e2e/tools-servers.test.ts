@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import type { RunObject } from '../../src/protocol/control-socket.ts';
+import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { type DockerStandIn, startDocker } from '../fixtures/docker-stand-in.ts';
 import { CLI, isAlive, TestMesh, until } from '../fixtures/nodes.ts';

@@ -2,12 +2,8 @@ import type { JobId } from '../../src/util/ids.ts';
 import type { Random } from '../../src/util/random.ts';
 import { type ApiConnection, connectionLost } from '../../src/client/connection.ts';
 import type { OriginService } from '../../src/jobs/origin/origin-service.ts';
-import type {
-  ApiMethod,
-  ApiParams,
-  GroupEvent,
-  JobEvent,
-} from '../../src/protocol/control-socket.ts';
+import type { GroupEvent, JobEvent } from '../../src/protocol/control-reports.ts';
+import type { ApiMethod, ApiParams } from '../../src/protocol/control-requests.ts';
 import { type SendFrame, StreamMux } from '../../src/protocol/stream-mux.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 

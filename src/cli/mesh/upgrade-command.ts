@@ -14,7 +14,7 @@ import {
   VERSION,
 } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
-import type { NodeReport } from '../../protocol/control-socket.ts';
+import type { NodeReport } from '../../protocol/control-reports.ts';
 import {
   type UpgradeResult,
   type UpgradeStep,

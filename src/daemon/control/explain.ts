@@ -12,7 +12,7 @@ import { isKnownReason } from '../../protocol/refusal-reasons.ts';
 import type { Expectation } from '../../jobs/rules/scheduling/score.ts';
 import { pause } from '../../platform/pause.ts';
 import { Pending } from '../../platform/pending-requests.ts';
-import type { ExplainReport } from '../../protocol/control-socket.ts';
+import type { ExplainReport } from '../../protocol/control-reports.ts';
 import type { JobMessage, Reason } from '../../protocol/jobs.ts';
 import { clusterNotices, type PreparedJob } from '../../jobs/index.ts';
 import { speedFields } from '../node-views.ts';

@@ -17,18 +17,20 @@ import {
 } from '../../util/index.ts';
 import { groupIdOf } from '../../protocol/groups.ts';
 import { fileFault } from '../../platform/file-fault.ts';
+import type {
+  ApiDaemonMessage,
+  ApiErrorBody,
+  ApiResults,
+  GroupEvent,
+  JobEvent,
+} from '../../protocol/control-reports.ts';
 import {
-  type ApiDaemonMessage,
-  type ApiErrorBody,
   type ApiHello,
   apiHelloSchema,
   type ApiParams,
   type ApiRequest,
   apiRequestSchema,
-  type ApiResults,
-  type GroupEvent,
-  type JobEvent,
-} from '../../protocol/control-socket.ts';
+} from '../../protocol/control-requests.ts';
 import { FRAME_BYTES_MAX } from '../../protocol/framing.ts';
 import { type ClientEnvironment, NESTING_MAX } from '../../protocol/job-spec.ts';
 import { PROTOCOL_VERSION } from '../../protocol/version.ts';

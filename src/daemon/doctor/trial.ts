@@ -23,7 +23,7 @@ import type { JobHandle } from '../../client/job-session.ts';
 import { checkOf, commandIn, fault, type Finding, pass } from './check.ts';
 import { NOOP_JOB, whyRefuses } from './peers.ts';
 import { ifThere } from '../../platform/if-there.ts';
-import type { RunObject } from '../../protocol/control-socket.ts';
+import type { RunObject } from '../../protocol/control-reports.ts';
 
 /** Contains each byte value once, to show whether any of them is changed in transit. */
 const BYTES = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));

@@ -2,7 +2,7 @@
 import type { NamedPort } from '../../commands/rules/environment/local-ports.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { LateServers, TakenPorts } from '../../ports/index.ts';
-import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
+import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-reports.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/job-spec.ts';
 import type { StopSignal } from '../../protocol/jobs.ts';

@@ -2,7 +2,7 @@
 // ended.
 import { earlyTunnelNotice } from '../../commands/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
+import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-reports.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import { cliCommand, type JobId, MeshError } from '../../util/index.ts';
 import { awayText } from '../rules/node-away-text.ts';

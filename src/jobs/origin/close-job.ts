@@ -1,6 +1,6 @@
 // The last step of a job: its record is written, its end is acknowledged, and its client answered.
 import { nowMs } from '../../platform/machine-loop.ts';
-import type { RunObject } from '../../protocol/control-socket.ts';
+import type { RunObject } from '../../protocol/control-reports.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import { type JobSpec, runsInBackground } from '../../protocol/job-spec.ts';
 import { runObjectOf } from '../rules/run-object.ts';

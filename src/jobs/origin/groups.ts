@@ -1,7 +1,7 @@
 // A group is several commands of a batch that run as one job. Each item that has run gets a record
 // of its own.
 import { groupLine } from '../../commands/rules/group-line.ts';
-import type { GroupEvent } from '../../protocol/control-socket.ts';
+import type { GroupEvent } from '../../protocol/control-reports.ts';
 import {
   GROUP_ITEMS_MAX,
   groupIdOf,

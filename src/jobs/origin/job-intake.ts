@@ -2,7 +2,7 @@
 import { whatKeepsHere } from '../../commands/rules/placement-request.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { reportIfBlocked, userFiles } from '../../platform/user-files.ts';
-import type { RunObject } from '../../protocol/control-socket.ts';
+import type { RunObject } from '../../protocol/control-reports.ts';
 import { runsInBackground } from '../../protocol/job-spec.ts';
 import { errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
 import { type ActiveJob, addResultNotice, newScheduledStage } from './active-job.ts';

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
-import type { ApiResults, RunObject } from '../../protocol/control-socket.ts';
+import type { ApiResults, RunObject } from '../../protocol/control-reports.ts';
 import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import {

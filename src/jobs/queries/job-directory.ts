@@ -10,7 +10,7 @@ import {
   shortened,
 } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
-import type { ApiResults, JobsReport } from '../../protocol/control-socket.ts';
+import type { ApiResults, JobsReport } from '../../protocol/control-reports.ts';
 import type { JobAnswer, PlainQuestion } from '../../protocol/job-query.ts';
 import { isListed } from '../../protocol/groups.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';

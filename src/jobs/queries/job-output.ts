@@ -1,6 +1,7 @@
 import { pause } from '../../platform/pause.ts';
 import { MeshError, nullOn } from '../../util/index.ts';
-import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
+import type { ApiResults } from '../../protocol/control-reports.ts';
+import type { ApiParams } from '../../protocol/control-requests.ts';
 import type { JobAnswer, LogRead } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';

@@ -1,5 +1,5 @@
 // Merges, checks, sorts and limits the job records that the nodes of the mesh report.
-import type { ListedJob } from '../../protocol/control-socket.ts';
+import type { ListedJob } from '../../protocol/control-reports.ts';
 import {
   JOBS_LISTED_MAX,
   type PlainQuestion,

@@ -1,5 +1,6 @@
 import { isJobId, MeshError, type NodeId } from '../../util/index.ts';
-import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
+import type { ApiResults } from '../../protocol/control-reports.ts';
+import type { ApiParams } from '../../protocol/control-requests.ts';
 import type { PlainQuestion, QueryMessage } from '../../protocol/job-query.ts';
 import { PeerAnswers, type JobAnswersOptions } from './peer-answers.ts';
 import { JobDirectory } from './job-directory.ts';

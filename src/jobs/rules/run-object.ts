@@ -1,5 +1,5 @@
 import { cliCommand } from '../../util/index.ts';
-import type { RunObject } from '../../protocol/control-socket.ts';
+import type { RunObject } from '../../protocol/control-reports.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import {

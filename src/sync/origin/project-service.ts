@@ -27,7 +27,7 @@ import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { userFiles, whenResponsive } from '../../platform/user-files.ts';
-import type { ExplainReport } from '../../protocol/control-socket.ts';
+import type { ExplainReport } from '../../protocol/control-reports.ts';
 import type { JobSpec, SyncSpec } from '../../protocol/job-spec.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { isInProduct } from '../rules/newest-products.ts';

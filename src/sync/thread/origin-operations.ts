@@ -5,7 +5,7 @@ import { basename, dirname, join } from 'node:path';
 import { bytesOfText, DAY_MS, KeyedQueue, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { ifThere } from '../../platform/if-there.ts';
-import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-socket.ts';
+import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-reports.ts';
 import type { TreeAudit } from '../../protocol/sync/audit.ts';
 import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
 import { auditTree } from '../audit/audit.ts';

@@ -9,7 +9,7 @@ import { mapFields, RESULT_FIELDS, type ResultType } from '../../protocol/result
 import { Output } from './output.tsx';
 import { clockText, linkTo, Message, Paragraph, Sign, tookText } from './parts.tsx';
 import { callApi, POLL_MS, usePolling } from './server.tsx';
-import type { DiffFile, DiffReport } from '../../protocol/control-socket.ts';
+import type { DiffFile, DiffReport } from '../../protocol/control-reports.ts';
 
 const PATCH_LINES_MAX = 2000;
 const FILES_OPEN_MAX = 5;

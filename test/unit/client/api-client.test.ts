@@ -12,7 +12,7 @@ import {
   type ApiClient,
 } from '../../../src/client/api-client.ts';
 import { serveControl, type ControlServer } from '../../../src/daemon/control/server.ts';
-import type { JobEvent, RunObject } from '../../../src/protocol/control-socket.ts';
+import type { JobEvent, RunObject } from '../../../src/protocol/control-reports.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/version.ts';
 import { FakeDaemon, JOB } from '../../fixtures/fake-daemon.ts';
 import { ended, jobRecord } from '../../fixtures/job-record.ts';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { apiHelloSchema, apiRequestSchema } from '../../../src/protocol/control-socket.ts';
+import { apiHelloSchema, apiRequestSchema } from '../../../src/protocol/control-requests.ts';
 import { helloRefusalSchema, helloSchema } from '../../../src/protocol/hello.ts';
 import { queryMessageSchema } from '../../../src/protocol/job-query.ts';
 import { jobMessageSchema } from '../../../src/protocol/jobs.ts';

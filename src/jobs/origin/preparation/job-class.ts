@@ -11,7 +11,7 @@ import { hasRequirements, type MustLeave } from '../../../commands/rules/placeme
 import { isTestRunner } from '../../../commands/rules/test-runners.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
 import { SmallFileReader } from '../../../platform/small-file-reader.ts';
-import type { ApiResults } from '../../../protocol/control-socket.ts';
+import type { ApiResults } from '../../../protocol/control-reports.ts';
 import type { ClientEnvironment, JobSpec } from '../../../protocol/job-spec.ts';
 import { requiredTools, toolsHere } from '../../executor/job-check.ts';
 import { isAutomatic } from '../../rules/scheduling/node-objections.ts';

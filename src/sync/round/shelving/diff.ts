@@ -1,6 +1,6 @@
 // Shows a job's changes as patches, for `meshwork diff`. They are read from the job's sets on the
 // shelf, which have each file's version before and after.
-import type { DiffFile, DiffReport } from '../../../protocol/control-socket.ts';
+import type { DiffFile, DiffReport } from '../../../protocol/control-reports.ts';
 import { isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import { KIB, textOfBytes } from '../../../util/index.ts';
 import { NO_BYTES } from '../../endpoint/call-frame.ts';

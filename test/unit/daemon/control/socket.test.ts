@@ -6,7 +6,11 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { connectDaemon, type ApiClient } from '../../../../src/client/api-client.ts';
 import { serveControl, type ControlServer } from '../../../../src/daemon/control/server.ts';
-import type { JobEvent, RunObject, StatusReport } from '../../../../src/protocol/control-socket.ts';
+import type {
+  JobEvent,
+  RunObject,
+  StatusReport,
+} from '../../../../src/protocol/control-reports.ts';
 import {
   CHANNEL_CONTROL,
   encodeFramePrefix,

@@ -4,7 +4,7 @@ import { reportAfterDials } from '../../../../src/client/daemon-control.ts';
 import { adminFinding, nodeVersionFinding } from '../../../../src/daemon/doctor/doctor.ts';
 import { multicastFinding, peerChecks } from '../../../../src/daemon/doctor/peers.ts';
 import { VERSION } from '../../../../src/util/version.ts';
-import type { ExplainReport } from '../../../../src/protocol/control-socket.ts';
+import type { ExplainReport } from '../../../../src/protocol/control-reports.ts';
 import type { DoctorReport, PeerFindings } from '../../../../src/protocol/doctor.ts';
 import { PROTOCOLS } from '../../../../src/protocol/version.ts';
 

@@ -6,7 +6,7 @@ import { MachineLoop } from '../../../../src/platform/machine-loop.ts';
 import { JobStore } from '../../../../src/jobs/origin/journal/job-store.ts';
 import { OriginService } from '../../../../src/jobs/origin/origin-service.ts';
 import type { ClientStreams } from '../../../../src/jobs/origin/origin-streams.ts';
-import type { RunObject } from '../../../../src/protocol/control-socket.ts';
+import type { RunObject } from '../../../../src/protocol/control-reports.ts';
 import type { JobMessage, JobMessageOf, Outcome } from '../../../../src/protocol/jobs.ts';
 import type { JobSpec } from '../../../../src/protocol/job-spec.ts';
 import { STREAM_WINDOW_BYTES, type OutgoingStream } from '../../../../src/protocol/stream-mux.ts';
