@@ -1,21 +1,20 @@
 import { type AttemptKey, type JobId, type NodeId, unreachable } from '../../../util/index.ts';
-import { limitAdvice } from '../node-away-text.ts';
 import { withAvoided, type OriginJob, termsOf, withRefusal } from './job-table.ts';
 import { UnresolvedAttempts } from './unresolved-attempts.ts';
-import type {
-  AttemptPlace,
-  DetachedState,
-  UnresolvedAttempt,
-  OriginJobState,
-  RestoredJob,
-  SentState,
+import {
+  type AttemptPlace,
+  type DetachedState,
+  type UnresolvedAttempt,
+  type RestoredJob,
+  type SentState,
+  wasSent,
 } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
 import type { AwayForecast } from './reach-watch.ts';
 import { isPermanent } from '../../../protocol/refusal-reasons.ts';
 import type { SlotSearch } from './slot-search.ts';
 import { ATTEMPTS_MAX, type JobMessageOf, type Reason } from '../../../protocol/jobs.ts';
-import { silenceEndsAtMs, SUSPICION_MS } from '../../../protocol/timings.ts';
+import { AwayLimits } from './away-limits.ts';
 
 export const ATTACH_TIMEOUT_MS = 15_000;
 
@@ -40,6 +39,7 @@ interface SentOriginJob {
 export class AttemptWatch {
   readonly #shared: OriginState;
   readonly #search: SlotSearch;
+  readonly #limits: AwayLimits;
   readonly #unresolved = new UnresolvedAttempts();
   /**
    * Nodes with a link. Some are not in `nodes()` yet, and restored jobs must not treat them as
@@ -60,6 +60,7 @@ export class AttemptWatch {
     this.#silentSinceMs = silentSinceMs;
     this.#shared = shared;
     this.#search = search;
+    this.#limits = new AwayLimits(shared, silentSinceMs);
   }
 
   /**
@@ -223,59 +224,8 @@ export class AttemptWatch {
     this.checkResumed(nowMs);
   }
 
-  /**
-   * What becomes of a sent job if its node stays out of reach; null if it is in reach, or is being
-   * asked again.
-   */
   forecastOf(job: OriginJob): AwayForecast | null {
-    const { state } = job;
-    if (!wasSent(state) || (state.kind === 'detached' && state.isAttachSent)) return null;
-    if (state.kind === 'cancelling') return { fate: 'given_up', atMs: state.deadlineMs };
-    const silentMs = this.#silentSinceMs(state.place.node);
-    if (silentMs === null) return null;
-    const startedAtMs = state.kind === 'starting' ? silentMs : (state.startedAtMs ?? silentMs);
-    const endsAtMs =
-      state.kind === 'detached'
-        ? state.endsAtMs
-        : this.#endsAtMs(job, startedAtMs, silentMs, silentMs);
-    const atMs =
-      state.kind === 'detached' ? Math.min(endsAtMs, this.#earlierEndMs(state)) : endsAtMs;
-    if (this.#shared.options.endsWithClient?.(job.submission.job) !== true)
-      return { fate: 'unknown', atMs };
-    return {
-      fate: atMs < endsAtMs || atMs >= this.#overdueAtMs(job, startedAtMs) ? 'given_up' : 'ends',
-      atMs,
-    };
-  }
-
-  /**
-   * When a detached job is given up early, as it was cancelled or its node refuses connections;
-   * else infinity.
-   */
-  #earlierEndMs({ place, sinceMs, cancelDeadlineMs }: DetachedState): number {
-    const refusedSinceMs = this.#nodeView(place.node)?.refusedSinceMs ?? Number.POSITIVE_INFINITY;
-    const downMs = Math.max(
-      sinceMs + this.#shared.timings.refusedMs,
-      refusedSinceMs + SUSPICION_MS,
-    );
-    return Math.min(downMs, cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
-  }
-
-  /**
-   * When the wait for a node ends. The wait begins at `silentMs` if the link fell silent, else at
-   * `closedMs`.
-   */
-  #endsAtMs(
-    job: OriginJob,
-    startedAtMs: number,
-    silentMs: number | null,
-    closedMs: number,
-  ): number {
-    const reconnectMs =
-      this.#shared.options.longWaitMs?.(job.submission.job) ?? this.#shared.timings.reconnectMs;
-    const overdueAtMs = this.#overdueAtMs(job, startedAtMs);
-    if (silentMs === null) return Math.min(closedMs + reconnectMs, overdueAtMs);
-    return silenceEndsAtMs(silentMs, Math.min(reconnectMs, overdueAtMs - silentMs));
+    return this.#limits.forecastOf(job);
   }
 
   get resumed(): readonly JobId[] {
@@ -305,7 +255,7 @@ export class AttemptWatch {
         ...known,
         ...away,
       } as const;
-      if (this.#whyLost(unresolved.job, state, Number.POSITIVE_INFINITY, nowMs) !== null) {
+      if (this.#limits.whyLost(unresolved.job, state, Number.POSITIVE_INFINITY, nowMs) !== null) {
         this.#unresolved.suspend(unresolved);
         this.#shared.emit({ kind: 'lost_again', unresolved });
       } else if (nowMs >= away.deadlineMs) {
@@ -389,12 +339,8 @@ export class AttemptWatch {
     return { job, state: job.state };
   }
 
-  #nodeView(node: NodeId) {
-    return this.#shared.options.nodes().find(({ id }) => id === node);
-  }
-
   #isInReach(node: NodeId): boolean {
-    return this.#linked.has(node) || this.#nodeView(node)?.reachable === true;
+    return this.#linked.has(node) || this.#shared.nodeView(node)?.reachable === true;
   }
 
   /** Notes that nobody knows now what became of the attempt. Sends nothing: see `#reattach`. */
@@ -404,7 +350,7 @@ export class AttemptWatch {
     known: Pick<DetachedState, 'startedAtMs' | 'cancelDeadlineMs'>,
     nowMs: number,
   ): void {
-    const endsAtMs = this.#endsAtMs(
+    const endsAtMs = this.#limits.endsAtMs(
       job,
       known.startedAtMs ?? nowMs,
       this.#silentSinceMs(at.node),
@@ -414,7 +360,8 @@ export class AttemptWatch {
     const deadlineMs = Math.min(nowMs + this.#shared.timings.refusedMs, cancelMs, endsAtMs);
     const times = { ...known, sinceMs: nowMs, endsAtMs, deadlineMs };
     const state: DetachedState = { kind: 'detached', place: at, isAttachSent: false, ...times };
-    const absence = this.#nodeView(at.node)?.restarting === true ? 'restarting' : 'unreachable';
+    const absence =
+      this.#shared.nodeView(at.node)?.restarting === true ? 'restarting' : 'unreachable';
     this.#shared.move(
       job,
       state,
@@ -450,58 +397,12 @@ export class AttemptWatch {
     const job = this.#shared.table.get(id);
     if (job?.state.kind !== 'detached') return;
     const { state } = job;
-    const overdueAtMs = this.#overdueAtMs(job, state.startedAtMs ?? state.sinceMs);
-    const lost = this.#whyLost(id, state, overdueAtMs, nowMs);
+    const overdueAtMs = this.#limits.overdueAtMs(job, state.startedAtMs ?? state.sinceMs);
+    const lost = this.#limits.whyLost(id, state, overdueAtMs, nowMs);
     if (lost !== null) return this.#giveUp({ job, state }, lost, nowMs);
     if (nowMs < state.deadlineMs) return;
     const lastMs = Math.min(state.endsAtMs, state.cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
     this.#shared.table.put({ ...job, state: { ...state, deadlineMs: lastMs } });
-  }
-
-  #overdueAtMs(job: OriginJob, startedAtMs: number): number {
-    // The time limit does not count while a command waits in a cluster, which may be for any time.
-    const isOnCluster =
-      wasSent(job.state) && this.#nodeView(job.state.place.node)?.load?.cluster !== undefined;
-    if (isOnCluster) return Number.POSITIVE_INFINITY;
-    return (
-      startedAtMs +
-      (termsOf(job).timeoutMs ?? Number.POSITIVE_INFINITY) +
-      this.#shared.timings.cancelMs
-    );
-  }
-
-  #whyLost(job: JobId, state: DetachedState, overdueAtMs: number, nowMs: number): string | null {
-    const { place: at, cancelDeadlineMs } = state;
-    const { isMember } = this.#shared.options;
-    const view = this.#nodeView(at.node);
-    const awayMs = nowMs - state.sinceMs;
-    const what =
-      state.startedAtMs === null ? 'may have run' : 'had begun, and may have run to its end';
-    if (isMember?.(at.node) === false || view?.state === 'left') {
-      return `${at.name} left the mesh after the command was sent there: it may have run`;
-    }
-    if (cancelDeadlineMs !== null && nowMs >= cancelDeadlineMs) {
-      return `${at.name} did not say that the command is gone: it may still run`;
-    }
-    if (state.isAttachSent) {
-      if (nowMs < state.deadlineMs) return null;
-      return `${at.name} does not say what became of the command: it may have run`;
-    }
-    const isRefused =
-      view?.state === 'dead' && (view.refusedSinceMs ?? Number.POSITIVE_INFINITY) <= nowMs;
-    if (isRefused && awayMs >= this.#shared.timings.refusedMs) {
-      return `${at.name} went down after the command was sent there: it ${what}`;
-    }
-    if (nowMs < state.endsAtMs) return null;
-    if (nowMs >= overdueAtMs)
-      return `${at.name} is unreachable, and the command's time is over: it ${what}`;
-    const { endsWithClient, longWaitMs } = this.#shared.options;
-    const advice = limitAdvice(longWaitMs?.(job) !== undefined);
-    const then =
-      endsWithClient?.(job) === true
-        ? `if it still runs, that node ends it. ${advice}`
-        : 'it may run still';
-    return `${at.name} has stayed unreachable: the command ${what}; ${then}`;
   }
 
   /**
@@ -602,6 +503,3 @@ function cancelDeadlineOf(state: SentState): number | null {
   if (state.kind === 'cancelling') return state.deadlineMs;
   return state.kind === 'detached' ? state.cancelDeadlineMs : null;
 }
-
-const wasSent = (state: OriginJobState): state is SentState =>
-  state.kind !== 'queued' && state.kind !== 'reserving' && state.kind !== 'syncing';

@@ -118,6 +118,9 @@ export type SentState = Exclude<
   { kind: 'syncing' }
 >;
 
+export const wasSent = (state: OriginJobState): state is SentState =>
+  state.kind !== 'queued' && state.kind !== 'reserving' && state.kind !== 'syncing';
+
 export type ReportedState = OriginJobState['kind'] | 'preparing';
 
 /** The job was sent to a node whose link is lost, so nobody knows now what became of it. */

@@ -98,6 +98,10 @@ export class OriginState {
     return this.replies.candidates(this.options.nodes(), this.table.reservations);
   }
 
+  nodeView(node: NodeId): NodeView | undefined {
+    return this.options.nodes().find(({ id }) => id === node);
+  }
+
   unseen(): readonly UnseenMember[] {
     return this.options.unseen?.() ?? [];
   }
