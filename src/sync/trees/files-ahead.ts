@@ -17,12 +17,12 @@ import type { Difference } from '../endpoint/tree-list.ts';
 
 export type ScannedFile = FileEntry & { readonly path: string };
 
-interface ScanWithDifference {
+export interface ScanWithDifference {
   readonly entries: Entries;
   readonly difference: Difference;
 }
 
-interface AnswerAhead {
+export interface AnswerAhead {
   readonly ahead: FilesAhead;
   readonly body: Uint8Array;
   /** The files that were read for the answer. */

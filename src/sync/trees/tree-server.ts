@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import { contentOf } from '../../protocol/sync/agreed-update.ts';
 import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
+import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import type {
   Placed,
@@ -38,7 +39,12 @@ import { filesOf, foldersAboveAll, pathsWhere } from '../rules/round/path-states
 import type { Scan } from '../scan/scan-types.ts';
 import { type RulesThere, type Scanner, scannerThere } from '../scan/scanners.ts';
 import { AgreedRecord } from './agreed-record.ts';
-import { filesAhead, type ScannedFile } from './files-ahead.ts';
+import {
+  filesAhead,
+  type ScannedFile,
+  type AnswerAhead,
+  type ScanWithDifference,
+} from './files-ahead.ts';
 import { ScanRequestFile, type TreeScanRequest } from './scan-request-file.ts';
 import { noteSentSecrets } from './sent-secrets.ts';
 import type { TreeQuota } from './tree-quota.ts';
@@ -72,6 +78,11 @@ export interface ServerContext {
   readonly trees: TreeRegistry;
   readonly room: TreeQuota;
   readonly env: Readonly<Record<string, string>>;
+}
+
+/** How a tree stood when a scan began. Jobs may start and end during the scan. */
+interface ScanStart extends Pick<Tree, 'running' | 'isUnsettled'> {
+  readonly nowMs: number;
 }
 
 /** Answers the calls of a tree's origin. It decides nothing: the origin runs the round. */
@@ -125,58 +136,61 @@ export class TreeServer {
    * Carries out one call of the origin. The caller must not let calls for the same tree overlap.
    */
   async serve(call: TreeCall, body: Uint8Array): Promise<Result<Served, TreeFault>> {
-    const { endpoint } = this;
-    const plain = (value: unknown): Result<Served, TreeFault> => ok({ value, body: NO_BYTES });
-    if (this.#sentList !== null) this.#sentList.calls += 1;
-    if (call.op === 'stage' || call.op === 'place') this.#isWriting = true;
-    else if (call.op === 'look' || call.op === 'finish') this.#isWriting = false;
+    this.#noteCall(call);
 
     const bytes = bytesWrittenBy(call, body);
     const fault = bytes === 0 ? null : await this.#context.room.reserve(this.#tree, bytes);
     if (fault !== null) return err(fault);
 
+    return this.#carryOut(call, body);
+  }
+
+  /** Follows the round's progress, which decides whether an unrequested scan is safe and valid. */
+  #noteCall({ op }: TreeCall): void {
+    if (this.#sentList !== null) this.#sentList.calls += 1;
+    if (op === 'stage' || op === 'place') this.#isWriting = true;
+    else if (op === 'look' || op === 'finish') this.#isWriting = false;
+  }
+
+  async #carryOut(call: TreeCall, body: Uint8Array): Promise<Result<Served, TreeFault>> {
+    const { endpoint } = this;
     switch (call.op) {
       case 'look':
         this.#lastScanCall = call;
         return this.#scan(call);
       case 'count':
-        return plain(countRound(this.#tree.meta, call.counts));
+        return withoutBody(countRound(this.#tree.meta, call.counts));
       case 'hash':
-        return plain(await endpoint.hash(call.files));
+        return withoutBody(await endpoint.hash(call.files));
       case 'writing':
-        return plain(await endpoint.beingWritten(call.paths));
-      case 'read': {
-        const pieces = await endpoint.read(call.pieces);
-        const value = pieces.map((piece) => piece !== null);
-        return ok({ value, body: Buffer.concat(pieces.filter((piece) => piece !== null)) });
-      }
+        return withoutBody(await endpoint.beingWritten(call.paths));
+      case 'read':
+        return this.#read(call);
       case 'chunks':
-        return plain(await endpoint.chunks(call.path));
+        return withoutBody(await endpoint.chunks(call.path));
       case 'stage':
-        if (call.offset > (await endpoint.stagedBytes(call.name)))
-          return err({ code: 'refused', message: 'a piece lies beyond its file' });
-        return plain(await endpoint.stage(call.name, call.offset, call.parts, body));
+        return this.#stage(call, body);
       case 'staged':
-        return plain(await endpoint.stagedBytes(call.name));
+        return withoutBody(await endpoint.stagedBytes(call.name));
       case 'written':
-        return plain(await endpoint.countWritten(call.paths, call.sinceMs));
+        return withoutBody(await endpoint.countWritten(call.paths, call.sinceMs));
       case 'clear':
         await endpoint.clear(call.paths);
-        return plain(null);
+        return withoutBody(null);
       case 'place':
-        return plain(await this.#place(call, body));
+        return withoutBody(await this.#place(call, body));
       case 'rename':
-        return plain(
+        return withoutBody(
           renameAll(this.#tree.root, this.#context.trees.owner, 'ours', this.scanner, call.renames),
         );
       case 'uv':
         await writeUvRecords(bytesOfText(this.#tree.root), endpoint, call.records);
-        return plain(null);
+        return withoutBody(null);
       case 'finish':
         await this.#finish(call);
-        return plain(null);
+        return withoutBody(null);
       case 'audit':
-        return plain(
+        return withoutBody(
           await readDiskStates(
             { root: this.#tree.root, side: 'tree', scanner: this.scanner },
             call,
@@ -203,7 +217,7 @@ export class TreeServer {
       this.#isWriting ||
       this.#tree.running.length > 0
     )
-      return ok({ value: null, body: NO_BYTES });
+      return withoutBody(null);
     const counts = { last: last.counts.next, next: last.counts.next };
     const call = {
       ...last,
@@ -226,6 +240,18 @@ export class TreeServer {
     // A failure is dropped here: the origin's own request for a scan follows, and its answer
     // reports why.
     await this.scanner.scan(rulesOf(request), 'watched');
+  }
+
+  async #read(call: TreeCallOf<'read'>): Promise<Result<Served, TreeFault>> {
+    const pieces = await this.endpoint.read(call.pieces);
+    const value = pieces.map((piece) => piece !== null);
+    return ok({ value, body: Buffer.concat(pieces.filter((piece) => piece !== null)) });
+  }
+
+  async #stage(call: TreeCallOf<'stage'>, body: Uint8Array): Promise<Result<Served, TreeFault>> {
+    if (call.offset > (await this.endpoint.stagedBytes(call.name)))
+      return err({ code: 'refused', message: 'a piece lies beyond its file' });
+    return withoutBody(await this.endpoint.stage(call.name, call.offset, call.parts, body));
   }
 
   async #place(call: TreeCallOf<'place'>, body: Uint8Array): Promise<readonly Placed[]> {
@@ -254,45 +280,22 @@ export class TreeServer {
    */
   async #scan(call: TreeCallOf<'look'>, question?: string): Promise<Result<Served, TreeFault>> {
     const tree = this.#tree;
-    const nowMs = Date.now();
-    const { running, isUnsettled } = tree;
-    tree.isUnscanned = false;
-    this.#context.trees.makeRoot(tree);
-    await this.endpoint.finish();
+    const start = { nowMs: Date.now(), running: tree.running, isUnsettled: tree.isUnsettled };
+    const knownRepositories = await this.#prepareForScan(call, start);
+    const marksBefore = this.#git.fingerprints(knownRepositories);
 
-    const known = [...new Set([...call.repositories, ...this.#repositories])];
-    await this.#makeRepositoriesWritable(known);
-    if (isUnsettled && running.length === 0) this.#git.removeDeadLocks([...known, ...this.#clones]);
-    const before = this.#git.fingerprints(known);
-
-    const { rules, prepared, installed, depth } = call;
-    // The round before a command asks for no outputs.
-    this.#scanRequest.save({ rules, outputs: [], prepared, installed });
-    const scanned = await this.scanner.scan(rulesOf(call), depth);
+    this.#saveForEarlyScans(call);
+    const scanned = await this.scanner.scan(rulesOf(call), call.depth);
     if (!scanned.ok) return err({ code: 'io', message: scanned.error.message });
     const { identity, entries, excluded, repositories, foldsNames } = scanned.value;
-
-    // Clones show in `marks` alone, where an origin before protocol 5 passes over them.
-    this.#clones = scanned.value.clones.slice(0, UNASKED_CLONES_MAX);
-    const marks = this.#git.fingerprints([
-      ...new Set([...call.repositories, ...repositories, ...this.#clones]),
-    ]);
+    const marks = this.#noteAndFingerprintRepositories(call, scanned.value);
 
     const sentList = this.#sentList?.version === call.version ? this.#sentList : null;
     const version = randomUUID();
     const isAsked = question === undefined;
     if (isAsked) this.#sentList = new TreeList(version, entries, excluded);
-    this.#repositories = repositories;
     const difference = sentList?.differenceTo(entries) ?? [];
-
-    const mayBeOpen = depth === 'thorough' || running.length > 0;
-    const files =
-      call.wanted &&
-      (await filesAhead(this.endpoint, { entries, difference }, call.wanted, mayBeOpen));
-    if (files)
-      this.#sentTooNew = files.sent.filter(({ timeUs }) =>
-        mayHaveChangedSince(timeUs / 1000, nowMs),
-      );
+    const files = await this.#readFilesAhead(call, { entries, difference }, start);
 
     const value: TreeAnswer<'look'> = {
       identity,
@@ -305,12 +308,10 @@ export class TreeServer {
       repositories,
       foldsNames,
       marks,
-      isSteady: Object.entries(marks).every(
-        ([name, { mark }]) => (before[name]?.mark ?? mark) === mark,
-      ),
-      nowMs,
-      running: running.map((attempt) => attempt.split('.')[0] as JobId),
-      isUnsettled,
+      isSteady: isGitSteady(marksBefore, marks),
+      nowMs: start.nowMs,
+      running: start.running.map((attempt) => attempt.split('.')[0] as JobId),
+      isUnsettled: start.isUnsettled,
       agreedVersion: this.#agreed.version,
       newer: identity === call.identity || !isAsked ? [] : await this.#changedSinceSync(entries),
       count: call.counts && countRound(tree.meta, call.counts),
@@ -319,6 +320,57 @@ export class TreeServer {
       question,
     };
     return ok({ value, body: files?.body ?? NO_BYTES });
+  }
+
+  /**
+   * Clears away what earlier rounds and jobs have left, such as staged files and git's locks.
+   * @returns the repositories that either node knows in the tree
+   */
+  async #prepareForScan(
+    call: TreeCallOf<'look'>,
+    { running, isUnsettled }: ScanStart,
+  ): Promise<string[]> {
+    const tree = this.#tree;
+    tree.isUnscanned = false;
+    this.#context.trees.makeRoot(tree);
+    await this.endpoint.finish();
+
+    const known = [...new Set([...call.repositories, ...this.#repositories])];
+    await this.#makeRepositoriesWritable(known);
+    if (isUnsettled && running.length === 0) this.#git.removeDeadLocks([...known, ...this.#clones]);
+    return known;
+  }
+
+  #saveForEarlyScans({ rules, prepared, installed }: TreeCallOf<'look'>): void {
+    // The round before a command asks for no outputs.
+    this.#scanRequest.save({ rules, outputs: [], prepared, installed });
+  }
+
+  #noteAndFingerprintRepositories(
+    call: TreeCallOf<'look'>,
+    { repositories, clones }: Scan,
+  ): GitFingerprints {
+    // Clones show in `marks` alone, where an origin before protocol 5 passes over them.
+    this.#clones = clones.slice(0, UNASKED_CLONES_MAX);
+    const marks = this.#git.fingerprints([
+      ...new Set([...call.repositories, ...repositories, ...this.#clones]),
+    ]);
+    this.#repositories = repositories;
+    return marks;
+  }
+
+  /** Reads the small changed files that go along with the answer, if the origin wants any. */
+  async #readFilesAhead(
+    { wanted, depth }: TreeCallOf<'look'>,
+    scan: ScanWithDifference,
+    { running, nowMs }: ScanStart,
+  ): Promise<AnswerAhead | null> {
+    if (wanted === undefined) return null;
+
+    const mayBeOpen = depth === 'thorough' || running.length > 0;
+    const files = await filesAhead(this.endpoint, scan, wanted, mayBeOpen);
+    this.#sentTooNew = files.sent.filter(({ timeUs }) => mayHaveChangedSince(timeUs / 1000, nowMs));
+    return files;
   }
 
   /**
@@ -397,6 +449,13 @@ export class TreeServer {
     tree.update({ usedMs: Date.now(), kept: undefined });
     tree.save();
   }
+}
+
+const withoutBody = (value: unknown): Result<Served, TreeFault> => ok({ value, body: NO_BYTES });
+
+/** Whether no repository's state has changed. One that was not known before does not count. */
+function isGitSteady(before: GitFingerprints, after: GitFingerprints): boolean {
+  return Object.entries(after).every(([name, { mark }]) => (before[name]?.mark ?? mark) === mark);
 }
 
 function rulesOf({ rules, outputs, prepared, installed }: TreeScanRequest): RulesThere {
