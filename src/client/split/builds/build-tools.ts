@@ -11,6 +11,7 @@ import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
 import { setsJobCount } from '../../../commands/rules/parallel-builds.ts';
 import { foldersOf, LAUNCHER, withoutCatchers } from '../catching.ts';
 import { presetWithParents, treeOfPreset } from '../cmake-presets.ts';
+import { line, shellWords } from '../shell-lines.ts';
 import type { BuildCatchers } from './build-catchers.ts';
 import type { ProgramCall, StartChanges } from './caught-programs.ts';
 
@@ -172,12 +173,14 @@ function planNinja(call: ProgramCall, context: ToolContext): ToolPlan {
   };
 }
 
+const isUncaughtPath = (compiler: string): boolean =>
+  isAbsolute(compiler) && !compiler.includes('/ccache');
+
 /** Assignments of CC and CXX that put the launcher before each compiler which a path names. */
 function behindLauncher(compilerOf: (variable: 'CC' | 'CXX') => string): string {
   const assignments = (['CC', 'CXX'] as const).flatMap((variable) => {
     const compiler = compilerOf(variable).trim();
-    const isUncaught = isAbsolute(compiler) && !compiler.includes('/ccache');
-    return isUncaught ? `${variable}=${quoteWord(`${LAUNCHER} ${compiler}`)}` : [];
+    return isUncaughtPath(compiler) ? `${variable}=${quoteWord(`${LAUNCHER} ${compiler}`)}` : [];
   });
   return assignments.join(' ');
 }
@@ -209,5 +212,9 @@ function makeRemedy({ args, env }: ProgramCall, tree: string): string | null {
     (variable) =>
       new RegExp(`^${variable}[ \t]*:?=([^#\n]*)`, 'm').exec(lines)?.[1] ?? env[variable],
   );
-  return assignments === '' ? null : `use \`make ${assignments}\``;
+  if (assignments === '') return null;
+  const isReplaced = (word: string): boolean =>
+    isUncaughtPath(/^(?:CC|CXX)=(.*)/.exec(word)?.[1] ?? '');
+  const kept = args.filter((word) => !isReplaced(word));
+  return `use \`${line('make', shellWords(kept), assignments)}\``;
 }

@@ -127,6 +127,12 @@ describe('a build tool', () => {
     expect(firstArgs?.[0] ?? env.CMAKE_BUILD_PARALLEL_LEVEL).toBe(count);
   });
 
+  it('keeps its other arguments in the command that is offered for a compiler with a path', () => {
+    expect(planOf('make -j4 CC=/usr/bin/gcc CXX=g++ all').remedy).toMatch(
+      /^use `make -j4 '?CXX=g\+\+'? all CC='env \/usr\/bin\/gcc'`$/,
+    );
+  });
+
   it.each([
     ['cmake -B new', {}, 'env'],
     ['cmake -B new', { CMAKE_C_COMPILER_LAUNCHER: 'ccache' }, 'ccache'],
