@@ -66,11 +66,11 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
 
   it('makes the objects and dependency files of a plain one, and is one job in the list', async () => {
     const project = mesh.project(filesWith('char large[1000000] = {1};'));
-    await project.plain('make CFLAGS=-g');
+    await project.plain('make CFLAGS="-g -Werror"');
     const plain = project.takeObjects();
     const list = () => mesh.node('there').ask((api) => api.call('jobs', { all: true }));
     const before = await list();
-    const run = await project.spread('make -j2 CFLAGS=-g');
+    const run = await project.spread('make -j2 CFLAGS="-g -Werror"');
     expect(run).toMatchObject(ON_BOTH);
     expect(run.route).toMatch(/^3 files compiled on here and there, in /);
     expect(project.takeObjects()).toEqual(plain);
@@ -83,7 +83,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
       const project = mesh.project(filesWith());
       await project.plain('CC=clang make');
       const plain = project.takeObjects();
-      expect(await project.spread('CC=clang make -j2')).toMatchObject(ON_BOTH);
+      expect(await project.spread('CC=clang make -j2 CFLAGS=-Werror')).toMatchObject(ON_BOTH);
       expect(project.takeObjects()).toEqual(plain);
     },
   );
@@ -132,7 +132,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   it.runIf(thorough)('gives the line for a make whose CC is a path', async () => {
     const project = mesh.project(filesWith());
     const { notices } = await project.split(`make -j2 CC=${mesh.path}/gcc`);
-    expect(await project.spread(`${commandIn(notices)} -B -j2`)).toMatchObject(ON_BOTH);
+    expect(await project.spread(`${commandIn(notices)} -B`)).toMatchObject(ON_BOTH);
   });
 
   it.runIf(thorough)('leaves a plain make serial, and gives the -j to type', async () => {
@@ -166,6 +166,20 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     const spread = await project.plain(`touch ${mesh.path}/../marks/spreads; ${line}`, code);
     expect(messagesIn(spread)).toEqual(messagesIn(plain));
   });
+
+  it.runIf(thorough).each([
+    ['-Werror', '-Wall -Werror', ''],
+    ['a pragma', '', '#pragma GCC diagnostic error "-Wmisleading-indentation"'],
+  ])(
+    'fails if %s forbids what only the source shows before it is preprocessed',
+    async (_, flags, pragma) => {
+      const misleading = 'int f(int n) {\n  if (n)\n    n++;\n    n++;\n  return n;\n}';
+      const project = mesh.project(filesWith(`${pragma}\n${misleading}`));
+      const run = await project.spread(`make -k -j2 CFLAGS='${flags}'`);
+      expect(run.return_code).toBe(2);
+      expect(await project.plain('ls out')).not.toContain('.o');
+    },
+  );
 
   it.runIf(thorough)(
     'leaves out a node with another version of the compiler, as doctor says',

@@ -78,6 +78,11 @@ mw_make_request() {
     distcc "$mw_real" "$@" </dev/null >"$mw_call/messages" 2>&1
 }
 
+mw_check_source() {
+  PATH=$mw_plain_path "$mw_real" "$@" -fsyntax-only </dev/null >"$mw_call/messages" 2>&1 &&
+    ! [ -s "$mw_call/messages" ]
+}
+
 mw_code=new
 while mw_ask "$mw_code" 2>/dev/null <>"$mw_call.answer"; do
   eval "$mw_answer"

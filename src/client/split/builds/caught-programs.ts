@@ -126,6 +126,14 @@ export class CaughtProgram {
     return readRequest(readFileSync(join(this.#path, 'request')));
   }
 
+  /**
+   * Has the compiler read the real source and make no object. May be called after `makeRequest`.
+   * @returns whether the compiler had nothing to say
+   */
+  async checkSource(moreArgs: readonly string[]): Promise<boolean> {
+    return (await this.#run(`mw_check_source "$@" ${shellWords(moreArgs)}`)) === 0;
+  }
+
   onCode(code: number | null): void {
     this.#onCode?.(code);
     this.#onCode = null;

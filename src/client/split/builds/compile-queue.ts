@@ -9,13 +9,13 @@
 // fault, the file compiles here, so each message is that of the user's own compiler and terminal.
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
-import { messageOf, MS_PER_SECOND, shortened } from '../../../util/index.ts';
+import { KeyedQueue, messageOf, MS_PER_SECOND, shortened } from '../../../util/index.ts';
 import type { ApiClient, JobSpec } from '../../types.ts';
 import type { BuildLog } from './build-log.ts';
 import type { BuildNodes } from './build-nodes.ts';
 import type { CaughtProgram } from './caught-programs.ts';
 import type { CompileSlot } from './compile-slot.ts';
-import { readsFileInAssembly, type SendableFile } from './compiler-arguments.ts';
+import { mayFailByWarning, readsFileInAssembly, type SendableFile } from './compiler-arguments.ts';
 import { type CompileAnswer, type CompileRequest, writeRequest } from './distcc-messages.ts';
 import { type CompilerPaths, SlotPool } from './slot-pool.ts';
 
@@ -54,6 +54,9 @@ export class CompileQueue {
   /** In the order of their calls. The build's own -j bounds their number. */
   readonly #files = new Map<CaughtProgram, Stage>();
   readonly #timer: NodeJS.Timeout;
+  /** Has a key for each slot here, since a check takes nearly the memory of a compilation. */
+  readonly #checks = new KeyedQueue();
+  #checkCount = 0;
 
   constructor(options: QueueOptions) {
     this.#options = options;
@@ -177,17 +180,30 @@ export class CompileQueue {
   ): Promise<void> {
     const compiler = nodes.get(slot.node) ?? '';
     const request = writeRequest(compiler, { args: [...args, ...argsThere], source });
-    const answer = await slot.compile(request);
+    const [answer, isSourceClean] = await Promise.all([
+      slot.compile(request),
+      !mayFailByWarning(file.call.args, source) || this.#checkSource(file, argsThere),
+    ]);
     if (answer === null || file.isOver) return this.#keepHere(file, null);
     if (NOT_STARTED_CODES.includes(answer.status >> 8)) {
       this.#keepHere(file, null);
       return this.#pool.drop(slot.node, shortened(answer.messages.trim(), MESSAGE_CHARS_MAX));
     }
-    if (!isSilentSuccess(answer)) return this.#keepHere(file, HAD_MESSAGES);
+    if (!isSourceClean || !isSilentSuccess(answer)) return this.#keepHere(file, HAD_MESSAGES);
     // `resolve` would take `..` by its letters, where the compiler follows links.
     placeObject(isAbsolute(object) ? object : `${file.call.cwd}/${object}`, answer.object);
     this.#options.log.countCompiled(slot.node);
     file.succeed();
+  }
+
+  /**
+   * Some warnings need the real source, and a build that fails by one must not pass when it is
+   * spread. No other form of the source would do: after a line marker, gcc ignores indentation.
+   */
+  #checkSource(file: CaughtProgram, moreArgs: readonly string[]): Promise<boolean> {
+    this.#checkCount += 1;
+    const key = String(this.#checkCount % this.#options.nodes.slotsHere);
+    return this.#checks.run(key, () => file.checkSource(moreArgs));
   }
 }
 

@@ -86,6 +86,11 @@ function dependencyArgsOf(options: readonly string[], object: string): string[] 
   ];
 }
 
+/** Whether an option, or a pragma in the preprocessed source, turns a warning into an error. */
+export const mayFailByWarning = (args: readonly string[], source: Buffer): boolean =>
+  args.some((word) => word.startsWith('-Werror') || word === '-pedantic-errors') ||
+  [' diagnostic error', ' diagnostic fatal'].some((pragma) => source.includes(pragma));
+
 /** Whether a source has the assembler read a file, of which a node may have another version. */
 export const readsFileInAssembly = (source: Buffer): boolean =>
   ['.incbin', '.include ', '.include\\'].some((directive) => source.includes(directive));

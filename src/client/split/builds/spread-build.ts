@@ -97,7 +97,7 @@ export class SpreadBuild {
     const wasInVain = this.#builds.size > 0 && this.#lastFile === null && this.#remedy === null;
     if (wasInVain && !hasTested && !isCancelled)
       this.#log.note(
-        'nothing was spread: meshwork saw no compilation, and no runner that it knows',
+        'nothing was spread: meshwork saw no compilation, and no test runner that it knows',
       );
     const facts = this.#log.facts(tookMs);
     this.#api?.close();
