@@ -13,6 +13,7 @@ import { meshwork, withTestbed } from './testbed.mjs';
 
 const ROUNDS = 3;
 const ROUNDS_IN_A_LOOP = 7;
+const WARM_UPS = 9;
 const SHORT_PAUSE_MS = 130_000;
 const LONG_PAUSE_MS = 20 * 60_000;
 const AFTER_RESTART_MS = 5000;
@@ -90,13 +91,17 @@ class Desk {
     this.root = root;
   }
 
-  static async open(bed, scale) {
+  static async open(bed) {
     const desk = new Desk(bed, await copyCheckout(bed, 'project'));
-    const turns = { rounds: scaled(ROUNDS_IN_A_LOOP, scale), warmUps: 2 };
-    desk.times.loop.push(await inTurns(turns, desk.#editAndRun));
-    // By these runs meshwork learns how long the build takes.
-    await inTurns({ rounds: ROUNDS }, idleBuild(bed, desk.root));
+    await inTurns({ rounds: WARM_UPS }, desk.#editAndRun);
     return desk;
+  }
+
+  async timeLoop(scale) {
+    const rounds = scaled(ROUNDS_IN_A_LOOP, scale);
+    this.times.loop.push(await inTurns({ rounds }, this.#editAndRun));
+    // By these runs meshwork learns how long the build takes.
+    await inTurns({ rounds: ROUNDS }, idleBuild(this.bed, this.root));
   }
 
   get #editAndRun() {
@@ -117,24 +122,35 @@ class Desk {
   }
 }
 
+/** @returns the share of a core that the busiest of the daemons takes during a pause */
+async function processorShareDuring(pids, pauseMs) {
+  const beganMs = performance.now();
+  const msBefore = pids.map(processorMs);
+  await pause(pauseMs);
+  const usedMs = Math.max(...pids.map((pid, at) => processorMs(pid) - msBefore[at]));
+  return usedMs / (performance.now() - beganMs);
+}
+
 /**
- * Both desks share each pause.
+ * Both desks share each pause. The long one comes first, so the machine need be quiet only from its
+ * end on.
  * @returns what a daemon on Linux took of the machine during the long one
  */
 async function workWithPauses(linux, mac, scale) {
+  const pids = await daemonPids(linux.bed.mesh);
+  const idleShare = await processorShareDuring(pids, LONG_PAUSE_MS * scale);
+  const idleMib = Math.max(...pids.map(memoryMib));
+  for (const desk of [linux, mac]) await desk.timeCommand('longPause');
+  for (const desk of [linux, mac]) await desk.timeLoop(scale);
+
   const rounds = scaled(ROUNDS, scale);
   for (let round = 0; round < rounds; round++) {
     await pause(SHORT_PAUSE_MS * scale);
     await linux.timeIdleBuild();
     for (const desk of [linux, mac]) await desk.timeCommand('shortPause');
   }
-  const pids = await daemonPids(linux.bed.mesh);
-  const busyMib = Math.max(...pids.map(memoryMib));
-  const msBefore = pids.map(processorMs);
-  await pause(LONG_PAUSE_MS * scale);
-  const idleMs = Math.max(...pids.map((pid, at) => processorMs(pid) - msBefore[at]));
-  const mib = Math.max(busyMib, ...pids.map(memoryMib));
-  for (const desk of [linux, mac]) await desk.timeCommand('longPause');
+  const mib = Math.max(idleMib, ...pids.map(memoryMib));
+
   for (let round = 0; round < rounds; round++) {
     for (const desk of [linux, mac]) {
       await desk.bed.restartDaemons();
@@ -144,7 +160,7 @@ async function workWithPauses(linux, mac, scale) {
       await desk.timeCommand('afterRestart');
     }
   }
-  return { mib, idleShare: idleMs / (LONG_PAUSE_MS * scale) };
+  return { mib, idleShare };
 }
 
 function rowsOf(system, desk, firstCommand, targets) {
@@ -198,13 +214,13 @@ function costRowsOf(linux, { mib, idleShare }) {
 async function measure({ scale }) {
   const firstCommandOn = (isMac) =>
     withTestbed({ ...LINKS.lan, isMac }, (bed) => timeFirstCommand(bed, scaled(ROUNDS, scale)));
-  const firstOnLinux = await firstCommandOn(false);
-  const firstOnMac = await firstCommandOn(true);
   return withTestbed(LINKS.wifi, (linuxBed) =>
     withTestbed({ ...LINKS.wifi, isMac: true }, async (macBed) => {
-      const linux = await Desk.open(linuxBed, scale);
-      const mac = await Desk.open(macBed, scale);
+      const linux = await Desk.open(linuxBed);
+      const mac = await Desk.open(macBed);
       const costs = await workWithPauses(linux, mac, scale);
+      const firstOnLinux = await firstCommandOn(false);
+      const firstOnMac = await firstCommandOn(true);
       return [
         ...rowsOf('Linux', linux, firstOnLinux, TARGETS),
         ...rowsOf('imitated Macs', mac, firstOnMac, MAC_TARGETS),
