@@ -144,7 +144,7 @@ const hasLists = {
 const builds = [];
 /**
  * Builds one file.
- * @returns its name, which has a hash of its content: the cache of its code goes by that name
+ * @returns its name, which has a hash of its content
  */
 async function bundled(name, entryPoint, plugins = [], more = {}) {
   const built = await build({

@@ -71,18 +71,21 @@ function write(folder: string, name: string, code: Buffer): void {
 
 /**
  * Loads a CommonJS file that lies beside the running file, with V8's cached code if there is any.
- * @param bundle the file's name, which contains a hash of its content
+ * @param bundle the file's name
  * @param use names the purpose. Each purpose runs other functions of the bundle, so it gets a cache
  *   of its own
  */
 export function loadBundle<T>(bundle: string, use = ''): T {
   const { version, platform, arch, execPath, execArgv } = process;
-  const name = `${bundle}-${version}-${platform}-${arch}-${crc32([use, execPath, ...execArgv].join(' '))}`;
+  const filename = `${__dirname}/${bundle}`;
+  const source = readFileSync(filename);
+  // V8 compares only the length of the source, so it would run the old code of a patched bundle.
+  const checksum = crc32([use, execPath, ...execArgv].join(' '), crc32(source));
+  const name = `${bundle}-${version}-${platform}-${arch}-${checksum}`;
   const folder = orNull(codeCacheFolder);
   const cachedData =
     orNull(() => (folder === null ? null : read(`${folder}/${name}`))) ?? undefined;
-  const filename = `${__dirname}/${bundle}`;
-  const text = `(function (require, module, __filename) {${readFileSync(filename, 'utf8')}\n})`;
+  const text = `(function (require, module, __filename) {${source.toString()}\n})`;
   const script = new Script(text, { filename, cachedData });
   if (folder !== null && script.cachedDataRejected !== false) {
     const save = (): void => {

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
   chownSync,
+  cpSync,
   readdirSync,
   readFileSync,
   renameSync,
@@ -90,6 +91,27 @@ vm.Script = class extends vm.Script {
     const { file, start } = filled();
     expect(file).toContain(`${process.version}-${process.platform}-${process.arch}`);
     expect(start()).toBe('taken');
+  });
+
+  it('a bundle that was patched under its old name does not run the cached code of the original', () => {
+    const copy = temporary();
+    cpSync(dirname(CLI), copy, { recursive: true });
+    const script = join(copy, 'preload.cjs');
+    writeFileSync(script, preload(join(copy, 'cache')));
+    const help = (): string =>
+      String(execFileSync(process.execPath, ['-r', script, join(copy, 'cli.js'), '--help']));
+    expect(help()).toContain('whichever');
+
+    for (const name of readdirSync(copy).filter((each) => /^(front|rest)-/.test(each))) {
+      const text = readFileSync(join(copy, name), 'utf8');
+      // The bundler may break a line anywhere in a string. The length has to stay the same.
+      const word = new RegExp([...'whichever'].join('(?:\\\\\\n)?'), 'g');
+      writeFileSync(
+        join(copy, name),
+        text.replace(word, (found) => found.toUpperCase()),
+      );
+    }
+    expect(help()).toContain('WHICHEVER');
   });
 
   it.runIf(thorough).each([
