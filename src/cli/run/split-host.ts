@@ -43,6 +43,8 @@ import { waitForSharedSignal } from '../../platform/shared-signals.ts';
  */
 const CALLS_END_MS_MAX = 4 * MS_PER_SECOND;
 const POLL_MS = 50;
+const WHEN_OWN_RUNNER_APPLIES =
+  "the lines of [split] replace only their runner alone, or what `command` there names, typed in the project's root";
 
 /** @param batch the id under which the parts run, and under which the submitter finds the result */
 export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number> {
@@ -60,7 +62,8 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
     const tookMs = performance.now() - beganMs;
     await waitForSharedSignal({ exitCode }, () => stoppedBy() !== null);
     const hasTested = session.readCalls().length > 0;
-    const ofBuild = await build.end({ tookMs, isCancelled: stoppedBy() !== null, hasTested });
+    const noticeIfInVain = hasTested ? null : nothingSpread(settings);
+    const ofBuild = await build.end({ tookMs, isCancelled: stoppedBy() !== null, noticeIfInVain });
     const calls = await endedCalls(session);
     const summary =
       calls.length === 0
@@ -159,12 +162,17 @@ function withoutTests(
   return { ...ofBuild, notices: [...ofBuild.notices, unwritten] };
 }
 
+/** A build tool may as well have run the project's own suite, as `make check` does. */
+function nothingSpread({ run }: SplitSettings): string {
+  const seen = 'meshwork saw no compilation, and no test runner that it knows';
+  if (run === null) return `nothing was spread: ${seen}`;
+  return `the suite runs whole: ${seen}; ${WHEN_OWN_RUNNER_APPLIES}`;
+}
+
 function nothingCaught({ options }: JobCall, { run }: SplitSettings): SplitFacts {
   const junit = options.junit === undefined ? '' : `, and ${options.junit} is not written`;
   const remedy =
-    run === null
-      ? '[split] in .meshwork.toml can describe another'
-      : "the lines of [split] replace only their runner alone, or what `command` there names, typed in the project's root";
+    run === null ? '[split] in .meshwork.toml can describe another' : WHEN_OWN_RUNNER_APPLIES;
   return {
     notices: [
       `the suite runs whole${junit}: no runner that meshwork knows was started here; ${remedy}`,

@@ -34,8 +34,8 @@ const BUILDER_BY_PATH = /\/bin\/(?:g?make|ninja)\b/;
 interface CommandEnd {
   readonly tookMs: number;
   readonly isCancelled: boolean;
-  /** The command has also started a test runner that was caught. */
-  readonly hasTested: boolean;
+  /** What to say if a build tool ran and compiled nothing; null if that needs no notice. */
+  readonly noticeIfInVain: string | null;
 }
 
 interface Spreading {
@@ -85,7 +85,7 @@ export class SpreadBuild {
    * Gives all slots back, once the command has ended.
    * @returns null if the command has called neither a compiler nor a build tool
    */
-  async end({ tookMs, isCancelled, hasTested }: CommandEnd): Promise<SplitFacts | null> {
+  async end({ tookMs, isCancelled, noticeIfInVain }: CommandEnd): Promise<SplitFacts | null> {
     this.#programs.close();
     const spreading = await this.#spreading;
     if (spreading === null) return null;
@@ -95,10 +95,7 @@ export class SpreadBuild {
     }
     for (const notice of this.#adviceFor(spreading)) this.#log.note(notice);
     const wasInVain = this.#builds.size > 0 && this.#lastFile === null && this.#remedy === null;
-    if (wasInVain && !hasTested && !isCancelled)
-      this.#log.note(
-        'nothing was spread: meshwork saw no compilation, and no test runner that it knows',
-      );
+    if (wasInVain && !isCancelled && noticeIfInVain !== null) this.#log.note(noticeIfInVain);
     const facts = this.#log.facts(tookMs);
     this.#api?.close();
     return facts;
