@@ -68,22 +68,26 @@ const BUILT = {
   setupFiles: [...EACH_FILE, 'test/fixtures/audit-after-each.ts'],
 };
 
+/** These bounds only end a test that hangs. They leave room for a slow machine that runs four files at once. */
+const IN_PROCESS_MS_MAX = 240_000;
+const BUILT_MS_MAX = 600_000;
+
 export default defineConfig({
   test: {
     reporters: ['default'],
     globalSetup: ['test/fixtures/choose-seed.ts'],
     sequence: { sequencer: LongestFirst },
     projects: [
-      suite('unit', 90_000, SHARED),
-      suite('alone', 90_000, ALONE),
-      suite('simulation', 120_000, SHARED),
-      suite('architecture', 60_000, SHARED),
-      suite('contract', 240_000, BUILT),
-      suite('mesh', 240_000, BUILT),
-      suite('netns', 300_000, BUILT),
-      suite('e2e', 240_000, BUILT),
+      suite('unit', IN_PROCESS_MS_MAX, SHARED),
+      suite('alone', IN_PROCESS_MS_MAX, ALONE),
+      suite('simulation', IN_PROCESS_MS_MAX, SHARED),
+      suite('architecture', IN_PROCESS_MS_MAX, SHARED),
+      suite('contract', BUILT_MS_MAX, BUILT),
+      suite('mesh', BUILT_MS_MAX, BUILT),
+      suite('netns', BUILT_MS_MAX, BUILT),
+      suite('e2e', BUILT_MS_MAX, BUILT),
       // The real clients are large: `scripts/test --agents` installs them, and runs nothing else.
-      ...(process.env['MESHWORK_CLAUDE'] === undefined ? [] : [suite('agents', 240_000, BUILT)]),
+      ...(process.env['MESHWORK_CLAUDE'] === undefined ? [] : [suite('agents', BUILT_MS_MAX, BUILT)]),
     ],
   },
 });

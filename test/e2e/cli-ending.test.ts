@@ -217,6 +217,11 @@ describe.runIf(thorough)('a node that goes', () => {
   );
 
   it('down at the origin ends its jobs elsewhere', async () => {
+    // After a crash of the origin, a job waits some seconds for its client, and would count too.
+    await until('no earlier job is open', async () => {
+      const { jobs } = await mesh.node('origin').ask((api) => api.call('jobs', { all: false }));
+      return jobs.every(({ state }) => state === 'finished');
+    });
     const what = tree();
     const running = await startTree(what);
     const said = await mesh.node('origin').down();

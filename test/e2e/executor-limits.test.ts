@@ -102,7 +102,7 @@ it('a node answers every request to steer a job when the runner dies, and `attac
     `echo begun; ${sleepWords()}`,
   ];
   const job = (await desk.must(words, { cwd })).trim();
-  const attached = desk.start(['attach', job], { cwd });
+  const attached = desk.start(['attach', '--from-start', job], { cwd });
   await until('it is attached', () => attached.stdoutSoFar().includes('begun'));
   const { pid } = await until('the runner', () =>
     processesAt(tower.home).find(({ args }) => args.includes('runner.js')),

@@ -196,17 +196,13 @@ describe('between nodes of this release', () => {
     }
   });
 
-  it.runIf(thorough)(
-    'the clones beyond 64 are named',
-    async () => {
-      const { notices } = await run(
-        'for n in $(seq 10 74); do git init -q ext/$n; echo $n > ext/$n/f; done',
-      );
-      expect(notices.join('\n')).toContain('the .git of ext/74 stayed on n1');
-      expect(here('ls -d ext/*/.git | wc -l').trim()).toBe('64');
-    },
-    180_000,
-  );
+  it.runIf(thorough)('the clones beyond 64 are named', async () => {
+    const { notices } = await run(
+      'for n in $(seq 10 74); do git init -q ext/$n; echo $n > ext/$n/f; done',
+    );
+    expect(notices.join('\n')).toContain('the .git of ext/74 stayed on n1');
+    expect(here('ls -d ext/*/.git | wc -l').trim()).toBe('64');
+  });
 });
 
 describe.runIf(thorough)('with a node of another platform', () => {

@@ -6,8 +6,9 @@ import { gitEnvironment, gitRunner } from '../fixtures/git-repositories.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/nodes.ts';
 import { thorough } from '../fixtures/soak.ts';
-import { type Counted, VirtualLink } from '../fixtures/virtual-link.ts';
+import { type Counted, RelayAbandoned, VirtualLink } from '../fixtures/virtual-link.ts';
 
+const LINKS_MAX = 3;
 const FOLDERS = 6;
 const FILES_PER_FOLDER = 100;
 const MAKEFILE = 'build/all.txt: src/0/0.txt\n\t@mkdir -p build && cp $< $@\n';
@@ -85,16 +86,30 @@ const ROWS: readonly (readonly [work: string, trips: number, count: () => Promis
   ['the first command in a project', 6, () => runIn(newProject(), 'true')],
 ];
 
+async function startLink(): Promise<void> {
+  link = await VirtualLink.start({ upFlags: { there: ['--slots', '2'] } });
+  root = newProject();
+  await link.here.must(['run', '--on', 'there', '--', 'make'], { cwd: root });
+}
+
+async function fewestTrips(enough: number, count: () => Promise<Counted>): Promise<number> {
+  for (let links = 1; ; links += 1) {
+    try {
+      return await link.fewest(enough, count);
+    } catch (error) {
+      if (!(error instanceof RelayAbandoned) || links === LINKS_MAX) throw error;
+      await link.stop();
+      await startLink();
+    }
+  }
+}
+
 describe.skipIf(!thorough || lacks('make'))('round trips', () => {
-  beforeAll(async () => {
-    link = await VirtualLink.start({ upFlags: { there: ['--slots', '2'] } });
-    root = newProject();
-    await link.here.must(['run', '--on', 'there', '--', 'make'], { cwd: root });
-  });
+  beforeAll(startLink);
   afterAll(() => link.stop());
 
   it.each(ROWS)('%s waits for at most %d round trips', async (_work, trips, count) => {
-    expect(await link.fewest(trips, count)).toBeLessThanOrEqual(trips);
+    expect(await fewestTrips(trips, count)).toBeLessThanOrEqual(trips);
   });
 
   it('a start that is sent before the tree is ready runs nothing if the tree fails, and says why', async () => {

@@ -149,5 +149,4 @@ it.runIf(thorough).each(['this version', ...someOf(RELEASES.filter(hasCommit), 1
       expect(left, said).toBeNull();
     }
   },
-  300_000,
 );

@@ -91,20 +91,16 @@ it('`shell` waits for no preparation, and says so', async () => {
   expect(existsSync(join(root, 'prepared'))).toBe(false);
 });
 
-it.runIf(thorough)(
-  '`shell` opens, and 20 `ls` finish, while all slots are taken',
-  async () => {
-    const root = peer.project({});
-    const script = `job=$(meshwork run --background --on tower -- 'echo begun; sleep 600')
+it.runIf(thorough)('`shell` opens, and 20 `ls` finish, while all slots are taken', async () => {
+  const root = peer.project({});
+  const script = `job=$(meshwork run --background --on tower -- 'echo begun; sleep 600')
     until meshwork logs $job | grep -q begun; do sleep 0.1; done
     for i in $(seq 20); do meshwork run --on tower -- ls & done; wait
     echo ls | meshwork shell tower
     meshwork cancel $job`;
-    const { stdout } = await peer.type('desk', root, script, { timeoutMs: 90_000 });
-    expect(stdout).toMatch(/^(?:README\n){21}cancelled on tower/);
-  },
-  100_000,
-);
+  const { stdout } = await peer.type('desk', root, script, { timeoutMs: 90_000 });
+  expect(stdout).toMatch(/^(?:README\n){21}cancelled on tower/);
+});
 
 it('`shell` says why no other node can open one', async () => {
   await peer.node('tower').must(['drain']);

@@ -60,7 +60,7 @@ function install(name: string, isOld: boolean): string {
     edit(join(dist, '../package.json'), VERSION, OLD);
     for (const file of readdirSync(dist).filter((one) => /^(daemon|rest|front)-/.test(one))) {
       edit(join(dist, file), /\bVERSION="[\d.\\\n]+"/, `VERSION="${OLD}"`);
-      // The cache of compiled code goes by the name of a bundle.
+      // The names of the bundles identify a build.
       renameSync(join(dist, file), join(dist, `old-${file}`));
       edit(join(dist, 'cli.js'), /\\\n/g, '');
       edit(join(dist, 'cli.js'), file, `old-${file}`);
@@ -284,7 +284,6 @@ describe('upgrade', () => {
     ),
   )(
     'an upgrade goes back, and then forth, under %s while a job runs',
-    { timeout: 300_000 },
     async ([, makeAccount, fault], { skip }) => {
       const account = await makeAccount();
       if (account === null) return skip();

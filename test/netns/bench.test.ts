@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { remedyFor } from '../fixtures/machine-needs.ts';
 import { thorough } from '../fixtures/soak.ts';
 
-const WAIT = { timeout: 240_000 };
+const WAIT = { timeout: 600_000 };
 const canRun =
   availableParallelism() >= 2 &&
   ['sshd', 'cc', 'make', 'rsync'].every((need) => remedyFor(need) === null);

@@ -75,7 +75,7 @@ function cameToBe(
 afterEach(async () => {
   await set.close();
   await lan.close();
-}, 90_000);
+});
 
 describe.runIf(thorough)('three machines on one LAN', () => {
   it('three machines without addresses see each other nearby, link once paired, and find each other again', async (context) => {

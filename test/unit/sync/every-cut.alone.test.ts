@@ -14,7 +14,7 @@ import { CUT_ROUNDS, type CutRound } from '../../fixtures/cut-rounds.ts';
 import type { Failure, Point } from '../../fixtures/failing-nodes.ts';
 import { contentsOf } from '../../fixtures/folder-state.ts';
 import { sh } from '../../fixtures/round-trips.ts';
-import { someOf, thorough } from '../../fixtures/soak.ts';
+import { sized, someOf, thorough } from '../../fixtures/soak.ts';
 import type { Editor } from '../../fixtures/written-lines.ts';
 
 const FAILURES: readonly Failure[] = [
@@ -36,7 +36,8 @@ const AT_ONCE = 4;
 /** A round has a hundred points or more, and each takes a tenth of a second. */
 const POINTS_USUALLY = 15;
 const FAULTS_SHOWN_MAX = 3;
-const TEST_MS_MAX = 600_000;
+/** Under --soak a round has thousands of trials. */
+const TEST_MS_MAX = sized(7_200_000, 900_000);
 
 type Edit = (editor: Editor, path: string, isHere: boolean) => void;
 /** What each side does after the failure to every file that it has. */

@@ -179,13 +179,13 @@ test('automatic routing stays with ignored files that are too large to be sent u
   expect((await rig.terms())?.staysHere).toBeNull();
 });
 
-test('a large build folder counts only for nodes to which it passes, and a resting tree says why', async () => {
+test('a large build folder counts only for nodes to which it passes, and a paused tree says why', async () => {
   const rig = new Rig();
   rig.registry.noteSent(rig.project, WARM);
-  const alike = { bytes: 5000, missed: [{ path: 'target', files: 2, bytes: 3 * 2 ** 30 }] };
+  const withBuilds = { bytes: 5000, missed: [{ path: 'target', files: 2, bytes: 3 * 2 ** 30 }] };
   rig.scan = ok({
     ...SURVEY,
-    cold: { ...SURVEY.cold, alike },
+    cold: { ...SURVEY.cold, withBuilds },
     warm: [{ ...lacking(7), pauseReason: 'a rebase is under way' }],
   });
   const terms = await rig.terms();
