@@ -31,8 +31,9 @@ export class LinkMeter {
   #rates: { readonly bytesPerS: number; readonly atMs: number }[] = [];
   #lastPong: { readonly bytes: number; readonly atMs: number } | null = null;
 
+  /** Both daemons are busy while a link is new, so its first round trips are far too long. */
   get needsMorePings(): boolean {
-    return this.#rttsMs.length < SAMPLES_MIN;
+    return this.#rttsMs.length < SAMPLES_MAX;
   }
 
   /** Queues and busy processes only ever add to a round trip, so the shortest one counts. */
@@ -41,7 +42,7 @@ export class LinkMeter {
       .filter(({ atMs }) => nowMs - atMs < RATE_AGE_MS_MAX)
       .map(({ bytesPerS }) => bytesPerS);
     return {
-      ...(this.needsMorePings ? {} : { rttMs: Math.min(...this.#rttsMs) }),
+      ...(this.#rttsMs.length < SAMPLES_MIN ? {} : { rttMs: Math.min(...this.#rttsMs) }),
       ...(rates.length < SAMPLES_MIN ? {} : { bytesPerS: median(rates) }),
     };
   }

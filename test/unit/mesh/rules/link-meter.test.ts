@@ -21,6 +21,12 @@ test.each([
   expect(meterWith(rttsMs).speedAt(0)).toEqual(speed);
 });
 
+test('a new link is pinged on after its first answers, which busy daemons have delayed', () => {
+  const meter = meterWith([9, 7, 5]);
+  for (let pings = 0; pings < 100 && meter.needsMorePings; pings++) meter.onControlPong(0, 1);
+  expect([meter.speedAt(0), meter.needsMorePings]).toEqual([{ rttMs: 1 }, false]);
+});
+
 /** Sends a portion of bytes and a ping every `sendMs`. The link needs `linkMs` for each portion. */
 function afterSending(sendMs: number, linkMs: readonly number[]): LinkMeter {
   const meter = meterWith([RTT_MS, RTT_MS, RTT_MS]);
