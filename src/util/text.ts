@@ -56,9 +56,16 @@ export const bounded = (text: string, charsMax: number): string =>
 export const countOf = (count: number, one: string, several = `${one}s`): string =>
   `${count} ${count === 1 ? one : several}`;
 
+/**
+ * Puts commas between the thousands. A small number goes without `Intl`, whose first use takes tens
+ * of milliseconds.
+ */
+export const formatCount = (count: number): string =>
+  count < 1000 ? String(count) : count.toLocaleString('en');
+
 /** Like `countOf`, with commas between the thousands: `1,200 tests`. */
 export const groupedCountOf = (count: number, noun: string): string =>
-  `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
+  `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
 
 /** Orders texts by their code units, which gives the same order in every locale. */
 export function compareTexts(a: string, b: string): number {

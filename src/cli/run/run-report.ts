@@ -8,6 +8,7 @@ import {
   messageOf,
   cliCommand,
   systemCodeOf,
+  groupedCountOf,
 } from '../../util/index.ts';
 import { adviceOf } from '../../jobs/rules/node-away-text.ts';
 import { changeCounts, nullIfRefused, refusalReport } from '../../client/run-reports.ts';
@@ -352,8 +353,7 @@ export function traceView(
   return textTable(cells, painter(false));
 }
 
-const files = (count: number): string =>
-  count === 1 ? '1 file' : `${count.toLocaleString('en-US')} files`;
+const files = (count: number): string => groupedCountOf(count, 'file');
 
 /**
  * Fetches the field `trace` for the run object of a finished job; empty if the daemon does not have

@@ -1,5 +1,5 @@
 import { shownPath } from '../../protocol/sync/tree-path.ts';
-import { formatSize, MIB } from '../../util/index.ts';
+import { formatSize, MIB, formatCount } from '../../util/index.ts';
 
 const SHOWN_MAX = 10;
 
@@ -60,7 +60,6 @@ function addFile(root: Folder, { path, weight }: Weighed): void {
   }
 }
 
-export const formatCount = (count: number): string => count.toLocaleString('en-US');
 const mib = (bytes: number): string => `${formatCount(Math.ceil(bytes / MIB))} MiB`;
 
 const LIMITS = {

@@ -1,5 +1,4 @@
-import { MS_PER_SECOND } from '../../../util/index.ts';
-import { formatCount } from '../../rules/largest-folders.ts';
+import { MS_PER_SECOND, formatCount } from '../../../util/index.ts';
 import type { RoundProgress } from '../../thread/origin-interface.ts';
 
 const MEGABYTE = 1_000_000;
