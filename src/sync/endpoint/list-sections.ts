@@ -15,8 +15,30 @@ export interface ListSection {
   readonly entries: readonly ListedEntry[];
 }
 
+/** Sections that were hashed while no command waited for them. Each is used once. */
+const hashedAhead = new WeakMap<Entries, ListSection[]>();
+
+/**
+ * The agreed state may change before the sections are offered. That does no harm, since each hash
+ * stays with the entries that it was made of.
+ */
+export function hashAgreedAhead(agreed: Entries): void {
+  hashedAhead.set(agreed, sectionsOfAgreed(agreed));
+}
+
+/** @param scanned the entries of a tree's scan, which never change */
+export function hashScanAhead(scanned: Entries): void {
+  if (!hashedAhead.has(scanned)) hashedAhead.set(scanned, sectionsOf(scanned));
+}
+
+function takeHashedAhead(entries: Entries): ListSection[] | undefined {
+  const sections = hashedAhead.get(entries);
+  hashedAhead.delete(entries);
+  return sections;
+}
+
 /** The files of one folder share a section, since they tend to change together. */
-export function sectionsOf(entries: Iterable<ListedEntry>): ListSection[] {
+function sectionsOf(entries: Iterable<ListedEntry>): ListSection[] {
   const sections = Array.from({ length: LIST_SECTIONS }, (): ListedEntry[] => []);
   for (const listed of entries) sections[crc32(folderOf(listed[0])) % LIST_SECTIONS]?.push(listed);
   return sections.map((section) => ({ hash: hashOfSection(section), entries: section }));
@@ -27,9 +49,8 @@ export function sectionsOf(entries: Iterable<ListedEntry>): ListSection[] {
  * that the tree lists it: nothing shows that it still has the agreed content.
  */
 export function sectionsOfAgreed(agreed: Entries): ListSection[] {
-  return sectionsOf(
-    [...agreed].filter(([, entry]) => entry.kind !== 'file' || entry.hash !== null),
-  );
+  const wasRead = ([, entry]: ListedEntry): boolean => entry.kind !== 'file' || entry.hash !== null;
+  return takeHashedAhead(agreed) ?? sectionsOf([...agreed].filter(wasRead));
 }
 
 /**
@@ -40,7 +61,7 @@ export function withoutKnownSections(
   knownHashes: readonly string[] | undefined,
 ): { readonly entries: ListedEntry[]; readonly sameSections?: number[] } {
   if (knownHashes === undefined) return { entries: [...entries] };
-  const sections = sectionsOf(entries);
+  const sections = takeHashedAhead(entries) ?? sectionsOf(entries);
   const isKnown = (index: number): boolean => sections[index]?.hash === knownHashes[index];
   return {
     entries: sections.flatMap((section, index) => (isKnown(index) ? [] : section.entries)),

@@ -62,5 +62,5 @@ async function loadHere(
   if (!found.ok || found.value?.key !== key) return;
 
   const scan = projects.scanRequest(found.value, await settingsOf(found.value));
-  await files.survey({ scan, isBusy: false, budget: null, warm: [node] });
+  await files.survey({ scan, isBusy: false, budget: null, warm: [node], isAheadOfCommand: true });
 }

@@ -41,6 +41,7 @@ import type { ScanRefusal } from '../thread/executor-interface.ts';
 import type { SendCost, SendCosts, Survey, SurveyRequest } from '../thread/origin-interface.ts';
 import { type ScanSummary, summaryOfScan } from './scan-summary.ts';
 import type { ProjectStore } from './state/project-store.ts';
+import { hashAgreedAhead } from '../endpoint/list-sections.ts';
 
 /**
  * Dependencies are many small files. Creating one on a node takes about as long as sending this
@@ -76,7 +77,13 @@ export async function survey(
   if (!scanned.ok) return scanned;
 
   store.repositories = scanned.value.repositories;
+  if (request.isAheadOfCommand) for (const node of request.warm) prepareFirstRound(store, node);
   return ok(surveyOfScan(store, request, scanned.value));
+}
+
+function prepareFirstRound(store: ProjectStore, node: NodeId): void {
+  const { list, agreed } = store.syncState(node, SHARED_TREE);
+  if (list === null) hashAgreedAhead(agreed.all);
 }
 
 function surveyOfScan(store: ProjectStore, request: SurveyRequest, scan: ScanHere): Survey {

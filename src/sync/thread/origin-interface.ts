@@ -18,6 +18,8 @@ export interface SurveyRequest {
   /** The nodes that have a tree of the project. */
   readonly warm: readonly NodeId[];
   readonly wantsStamp?: true;
+  /** No command waits, so there is time to prepare the first round with each warm node. */
+  readonly isAheadOfCommand?: true;
 }
 
 /** What would have to be sent to a node. */

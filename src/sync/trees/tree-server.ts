@@ -50,7 +50,7 @@ import { noteSentSecrets } from './sent-secrets.ts';
 import type { TreeQuota } from './tree-quota.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 import { countRound, type Tree } from './tree.ts';
-import { withoutKnownSections } from '../endpoint/list-sections.ts';
+import { withoutKnownSections, hashScanAhead } from '../endpoint/list-sections.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;
@@ -239,7 +239,8 @@ export class TreeServer {
     if (request === null || this.#isWriting || !this.scanner.isOutdated) return;
     // A failure is dropped here: the origin's own request for a scan follows, and its answer
     // reports why.
-    await this.scanner.scan(rulesOf(request), 'watched');
+    const scanned = await this.scanner.scan(rulesOf(request), 'watched');
+    if (scanned.ok && this.#sentList === null) hashScanAhead(scanned.value.entries);
   }
 
   async #read(call: TreeCallOf<'read'>): Promise<Result<Served, TreeFault>> {
