@@ -159,8 +159,8 @@ export const withoutKey = (key: string, file: string): string =>
  * For `meshwork add --link-key`: lets this node's ssh key log in at the machine, but only to run
  * `meshwork link`.
  */
-async function allowLinkKey({ ssh, sshKey, say, undo }: AddState): Promise<void> {
-  const key = await linkKey(sshKey);
+async function allowLinkKey({ ssh, sshKey, say, undo, stop }: AddState): Promise<void> {
+  const key = await linkKey(sshKey, stop);
   const line = `restrict,command="~/.local/bin/meshwork link" ${key}`;
   const file = '~/.ssh/authorized_keys';
   // If an earlier `add` installed the key, register no undo step: a failure of this `add` must not
@@ -242,7 +242,7 @@ async function takeSteps(token: string, adding: AddState): Promise<StepsResult> 
   await remote.noteMadeFolders();
   const address = await unlessAborted(stop, link(id, sshUrl, adding));
   const needsAgent =
-    address === sshUrl && !(await unlessAborted(stop, linksWithoutAgent(to, sshKey)));
+    address === sshUrl && !(await unlessAborted(stop, linksWithoutAgent(to, sshKey, stop)));
   // The other machine wrote these notices, and "here" in them means that machine, so each is
   // prefixed with its name.
   const itsNotices = joined.notices.map((notice) => `${host} says: ${notice}`);

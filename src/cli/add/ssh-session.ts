@@ -36,17 +36,38 @@ const EXIT_SSH_FAILED = 255;
  * Whether a link through ssh works without an ssh agent, which a daemon that starts with the
  * machine does not have.
  */
-export async function linksWithoutAgent(to: SshDestination, key: string): Promise<boolean> {
+export async function linksWithoutAgent(
+  to: SshDestination,
+  key: string,
+  stop: AbortSignal,
+): Promise<boolean> {
   const own = [...keyWords(key), ...sshOptions('IdentityAgent=none')];
   const words = [...UNATTENDED_OPTIONS, ...own, ...destinationWords(to), REMOTE_LINK];
-  return (await execa('ssh', words, { input: '', reject: false })).exitCode === 0;
+  const ran = await execa('ssh', words, { input: '', reject: false });
+  await throwIfInterrupted(ran, stop);
+  return ran.exitCode === 0;
 }
 
 /** The public half of this node's key for links through ssh, which is made if it does not exist. */
-export async function linkKey(path: string): Promise<string> {
-  if (!existsSync(path))
-    await execa('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', 'meshwork', '-f', path]);
+export async function linkKey(path: string, stop: AbortSignal): Promise<string> {
+  if (!existsSync(path)) {
+    const words = ['-q', '-t', 'ed25519', '-N', '', '-C', 'meshwork', '-f', path];
+    const ran = await execa('ssh-keygen', words, { reject: false });
+    await throwIfInterrupted(ran, stop);
+    if (ran instanceof Error) throw ran;
+  }
   return readFileSync(`${path}.pub`, 'utf8').trim();
+}
+
+/** Ctrl-C also ends each ssh that runs, which is no fault of the other machine. */
+async function throwIfInterrupted(
+  end: ChildEnd,
+  stop: AbortSignal | undefined,
+  ownExitCode?: number,
+): Promise<void> {
+  if (stop === undefined) return;
+  await waitForSharedSignal(end, () => stop.aborted, ownExitCode);
+  stop.throwIfAborted();
 }
 
 /**
@@ -121,7 +142,7 @@ export class SshSession {
         ...(this.#stop === undefined ? {} : { cancelSignal: this.#stop }),
       },
     );
-    await this.#throwIfInterrupted(ran, EXIT_SSH_FAILED);
+    await throwIfInterrupted(ran, this.#stop, EXIT_SSH_FAILED);
     return {
       code: ran.exitCode ?? 1,
       stdout: ran.stdout,
@@ -184,16 +205,8 @@ export class SshSession {
   async #control(order: 'forward' | 'cancel', address: string) {
     const words = ['-O', order, '-R', `127.0.0.1:0:${address}`, ...this.#words];
     const ran = await execa('ssh', words, { reject: false });
-    if (ran.isTerminated) await this.#throwIfInterrupted(ran);
+    if (ran.isTerminated) await throwIfInterrupted(ran, this.#stop);
     return ran;
-  }
-
-  /** Ctrl-C also ends each ssh that runs, which is no fault of the other machine. */
-  async #throwIfInterrupted(end: ChildEnd, ownExitCode?: number): Promise<void> {
-    const stop = this.#stop;
-    if (stop === undefined) return;
-    await waitForSharedSignal(end, () => stop.aborted, ownExitCode);
-    stop.throwIfAborted();
   }
 
   /**
@@ -239,7 +252,7 @@ export class SshSession {
     });
     master.stderr.destroy();
     if (fault === null) return;
-    await this.#throwIfInterrupted({ signal: master.signalCode });
+    await throwIfInterrupted({ signal: master.signalCode }, this.#stop);
     throw new MeshError('node_unreachable', `${this.#host}: ${fault}. Nothing was changed`);
   }
 }
