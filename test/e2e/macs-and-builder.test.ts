@@ -297,7 +297,10 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
           expect(first.notices.join()).toContain(
             'build stays on laptop, which has the project at another path',
           );
-          expect(existsSync(join(root, 'build'))).toBe(false);
+          // Logs come home while a job runs, and only CMake's last step marks its folder as a
+          // build.
+          const builtFiles = ['.', '-path', './build/*', '!', '-type', 'd', '!', '-name', '*.log'];
+          expect(String(execFileSync('find', builtFiles, { cwd: root }))).toBe('');
           expect(owner('cat "$0/main.c"')).toBe('first\n');
 
           owner(CLONE);
