@@ -38,11 +38,13 @@ export const familyOf = (tool: string): string => FAMILIES.get(tool) ?? tool;
 export const companionsOf = (family: string): readonly string[] => COMPANIONS.get(family) ?? [];
 export const installedName = (family: string, version: string): string => `${family}@${version}`;
 
-export const managedVersions = (
-  tools: Readonly<Record<string, string>>,
-  family: string,
-): string[] =>
-  Object.values(tools).filter((version) => tools[installedName(family, version)] === version);
+export function managedVersions(tools: Readonly<Record<string, string>>, family: string): string[] {
+  const prefix = installedName(family, '');
+  return Object.keys(tools)
+    .filter((name) => name.startsWith(prefix))
+    .map((name) => name.slice(prefix.length))
+    .filter((version) => tools[installedName(family, version)] === version);
+}
 
 /** Turns the name of an asdf or mise plugin, such as `nodejs`, into the name of its family. */
 export const familyOfPlugin = (plugin: string): string => PLUGINS.get(plugin) ?? plugin;

@@ -13,7 +13,7 @@ import {
   IdentityFiles,
 } from '../../commands/index.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
-import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
+import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/answer-times.ts';
 import { reportIfBlocked } from '../../platform/user-files.ts';
 import type { CheckResult } from '../rules/executor/executor-state.ts';
 import type { RunEffect } from './run-request.ts';

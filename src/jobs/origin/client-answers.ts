@@ -9,7 +9,7 @@ import { awayText } from '../rules/node-away-text.ts';
 import { runObjectOf } from '../rules/run-object.ts';
 import type { JobView } from '../rules/scheduling/origin-job.ts';
 import type { Origin } from '../rules/scheduling/origin.ts';
-import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
+import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/answer-times.ts';
 import {
   type ActiveJob,
   connectedAttemptOf,

@@ -4,6 +4,7 @@ import { GROUP_MS_MIN } from '../../../protocol/groups.ts';
 import type { JobMessageOf } from '../../../protocol/jobs.ts';
 import { reasonsText } from '../../../protocol/refusal-reasons.ts';
 import { assert, type JobId, type NodeId, RecentMap } from '../../../util/index.ts';
+import { AnswerTimes } from './answer-times.ts';
 import { type Candidate, freeSlots, type Rejection } from './candidate.ts';
 import { type OriginJob, termsOf, withRefusal, withSignature } from './job-table.ts';
 import type { AttemptPlace, OriginJobState, Submission } from './origin-job.ts';
@@ -19,7 +20,6 @@ const LOST_LINKS_MAX = 1024;
 const NODES_TRIED_MAX = 4;
 /** How many queued jobs are tried for a free slot that the first in the queue cannot use. */
 const LOOK_AHEAD_JOBS_MAX = 32;
-export const RESERVE_TIMEOUT_MS = 2000;
 /**
  * Nodes are asked again for waiting jobs this often, ± a quarter, because `job.slot_free` may be
  * lost.
@@ -49,6 +49,7 @@ type ReservingState = Extract<OriginJobState, { kind: 'reserving' }>;
 export class SlotSearch {
   readonly #shared: OriginState;
   readonly #linkLostAtMs = new RecentMap<NodeId, number>(LOST_LINKS_MAX);
+  readonly #answerTimes = new AnswerTimes();
   #sequence = 0;
   #retryAtMs: number | null = null;
 
@@ -125,6 +126,7 @@ export class SlotSearch {
    */
   onReserved(from: NodeId, message: JobMessageOf<'job.reserved'>, nowMs: number): void {
     const { table, replies } = this.#shared;
+    this.#answerTimes.noteAnswer(from, message.job, nowMs);
     replies.noteLoad(from, message.load, nowMs);
     const { lease } = message;
     if (lease === null) return;
@@ -175,6 +177,8 @@ export class SlotSearch {
    */
   onRefused(from: NodeId, message: JobMessageOf<'job.refused'>, nowMs: number): void {
     const { table, replies } = this.#shared;
+    this.#answerTimes.noteAnswer(from, message.job, nowMs);
+
     // Lack of memory and `draining` are temporary, like a lack of slots: the node's later reports
     // show a change. A node that shuts down also says `draining`.
     const job = table.get(message.job);
@@ -421,7 +425,8 @@ export class SlotSearch {
       tried,
       askedAtMs: nowMs,
     };
-    const deadlineMs = nowMs + RESERVE_TIMEOUT_MS;
+    this.#answerTimes.noteRequest(node, submission.job, nowMs);
+    const deadlineMs = nowMs + this.#answerTimes.timeLimitMs(node);
     this.#shared.move(
       { ...job, route },
       { kind: 'reserving', ...asked, deadlineMs },
