@@ -43,6 +43,12 @@ export class FolderWatch {
     this.#root = root;
   }
 
+  /** Whether the next scan checks every file in any case. */
+  get hasLostEvents(): boolean {
+    const mayHaveOverflowed = reportsOfThread - this.#reportsBefore > REPORTS_MAX;
+    return this.#isStopped || mayHaveOverflowed || this.#reported.has('');
+  }
+
   /**
    * Watches a folder. Call it before the folder is listed.
    * @param mayBeReplaced the folder may have been replaced, so its watch is renewed
@@ -98,7 +104,7 @@ export class FolderWatch {
     await setImmediate();
 
     const reported = this.#reported;
-    if (this.#isStopped || reportsOfThread - this.#reportsBefore > REPORTS_MAX) reported.add('');
+    if (this.hasLostEvents) reported.add('');
     this.#reported = new Set();
     this.#reportsBefore = reportsOfThread;
     this.#ownReports = 0;

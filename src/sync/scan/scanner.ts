@@ -1,7 +1,14 @@
 // What the scans of a project and of a tree have in common. `scanners.ts` makes one of each.
 import type { Stats } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import { bytesOfText, err, KeyedQueue, type Result, textOfBytes } from '../../util/index.ts';
+import {
+  bytesOfText,
+  err,
+  HOUR_MS,
+  KeyedQueue,
+  type Result,
+  textOfBytes,
+} from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
@@ -30,6 +37,10 @@ const TRUSTED_MS_MIN = 5000;
  * reports.
  */
 const INSTALLED_TRUSTED_MS = 10 * 60_000;
+/** That check is made a little earlier, so that no command has to wait for it. */
+const CHECK_AHEAD_AFTER_MS = INSTALLED_TRUSTED_MS - 30_000;
+/** After a longer pause the daemon rests, and leaves the check to the next scan. */
+const CHECKED_PAUSE_MS_MAX = HOUR_MS;
 
 export interface ScannerOptions {
   /** The folder's absolute path, without links, as text. */
@@ -83,6 +94,7 @@ export class Scanner<Rules, Seen extends Scan> {
   #identity = '';
   #trustedUntilMs = 0;
   #installedTrustedUntilMs = 0;
+  #checkAheadTimer: NodeJS.Timeout | undefined;
   #lastScan: ScanMark | null = null;
 
   constructor(
@@ -161,6 +173,7 @@ export class Scanner<Rules, Seen extends Scan> {
 
   /** After this call, the next scan checks every file. */
   stopWatching(): void {
+    clearTimeout(this.#checkAheadTimer);
     this.#watch?.stop();
     this.#watch = null;
   }
@@ -213,8 +226,27 @@ export class Scanner<Rules, Seen extends Scan> {
   /** What a walk has checked in full may be left to the file watcher for a while. */
   #renewTrust(trusted: Trusted, beganMs: number, endMs: number): void {
     const trustedMs = Math.max(TRUSTED_MS_MIN, TRUSTED_FOR_DURATIONS * (endMs - beganMs));
-    if (!trusted.otherFiles) this.#trustedUntilMs = endMs + trustedMs;
-    if (!trusted.dependencies) this.#installedTrustedUntilMs = endMs + INSTALLED_TRUSTED_MS;
+    if (!trusted.otherFiles)
+      this.#trustedUntilMs = endMs + Math.min(trustedMs, INSTALLED_TRUSTED_MS);
+    if (!trusted.dependencies) this.#trustDependencies(endMs);
+  }
+
+  #trustDependencies(checkedMs: number): void {
+    this.#installedTrustedUntilMs = checkedMs + INSTALLED_TRUSTED_MS;
+
+    clearTimeout(this.#checkAheadTimer);
+    // Without prompt reports, the scan before a command checks the dependencies in any case.
+    if (this.#watch === null || system.watchesRecursively) return;
+    const check = (): void => void this.#queue.run('', () => this.#checkDependenciesAhead());
+    this.#checkAheadTimer = setTimeout(check, CHECK_AHEAD_AFTER_MS).unref();
+  }
+
+  async #checkDependenciesAhead(): Promise<void> {
+    if (this.#watch === null || this.#watch.hasLostEvents || this.#lastScan === null) return;
+    if (performance.now() - this.#lastScan.atMs > CHECKED_PAUSE_MS_MAX) return;
+
+    await this.#walker.checkDependencies();
+    this.#trustDependencies(performance.now());
   }
 
   #scanOf(walked: WalkResult, scanRules: ScanRules, identity: string): Scanned<Seen> {

@@ -2,6 +2,7 @@
 import type { Stats } from 'node:fs';
 import { TimeSlice } from '../files/time-slice.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
+import { changedDependencies } from './dependency-check.ts';
 import type { FileEntries } from './file-entries.ts';
 import { FoldersLockedByRounds } from './locked-folders.ts';
 import { WalkMemory, type WalkResult } from './walk-memory.ts';
@@ -50,5 +51,14 @@ export class Walker {
     await this.files.finish(slice);
     this.#isMemoryIncomplete = walk.mustStop;
     return memory.snapshot();
+  }
+
+  /**
+   * Checks every file of the dependencies, so that the next walk need only visit those that
+   * changed.
+   */
+  async checkDependencies(): Promise<void> {
+    const changed = await changedDependencies(this.#root, this.#memory.itemAt(''));
+    for (const path of changed) this.#memory.recheckInNextWalk(path);
   }
 }

@@ -12,7 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { TICK_MS } from '../../../../src/platform/disk-clock.ts';
 import type { Scan, ScanHere } from '../../../../src/sync/scan/scan-types.ts';
 import { scannerThere } from '../../../../src/sync/scan/scanners.ts';
@@ -255,3 +255,47 @@ test.runIf(!system.watchesRecursively)(
     made.scanner.stopWatching();
   },
 );
+
+/** A watched project with one dependency, which is also a file in a package store. */
+async function pausedProject() {
+  const made = new Bench(temporary(), { 'node_modules/a/b/linked.js': '' });
+  const store = join(made.home, 'store');
+  linkSync(made.at('node_modules/a/b/linked.js'), store);
+  vi.useFakeTimers({
+    toFake: ['Date', 'performance', 'setTimeout', 'clearTimeout'],
+    now: Date.now() + 3_600_000,
+  });
+  await made.scan({}, 'watched');
+  onTestFinished(() => made.scanner.stopWatching());
+
+  return {
+    writeUnseen: () => appendFileSync(store, 'x'),
+    pause: (minutes: number) => vi.advanceTimersByTimeAsync(minutes * 60_000),
+    scannedFile: async () => (await made.scan()).entries.get('node_modules/a/b/linked.js'),
+  };
+}
+
+describe.runIf(!system.watchesRecursively)('dependencies during a pause', () => {
+  test('a write that the watcher missed is found during the pause', async () => {
+    const project = await pausedProject();
+    await project.pause(10);
+    project.writeUnseen();
+    await project.pause(10);
+    expect(await project.scannedFile()).toMatchObject({ size: 1 });
+  });
+
+  test('the scan after 20 minutes does not repeat the check that was just made', async () => {
+    const project = await pausedProject();
+    await project.pause(20);
+    project.writeUnseen();
+    expect(await project.scannedFile()).toMatchObject({ size: 0 });
+  });
+
+  test('checks end after an hour, and the next scan then checks every file', async () => {
+    const project = await pausedProject();
+    await project.pause(70);
+    expect(vi.getTimerCount()).toBe(0);
+    project.writeUnseen();
+    expect(await project.scannedFile()).toMatchObject({ size: 1 });
+  });
+});
