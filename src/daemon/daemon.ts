@@ -42,6 +42,7 @@ import { ensureHome, type Home, requireFreeNames } from '../settings/home-paths.
 import { givenName, ensureHostName } from '../settings/host-name.ts';
 import { acquireLock } from '../settings/daemon-lock.ts';
 import type { NodeSetup } from './node-parts.ts';
+import { ownLimits } from '../platform/system/limits.ts';
 
 export interface DaemonFlags extends ConfigFlags {
   /**
@@ -151,6 +152,8 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   process.on('uncaughtExceptionMonitor', (error) =>
     log.error('crashed', { error: messageOf(error), stack: error.stack }),
   );
+  // On a Mac, reading the limits waits for all threads, so it is done before there are any.
+  ownLimits();
   const user = await resolveExecUser(config.exec.user, process.env);
   const login = await captureLoginEnvironment({ user, daemonEnv: process.env });
   if (login.warning !== null) log.warn('the login environment', { warning: login.warning });
