@@ -10,6 +10,7 @@ import {
   type Entries,
   ignoredRootOfEntry,
   isProductEntry,
+  type Entry,
 } from '../../protocol/sync/file-entry.ts';
 import { folderOf } from '../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
@@ -42,6 +43,8 @@ import type { SendCost, SendCosts, Survey, SurveyRequest } from '../thread/origi
 import { type ScanSummary, summaryOfScan } from './scan-summary.ts';
 import type { ProjectStore } from './state/project-store.ts';
 import { hashAgreedAhead } from '../endpoint/list-sections.ts';
+import { pathSearch } from '../rules/related-maps.ts';
+import { bytesOfSources } from '../scan/summaries.ts';
 
 /**
  * Dependencies are many small files. Creating one on a node takes about as long as sending this
@@ -166,6 +169,29 @@ function cachedCosts(
   return costs;
 }
 
+/** What a tree lacks. Sources are always sent, so only their size matters. */
+interface Missing {
+  readonly sourceBytes: number;
+  readonly products: readonly string[];
+}
+
+const productsIn = pathSearch<Entry>(isProductEntry);
+
+const bytesAt = (entries: Entries, paths: readonly string[]): number =>
+  paths.reduce((sum, path) => sum + sizeOf(entries.get(path)), 0);
+
+function missingIn(agreed: Entries, entries: Entries): Missing {
+  if (agreed.size === 0)
+    return { sourceBytes: bytesOfSources(entries), products: productsIn(entries) };
+
+  const changed = differencesBetween(agreed, entries).filter(
+    (path) => entries.has(path) && !seemsTheSame(entries.get(path), agreed.get(path)),
+  );
+  const isProduct = (path: string): boolean => isProductEntry(entries.get(path));
+  const sources = changed.filter((path) => !isProduct(path));
+  return { sourceBytes: bytesAt(entries, sources), products: changed.filter(isProduct) };
+}
+
 /** Dependencies are counted apart, since a node may install them itself. */
 function costsOfTree(
   scan: ScanHere,
@@ -173,43 +199,41 @@ function costsOfTree(
   { agreed, pauseReason }: TreeState,
   budget: Budget | null,
 ): SendCosts {
+  const { sourceBytes, products } = missingIn(agreed, scan.entries);
   const installedBytes = new Map(summary.installed.map(({ folder }) => [folder, 0]));
-  const changed: string[] = [];
-  for (const path of differencesBetween(agreed, scan.entries)) {
+  const others: string[] = [];
+  for (const path of products) {
     const entry = scan.entries.get(path);
-    if (entry === undefined || seemsTheSame(entry, agreed.get(path))) continue;
-
     const ignoredRoot = ignoredRootOfEntry(entry) ?? '';
     const bytesSoFar = installedBytes.get(ignoredRoot);
-    if (bytesSoFar === undefined) changed.push(path);
+    if (bytesSoFar === undefined) others.push(path);
     else installedBytes.set(ignoredRoot, bytesSoFar + sizeOf(entry) + FILE_COST_BYTES);
   }
 
   const isPortable = (path: string): boolean => !isInBuild(scan, summary, path);
-  const withBuilds = costOfPaths(scan, agreed, changed, budget);
+  const withBuilds = costOfPaths(scan, agreed, { sourceBytes, products: others }, budget);
   const withoutBuilds =
     summary.builds.size === 0
       ? withBuilds
-      : costOfPaths(scan, agreed, changed.filter(isPortable), budget);
+      : costOfPaths(scan, agreed, { sourceBytes, products: others.filter(isPortable) }, budget);
   return { withBuilds, withoutBuilds, installedBytes, pauseReason };
 }
 
 function costOfPaths(
   { entries, excluded }: ScanHere,
   agreed: Entries,
-  changed: readonly string[],
+  { sourceBytes, products }: Missing,
   budget: Budget | null,
 ): SendCost {
   const ignoredRootOf = (path: string): string | null => ignoredRootOfEntry(entries.get(path));
   const fileSets = ignoredFileSetsOf(
     { agreed, here: entries, there: agreed, ignoredRootOf },
-    changed,
+    products,
   );
   const overBudget = setsOverBudget(fileSets, budget);
 
-  const changedBytes = changed.reduce((sum, path) => sum + sizeOf(entries.get(path)), 0);
   const unsentBytes = overBudget.reduce((sum, fileSet) => sum + fileSet.bytes, 0);
-  const bytes = Math.max(0, changedBytes - unsentBytes);
+  const bytes = Math.max(0, sourceBytes + bytesAt(entries, products) - unsentBytes);
   if (budget === null) return { bytes, missed: [] };
 
   // The scan has not counted the files of these folders. Any number above one stands for a folder.

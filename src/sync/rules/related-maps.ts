@@ -85,6 +85,40 @@ export function pathSearch<Value>(
 }
 
 /**
+ * Makes a sum over all values, which like `pathSearch` reads only one map of a family whole. It is
+ * not for maps that change in place.
+ */
+export function pathSum<Value>(
+  amountOf: (value: Value) => number,
+): (map: PathMap<Value>) => number {
+  const lastByFamily = new WeakMap<
+    Family,
+    { readonly map: PathMap<Value>; readonly sum: number }
+  >();
+  const sumAt = (map: PathMap<Value>, paths: Iterable<string>): number => {
+    let sum = 0;
+    for (const path of paths) {
+      const value = map.get(path);
+      if (value !== undefined) sum += amountOf(value);
+    }
+    return sum;
+  };
+
+  return (map) => {
+    const family = families.get(map);
+    if (family === undefined) return sumAt(map, map.keys());
+
+    const last = lastByFamily.get(family);
+    const sum =
+      last === undefined
+        ? sumAt(map, map.keys())
+        : last.sum - sumAt(last.map, family.changedPaths) + sumAt(map, family.changedPaths);
+    lastByFamily.set(family, { map, sum });
+    return sum;
+  };
+}
+
+/**
  * Makes a search, like `pathSearch`, for the paths that only one of two maps has, or at which their
  * values are not the same.
  * @param isSame must depend on nothing but its arguments

@@ -23,8 +23,8 @@ import type { Remark } from './treatment.ts';
 import { type PathClassifier, mustListAsTracked } from './path-classifier.ts';
 import type { Repository, Scope } from './scope.ts';
 import type { WalkResult } from './walk-memory.ts';
-import { sizeOf } from '../rules/round/path-states.ts';
-import { pathSearch } from '../rules/related-maps.ts';
+import { pathsWhere, sizeOf } from '../rules/round/path-states.ts';
+import { pathSearch, pathSum } from '../rules/related-maps.ts';
 
 const NOTICES_MAX = 16;
 const OUTWARD_MAX = 16;
@@ -68,19 +68,18 @@ export function clonesAmong(
 
 const isSource = (entry: Entry): boolean => !isProductEntry(entry) && entry.kind !== 'folder';
 
-const sourcesIn = pathSearch(isSource);
+const countSources = pathSum<Entry>((entry) => (isSource(entry) ? 1 : 0));
+export const bytesOfSources = pathSum<Entry>((entry) => (isSource(entry) ? sizeOf(entry) : 0));
 
 export function refusalOfSize(
   entries: Entries,
   filesMax: number,
   bytesMax: number,
 ): ScanRefusal | null {
-  const paths = sourcesIn(entries);
-  const hasTooMany = paths.length > filesMax;
-  const countBytes = (): number =>
-    paths.reduce((bytes, path) => bytes + sizeOf(entries.get(path)), 0);
-  if (!hasTooMany && (bytesMax === Infinity || countBytes() <= bytesMax)) return null;
+  const hasTooMany = countSources(entries) > filesMax;
+  if (!hasTooMany && (bytesMax === Infinity || bytesOfSources(entries) <= bytesMax)) return null;
 
+  const paths = pathsWhere(entries, isSource);
   const files = paths.map((path) => ({ path, weight: hasTooMany ? 1 : sizeOf(entries.get(path)) }));
   if (hasTooMany) return { code: 'too_large', message: whyTooLarge(files, 'files_max', filesMax) };
   return { code: 'too_large', message: whyTooLarge(files, 'project_bytes_max', bytesMax) };

@@ -2,18 +2,20 @@
 // told is remembered in memory only. So after a restart here, or a lost call, the next update has
 // all of it, and otherwise what changed.
 import { randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import {
   type AgreedRepository,
   type AgreedUpdate,
   contentOf,
 } from '../../../protocol/sync/agreed-update.ts';
-import { ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
+import { type Entries, type Entry, ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
 import { ONLY_COPIES_PROTOCOL } from '../../../protocol/sync/only-copies.ts';
 import type { TreeCallOf } from '../../../protocol/sync/tree-calls.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
 import { OutputGlobs } from '../../patterns/output-globs.ts';
 import { AgreedStates } from '../../repository/agreed-states.ts';
 import { tipsOf } from '../../rules/git-state.ts';
+import { differenceSearch, noteChange } from '../../rules/related-maps.ts';
 import { remakeableLeftOut } from '../../rules/remakeable.ts';
 import { overBudgetThere } from '../../rules/round/carried-products.ts';
 import { isRemade } from '../../rules/round/left-there.ts';
@@ -31,21 +33,15 @@ import type { SyncState } from './sync-state.ts';
 /** What a tree's record holds, if it has this version. */
 interface Told {
   readonly version: string | null;
-  readonly files: ReadonlyMap<string, string>;
-  /** The paths that a tool can make again, joined by NULs. */
-  readonly remakeable: string | null;
-  /** The revisions of the sync state's maps from which the record was made. */
-  readonly filesRevision: number;
+  /** A copy of the agreed state from which the record was made. The next update takes it over. */
+  readonly agreed: Map<string, Entry>;
+  /** The paths that a tool can make again, in order. */
+  readonly remakeable: readonly string[] | null;
+  /** The revision of the agreed state of git from which the record was made. */
   readonly gitRevision: number;
 }
 
-const NOTHING_TOLD: Told = {
-  version: null,
-  files: new Map(),
-  remakeable: null,
-  filesRevision: -1,
-  gitRevision: -1,
-};
+const findReplacedEntries = differenceSearch<Entry>(Object.is);
 const lastToldTo = new WeakMap<SyncState, Told>();
 
 /**
@@ -67,8 +63,9 @@ export async function newsOfCopies(
 
 /** What the tree was last told, if its scan confirms that it has that version. */
 function recordInTree(syncState: SyncState, { scans }: Situation): Told {
-  const told = lastToldTo.get(syncState) ?? NOTHING_TOLD;
-  return told.version === scans.there.agreedVersion ? told : NOTHING_TOLD;
+  const told = lastToldTo.get(syncState);
+  if (told !== undefined && told.version === scans.there.agreedVersion) return told;
+  return { version: null, agreed: new Map(), remakeable: null, gitRevision: -1 };
 }
 
 /** @returns undefined if the tree's record is up to date */
@@ -79,25 +76,33 @@ async function takeNextUpdate(
 ): Promise<AgreedUpdate | undefined> {
   const { syncState } = parts;
   const told = recordInTree(syncState, situation);
-  const remakeableText = remakeable.join('\0');
   const fetched = await fetchedOutputs(parts, situation, new Set(remakeable));
 
-  const hasOtherRoots = remakeableText !== told.remakeable;
-  const hasOtherFiles = hasOtherRoots || syncState.agreed.revision !== told.filesRevision;
+  const agreed = syncState.agreed.all;
+  const replaced = findReplacedEntries(told.agreed, agreed);
+  const hasOtherRoots = !isDeepStrictEqual(remakeable, told.remakeable);
   const hasOtherGit = syncState.git.revision !== told.gitRevision;
-  if (!hasOtherFiles && !hasOtherGit && fetched.length === 0) return undefined;
+  if (!hasOtherRoots && !hasOtherGit && replaced.length + fetched.length === 0) return undefined;
 
-  const files = hasOtherFiles ? agreedContents(syncState, new Set(remakeable)) : told.files;
+  const contentBefore = recordedContents(told.agreed, told.remakeable ?? []);
+  const contentNow = recordedContents(agreed, remakeable);
+  const affected = hasOtherRoots ? [...new Set([...replaced, ...told.agreed.keys()])] : replaced;
+  const files = affected
+    .map((path): [string, string | null] => [path, contentNow(path)])
+    .filter(([path, content]) => content !== contentBefore(path));
+
   const version = randomUUID();
-  const revisions = {
-    filesRevision: syncState.agreed.revision,
+  copyEntries(replaced, agreed, told.agreed);
+  lastToldTo.set(syncState, {
+    version,
+    agreed: told.agreed,
+    remakeable,
     gitRevision: syncState.git.revision,
-  };
-  lastToldTo.set(syncState, { version, files, remakeable: remakeableText, ...revisions });
+  });
   return {
     from: told.version,
     to: version,
-    files: differenceOf(told.files, files),
+    files,
     fetched,
     remakeable: hasOtherRoots ? remakeable : undefined,
     repositories: hasOtherGit ? agreedRepositoriesOf(syncState) : undefined,
@@ -130,26 +135,26 @@ function productsOfCleanRun({ request }: RoundParts, { scans: { there } }: Situa
   );
 }
 
-function agreedContents(
-  { agreed }: SyncState,
-  remakeable: ReadonlySet<string>,
-): Map<string, string> {
-  const contents = new Map<string, string>();
-  for (const [path, entry] of agreed.all) {
-    const content = contentOf(entry);
-    if (content !== null && !remakeable.has(ignoredRootOfEntry(entry) ?? ''))
-      contents.set(path, content);
-  }
-  return contents;
+/** Says for each path what a record of this agreed state holds; null if it leaves the path out. */
+function recordedContents(
+  agreed: Entries,
+  remakeable: readonly string[],
+): (path: string) => string | null {
+  const leftOut = new Set(remakeable);
+  return (path) => {
+    const entry = agreed.get(path);
+    if (entry === undefined || leftOut.has(ignoredRootOfEntry(entry) ?? '')) return null;
+    return contentOf(entry);
+  };
 }
 
-function differenceOf(before: Told['files'], now: Told['files']): [string, string | null][] {
-  const difference: [string, string | null][] = [];
-  if (before === now) return difference;
-  for (const [path, content] of now)
-    if (before.get(path) !== content) difference.push([path, content]);
-  for (const path of before.keys()) if (!now.has(path)) difference.push([path, null]);
-  return difference;
+function copyEntries(paths: readonly string[], from: Entries, to: Map<string, Entry>): void {
+  for (const path of paths) {
+    const entry = from.get(path);
+    if (entry === undefined) to.delete(path);
+    else to.set(path, entry);
+    noteChange(to, path);
+  }
 }
 
 function agreedRepositoriesOf({ git }: SyncState): AgreedRepository[] {

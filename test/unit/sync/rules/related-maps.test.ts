@@ -6,6 +6,7 @@ import {
   differenceSearch,
   noteChange,
   pathSearch,
+  pathSum,
   withChanges,
 } from '../../../../src/sync/rules/related-maps.ts';
 
@@ -41,6 +42,21 @@ it('a search finds what a test of every path finds, in old and new maps of any h
       expect(findDifferences(changing, map).toSorted()).toEqual(
         paths.filter((path) => map.get(path) !== changing.get(path)),
       );
+    }
+  });
+  fc.assert(property, { numRuns: 30 });
+});
+
+it('a sum is that of all values, in old and new maps of any history', () => {
+  const property = fc.property(fc.array(step, { minLength: 20 }), (steps) => {
+    const sumOf = pathSum<number>((number) => number);
+    const maps: ReadonlyMap<string, number>[] = [new Map()];
+    const mapAt = (index: number) => maps[index % maps.length] ?? new Map<string, number>();
+
+    for (const one of steps) {
+      maps.push(withChanges(mapAt(one.from), one.changes));
+      const map = mapAt(one.searched);
+      expect(sumOf(map)).toBe([...map.values()].reduce((sum, number) => sum + number, 0));
     }
   });
   fc.assert(property, { numRuns: 30 });
