@@ -59,7 +59,7 @@ export interface LocalProjectsOptions extends ThisNode {
   readonly executor: Pick<Executor, 'holdsLease'>;
   readonly originJobs: Pick<
     OriginService,
-    'isOpen' | 'parentOf' | 'post' | 'noteSync' | 'announce' | 'showNotice'
+    'isOpen' | 'isAboutToStart' | 'parentOf' | 'post' | 'noteSync' | 'announce' | 'showNotice'
   >;
   readonly executorJobs: Pick<ExecutorService, 'runningJobs' | 'post'>;
 }
@@ -113,7 +113,11 @@ export class LocalProjects implements ProjectSync {
     });
     this.rounds = rounds;
     this.temporary = new TemporaryProjects({ ...shared, projects });
-    this.#liveRounds = new LiveRounds({ ...shared, rounds });
+    this.#liveRounds = new LiveRounds({
+      ...shared,
+      rounds,
+      isAboutToStart: (job) => options.originJobs.isAboutToStart(job),
+    });
     const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
     const mirrors = { ...shared, shipped, turns: new KeyedQueue() };
     this.#oldStarts = new OldStarts(mirrors);

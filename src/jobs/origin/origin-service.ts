@@ -125,6 +125,12 @@ export class OriginService {
     return this.#jobs.has(job) || this.openJobs.includes(job);
   }
 
+  /** Whether the job waits for its node to take the last of its files, or to start it. */
+  isAboutToStart(job: JobId): boolean {
+    const state = this.#parts.origin.view(job, nowMs())?.state;
+    return state === 'syncing' || state === 'starting';
+  }
+
   endsWithClient(job: JobId): boolean {
     const active = this.#jobs.get(job);
     return active !== undefined && !runsInBackground(active.spec);

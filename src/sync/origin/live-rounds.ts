@@ -34,6 +34,7 @@ export interface LiveRoundsOptions {
   readonly jobs: TreeJobs;
   /** Whether the job has not finished, as far as this node knows. */
   readonly isOpen: (job: JobId) => boolean;
+  readonly isAboutToStart: (job: JobId) => boolean;
 }
 
 interface TickSchedule {
@@ -109,9 +110,13 @@ export class LiveRounds {
   }
 
   #tickIfDue(terms: TreeTerms): void {
+    const { rounds, isAboutToStart } = this.#options;
+    // After a large round a node needs seconds to start a job, and a tick would only delay that.
+    if (rounds.jobsIn(terms).every(({ job }) => isAboutToStart(job))) return;
+
     const schedule = this.#scheduleOf(terms);
     // A batch's own rounds make a tick needless.
-    const hadRoundJustNow = nowMs() - this.#options.rounds.lastSyncMs(terms) < PAUSE_MS_MIN;
+    const hadRoundJustNow = nowMs() - rounds.lastSyncMs(terms) < PAUSE_MS_MIN;
     if (hadRoundJustNow || schedule.dueAtMs > nowMs()) return;
 
     void this.#runRound({ terms, why: 'tick' }, schedule);

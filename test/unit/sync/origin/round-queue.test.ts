@@ -161,3 +161,17 @@ test('a round that throws fails its own job only', async () => {
   rig.tell = () => ({});
   expect(await rig.start(2)).toMatchObject({ kind: 'synced' });
 });
+
+test('periodic rounds begin only once the node has started the job', async () => {
+  const rig = newRig();
+  const ticks = () => rig.requests.filter(({ isPeriodic }) => isPeriodic).length;
+  rig.aboutToStart.add(jobId(1));
+  await rig.start(1);
+  await vi.advanceTimersByTimeAsync(5000);
+  rig.aboutToStart.clear();
+  await vi.advanceTimersByTimeAsync(500);
+  expect(ticks()).toBe(0);
+
+  await vi.advanceTimersByTimeAsync(1000);
+  expect(ticks()).toBe(1);
+});

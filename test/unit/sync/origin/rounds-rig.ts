@@ -104,6 +104,7 @@ export class RoundsRig {
   readonly notices = new Map<JobId, readonly string[]>();
   /** The jobs that have not finished. */
   readonly open = new Set<JobId>();
+  readonly aboutToStart = new Set<JobId>();
   /** The names of nodes without a link, and of those that have one but answer no call. */
   readonly away = new Set<string>();
   readonly silent = new Set<string>();
@@ -163,7 +164,12 @@ export class RoundsRig {
     });
     this.jobs = jobs;
     this.#service = projects;
-    this.ticker = new LiveRounds({ rounds, jobs, isOpen: (job) => this.open.has(job) });
+    this.ticker = new LiveRounds({
+      rounds,
+      jobs,
+      isOpen: (job) => this.open.has(job),
+      isAboutToStart: (job) => this.aboutToStart.has(job),
+    });
     this.ends = new JobEnds(rounds, jobs);
     this.starts = new JobStarts({
       ...shared,
