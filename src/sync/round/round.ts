@@ -8,11 +8,19 @@ import type {
   RoundRequest,
 } from '../thread/origin-interface.ts';
 import { namesOfPaths } from './notices/report.ts';
-import { beginRound, endRound, outcomeOf, type Round } from './running-round.ts';
+import {
+  beginRound,
+  type Conclusion,
+  endRound,
+  NOTHING_CONCLUDED,
+  outcomeOf,
+  type Round,
+  withRestoreNotice,
+} from './running-round.ts';
 import type { ProjectStore } from './state/project-store.ts';
 import type { CompletedPass } from './state/record-pass.ts';
 import { compareEndpoints, type OnlyCleared } from './steps/compare.ts';
-import { concludePass } from './steps/conclude.ts';
+import { concludePass, finishEndpoints } from './steps/conclude.ts';
 import { decide } from './steps/decide.ts';
 import { bringGitObjects, moveGitRefs } from './steps/git-steps.ts';
 import { CHANGED_MEANWHILE } from './steps/place-there.ts';
@@ -39,27 +47,37 @@ export async function runRound(
 ): Promise<RoundOutcome> {
   const round = beginRound(store, request, callTree);
 
+  let conclusion = NOTHING_CONCLUDED;
   let fault: RoundFault | null = null;
   try {
-    await runPasses(round).finally(() => endRound(round));
+    try {
+      for await (const latest of runPasses(round)) conclusion = latest;
+    } finally {
+      await endRound(round);
+      conclusion = withRestoreNotice(round, conclusion);
+    }
   } catch (error) {
     fault = faultOf(error, store);
   }
 
   void round.tree.confirmedCount?.then(onCounted);
-  return outcomeOf(round, fault);
+  return outcomeOf(round, conclusion, fault);
 }
 
-async function runPasses(round: Round): Promise<void> {
+/** Yields each conclusion at once, since it still holds if a later step fails. */
+async function* runPasses(round: Round): AsyncGenerator<Conclusion> {
   const passesMax = round.request.isPeriodic ? 1 : PASSES_MAX;
 
+  let conclusion = NOTHING_CONCLUDED;
   for (let passes = 1; passes <= passesMax; passes++) {
     const pass = await runPass(round);
     if (pass !== 'only cleared the tree') {
-      await concludePass(round, pass);
+      conclusion = await concludePass(round, pass);
+      yield conclusion;
+      await finishEndpoints(round, pass, conclusion);
       if (!needsAnotherPass(round, pass)) return;
     }
-    if (passes === passesMax) giveUp(round, pass);
+    if (passes === passesMax) yield giveUp(round, pass, conclusion);
   }
 }
 
@@ -86,15 +104,18 @@ function needsAnotherPass({ report }: Round, { situation, placed }: CompletedPas
 
 /** Tells the jobs what even the last pass has left undone. */
 function giveUp(
-  { request, syncState, outcome }: Round,
+  { request, syncState, report }: Round,
   lastPass: CompletedPass | OnlyCleared,
-): void {
+  conclusion: Conclusion,
+): Conclusion {
   if (lastPass === 'only cleared the tree' && request.starting.length > 0)
     throw new RoundError('paused', 'files there came back each time that they were removed');
 
-  const anotherRoundFollows = request.isPeriodic || outcome.running.length > 0;
-  if (anotherRoundFollows || syncState.pending.all.size === 0) return;
-  outcome.missing ??= `${namesOfPaths([...syncState.pending.all.keys()])} kept changing`;
+  const anotherRoundFollows = request.isPeriodic || report.runningJobs.length > 0;
+  if (anotherRoundFollows || syncState.pending.all.size === 0) return conclusion;
+
+  const keptChanging = `${namesOfPaths([...syncState.pending.all.keys()])} kept changing`;
+  return { ...conclusion, missing: conclusion.missing ?? keptChanging };
 }
 
 /** Turns an expected error into a fault for the round's jobs. A bug is thrown again. */

@@ -11,16 +11,25 @@ import type { RoundParts } from './situation.ts';
 import type { ProjectStore } from './state/project-store.ts';
 import { TreeClient } from './tree-client.ts';
 
-type Mutable<T> = { -readonly [Key in keyof T]: T[Key] };
+/** What the last completed pass of a round has found out for its jobs. */
+export type Conclusion = Pick<
+  RoundOutcome,
+  'hasPending' | 'missing' | 'unmatched' | 'overBudget' | 'startNotices' | 'boundHere'
+>;
+
+export const NOTHING_CONCLUDED: Conclusion = {
+  hasPending: false,
+  missing: null,
+  unmatched: [],
+  overBudget: [],
+  startNotices: [],
+  boundHere: [],
+};
 
 export interface Round extends RoundParts {
   /** When the round began. It is later than the last round, even if the clock was set back. */
   readonly atMs: number;
   readonly shelfWriter: ShelfWriter;
-  /** The outcome so far. It is kept up to date, since an aborted round reports it, too. */
-  readonly outcome: Mutable<
-    Omit<RoundOutcome, 'atMs' | 'fault' | 'changes' | 'notices' | 'advice'>
-  >;
 }
 
 export function beginRound(store: ProjectStore, request: RoundRequest, callTree: CallTree): Round {
@@ -29,21 +38,7 @@ export function beginRound(store: ProjectStore, request: RoundRequest, callTree:
   const parts = { request, store, syncState, tree, report: new Report() };
   const atMs = Math.max(Date.now(), syncState.facts.atMs + 1);
 
-  return {
-    ...parts,
-    atMs,
-    shelfWriter: new ShelfWriter(parts, atMs),
-    outcome: {
-      startNotices: [],
-      boundHere: [],
-      overBudget: [],
-      unmatched: [],
-      running: [],
-      missing: null,
-      hasPending: false,
-      sent: { files: 0, bytes: 0 },
-    },
-  };
+  return { ...parts, atMs, shelfWriter: new ShelfWriter(parts, atMs) };
 }
 
 /** Writes to the disk all that the round has learned, also after a fault. */
@@ -54,24 +49,27 @@ export async function endRound(round: Round): Promise<void> {
   store.provenance.flush();
   store.scanner.flush();
   shelfWriter.close();
-
-  giveRestoreNoticeToStartingJobs(round);
-  syncState.flush();
   await store.endpoint.finish();
 }
 
-function giveRestoreNoticeToStartingJobs({ request, syncState, outcome }: Round): void {
+/** The first jobs that start after a restore from a backup are told of it, and no later ones. */
+export function withRestoreNotice(
+  { request, syncState }: Round,
+  conclusion: Conclusion,
+): Conclusion {
   const { restoreNotice } = syncState.facts;
-  if (restoreNotice === undefined || request.starting.length === 0) return;
+  if (restoreNotice === undefined || request.starting.length === 0) return conclusion;
 
-  outcome.startNotices = [restoreNotice, ...outcome.startNotices];
   syncState.update({ restoreNotice: undefined });
+  syncState.flush();
+  return { ...conclusion, startNotices: [restoreNotice, ...conclusion.startNotices] };
 }
 
 export function outcomeOf(
-  { atMs, outcome, report }: Round,
+  { atMs, report }: Round,
+  conclusion: Conclusion,
   fault: RoundFault | null,
 ): RoundOutcome {
-  const { changes, notices, advice } = report;
-  return { atMs, ...outcome, fault, changes, notices: [...notices], advice };
+  const { changes, notices, advice, sent, runningJobs: running } = report;
+  return { atMs, ...conclusion, fault, changes, notices: [...notices], advice, sent, running };
 }

@@ -1,7 +1,7 @@
 import { cappedChanges, type Changes, type LeftThere } from '../../../protocol/sync/changes.ts';
 import { type Entry, ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
 import { folderOf } from '../../../protocol/sync/tree-path.ts';
-import { cliCommand, namesOf, pathWord, textOfBytes } from '../../../util/index.ts';
+import { cliCommand, type JobId, namesOf, pathWord, textOfBytes } from '../../../util/index.ts';
 import { isFileOrLink, isNewFolderMode, type MaybeEntry } from '../../rules/round/path-states.ts';
 import { hasDependencyName } from '../../rules/sent-dependencies.ts';
 
@@ -26,6 +26,10 @@ export class Report {
   leftThere: readonly LeftThere[] = [];
   /** Why files there were not fetched, as a message. */
   whyNoRoom: string | null = null;
+  /** What was sent to the tree. */
+  sent = { files: 0, bytes: 0 };
+  /** The jobs that still ran when the tree was last scanned. */
+  runningJobs: readonly JobId[] = [];
   readonly notices = new Set<string>();
   /** The notices that ask the user to run `apply`. They are outdated as soon as it has run. */
   readonly advice: string[] = [];
@@ -38,6 +42,10 @@ export class Report {
   readonly #existed = new Map<string, boolean>();
   readonly #foldersWithNewMode = new Set<string>();
   readonly #placedByIgnoredRoot = new Map<string, Set<string>>();
+
+  countAsSent({ files, bytes }: Report['sent']): void {
+    this.sent = { files: this.sent.files + files, bytes: this.sent.bytes + bytes };
+  }
 
   notify = (notice: string): void => {
     if (this.notices.size < NOTICES_MAX) this.notices.add(notice);

@@ -20,9 +20,9 @@ export interface CompletedPass {
 }
 
 export function recordPass(round: Round, pass: CompletedPass): Pick<RoundOutcome, 'hasPending'> {
-  const { request, syncState, outcome } = round;
+  const { request, syncState, report } = round;
   recordUnfinishedPaths(syncState, pass);
-  if (outcome.running.length > 0) recordSentDuringJobs(round, pass);
+  if (report.runningJobs.length > 0) recordSentDuringJobs(round, pass);
   recordScans(syncState, pass);
   if (request.kind === 'outward') return { hasPending: false };
 

@@ -49,7 +49,7 @@ async function compareOnce(round: Round): Promise<Situation | OnlyCleared> {
   recoverRenames(round, scans);
 
   const jobs = round.request.jobs.map((job) => withKnownStage(job, scans.there));
-  round.outcome.running = jobs.filter(isRunning).map(({ job }) => job);
+  round.report.runningJobs = jobs.filter(isRunning).map(({ job }) => job);
 
   pauseIfTreeWasReplaced(round, scans);
   if (await clearIgnoredForCleanRun(round, scans)) return 'only cleared the tree';

@@ -9,7 +9,7 @@ import { outdatedCopyNotices } from '../notices/outdated-copies.ts';
 import { reportLeft, reportPendingGit, unlistedProducts } from '../notices/pending-notices.ts';
 import { namesOfPaths } from '../notices/report.ts';
 import { startNoticesOf } from '../notices/start-notices.ts';
-import type { Round } from '../running-round.ts';
+import { type Conclusion, NOTHING_CONCLUDED, type Round } from '../running-round.ts';
 import { isTreeIdle, type Situation } from '../situation.ts';
 import { newsOfCopies } from '../state/agreed-updates.ts';
 import { type CompletedPass, recordPass } from '../state/record-pass.ts';
@@ -17,14 +17,13 @@ import { noticesOfMissingGit, reportClonesLeft } from './clones.ts';
 import { bringOutputs } from './out-files.ts';
 import { CHANGED_MEANWHILE } from './place-there.ts';
 
-export async function concludePass(round: Round, pass: CompletedPass): Promise<void> {
+export async function concludePass(round: Round, pass: CompletedPass): Promise<Conclusion> {
   const { kind, starting } = round.request;
   const { hasPending } = recordPass(round, pass);
-  round.outcome.hasPending = hasPending;
 
-  if (kind === 'full') await concludeEndedJobs(round, pass);
-  if (starting.length > 0) await informStartingJobs(round, pass);
-  await finishEndpoints(round, pass);
+  const forEndedJobs = kind === 'full' ? await concludeEndedJobs(round, pass) : null;
+  const forStartingJobs = starting.length > 0 ? await informStartingJobs(round, pass) : null;
+  return { ...NOTHING_CONCLUDED, hasPending, ...forEndedJobs, ...forStartingJobs };
 }
 
 /**
@@ -34,11 +33,9 @@ export async function concludePass(round: Round, pass: CompletedPass): Promise<v
 async function concludeEndedJobs(
   round: Round,
   { situation, decided, placed }: CompletedPass,
-): Promise<void> {
-  const { outcome } = round;
+): Promise<Pick<Conclusion, 'missing' | 'unmatched' | 'overBudget'>> {
   const outputs = await bringOutputs(round, situation, round.shelfWriter);
-  outcome.unmatched = outputs.unmatched;
-  outcome.missing = whyChangesAreMissing(round, [...placed.unplaced, ...outputs.unplaced]);
+  const missing = whyChangesAreMissing(round, [...placed.unplaced, ...outputs.unplaced]);
 
   reportPendingGit(round, situation);
   await reportLeft(round, situation, decided, outputs);
@@ -47,8 +44,9 @@ async function concludeEndedJobs(
     ...overBudgetThere(situation.states, outputs.isTaken),
     ...unlistedProducts(round, situation.scans),
   ];
-  outcome.overBudget = leftThere.map((left) => ({ ...left, path: textOfBytes(left.path) }));
+  const overBudget = leftThere.map((left) => ({ ...left, path: textOfBytes(left.path) }));
   reportClonesLeft(round, situation, situation.repositories);
+  return { missing, unmatched: outputs.unmatched, overBudget };
 }
 
 function whyChangesAreMissing(
@@ -71,26 +69,30 @@ function whyChangesAreMissing(
 async function informStartingJobs(
   round: Round,
   { situation, decided }: CompletedPass,
-): Promise<void> {
+): Promise<Pick<Conclusion, 'startNotices' | 'boundHere'>> {
   keepStartScan(round, situation, round.atMs);
 
   const { startNotices, boundHere } = startNoticesOf(round, situation, decided);
-  round.outcome.boundHere = boundHere;
-  round.outcome.startNotices = [
+  const allNotices = [
     ...noticesOfMissingGit(round, situation, decided, situation.repositories),
     ...startNotices,
     ...(await outdatedCopyNotices(round, situation)),
   ];
+  return { startNotices: allNotices, boundHere };
 }
 
 /**
  * Lets both endpoints clean up. Git's index is refreshed where sources have changed, but only when
  * no git command is likely to run into its lock.
  */
-async function finishEndpoints(round: Round, pass: CompletedPass): Promise<void> {
+export async function finishEndpoints(
+  round: Round,
+  pass: CompletedPass,
+  conclusion: Conclusion,
+): Promise<void> {
   const { request, store, tree } = round;
   const refreshesIndexHere = !request.isPeriodic && hasChangedSourcesHere(pass);
-  const lastCall = await lastCallToTree(round, pass);
+  const lastCall = await lastCallToTree(round, pass, conclusion);
 
   await Promise.all([
     lastCall === null ? null : tree.finish(lastCall),
@@ -108,13 +110,14 @@ function hasChangedSourcesHere({ situation: { states }, decided }: CompletedPass
 async function lastCallToTree(
   round: Round,
   { situation, placed }: CompletedPass,
+  conclusion: Conclusion,
 ): Promise<Omit<TreeCallOf<'finish'>, 'op'> | null> {
   const { scans, states } = situation;
   const hasSent = placed.sent.length > 0;
-  const isSettled = isTreeSettled(round, situation);
+  const isSettled = isTreeSettled(round, situation, conclusion);
   if (!hasSent && !isSettled) return null;
 
-  const copies = await newsOfCopies(round, situation, round.outcome.missing === null);
+  const copies = await newsOfCopies(round, situation, conclusion.missing === null);
   const becomesSettled = isSettled && scans.there.isUnsettled;
   if (!hasSent && !becomesSettled && copies.agreed === undefined) return null;
 
@@ -124,7 +127,11 @@ async function lastCallToTree(
 }
 
 /** Whether all changes of jobs have come home, and no job is about to make more. */
-function isTreeSettled({ request, syncState, outcome }: Round, situation: Situation): boolean {
+function isTreeSettled(
+  { request, syncState }: Round,
+  situation: Situation,
+  { hasPending }: Conclusion,
+): boolean {
   if (request.kind === 'outward' || request.starting.length > 0) return false;
-  return isTreeIdle(situation) && !outcome.hasPending && !syncState.facts.mayHaveMissedChanges;
+  return isTreeIdle(situation) && !hasPending && !syncState.facts.mayHaveMissedChanges;
 }

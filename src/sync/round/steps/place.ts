@@ -7,7 +7,6 @@ import {
 } from '../../../protocol/sync/file-entry.ts';
 import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { fileOf, isSame, pathsWhere, type Plan } from '../../rules/round/path-states.ts';
-import type { RoundProgress } from '../../thread/origin-interface.ts';
 import type { Round } from '../running-round.ts';
 import { type Compared, isTreeIdle, type Situation } from '../situation.ts';
 import { RoundError } from '../tree-client.ts';
@@ -75,7 +74,7 @@ async function placeThere(
     isTreeIdle: isTreeIdle(situation),
     whyExpendable: expendableInRound(round, decided),
   });
-  const result = await sender.send().finally(() => countAsSent(round, sender.progress));
+  const result = await sender.send().finally(() => round.report.countAsSent(sender.progress));
 
   // What could not be withdrawn stays there as the tree's own, and keeps no job from starting.
   for (const path of toWithdraw.keys()) {
@@ -97,10 +96,6 @@ function withDeletionsThere(
     states: { ...states, there: new Map([...states.there, ...entries]) },
     plan: new Map([...plan, ...deletions]),
   };
-}
-
-function countAsSent({ outcome }: Round, { files, bytes }: RoundProgress): void {
-  outcome.sent = { files: outcome.sent.files + files, bytes: outcome.sent.bytes + bytes };
 }
 
 /** Finds what was sent earlier but is excluded now, to delete it there before a job starts. */
