@@ -2,21 +2,23 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import type { Browser, Page } from 'playwright-core';
+import { expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { lasted } from '../fixtures/lan-pair.ts';
 import { until } from '../fixtures/nodes.ts';
 import { sized, thorough } from '../fixtures/soak.ts';
-import { writeTree } from '../fixtures/temporary-folder.ts';
+import { writeTree, writeScript } from '../fixtures/temporary-folder.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
+import { CHROMIUM, startBrowser } from '../fixtures/browser.ts';
+import { npmSettings } from '../fixtures/npm-settings.ts';
+import { lacks } from '../fixtures/needs.ts';
 
 const CLOSED_MS = sized(300_000, 1000);
 /** A shorter sleep is noticed only if the test resets the link and lowers `jobs.reconnect_s`. */
 const NOTICED_MS_MIN = 120_000;
 const IS_BRIEF = CLOSED_MS < NOTICED_MS_MIN;
 const POLL = { timeout: 90_000, interval: 200 };
-const SERVER = `import { createServer } from 'node:http'; import { readFileSync } from 'node:fs';
-  createServer((_, answer) => answer.end(readFileSync('main.js'))).listen(5173);`;
 const source = (word: string): string => `document.body.textContent = '${word}';\n`;
 
 const peer = new ForeignPeer({ hasLan: true });
@@ -53,23 +55,45 @@ function freezeDesk(): () => void {
   return () => signal('CONT', pids.toReversed());
 }
 
-/** What the desk gets from the server on the tower. */
-async function servedSource(root: string): Promise<string> {
-  const line = `node -e 'fetch("http://localhost:5173").then((answer) => answer.text()).then(console.log)'`;
-  return (await peer.type('desk', root, line)).stdout;
+async function startBrowserAtDesk(): Promise<Browser> {
+  const executablePath = join(peer.homes.desk, 'browser');
+  writeScript(executablePath, `exec nsenter -t ${peer.node('desk').pid} --net ${CHROMIUM} "$@"`);
+  const browser = await startBrowser(executablePath);
+  onTestFinished(() => browser.close());
+  return browser;
+}
+
+/** Opens the server's page, and waits until Vite can tell it of edits. */
+async function openPage(browser: Browser): Promise<Page> {
+  const page = await browser.newPage();
+  const logged: string[] = [];
+  page.on('console', (message) => logged.push(message.text()));
+  await page.goto('http://localhost:5173', { timeout: 0 });
+  await expect.poll(() => logged, POLL).toContain('[vite] connected.');
+  await expect.poll(() => page.textContent('body'), POLL).toContain('first');
+  return page;
 }
 
 function newProject(): string {
-  return peer.project({
-    'package.json': JSON.stringify({ name: 'app', type: 'module' }),
+  const { version } = JSON.parse(readFileSync('node_modules/vite/package.json', 'utf8'));
+  const root = peer.project({
+    '.gitignore': 'node_modules\n',
+    'package.json': JSON.stringify({
+      name: 'app',
+      type: 'module',
+      devDependencies: { vite: version },
+    }),
+    'index.html': '<body></body><script type="module" src="/main.js"></script>',
     'main.js': source('first'),
-    'server.js': SERVER,
     'note.txt': 'before\n',
   });
+  const install = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'];
+  execFileSync('npm', install, { cwd: root, env: { ...process.env, ...npmSettings } });
+  return root;
 }
 
-it.runIf(thorough)(
-  "vim, a dev server, ports and files go on after sleep, while a script's command ends and says why",
+it.runIf(thorough && !lacks('chromium'))(
+  "vim, Vite, its page in a browser and files go on after sleep, while a script's command ends and says why",
   async () => {
     const tower = peer.node('tower');
     if (IS_BRIEF) {
@@ -83,7 +107,7 @@ it.runIf(thorough)(
     const open = () => Tmux.open((line) => peer.type('desk', root, line));
     const editor = await open();
     const server = await open();
-    server.enter('meshwork run --on tower --live -- node server.js');
+    server.enter('meshwork run --on tower --live -- npx vite');
     const ports = async () => (await peer.node('desk').ask((api) => api.call('ports', {}))).ports;
     await expect.poll(ports, POLL).toMatchObject([{ port: 5173 }]);
     editor.enter('meshwork shell tower');
@@ -92,7 +116,10 @@ it.runIf(thorough)(
     await editor.shows(/^before\n~/);
     editor.enter(':s/before/unsaved/');
     await editor.shows(/^unsaved\n~/);
-    await expect.poll(() => servedSource(root), POLL).toContain('first');
+    const browser = await startBrowserAtDesk();
+    const sleepingPage = await openPage(browser);
+    const requests: string[] = [];
+    sleepingPage.on('request', (request) => requests.push(request.resourceType()));
     const line = "exec meshwork run --on tower --no-sync -- 'echo begun; exec sleep 900'";
     const script = peer.start('desk', peer.homes.desk, line, { timeoutMs: CLOSED_MS + 240_000 });
     await until('the script has begun', () => script.stdoutSoFar().includes('begun'));
@@ -110,11 +137,7 @@ it.runIf(thorough)(
             (await listed()).map(({ command, state }) => `${state} ${command}`).toSorted(),
           POLL,
         )
-        .toEqual([
-          'finished echo begun; exec sleep 900',
-          'running node server.js',
-          'running shell',
-        ]);
+        .toEqual(['finished echo begun; exec sleep 900', 'running npx vite', 'running shell']);
       await lasted(closedAtMs, CLOSED_MS);
     } finally {
       peer.lan.heal();
@@ -128,8 +151,12 @@ it.runIf(thorough)(
       .toBe('unsaved and after\n');
     await editor.shows(/^unsaved and after\n~/);
     expect(editor.screen).not.toContain('meshwork:');
+    // The page reloads by itself once it reaches Vite again. An edit during that reload would go
+    // unnoticed, so another page waits for the edit.
+    await expect.poll(() => requests, POLL).toContain('document');
+    const page = await openPage(browser);
     writeFileSync(join(root, 'main.js'), source('second'));
-    await expect.poll(() => servedSource(root), POLL).toContain('second');
+    await expect.poll(() => page.textContent('body'), POLL).toContain('second');
     const ended = await script.done;
     expect(ended.code).toBe(125);
     expect(ended.stderr.toString()).toMatch(
