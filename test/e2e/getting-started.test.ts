@@ -72,7 +72,7 @@ it.skipIf(!thorough || lacks('make', 'cc', 'sshd'))(
   () => follow(ON_THIS_MACHINE),
   PAGE_MS_MAX,
 );
-it.skipIf(lacks('make', 'cc'))(
+it.skipIf(!thorough || lacks('make', 'cc'))(
   'the guide to getting started works with a second node on this machine',
   () => follow(BY_SSH),
   PAGE_MS_MAX,

@@ -48,7 +48,7 @@ describe('a list that is new at its path on both sides', () => {
   });
 });
 
-describe('the same line from two nodes', () => {
+describe.runIf(thorough)('the same line from two nodes', () => {
   it('the same line from two nodes counts twice if both append it, and no later round adds a third', async () => {
     const p = await mesh.project({ 'results.txt': 'start\n' });
     const jobs = [await p.start('n1'), await p.start('n2')];
@@ -81,24 +81,27 @@ describe('the same line from two nodes', () => {
   });
 });
 
-describe('the words of a command tell whether lines that were also written here', () => {
-  it.each([
-    ['count twice in a new file', 'echo ok >> new', 'new', 'ok\nok\n'],
-    ['count once in a file that is written anew', 'seq 7 > list.txt', 'list.txt', `${LIST}7\n`],
-  ])(
-    'the words of a command tell whether lines that were also written here %s',
-    async (_, line, path, expected) => {
-      const p = await mesh.project({ 'list.txt': LIST, '.gitignore': '*.log\n' });
-      const { ended } = await p.submit(
-        'n1',
-        `${line}; echo > wrote.log; until [ -e go ]; do sleep 0.05; done`,
-      );
-      await until('the command has written', () => p.text('wrote.log') !== null);
-      await p.here.only(`${line}; touch go`);
-      expect([(await ended).notices, p.text(path)]).toEqual([[], expected]);
-    },
-  );
-});
+describe.runIf(thorough)(
+  'the words of a command tell whether lines that were also written here',
+  () => {
+    it.each([
+      ['count twice in a new file', 'echo ok >> new', 'new', 'ok\nok\n'],
+      ['count once in a file that is written anew', 'seq 7 > list.txt', 'list.txt', `${LIST}7\n`],
+    ])(
+      'the words of a command tell whether lines that were also written here %s',
+      async (_, line, path, expected) => {
+        const p = await mesh.project({ 'list.txt': LIST, '.gitignore': '*.log\n' });
+        const { ended } = await p.submit(
+          'n1',
+          `${line}; echo > wrote.log; until [ -e go ]; do sleep 0.05; done`,
+        );
+        await until('the command has written', () => p.text('wrote.log') !== null);
+        await p.here.only(`${line}; touch go`);
+        expect([(await ended).notices, p.text(path)]).toEqual([[], expected]);
+      },
+    );
+  },
+);
 
 describe.skipIf(lacks('python3'))(
   'Python runs the source as it is now, and not an earlier one of the same size and second',

@@ -274,31 +274,34 @@ describe('a tree on a node of the same kind', () => {
   });
 });
 
-it('a quota removes trees with builds of another platform, and refuses a command rather than delete results', async () => {
-  const env = { there: { MESHWORK_WORKSPACES_QUOTA_BYTES: '1MiB' } };
-  const nodes = await TwoNodes.forThisTest({
-    env,
-    facts: { there: { os: 'darwin', arch: 'arm64' } },
-  });
-  const projectOf = (kib: number, setUp: string): string => {
-    const root = nodes.project(setUp);
-    writeFileSync(join(root, 'data'), drawBytes(kib * KIB));
-    return root;
-  };
-  const kept = projectOf(350, LEAVES_OUT_LOGS);
-  const spare = projectOf(350, 'echo build > .gitignore');
-  await nodes.run(kept, WRITES_LOG);
-  await nodes.run(
-    spare,
-    'mkdir build; printf "\\177ELF" > build/app; echo app: source > build/app.d',
-  );
-  const large = await nodes.here.run(['run', '--on', 'there', '--', 'true'], {
-    cwd: projectOf(900, 'true'),
-  });
-  expect(large.stderr.toString()).toContain('quota_bytes');
-  expect(nodes.treeOf(spare)).toBeNull();
-  expect((await nodes.listed(kept))?.only_copies).toEqual(['logs']);
-});
+it.runIf(thorough)(
+  'a quota removes trees with builds of another platform, and refuses a command rather than delete results',
+  async () => {
+    const env = { there: { MESHWORK_WORKSPACES_QUOTA_BYTES: '1MiB' } };
+    const nodes = await TwoNodes.forThisTest({
+      env,
+      facts: { there: { os: 'darwin', arch: 'arm64' } },
+    });
+    const projectOf = (kib: number, setUp: string): string => {
+      const root = nodes.project(setUp);
+      writeFileSync(join(root, 'data'), drawBytes(kib * KIB));
+      return root;
+    };
+    const kept = projectOf(350, LEAVES_OUT_LOGS);
+    const spare = projectOf(350, 'echo build > .gitignore');
+    await nodes.run(kept, WRITES_LOG);
+    await nodes.run(
+      spare,
+      'mkdir build; printf "\\177ELF" > build/app; echo app: source > build/app.d',
+    );
+    const large = await nodes.here.run(['run', '--on', 'there', '--', 'true'], {
+      cwd: projectOf(900, 'true'),
+    });
+    expect(large.stderr.toString()).toContain('quota_bytes');
+    expect(nodes.treeOf(spare)).toBeNull();
+    expect((await nodes.listed(kept))?.only_copies).toEqual(['logs']);
+  },
+);
 
 it('uninstall and leave --purge refuse on both nodes while results lie in a tree, and --force gives them up', async () => {
   const nodes = await TwoNodes.forThisTest();
@@ -332,18 +335,21 @@ it('leave --purge refuses while the shelf has the only copy of a held change', a
   await nodes.here.must(['leave', '--purge']);
 });
 
-it('uninstall and leave --purge keep the trees of a node whose identity was moved away, until --force', async () => {
-  const nodes = await TwoNodes.forThisTest();
-  const root = nodes.project(LEAVES_OUT_LOGS);
-  await nodes.run(root, WRITES_LOG);
-  await nodes.there.down();
-  rmSync(join(nodes.there.home, 'identity'), { recursive: true });
-  for (const words of ['uninstall --yes', 'leave --purge'])
-    expect(await refusalOf(nodes.there, words)).toContain('has no key');
-  expect(existsSync(`${nodes.treeOf(root)}/logs/run.txt`)).toBe(true);
-  await nodes.there.must(['leave', '--purge', '--force']);
-  expect(nodes.treeOf(root)).toBeNull();
-});
+it.runIf(thorough)(
+  'uninstall and leave --purge keep the trees of a node whose identity was moved away, until --force',
+  async () => {
+    const nodes = await TwoNodes.forThisTest();
+    const root = nodes.project(LEAVES_OUT_LOGS);
+    await nodes.run(root, WRITES_LOG);
+    await nodes.there.down();
+    rmSync(join(nodes.there.home, 'identity'), { recursive: true });
+    for (const words of ['uninstall --yes', 'leave --purge'])
+      expect(await refusalOf(nodes.there, words)).toContain('has no key');
+    expect(existsSync(`${nodes.treeOf(root)}/logs/run.txt`)).toBe(true);
+    await nodes.there.must(['leave', '--purge', '--force']);
+    expect(nodes.treeOf(root)).toBeNull();
+  },
+);
 
 it.runIf(thorough)(
   'a node keeps the results of an origin that leaves by force, and removes its other trees',

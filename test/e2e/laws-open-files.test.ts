@@ -98,7 +98,7 @@ describe('a starting command', () => {
   });
 });
 
-describe.skipIf(lacks('python3'))(
+describe.skipIf(!thorough || lacks('python3'))(
   'a file that is written through a mapping, whose descriptor is closed',
   () => {
     const WRITER = readFileSync(join(import.meta.dirname, '../fixtures/write-mapped.py'), 'utf8');
@@ -173,7 +173,7 @@ describe.skipIf(lacks('python3'))(
   },
 );
 
-describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => {
+describe.skipIf(!thorough || lacks('sqlite3'))('a database that was written in place', () => {
   const FILL =
     'create table t(x); insert into t select hex(randomblob(200)) from generate_series(1, 3000)';
   const CHANGE = `sqlite3 store 'delete from t where rowid > 100; vacuum'`;

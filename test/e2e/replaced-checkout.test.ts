@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { type Ran, TestMesh, until } from '../fixtures/nodes.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 /**
  * The node has an empty disk where this machine has its projects, and a home of its own on that
@@ -104,7 +105,7 @@ it("a job finds the project below ~ after the node's own checkout there was clon
   }
 });
 
-it.each(['builder', 'ordinary'])(
+it.runIf(thorough).each(['builder', 'ordinary'])(
   'a job that runs on %s while its checkout is cloned gets the tree back',
   async (node) => {
     const project = newProject();
@@ -123,7 +124,7 @@ it.each(['builder', 'ordinary'])(
   },
 );
 
-it.each([
+it.runIf(thorough).each([
   [
     'builder',
     (path: string) =>

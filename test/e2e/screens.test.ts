@@ -93,7 +93,7 @@ describe.each(['--tty', '--no-tty'])('the line that says where a command ran wit
   );
 });
 
-describe('a line of progress', () => {
+describe.runIf(thorough)('a line of progress', () => {
   it('a line of progress stands below the unfinished line of a command whose changes come back', async () => {
     const lock = join(project, '.git/index.lock');
     const command = `echo 1 > r.txt; git add r.txt; printf "RESULT 42"; ./pass-gate`;
@@ -131,7 +131,7 @@ describe('a line of progress', () => {
   );
 });
 
-describe("meshwork's lines begin on a row of their own", () => {
+describe.runIf(thorough)("meshwork's lines begin on a row of their own", () => {
   it("meshwork's lines begin on a row of their own after output that a pipe has brought to the terminal, and leave no empty row if it has not", async () => {
     const run = `mw run --on tower -- 'printf abc; ./pass-gate'`;
     const tmux = await begin(`${run} | cat; ${run} | cat >/dev/null`);

@@ -73,7 +73,7 @@ it.each(REMOVALS)(
   },
 );
 
-it.each([
+it.runIf(thorough).each([
   ['config.toml', { 'config.toml': 'baseURL = "/"\n', 'state.json': '{}' }],
   ['secrets.json', { 'secrets.json': '{"token":1}' }],
   ['audit.log.1', { 'audit.log.1': 'of another program' }],

@@ -64,35 +64,37 @@ const SUBTESTS = `func TestCart(t *testing.T) {
   t.Run("adds (tax) twice", func(t *testing.T) { t.Log("fine") })
 }`;
 
-describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_MS_MAX }, () => {
-  it('a split run of go test fails as the plain run does behind make, with its output, the message and a line that runs the subtest', async () => {
-    const project = projectWith('', {
-      'b/cart_test.go': `${HEADER}${SUBTESTS}`,
-      'untested/p.go': 'package p\n',
-      Makefile: `test:\n\t@${GO_TEST} ./...\n`,
+describe.skipIf(!thorough || GO_FOLDER === null)(
+  'a split run of go test',
+  { timeout: SPLIT_MS_MAX },
+  () => {
+    it('a split run of go test fails as the plain run does behind make, with its output, the message and a line that runs the subtest', async () => {
+      const project = projectWith('', {
+        'b/cart_test.go': `${HEADER}${SUBTESTS}`,
+        'untested/p.go': 'package p\n',
+        Makefile: `test:\n\t@${GO_TEST} ./...\n`,
+      });
+      const { split, plainOutput } = await project.compare('make test 2>/dev/null', {
+        env: { FAIL: '1' },
+      });
+      expect(nodesOf(split)).toEqual(['here', 'there']);
+      expect(project.ran.map((line) => line.split(' ')[0])).toEqual(['a', 'b']);
+      expect(split.tests).toMatchObject({ passed: 3, failed: 2, skipped: 0 });
+      expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
+      const [failure] = split.tests.failures;
+      expect(failure).toMatchObject({
+        name: 'TestCart/adds_(tax)',
+        message: expect.stringContaining('got 119'),
+      });
+      expect(failure?.message).not.toContain('=== RUN');
+      const alone = await project.plain(`${failure?.rerun} -v`, { FAIL: '1' });
+      expect(alone.code).toBe(1);
+      expect(alone.stdout.toString().match(/(?<==== RUN +)\S+/g)).toEqual([
+        'TestCart',
+        'TestCart/adds_(tax)',
+      ]);
     });
-    const { split, plainOutput } = await project.compare('make test 2>/dev/null', {
-      env: { FAIL: '1' },
-    });
-    expect(nodesOf(split)).toEqual(['here', 'there']);
-    expect(project.ran.map((line) => line.split(' ')[0])).toEqual(['a', 'b']);
-    expect(split.tests).toMatchObject({ passed: 3, failed: 2, skipped: 0 });
-    expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
-    const [failure] = split.tests.failures;
-    expect(failure).toMatchObject({
-      name: 'TestCart/adds_(tax)',
-      message: expect.stringContaining('got 119'),
-    });
-    expect(failure?.message).not.toContain('=== RUN');
-    const alone = await project.plain(`${failure?.rerun} -v`, { FAIL: '1' });
-    expect(alone.code).toBe(1);
-    expect(alone.stdout.toString().match(/(?<==== RUN +)\S+/g)).toEqual([
-      'TestCart',
-      'TestCart/adds_(tax)',
-    ]);
-  });
 
-  describe.runIf(thorough)('also', () => {
     it('a split run of go test passes with -v although output lacks a newline, and heeds -run and -count', async () => {
       const { split, plainOutput } = await projectWith(SUBTESTS).compare(
         `${GO_TEST} -v -count 2 ./... -run Cart`,
@@ -202,5 +204,5 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
       expect([split.code, split.tests.passed]).toEqual([0, 4]);
       expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
     });
-  });
-});
+  },
+);

@@ -251,7 +251,7 @@ describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
   });
 });
 
-describe('a split run that is cut short', { timeout: SPLIT_MS_MAX }, () => {
+describe.runIf(thorough)('a split run that is cut short', { timeout: SPLIT_MS_MAX }, () => {
   const runsThere = async (): Promise<boolean> =>
     (await mesh.node('there').ask((api) => api.call('jobs', { all: false }))).jobs.some(
       ({ state }) => state === 'running',

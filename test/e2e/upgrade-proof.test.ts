@@ -79,7 +79,7 @@ async function expectGoingBack(brokenFile: string): Promise<void> {
   await expectThatTowerRunsProjects();
 }
 
-describe('upgrade of a node of this release', () => {
+describe.runIf(thorough)('upgrade of a node of this release', () => {
   withTowerOf(() => CLI);
 
   it.each([/^workspace-worker-.*\.cjs$/, /^mdns-worker\.js$/, /^shims\.json$/])(
