@@ -44,7 +44,7 @@ export class FolderWatch {
   }
 
   /** Whether the next scan checks every file in any case. */
-  get hasLostEvents(): boolean {
+  get mayHaveLostEvents(): boolean {
     const mayHaveOverflowed = reportsOfThread - this.#reportsBefore > REPORTS_MAX;
     return this.#isStopped || mayHaveOverflowed || this.#reported.has('');
   }
@@ -104,7 +104,7 @@ export class FolderWatch {
     await setImmediate();
 
     const reported = this.#reported;
-    if (this.hasLostEvents) reported.add('');
+    if (this.mayHaveLostEvents) reported.add('');
     this.#reported = new Set();
     this.#reportsBefore = reportsOfThread;
     this.#ownReports = 0;

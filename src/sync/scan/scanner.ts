@@ -39,8 +39,10 @@ const TRUSTED_MS_MIN = 5000;
 const INSTALLED_TRUSTED_MS = 10 * 60_000;
 /** That check is made a little earlier, so that no command has to wait for it. */
 const CHECK_AHEAD_AFTER_MS = INSTALLED_TRUSTED_MS - 30_000;
-/** After a longer pause the daemon rests, and leaves the check to the next scan. */
-const CHECKED_PAUSE_MS_MAX = HOUR_MS;
+/** So long after the last scan, the check is left to the next one. */
+const CHECKS_AHEAD_END_AFTER_MS = HOUR_MS;
+/** The first scan after such a pause checks the dependencies that have hard links. */
+const PAUSE_MS_MIN = 60_000;
 
 export interface ScannerOptions {
   /** The folder's absolute path, without links, as text. */
@@ -196,6 +198,9 @@ export class Scanner<Rules, Seen extends Scan> {
     const reported = identity === this.#identity ? changes : new Set(['']);
     this.#identity = identity;
 
+    const pausedMs = beganMs - (this.#lastScan?.atMs ?? beganMs);
+    if (pausedMs >= PAUSE_MS_MIN) this.#walker.recheckHardLinkedDependencies();
+
     const trusted = watch === null || reported.has('') ? NO_TRUST : this.#trustAt(beganMs, depth);
     const request = { ...scanRules, watch, reported, trust: trustOfWalk(trusted) };
     const walked = await this.#walker.walk(root, request);
@@ -226,6 +231,7 @@ export class Scanner<Rules, Seen extends Scan> {
   /** What a walk has checked in full may be left to the file watcher for a while. */
   #renewTrust(trusted: Trusted, beganMs: number, endMs: number): void {
     const trustedMs = Math.max(TRUSTED_MS_MIN, TRUSTED_FOR_DURATIONS * (endMs - beganMs));
+    // No file is trusted for longer than the dependencies.
     if (!trusted.otherFiles)
       this.#trustedUntilMs = endMs + Math.min(trustedMs, INSTALLED_TRUSTED_MS);
     if (!trusted.dependencies) this.#trustDependencies(endMs);
@@ -242,8 +248,8 @@ export class Scanner<Rules, Seen extends Scan> {
   }
 
   async #checkDependenciesAhead(): Promise<void> {
-    if (this.#watch === null || this.#watch.hasLostEvents || this.#lastScan === null) return;
-    if (performance.now() - this.#lastScan.atMs > CHECKED_PAUSE_MS_MAX) return;
+    if (this.#watch === null || this.#watch.mayHaveLostEvents || this.#lastScan === null) return;
+    if (performance.now() - this.#lastScan.atMs > CHECKS_AHEAD_END_AFTER_MS) return;
 
     await this.#walker.checkDependencies();
     this.#trustDependencies(performance.now());

@@ -65,6 +65,8 @@ export class WalkMemory {
   readonly withDotGit = new SnapshotMap<true>();
   /** Paths that may change without a report from the file watcher, and until when. */
   readonly recheckedUntilMs = new Map<string, number>();
+  /** Files of dependencies that have other names, through which they may be written unnoticed. */
+  readonly hardLinkedDependencies = new Set<string>();
   readonly #items = new Map<string, Item>();
   readonly #excluded = new SnapshotMap<ExclusionReason>();
   readonly #remarks = new SnapshotMap<Remark>();
@@ -192,6 +194,7 @@ export class WalkMemory {
     this.files.set(item, null);
     this.#remarks.set(path, null);
     this.recheckedUntilMs.delete(path);
+    this.hardLinkedDependencies.delete(path);
 
     item.scope = null;
     item.ctimeMs = NaN;

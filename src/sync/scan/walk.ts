@@ -387,11 +387,14 @@ export class Walk {
 
   #planNextCheck(item: Item, stat: Stats, scope: Scope, isLink: boolean): void {
     const { scanMs } = this.#options;
-    const { recheckedUntilMs } = this.#memory;
+    const { recheckedUntilMs, hardLinkedDependencies } = this.#memory;
     // The stamp shows neither a change at a link's target, nor a second one in this clock tick.
     const mustClassifyAgain =
       (isLink && dependsOnTarget(item.path)) || mayHaveChangedSince(stat.ctimeMs, scanMs);
     item.scope = mustClassifyAgain ? null : scope;
+
+    // With pnpm or uv, these are too many to check in every walk.
+    if (stat.nlink > 1 && scope.listsDependencies) hardLinkedDependencies.add(item.path);
 
     const mayChangeByOtherName = stat.nlink > 1 && !scope.listsDependencies;
     const untilMs = mayChangeByOtherName

@@ -53,6 +53,10 @@ export class Walker {
     return memory.snapshot();
   }
 
+  recheckHardLinkedDependencies(): void {
+    for (const path of this.#memory.hardLinkedDependencies) this.#memory.recheckInNextWalk(path);
+  }
+
   /**
    * Checks every file of the dependencies, so that the next walk need only visit those that
    * changed.

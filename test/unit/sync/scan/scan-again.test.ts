@@ -256,11 +256,12 @@ test.runIf(!system.watchesRecursively)(
   },
 );
 
-/** A watched project with one dependency, which is also a file in a package store. */
-async function pausedProject() {
+/** A watched project with one dependency. A write to it through a package store is not reported. */
+async function pausedProject({ isLinkedAtFirst = false } = {}) {
   const made = new Bench(temporary(), { 'node_modules/a/b/linked.js': '' });
   const store = join(made.home, 'store');
-  linkSync(made.at('node_modules/a/b/linked.js'), store);
+  const link = () => linkSync(made.at('node_modules/a/b/linked.js'), store);
+  if (isLinkedAtFirst) link();
   vi.useFakeTimers({
     toFake: ['Date', 'performance', 'setTimeout', 'clearTimeout'],
     now: Date.now() + 3_600_000,
@@ -269,7 +270,10 @@ async function pausedProject() {
   onTestFinished(() => made.scanner.stopWatching());
 
   return {
-    writeUnseen: () => appendFileSync(store, 'x'),
+    writeUnseen: () => {
+      if (!isLinkedAtFirst) link();
+      appendFileSync(store, 'x');
+    },
     pause: (minutes: number) => vi.advanceTimersByTimeAsync(minutes * 60_000),
     scannedFile: async () => (await made.scan()).entries.get('node_modules/a/b/linked.js'),
   };
@@ -283,6 +287,16 @@ describe.runIf(!system.watchesRecursively)('dependencies during a pause', () => 
     await project.pause(10);
     expect(await project.scannedFile()).toMatchObject({ size: 1 });
   });
+
+  test.each([2, 20])(
+    'the scan after %i minutes checks the files that have hard links',
+    async (minutes) => {
+      const project = await pausedProject({ isLinkedAtFirst: true });
+      await project.pause(minutes);
+      project.writeUnseen();
+      expect(await project.scannedFile()).toMatchObject({ size: 1 });
+    },
+  );
 
   test('the scan after 20 minutes does not repeat the check that was just made', async () => {
     const project = await pausedProject();
