@@ -15,7 +15,7 @@ import {
   NOTHING_CONCLUDED,
   outcomeOf,
   type Round,
-  withRestoreNotice,
+  handOutRestoreNotice,
 } from './running-round.ts';
 import type { ProjectStore } from './state/project-store.ts';
 import type { CompletedPass } from './state/record-pass.ts';
@@ -54,7 +54,7 @@ export async function runRound(
       for await (const latest of runPasses(round)) conclusion = latest;
     } finally {
       await endRound(round);
-      conclusion = withRestoreNotice(round, conclusion);
+      conclusion = handOutRestoreNotice(round, conclusion);
     }
   } catch (error) {
     fault = faultOf(error, store);

@@ -48,12 +48,15 @@ export async function endRound(round: Round): Promise<void> {
   syncState.flush();
   store.provenance.flush();
   store.scanner.flush();
+
+  // Closing may add the notice of a restore to the sync state.
   shelfWriter.close();
+  syncState.flush();
   await store.endpoint.finish();
 }
 
 /** The first jobs that start after a restore from a backup are told of it, and no later ones. */
-export function withRestoreNotice(
+export function handOutRestoreNotice(
   { request, syncState }: Round,
   conclusion: Conclusion,
 ): Conclusion {
