@@ -157,7 +157,7 @@ describe.skipIf(!thorough || lacks('python3'))(
       },
     );
 
-    it.runIf(thorough).each(SIZES)(
+    it.each(SIZES)(
       'a file that is written through a mapping, whose descriptor is closed is read again after a restart of the daemon (%s)',
       async (_, bytes) => {
         const p = await projectWith(bytes);

@@ -284,19 +284,16 @@ describe.runIf(thorough)('a split run that is cut short', { timeout: SPLIT_MS_MA
     },
   );
 
-  it.runIf(thorough)(
-    'a split run that is cut short does not blame an unknown runner if it is cancelled before its runner starts',
-    async () => {
-      const project = nodeProject({ pretest: './hook pre && sleep 200', test: 'node --test' });
-      const running = project.start(['--split', '--', 'npm test']);
-      await until('pretest runs', () => project.ran.length > 0);
-      running.child.kill('SIGTERM');
-      const { code, stderr } = await running.done;
-      expect([code, stderr.toString()]).toEqual([143, expect.not.stringContaining('no runner')]);
-    },
-  );
+  it('a split run that is cut short does not blame an unknown runner if it is cancelled before its runner starts', async () => {
+    const project = nodeProject({ pretest: './hook pre && sleep 200', test: 'node --test' });
+    const running = project.start(['--split', '--', 'npm test']);
+    await until('pretest runs', () => project.ran.length > 0);
+    running.child.kill('SIGTERM');
+    const { code, stderr } = await running.done;
+    expect([code, stderr.toString()]).toEqual([143, expect.not.stringContaining('no runner')]);
+  });
 
-  it.runIf(thorough)('a split run that is cut short ends all parts at its time limit', async () => {
+  it('a split run that is cut short ends all parts at its time limit', async () => {
     const project = nodeProject({ test: 'node --test' });
     project.hold();
     expect(await project.split('npm test', { options: ['--timeout', '4s'] })).toMatchObject({

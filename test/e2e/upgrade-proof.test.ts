@@ -96,12 +96,10 @@ describe.runIf(thorough)('upgrade of a node of this release', () => {
   it('`upgrade` goes back from a build whose thread for project files does not start', () =>
     expectGoingBack('workspace-worker.js'));
 
-  it.runIf(thorough)(
-    '`upgrade` goes back from a build whose runner is broken, although the old runner lives on',
-    () => expectGoingBack('runner.js'),
-  );
+  it('`upgrade` goes back from a build whose runner is broken, although the old runner lives on', () =>
+    expectGoingBack('runner.js'));
 
-  it.runIf(thorough).each([
+  it.each([
     ['deny', '["rm"]'],
     ['cwd_root', '"/srv"'],
     ['timeout_max_s', '60'],
@@ -115,13 +113,10 @@ describe.runIf(thorough)('upgrade of a node of this release', () => {
     },
   );
 
-  it.runIf(thorough)(
-    '`upgrade` proves a build also on a node that runs no commands at all',
-    async () => {
-      await restartTowerWith('[exec]\nmode = "off"\n[upgrade]\naccept = "admins"\n');
-      expect(await upgrade()).toMatch(/^0: tower went from version/);
-    },
-  );
+  it('`upgrade` proves a build also on a node that runs no commands at all', async () => {
+    await restartTowerWith('[exec]\nmode = "off"\n[upgrade]\naccept = "admins"\n');
+    expect(await upgrade()).toMatch(/^0: tower went from version/);
+  });
 
   async function restartTowerWith(settings: string): Promise<void> {
     const tower = mesh.node('tower');
