@@ -23,7 +23,7 @@ import { factsOfJob, type OriginServiceOptions } from './origin-parts.ts';
 import type { OutputBytes } from './origin-streams.ts';
 import { liveRecordOf } from './records/job-records.ts';
 
-/** How long a background submission waits until nodes have answered, or count as silent. */
+/** How long a background submission waits for the answers of nodes. Slower ones are not awaited. */
 const FIRST_ANSWER_MS_MAX = RESERVE_TIMEOUT_MS + 500;
 const LIVE_NOTICES_MAX = 12;
 

@@ -125,7 +125,7 @@ export class OriginService {
     return this.#jobs.has(job) || this.openJobs.includes(job);
   }
 
-  /** Whether the job waits for its node to take the last of its files, or to start it. */
+  /** Whether the job has its slot, and waits only for its files or for its start. */
   isAboutToStart(job: JobId): boolean {
     const state = this.#parts.origin.view(job, nowMs())?.state;
     return state === 'syncing' || state === 'starting';

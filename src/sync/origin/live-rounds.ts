@@ -34,6 +34,7 @@ export interface LiveRoundsOptions {
   readonly jobs: TreeJobs;
   /** Whether the job has not finished, as far as this node knows. */
   readonly isOpen: (job: JobId) => boolean;
+  /** Whether the job has its slot, and waits only for its files or for its start. */
   readonly isAboutToStart: (job: JobId) => boolean;
 }
 
@@ -111,7 +112,7 @@ export class LiveRounds {
 
   #tickIfDue(terms: TreeTerms): void {
     const { rounds, isAboutToStart } = this.#options;
-    // After a large round a node needs seconds to start a job, and a tick would only delay that.
+    // A tick would only delay a node that still records a large round.
     if (rounds.jobsIn(terms).every(({ job }) => isAboutToStart(job))) return;
 
     const schedule = this.#scheduleOf(terms);

@@ -4,18 +4,24 @@
 import { type JobId, type NodeId, RecentMap } from '../../../util/index.ts';
 import { LEASE_TTL_MS } from '../executor/leases.ts';
 
-/** The time limit for a node whose last answer was quick, or which has not answered yet. */
+/** The time limit for a node that has not been slow lately. */
 export const RESERVE_TIMEOUT_MS = 2000;
 /** The lease of a still later answer may have expired. */
 export const ANSWER_MS_MAX = LEASE_TTL_MS;
-/** A node gets this many times the duration of its last answer. */
+/** A node gets this many times the duration of a slow answer. */
 const PATIENCE_FACTOR = 2;
+export const ANSWER_REMEMBERED_MS = 30_000;
 const OPEN_REQUESTS_MAX = 4096;
 const NODES_MAX = 1024;
 
+interface TimedAnswer {
+  readonly atMs: number;
+  readonly tookMs: number;
+}
+
 export class AnswerTimes {
   readonly #askedAtMs = new RecentMap<`${NodeId} ${JobId}`, number>(OPEN_REQUESTS_MAX);
-  readonly #lastAnswerMs = new RecentMap<NodeId, number>(NODES_MAX);
+  readonly #answers = new RecentMap<NodeId, TimedAnswer>(NODES_MAX);
 
   /** Of several open requests for one job, the first is answered first, so its time stays. */
   noteRequest(node: NodeId, job: JobId, nowMs: number): void {
@@ -23,17 +29,34 @@ export class AnswerTimes {
     this.#askedAtMs.set(request, this.#askedAtMs.get(request) ?? nowMs);
   }
 
-  noteAnswer(node: NodeId, job: JobId, nowMs: number): void {
-    const request = `${node} ${job}` as const;
-    const askedAtMs = this.#askedAtMs.get(request);
-    if (askedAtMs === undefined) return;
-
-    this.#askedAtMs.delete(request);
-    this.#lastAnswerMs.set(node, nowMs - askedAtMs);
+  noteGrant(node: NodeId, job: JobId, nowMs: number): void {
+    const answer = this.#closeRequest(node, job, nowMs);
+    if (answer !== null) this.#answers.set(node, answer);
   }
 
-  timeLimitMs(node: NodeId): number {
-    const wantedMs = PATIENCE_FACTOR * (this.#lastAnswerMs.get(node) ?? 0);
+  /**
+   * A node may refuse without any check, so a quick refusal does not show that it is quick again.
+   */
+  noteRefusal(node: NodeId, job: JobId, nowMs: number): void {
+    const answer = this.#closeRequest(node, job, nowMs);
+    if (answer !== null && answer.tookMs >= this.#expectedMs(node, nowMs))
+      this.#answers.set(node, answer);
+  }
+
+  timeLimitMs(node: NodeId, nowMs: number): number {
+    const wantedMs = PATIENCE_FACTOR * this.#expectedMs(node, nowMs);
     return Math.min(ANSWER_MS_MAX, Math.max(RESERVE_TIMEOUT_MS, wantedMs));
+  }
+
+  #expectedMs(node: NodeId, nowMs: number): number {
+    const answer = this.#answers.get(node);
+    return answer !== undefined && nowMs - answer.atMs < ANSWER_REMEMBERED_MS ? answer.tookMs : 0;
+  }
+
+  #closeRequest(node: NodeId, job: JobId, nowMs: number): TimedAnswer | null {
+    const request = `${node} ${job}` as const;
+    const askedAtMs = this.#askedAtMs.get(request);
+    this.#askedAtMs.delete(request);
+    return askedAtMs === undefined ? null : { atMs: nowMs, tookMs: nowMs - askedAtMs };
   }
 }

@@ -126,7 +126,7 @@ export class SlotSearch {
    */
   onReserved(from: NodeId, message: JobMessageOf<'job.reserved'>, nowMs: number): void {
     const { table, replies } = this.#shared;
-    this.#answerTimes.noteAnswer(from, message.job, nowMs);
+    this.#answerTimes.noteGrant(from, message.job, nowMs);
     replies.noteLoad(from, message.load, nowMs);
     const { lease } = message;
     if (lease === null) return;
@@ -177,7 +177,7 @@ export class SlotSearch {
    */
   onRefused(from: NodeId, message: JobMessageOf<'job.refused'>, nowMs: number): void {
     const { table, replies } = this.#shared;
-    this.#answerTimes.noteAnswer(from, message.job, nowMs);
+    this.#answerTimes.noteRefusal(from, message.job, nowMs);
 
     // Lack of memory and `draining` are temporary, like a lack of slots: the node's later reports
     // show a change. A node that shuts down also says `draining`.
@@ -426,7 +426,7 @@ export class SlotSearch {
       askedAtMs: nowMs,
     };
     this.#answerTimes.noteRequest(node, submission.job, nowMs);
-    const deadlineMs = nowMs + this.#answerTimes.timeLimitMs(node);
+    const deadlineMs = nowMs + this.#answerTimes.timeLimitMs(node, nowMs);
     this.#shared.move(
       { ...job, route },
       { kind: 'reserving', ...asked, deadlineMs },

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import {
   ANSWER_MS_MAX,
+  ANSWER_REMEMBERED_MS,
   RESERVE_TIMEOUT_MS,
 } from '../../../../../src/jobs/rules/scheduling/answer-times.ts';
 import { one, OriginWorld, slotless } from './origin-world.ts';
@@ -32,10 +33,23 @@ describe('slow answers to requests for slots', () => {
     expect(world.origin.view(job, world.nowMs)?.state).toBe('starting');
   });
 
-  test('a node that answers at once again gets the usual time for its next answer', () => {
+  test('a node that grants a slot at once again gets the usual time for its next answer', () => {
+    const { world, job } = afterLateGrant();
+    world.grant('beta', job);
+    world.end('beta', job);
+    world.submit(2);
+    waitForRequests(world, 3);
+    expect(timeLeftMs(world)).toBeCloseTo(RESERVE_TIMEOUT_MS);
+  });
+
+  test('a slow answer outlasts a quick refusal, but is forgotten after a while', () => {
     const { world, job } = afterLateGrant();
     world.refuse('beta', job, 'full');
     waitForRequests(world, 3);
+    expect(timeLeftMs(world)).toBeGreaterThan(2 * RESERVE_TIMEOUT_MS);
+
+    world.waitFor(world.nowMs + ANSWER_REMEMBERED_MS);
+    waitForRequests(world, world.asked().length + 1);
     expect(timeLeftMs(world)).toBeCloseTo(RESERVE_TIMEOUT_MS);
   });
 
