@@ -15,8 +15,8 @@ import { type Editor, LARGE } from '../../fixtures/written-lines.ts';
 
 const STEPS = 40;
 /** These have shown faults. */
-const KNOWN_SEEDS = [219, 246, 1293, 1334];
-const SEEDS = seedsOf({ first: 1, fixed: sized(200, 14), fresh: sized(296, 2) }, KNOWN_SEEDS);
+const KNOWN_SEEDS = [219, 246, 1293, 1334, 861_959_828];
+const SEEDS = seedsOf({ first: 1, fixed: sized(200, 14), fresh: sized(295, 2) }, KNOWN_SEEDS);
 const FOLDERS = ['', '', 'src', 'src/deep', 'docs', 'out'];
 const ENDINGS = ['', '.c', '.txt', '.txt', '.log'];
 /** With about as many points as a round has for each. A round that has fewer succeeds. */

@@ -56,7 +56,11 @@ async function scanAndCount(
   const { count = null, entries, receipts } = scan;
   const isExpected = count === null || count === counts.last || count === counts.next;
   const bothHaveCounted = count !== null && counts.last !== null;
-  const showsRestore = bothHaveCounted && (!isExpected || isCopyOfTree(syncState, scan));
+  // A tree on a full disk stores no count, but its copy is known without one. Only releases before
+  // 1.0 leave the count out altogether.
+  const bothCanCount = scan.count !== undefined && syncState.facts.count !== undefined;
+  const showsRestore =
+    (bothHaveCounted && !isExpected) || (bothCanCount && isCopyOfTree(syncState, scan));
   const isRestored = syncState.facts.isRestored === true || showsRestore;
   syncState.update({ count, nextCount: undefined, isRestored });
 
