@@ -52,19 +52,21 @@ test.each(SEEDS)(
   },
 );
 
-test.each(SEEDS)(
+test.each([...SEEDS, 295_368_116])(
   'a job goes to a node whose lock is free, or says which job it waits for (seed %i)',
   (seed) => {
     const { world, pass, submit } = worldOf(seed, 4, 4);
     const [first, second, third] = [1, 2, 3].map(() => submit({ ...LOCKED, durationMs: LONG_MS }));
     pass(5000);
     expect(world.ledger.alive.map(({ node }) => node).toSorted()).toEqual([0, 1]);
-    const view =
+    const view = () =>
       third === undefined
         ? null
         : world.machine(0).daemon?.origin.machine.view(third, world.clock.nowMs);
+    // A waiting job asks the nodes again about once a second.
+    for (let steps = 0; steps < 50 && view()?.state === 'reserving'; steps++) pass(10);
     for (const holder of [first, second])
-      expect(view?.detail).toContain(`has given the lock db to job ${holder}`);
+      expect(view()?.detail).toContain(`has given the lock db to job ${holder}`);
   },
 );
 
