@@ -152,7 +152,8 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   process.on('uncaughtExceptionMonitor', (error) =>
     log.error('crashed', { error: messageOf(error), stack: error.stack }),
   );
-  // On a Mac, reading the limits waits for all threads, so it is done before there are any.
+  // On a Mac, reading the resource limits waits for all threads. So they are cached before any
+  // starts.
   ownLimits();
   const user = await resolveExecUser(config.exec.user, process.env);
   const login = await captureLoginEnvironment({ user, daemonEnv: process.env });

@@ -112,7 +112,7 @@ export class LiveRounds {
 
   #tickIfDue(terms: TreeTerms): void {
     const { rounds, isAboutToStart } = this.#options;
-    // A tick would only delay a node that still records a large round.
+    // After a large round, a node needs seconds to start the job. A periodic round would delay it.
     if (rounds.jobsIn(terms).every(({ job }) => isAboutToStart(job))) return;
 
     const schedule = this.#scheduleOf(terms);

@@ -49,7 +49,7 @@ export async function endRound(round: Round): Promise<void> {
   store.provenance.flush();
   store.scanner.flush();
 
-  // Closing may add the notice of a restore to the sync state.
+  // Closing the shelf's sets may add the notice of a restore to the sync state.
   shelfWriter.close();
   syncState.flush();
   await store.endpoint.finish();

@@ -37,11 +37,13 @@ const TRUSTED_MS_MIN = 5000;
  * reports.
  */
 const INSTALLED_TRUSTED_MS = 10 * 60_000;
-/** That check is made a little earlier, so that no command has to wait for it. */
+/**
+ * A timer checks the dependencies just before their trust ends, so that no command waits for it.
+ */
 const CHECK_AHEAD_AFTER_MS = INSTALLED_TRUSTED_MS - 30_000;
-/** So long after the last scan, the check is left to the next one. */
+/** After this time without a scan, the timer no longer checks the dependencies. */
 const CHECKS_AHEAD_END_AFTER_MS = HOUR_MS;
-/** The first scan after such a pause checks the dependencies that have hard links. */
+/** The first scan after a pause of this length checks the dependencies that have hard links. */
 const PAUSE_MS_MIN = 60_000;
 
 export interface ScannerOptions {
@@ -231,7 +233,7 @@ export class Scanner<Rules, Seen extends Scan> {
   /** What a walk has checked in full may be left to the file watcher for a while. */
   #renewTrust(trusted: Trusted, beganMs: number, endMs: number): void {
     const trustedMs = Math.max(TRUSTED_MS_MIN, TRUSTED_FOR_DURATIONS * (endMs - beganMs));
-    // No file is trusted for longer than the dependencies.
+    // The timer checks only dependencies, so the trust in other files needs its own upper bound.
     if (!trusted.otherFiles)
       this.#trustedUntilMs = endMs + Math.min(trustedMs, INSTALLED_TRUSTED_MS);
     if (!trusted.dependencies) this.#trustDependencies(endMs);

@@ -393,7 +393,7 @@ export class Walk {
       (isLink && dependsOnTarget(item.path)) || mayHaveChangedSince(stat.ctimeMs, scanMs);
     item.scope = mustClassifyAgain ? null : scope;
 
-    // With pnpm or uv, these are too many to check in every walk.
+    // With pnpm or uv, hard-linked dependencies are too many to check in every walk.
     if (stat.nlink > 1 && scope.listsDependencies) hardLinkedDependencies.add(item.path);
 
     const mayChangeByOtherName = stat.nlink > 1 && !scope.listsDependencies;

@@ -6,7 +6,7 @@ import { LEASE_TTL_MS } from '../executor/leases.ts';
 
 /** The time limit for a node that has not been slow lately. */
 export const RESERVE_TIMEOUT_MS = 2000;
-/** The lease of a still later answer may have expired. */
+/** An origin waits no longer than a lease lasts, since a later grant may have expired. */
 export const ANSWER_MS_MAX = LEASE_TTL_MS;
 /** A node gets this many times the duration of a slow answer. */
 const PATIENCE_FACTOR = 2;
