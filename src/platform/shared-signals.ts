@@ -10,8 +10,10 @@ export const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 const SIGNAL_BASE = 128;
 const LOOK_EVERY_MS = 10;
-/** The wait is counted in looks, so that a stall of the machine does not use it up. */
-const LOOKS_MAX = 200;
+// The waits are counted in looks, so that a stall of the machine does not use them up.
+const LOOKS_AFTER_STOP_MAX = 200;
+/** Each failure pays for this wait. On a busy machine, the handler was up to 10 ms late. */
+const LOOKS_AFTER_FAILURE_MAX = 10;
 
 /** The exit code that a shell gives for a program which this signal has ended. */
 export function signalExitCode(signal: string): number {
@@ -25,19 +27,22 @@ export interface ChildEnd {
 }
 
 /**
- * If a stop signal has ended a child, waits until this process has handled its own. That takes two
- * seconds if the child alone was signalled. After any other end it returns at once.
+ * After a child has failed, waits until this process has handled the signal that may have caused
+ * that. If none comes, the wait takes two seconds after an end by a stop signal. It takes a tenth
+ * of a second after any other failure, since a program that catches a signal chooses its own code.
  * @param hasArrived whether the caller's handler has been called
- * @param ownExitCode the code with which a program that catches the signal exits
+ * @param ownExitCode the code with which this program is known to exit after a stop signal
  */
 export async function waitForSharedSignal(
   { exitCode, signal }: ChildEnd,
   hasArrived: () => boolean,
   ownExitCode?: number,
 ): Promise<void> {
-  const mayBeStopped =
+  if (exitCode === 0) return;
+
+  const seemsStopped =
     STOP_SIGNALS.some((one) => signal === one || exitCode === signalExitCode(one)) ||
     (ownExitCode !== undefined && exitCode === ownExitCode);
-  if (!mayBeStopped) return;
-  for (let looks = 0; looks < LOOKS_MAX && !hasArrived(); looks++) await pause(LOOK_EVERY_MS);
+  const looksMax = seemsStopped ? LOOKS_AFTER_STOP_MAX : LOOKS_AFTER_FAILURE_MAX;
+  for (let looks = 0; looks < looksMax && !hasArrived(); looks++) await pause(LOOK_EVERY_MS);
 }

@@ -2,7 +2,15 @@ import { describe, expect, it, vi } from 'vitest';
 import { waitForSharedSignal } from '../../../src/platform/shared-signals.ts';
 
 describe('waitForSharedSignal', () => {
-  it.each([{ signal: 'SIGINT' }, { signal: 'SIGHUP' }, { exitCode: 130 }, { exitCode: 255 }])(
+  // pytest catches Ctrl-C and exits with 2, and Go's tests exit with 1.
+  it.each([
+    { signal: 'SIGINT' },
+    { signal: 'SIGHUP' },
+    { exitCode: 130 },
+    { exitCode: 255 },
+    { exitCode: 2 },
+    { exitCode: 1 },
+  ])(
     'After a child has ended with %j, its parent waits until its own signal has arrived',
     async (end) => {
       const hasArrived = vi.fn(() => true).mockReturnValueOnce(false);
@@ -11,23 +19,30 @@ describe('waitForSharedSignal', () => {
     },
   );
 
-  it.each([{ exitCode: 0 }, { exitCode: 1 }, { signal: 'SIGKILL' }, {}])(
-    'After a child has ended with %j, its parent expects no signal',
-    async (end) => {
-      const hasArrived = vi.fn(() => false);
-      await waitForSharedSignal(end, hasArrived);
-      expect(hasArrived).not.toHaveBeenCalled();
+  it('After a child has succeeded, its parent expects no signal', async () => {
+    const hasArrived = vi.fn(() => false);
+    await waitForSharedSignal({ exitCode: 0 }, hasArrived);
+    expect(hasArrived).not.toHaveBeenCalled();
+  });
+
+  it.each([
+    [{ signal: 'SIGINT' }, 2000],
+    [{ exitCode: 255 }, 2000],
+    [{ exitCode: 1 }, 100],
+    [{ signal: 'SIGKILL' }, 100],
+  ])(
+    'After a child alone has ended with %j, its parent stops waiting after %d ms',
+    async (end, waitMs) => {
+      vi.useFakeTimers();
+      try {
+        const beganMs = Date.now();
+        const waited = waitForSharedSignal(end, () => false, 255);
+        await vi.runAllTimersAsync();
+        await waited;
+        expect(Date.now() - beganMs).toBe(waitMs);
+      } finally {
+        vi.useRealTimers();
+      }
     },
   );
-
-  it('A parent stops waiting for a signal that only its child has got', async () => {
-    vi.useFakeTimers();
-    try {
-      const waited = waitForSharedSignal({ signal: 'SIGINT' }, () => false);
-      await vi.runAllTimersAsync();
-      await expect(waited).resolves.toBeUndefined();
-    } finally {
-      vi.useRealTimers();
-    }
-  });
 });
