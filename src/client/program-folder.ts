@@ -86,7 +86,8 @@ const packageFiles = (root: string): PackedFile[] =>
   ['package.json', ...(manifestOf(root).files ?? [])].flatMap((path) => filesAt(root, path));
 
 /**
- * File modes are left out, since npm changes them. survey.sh computes the same on another machine.
+ * File modes are left out, since npm changes them. src/cli/add/survey/read-build.program.cjs
+ * computes the same on another machine.
  */
 const hashOfFiles = (files: readonly PackedFile[]): string =>
   sha256Of(JSON.stringify(files.map(([path, , content]) => [path, content])));

@@ -15,7 +15,7 @@ import INSTALL from './install.sh' with { type: 'text' };
 import { type Build, copyPackage, requireWholePackage } from '../../client/program-folder.ts';
 import { homeAt } from '../../client/home-paths.ts';
 import type { SshSession } from './ssh-session.ts';
-import SURVEY_SCRIPT from './survey.sh' with { type: 'text' };
+import { surveyCommand } from './survey/survey-command.ts';
 
 // The other machine of `meshwork add`: finds out whether it can become a node, and installs and
 // runs meshwork there.
@@ -68,13 +68,6 @@ export async function surveyMachine(ssh: SshSession, host: string): Promise<Mach
   }
   return readSurvey(stdout, host);
 }
-
-/**
- * Makes the command that prints what `readSurvey` reads. A login shell only starts `sh`, which runs
- * the script.
- */
-export const surveyCommand = (): string =>
-  `MESHWORK_LOOK=${quote(fillScript(SURVEY_SCRIPT))}; export MESHWORK_LOOK; exec "\${SHELL:-sh}" -lc 'sh -c "$MESHWORK_LOOK"' </dev/null`;
 
 /**
  * Reads what surveyCommand printed.

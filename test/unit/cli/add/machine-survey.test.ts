@@ -2,7 +2,8 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { surveyCommand, readSurvey } from '../../../../src/cli/add/remote-node.ts';
+import { readSurvey } from '../../../../src/cli/add/remote-node.ts';
+import { surveyCommand } from '../../../../src/cli/add/survey/survey-command.ts';
 import { buildOf } from '../../../../src/client/program-folder.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 

@@ -1,0 +1,25 @@
+// Puts the survey's script and its programs into one command, since the other machine has no files
+// of meshwork yet.
+import { fillScript, NODE_VERSION_MIN, quoted } from '../../../util/index.ts';
+import { quote } from '../../argument-bytes.ts';
+import IS_NEW_ENOUGH from './is-new-enough.program.cjs' with { type: 'text' };
+import IS_PACKAGE from './is-package.program.cjs' with { type: 'text' };
+import READ_BUILD from './read-build.program.cjs' with { type: 'text' };
+import READ_TRUST from './read-trust.program.cjs' with { type: 'text' };
+import SURVEY_SCRIPT from './survey.sh' with { type: 'text' };
+
+/**
+ * Makes the command that prints what `readSurvey` reads. A login shell only starts `sh`, which runs
+ * the script.
+ */
+export function surveyCommand(): string {
+  const script = fillScript(SURVEY_SCRIPT, {
+    isNewEnough: quoted(IS_NEW_ENOUGH),
+    isPackage: quoted(IS_PACKAGE),
+    readBuild: quoted(READ_BUILD),
+    readTrust: quoted(READ_TRUST),
+    nodeVersionMin: NODE_VERSION_MIN,
+  });
+  const runInLoginShell = `exec "\${SHELL:-sh}" -lc 'sh -c "$MESHWORK_LOOK"' </dev/null`;
+  return `MESHWORK_LOOK=${quote(script)}; export MESHWORK_LOOK; ${runInLoginShell}`;
+}
