@@ -14,6 +14,9 @@ declare const FILES: Readonly<
   Record<'quick' | 'daemon' | 'mcp' | 'hooks' | 'map' | 'rest', string>
 >;
 
+/** As in src/cli/run/exit-code.ts, which this file does not import so that it stays small. */
+const EXIT_MESHWORK = 125;
+
 function fileFor(words: readonly string[]): string {
   const command = firstWord(words);
   if (runsDaemon(words)) return FILES.daemon;
@@ -22,6 +25,15 @@ function fileFor(words: readonly string[]): string {
   if (command === 'map') return FILES.map;
   if (command === 'run' && words.some((word) => word.startsWith('--split-id='))) return FILES.rest;
   return QUICK.includes(command) ? FILES.quick : FILES.rest;
+}
+
+// Node.js 21.0 to 22.2 came out before 20.19. Of the functions that they lack, this one came last.
+if (typeof process.getBuiltinModule !== 'function') {
+  const remedy = 'Install 22.3 or newer, or 20.19 or a later 20.x';
+  console.error(
+    `meshwork: Node.js ${process.versions.node} is too old; nothing was done. ${remedy}`,
+  );
+  process.exit(EXIT_MESHWORK);
 }
 
 const words = process.argv.slice(2);

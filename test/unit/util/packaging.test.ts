@@ -14,7 +14,7 @@ const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as
 
 test('the product says the version of its package', () => {
   expect(VERSION).toBe(manifest.version);
-  expect(manifest.engines.node).toBe(`>=${NODE_VERSION_MIN}`);
+  expect(manifest.engines.node).toBe(`^${NODE_VERSION_MIN} || >=22.3`);
 });
 
 test.runIf(thorough)('the package holds the example of every setting and what a user reads', () => {

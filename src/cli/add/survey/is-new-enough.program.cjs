@@ -3,4 +3,6 @@ const [major, minor] = process.versions.node.split('.').map(Number);
 const [majorMin, minorMin] = process.argv[1].split('.').map(Number);
 
 const isNewEnough = major > majorMin || (major === majorMin && minor >= minorMin);
-process.exit(isNewEnough ? 0 : 1);
+// The versions from 21.0 to 22.2 lack this function, and src/cli.ts refuses them.
+const canRunMeshwork = typeof process.getBuiltinModule === 'function';
+process.exit(isNewEnough && canRunMeshwork ? 0 : 1);

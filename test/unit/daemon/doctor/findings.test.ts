@@ -137,7 +137,7 @@ test('a single admin is no fault, and advice says what makes another one; withou
 
 test('Node.js is compared by numbers', () => {
   const ok = (version: string): boolean => nodeVersionFinding(version).ok;
-  expect(['18.20.0', '20.9.0', '20.19.0', '20.20.1', '22.1.0', '100.0.0'].map(ok)).toEqual([
+  expect(['18.20.0', '20.9.0', '20.19.0', '20.20.1', '22.3.0', '100.0.0'].map(ok)).toEqual([
     false,
     false,
     true,
