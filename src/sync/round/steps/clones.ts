@@ -5,7 +5,7 @@ import { childPath, isWithin } from '../../../protocol/sync/tree-path.ts';
 import { describeFailure } from '../../repository/failure.ts';
 import { INDEX } from '../../rules/git-state.ts';
 import type { RoundScope } from '../../rules/round/carried-products.ts';
-import { foldersAbove, pathsWhere } from '../../rules/round/path-states.ts';
+import { entryAfter, foldersAbove, pathsWhere } from '../../rules/round/path-states.ts';
 import { namesOfPaths } from '../notices/report.ts';
 import type { RoundParts, RoundRepositories, Scans, Situation } from '../situation.ts';
 import type { Decided } from './decide.ts';
@@ -16,23 +16,26 @@ import type { Decided } from './decide.ts';
  */
 export const CLONES_MAX = 64;
 
+const PROJECT_ROOT = '';
+
 /** Adds to the repositories of the scans those clones whose `.git` travels in this round. */
 export async function repositoriesOfRound(
   parts: RoundParts,
   scans: Scans,
   states: RoundScope,
 ): Promise<RoundRepositories> {
-  const agreed = new Set(parts.syncState.repositories);
-  const allClones = knownClones(agreed, scans, states);
+  const agreedRepositories = new Set(parts.syncState.repositories);
+  const allClones = knownClones(agreedRepositories, scans, states);
 
   const clones = new Set<string>();
-  for (const folder of allClones.filter(travelCheck(parts, scans, states))) {
+  for (const folder of clonesThatRulesLetTravel(parts, scans, states, allClones)) {
     if (clones.size === CLONES_MAX) break;
-    if (agreed.has(folder) || (await mayTravelFirstTime(parts, scans, states, folder)))
+    if (agreedRepositories.has(folder) || (await mayTravelFirstTime(parts, scans, states, folder)))
       clones.add(folder);
   }
   const skippedClones = new Set(allClones.filter((folder) => !clones.has(folder)));
 
+  // `there.marks` has the fingerprints of the tree's repositories that the rules here accept.
   const takesPart = (folder: string): boolean =>
     clones.has(folder) || (folder in scans.there.marks && !skippedClones.has(folder));
   const here = { ...scans.fingerprintsHere, ...parts.store.git.fingerprints([...clones]) };
@@ -42,24 +45,38 @@ export async function repositoriesOfRound(
   return { fingerprints: { here, there }, clones, skippedClones };
 }
 
-/** Those that have travelled before come first, so that CLONES_MAX never drops one of them. */
-function knownClones(agreed: ReadonlySet<string>, scans: Scans, states: RoundScope): string[] {
+/**
+ * Lists the clones of both endpoints. Those that have travelled before come first, so that
+ * CLONES_MAX never drops one of them.
+ */
+function knownClones(
+  agreedRepositories: ReadonlySet<string>,
+  scans: Scans,
+  states: RoundScope,
+): string[] {
   const { clones, repositories } = scans.here;
   const isIgnored = (folder: string): boolean =>
-    folder !== '' && !repositories.includes(folder) && states.ignoredRootOf(folder) !== null;
+    folder !== PROJECT_ROOT &&
+    !repositories.includes(folder) &&
+    states.ignoredRootOf(folder) !== null;
 
-  const known = new Set([...agreed, ...clones, ...Object.keys(scans.allFingerprintsThere)]);
-  return [...known].filter((folder) => clones.includes(folder) || isIgnored(folder));
+  const candidates = new Set([
+    ...agreedRepositories,
+    ...clones,
+    ...Object.keys(scans.allFingerprintsThere),
+  ]);
+  return [...candidates].filter((folder) => clones.includes(folder) || isIgnored(folder));
 }
 
-/** Returns a test of whether a clone's files travel, and the rules here let its `.git` go along. */
-function travelCheck(
+/** Keeps the clones whose files travel, and whose `.git` the rules here let go along. */
+function clonesThatRulesLetTravel(
   { request }: RoundParts,
   { here, there }: Scans,
   states: RoundScope,
-): (folder: string) => boolean {
+  clones: readonly string[],
+): string[] {
   // The nodes that a mirror stands for get `.git` as files, and none of an ignored folder.
-  if (request.isMirror === true || !here.treeRules.git) return () => false;
+  if (request.isMirror === true || !here.treeRules.git) return [];
 
   const overBudget = new Set(states.overBudget.map(({ name }) => name));
   const stays = (folder: string): boolean =>
@@ -68,11 +85,11 @@ function travelCheck(
     here.excluded.has(folder) ||
     there.excluded.has(folder);
 
-  return (folder) => {
+  return clones.filter((folder) => {
     if ([folder, ...foldersAbove(folder)].some(stays) || here.leavesOut(folder, true)) return false;
     if (here.foldersWithGit.includes(folder)) return here.clones.includes(folder);
     return !here.leavesOut(childPath(folder, '.git'), true);
-  };
+  });
 }
 
 /**
@@ -88,27 +105,30 @@ async function mayTravelFirstTime(
   const isOnBothSides = states.here.has(folder) && states.there.has(folder);
   if (!isOnBothSides && !states.changed.has(folder)) return false;
 
-  const inside = new Set([folder]);
+  const cloneFolder = new Set([folder]);
   const secrets = pathsWhere(
     here.excluded,
-    (why, path) => why === 'secret' && isWithin(path, inside),
+    (why, path) => why === 'secret' && isWithin(path, cloneFolder),
   );
-  const repository = secrets.length === 0 ? null : store.git.repositories.find(folder);
+  if (secrets.length === 0) return true;
+
+  const repository = store.git.repositories.find(folder);
   if (repository === null) return true;
 
-  const read = await repository.read().catch(describeFailure);
-  return (
-    typeof read !== 'string' &&
-    !secrets.some((path) => read.state.has(INDEX + path.slice(folder.length + 1)))
-  );
+  const readOrFailure = await repository.read().catch(describeFailure);
+  if (typeof readOrFailure === 'string') return false;
+
+  const isTracked = (path: string): boolean =>
+    readOrFailure.state.has(INDEX + path.slice(folder.length + 1));
+  return !secrets.some(isTracked);
 }
 
 const hasRepositoryAround = (folder: string, repositories: ReadonlySet<string>): boolean =>
-  ['', ...foldersAbove(folder)].some((above) => repositories.has(above));
+  [PROJECT_ROOT, ...foldersAbove(folder)].some((above) => repositories.has(above));
 
 /**
- * Tells a starting job of the repositories here whose folder it gets without `.git`, for whatever
- * reason.
+ * Returns a notice for starting jobs about the repositories here whose folder they get without
+ * `.git`, for whatever reason. Call it after the round has moved git's refs.
  */
 export function noticesOfMissingGit(
   { request, store, syncState }: RoundParts,
@@ -116,21 +136,25 @@ export function noticesOfMissingGit(
   { plan }: Decided,
   { skippedClones }: RoundRepositories,
 ): string[] {
-  const synced = syncState.repositories.filter((folder) => !skippedClones.has(folder));
-  const there = new Set([...Object.keys(scans.allFingerprintsThere), ...synced]);
-  const isFolderThere = (path: string): boolean =>
-    (plan.has(path) ? plan : states.there).get(path)?.kind === 'folder';
+  // The tree has the repositories that its scan saw, and those that this round has made since. The
+  // latter are agreed by now. The agreed state of a skipped clone is old, and proves nothing.
+  const syncedNow = syncState.repositories.filter((folder) => !skippedClones.has(folder));
+  const repositoriesThere = new Set([...Object.keys(scans.allFingerprintsThere), ...syncedNow]);
+
+  const isThereWithoutGit = (folder: string): boolean =>
+    !repositoriesThere.has(folder) && entryAfter(plan, states.there, folder)?.kind === 'folder';
+  // The scan lists every folder with a `.git`, also one whose `.git` leads to no repository.
+  const isRepositoryHere = (folder: string): boolean =>
+    store.git.repositories.find(folder) !== null;
 
   const withoutGit = scans.here.foldersWithGit
-    .filter(
-      (folder) => !there.has(folder) && isFolderThere(folder) && hasRepositoryAround(folder, there),
-    )
-    .filter((folder) => store.git.repositories.find(folder) !== null);
+    .filter((folder) => isThereWithoutGit(folder) && hasRepositoryAround(folder, repositoriesThere))
+    .filter(isRepositoryHere);
   if (withoutGit.length === 0) return [];
 
-  const what = `the .git of ${namesOfPaths(withoutGit)} did not go to ${request.nodeName}`;
+  const problem = `the .git of ${namesOfPaths(withoutGit)} did not go to ${request.nodeName}`;
   return [
-    `${what}, so git in such a folder there acts on the repository around it: run git commands for it here`,
+    `${problem}, so git in such a folder there acts on the repository around it: run git commands for it here`,
   ];
 }
 
@@ -142,12 +166,15 @@ export function reportClonesLeft(
 ): void {
   if (jobs.every(({ stage }) => stage === 'running')) return;
   const { repositories } = store.git;
-  const left = [...skippedClones]
+  const isHereWithoutGit = (folder: string): boolean =>
+    repositories.pathOfFolder(folder) !== null && !repositories.hasDotGit(folder);
+  const leftThere = [...skippedClones]
     .filter((folder) => folder in scans.allFingerprintsThere)
-    .filter(
-      (folder) => repositories.pathOfFolder(folder) !== null && !repositories.hasDotGit(folder),
-    );
+    .filter(isHereWithoutGit);
 
-  const then = 'so git in such a folder here acts on the repository around it';
-  report.notifyOf(left, (names) => `the .git of ${names} stayed on ${request.nodeName}, ${then}`);
+  const consequence = 'so git in such a folder here acts on the repository around it';
+  report.notifyOf(
+    leftThere,
+    (names) => `the .git of ${names} stayed on ${request.nodeName}, ${consequence}`,
+  );
 }

@@ -12,7 +12,7 @@ import type { Round } from '../running-round.ts';
 import type { Compared, Scans, Situation } from '../situation.ts';
 import { RoundError, type ScanThere } from '../tree-client.ts';
 import { repositoriesOfRound } from './clones.ts';
-import { findDifferences } from './differences.ts';
+import { compareAndMendAgreedState } from './differences.ts';
 import { openGit } from './git-steps.ts';
 import { clearOtherInstalls } from './kept-dependencies.ts';
 import { recoverRenames, renameFolders } from './renaming.ts';
@@ -52,17 +52,20 @@ async function compareOnce(round: Round): Promise<Situation | OnlyCleared> {
   round.report.runningJobs = jobs.filter(isRunning).map(({ job }) => job);
 
   pauseIfTreeWasReplaced(round, scans);
-  if (await clearIgnoredForCleanRun(round, scans)) return 'only cleared the tree';
-  if (await clearOtherInstalls(round, scans.here, scans.there)) return 'only cleared the tree';
+  const hasClearedIgnored = await clearIgnoredForCleanRun(round, scans);
+  if (hasClearedIgnored) return 'only cleared the tree';
+  const hasClearedInstalls = await clearOtherInstalls(round, scans.here, scans.there);
+  if (hasClearedInstalls) return 'only cleared the tree';
 
-  const states = await findDifferences(round, scans);
-  return situationOf(round, scans, states, jobs);
+  const states = await compareAndMendAgreedState(round, scans);
+  return assessSituation(round, scans, states, jobs);
 }
 
 const isRunning = ({ stage }: RoundJob): boolean => stage === 'running';
 
 /** The tree's scan shows whether a job that was lost still runs. */
 function withKnownStage(job: RoundJob, { running }: ScanThere): RoundJob & JobInTree {
+  // The stage is repeated so that the compiler sees that it is not `lost`.
   if (job.stage !== 'lost') return { ...job, stage: job.stage };
   return { ...job, stage: running.includes(job.job) ? 'running' : 'interrupted' };
 }
@@ -94,8 +97,11 @@ async function clearIgnoredForCleanRun(
   return ignoredRoots.length > 0;
 }
 
-/** Adds to the differences of the files what the jobs and the repositories mean for them. */
-async function situationOf(
+/**
+ * Adds to the differences of the files what the jobs and the repositories mean for them.
+ * @throws RoundError if a rebase here, or another branch there, pauses the round
+ */
+async function assessSituation(
   round: Round,
   scans: Scans,
   states: Compared,
@@ -104,7 +110,9 @@ async function situationOf(
   let reasonToHoldAll = reasonToDistrustTree(round, scans, states, jobs);
 
   const repositories = await repositoriesOfRound(round, scans, states);
-  const git = await openGit(round, { scans, states, repositories }, reasonToHoldAll ?? 'rebase');
+  // If the tree is trusted, only a rebase here can still hold git's changes.
+  const reasonIfGitIsHeld = reasonToHoldAll ?? 'rebase';
+  const git = await openGit(round, { scans, states, repositories }, reasonIfGitIsHeld);
   if (reasonToHoldAll === null && git.waitsForRebase) {
     pauseForRebaseUnlessTreeIsNeeded(round.request, jobs);
     reasonToHoldAll = 'rebase';
@@ -147,10 +155,10 @@ function pauseForRebaseUnlessTreeIsNeeded(request: RoundRequest, jobs: readonly 
   if (isTreeNeeded && !jobs.some(isRunning)) return;
 
   const why = 'a rebase, a bisect or the like is under way here';
-  const ended = jobs.find((job) => !isRunning(job));
-  if (ended === undefined) throw new RoundError('paused', why);
+  const endedJob = jobs.find((job) => !isRunning(job));
+  if (endedJob === undefined) throw new RoundError('paused', why);
 
-  const apply = quotedCommand(`apply ${ended.job}`);
+  const apply = quotedCommand(`apply ${endedJob.job}`);
   throw new RoundError(
     'paused',
     `${why}: when it has ended, ${apply} brings the commits with their files`,
@@ -170,10 +178,10 @@ function editsOnBranchThere(
   return jobs.some(isRunning) ? git.tracked(sources) : sources;
 }
 
-function otherBranchText(tracked: readonly string[]): string {
-  const what =
-    tracked.length === 0
+function otherBranchText(edits: readonly string[]): string {
+  const change =
+    edits.length === 0
       ? 'git has moved'
-      : `${namesOfPaths(tracked, CHANGED_NAMES_SHOWN_MAX)} changed`;
-  return `the two sides are on different branches, and ${what} there. Go back to that branch, or start the command anew`;
+      : `${namesOfPaths(edits, CHANGED_NAMES_SHOWN_MAX)} changed`;
+  return `the two sides are on different branches, and ${change} there. Go back to that branch, or start the command anew`;
 }

@@ -10,7 +10,7 @@ import {
   type ScannedProject,
   scopeOf,
 } from '../../rules/round/carried-products.ts';
-import { fileOf, isSame, isSource } from '../../rules/round/path-states.ts';
+import { type EndpointName, fileOf, isSame, isSource } from '../../rules/round/path-states.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { type Compared, firstStartMs, type RoundParts, type Scans } from '../situation.ts';
@@ -21,7 +21,10 @@ import { hashChanges, type HashedEndpoint } from './hash-changes.ts';
 /** The mode of a secret in a tree: only its owner may read it. */
 export const SECRET_MODE = 0o600;
 
-const NO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
+const ZERO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
+
+/** The `bytesMax` of a budget whose limit the user has lifted. */
+const UNLIMITED_BYTES = Number.MAX_SAFE_INTEGER;
 
 interface CachedScope {
   readonly inputs: readonly unknown[];
@@ -31,44 +34,50 @@ interface CachedScope {
 /** Each tree's last scope, if it had no differences, so that an idle round compares no paths. */
 const idleScopes = new WeakMap<SyncState, CachedScope>();
 
-export async function findDifferences(parts: RoundParts, scans: Scans): Promise<Compared> {
+/** Finds the paths that differ from the agreed state, and corrects that state on the way. */
+export async function compareAndMendAgreedState(
+  parts: RoundParts,
+  scans: Scans,
+): Promise<Compared> {
   const { request, syncState } = parts;
   const lacksAgreedState =
     request.kind === 'overwrite' || syncState.facts.identities?.there !== scans.there.identity;
   if (lacksAgreedState) resetAgreedState(parts, scans);
-  const isInDoubt = doubtCheck(parts);
+  const isInDoubt = snapshotOfDoubts(parts);
   agreeOnEmptyFilesInDoubt(syncState, scans.there);
 
   const scope = scopeOfScans(parts, scans);
   if (lacksAgreedState) forgetUnportableBuilds(syncState, scope);
 
-  const { here, there } = await hashChanges(parts, scope);
-  const { changed, unsteady } = confirmChanges(
+  const hashed = await hashChanges(parts, scope);
+  const { changed, unsteady } = recheckChangesAndMend(
     syncState,
     { ...scope, lacksAgreedState, isInDoubt },
-    here,
-    there,
+    hashed,
   );
-
-  for (const path of changedByInstall(parts, scans, { ...scope, there: there.entries, changed })) {
-    // After the install, the version there counts as the agreed one, so the one here is sent like
-    // any edit.
-    if (request.followsInstall) syncState.agreed.set(path, there.entries.get(path) ?? null);
-    else changed.delete(path);
-    for (const paths of [unsteady, here.grew, there.grew]) paths.delete(path);
-  }
-
-  return {
+  const compared: Compared = {
     ...scope,
-    here: here.entries,
-    there: there.entries,
-    grewHere: here.grew,
-    grewThere: there.grew,
+    here: hashed.here.entries,
+    there: hashed.there.entries,
+    grewHere: hashed.here.grew,
+    grewThere: hashed.there.grew,
     changed,
     lacksAgreedState,
     unsteady,
     isInDoubt,
   };
+
+  for (const path of changedByInstall(parts, scans, compared)) {
+    if (request.followsInstall) {
+      // The install has ended. Its version counts as agreed, so the one here is sent like any edit.
+      syncState.agreed.set(path, compared.there.get(path) ?? null);
+    } else {
+      // The install may still run, so the path is left to the round that follows it.
+      changed.delete(path);
+    }
+    for (const paths of [unsteady, hashed.here.grew, hashed.there.grew]) paths.delete(path);
+  }
+  return compared;
 }
 
 /**
@@ -88,9 +97,11 @@ function resetAgreedState({ request, syncState }: RoundParts, { here, there }: S
   // The node may have installed dependencies itself, so they don't count as changes of a job.
   const isDependency = (path: string): boolean =>
     here.isInstalled(ignoredRootOfEntry(there.entries.get(path)) ?? '');
+  // The tree tells which paths have changed since all its changes last came home.
   const changedByJobs = new Set(
     keepsChangesThere ? there.newer.filter((path) => !isDependency(path)) : [],
   );
+  // This node remembers of which ignored folders the tree has the newest version.
   const foldersNewerThere = new Set(keepsChangesThere ? request.newerThere : []);
 
   for (const folder of foldersNewerThere) syncState.pending.set(folder, true);
@@ -104,7 +115,7 @@ function resetAgreedState({ request, syncState }: RoundParts, { here, there }: S
 /**
  * Returns a test of whether a path is in doubt now. What the pass stores later does not alter it.
  */
-function doubtCheck({ request, syncState }: RoundParts): Compared['isInDoubt'] {
+function snapshotOfDoubts({ request, syncState }: RoundParts): Compared['isInDoubt'] {
   if (request.kind === 'overwrite') return () => false;
   if (syncState.facts.isRestored === true) return () => true;
 
@@ -128,10 +139,13 @@ function forgetUnportableBuilds(syncState: SyncState, { there, unportable }: Rou
   }
 }
 
-/** Finds the paths that may take part in a round. It reads no file, and stores nothing. */
+/**
+ * Finds the paths that may take part in a round. It reads no file, and changes nothing but the
+ * cache `idleScopes`.
+ */
 export function scopeOfScans({ request, syncState }: RoundParts, scans: Scans): RoundScope {
   const project = scannedProjectOf(scans.here);
-  const rules = { isSamePlace: request.isSamePlace, budget: budgetOf(request, scans) };
+  const rules = { isSamePlace: request.isSamePlace, budget: budgetForProducts(request, scans) };
   const inputs = [
     project.entries,
     project.excluded,
@@ -155,10 +169,16 @@ export function scopeOfScans({ request, syncState }: RoundParts, scans: Scans): 
   return scope;
 }
 
-/** While the clocks are apart, products travel only if the user has lifted their limit. */
-function budgetOf({ budget }: RoundRequest, { skewMs }: Scans): Budget | null {
-  if (budget === null || skewMs === 0) return budget;
-  return budget.bytesMax === Number.MAX_SAFE_INTEGER ? budget : NO_BUDGET;
+/**
+ * While the clocks are apart, products travel only if the user has lifted their limit.
+ * @returns null if the request lets no ignored file travel at all, as with `--clean`
+ */
+function budgetForProducts({ budget }: RoundRequest, { skewMs }: Scans): Budget | null {
+  if (budget === null) return null;
+
+  const areClocksApart = skewMs !== 0;
+  const isUnlimited = budget.bytesMax === UNLIMITED_BYTES;
+  return areClocksApart && !isUnlimited ? ZERO_BUDGET : budget;
 }
 
 function scannedProjectOf(scan: ScanHere): ScannedProject {
@@ -187,24 +207,24 @@ function withPrivateSecrets({ entries, secrets }: ScanHere): Entries {
 /**
  * Finds the paths that still differ now that their hashes are known, and mends their agreed state.
  */
-function confirmChanges(
+function recheckChangesAndMend(
   syncState: SyncState,
   scope: RoundScope & Pick<Compared, 'lacksAgreedState' | 'isInDoubt'>,
-  here: HashedEndpoint,
-  there: HashedEndpoint,
+  hashed: Record<EndpointName, HashedEndpoint>,
 ): { changed: Set<string>; unsteady: Set<string> } {
   const changed = new Set<string>();
-  const unsteady = new Set(there.unsteady);
+  const unsteady = new Set(hashed.there.unsteady);
 
   for (const path of scope.changed) {
-    const entryThere = there.entries.get(path);
-    const wasAgreedUnhashed =
+    const entryThere = hashed.there.entries.get(path);
+    // `resetAgreedState` has agreed on the very objects of the tree's scan, which may lack hashes.
+    const wasAgreedAsScanned =
       scope.lacksAgreedState && scope.there.get(path) === scope.agreed.get(path);
-    if (wasAgreedUnhashed) syncState.agreed.set(path, entryThere ?? null);
+    if (wasAgreedAsScanned) syncState.agreed.set(path, entryThere ?? null);
 
     const agreed = syncState.agreed.get(path);
     if (isSame(entryThere, agreed)) {
-      if (!isSame(here.entries.get(path), agreed)) changed.add(path);
+      if (!isSame(hashed.here.entries.get(path), agreed)) changed.add(path);
       continue;
     }
 
@@ -214,7 +234,7 @@ function confirmChanges(
     if (entryThere !== undefined && scope.isInDoubt(path)) syncState.agreed.set(path, null);
     // A file that keeps changing here is postponed only if it changed there, too. Otherwise it is
     // sent as it is when read.
-    if (here.unsteady.has(path)) unsteady.add(path);
+    if (hashed.here.unsteady.has(path)) unsteady.add(path);
   }
   return { changed, unsteady };
 }
@@ -229,22 +249,29 @@ function changedByInstall(
   scans: Scans,
   scope: RoundScope,
 ): string[] {
-  const installing = request.jobs.filter(({ isPreparing }) => isPreparing).map(({ job }) => job);
-  if (installing.length === 0) return [];
+  const installingJobs = request.jobs
+    .filter(({ isPreparing }) => isPreparing)
+    .map(({ job }) => job);
+  if (installingJobs.length === 0) return [];
 
   const { agreed, there, changed } = scope;
   const allJobs = [...request.jobs.map(({ job }) => job), ...scans.there.running];
-  const noCommandHasRun = allJobs.every((job) => installing.includes(job));
-  const madeByInstall = new Set(request.prepared);
+  const areAllJobsInstalling = allJobs.every((job) => installingJobs.includes(job));
+  const foldersOfInstall = new Set(request.prepared);
   const pendingFromEarlierJobs = new Set(syncState.pending.all.keys());
-  const startUs = (firstStartMs(request.jobs) + scans.skewMs) * 1000;
-  const mayBeFromEarlierJob = (path: string): boolean =>
-    syncState.facts.mayHaveMissedChanges && (fileOf(there.get(path))?.timeUs ?? startUs) < startUs;
+
+  const firstStartThereUs = (firstStartMs(request.jobs) + scans.skewMs) * 1000;
+  const mayBeFromEarlierJob = (path: string): boolean => {
+    if (!syncState.facts.mayHaveMissedChanges) return false;
+    const file = fileOf(there.get(path));
+    return file !== undefined && file.timeUs < firstStartThereUs;
+  };
 
   return [...changed].filter((path) => {
     if (!agreed.has(path) || !isSource(scope, path)) return false;
     if (isSame(there.get(path), agreed.get(path))) return false;
     if (isWithin(path, pendingFromEarlierJobs)) return false;
-    return (noCommandHasRun && !mayBeFromEarlierJob(path)) || isWithin(path, madeByInstall);
+    if (isWithin(path, foldersOfInstall)) return true;
+    return areAllJobsInstalling && !mayBeFromEarlierJob(path);
   });
 }

@@ -43,9 +43,9 @@ export async function hashChanges(
  * hashed while it is sent, unless the tree may have its content already.
  */
 function toHashHere({ agreed, here, there, changed }: RoundScope): string[] {
-  const deletedStamps = new Set(
-    [...changed].flatMap((path) => (here.has(path) ? [] : stampOf(agreed.get(path)))),
-  );
+  // A renamed file keeps its stamp, which is its size and time.
+  const deleted = [...changed].filter((path) => !here.has(path));
+  const deletedStamps = new Set(deleted.map((path) => stampOf(agreed.get(path))));
   const mayBeRenamed = (entry: FileEntry): boolean =>
     deletedStamps.size > 0 && deletedStamps.has(stampOf(entry));
 
@@ -57,16 +57,17 @@ function toHashHere({ agreed, here, there, changed }: RoundScope): string[] {
 
   return [...changed].filter((path) => {
     const entry = fileOf(here.get(path));
-    const old = agreed.get(path);
+    const agreedEntry = agreed.get(path);
     if (entry === undefined) return false;
-    if (entry.hash !== null) return isLog(path) && hasGrown(entry, old);
+    if (entry.hash !== null) return isLog(path) && isLargerThanAgreed(entry, agreedEntry);
     // A file that is open for writing has no cached hash, and only its content shows whether it has
     // changed.
-    if (seemsTheSame(entry, old)) return true;
+    if (seemsTheSame(entry, agreedEntry)) return true;
 
-    const isNew = old === undefined && !there.has(path);
+    const isNew = agreedEntry === undefined && !there.has(path);
     const isLarge = entry.size > BATCH_BYTES;
-    const canHashWhileSending = isNew || (isLarge && !isLog(path) && isSame(there.get(path), old));
+    const canHashWhileSending =
+      isNew || (isLarge && !isLog(path) && isSame(there.get(path), agreedEntry));
     if (!canHashWhileSending) return true;
     return mayBeRenamed(entry) || (isLarge && treeHasFileOfSize(entry.size));
   });
@@ -79,22 +80,27 @@ function toHashThere(
   { agreed, here, there, changed }: RoundScope,
   { kind, jobs }: RoundRequest,
 ): string[] {
-  const mayBeOpen =
+  const mayJobStillWrite =
     kind === 'full' && jobs.some(({ stage }) => stage !== 'done' && stage !== 'interrupted');
   return [...changed].filter((path) => {
     const entry = fileOf(there.get(path));
-    const old = agreed.get(path);
+    const agreedEntry = agreed.get(path);
     if (entry === undefined) return false;
-    if (entry.hash !== null) return (isLog(path) || mayBeOpen) && hasGrown(entry, old);
-    // A new agreed state has taken this entry over unread. It may spare sending the file from here.
-    if (entry === old) return entry.size === fileOf(here.get(path))?.size;
-    return kind !== 'outward' || isLog(path) || seemsTheSame(entry, old);
+    if (entry.hash !== null)
+      return (isLog(path) || mayJobStillWrite) && isLargerThanAgreed(entry, agreedEntry);
+    // A new agreed state has taken over this very object, unread. If the file here has the same
+    // size, the hash may spare sending it.
+    if (entry === agreedEntry) return entry.size === fileOf(here.get(path))?.size;
+    return kind !== 'outward' || isLog(path) || seemsTheSame(entry, agreedEntry);
   });
 }
 
-/** Such a file may be read although its hash is known, to see whether it was only appended to. */
-const hasGrown = (entry: Entry, old: Entry | undefined): boolean =>
-  old?.kind === 'file' && sizeOf(entry) > old.size;
+/**
+ * Whether a file is larger than it was agreed. It may then be read although its hash is known, to
+ * see whether it was only appended to.
+ */
+const isLargerThanAgreed = (entry: Entry, agreedEntry: Entry | undefined): boolean =>
+  agreedEntry?.kind === 'file' && sizeOf(entry) > agreedEntry.size;
 
 async function hashOn(
   endpoint: Endpoint,
@@ -121,13 +127,13 @@ async function hashOn(
       continue;
     }
 
-    const old = fileOf(scope.agreed.get(path));
+    const agreedEntry = fileOf(scope.agreed.get(path));
     // Appending to a file of a package would also change it in the store that it is linked to.
     const mayBeAppended =
-      hasGrown(entry, old) && !hasDependencyName(scope.ignoredRootOf(path) ?? '');
-    if (mayBeAppended && answer.prefixHash === old?.hash) grew.add(path);
+      isLargerThanAgreed(entry, agreedEntry) && !hasDependencyName(scope.ignoredRootOf(path) ?? '');
+    if (mayBeAppended && answer.prefixHash === agreedEntry?.hash) grew.add(path);
 
-    const onlyGrows = grew.has(path) || (isLog(path) && old === undefined);
+    const onlyGrows = grew.has(path) || (isLog(path) && agreedEntry === undefined);
     if (answer.isSteady || onlyGrows) updated.set(path, { ...entry, hash: answer.hash });
     else unsteady.add(path);
   }

@@ -13,6 +13,9 @@ import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { RoundParts } from '../situation.ts';
 import type { ScanThere } from '../tree-client.ts';
 
+/** The protocol from which a node takes pnpm's state files. */
+const PNPM_STATE_PROTOCOL = 4;
+
 type Lists = Pick<ScanHere, 'entries' | 'excluded'>;
 
 /** The lists of a scan without some folders, and what they were made from. */
@@ -44,8 +47,10 @@ function installedThere(
   here: ScanHere,
   there: ScanThere,
 ): string[] {
-  if (request.kind === 'overwrite' || syncState.facts.identities?.there !== there.identity)
-    return [];
+  const lacksAgreedState =
+    request.kind === 'overwrite' || syncState.facts.identities?.there !== there.identity;
+  if (lacksAgreedState) return [];
+
   return dependencyFoldersOf(here).filter(
     (folder) =>
       ignoredRootOfEntry(there.entries.get(folder)) === folder && !syncState.agreed.all.has(folder),
@@ -62,15 +67,15 @@ export function withoutUnsyncedDependencies(
   there: ScanThere,
 ): ScanHere {
   const ownInstallsThere = installedThere(parts, here, there);
-  const stays = (folder: string | null): boolean =>
+  const isUnsyncedDependency = (folder: string | null): boolean =>
     folder !== null &&
     here.isInstalled(folder) &&
     (!travels(parts.request, folder) || ownInstallsThere.includes(folder));
   return {
     ...here,
-    ...listsWithout(here, dependencyFoldersOf(here).filter(stays)),
+    ...listsWithout(here, dependencyFoldersOf(here).filter(isUnsyncedDependency)),
     leavesOut: (path, isFolder) =>
-      here.leavesOut(path, isFolder) || stays(here.ignoredRootOf(path, isFolder)),
+      here.leavesOut(path, isFolder) || isUnsyncedDependency(here.ignoredRootOf(path, isFolder)),
   };
 }
 
@@ -111,20 +116,21 @@ export async function clearOtherInstalls(
   there: ScanThere,
 ): Promise<boolean> {
   const { request, syncState, tree } = parts;
-  if (request.starting.length === 0 || request.jobs.length + there.running.length > 0) return false;
+  const hasOtherJobs = request.jobs.length > 0 || there.running.length > 0;
+  if (request.starting.length === 0 || hasOtherJobs) return false;
 
-  const wasSent = (why: string, folder: string): boolean =>
+  const wasSentButIsExcludedNow = (why: string, folder: string): boolean =>
     why === 'dependency' &&
     ignoredRootOfEntry(syncState.agreed.get(folder)) === folder &&
     hasDependencyName(folder);
   const folders = new Set([
     ...installedThere(parts, here, there),
-    ...pathsWhere(there.excluded, wasSent),
+    ...pathsWhere(there.excluded, wasSentButIsExcludedNow),
   ]);
   if (folders.size === 0) return false;
 
-  for (const path of pathsWhere(syncState.agreed.all, (_, one) => isWithin(one, folders)))
-    syncState.agreed.set(path, null);
+  const agreedInFolders = pathsWhere(syncState.agreed.all, (_, path) => isWithin(path, folders));
+  for (const path of agreedInFolders) syncState.agreed.set(path, null);
   syncState.agreed.flush();
   await clearOn(tree, [...folders], () => 'remakeable');
   return true;
@@ -138,7 +144,7 @@ export function sendInstallRecords({ request, tree }: RoundParts, here: ScanHere
   const caches = pathsWhere(here.excluded, (why) => why === 'cache');
   const root = bytesOfText(request.scan.project.root);
   const foldersAtOtherPath =
-    request.isSamePlace || !tree.speaks(4) ? [] : dependencyFoldersOf(here);
+    request.isSamePlace || !tree.speaks(PNPM_STATE_PROTOCOL) ? [] : dependencyFoldersOf(here);
   const paths = foldersAtOtherPath.map((folder) => childPath(folderOf(folder), PNPM_STATE));
   const pnpmStates = filesOf(here.entries, paths);
   return tree.writeUvRecords([...readUvRecords(root, caches), ...readPnpmStates(root, pnpmStates)]);

@@ -67,8 +67,8 @@ async function scanOnce(parts: RoundParts, previous?: Scans): Promise<ScanAttemp
   const { there, allFingerprintsThere, skewMs } = await scanTree(parts, here, scannedMs);
   const scans: Scans = {
     fingerprintsHere: store.git.fingerprints(here.repositories),
-    here: forComparison(request, withoutUnsyncedDependencies(parts, here, there)),
-    there: forComparison(request, there),
+    here: withoutFolderModesIfMirror(request, withoutUnsyncedDependencies(parts, here, there)),
+    there: withoutFolderModesIfMirror(request, there),
     allFingerprintsThere,
     scannedMs,
     isNewFolder: isNewFolder || previous?.isNewFolder === true,
@@ -121,12 +121,12 @@ async function scanTree(
   const sentAhead = await scanSentAhead(parts, call, scannedMs);
   const scan = sentAhead ?? (await scanThere(parts, call));
 
-  const accepted = Object.entries(scan.marks).filter(
+  const acceptedFingerprints = Object.entries(scan.marks).filter(
     ([folder]) => knownRepositories.has(folder) || acceptsRepository(parts.store, here, folder),
   );
   const areClocksApart = sentAhead === null && !seemsMadeSince(scan, askedMs);
   return {
-    there: { ...scan, marks: Object.fromEntries(accepted) },
+    there: { ...scan, marks: Object.fromEntries(acceptedFingerprints) },
     allFingerprintsThere: scan.marks,
     skewMs: areClocksApart ? scan.nowMs - askedMs : 0,
   };
@@ -159,15 +159,15 @@ function scanCallOf(
  * Drops the modes of folders if the tree is a mirror: the local stand-in for an old node, which
  * does not know them.
  */
-function forComparison<Scan extends { readonly entries: Entries }>(
+function withoutFolderModesIfMirror<Scan extends { readonly entries: Entries }>(
   { isMirror }: RoundRequest,
-  snapshot: Scan,
+  scan: Scan,
 ): Scan {
-  if (isMirror !== true) return snapshot;
-  const entries = new Map(snapshot.entries);
+  if (isMirror !== true) return scan;
+  const entries = new Map(scan.entries);
   for (const [path, entry] of entries)
     if (entry.kind === 'folder') entries.set(path, { ...entry, mode: undefined });
-  return { ...snapshot, entries };
+  return { ...scan, entries };
 }
 
 /**
@@ -181,10 +181,13 @@ function acceptsRepository({ git }: ProjectStore, here: ScanHere, folder: string
   );
 }
 
-const isAnyBusy = (fingerprints: GitFingerprints, how: 'rebase' | 'locked'): boolean =>
-  Object.values(fingerprints).some(({ busy }) => busy === how);
+const isAnyBusy = (fingerprints: GitFingerprints, reason: 'rebase' | 'locked'): boolean =>
+  Object.values(fingerprints).some(({ busy }) => busy === reason);
 
-/** Also stores whether rounds are paused, which the scheduler reads. */
+/**
+ * Stores whether a rebase there pauses rounds, which the scheduler reads.
+ * @throws RoundError if it does
+ */
 function pauseDuringRebaseThere({ request, syncState }: RoundParts, there: ScanThere): void {
   const mustPause = request.kind !== 'overwrite' && isAnyBusy(there.marks, 'rebase');
   const pauseReason = mustPause ? rebaseText(request.nodeName) : null;
