@@ -27,7 +27,7 @@ const SETTINGS_BYTES_MAX = 64 * KIB;
 /** The files that say what is sent. */
 const RULE_FILES: ReadonlySet<string> = new Set(['.gitignore', IGNORE_FILE, '.meshwork.toml']);
 
-const nameInAnyCase = (path: string): string => nameOf(path).toLowerCase();
+const lowerCaseNameOf = (path: string): string => nameOf(path).toLowerCase();
 
 /** The change of one of the RULE_FILES. A file that is missing has an empty text. */
 interface RuleChange {
@@ -36,7 +36,10 @@ interface RuleChange {
   readonly after: string;
 }
 
-/** A file that could not be fetched counts as dangerous. */
+/**
+ * Finds the changes there that would let withheld files be sent, and the files that read like a
+ * tool's settings. A file that could not be fetched counts as dangerous.
+ */
 export async function checkContents(
   parts: RoundParts,
   situation: Situation,
@@ -72,12 +75,14 @@ function filesToCheck({ states, scans }: Situation): {
   toFetch: FileAt[];
 } {
   const changes = changedThere(states);
-  const isFileUpTo = (bytes: number, path: string): boolean =>
-    (fileOf(states.there.get(path))?.size ?? Infinity) <= bytes;
+  const isFileUpTo = (bytesMax: number, path: string): boolean => {
+    const file = fileOf(states.there.get(path));
+    return file !== undefined && file.size <= bytesMax;
+  };
 
   const ruleFiles = changes.filter(
     (path) =>
-      RULE_FILES.has(nameInAnyCase(path)) &&
+      RULE_FILES.has(lowerCaseNameOf(path)) &&
       !scans.here.isInstalled(states.ignoredRootOf(path) ?? ''),
   );
   const possibleSettings = changes.filter(
@@ -93,7 +98,8 @@ function filesToCheck({ states, scans }: Situation): {
 }
 
 /**
- * Dependencies in a folder that a command removes with `rm -r` go too, so they can't be exposed.
+ * The paths here that the tree never got, and that a changed rule could expose. Dependencies in a
+ * folder that a command removes with `rm -r` don't count, since they go with it.
  */
 function withheldAfterRound({ states, scans, jobs }: Situation): string[] {
   const removedFolders = new Set(jobs.flatMap((job) => job.cleared));
@@ -105,7 +111,7 @@ function withheldAfterRound({ states, scans, jobs }: Situation): string[] {
 
 function readRuleChange({ store }: RoundParts, path: string, textThere: string): RuleChange {
   const textHere = readIgnoreFile(`${bytesOfText(store.project.root)}/${path}`);
-  if (nameInAnyCase(path) === '.gitignore') return { path, before: textHere, after: textThere };
+  if (lowerCaseNameOf(path) === '.gitignore') return { path, before: textHere, after: textThere };
   return { path, before: normalisedText(textHere), after: normalisedText(textThere) };
 }
 
@@ -116,11 +122,13 @@ function exposureBy(
   withheld: readonly string[],
 ): Exposure {
   const { path, before, after } = change;
-  const name = nameInAnyCase(path);
+  const name = lowerCaseNameOf(path);
   if (name === '.meshwork.toml') return [before, after].some(mayChooseSentFiles) ? 'exposes' : null;
 
   const folder = folderOf(path);
-  const withheldInside = withheld.filter((one) => folder === '' || one.startsWith(`${folder}/`));
+  const withheldInside = withheld.filter(
+    (withheldPath) => folder === '' || withheldPath.startsWith(`${folder}/`),
+  );
   // Outside of git the file would make its folder a project, in which the rules of the folders
   // above don't hold.
   const beginsProject =
@@ -139,12 +147,13 @@ function exposureBy(
 /** Whether the new patterns of an ignore file would let one of the withheld paths be sent. */
 function letsAnyTravel(change: RuleChange, withheld: readonly string[], root: string): boolean {
   const ownFolder = folderOf(change.path);
-  const changeAt = ignoreChange(ownFolder, change.before, change.after);
-  const isIgnoredLess = (path: string, isFolder: boolean): boolean => changeAt(path, isFolder) < 0;
+  const strictnessGainAt = ignoreChange(ownFolder, change.before, change.after);
+  const isIgnoredLess = (path: string, isFolder: boolean): boolean =>
+    strictnessGainAt(path, isFolder) < 0;
   // A dependency folder that becomes ignored is sent whole, even files in it whose names look like
   // secrets.
   const becomesDependencies = (folder: string): boolean =>
-    changeAt(folder, true) > 0 &&
+    strictnessGainAt(folder, true) > 0 &&
     (isDependencyFolder(folder) || identifyingLockfiles(folder).length > 0);
 
   return withheld.some((path) => {

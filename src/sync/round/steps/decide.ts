@@ -126,27 +126,28 @@ async function findOpenFiles(
   plan: Plan,
 ): Promise<Decided['open']> {
   const { states } = situation;
+  // An outward round writes only logs here, and there only files that the tree has not changed.
   const isOutward = request.kind === 'outward';
   const mattersHere = (planned: MaybeEntry, path: string): boolean =>
     !hasSameContent(planned, states.here.get(path)) && (!isOutward || isLog(path));
   const mattersThere = (_: MaybeEntry, path: string): boolean => {
-    const entry = states.there.get(path);
-    if (entry === undefined && !units.has(path)) return false;
-    if (hasSameContent(states.here.get(path), entry)) return false;
-    return !isOutward || isSame(entry, states.agreed.get(path));
+    const entryThere = states.there.get(path);
+    if (entryThere === undefined && !units.has(path)) return false;
+    if (hasSameContent(states.here.get(path), entryThere)) return false;
+    return !isOutward || isSame(entryThere, states.agreed.get(path));
   };
   const filesWithUnits = (entries: Entries, paths: readonly string[]): string[] =>
     [...withWholeUnits(paths, units)].filter((path) => entries.get(path)?.kind === 'file');
 
   const mayHaveWritersThere =
     !isTreeIdle(situation) || request.isThorough || syncState.pending.all.size > 0;
-  const [here, there] = await Promise.all([
+  const [openHere, openThere] = await Promise.all([
     store.endpoint.beingWritten(filesWithUnits(states.here, pathsWhere(plan, mattersHere))),
     tree.beingWritten(
       mayHaveWritersThere ? filesWithUnits(states.there, pathsWhere(plan, mattersThere)) : [],
     ),
   ]);
-  return { here, there };
+  return { here: openHere, there: openThere };
 }
 
 /** The paths that can't be placed now, since they are in use or need a full round. */
@@ -156,15 +157,15 @@ function blockedPaths(
   draft: Draft,
   { newestUnsyncedUs }: ProductTimes,
 ): string[] {
-  const isNewOrGrown = (path: string): boolean =>
+  const isNewOrGrownThere = (path: string): boolean =>
     states.grewThere.has(path) ||
     (!states.agreed.has(path) && states.there.get(path)?.kind === 'file');
-  const inUse = blockedWhileOpen(states, draft, draft.units, draft.open, isNewOrGrown);
+  const inUse = blockedWhileOpen(states, draft, draft.units, draft.open, isNewOrGrownThere);
   if (request.kind !== 'outward') return inUse;
 
   const isBuildingThere = newestUnsyncedUs.there > syncState.facts.lastFullScanMs * 1000;
   return [
-    ...notOutward(states, draft, isBuildingThere, isNewOrGrown),
+    ...notOutward(states, draft, isBuildingThere, isNewOrGrownThere),
     ...possibleBases(states, draft),
     ...inUse,
   ];
@@ -175,12 +176,13 @@ function blockedPaths(
  * conflict at a new path.
  */
 function possibleBases(states: Compared, { losers }: Reconciled): string[] {
-  if (losers.every(({ path }) => states.agreed.has(path))) return [];
+  const hasConflictAtNewPath = losers.some(({ path }) => !states.agreed.has(path));
+  if (!hasConflictAtNewPath) return [];
   return vanishedTexts(states).filter((path) => !states.here.has(path) && !states.there.has(path));
 }
 
 /**
- * Fetches the contents that this round needs.
+ * Fetches the contents that this round needs. A file that can't be fetched is noted as unsteady.
  * @returns the paths to postpone: the blocked and the unsteady ones, and all that depend on those
  */
 async function fetchOrPostpone(

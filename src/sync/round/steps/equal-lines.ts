@@ -21,7 +21,7 @@ export async function appendedAlike(
     store.shelf.all.some(
       ([, { why, files }]) =>
         why !== 'came home' &&
-        files.some((one) => one.path === path && hasSameContent(one.after, there.get(path))),
+        files.some((file) => file.path === path && hasSameContent(file.after, there.get(path))),
     );
   const isSuspect = (path: string): boolean =>
     hasGrownAlike(states, path) &&
@@ -49,12 +49,17 @@ export function reportEqualLines(
   merged: Pick<ReadonlySet<string>, 'has'>,
   writingOf: WritingOf,
 ): void {
-  const what = `${request.nodeName} wrote the same lines as were written here or on another node meanwhile`;
-  const once = alike.filter((path) => !merged.has(path));
-  const inferred = alike.filter((path) => merged.has(path) && writingOf(path).there === 'unknown');
-  report.notifyOf(once, (names) => `${what}, and they are kept once, not twice, in ${names}`);
+  const finding = `${request.nodeName} wrote the same lines as were written here or on another node meanwhile`;
+  const keptOnce = alike.filter((path) => !merged.has(path));
+  const keptTwiceUnproven = alike.filter(
+    (path) => merged.has(path) && writingOf(path).there === 'unknown',
+  );
   report.notifyOf(
-    inferred,
-    (names) => `${what}; both seem to have appended them, so they are kept twice in ${names}`,
+    keptOnce,
+    (names) => `${finding}, and they are kept once, not twice, in ${names}`,
+  );
+  report.notifyOf(
+    keptTwiceUnproven,
+    (names) => `${finding}; both seem to have appended them, so they are kept twice in ${names}`,
   );
 }

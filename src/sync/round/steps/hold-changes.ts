@@ -35,7 +35,7 @@ export async function findHeldChanges(
   if (changedThere(states).length === 0) return { holdReasons: new Map(), deleted: [] };
 
   const rules = {
-    ...(await holdRulesOf(parts, situation)),
+    ...(await gatherHoldRules(parts, situation)),
     ...(await checkContents(parts, situation, fetcher)),
     units,
     lostByLfs: await lostByLfs(parts, states, fetcher),
@@ -61,13 +61,14 @@ function committedByUser(
   { states, jobs, git }: Situation,
   held: ReadonlyMap<string, HoldReason>,
 ): Promise<ReadonlySet<string>> {
+  // For most reasons, only the commits since the start of this round's jobs are distrusted.
   const distrustsAllJobs = [...held.values()].some(
     (why) => why === 'runs things' || why === 'sends more',
   );
-  const sets = store.shelf.all.filter(
+  const distrustedSets = store.shelf.all.filter(
     ([, { atMs }]) => distrustsAllJobs || atMs > firstStartMs(jobs),
   );
-  const gitChangesOfJobs = sets
+  const gitChangesOfJobs = distrustedSets
     .flatMap(([, set]) => set.git)
     .filter(({ isApplied }) => isApplied)
     .map(({ change }) => change);
@@ -98,15 +99,17 @@ async function lostByLfs(
 
   await fetcher.fetch(filesOf(there, suspects));
   const newHashesThere = new Set(changesThere.map((path) => fileOf(there.get(path))?.hash));
+  const wasMovedThere = (path: string): boolean => {
+    const agreedHash = fileOf(states.agreed.get(path))?.hash ?? null;
+    return agreedHash !== null && newHashesThere.has(agreedHash);
+  };
   const isLost = (path: string): boolean =>
-    there.has(path)
-      ? isLfsPointer(fetcher.bytesOf(path))
-      : !newHashesThere.has(fileOf(states.agreed.get(path))?.hash ?? '');
+    there.has(path) ? isLfsPointer(fetcher.bytesOf(path)) : !wasMovedThere(path);
   return new Set(suspects.filter(isLost));
 }
 
-/** The facts for which no file of the tree has to be read. */
-export async function holdRulesOf(
+/** Gathers the facts for which no file of the tree has to be read. */
+export async function gatherHoldRules(
   { store, syncState }: RoundParts,
   { states, jobs, scans, reasonToHoldAll, isOnOtherBranch }: Situation,
 ): Promise<HoldRules> {
@@ -129,14 +132,21 @@ export async function holdRulesOf(
   };
 }
 
-/** A round that trusted the file watcher may have missed a change, such as one by `mmap`. */
+/**
+ * Finds the changed files there that are no newer than the last full round. If that round trusted
+ * the file watcher, it may have missed them, as after a write by `mmap`.
+ */
 function overlookedChanges({ facts }: SyncState, { changed, there }: Compared): string[] {
   if (!facts.mayHaveMissedChanges) return [];
 
   const lastScanUs = facts.lastFullScanMs * 1000;
-  return [...changed].filter((path) => (fileOf(there.get(path))?.timeUs ?? Infinity) <= lastScanUs);
+  return [...changed].filter((path) => {
+    const file = fileOf(there.get(path));
+    return file !== undefined && file.timeUs <= lastScanUs;
+  });
 }
 
+/** The paths whose content may be run here: what git runs, and where protected links lead. */
 async function findPathsThatRun(
   store: ProjectStore,
   here: ScanHere,

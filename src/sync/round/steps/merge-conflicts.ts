@@ -73,11 +73,13 @@ async function mergeConflicts(
   const { store } = parts;
   const { states } = situation;
   const writingAt = (path: string): Writing => writingOf(store, situation, path);
+  const isFromSecondCopy = (path: string): boolean =>
+    provenanceOf(store, states, path)?.isSecondCopy === true;
   const mayMerge = (path: string): boolean =>
     !units.has(path) &&
     !holdReasons.has(path) &&
     !states.unsteady.has(path) &&
-    !provenanceOf(store, states, path)?.isSecondCopy;
+    !isFromSecondCopy(path);
 
   const conflicting = losers
     .map(({ path }) => path)
@@ -141,8 +143,9 @@ async function fetchAndMerge(
 /** How a file was written, as far as its provenance and the `>` and `>>` of the commands tell. */
 function writingOf(store: ProjectStore, { states, jobs }: Situation, path: string): Writing {
   const isFromJob = provenanceOf(store, states, path) !== undefined;
-  for (const there of ['overwritten', 'appended'] as const)
-    if (jobs.some(({ redirected }) => redirected?.[there].includes(path)))
-      return { there, isFromJob };
+  for (const redirection of ['overwritten', 'appended'] as const) {
+    if (jobs.some(({ redirected }) => redirected?.[redirection].includes(path)))
+      return { there: redirection, isFromJob };
+  }
   return { there: 'unknown', isFromJob };
 }

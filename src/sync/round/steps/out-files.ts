@@ -27,7 +27,7 @@ import type { ShelfWriter } from '../shelving/shelf-writer.ts';
 import { type Compared, firstStartMs, type RoundParts, type Situation } from '../situation.ts';
 import type { Decided } from './decide.ts';
 import { expendableByShelf } from './expendable.ts';
-import { holdRulesOf } from './hold-changes.ts';
+import { gatherHoldRules } from './hold-changes.ts';
 import { writeHere } from './place-here.ts';
 import { shelve } from './shelve-versions.ts';
 
@@ -81,7 +81,7 @@ export async function bringOutputs(
   const coming = unsynced.filter((path) => !belowLinks.has(path));
   const situation = {
     ...roundSituation,
-    states: await statesOfOutputs(parts, roundSituation, coming),
+    states: await compareOutputs(parts, roundSituation, coming),
     reasonToHoldAll: null,
     isOnOtherBranch: false,
   };
@@ -105,9 +105,9 @@ function sparedPaths({ scans, states, jobs }: Situation): Set<string> {
   const globsOfOptions = new Set(
     jobs.flatMap(({ stage, asked = [] }) => (stage === 'running' ? [] : asked)),
   );
-  const isSpared = (why: string, path: string): boolean =>
+  const isUnaskedSecret = (why: string, path: string): boolean =>
     why === 'secret' && !globsOfOptions.has(literalGlob(textOfBytes(path)));
-  return new Set([...pathsWhere(scans.here.excluded, isSpared), ...states.collidingNames]);
+  return new Set([...pathsWhere(scans.here.excluded, isUnaskedSecret), ...states.collidingNames]);
 }
 
 /**
@@ -129,9 +129,10 @@ async function linksAbove(
 
 /**
  * Builds states in which the outputs that differ, and their folders, are ignored files that only
- * the node changed.
+ * the node changed. An output that is older than the file here, and that no job wrote, is left out
+ * and reported.
  */
-async function statesOfOutputs(
+async function compareOutputs(
   parts: RoundParts,
   situation: Situation,
   outputs: readonly string[],
@@ -183,11 +184,11 @@ async function olderAndUnwritten(
     .map(({ path }) => path)
     .filter((path) => !isWithin(path, states.unportable));
 
-  const counts = await tree.countWritten(older, sinceMs);
+  const writtenSinceStart = await tree.countWritten(older, sinceMs);
   // The round before the job has written what it sent.
   const isAsSent = (path: string): boolean =>
     hasSameContent(scans.there.entries.get(path), states.agreed.get(path));
-  return older.filter((path, at) => counts[at]?.files === 0 || isAsSent(path));
+  return older.filter((path, at) => writtenSinceStart[at]?.files === 0 || isAsSent(path));
 }
 
 /**
@@ -221,7 +222,7 @@ async function placeOutputs(
 /** Each changed path is postponed if it is open here or can't be fetched, else held or planned. */
 async function decideOutputs(parts: RoundParts, situation: Situation): Promise<DecidedOutputs> {
   const { states } = situation;
-  const holdRules = await holdRulesOf(parts, situation);
+  const holdRules = await gatherHoldRules(parts, situation);
   const holdReasons = new Map(heldChanges(states, holdRules).holdReasons);
 
   const fetcher = new Fetcher(parts, states.here);
@@ -262,7 +263,9 @@ function updateIfAgreed(
 ): void {
   const entry = fileOf(states.there.get(path));
   const isLeftOut = !scans.here.entries.has(path) && !isWithin(path, states.unportable);
-  if (entry?.hash == null || !isLeftOut || syncState.agreed.get(path) === undefined) return;
+  if (entry === undefined || entry.hash === null) return;
+  if (!isLeftOut || syncState.agreed.get(path) === undefined) return;
+
   syncState.agreed.set(path, entry);
   store.provenance.set(path, { hash: entry.hash, atMs: Date.now() });
 }

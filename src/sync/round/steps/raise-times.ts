@@ -27,9 +27,11 @@ export function productTimesOf({ states, scans }: Situation): ProductTimes {
   const laterClockMs = Date.now() + Math.max(0, scans.skewMs);
   const limitUs = laterClockMs * 1000 + AHEAD_US_MAX;
 
-  const here = newestUnsyncedProduct(states, 'here', limitUs);
-  const there = newestUnsyncedProduct(states, 'there', limitUs);
-  return { limitUs, newestUnsyncedUs: { here, there } };
+  const newestUnsyncedUs = {
+    here: newestUnsyncedProduct(states, 'here', limitUs),
+    there: newestUnsyncedProduct(states, 'there', limitUs),
+  };
+  return { limitUs, newestUnsyncedUs };
 }
 
 /** Counts the tree's postponed products among those that the round does not carry. */
@@ -41,8 +43,8 @@ export function withPostponedProducts(
   const products = [...postponed].filter((path) => roleOf(states, path) === 'product');
   const newestPostponedUs = largestOf(products.map((path) => timeOf(states.there.get(path))));
 
-  const there = Math.max(newestUnsyncedUs.there, newestPostponedUs);
-  return { limitUs, newestUnsyncedUs: { ...newestUnsyncedUs, there } };
+  const newestThereUs = Math.max(newestUnsyncedUs.there, newestPostponedUs);
+  return { limitUs, newestUnsyncedUs: { ...newestUnsyncedUs, there: newestThereUs } };
 }
 
 /**
@@ -95,7 +97,9 @@ export async function hashRaisedFiles(
   const files = [...plan].flatMap(([path, planned]) => {
     if (planned?.kind !== 'file' || planned.hash !== null) return [];
     const scanned = fileOf(here.get(path));
-    return scanned === undefined || scanned === planned ? [] : [{ path, scanned, planned }];
+    // Where no time was raised, the plan has the very object of the scan.
+    const isRaised = scanned !== undefined && scanned !== planned;
+    return isRaised ? [{ path, scanned, planned }] : [];
   });
   if (files.length === 0) return here;
 

@@ -30,6 +30,7 @@ import {
 import { Fetcher } from '../contents/fetcher.ts';
 import type { ShelfWriter } from '../shelving/shelf-writer.ts';
 import type { Compared, RoundParts, Scans, Situation } from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
 import { safeRenames, withoutHeldPaths } from './safe-renames.ts';
 import { shelve, withoutConflicts } from './shelve-versions.ts';
 
@@ -42,16 +43,19 @@ const RENAMES_PROTOCOL = 4;
 const canRenameThere = ({ request, tree }: RoundParts): boolean =>
   request.isMirror !== true && tree.speaks(RENAMES_PROTOCOL);
 
-/** Finds out which renames an interrupted round has made. Call it before the scans are compared. */
+/**
+ * Finds out which renames an interrupted round has made, and records them. Call it before the scans
+ * are compared.
+ */
 export function recoverRenames(parts: RoundParts, scans: Scans): void {
   const { renaming } = parts.syncState.facts;
   if (renaming === undefined) return;
 
   const { entries, excluded } = scans[renaming.on];
-  const has = (path: string): boolean => entries.has(path) || excluded.has(path);
+  const exists = (path: string): boolean => entries.has(path) || excluded.has(path);
   // A rename that is unclear is not agreed. The files at both names then count as new, so none is
   // deleted.
-  const made = renaming.renames.filter(({ from, to }) => has(to) && !has(from));
+  const made = renaming.renames.filter(({ from, to }) => exists(to) && !exists(from));
   recordRenames(parts, made);
 }
 
@@ -70,13 +74,19 @@ async function renameOn(
   syncState.update({ renaming: { on, renames } });
   syncState.flush();
 
-  const results =
-    on === 'here'
-      ? renameAll(store.project.root, null, 'theirs', store.scanner, renames)
-      : await tree.rename(renames);
+  const results = on === 'here' ? renameInProject(store, renames) : await tree.rename(renames);
   const made = renames.filter((_, at) => results[at] === true);
   recordRenames(parts, made);
   return made;
+}
+
+/** @returns for each rename whether it was made */
+function renameInProject(
+  { project, scanner }: ProjectStore,
+  renames: readonly Rename[],
+): boolean[] {
+  const asThisUser = null;
+  return renameAll(project.root, asThisUser, 'theirs', scanner, renames);
 }
 
 /**
@@ -85,9 +95,9 @@ async function renameOn(
  */
 function recordRenames({ store, syncState }: RoundParts, renames: readonly Rename[]): void {
   const rekey = <V>(map: StoredMap<V>, valueOf = (moved: Moved<V>): V => moved.value): void => {
-    const all = movedBy(renames, map.all);
-    for (const moved of all) map.set(moved.to, valueOf(moved));
-    for (const { from } of all) map.set(from, null);
+    const moves = movedBy(renames, map.all);
+    for (const moved of moves) map.set(moved.to, valueOf(moved));
+    for (const { from } of moves) map.set(from, null);
     map.flush();
   };
 
@@ -165,8 +175,8 @@ export async function renameFolders(
 async function renameFoldersThere(parts: RoundParts, situation: Situation): Promise<Rename[]> {
   if (!canRenameThere(parts)) return [];
 
-  const found = renamedFolders(situation.states, 'here');
-  const made = await renameOn(parts, 'there', safeRenames(parts, situation, 'there', found));
+  const renamedHere = renamedFolders(situation.states, 'here');
+  const made = await renameOn(parts, 'there', safeRenames(parts, situation, 'there', renamedHere));
   forceRebuild(parts, situation.states, 'there', made);
   return made;
 }
@@ -176,8 +186,8 @@ async function renameFoldersHere(
   situation: Situation,
   shelfWriter: ShelfWriter,
 ): Promise<Rename[]> {
-  const found = renamedFolders(situation.states, 'there');
-  const safe = safeRenames(parts, situation, 'here', found);
+  const renamedThere = renamedFolders(situation.states, 'there');
+  const safe = safeRenames(parts, situation, 'here', renamedThere);
   const allowed = await withoutHeldPaths(parts, situation, safe);
   if (allowed.length === 0) return [];
 
@@ -217,6 +227,7 @@ async function renameHereWithUndo(
 const newParentFolders = (here: Entries, renames: readonly Rename[]): string[] =>
   renames.flatMap(({ to }) => foldersAbove(to)).filter((folder) => !here.has(folder));
 
+/** Describes the renames as deletions and new entries, which is how the shelf records them. */
 function planForUndo(
   { here, there }: Compared,
   renames: readonly Rename[],

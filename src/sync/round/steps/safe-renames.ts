@@ -30,7 +30,7 @@ import { fromDotName } from '../../rules/tool-config-files.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { ScanRequest } from '../../thread/executor-interface.ts';
 import { type RoundParts, type Situation, withheldIn } from '../situation.ts';
-import { holdRulesOf } from './hold-changes.ts';
+import { gatherHoldRules } from './hold-changes.ts';
 
 /**
  * Whether nothing but a rename can bring this change. A disk that takes both names for one would
@@ -41,7 +41,7 @@ const needsRealRename = ({ scans }: Situation, on: EndpointName, rename: Rename)
   scans[on].foldsNames && isRespelling(rename);
 
 /**
- * Keeps the renames that may be made on that endpoint. A notice names the others if no copy can
+ * Keeps the renames that may be made on the endpoint `on`. A notice names the others if no copy can
  * stand in for them.
  */
 export function safeRenames(
@@ -110,7 +110,9 @@ function unsafeMovesHere(
       ? staysIgnored(parts, here, move)
       : staysExcluded(here, parts.request.scan, move);
   const isUnreadableFolder = (entry: Entry): boolean =>
-    entry.kind === 'folder' && ((entry.mode ?? OWNER_READS) & OWNER_READS) !== OWNER_READS;
+    entry.kind === 'folder' &&
+    entry.mode !== undefined &&
+    (entry.mode & OWNER_READS) !== OWNER_READS;
   const unsentProducts = [...withheldIn(here, states.agreed)].filter(([, why]) => why === 'unsent');
 
   return [
@@ -159,23 +161,28 @@ function movedRepositories({ scans }: Situation, renames: readonly Rename[]): Mo
   );
 }
 
+/** Whether the scan here leaves a path out, or would if it were a folder or a file. */
 const leavesOut = (here: ScanHere, path: string): boolean =>
   here.excluded.has(path) || here.leavesOut(path, true) || here.leavesOut(path, false);
 
+/** Whether an ignored path here would still be ignored or left out under its new name. */
 function staysIgnored(
   { store }: RoundParts,
   here: ScanHere,
-  { from, to, by }: Moved<unknown>,
+  { from, to, by: rename }: Moved<unknown>,
 ): boolean {
   const root = bytesOfText(store.project.root);
   // The ignore files in a folder move with it.
-  const movingFolders = foldersAbove(from).filter((folder) => folder.length >= by.from.length);
+  const movingFolders = foldersAbove(from).filter((folder) => folder.length >= rename.from.length);
   const movingPatterns = new Patterns();
   for (const folder of movingFolders)
     movingPatterns.add(folder, readIgnoreFile(`${root}/${folder}/.gitignore`));
 
   if (here.ignoredRootOf(to, true) !== null || leavesOut(here, to)) return true;
-  return movingPatterns.match(from, true) || lstatOrNull(`${root}/${from}/.gitignore`) !== null;
+  if (movingPatterns.match(from, true)) return true;
+
+  const hasOwnIgnoreFile = lstatOrNull(`${root}/${from}/.gitignore`) !== null;
+  return hasOwnIgnoreFile;
 }
 
 /** Whether an excluded path would still be kept back under its new name. */
@@ -189,10 +196,14 @@ export function staysExcluded(
   if (why === 'work_tree') return false;
   if (why !== 'secret') return true;
 
-  const newKind = classifySecret(to, false);
+  // Whether git ignores a file can decide its kind, so the worst case is assumed for each name.
+  const oldKindIfIgnored = classifySecret(from, true);
+  const newKindIfNotIgnored = classifySecret(to, false);
   const choices = new DecidedSecrets(secrets);
   const isSentByChoice = (choices.ofName(to) ?? choices.ofFolders(to)) === 'send';
-  return newKind !== 'plain' && newKind === classifySecret(from, true) && !isSentByChoice;
+  return (
+    newKindIfNotIgnored !== 'plain' && newKindIfNotIgnored === oldKindIfIgnored && !isSentByChoice
+  );
 }
 
 /** Keeps only the renames in which no path would be held. */
@@ -239,7 +250,7 @@ async function heldPathsWith(
     changed: new Set(moves.map(({ to }) => to)),
   };
 
-  const rules = await holdRulesOf(parts, situation);
+  const rules = await gatherHoldRules(parts, situation);
   return [
     ...heldChanges(states, rules).holdReasons.keys(),
     ...heldChanges(asIfFromTree, { ...rules, reasonToHoldAll: null }).holdReasons.keys(),
