@@ -117,9 +117,11 @@ async function lastCallToTree(
   const isSettled = isTreeSettled(round, situation, conclusion);
   if (!hasSent && !isSettled) return null;
 
-  const copies = await newsOfCopies(round, situation, conclusion.missing === null);
+  const haveAllChangesArrived = conclusion.missing === null;
+  const copies = await newsOfCopies(round, situation, haveAllChangesArrived);
   const becomesSettled = isSettled && scans.there.isUnsettled;
-  if (!hasSent && !becomesSettled && copies.agreed === undefined) return null;
+  const hasNewsOfAgreedState = copies.agreed !== undefined;
+  if (!hasSent && !becomesSettled && !hasNewsOfAgreedState) return null;
 
   const refreshesIndex =
     isTreeIdle(situation) && placed.sent.some((path) => isSource(states, path));

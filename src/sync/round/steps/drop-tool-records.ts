@@ -33,8 +33,8 @@ export async function dropToolRecords(
   decided: Decided,
 ): Promise<void> {
   const { store, tree } = round;
-  const outdatedHere = outdatedOn('here', situation, decided);
-  const outdatedThere = outdatedOn('there', situation, decided);
+  const outdatedHere = outdatedRecordsOn('here', situation, decided);
+  const outdatedThere = outdatedRecordsOn('there', situation, decided);
 
   const filesThere = await notInUse(tree, outdatedThere.files);
   await clearOn(tree, [...filesThere, ...outdatedThere.folders], () => 'remakeable');
@@ -44,7 +44,7 @@ export async function dropToolRecords(
   await dropFromToolFoldersHere(round, situation, decided, outdatedHere);
 }
 
-function outdatedOn(
+function outdatedRecordsOn(
   side: EndpointName,
   { states, scans }: Situation,
   { plan }: Decided,
@@ -67,15 +67,18 @@ async function dropFromToolFoldersHere(
   const builtUs = oldestBuiltHereUs(store, situation.states.here, outdated.replaced);
   if (builtUs === null || outdated.folders.length === 0) return;
 
-  const here = await entriesBelow(round, outdated.folders);
-  const files = pathsWhere(here, (entry) => timeOf(entry) > builtUs - RECORD_EARLIER_US_MAX);
-  await fillInHashes(store.endpoint, here, files);
+  const inToolFolders = await entriesBelow(round, outdated.folders);
+  const files = pathsWhere(
+    inToolFolders,
+    (entry) => timeOf(entry) > builtUs - RECORD_EARLIER_US_MAX,
+  );
+  await fillInHashes(store.endpoint, inToolFolders, files);
 
   // No scan lists these files, so they are shelved as ignored ones that were never agreed.
   const plan = new Map(files.map((path) => [path, undefined]));
   const states = {
     ...situation.states,
-    here,
+    here: inToolFolders,
     agreed: new Map(),
     ignoredRootOf: (path: string) => path,
   };
@@ -83,7 +86,7 @@ async function dropFromToolFoldersHere(
 
   await writeHere(store, report, {
     plan,
-    here,
+    here: inToolFolders,
     contentOf: () => ({}),
     areClocksApart: false,
     whyExpendable: expendableByShelf(store),
@@ -105,10 +108,9 @@ function oldestBuiltHereUs(
 
 /** Leaves out the records that a tool is writing right now. */
 async function notInUse(endpoint: Endpoint, files: readonly string[]): Promise<string[]> {
-  const used = new Set(
-    (files.length === 0 ? [] : await endpoint.beingWritten(files)).map(recordOf),
-  );
-  return files.filter((path) => !used.has(recordOf(path)));
+  const openFiles = files.length === 0 ? [] : await endpoint.beingWritten(files);
+  const recordsInUse = new Set(openFiles.map(recordOf));
+  return files.filter((path) => !recordsInUse.has(recordOf(path)));
 }
 
 /** Lists recursively the contents of folders that scans skip. No link is followed. */
@@ -117,12 +119,14 @@ async function entriesBelow(
   folders: readonly string[],
 ): Promise<Map<string, Entry>> {
   const root = bytesOfText(store.project.root);
-  const pathsIn = (folder: string): string[] =>
-    (ifThere(() => readdirSync(nativePath(`${root}/${folder}`), 'latin1'), NO_ACCESS) ?? []).map(
-      (name) => `${folder}/${name}`,
-    );
+  const pathsIn = (folder: string): string[] => {
+    const names = ifThere(() => readdirSync(nativePath(`${root}/${folder}`), 'latin1'), NO_ACCESS);
+    return (names ?? []).map((name) => `${folder}/${name}`);
+  };
+
   const entries = new Map<string, Entry>();
-  for (let paths = folders; paths.length > 0;) {
+  let paths = folders;
+  while (paths.length > 0) {
     const found = await store.endpoint.entriesAt(paths);
     for (const [path, entry] of found) entries.set(path, entry);
     paths = pathsWhere(found, ({ kind }) => kind === 'folder').flatMap(pathsIn);

@@ -3,60 +3,82 @@
 // plan, so that a faulty rule loses nothing.
 import type { Entry } from '../../../protocol/sync/file-entry.ts';
 import type { WhyExpendable } from '../../endpoint/only-copy.ts';
-import { fileOf, hasSameContent } from '../../rules/round/path-states.ts';
+import { hasSameContent } from '../../rules/round/path-states.ts';
 import type { ShelfFile } from '../../shelf/shelf.ts';
 import type { RoundParts } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import type { Decided } from './decide.ts';
 
-const versionKey = (path: string, entry: Entry | undefined): string =>
-  `${path}\0${entry?.kind === 'link' ? `-> ${entry.target}` : fileOf(entry)?.hash}`;
+/** Identifies a link or a hashed file at a path. Anything else has no known content, and no key. */
+function versionKey(path: string, entry: Entry | undefined): string | null {
+  if (entry?.kind === 'link') return `${path}\0-> ${entry.target}`;
+  if (entry?.kind === 'file' && entry.hash !== null) return `${path}\0${entry.hash}`;
+  return null;
+}
 
-const isContentStored = ({ contents }: ProjectStore, replaced: Entry | undefined): boolean =>
-  replaced?.kind === 'link' ||
-  (replaced?.kind === 'file' && replaced.hash !== null && contents.has(replaced.hash));
+/** A file needs its bytes in the store. A link needs nothing, since its entry holds its target. */
+function canBeRestored({ contents }: ProjectStore, entry: Entry | undefined): boolean {
+  if (entry?.kind === 'link') return true;
+  return entry?.kind === 'file' && entry.hash !== null && contents.has(entry.hash);
+}
+
+/** The keys of all versions that the shelf's sets and the additional files name. */
+function shelvedVersionKeys(
+  { shelf }: ProjectStore,
+  additional: readonly ShelfFile[],
+): Set<string> {
+  const filesOnShelf = shelf.all.flatMap(([, set]) => set.files);
+
+  const keys = new Set<string>();
+  for (const { path, before, after } of [...filesOnShelf, ...additional]) {
+    for (const version of [before, after]) {
+      const key = versionKey(path, version);
+      if (key !== null) keys.add(key);
+    }
+  }
+  return keys;
+}
 
 /**
- * Allows replacing a file if a set on the shelf names its content at that path, and the content is
- * stored.
- * @param intended files that the placing's intention will add to a set
+ * Returns a function that allows replacing a file or link if a set on the shelf has that version,
+ * and it can be restored. The set must have it at the same path, since that is where `undo` and
+ * `apply` would bring it back.
+ * @param aboutToBeShelved files that join a set once they are placed, even after a crash
  */
 export function expendableByShelf(
   store: ProjectStore,
-  intended: readonly ShelfFile[] = [],
+  aboutToBeShelved: readonly ShelfFile[] = [],
 ): WhyExpendable {
-  let shelvedVersions: ReadonlySet<string> | undefined;
+  // Most rounds never ask, so the shelf is listed only at the first question.
+  let shelvedKeys: ReadonlySet<string> | undefined;
   return (path, replaced) => {
-    shelvedVersions ??= new Set(
-      [...store.shelf.all.flatMap(([, { files }]) => files), ...intended].flatMap((file) => [
-        versionKey(file.path, file.before),
-        versionKey(file.path, file.after),
-      ]),
-    );
-    return shelvedVersions.has(versionKey(path, replaced)) && isContentStored(store, replaced)
-      ? 'on the shelf'
-      : null;
+    shelvedKeys ??= shelvedVersionKeys(store, aboutToBeShelved);
+
+    const key = versionKey(path, replaced);
+    const isShelved = key !== null && shelvedKeys.has(key);
+    return isShelved && canBeRestored(store, replaced) ? 'on the shelf' : null;
   };
 }
 
 /**
- * Like `expendableByShelf`, but also allows agreed and merged files. Use it for both endpoints,
- * after `shelve`.
+ * Like `expendableByShelf`, but the function also allows replacing what is agreed, what came from a
+ * node, and what was merged. Use it for both endpoints, after `shelve`.
  */
 export function expendableInRound(
   { store, syncState }: RoundParts,
   { merged, holdReasons }: Pick<Decided, 'merged' | 'holdReasons'>,
 ): WhyExpendable {
-  const byShelf = expendableByShelf(store);
+  const reasonFromShelf = expendableByShelf(store);
   return (path, replaced) => {
     if (replaced === undefined) return null;
     const isFromNode =
       replaced.kind === 'file' && replaced.hash === store.provenance.get(path)?.hash;
     if (isFromNode || hasSameContent(replaced, syncState.agreed.get(path))) return 'agreed';
     if (merged.has(path)) return 'merged';
+
     // What the node has committed is in no set, since the shelf keeps the commits themselves.
-    return holdReasons.get(path) === 'another branch' && isContentStored(store, replaced)
-      ? 'on the shelf'
-      : byShelf(path, replaced);
+    const isOnOtherBranch = holdReasons.get(path) === 'another branch';
+    if (isOnOtherBranch && canBeRestored(store, replaced)) return 'on the shelf';
+    return reasonFromShelf(path, replaced);
   };
 }

@@ -62,11 +62,12 @@ export function withRealMode(
   path: string,
   entry: MaybeEntry,
 ): MaybeEntry {
-  const real = here.secrets.has(path) ? fileOf(here.entries.get(path)) : undefined;
+  const secretOnDisk = here.secrets.has(path) ? fileOf(here.entries.get(path)) : undefined;
   const isNarrowed = entry?.kind === 'file' && entry.mode === SECRET_MODE;
-  return real !== undefined && isNarrowed ? { ...entry, mode: real.mode } : entry;
+  return secretOnDisk !== undefined && isNarrowed ? { ...entry, mode: secretOnDisk.mode } : entry;
 }
 
+/** What becomes agreed at a placed path, and whether its file then counts as sent by a node. */
 function toStoreOncePlaced(
   { request, store, syncState, atMs }: Round,
   { path, seen, entry }: Placing,
@@ -109,7 +110,9 @@ export async function writeHere(
   const placings = placingsOf(options);
   if (placings.length === 0) return new Map();
 
-  const call = intendedCall(store, store, purpose);
+  // An intention for the project goes into the store's own log, not into that of a tree.
+  const logOwner = store;
+  const call = intendedCall(store, logOwner, purpose);
   const results = await placeOn(
     store.endpoint,
     { ...call, placings, body: NO_BYTES, areClocksApart },

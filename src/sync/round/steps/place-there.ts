@@ -30,11 +30,14 @@ import { currentEntry, type FileToSend, stageLargeFile } from './stage-there.ts'
 /** A file that changes while it is read is read up to this many times, to get a consistent copy. */
 const READS_MAX = 3;
 
+/** The protocol from which a node keeps a receipt of each call that places files. */
+const RECEIPTS_PROTOCOL = 4;
+
 /**
- * A buffer that all calls share. That is safe, since a call copies its body before any other code
- * runs.
+ * The buffer in which all calls have their body. Sharing it is safe, since a call copies its body
+ * before any other code runs.
  */
-let body: Buffer | null = null;
+let sharedBody: Buffer | null = null;
 
 /** What an endpoint answers for a path that is no longer as the scan saw it. */
 export const CHANGED_MEANWHILE = false;
@@ -107,7 +110,7 @@ export class Sender {
 
   async send(): Promise<SendResult> {
     const { store, tree } = this.#parts;
-    const changes = this.#listChanges();
+    const changes = this.#listChangesAndAgreeOnRest();
     const unhashed = changes.filter(
       (change) => change.kind !== 'no content' && change.entry.hash === null,
     );
@@ -127,7 +130,7 @@ export class Sender {
   }
 
   /** Lists the changes in their order. A path that the tree has as planned is agreed at once. */
-  #listChanges(): Change[] {
+  #listChangesAndAgreeOnRest(): Change[] {
     const { agreed } = this.#parts.syncState;
     const order = this.#options.isTreeIdle ? 'by path' : 'by time';
 
@@ -196,7 +199,9 @@ export class Sender {
     await store.endpoint.withFiles(async (open) => {
       for (const batch of batchesOf(changes, bytesInBody)) {
         const { placings, bytes } = this.#pack(batch, open);
-        const intended = intendedCall(store, syncState, { hasNoReceipt: !tree.speaks(4) });
+        const intended = intendedCall(store, syncState, {
+          hasNoReceipt: !tree.speaks(RECEIPTS_PROTOCOL),
+        });
         const call = placeOn(
           tree,
           { ...intended, placings, body: bytes, areClocksApart },
@@ -216,7 +221,7 @@ export class Sender {
 
   /** Makes the placings of one call, and reads their small files into its body. */
   #pack(changes: readonly Change[], open: FileOpener): { placings: Placing[]; bytes: Uint8Array } {
-    body ??= Buffer.allocUnsafeSlow(BODY_BYTES_MAX);
+    sharedBody ??= Buffer.allocUnsafeSlow(BODY_BYTES_MAX);
     const placings: Placing[] = [];
     const startedMs = Date.now();
     let usedBytes = 0;
@@ -225,34 +230,43 @@ export class Sender {
       const { path } = change;
       if (this.#unplaced.has(path)) continue;
 
-      const placing =
-        change.kind === 'no content'
-          ? this.#placingWithoutContent(change)
-          : (this.#staged.get(path) ??
-            this.#readSmallFile(change, open, body.subarray(usedBytes), startedMs));
+      let placing: Placing | null;
+      if (change.kind === 'no content') {
+        placing = this.#placingWithoutContent(change);
+      } else {
+        const staged = this.#staged.get(path);
+        placing =
+          staged ?? this.#readSmallFile(change, open, sharedBody.subarray(usedBytes), startedMs);
+      }
       if (placing === null) {
         this.#unplaced.set(path, CHANGED_MEANWHILE);
         continue;
       }
 
       placings.push(placing);
+      // A content is either a number of bytes in the body, or the name of a staged file.
       if (typeof placing.content === 'number') usedBytes += placing.content;
       if (placing.entry?.kind === 'file' && this.#hardLinkTargets.has(path))
         this.#hardLinkTargets.set(path, placing.entry);
     }
-    return { placings, bytes: body.subarray(0, usedBytes) };
+    return { placings, bytes: sharedBody.subarray(0, usedBytes) };
   }
 
   /** A hard link takes the size, time and hash that its target had when it was read. */
   #placingWithoutContent({ path, entry, seen }: ChangeWithoutContent): Placing {
-    const target = this.#hardLinkTargets.get(fileOf(entry)?.twin ?? '') ?? null;
-    if (entry?.kind !== 'file' || target === null) return { path, seen, entry };
+    if (entry?.kind !== 'file' || entry.twin === undefined) return { path, seen, entry };
+
+    const target = this.#hardLinkTargets.get(entry.twin) ?? null;
+    if (target === null) return { path, seen, entry };
 
     const { size, timeUs, hash } = target;
     return { path, seen, entry: { ...entry, size, timeUs, hash } };
   }
 
-  /** @returns null if the file is unreadable, or no longer fits into the buffer */
+  /**
+   * @returns null if the file is gone or unreadable, no longer fits into the buffer, or is a log
+   *   that has shrunk
+   */
   #readSmallFile(
     change: FileToSend,
     open: FileOpener,

@@ -44,20 +44,21 @@ export async function placeFiles(
   for (const path of unplacedHere.keys()) plan.delete(path);
 
   await clearRemovedThere(round, beforeRenames, plan);
-  const there = await placeThere(round, afterRenames, decided, newlyExcluded(round, beforeRenames));
-  for (const path of [...unplacedHere.keys(), ...there.unplaced.keys()]) postponed.add(path);
+  const toWithdraw = newlyExcluded(round, beforeRenames);
+  const resultThere = await placeThere(round, afterRenames, decided, toWithdraw);
+  for (const path of [...unplacedHere.keys(), ...resultThere.unplaced.keys()]) postponed.add(path);
 
   if (round.request.starting.length > 0) {
-    refuseIfMissing(beforeRenames, there, round.request.nodeName);
+    refuseIfMissing(beforeRenames, resultThere, round.request.nodeName);
     await sendInstallRecords(round, beforeRenames.scans.here);
   }
 
-  const changedWhileSent = [...there.unplaced].filter(
-    ([path, why]) => why === CHANGED_MEANWHILE && !there.unreadable.has(path),
+  const changedWhileSent = [...resultThere.unplaced].filter(
+    ([path, why]) => why === CHANGED_MEANWHILE && !resultThere.unreadable.has(path),
   );
   return {
     unplaced: new Map([...changedWhileSent, ...unplacedHere]),
-    sent: [...renamed.sent, ...there.sent],
+    sent: [...renamed.sent, ...resultThere.sent],
   };
 }
 
@@ -78,7 +79,9 @@ async function placeThere(
 
   // What could not be withdrawn stays there as the tree's own, and keeps no job from starting.
   for (const path of toWithdraw.keys()) {
-    if (result.unplaced.delete(path)) round.syncState.agreed.set(path, null);
+    if (!result.unplaced.has(path)) continue;
+    result.unplaced.delete(path);
+    round.syncState.agreed.set(path, null);
   }
   return result;
 }
@@ -127,7 +130,8 @@ function mustLeaveTree(
   if (sent === undefined) return false;
 
   if (whyExcluded === 'secret') {
-    const wasMadeByJob = (store.provenance.get(path)?.hash ?? '') === fileOf(sent)?.hash;
+    const provenance = store.provenance.get(path);
+    const wasMadeByJob = provenance !== undefined && provenance.hash === fileOf(sent)?.hash;
     return !wasMadeByJob;
   }
 
@@ -149,15 +153,15 @@ function refuseIfMissing(
   const remedy = 'or leave it out (.meshworkignore, --exclude)';
   for (const [path, code] of unreadable) {
     if (states.ignoredRootOf(path) !== null) continue;
-    const what = `${shownPath(path)} cannot be read here (${code})`;
+    const problem = `${shownPath(path)} cannot be read here (${code})`;
     throw new RoundError(
       'unreadable_file',
-      `${what}; nothing was run. Make it readable, ${remedy}.`,
+      `${problem}; nothing was run. Make it readable, ${remedy}.`,
     );
   }
   for (const [path, code] of unplaced) {
-    const what = `${shownPath(path)} cannot be written on ${node} (${code})`;
-    if (code !== CHANGED_MEANWHILE)
-      throw new RoundError('refused', `${what}; nothing was run. Rename it, ${remedy}.`);
+    if (code === CHANGED_MEANWHILE) continue;
+    const problem = `${shownPath(path)} cannot be written on ${node} (${code})`;
+    throw new RoundError('refused', `${problem}; nothing was run. Rename it, ${remedy}.`);
   }
 }

@@ -64,8 +64,8 @@ function findLeftovers(
 }
 
 /**
- * Clears removed folders here. Dependencies and other than derived caches go only if `rm -r` names
- * the folder.
+ * Clears removed folders here. Derived caches always go. Dependencies and other caches go only if a
+ * job's `rm -r` names the folder, and they are older than the jobs.
  */
 export async function clearRemovedHere(
   { store, report, request }: RoundParts,
@@ -74,20 +74,22 @@ export async function clearRemovedHere(
 ): Promise<void> {
   const root = bytesOfText(store.project.root);
   const namedByRm = new Set(jobs.flatMap((job) => job.cleared));
-  const isOlderThanJobs = (path: string): boolean =>
-    (lstatOrNull(`${root}/${path}`)?.ctimeMs ?? 0) <= firstStartMs(jobs);
+  const isGoneOrOlderThanJobs = (path: string): boolean => {
+    const stat = lstatOrNull(`${root}/${path}`);
+    return stat === null || stat.ctimeMs <= firstStartMs(jobs);
+  };
   const mayDelete: MayDelete = (path, why) =>
-    isRemade(why) && isWithin(path, namedByRm) && isOlderThanJobs(path);
+    isRemade(why) && isWithin(path, namedByRm) && isGoneOrOlderThanJobs(path);
 
   const { toDelete, toKeep } = findLeftovers(scans.here, plan, mayDelete);
   await clearOn(store.endpoint, toDelete, (path) =>
     DERIVED_CACHE.test(path) ? 'remakeable' : 'unwanted',
   );
 
-  const what = `a folder was deleted on ${request.nodeName}`;
+  const deletion = `a folder was deleted on ${request.nodeName}`;
   report.notifyOf(
     toKeep,
-    (names) => `${what}, but what had not gone there is still here: ${names}`,
+    (names) => `${deletion}, but what had not gone there is still here: ${names}`,
   );
 }
 
@@ -121,13 +123,15 @@ export async function clearRemovedThere(
 function refuseIfInTheWayOfFile(leftovers: readonly string[], plan: Plan, node: string): void {
   const becomesFile = (folder: string): boolean => isFileOrLink(plan.get(folder));
   const blocking = leftovers.filter((path) => foldersAbove(path).some(becomesFile));
-  const blocked = blocking.flatMap(foldersAbove).find(becomesFile);
-  if (blocked === undefined) return;
+  const blockedFolder = blocking.flatMap(foldersAbove).find(becomesFile);
+  if (blockedFolder === undefined) return;
 
-  const what = `${shownPath(blocked)} is no folder here any more, but holds ${namesOfPaths(blocking)} on ${node}`;
-  const command = quotedCommand(`run --on ${node} --exclude /${shownPath(blocked)} -- COMMAND`);
+  const problem = `${shownPath(blockedFolder)} is no folder here any more, but holds ${namesOfPaths(blocking)} on ${node}`;
+  const command = quotedCommand(
+    `run --on ${node} --exclude /${shownPath(blockedFolder)} -- COMMAND`,
+  );
   throw new RoundError(
     'refused',
-    `${what}, of which there is no copy here; nothing was run. First move or remove it there by ${command}.`,
+    `${problem}, of which there is no copy here; nothing was run. First move or remove it there by ${command}.`,
   );
 }

@@ -43,7 +43,10 @@ type ToShelve = Pick<
 /** Which replaced files are kept for `undo`: those that somebody may have made here, or all. */
 type KeptForUndo = 'own work' | 'all';
 
-/** A path whose content here can't be stored is taken out of the plan, and postponed. */
+/**
+ * Shelves the held changes, the losers, and what `undo` will need. A path whose content here can't
+ * be stored is taken out of the plan, and postponed.
+ */
 export async function shelve(
   parts: RoundParts,
   situation: Situation,
@@ -52,7 +55,7 @@ export async function shelve(
   kept: KeptForUndo = 'own work',
 ): Promise<void> {
   const undoPaths = pathsForUndo(parts, situation.states, decided, kept);
-  await storeContents(parts, situation.states, decided, undoPaths);
+  await storeContentsOrPostpone(parts, situation.states, decided, undoPaths);
 
   await shelveHeldChanges(parts, situation, decided, shelfWriter);
   shelveLosers(parts, situation, decided, shelfWriter);
@@ -116,7 +119,9 @@ function mayReplaceOwnWork(
   // A file that differs from the agreed one, as one that `--out` replaces, was never on the node.
   if (isMadeByTool && hasSameContent(entryHere, syncState.agreed.get(path))) return false;
 
-  return entryHere?.kind === 'link' || store.provenance.get(path)?.hash !== fileOf(entryHere)?.hash;
+  if (entryHere?.kind === 'link') return true;
+  const isAsNodeSentIt = store.provenance.get(path)?.hash === fileOf(entryHere)?.hash;
+  return !isAsNodeSentIt;
 }
 
 /**
@@ -129,16 +134,18 @@ function inTheWayOfUndo(
   replaced: readonly string[],
   here: Entries,
 ): string[] {
-  const nowFolders = new Set(
+  const becomingFolders = new Set(
     replaced.filter((path) => isFileOrLink(here.get(path)) && plan.get(path)?.kind === 'folder'),
   );
   const below =
-    nowFolders.size === 0 ? [] : pathsWhere(plan, (_, path) => isWithin(path, nowFolders));
+    becomingFolders.size === 0
+      ? []
+      : pathsWhere(plan, (_, path) => isWithin(path, becomingFolders));
   const above = [...foldersAboveAll(replaced)].filter((folder) => isFileOrLink(plan.get(folder)));
   return [...below, ...above];
 }
 
-async function storeContents(
+async function storeContentsOrPostpone(
   { store }: RoundParts,
   states: Compared,
   decided: ToShelve,
@@ -157,7 +164,9 @@ async function storeContents(
   const unstored = await backUpHere(store, filesHere);
   for (const path of unstored) states.unsteady.add(path);
   for (const path of withWholeUnits(unstored, units)) {
-    if (plan.delete(path)) postponed.add(path);
+    if (!plan.has(path)) continue;
+    plan.delete(path);
+    postponed.add(path);
   }
 }
 
@@ -224,15 +233,18 @@ function baseOfHeldChange(
   return states.agreed.get(path);
 }
 
-/** The commits come home to their branch, so only later edits need to be held. */
+/**
+ * Whether the node's commits bring this change. They come home to their branch, so only later edits
+ * need to be held.
+ */
 function comesWithCommits(
   { path, before, after }: ShelfFile,
   committed: CommittedVersions,
 ): boolean {
   if (committed.has(path) && hasSameContent(before, after)) return true;
 
-  const isFolder = !isFileOrLink(before) && !isFileOrLink(after);
-  return committed.size > 0 && isFolder && !isNewFolderMode(before, after);
+  const isOnlyFolder = !isFileOrLink(before) && !isFileOrLink(after);
+  return committed.size > 0 && isOnlyFolder && !isNewFolderMode(before, after);
 }
 
 function shelveLosers(

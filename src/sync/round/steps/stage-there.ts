@@ -16,6 +16,8 @@ import { copyLarge, type LargeCopy, sendLarge } from '../contents/large-files.ts
 import type { RoundParts } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 
+const NO_CHUNKS: readonly Chunk[] = [];
+
 export interface FileToSend {
   readonly kind: 'small file' | 'large file';
   readonly path: string;
@@ -54,8 +56,9 @@ export function stageLargeFile(
 
 async function stageAppendedPart(parts: RoundParts, upload: Upload): Promise<Placing | null> {
   const { path, seen, entry } = upload;
-  const copy = describeCopy(parts, upload, null);
-  if ((await copyLarge(copy)) === null) return null;
+  const copy = describeCopy(parts, upload);
+  const copied = await copyLarge(copy);
+  if (copied === null) return null;
 
   const hash = entry.hash ?? (await hashIfSteady(parts, path, entry));
   if (hash === null) return null;
@@ -75,13 +78,10 @@ async function stageWholeFile(
   const hasReuseFailed = staged === null && copy.like !== null;
   // If the file changed here during the copy, the mixed pieces match no known hash.
   const mayBeMixed = staged?.hash === null && !isUnchanged(file);
-  if (hasReuseFailed || mayBeMixed)
-    staged = await sendFromStart(
-      parts,
-      upload,
-      { ...copy, name: parts.store.endpoint.newStagedName() },
-      [],
-    );
+  if (hasReuseFailed || mayBeMixed) {
+    const freshCopy = { ...copy, name: parts.store.endpoint.newStagedName() };
+    staged = await sendFromStart(parts, upload, freshCopy, NO_CHUNKS);
+  }
   if (staged === null) return null;
 
   const hash = staged.hash ?? entry.hash ?? (await hashIfSteady(parts, path, entry));
@@ -95,11 +95,20 @@ async function stageWholeFile(
 function describeCopy(
   { store, tree }: RoundParts,
   { path, offset, size, file, onBytes }: Upload,
-  like: LargeCopy['like'],
+  similarFileThere: LargeCopy['like'] = null,
 ): LargeCopy {
   const { ino, mtimeMs, ctimeMs } = file.stat;
   const name = resumableName(path, offset, size, ino, mtimeMs, ctimeMs);
-  return { path, offset, size, from: store.endpoint, to: tree, name, like, onBytes };
+  return {
+    path,
+    offset,
+    size,
+    from: store.endpoint,
+    to: tree,
+    name,
+    like: similarFileThere,
+    onBytes,
+  };
 }
 
 async function sendMissingParts(
@@ -108,13 +117,14 @@ async function sendMissingParts(
   copy: LargeCopy,
 ): Promise<StagedFile | null> {
   const { store, tree } = parts;
-  if (copy.like?.isSame === true) return completeFromNode(copy, []);
+  // `like` is a file in the tree that may have some or all of the content.
+  if (copy.like?.isSame === true) return completeFromNode(copy, NO_CHUNKS);
 
+  const cachedOrAskedChunks = () =>
+    store.chunkLists.get(fileOf(upload.seen)?.hash) ?? tree.chunks(copy.path);
   const [stagedBytes, chunksThere] = await Promise.all([
     tree.stagedBytes(copy.name),
-    copy.like === null
-      ? []
-      : (store.chunkLists.get(fileOf(upload.seen)?.hash) ?? tree.chunks(copy.path)),
+    copy.like === null ? NO_CHUNKS : cachedOrAskedChunks(),
   ]);
   if (stagedBytes === 0) return sendFromStart(parts, upload, copy, chunksThere);
   return completeFromNode(copy, chunksThere);
@@ -168,8 +178,8 @@ export function currentEntry(
   const hasSameTime = Math.abs(stat.mtimeMs * 1000 - entry.timeUs - 0.5) < 1;
   if (hasSameSize && hasSameTime) return entry;
 
-  const timeUs =
-    fileOf(scanner.entryIfUnchanged(path, stat) ?? undefined)?.timeUs ?? timeUsOf(diskPath, stat);
+  const cachedEntry = scanner.entryIfUnchanged(path, stat);
+  const timeUs = cachedEntry?.kind === 'file' ? cachedEntry.timeUs : timeUsOf(diskPath, stat);
   if (hasSameSize && timeUs === entry.timeUs) return entry;
   return { ...entry, size: stat.size, timeUs, hash: null };
 }
