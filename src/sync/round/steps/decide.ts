@@ -240,12 +240,12 @@ function canAppendHere(
 ): boolean {
   const fileHere = fileOf(states.here.get(path));
   if (fileHere === undefined || !states.grewThere.has(path)) return false;
-  if (!hasSameContent(fileHere, states.agreed.get(path))) return false;
+  if (fileHere.hash === null || !hasSameContent(fileHere, states.agreed.get(path))) return false;
 
   const isStream = isLog(path) || (isSource(states, path) && openThere.has(path));
   if (!isStream) return false;
   // The earlier content of a source must be kept, for `undo`.
-  if (isSource(states, path) && !store.contents.has(fileHere.hash ?? '')) return false;
+  if (isSource(states, path) && !store.contents.has(fileHere.hash)) return false;
 
   // Appending would also change a hard link to the file, which may be a path that needs the user's
   // consent.
