@@ -29,29 +29,30 @@ interface StagedFile extends Pick<Placing, 'appends'> {
  */
 export class Fetcher {
   readonly #parts: RoundParts;
-  readonly #here: Entries;
+  readonly #entriesHere: Entries;
   readonly #staged = new Map<string, StagedFile>();
   #reservedBytes = 0;
 
-  constructor(parts: RoundParts, here: Entries) {
+  constructor(parts: RoundParts, entriesHere: Entries) {
     this.#parts = parts;
-    this.#here = here;
+    this.#entriesHere = entriesHere;
   }
 
   /**
+   * Fetches those of these files that are not staged yet.
    * @returns the paths of the files that have changed there since they were hashed, or for which
    *   there is no room
    */
   async fetch(files: readonly Wanted[]): Promise<string[]> {
-    const isMissing = ({ path }: Wanted): boolean => !this.#staged.has(path);
-    const missing = files.filter(isMissing);
-    const fitting = this.#reserveWhatFits(missing);
+    const isUnstaged = ({ path }: Wanted): boolean => !this.#staged.has(path);
+    const toFetch = files.filter(isUnstaged);
+    const fitting = this.#reserveWhatFits(toFetch);
 
     await this.#fetchSmall(fitting.filter((file) => !isLarge(file)));
     for (const file of fitting.filter(isLarge)) await this.#fetchLarge(file);
     await this.#dropOutdatedAppends(fitting);
 
-    return missing.filter(isMissing).map(({ path }) => path);
+    return toFetch.filter(isUnstaged).map(({ path }) => path);
   }
 
   /**
@@ -60,11 +61,12 @@ export class Fetcher {
    */
   put({ path, entry, offset }: Wanted, bytes: Uint8Array): void {
     const { endpoint, contents } = this.#parts.store;
-    const content = endpoint.newStagedName();
-    writeFileWithHoles(endpoint.stagedPath(content), bytes);
-    this.#staged.set(path, offset === undefined ? { content } : { content, appends: true });
+    const isAppend = offset !== undefined;
+    const name = endpoint.newStagedName();
+    writeFileWithHoles(endpoint.stagedPath(name), bytes);
+    this.#staged.set(path, isAppend ? { content: name, appends: true } : { content: name });
 
-    const isWholeSource = !isProductEntry(entry) && offset === undefined;
+    const isWholeSource = !isProductEntry(entry) && !isAppend;
     if (isWholeSource && contents.acceptsTexts && entry.hash !== null && isText(bytes))
       contents.keep(entry.hash, bytes);
   }
@@ -113,14 +115,14 @@ export class Fetcher {
     const calls = new Pipeline();
     for (const batch of batchesOf(files, bytesToFetch)) {
       const call = this.#parts.tree.read(batch.map(pieceToFetch));
-      await calls.add(call, (contents) => this.#stageBatch(batch, contents));
+      await calls.add(call, (answers) => this.#stageBatch(batch, answers));
     }
     await calls.end();
   }
 
-  #stageBatch(batch: readonly Wanted[], contents: readonly (Uint8Array | null)[]): void {
+  #stageBatch(batch: readonly Wanted[], answers: readonly (Uint8Array | null)[]): void {
     for (const [at, file] of batch.entries()) {
-      const bytes = contents[at] ?? null;
+      const bytes = answers[at] ?? null;
       if (bytes === null) continue;
       const isAppend = file.offset !== undefined;
       if (isAppend || hashOf(bytes) === file.entry.hash) this.put(file, bytes);
@@ -139,7 +141,7 @@ export class Fetcher {
       from: this.#parts.tree,
       to: endpoint,
       name,
-      like: isAppend ? null : reusableOf(path, entry, this.#here),
+      like: isAppend ? null : reusableOf(path, entry, this.#entriesHere),
       onBytes: () => undefined,
     });
     if (copied === null) return;
@@ -155,14 +157,18 @@ export class Fetcher {
 
   /** If not all of the files fit on the disk, at least the sources are fetched. */
   #reserveWhatFits(files: readonly Wanted[]): readonly Wanted[] {
-    if (this.#reserveRoom(files)) return files;
+    const doAllFit = this.#reserveRoom(files);
+    if (doAllFit) return files;
+
     const sources = files.filter(({ entry }) => !isProductEntry(entry));
-    return this.#reserveRoom(sources) ? sources : [];
+    const doSourcesFit = this.#reserveRoom(sources);
+    return doSourcesFit ? sources : [];
   }
 
   /**
    * Reserves room for these files, or notes why there is none. A node could otherwise fill this
    * disk.
+   * @returns whether they fit
    */
   #reserveRoom(files: readonly Wanted[]): boolean {
     const bytes = files.reduce((sum, file) => sum + bytesToFetch(file), 0);
@@ -204,17 +210,22 @@ function pieceToFetch(file: Wanted): Piece {
 }
 
 /**
- * Finds a file in `entries` whose chunks a large transfer can reuse: one with the same content, or
- * the old version.
+ * Finds a file that the receiver of a large transfer has, and whose chunks need not be sent: one
+ * with the wanted content at any path, or else the old version at `path`.
  */
 export function reusableOf(
   path: string,
-  { hash }: FileEntry,
-  entries: Entries,
+  wanted: FileEntry,
+  receiverEntries: Entries,
 ): ReusableFile | null {
-  if (hash !== null) {
-    for (const [other, entry] of entries)
-      if (entry.kind === 'file' && entry.hash === hash) return { path: other, isSame: true };
+  if (wanted.hash !== null) {
+    for (const [candidatePath, entry] of receiverEntries) {
+      const hasWantedContent = entry.kind === 'file' && entry.hash === wanted.hash;
+      if (hasWantedContent) return { path: candidatePath, isSame: true };
+    }
   }
-  return sizeOf(entries.get(path)) > BATCH_BYTES ? { path, isSame: false } : null;
+
+  // An old version that fits into one call could save no more than that call.
+  const isOldVersionWorthReusing = sizeOf(receiverEntries.get(path)) > BATCH_BYTES;
+  return isOldVersionWorthReusing ? { path, isSame: false } : null;
 }

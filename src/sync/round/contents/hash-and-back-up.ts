@@ -29,34 +29,38 @@ export async function fillInHashes(
 
 /**
  * Stores the contents of files here that are about to be replaced.
- * @returns the paths that changed since the scan
+ * @returns the paths that were not stored, since they have changed since the scan, can't be opened
+ *   or have no hash
  */
 export async function backUpHere(
   { endpoint, contents }: ProjectStore,
   files: readonly FileAt[],
 ): Promise<string[]> {
-  const changed: string[] = [];
+  const unstored: string[] = [];
+  // A stored content may soon be the only copy, so it must survive a power cut.
+  const mustSync = true;
   let unwrittenBytes = 0;
   await endpoint.withFiles((open) => {
     for (const { path, entry } of files) {
       const { hash, size } = entry;
       const file = hash === null ? null : ifThere(() => open(path), NO_ACCESS);
       if (hash === null || file === null) {
-        changed.push(path);
+        unstored.push(path);
         continue;
       }
 
       const isStored = closing(file, () => storeIfUnchanged(contents, file, hash, size));
-      if (!isStored) changed.push(path);
+      if (!isStored) unstored.push(path);
 
       if (size <= TEXT_BYTES_MAX) unwrittenBytes += size;
-      if (unwrittenBytes <= UNWRITTEN_BYTES_MAX) continue;
-      contents.flush(true);
-      unwrittenBytes = 0;
+      if (unwrittenBytes > UNWRITTEN_BYTES_MAX) {
+        contents.flush(mustSync);
+        unwrittenBytes = 0;
+      }
     }
   });
-  contents.flush(true);
-  return changed;
+  contents.flush(mustSync);
+  return unstored;
 }
 
 /**
@@ -69,12 +73,10 @@ function storeIfUnchanged(
   hash: string,
   size: number,
 ): boolean {
-  if (size > TEXT_BYTES_MAX)
-    return contents.keepFile(
-      hash,
-      file.diskPath,
-      () => file.stat.size === size && isUnchanged(file),
-    );
+  if (size > TEXT_BYTES_MAX) {
+    const isStillAsScanned = (): boolean => file.stat.size === size && isUnchanged(file);
+    return contents.keepFile(hash, file.diskPath, isStillAsScanned);
+  }
 
   const bytes = readAt(file.fd, 0, size);
   if (hashOf(bytes) !== hash) return false;

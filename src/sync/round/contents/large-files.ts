@@ -40,6 +40,7 @@ export interface LargeCopy extends Piece {
   readonly to: Endpoint;
   /** The name of the staged file at the receiver. */
   readonly name: string;
+  /** The receiver's file from which chunks are taken; null if all is to be sent. */
   readonly like: ReusableFile | null;
   /** Is told how many bytes have crossed the link, after each call. */
   readonly onBytes: (bytes: number) => void;
@@ -64,7 +65,7 @@ interface Step extends Run {
  */
 export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: string | null } | null> {
   const { from, to, name, onBytes } = copy;
-  const [runs, stagedBytes] = await Promise.all([runsOf(copy), to.stagedBytes(name)]);
+  const [runs, stagedBytes] = await Promise.all([planRuns(copy), to.stagedBytes(name)]);
   const sendsEveryByte = stagedBytes === 0 && runs.every(({ isReused }) => !isReused);
   const hasher = sendsEveryByte ? createHash('sha256') : null;
   const reads = new Pipeline(PIECES_AHEAD_MAX);
@@ -72,6 +73,7 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
   let hasFailed = false;
 
   const stage = async (step: Step, bytes: Uint8Array): Promise<void> => {
+    // The receiver copies a piece from its own file, and takes a number of bytes from the body.
     const parts = step.isReused ? piecesOf(step.piece, BATCH_BYTES) : [bytes.length];
     const call = to.stage(name, step.stagedOffset, parts, bytes);
     hasher?.update(bytes);
@@ -96,18 +98,21 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
 }
 
 /** Plans which stretches of the file are sent, and which the receiver has. */
-async function runsOf({ from, to, path, offset, size, like }: LargeCopy): Promise<Run[]> {
+async function planRuns({ from, to, path, offset, size, like }: LargeCopy): Promise<Run[]> {
   const sendAll = [{ piece: { path, offset, size }, isReused: false }];
   if (like === null) return sendAll;
   if (like.isSame) return [{ piece: { path: like.path, offset, size }, isReused: true }];
 
-  const [chunks, receiverChunks] = await Promise.all([from.chunks(path), to.chunks(like.path)]);
-  if (!areValidChunks(chunks, size)) return sendAll;
+  const [senderChunks, receiverChunks] = await Promise.all([
+    from.chunks(path),
+    to.chunks(like.path),
+  ]);
+  if (!areValidChunks(senderChunks, size)) return sendAll;
 
   const receiverOffsets = offsetsOf(receiverChunks);
   const runs: Run[] = [];
   let senderOffset = 0;
-  for (const chunk of chunks) {
+  for (const chunk of senderChunks) {
     const receiverOffset = receiverOffsets.get(chunk.hash);
     const isReused = receiverOffset !== undefined;
     const source = isReused
@@ -127,7 +132,11 @@ function areValidChunks(chunks: readonly Chunk[], fileBytes: number): boolean {
 /** Adds a run, or lengthens the last one if the new one continues it. */
 function appendRun(runs: Run[], run: Run): void {
   const last = runs.at(-1);
-  if (last?.isReused === run.isReused && last.piece.offset + last.piece.size === run.piece.offset) {
+  const continuesLast =
+    last !== undefined &&
+    last.isReused === run.isReused &&
+    last.piece.offset + last.piece.size === run.piece.offset;
+  if (continuesLast) {
     const size = last.piece.size + run.piece.size;
     runs[runs.length - 1] = { ...last, piece: { ...last.piece, size } };
   } else {
@@ -188,6 +197,7 @@ export async function sendLarge(
   const canReuse = receiverChunks.length > 0;
   const keepsChunkList = lists !== null && size >= LISTED_BYTES_MIN;
   const writer = new StagedFileWriter(copy, receiverChunks);
+  // If chunks can be reused, the bytes reach the writer through the chunker.
   const chunker = new Chunker(receiverChunks, canReuse ? writer.addChunk : undefined);
   const hasher = createHash('sha256');
   const buffer = Buffer.allocUnsafeSlow(PIECE_BYTES);
@@ -204,7 +214,8 @@ export async function sendLarge(
     hasher.update(bytes);
     if (canReuse || keepsChunkList) chunker.add(bytes);
     if (isLastPiece) chunker.finish();
-    // Such a piece fills a call, so it is sent before the buffer is used again.
+    // The bytes need no copy: they fill a call or end the file, so they are sent before the buffer
+    // is used again.
     if (!canReuse) writer.addBytes(bytes);
 
     if (writer.isCallFull || isLastPiece) await writer.send();
@@ -241,7 +252,7 @@ class StagedFileWriter {
   readonly #copy: Omit<LargeCopy, 'like'>;
   readonly #receiverOffsets: ReadonlyMap<string, number>;
   readonly #calls = new Pipeline(PIECES_AHEAD_MAX);
-  #next = emptyCall();
+  #nextCall = emptyCall();
   #stagedOffset = 0;
 
   constructor(copy: Omit<LargeCopy, 'like'>, receiverChunks: readonly Chunk[]) {
@@ -251,9 +262,9 @@ class StagedFileWriter {
 
   /** The bytes are not copied, and must stay as they are until `send`. */
   addBytes(bytes: Uint8Array): void {
-    this.#next.parts.push(bytes.length);
-    this.#next.bodies.push(bytes);
-    this.#next.bodyBytes += bytes.length;
+    this.#nextCall.parts.push(bytes.length);
+    this.#nextCall.bodies.push(bytes);
+    this.#nextCall.bodyBytes += bytes.length;
   }
 
   /** Adds a reference to the chunk if the receiver has it, and otherwise a copy of its bytes. */
@@ -262,24 +273,24 @@ class StagedFileWriter {
     if (offset === undefined) {
       this.addBytes(Buffer.from(bytes));
     } else {
-      this.#next.parts.push({ path: this.#copy.path, offset, size: bytes.length });
-      this.#next.reusedBytes += bytes.length;
+      this.#nextCall.parts.push({ path: this.#copy.path, offset, size: bytes.length });
+      this.#nextCall.reusedBytes += bytes.length;
     }
   };
 
   get isCallFull(): boolean {
-    const { bodyBytes, reusedBytes } = this.#next;
+    const { bodyBytes, reusedBytes } = this.#nextCall;
     return bodyBytes >= BATCH_BYTES || bodyBytes + reusedBytes >= REUSED_BYTES_MAX;
   }
 
   /** Sends what was added. It waits only while too many calls are in flight. */
   async send(): Promise<void> {
     const { to, name, onBytes } = this.#copy;
-    const { parts, bodies, bodyBytes, reusedBytes } = this.#next;
+    const { parts, bodies, bodyBytes, reusedBytes } = this.#nextCall;
     const body = bodies.length === 1 ? (bodies[0] ?? NO_BYTES) : Buffer.concat(bodies);
     const call = to.stage(name, this.#stagedOffset, parts, body);
 
-    this.#next = emptyCall();
+    this.#nextCall = emptyCall();
     this.#stagedOffset += bodyBytes + reusedBytes;
     this.sentBytes += bodyBytes;
 

@@ -27,6 +27,7 @@ import { nameOf } from '../../../protocol/sync/tree-path.ts';
 import { hashOf } from '../../files/file-content.ts';
 import { createGit } from '../../git/run-git.ts';
 import type { ProjectStore } from '../state/project-store.ts';
+import { readStoredContent } from './stored-content.ts';
 
 /**
  * To find the base of a file that is new on both sides, at most this many vanished files are read.
@@ -36,8 +37,8 @@ const BASES_READ_MAX = 16;
 /** The two versions of a path. */
 interface Texts {
   readonly path: string;
-  readonly here: Uint8Array;
-  readonly there: Uint8Array;
+  readonly textHere: Uint8Array;
+  readonly textThere: Uint8Array;
 }
 
 interface Merged {
@@ -46,62 +47,66 @@ interface Merged {
 }
 
 /**
- * Merges the file here with the other side's text, if `mergeKindOf` allows that. The result is as
- * new as the newer one.
+ * Merges the file here with the other side's text, if `mergeKindOf` allows that. The result gets
+ * the later of the two times, and is not written to the project.
  * @returns `changed` if the file here is not as the states say, and null if the two don't merge
  */
 export async function mergeFile(
   store: ProjectStore,
   states: States,
   path: string,
-  there: Uint8Array,
+  textThere: Uint8Array,
   writing: Writing = UNKNOWN_WRITING,
 ): Promise<Merged | 'changed' | null> {
   const kind = mergeKindOf(states, path, writing);
   const entryHere = fileOf(states.here.get(path));
   if (kind === null || entryHere === undefined) return null;
 
-  const [here = null] = await store.endpoint.read([{ path, offset: 0, size: entryHere.size }]);
-  if (here === null || hashOf(here) !== entryHere.hash) return 'changed';
-  if (!isText(here) || !isText(there)) return null;
+  const [textHere = null] = await store.endpoint.read([{ path, offset: 0, size: entryHere.size }]);
+  if (textHere === null || hashOf(textHere) !== entryHere.hash) return 'changed';
+  if (!isText(textHere) || !isText(textThere)) return null;
 
   const base = fileOf(states.agreed.get(path));
-  const texts = { path, here, there };
-  const text =
+  const texts = { path, textHere, textThere };
+  const mergedText =
     base === undefined
       ? await mergeWithoutAgreedVersion(store, states, texts, writing)
       : await mergeOnBase(store, base, kind, texts);
-  if (text === null) return null;
+  if (mergedText === null) return null;
 
-  const hash = hashOf(text);
+  const hash = hashOf(mergedText);
   // Equal texts to which nothing was appended are left to the rule for equal contents.
   if (hash === entryHere.hash && hasSameContent(entryHere, states.there.get(path))) return null;
   const timeUs = Math.max(entryHere.timeUs, timeOf(states.there.get(path)));
-  return { entry: { ...entryHere, size: text.length, hash, timeUs }, text };
+  return { entry: { ...entryHere, size: mergedText.length, hash, timeUs }, text: mergedText };
 }
 
-/** Keeps both additions if both sides only appended. Other changes are merged by git, if at all. */
+/**
+ * Keeps both additions if both sides only appended. Other changes are merged by git, if the kind is
+ * `lines` and the base is stored. Otherwise only what was appended there can be added.
+ */
 async function mergeOnBase(
   store: ProjectStore,
   base: FileEntry,
   kind: 'lines' | 'ends',
-  { here, there }: Texts,
+  { textHere, textThere }: Texts,
 ): Promise<Uint8Array | null> {
   const hasAppended = (text: Uint8Array): boolean =>
     text.length >= base.size && hashOf(text.subarray(0, base.size)) === base.hash;
-  if (hasAppended(here) && hasAppended(there)) {
-    const ends = mergeEnds(base.size, here, there);
-    if (ends !== null) return ends;
+  if (hasAppended(textHere) && hasAppended(textThere)) {
+    const withBothEnds = mergeEnds(base.size, textHere, textThere);
+    if (withBothEnds !== null) return withBothEnds;
   }
 
-  const baseText = kind === 'lines' ? store.contents.read(base.hash ?? '') : null;
+  const baseText = kind === 'lines' ? readStoredContent(store.contents, base) : null;
   if (baseText !== null)
-    return isText(baseText) ? mergeByGit(store, [here, baseText, there]) : null;
+    return isText(baseText) ? mergeByGit(store, [textHere, baseText, textThere]) : null;
 
   // A merge may have added lines here while the file grew again there. The agreed lines are then
   // still here, in order.
-  const hasOnlyGrown = hasAppended(there) && hasLinesOf(here, there.subarray(0, base.size));
-  return hasOnlyGrown ? mergeEnds(base.size, here, there) : null;
+  const hasOnlyGrown =
+    hasAppended(textThere) && hasLinesOf(textHere, textThere.subarray(0, base.size));
+  return hasOnlyGrown ? mergeEnds(base.size, textHere, textThere) : null;
 }
 
 /**
@@ -114,21 +119,21 @@ async function mergeWithoutAgreedVersion(
   texts: Texts,
   writing: Writing,
 ): Promise<Uint8Array | null> {
-  const { path, here, there } = texts;
+  const { path, textHere, textThere } = texts;
   const moved = findMovedBase(store, states, texts);
   if (moved !== null) {
-    const isBaseOfBoth = isMadeFrom(here, moved.text) && isMadeFrom(there, moved.text);
+    const isBaseOfBoth = isMadeFrom(textHere, moved.text) && isMadeFrom(textThere, moved.text);
     return isBaseOfBoth ? mergeOnBase(store, moved.entry, 'lines', texts) : null;
   }
 
   const wasAppendedThere = writing.there === 'appended';
   const isAlike = hasSameContent(states.here.get(path), states.there.get(path));
-  if (wasAppendedThere && (writing.isFromJob || isAlike)) return mergeEnds(0, here, there);
+  if (wasAppendedThere && (writing.isFromJob || isAlike)) return mergeEnds(0, textHere, textThere);
 
   // Similar texts had a base that is lost, but two runs of one program log mostly the same lines.
-  if (!isLog(path) && areVersionsOfOneText(here, there)) return null;
-  const sharedBytes = wasAppendedThere ? 0 : commonLinesLength(here, there);
-  return mergeEnds(sharedBytes, here, there);
+  if (!isLog(path) && areVersionsOfOneText(textHere, textThere)) return null;
+  const sharedBytes = wasAppendedThere ? 0 : commonLinesLength(textHere, textThere);
+  return mergeEnds(sharedBytes, textHere, textThere);
 }
 
 /**
@@ -138,19 +143,19 @@ async function mergeWithoutAgreedVersion(
 function findMovedBase(
   { contents }: ProjectStore,
   states: States,
-  { path, here, there }: Texts,
+  { path, textHere, textThere }: Texts,
 ): { readonly entry: FileEntry; readonly text: Uint8Array } | null {
   const vanished = filesOf(states.agreed, vanishedTexts(states));
   for (const { entry } of vanished) {
-    if (hasSameContent(entry, states.here.get(path))) return { entry, text: here };
-    if (hasSameContent(entry, states.there.get(path))) return { entry, text: there };
+    if (hasSameContent(entry, states.here.get(path))) return { entry, text: textHere };
+    if (hasSameContent(entry, states.there.get(path))) return { entry, text: textThere };
   }
 
-  const namesakes = vanished.filter((one) => nameOf(one.path) === nameOf(path));
+  const namesakes = vanished.filter((file) => nameOf(file.path) === nameOf(path));
   const namesakesFirst = [...new Set([...namesakes, ...vanished])];
   for (const { entry } of namesakesFirst.slice(0, BASES_READ_MAX)) {
-    const text = contents.read(entry.hash ?? '');
-    if (text !== null && (isMadeFrom(here, text) || isMadeFrom(there, text)))
+    const text = readStoredContent(contents, entry);
+    if (text !== null && (isMadeFrom(textHere, text) || isMadeFrom(textThere, text)))
       return { entry, text };
   }
   return null;
@@ -159,7 +164,7 @@ function findMovedBase(
 /** @returns null if the changes conflict */
 async function mergeByGit(
   { endpoint, env }: ProjectStore,
-  texts: readonly [here: Uint8Array, base: Uint8Array, there: Uint8Array],
+  texts: readonly [textHere: Uint8Array, base: Uint8Array, textThere: Uint8Array],
 ): Promise<Uint8Array | null> {
   const files = texts.map((text) => {
     const path = endpoint.stagedPath();
