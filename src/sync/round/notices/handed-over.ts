@@ -4,8 +4,9 @@ import { bytesOfText } from '../../../util/index.ts';
 import { patternsOf } from '../../scan/path-classifier.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 
-/** @returns a function that tells whether a path is that of such a file */
-export function handedOverIn({ scan }: RoundRequest): (path: string) => boolean {
+/** Makes a function that tells whether the job hands the file at a path over as a result. */
+export function handedOverMatcher({ scan }: RoundRequest): (path: string) => boolean {
   const patterns = patternsOf((scan.handedOver ?? []).map(bytesOfText));
-  return (path) => patterns?.match(path, false) === true;
+  const isFolder = false;
+  return (path) => patterns?.match(path, isFolder) === true;
 }

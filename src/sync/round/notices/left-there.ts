@@ -40,20 +40,23 @@ const lastScanUpTo = (syncState: SyncState, sinceMs: number): StartScan =>
   startScans.get(syncState)?.findLast(({ atMs }) => atMs <= sinceMs) ?? UNKNOWN_START;
 
 /**
- * Keeps the scan of a round that starts jobs. It later shows what they wrote with old times, at no
- * round trip.
+ * Keeps the scan of a round that starts jobs. When they have ended, a comparison with it shows even
+ * those of their files that they gave an old time, and costs no round trip.
  */
 export function keepStartScan(
   { syncState }: RoundParts,
   { scans: { there }, jobs }: Situation,
   atMs: number,
 ): void {
-  const neededSinceMs = jobs.length === 0 ? atMs : lastScanUpTo(syncState, firstStartMs(jobs)).atMs;
-  const needed = (startScans.get(syncState) ?? []).filter(
-    (one) => one.atMs >= neededSinceMs && one.atMs !== atMs,
-  );
+  const oldestNeededMs =
+    jobs.length === 0 ? atMs : lastScanUpTo(syncState, firstStartMs(jobs)).atMs;
+  const earlierScans = startScans.get(syncState) ?? [];
+  // The scan of an earlier pass of this round has the same time, and is replaced.
+  const stillNeeded = earlierScans
+    .filter((scan) => scan.atMs >= oldestNeededMs && scan.atMs !== atMs)
+    .slice(0, START_SCANS_MAX - 1);
   const { entries, excluded } = there;
-  startScans.set(syncState, [...needed.slice(0, START_SCANS_MAX - 1), { atMs, entries, excluded }]);
+  startScans.set(syncState, [...stillNeeded, { atMs, entries, excluded }]);
 }
 
 /** When the first of some jobs started, by the executor's clock, and what the tree held then. */
@@ -65,10 +68,10 @@ interface JobsStart {
 export interface LeftInTree {
   readonly left: readonly LeftFiles[];
   /**
-   * Left-out folders that are too large to be searched whole, and in whose searched part the jobs
-   * wrote nothing.
+   * The left-out paths at which no write of the jobs was found, but which are unreadable or too
+   * large to be searched whole.
    */
-  readonly unsearched: readonly string[];
+  readonly unsearchedForWrites: readonly string[];
 }
 
 /**
@@ -97,7 +100,7 @@ export async function findLeft(
 
   return {
     left: summedUp([...outputsBelowLinks(scans, outputs), ...excluded, ...postponed]),
-    unsearched: unlisted.unsearched,
+    unsearchedForWrites: unlisted.unsearchedForWrites,
   };
 }
 
@@ -112,7 +115,7 @@ function writtenListed(
   return writtenAndPassedOver(states, scans.here, since, isOutput);
 }
 
-/** Each such file is put down to the link here that kept it from coming. */
+/** Puts each output that would lie below a link here down to that link, which kept it away. */
 function outputsBelowLinks({ there }: Scans, { belowLinks }: Outputs): LeftFiles[] {
   return [...belowLinks].map(([path, link]) => ({
     path: link,
@@ -131,28 +134,28 @@ async function writtenUnlisted(
   { there }: Scans,
   start: JobsStart,
 ): Promise<LeftInTree> {
-  const roots = [...there.excluded].flatMap(([path, why]) =>
+  const leftOut = [...there.excluded].flatMap(([path, why]) =>
     isRemade(why) ? [] : [{ path, why }],
   );
-  const askable = roots.map(({ path }) => path).filter((path) => filePathProblem(path) === null);
+  const askable = leftOut.map(({ path }) => path).filter((path) => filePathProblem(path) === null);
   const answers = await tree.countWritten(askable, start.sinceMs);
   const counts = new Map(askable.map((path, at) => [path, answers[at]]));
 
   const left: LeftFiles[] = [];
-  const unsearched: string[] = [];
-  for (const { path, why } of roots) {
+  const unsearchedForWrites: string[] = [];
+  for (const { path, why } of leftOut) {
     const { files = 0, bytes = 0, isPartial = false } = counts.get(path) ?? {};
-    const isNewAndUncounted =
-      (why === 'special' || why === 'unreadable') && !start.scan.excluded.has(path);
+    const mayBeUncountable = why === 'special' || why === 'unreadable';
+    const isNewAndUncounted = mayBeUncountable && !start.scan.excluded.has(path);
     if (files > 0 || isNewAndUncounted) left.push({ path, why, files: Math.max(files, 1), bytes });
-    else if (isPartial || why === 'unreadable') unsearched.push(path);
+    else if (isPartial || why === 'unreadable') unsearchedForWrites.push(path);
   }
-  return { left, unsearched };
+  return { left, unsearchedForWrites };
 }
 
 /**
- * The changed files there that a later round has to bring. Those that wait for a program here count
- * as held back.
+ * The changed files there that a later round has to bring. Those that wait for a program here are
+ * not among them, since the report has them as held back.
  */
 function postponedWrites(
   { syncState, report }: RoundParts,
@@ -186,14 +189,15 @@ function postponedWrites(
 async function withPreciseReasons(
   { store }: RoundParts,
   { here, there }: Scans,
-  all: readonly LeftFiles[],
+  leftFiles: readonly LeftFiles[],
 ): Promise<readonly LeftFiles[]> {
-  const vaguePaths = all.filter(hasVagueReason).map(({ path }) => path);
-  if (vaguePaths.length === 0) return all;
+  const vaguePaths = leftFiles.filter(hasVagueReason).map(({ path }) => path);
+  if (vaguePaths.length === 0) return leftFiles;
   const onDisk = await store.endpoint.entriesAt(new Set(vaguePaths.flatMap(withFoldersAbove)));
   const excludePatterns = patternsOf(here.treeRules.exclude);
+  const mayBeFolder = true;
 
-  return all.flatMap((left): LeftFiles[] => {
+  return leftFiles.flatMap((left): LeftFiles[] => {
     if (!hasVagueReason(left)) return [left];
 
     const link = withFoldersAbove(left.path).find((path) => onDisk.get(path)?.kind === 'link');
@@ -201,7 +205,8 @@ async function withPreciseReasons(
       const isSameLink = isEquivalent(onDisk.get(link), there.entries.get(link));
       return isSameLink ? [] : [{ ...left, path: link, why: 'outward' }];
     }
-    if (excludePatterns?.match(left.path, true) === true) return [{ ...left, why: 'option' }];
+    if (excludePatterns?.match(left.path, mayBeFolder) === true)
+      return [{ ...left, why: 'option' }];
     if (here.excluded.get(left.path) === 'secret') return [{ ...left, why: 'secret' }];
     return [left];
   });

@@ -9,13 +9,13 @@ import {
   pathsWhere,
   seemsTheSame,
 } from '../../rules/round/path-states.ts';
-import type { RoundParts, Situation } from '../situation.ts';
-import { handedOverIn } from './handed-over.ts';
+import type { RoundParts, Scans, Situation } from '../situation.ts';
+import { handedOverMatcher } from './handed-over.ts';
 import { pluralize, quotedCommand, Report } from './report.ts';
 
 /**
- * How many such files are checked before a command. The folders of further ones are named
- * unchecked.
+ * How many sent and then left-out files are checked before a command. The folders of further ones
+ * are named unchecked.
  */
 const CHECKED_FILES_MAX = 4096;
 
@@ -27,10 +27,10 @@ export async function outdatedCopyNotices(
   parts: RoundParts,
   situation: Situation,
 ): Promise<string[]> {
-  const leftOutRoots = sentAndLeftOut(parts, situation);
-  if (leftOutRoots.size === 0) return [];
-  const checked = [...leftOutRoots.keys()].slice(0, CHECKED_FILES_MAX);
-  const uncheckedRoots = new Set([...leftOutRoots.values()].slice(CHECKED_FILES_MAX));
+  const leftOutRootByFile = sentAndLeftOut(parts, situation);
+  if (leftOutRootByFile.size === 0) return [];
+  const checked = [...leftOutRootByFile.keys()].slice(0, CHECKED_FILES_MAX);
+  const uncheckedRoots = new Set([...leftOutRootByFile.values()].slice(CHECKED_FILES_MAX));
 
   const changed = await changedHere(parts, checked);
   const outdated = await stillInTree(parts, changed);
@@ -64,24 +64,30 @@ function noticesOf(
  */
 function sentAndLeftOut(
   { syncState, request }: RoundParts,
-  { states, scans: { here, there } }: Situation,
+  { states, scans }: Situation,
 ): Map<string, string> {
-  const leftOutRoots = new Map<string, string>();
-  if (states.passedOver.length === 0) return leftOutRoots;
+  const leftOutRootByFile = new Map<string, string>();
+  if (states.passedOver.length === 0) return leftOutRootByFile;
   const remadeByTools = new Set(
-    [here, there].flatMap(({ excluded }) => pathsWhere(excluded, isRemade)),
+    [scans.here, scans.there].flatMap(({ excluded }) => pathsWhere(excluded, isRemade)),
   );
-  const isHandedOver = handedOverIn(request);
+  const isHandedOver = handedOverMatcher(request);
 
   for (const path of states.passedOver) {
     const wasSent = isFileOrLink(syncState.agreed.get(path));
     if (!wasSent || isWithin(path, remadeByTools) || isHandedOver(path)) continue;
 
-    let root = rootAmong(path, there.excluded);
-    if (root === undefined && there.entries.has(path)) root = rootAmong(path, here.excluded);
-    if (root !== undefined) leftOutRoots.set(path, root);
+    const root = findLeftOutRoot(scans, path);
+    if (root !== undefined) leftOutRootByFile.set(path, root);
   }
-  return leftOutRoots;
+  return leftOutRootByFile;
+}
+
+/** The path at or above a file that the tree's scan leaves out, or that only the scan here does. */
+function findLeftOutRoot({ here, there }: Scans, path: string): string | undefined {
+  const rootThere = rootAmong(path, there.excluded);
+  if (rootThere !== undefined) return rootThere;
+  return there.entries.has(path) ? rootAmong(path, here.excluded) : undefined;
 }
 
 async function changedHere(
@@ -97,8 +103,9 @@ async function changedHere(
   });
 }
 
-/** No scan lists these files, so the tree is asked. Without paths that costs no round trip. */
+/** Asks the tree which of these left-out files it still has. No paths cost no round trip. */
 async function stillInTree({ tree }: RoundParts, paths: readonly string[]): Promise<string[]> {
-  const counts = await tree.countWritten(paths, 0);
+  const sinceEverMs = 0;
+  const counts = await tree.countWritten(paths, sinceEverMs);
   return paths.filter((_, at) => counts[at]?.files !== 0);
 }

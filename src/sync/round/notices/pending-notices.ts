@@ -5,7 +5,7 @@ import { pathsWhere, withWholeUnits } from '../../rules/round/path-states.ts';
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
 import type { RoundParts, Scans, Situation } from '../situation.ts';
 import type { Decided } from '../steps/decide.ts';
-import { handedOverIn } from './handed-over.ts';
+import { handedOverMatcher } from './handed-over.ts';
 import { findLeft } from './left-there.ts';
 import type { Outputs } from '../steps/out-files.ts';
 import type { SyncState } from '../state/sync-state.ts';
@@ -15,12 +15,9 @@ import { leftNotices } from './ways-home.ts';
 const INSTALLS_NAMED_MAX = 3;
 
 /**
- * For each tree, the folders that could not be searched after its last job. Each is named once, not
- * to every job.
+ * Reports to ended jobs which of their changes are not here, and notes as pending those that
+ * `--exclude` kept there.
  */
-const lastUnsearched = new WeakMap<SyncState, readonly string[]>();
-
-/** Reports to ended jobs which of their changes are not here. */
 export async function reportLeft(
   parts: RoundParts,
   situation: Situation,
@@ -31,18 +28,18 @@ export async function reportLeft(
   const doProductsTravel = parts.request.budget !== null;
 
   reportOpenHere(parts, situation, decided);
-  const { left, unsearched } = await findLeft(parts, situation, decided, outputs);
+  const { left, unsearchedForWrites } = await findLeft(parts, situation, decided, outputs);
   reportLeftFiles(parts, left);
   keepExcludedPending(parts, left);
 
   reportOpenThere(parts, decided, left);
-  reportUnsearched(parts, unsearched);
+  reportNewlyUnsearched(parts, unsearchedForWrites);
   if (doProductsTravel) reportInstalls(parts, situation.scans);
   reportInterruptedAmongOthers(parts, situation);
 }
 
 function reportLeftFiles({ request, report }: RoundParts, left: readonly LeftFiles[]): void {
-  const isHandedOver = handedOverIn(request);
+  const isHandedOver = handedOverMatcher(request);
   const missed = left.filter(({ path }) => !isHandedOver(path));
   report.leftThere = missed.map(({ path, files, bytes }) => ({ path, files, bytes }));
   for (const notice of leftNotices(request, missed)) report.notify(notice);
@@ -93,6 +90,7 @@ function reportOpenHere(
   );
 }
 
+/** If a program there is writing to a file that is due, this names all that was postponed. */
 function reportOpenThere(
   { request, report, syncState }: RoundParts,
   decided: Decided,
@@ -111,19 +109,25 @@ function reportOpenThere(
   );
 }
 
-function reportUnsearched(
+/** For each tree, the paths that could not be searched for writes when jobs last ended in it. */
+const unsearchedLastTime = new WeakMap<SyncState, readonly string[]>();
+
+/**
+ * Warns of left-out paths at which writes of the jobs may have gone unnoticed. A path is not named
+ * to every job, but only if it was not among these the last time.
+ */
+function reportNewlyUnsearched(
   { request, report, syncState }: RoundParts,
-  unsearched: readonly string[],
+  unsearchedForWrites: readonly string[],
 ): void {
-  const unreported = unsearched.filter(
-    (path) => lastUnsearched.get(syncState)?.includes(path) !== true,
-  );
-  lastUnsearched.set(syncState, unsearched);
+  const unsearchedBefore = unsearchedLastTime.get(syncState) ?? [];
+  const newlyUnsearched = unsearchedForWrites.filter((path) => !unsearchedBefore.includes(path));
+  unsearchedLastTime.set(syncState, unsearchedForWrites);
 
   report.notifyOf(
-    unreported,
+    newlyUnsearched,
     (names) =>
-      `${names} ${pluralize(unreported, 'is', 'are')} left out, ` +
+      `${names} ${pluralize(newlyUnsearched, 'is', 'are')} left out, ` +
       `and too large to search or unreadable on ${request.nodeName}: ` +
       'what commands write into that may stay there unnamed',
   );
@@ -131,24 +135,26 @@ function reportUnsearched(
 
 /**
  * Reports dependencies that exist only there, since a command installed them there or they were
- * removed here.
+ * removed here. Those that were only there the last time, too, are not named again.
  */
 function reportInstalls({ request, report, syncState }: RoundParts, scans: Scans): void {
   const isExpected = (path: string): boolean =>
     scans.here.entries.has(path) ||
     scans.here.excluded.has(path) ||
     request.prepared.includes(path);
-  const all = pathsWhere(
+  const onlyThere = pathsWhere(
     scans.there.excluded,
     (why, path) => why === 'dependency' && !isExpected(path),
   );
-  const unreported = all.filter((path) => !syncState.dependenciesOnlyThere.includes(path));
-  syncState.dependenciesOnlyThere = all;
+  const newlyOnlyThere = onlyThere.filter(
+    (path) => !syncState.dependenciesOnlyThere.includes(path),
+  );
+  syncState.dependenciesOnlyThere = onlyThere;
 
   report.notifyOf(
-    unreported,
+    newlyOnlyThere,
     (names) =>
-      `${names} ${pluralize(unreported, 'is', 'are')} installed only on ${request.nodeName}, ` +
+      `${names} ${pluralize(newlyOnlyThere, 'is', 'are')} installed only on ${request.nodeName}, ` +
       'and might not work here: commands here need an install here',
     INSTALLS_NAMED_MAX,
   );
@@ -159,13 +165,15 @@ function reportInstalls({ request, report, syncState }: RoundParts, scans: Scans
  * to that node.
  */
 export function unlistedProducts({ request, report }: RoundParts, scans: Scans): LeftThere[] {
-  const earlier = request.newerThere.filter((path) =>
-    report.leftThere.every((one) => one.path !== path),
-  );
+  const leftNow = new Set(report.leftThere.map(({ path }) => path));
   // The size of the earlier products is no longer known. `files: 2` makes `pinsProject` treat each
   // as a folder.
-  const all = [...report.leftThere, ...earlier.map((path) => ({ path, files: 2, bytes: 0 }))];
-  return all.filter(({ path }) => scans.there.excluded.get(path) === 'ignore_file');
+  const leftEarlier = request.newerThere
+    .filter((path) => !leftNow.has(path))
+    .map((path) => ({ path, files: 2, bytes: 0 }));
+  return [...report.leftThere, ...leftEarlier].filter(
+    ({ path }) => scans.there.excluded.get(path) === 'ignore_file',
+  );
 }
 
 /** Reports to a job that has ended, or to `apply`, that its commits are still on the node. */
@@ -174,12 +182,12 @@ export function reportPendingGit(
   { jobs, git }: Situation,
 ): void {
   if (!syncState.facts.hasPendingGitChanges) return;
-  const ended = jobs.find(({ stage }) => stage !== 'running');
+  const endedJob = jobs.find(({ stage }) => stage !== 'running');
   const isAskedFor = !request.isPeriodic && request.starting.length === 0;
-  if (ended === undefined && !isAskedFor) return;
+  if (endedJob === undefined && !isAskedFor) return;
 
   const remedy =
-    ended === undefined ? 'try again' : `${quotedCommand(`apply ${ended.job}`)} brings it`;
+    endedJob === undefined ? 'try again' : `${quotedCommand(`apply ${endedJob.job}`)} brings it`;
   report.notify(
     `what changed in git on ${request.nodeName} is not here yet, ` +
       `since ${git.whyChangesStayedThere}: ${remedy} afterwards`,

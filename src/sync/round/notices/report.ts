@@ -9,7 +9,8 @@ const NOTICES_MAX = 16;
 const NAMED_PATHS_MAX = 8;
 const ADVISED_PATHS_MAX = 8;
 /**
- * If more paths change in a folder of dependencies, only it is listed, so they crowd out no source.
+ * If more paths change in a folder of dependencies, the folder is listed in their place, so that
+ * they crowd out no source.
  */
 const PATHS_PER_INSTALL_MAX = 20;
 
@@ -36,10 +37,10 @@ export class Report {
   readonly #foldersWithWrites = new Set<string>();
   readonly #foldersWithDeletions = new Set<string>();
   /**
-   * Whether each placed path existed before. A path that was created and deleted again is not
-   * reported.
+   * Whether each path existed before it was first placed. A path that was created and deleted again
+   * is not reported.
    */
-  readonly #existed = new Map<string, boolean>();
+  readonly #existedAtFirst = new Map<string, boolean>();
   readonly #foldersWithNewMode = new Set<string>();
   readonly #placedByIgnoredRoot = new Map<string, Set<string>>();
 
@@ -52,11 +53,15 @@ export class Report {
   };
 
   /**
-   * Adds a notice about these paths, unless there are none. `notice` builds its text from their
-   * names.
+   * Adds a notice about these paths, unless there are none. `wordNotice` builds its text from
+   * their names.
    */
-  notifyOf(paths: readonly string[], notice: (names: string) => string, shownMax?: number): void {
-    if (paths.length > 0) this.notify(notice(namesOfPaths(paths, shownMax)));
+  notifyOf(
+    paths: readonly string[],
+    wordNotice: (names: string) => string,
+    shownMax?: number,
+  ): void {
+    if (paths.length > 0) this.notify(wordNotice(namesOfPaths(paths, shownMax)));
   }
 
   /**
@@ -69,7 +74,7 @@ export class Report {
       const placed = this.#placedByIgnoredRoot.get(ignoredRoot) ?? new Set<string>();
       this.#placedByIgnoredRoot.set(ignoredRoot, placed.add(path));
     }
-    if (!this.#existed.has(path)) this.#existed.set(path, before !== undefined);
+    if (!this.#existedAtFirst.has(path)) this.#existedAtFirst.set(path, before !== undefined);
 
     this.returned.delete(path);
     this.deleted.delete(path);
@@ -82,14 +87,14 @@ export class Report {
     if (isNewFolderMode(before, after)) this.#foldersWithNewMode.add(path);
     if (!this.#foldersWithNewMode.has(parent)) this.returned.delete(parent);
 
-    const isImplied = after.kind === 'folder' && this.#foldersWithWrites.has(path);
-    if (!isImplied || this.#foldersWithNewMode.has(path)) this.returned.add(path);
+    const isImpliedByContents = after.kind === 'folder' && this.#foldersWithWrites.has(path);
+    if (!isImpliedByContents || this.#foldersWithNewMode.has(path)) this.returned.add(path);
     this.#foldersWithWrites.add(parent);
   }
 
   #noteDeleted(path: string, before: MaybeEntry): void {
-    const isImplied = !isFileOrLink(before) && this.#foldersWithDeletions.has(path);
-    if (this.#existed.get(path) === true && !isImplied) this.deleted.add(path);
+    const isImpliedByContents = !isFileOrLink(before) && this.#foldersWithDeletions.has(path);
+    if (this.#existedAtFirst.get(path) === true && !isImpliedByContents) this.deleted.add(path);
     this.#foldersWithDeletions.add(folderOf(path));
   }
 

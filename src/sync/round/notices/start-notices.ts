@@ -17,6 +17,8 @@ import { namesOfPaths, pluralize } from './report.ts';
 
 /** If more files of one ignored folder are missing, a notice names the folder. */
 const NAMED_PER_FOLDER_MAX = 3;
+/** The time of a build that an endpoint does not have. */
+const NEVER_US = -1;
 
 interface Cause {
   readonly explains: (path: string) => boolean;
@@ -29,7 +31,7 @@ const UNKNOWN_CAUSE: Cause = {
   text: 'files changed or could not be read while they were sent',
 };
 
-/** Call this once the round has placed its files. */
+/** What starting jobs must know of files that they lack. Call it once the files are placed. */
 export function startNoticesOf(
   parts: RoundParts,
   situation: Situation,
@@ -47,7 +49,7 @@ export function startNoticesOf(
 function unportableBuildsNewerHere({ states }: Situation): string[] {
   const timesHere = newestUnportable(states, 'here');
   const timesThere = newestUnportable(states, 'there');
-  return pathsWhere(timesHere, (timeUs, folder) => timeUs > (timesThere.get(folder) ?? -1));
+  return pathsWhere(timesHere, (hereUs, folder) => hereUs > (timesThere.get(folder) ?? NEVER_US));
 }
 
 /** One notice for each cause. */
@@ -132,13 +134,22 @@ function whyOverBudget(node: string, skewMs: number): string {
  * The paths with sources first, and with one name for an ignored folder that holds many of them.
  */
 function namesToShow({ ignoredRootOf }: States, paths: readonly string[]): string[] {
-  const counts = new Map<string | null, number>();
-  for (const root of paths.map(ignoredRootOf)) counts.set(root, (counts.get(root) ?? 0) + 1);
-
-  const ignored = paths.flatMap((path) => {
+  const sources: string[] = [];
+  const products: { readonly path: string; readonly root: string }[] = [];
+  const productsPerRoot = new Map<string, number>();
+  for (const path of paths) {
     const root = ignoredRootOf(path);
-    if (root === null) return [];
-    return (counts.get(root) ?? 0) > NAMED_PER_FOLDER_MAX ? [root] : [path];
-  });
-  return [...paths.filter((path) => ignoredRootOf(path) === null), ...new Set(ignored)];
+    if (root === null) {
+      sources.push(path);
+    } else {
+      products.push({ path, root });
+      productsPerRoot.set(root, (productsPerRoot.get(root) ?? 0) + 1);
+    }
+  }
+
+  const crowdedRoots = new Set(
+    pathsWhere(productsPerRoot, (count) => count > NAMED_PER_FOLDER_MAX),
+  );
+  const productNames = products.map(({ path, root }) => (crowdedRoots.has(root) ? root : path));
+  return [...sources, ...new Set(productNames)];
 }

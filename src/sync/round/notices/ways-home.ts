@@ -3,7 +3,7 @@
 // know that they need not add advice.
 import { childPath, folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
-import { literalGlob, pathWord, textOfBytes, unreachable } from '../../../util/index.ts';
+import { append, literalGlob, pathWord, textOfBytes, unreachable } from '../../../util/index.ts';
 import type { LeftFiles, WhyLeft } from '../../rules/round/left-there.ts';
 import { otherPlaceText, type RoundRequest } from '../../thread/origin-interface.ts';
 import { namesOfPaths, pluralize, quotedCommand } from './report.ts';
@@ -15,18 +15,24 @@ const BUILDS_NAMED_MAX = 3;
  * say that instead.
  */
 export function leftNotices(request: RoundRequest, left: readonly LeftFiles[]): string[] {
-  return [...new Set(left.map(({ why }) => why))].flatMap((why) => {
-    const paths = left.filter((one) => one.why === why).map(({ path }) => path);
-    const reasonAndWay = reasonAndWayOf(request, why, paths);
-    if (reasonAndWay === null) return [];
-    const names = namesOfPaths(paths, why === 'unportable' ? BUILDS_NAMED_MAX : undefined);
-    return [
+  const pathsByReason = new Map<WhyLeft, string[]>();
+  for (const { why, path } of left) append(pathsByReason, why, path);
+
+  const notices: string[] = [];
+  for (const [why, paths] of pathsByReason) {
+    const reasonAndWay = wordReasonAndWay(request, why, paths);
+    if (reasonAndWay === null) continue;
+    const names =
+      why === 'unportable' ? namesOfPaths(paths, BUILDS_NAMED_MAX) : namesOfPaths(paths);
+    notices.push(
       `${names} ${pluralize(paths, 'stays', 'stay')} on ${request.nodeName}, ${reasonAndWay}`,
-    ];
-  });
+    );
+  }
+  return notices;
 }
 
-function reasonAndWayOf(
+/** @returns the second half of the notice, or null if the reason gets no notice from this file */
+function wordReasonAndWay(
   request: RoundRequest,
   why: WhyLeft,
   paths: readonly string[],
@@ -72,14 +78,14 @@ function waysFor(
 ): Record<'out' | 'copy' | 'archive' | 'next', string> {
   const [first = ''] = paths;
   const wordOf = (path: string): string => pathWord(textOfBytes(path));
-  const path = wordOf(first);
-  const copy = childPath(folderOf(first), `${node}-${nameOf(first)}`);
+  const firstWord = wordOf(first);
+  const copyPath = childPath(folderOf(first), `${node}-${nameOf(first)}`);
 
-  const byCommand = (words: string, what: string): string => {
+  const byCommand = (words: string, effect: string): string => {
     // No later command gets into a private tree.
     if (tree !== SHARED_TREE)
-      return `a command that runs without --clean can leave ${path} there, to be fetched`;
-    return `${quotedCommand(`run --on ${node} ${words}`)} in the project's top folder ${what}`;
+      return `a command that runs without --clean can leave ${firstWord} there, to be fetched`;
+    return `${quotedCommand(`run --on ${node} ${words}`)} in the project's top folder ${effect}`;
   };
 
   const itOrFirst = pluralize(paths, 'it', 'the first');
@@ -88,9 +94,9 @@ function waysFor(
       `--out ${pathWord(literalGlob(textOfBytes(first)))} -- true`,
       `puts ${itOrFirst} here`,
     ),
-    copy: byCommand(`-- cp -R ${path} ${wordOf(copy)}`, `brings a copy of ${itOrFirst}`),
+    copy: byCommand(`-- cp -R ${firstWord} ${wordOf(copyPath)}`, `brings a copy of ${itOrFirst}`),
     archive: byCommand(
-      `-- tar -cf ${wordOf(`${copy}.tar`)} ${path}`,
+      `-- tar -cf ${wordOf(`${copyPath}.tar`)} ${firstWord}`,
       `brings ${itOrFirst} as an archive`,
     ),
     next: byCommand('-- true', `brings ${itOrFirst}, like every command there`),
