@@ -5,44 +5,52 @@ import { closing } from '../../../platform/descriptors.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { bufferOf } from '../../files/byte-files.ts';
 import { copyWithHoles } from '../../files/sparse-files.ts';
-import { pathIn, TreeFolders } from '../../files/tree-folders.ts';
+import { pathIn, TreeFolders, type TreeOwner } from '../../files/tree-folders.ts';
 import type { Shelf, ShelfFile, ShelfSet } from '../../shelf/shelf.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 
 const READABLE_BY_OWNER = 0o400;
 
-/** Writes the losing version of each file below `folder`, in the place of whatever lies there. */
+/**
+ * Writes the losing version of each file below `folder`, in the place of whatever lies there.
+ * @param files of a conflict set, in which `before` is the winner and `after` the loser
+ */
 export function writeConflictCopies(
   store: ProjectStore,
   folder: string,
   files: readonly ShelfFile[],
 ): void {
   mkdirSync(folder, { recursive: true, mode: 0o700 });
-  const folders = new TreeFolders(folder, null);
+  const thisUser: TreeOwner = null;
+  const folders = new TreeFolders(folder, thisUser);
   closing(folders, () => {
     for (const file of files) writeCopy(store, folders, file);
   });
 }
 
+/** An earlier copy at the path is removed even if the loser's content is not stored. */
 function writeCopy(
   { contents, endpoint }: ProjectStore,
   folders: TreeFolders,
   { path, after: loser }: ShelfFile,
 ): void {
-  const parent = folders.make(folderOf(path), removeChild);
-  const copy = pathIn(parent, nameOf(path));
-  const staged = endpoint.stagedPath();
-  removeChild(parent, nameOf(path));
+  const parent = folders.make(folderOf(path), removeWhatIsInTheWay);
+  const copyPath = pathIn(parent, nameOf(path));
+  // `copyTo` takes no path of bytes, such as the copy's. So a content goes through a staged file.
+  const stagedPath = endpoint.stagedPath();
+  removeWhatIsInTheWay(parent, nameOf(path));
 
   if (loser?.kind === 'link') {
-    symlinkSync(bufferOf(loser.target), copy);
-  } else if (loser?.kind === 'file' && contents.copyTo(loser.hash ?? '', staged)) {
-    copyWithHoles(staged, copy);
-    chmodSync(copy, loser.mode | READABLE_BY_OWNER);
+    symlinkSync(bufferOf(loser.target), copyPath);
+  } else if (loser?.kind === 'file') {
+    const wasStaged = contents.copyTo(loser.hash ?? '', stagedPath);
+    if (!wasStaged) return;
+    copyWithHoles(stagedPath, copyPath);
+    chmodSync(copyPath, loser.mode | READABLE_BY_OWNER);
   }
 }
 
-function removeChild(parent: string, name: string): void {
+function removeWhatIsInTheWay(parent: string, name: string): void {
   rmSync(pathIn(parent, name), { recursive: true, force: true });
 }
 
@@ -53,9 +61,9 @@ function removeChild(parent: string, name: string): void {
 export function removeConflictCopies(
   shelf: Shelf,
   { why, jobs: [job] }: ShelfSet,
-  conflicts: string,
+  conflictsFolder: string,
 ): void {
   if (why !== 'conflict' || job === undefined) return;
-  if (shelf.of(job).every(([, set]) => set.why !== why || set.isGone))
-    rmSync(join(conflicts, job), { recursive: true, force: true });
+  const hasConflictSet = shelf.of(job).some(([, set]) => set.why === 'conflict' && !set.isGone);
+  if (!hasConflictSet) rmSync(join(conflictsFolder, job), { recursive: true, force: true });
 }

@@ -14,6 +14,7 @@ import {
   sizeOf,
 } from '../../rules/round/path-states.ts';
 import { type ShelfFile, type ShelfSet, shelvedIgnoredRoot } from '../../shelf/shelf.ts';
+import { readStoredContent } from '../contents/stored-content.ts';
 import { Report } from '../notices/report.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import { describeGitChange } from '../../repository/describe-change.ts';
@@ -77,7 +78,7 @@ async function patchOf(
 function storedVersion({ contents }: ProjectStore, entry: MaybeEntry): Version | null {
   if (entry?.kind === 'link') return { kind: 'link', target: entry.target };
   if (entry?.kind !== 'file') return null;
-  return { kind: 'file', mode: entry.mode, content: contents.read(entry.hash ?? '') };
+  return { kind: 'file', mode: entry.mode, content: readStoredContent(contents, entry) };
 }
 
 /** The content of a file here. A missing one counts as empty, and a large one gives null. */
@@ -117,8 +118,9 @@ function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
 
   const jobCount = new Set(sets.flatMap(({ jobs }) => jobs)).size;
   if (jobCount > 1) {
+    const isBatchNamed = sets[0]?.batch === job;
     report.notify(
-      sets[0]?.batch === job
+      isBatchNamed
         ? `these are the changes of a whole batch, in which ${jobCount} commands ran`
         : `${jobCount - 1} more ran in the project on that node meanwhile, ` +
             'and their changes are among these',
@@ -155,7 +157,7 @@ function shownFiles(sets: readonly ShelfSet[]): ShownFile[] {
     .sort(byPath);
 }
 
-/** Of ignored files, only held or conflicting ones are shown, and none in a build folder. */
+/** No file of a build folder is shown, and other ignored files only if held or conflicting. */
 function isShown(file: ShelfFile, why: ShelfSet['why']): boolean {
   if (file.unit?.kind === 'build') return false;
   return why !== 'came home' || shelvedIgnoredRoot(file) === undefined;
@@ -170,16 +172,16 @@ function stateOf({ isApplied }: ShelfFile, why: ShelfSet['why']): DiffFile['stat
 /** Joins changes of one file in one state, if the later begins where the earlier has ended. */
 function joinSuccessive(changes: readonly ShownFile[]): ShownFile[] {
   const joined: ShownFile[] = [];
-  const lastIndexes = new Map<string, number>();
+  const lastJoinedByKey = new Map<string, { after?: MaybeEntry }>();
   for (const change of changes) {
     const key = `${change.state} ${change.path}`;
-    const index = lastIndexes.get(key) ?? joined.length;
-    const earlier = joined[index];
+    const earlier = lastJoinedByKey.get(key);
     if (earlier !== undefined && isEquivalent(earlier.after, change.before)) {
-      joined[index] = { ...earlier, after: change.after };
+      earlier.after = change.after;
     } else {
-      lastIndexes.set(key, joined.length);
-      joined.push(change);
+      const extensible = { ...change };
+      lastJoinedByKey.set(key, extensible);
+      joined.push(extensible);
     }
   }
   return joined;

@@ -3,7 +3,7 @@
 // once held sets fill half of the shelf, and only a later command evicts it.
 import { formatSize, messageOf, systemCodeOf } from '../../../util/index.ts';
 import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
-import { fileOf, sizeOf } from '../../rules/round/path-states.ts';
+import { fileOf } from '../../rules/round/path-states.ts';
 import {
   hashesOf,
   isUndoOnly,
@@ -48,7 +48,11 @@ export async function keepWithinLimit<Outcome extends { readonly notices: readon
   return { ...outcome, notices: [...outcome.notices, ...notices] };
 }
 
-/** Tries the harmless ways first. It returns notices for the user. */
+/**
+ * Drops large contents that no set needs, then stores others as differences, and only then evicts
+ * sets or warns of that.
+ * @returns notices for the user
+ */
 async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   const { shelf, contents } = store;
   const { shelfBytesMax: bytesMax, jobs = [] } = terms;
@@ -56,19 +60,23 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   if (store.intentions.all.size > 0) return [];
 
   const hasJobEnded = jobs.some(({ stage }) => stage !== 'running');
-  const isDue = shelf.takeChanged() || (hasJobEnded && contents.bytes > bytesMax);
+  const hasShelfChanged = shelf.takeChanged();
+  const isDue = hasShelfChanged || (hasJobEnded && contents.bytes > bytesMax);
   if (!isDue) return [];
 
-  dropUnshelvedLargeFiles(store);
+  dropLargeContentsNotOnShelf(store);
   if (contents.bytes > bytesMax) await storeAsDifferences(store);
 
-  const newestFirst = shelf.all.filter(([, { isGone }]) => isGone !== true).toReversed();
-  if (contents.bytes <= bytesMax * SHARE_BEFORE_WARNING && newestFirst.length <= SETS_MAX)
-    return [];
-  return noticesOf(new Eviction(store, terms, newestFirst).run(), bytesMax);
+  const newestFirst = shelf.all.filter(([, { isGone }]) => !isGone).toReversed();
+  const hasAmpleRoom =
+    contents.bytes <= bytesMax * SHARE_BEFORE_WARNING && newestFirst.length <= SETS_MAX;
+  if (hasAmpleRoom) return [];
+
+  const eviction = new Eviction(store, terms, newestFirst).run();
+  return noticesOf(eviction, bytesMax);
 }
 
-function dropUnshelvedLargeFiles({ shelf, contents }: ProjectStore): void {
+function dropLargeContentsNotOnShelf({ shelf, contents }: ProjectStore): void {
   // Most stores have no large file, and then the shelf need not be read.
   let shelved: ReadonlySet<string> | undefined;
   contents.dropLarge((hash) => {
@@ -107,13 +115,13 @@ class Eviction {
     const { shelfBytesMax } = this.#terms;
     const targetBytes = this.#isOverLimit ? shelfBytesMax * SHARE_AFTER_TIDYING : shelfBytesMax;
     const valuable = this.#newestFirst.filter(([, set]) => this.#isValuable(set));
-    const others = this.#newestFirst.filter(([, set]) => !this.#isValuable(set));
+    const lessValuable = this.#newestFirst.filter(([, set]) => !this.#isValuable(set));
 
     for (const [id, set] of valuable) this.#keepOrEvict(id, set, shelfBytesMax);
     if (this.#isOverLimit) this.#keepMergeBases(targetBytes);
-    for (const [id, set] of others) this.#keepOrEvict(id, set, targetBytes);
+    for (const [id, set] of lessValuable) this.#keepOrEvict(id, set, targetBytes);
 
-    // These changes of the shelf are no reason to run again after the next round.
+    // Clears the shelf's mark of a change: evictions and warnings are no reason to run again.
     shelf.takeChanged();
     if (this.#isOverLimit) contents.keepOnly((hash) => this.#keptHashes.has(hash), targetBytes);
     return { evicted: this.#evicted, atRisk: this.#atRisk };
@@ -132,14 +140,16 @@ class Eviction {
     const fits = this.#keptBytes + bytes <= allowedBytes;
 
     const lacksRoom = (this.#isOverLimit && !fits) || this.#keptSets >= SETS_MAX;
-    if (lacksRoom && (!this.#isValuable(set) || wasWarnedInTime(set, this.#terms))) {
+    const mayBeEvicted = !this.#isValuable(set) || wasWarnedInTime(set, this.#terms);
+    if (lacksRoom && mayBeEvicted) {
       this.#evict(id, set);
       return;
     }
 
     // A set that alone exceeds the limit is evicted by the next command. Until then it does not
     // count against others.
-    this.#keep(hashes, bytes > shelfBytesMax ? 0 : bytes);
+    const countedBytes = bytes > shelfBytesMax ? 0 : bytes;
+    this.#keep(hashes, countedBytes);
     this.#keptSets += 1;
 
     const isFillingUp = !isUndoOnly(set) && this.#keptBytes > shelfBytesMax * SHARE_BEFORE_WARNING;
@@ -203,9 +213,9 @@ function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): strin
   const limit = `${formatSize(bytesMax)} (workspaces.shelf_bytes_max)`;
   report.notifyOf(
     [...new Set(evicted.flatMap(({ jobs }) => jobs))],
-    (jobs) =>
+    (jobNames) =>
       `to stay within ${limit}, ` +
-      `the shelf let go of what it kept for \`undo\` and \`apply\` of ${jobs}`,
+      `the shelf let go of what it kept for \`undo\` and \`apply\` of ${jobNames}`,
     NAMES_SHOWN_MAX,
   );
 
@@ -235,20 +245,26 @@ async function storeAsDifferences(store: ProjectStore): Promise<void> {
 
   for (const [, { why, files, evictionWarning }] of shelf.all) {
     if (why !== 'came home' || evictionWarning !== undefined) continue;
-    const hashes = files.map((file) => fileOf(versionOnShelf(file))?.hash);
+    const hashesInSet = files.map((file) => fileOf(versionOnShelf(file))?.hash);
+    const isRepeatedInSet = (hash: string): boolean =>
+      hashesInSet.indexOf(hash) !== hashesInSet.lastIndexOf(hash);
     const isNeededOnce = (hash: string): boolean =>
-      setsPerHash.get(hash) === 1 && hashes.indexOf(hash) === hashes.lastIndexOf(hash);
+      setsPerHash.get(hash) === 1 && !isRepeatedInSet(hash);
 
     for (const file of files) {
       const shelved = fileOf(versionOnShelf(file));
-      const hash = shelved?.hash ?? '';
-      if (sizeOf(shelved) > TEXT_BYTES_MAX && contents.has(hash) && isNeededOnce(hash))
+      if (shelved === undefined || shelved.hash === null) continue;
+      const { hash, size } = shelved;
+      if (size > TEXT_BYTES_MAX && contents.has(hash) && isNeededOnce(hash))
         await storeAsDifference(store, file, hash);
     }
   }
 }
 
-/** It does nothing if the file here is not the version that the record expects. */
+/**
+ * Replaces the stored content with this hash by its difference to the file here, if that is still
+ * the version that the record expects.
+ */
 async function storeAsDifference(
   { contents, endpoint }: ProjectStore,
   file: ShelfFile,

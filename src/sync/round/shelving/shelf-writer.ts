@@ -27,8 +27,8 @@ const CONFLICT_COPIES_MAX = 1000;
 
 export class ShelfWriter {
   /**
-   * Whose version lost the conflict at each path. `first copy`, a job beaten by its duplicate, is
-   * not reported.
+   * Whose version lost the conflict at each path. `first copy` stands for a job that was beaten by
+   * its duplicate, and such a loss is not reported.
    */
   readonly losses = new Map<string, EndpointName | 'first copy'>();
   readonly #parts: RoundParts;
@@ -93,21 +93,22 @@ export class ShelfWriter {
     }));
   }
 
-  /** Reports all conflicts and held changes. */
+  /** Closes the set `came home`, reports conflicts and held changes, and writes conflict copies. */
   close(): void {
     this.closeUndoSet();
     for (const { set } of this.#openSets.values()) {
-      if (set.why === 'conflict') this.#reportConflicts(set);
+      if (set.why === 'conflict') this.#copyAndReportLosers(set);
       else if (set.why !== 'came home') this.#reportHeld(set, set.why);
     }
   }
 
   /** By path, the newest unapplied version of the same jobs; for manual edits, that of any job. */
   #heldEarlier(why: HoldReason): Map<string, MaybeEntry> {
-    const jobs = this.#jobsOf(why).join();
+    const ownJobs = this.#chooseJobs(why).join();
     const held = new Map<string, MaybeEntry>();
     for (const [, set] of this.#parts.store.shelf.all) {
-      if (why !== 'no job' && set.jobs.join() !== jobs) continue;
+      const isRelevant = why === 'no job' || set.jobs.join() === ownJobs;
+      if (!isRelevant) continue;
       for (const { path, after, isApplied } of set.files) if (!isApplied) held.set(path, after);
     }
     return held;
@@ -117,7 +118,7 @@ export class ShelfWriter {
    * The jobs to which a set belongs. Manual edits go to the starting job, and late changes to the
    * tree's last jobs.
    */
-  #jobsOf(why: ShelfSet['why']): readonly string[] {
+  #chooseJobs(why: ShelfSet['why']): readonly string[] {
     const { jobs, starting } = this.#parts.request;
     const { lastJobs } = this.#parts.syncState.facts;
     const ended = jobs.filter(({ stage }) => stage !== 'running');
@@ -133,23 +134,33 @@ export class ShelfWriter {
 
   /** Changes this round's set for a reason, or begins it, and writes it to the disk. */
   #updateSet(why: ShelfSet['why'], update: (set: ShelfSet) => ShelfSet): void {
-    const open = this.#openSets.get(why);
-    const set = update(open?.set ?? this.#emptySet(why));
-    const id = this.#parts.store.shelf.put(set, open?.id);
+    const openSet = this.#openSets.get(why);
+    const set = update(openSet?.set ?? this.#emptySet(why));
+    const id = this.#parts.store.shelf.put(set, openSet?.id);
     this.#openSets.set(why, { id, set });
   }
 
   #emptySet(why: ShelfSet['why']): ShelfSet {
     const { batch, nodeName } = this.#parts.request;
-    return { jobs: this.#jobsOf(why), batch, nodeName, why, atMs: this.#atMs, files: [], git: [] };
+    return {
+      jobs: this.#chooseJobs(why),
+      batch,
+      nodeName,
+      why,
+      atMs: this.#atMs,
+      files: [],
+      git: [],
+    };
   }
 
   #reportHeld(set: ShelfSet, why: HoldReason): void {
     const { report, request, syncState } = this.#parts;
-    const protectedFirst = shownPaths(set.files).sort(
-      (one, other) => Number(isProtected(other)) - Number(isProtected(one)),
-    );
-    const names = [...protectedFirst, ...set.git.flatMap(({ change }) => namesOfGitChange(change))];
+    const paths = shownPaths(set.files);
+    const names = [
+      ...paths.filter((path) => isProtected(path)),
+      ...paths.filter((path) => !isProtected(path)),
+      ...set.git.flatMap(({ change }) => namesOfGitChange(change)),
+    ];
     if (names.length === 0) return;
     for (const name of names) report.held.add(name);
 
@@ -159,7 +170,7 @@ export class ShelfWriter {
     if (!needsWarning(why)) report.advice.push(notice);
   }
 
-  #reportConflicts(set: ShelfSet): void {
+  #copyAndReportLosers(set: ShelfSet): void {
     const { store, report, request } = this.#parts;
     const [job = ''] = set.jobs;
     const lost = set.files.filter(

@@ -93,17 +93,20 @@ function dueSets(unshelving: Unshelving): DueSet[] {
  * file's earlier versions stay on the shelf.
  */
 function withoutSupersededFiles(sets: readonly DueSet[]): DueSet[] {
+  // The ids of sets are numbers that rise with time.
   const lastConflictIds = new Map<string, number>();
   for (const { id, set, files } of sets) {
     if (set.why !== 'conflict') continue;
     for (const file of files) lastConflictIds.set(unitOrPath(file), Number(id));
   }
 
+  const isSuperseded = (file: ShelfFile, setId: string): boolean => {
+    const lastConflictId = lastConflictIds.get(unitOrPath(file));
+    return lastConflictId !== undefined && Number(setId) < lastConflictId;
+  };
   return sets.map((due) => ({
     ...due,
-    files: due.files.filter(
-      (file) => Number(due.id) >= (lastConflictIds.get(unitOrPath(file)) ?? 0),
-    ),
+    files: due.files.filter((file) => !isSuperseded(file, due.id)),
   }));
 }
 
@@ -112,8 +115,9 @@ function withoutSupersededFiles(sets: readonly DueSet[]): DueSet[] {
  * name a part of a build folder or database is to name all of it.
  */
 function dueFiles({ paths, isUndo }: Unshelving, { why, files }: ShelfSet): ShelfFile[] {
-  const candidates = files.filter(({ isApplied }) => isApplied === isUndo);
-  if (paths === null) return why === 'conflict' && !isUndo ? [] : candidates;
+  const candidates = files.filter(({ isApplied }) => (isUndo ? isApplied : !isApplied));
+  const needsNames = why === 'conflict' && !isUndo;
+  if (paths === null) return needsNames ? [] : candidates;
 
   const named = new Set(paths);
   const isRootNamed = named.has('');
@@ -129,7 +133,7 @@ function dueFiles({ paths, isUndo }: Unshelving, { why, files }: ShelfSet): Shel
 
 /** A user who names paths means only files. */
 function isGitChangeDue({ paths, isUndo }: Unshelving, { isApplied }: ShelvedGitChange): boolean {
-  return paths === null && isApplied === isUndo;
+  return paths === null && (isUndo ? isApplied : !isApplied);
 }
 
 /** If git can't take its part of a set, the set's files stay as they are, too. */
@@ -181,7 +185,8 @@ async function carryOutGitSteps(
   let set = store.shelf.get(due.id) ?? due.set;
   for (const { index, path, prepared } of steps) {
     const change = await prepared.carryOut();
-    if (change === null) {
+    const isGitBusy = change === null;
+    if (isGitBusy) {
       report.conflicts.add(path);
       report.notify('git is at work here, so its part was left: try again when it is done');
     } else {
@@ -238,6 +243,7 @@ function reportUnnamedLosers(
   );
 }
 
+/** @throws MeshError `nothing_to_apply` if the user has named paths */
 function reportNothingDue(unshelving: Unshelving): void {
   const { report, job, direction, paths, isUndo, followsRound } = unshelving;
   if (paths !== null) {

@@ -5,7 +5,13 @@ import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { childPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { removeIfEmpty } from '../../endpoint/only-copy.ts';
 import { renameAll } from '../../endpoint/renamer.ts';
-import { fileOf, foldersAboveAll, pathsWhere } from '../../rules/round/path-states.ts';
+import type { TreeOwner } from '../../files/tree-folders.ts';
+import {
+  fileOf,
+  foldersAboveAll,
+  type MaybeEntry,
+  pathsWhere,
+} from '../../rules/round/path-states.ts';
 import {
   composed,
   isRespelling,
@@ -55,7 +61,7 @@ export async function moveUnrecordedFiles(
 ): Promise<void> {
   const { store, report } = unshelving;
   const recorded = recordedVersionsOf(unshelving, unshelved);
-  const renames = renamesOf(unshelving, unshelved.set, recorded);
+  const renames = findRenames(unshelving, unshelved.set, recorded);
   const moves = planMoves(unshelving, here, recorded, renames, unshelved.stillDue);
 
   const moved = renameHere(store, moves.allowed);
@@ -100,16 +106,17 @@ function planMoves(
     .filter((move) => !staysExcluded(here, scan, move))
     .map(({ from }) => from);
   // A file that conflicts keeps its folder where it is, and so all else in it.
-  const withConflicts = foldersAboveAll(
+  const foldersWithConflicts = foldersAboveAll(
     stillDue.map(({ path }) => path).filter((path) => recorded.old.has(path)),
   );
 
   return {
     needed,
     allowed: needed.filter(
-      ({ from, by }) => !wouldTravel.includes(from) && !withConflicts.has(by.from),
+      ({ from, by: folderRename }) =>
+        !wouldTravel.includes(from) && !foldersWithConflicts.has(folderRename.from),
     ),
-    pinnedFolders: new Set([...withConflicts, ...foldersAboveAll(wouldTravel)]),
+    pinnedFolders: new Set([...foldersWithConflicts, ...foldersAboveAll(wouldTravel)]),
   };
 }
 
@@ -143,21 +150,20 @@ function leftInRemovedFolders(
 /** @returns the renames that were made */
 function renameHere({ project, scanner }: ProjectStore, renames: readonly Rename[]): Set<Rename> {
   if (renames.length === 0) return new Set();
-  const wasMade = renameAll(project.root, null, 'theirs', scanner, renames);
+  const thisUser: TreeOwner = null;
+  const wasMade = renameAll(project.root, thisUser, 'theirs', scanner, renames);
   return new Set(renames.filter((_, at) => wasMade[at]));
 }
 
 /**
- * Folders count even if an earlier try has taken them, since a file that conflicted then may have
- * kept them in being.
+ * The versions of the due files. Unless paths are named, all folders of the set count, too, even
+ * those that an earlier try has dealt with: a file that conflicted then may have kept them.
  */
 function recordedVersionsOf(
   { isUndo, paths }: Unshelving,
   { set, due }: UnshelvedSet,
 ): RecordedVersions {
-  const folders = set.files.filter(
-    ({ before, after }) => paths === null && (before ?? after)?.kind === 'folder',
-  );
+  const folders = paths === null ? set.files.filter(isFolderRecord) : [];
   const before = new Map<string, Entry>();
   const after = new Map<string, Entry>();
   for (const file of [...folders, ...due]) {
@@ -167,40 +173,49 @@ function recordedVersionsOf(
   return isUndo ? { old: after, wanted: before } : { old: before, wanted: after };
 }
 
+/** Whether the path was a folder before the change, or was absent and has become one. */
+function isFolderRecord({ before, after }: ShelfFile): boolean {
+  return before === undefined ? after?.kind === 'folder' : before.kind === 'folder';
+}
+
 /**
- * The renames that the round noted in the set. A held set has none, nor has one of an earlier
- * release: its files tell.
+ * The renames of folders that the round noted in the set. A held set has none, nor has one of an
+ * earlier release. Then they are inferred from the set's files.
  */
-function renamesOf(
+function findRenames(
   { isUndo }: Unshelving,
   set: ShelfSet,
   { old, wanted }: RecordedVersions,
 ): Rename[] {
   const noted = composed(set.renames ?? []);
-  if (noted.length > 0)
-    return (isUndo ? noted.map(reversed) : noted).filter(({ from }) => old.has(from));
+  if (noted.length > 0) {
+    const inThisDirection = isUndo ? noted.map(reversed) : noted;
+    return inThisDirection.filter(({ from }) => old.has(from));
+  }
+
   const states = {
     agreed: old,
     here: old,
     there: wanted,
     changed: new Set([...old.keys(), ...wanted.keys()]),
   };
-  return renamedFolders(states, 'there', (entry) => fileOf(entry)?.hash ?? '');
+  const fingerprintOf = (entry: MaybeEntry): string => fileOf(entry)?.hash ?? '';
+  return renamedFolders(states, 'there', fingerprintOf);
 }
 
 /**
- * Gives folders their new spelling on a disk that ignores case. One that held unrecorded files
- * still has the old one.
- * @returns those that keep it, since they are `pinned`
+ * Gives folders their new spelling on a disk that ignores case. A folder that held unrecorded files
+ * still has its old spelling after the recorded ones were placed.
+ * @returns the folders that keep the old spelling, since they are `pinned`
  */
 function respell(
   store: ProjectStore,
-  all: readonly Rename[],
+  respellings: readonly Rename[],
   pinned: ReadonlySet<string>,
 ): string[] {
-  const free = all.filter(({ from }) => !pinned.has(from));
+  const free = respellings.filter(({ from }) => !pinned.has(from));
   // The folders above come first, and so have their new spelling by then.
   const renames = free.map(({ from, to }) => ({ from: childPath(folderOf(to), nameOf(from)), to }));
   renameHere(store, renames);
-  return all.filter(({ from }) => pinned.has(from)).map(({ from }) => from);
+  return respellings.filter(({ from }) => pinned.has(from)).map(({ from }) => from);
 }

@@ -59,7 +59,7 @@ export async function unshelveFiles(
 
   const staged = await stageFromShelf(store, filesOf(reconciled.plan, withNewContent));
   const changedMeanwhile = await backUpHere(store, replaced);
-  const inUse = await pathsInUse(unshelving, planned, replaced);
+  const inUse = await findAndReportPathsInUse(unshelving, planned, replaced);
 
   const obstacles = [...conflicting, ...staged.damaged, ...changedMeanwhile, ...inUse];
   const skipped = postponedPaths(states, reconciled, units, obstacles);
@@ -68,13 +68,13 @@ export async function unshelveFiles(
   const unplaced = await placeAndRecord(unshelving, setId, planned, staged);
 
   const isDue = (path: string): boolean => records.has(path);
-  const unchanged = [...skipped, ...unplaced.keys()].filter(isDue);
+  const notCarriedOut = [...skipped, ...unplaced.keys()].filter(isDue);
   const failures = failuresOf(staged, unplaced);
   reportFailures(report, failures);
   reportEditedSince(
     unshelving,
     states,
-    unchanged.filter((path) => !failures.has(path)),
+    notCarriedOut.filter((path) => !failures.has(path)),
   );
   for (const path of [...inUse, ...changedMeanwhile].filter(isDue)) report.conflicts.add(path);
 }
@@ -88,10 +88,13 @@ async function stageFromShelf(
   const damaged: string[] = [];
   for (const { path, entry } of files) {
     const name = endpoint.newStagedName();
-    const isIntact =
-      entry.hash !== null &&
-      (await copyFromShelf(store, path, entry.hash, endpoint.stagedPath(name))) &&
-      (await endpoint.hashOfStaged(name)) === entry.hash;
+    if (entry.hash === null) {
+      damaged.push(path);
+      continue;
+    }
+
+    const wasCopied = await copyFromShelf(store, path, entry.hash, endpoint.stagedPath(name));
+    const isIntact = wasCopied && (await endpoint.hashOfStaged(name)) === entry.hash;
     if (isIntact) names.set(path, name);
     else damaged.push(path);
   }
@@ -100,7 +103,8 @@ async function stageFromShelf(
 
 /**
  * Copies a content from the shelf to the new file `to`. The shelf may have only its difference to
- * `path`.
+ * the file here at `path`.
+ * @returns false if the shelf has neither, or if that file can't be opened
  */
 async function copyFromShelf(
   store: ProjectStore,
@@ -109,18 +113,18 @@ async function copyFromShelf(
   to: string,
 ): Promise<boolean> {
   const { contents, endpoint } = store;
-  if (contents.copyTo(hash, to)) return true;
+  const wasCopiedWhole = contents.copyTo(hash, to);
+  if (wasCopiedWhole) return true;
+
   return endpoint.withFiles(async (open) => {
     const base = ifThere(() => open(path), NO_ACCESS);
-    return (
-      base !== null &&
-      contents.copyFromDifference(hash, base.fd, to).finally(() => closeSync(base.fd))
-    );
+    if (base === null) return false;
+    return contents.copyFromDifference(hash, base.fd, to).finally(() => closeSync(base.fd));
   });
 }
 
 /** Reports the files that a program here is writing to, and returns the paths that this blocks. */
-async function pathsInUse(
+async function findAndReportPathsInUse(
   { store, report }: Unshelving,
   { states, reconciled, units }: UnshelvePlan,
   replaced: readonly FileAt[],
@@ -131,7 +135,8 @@ async function pathsInUse(
     open,
     (names) => `a program here is writing to ${names}: try again once it is closed`,
   );
-  return blockedWhileOpen(states, reconciled, units, { here: open, there: [] }, () => false);
+  const hasGrownThere = (): boolean => false;
+  return blockedWhileOpen(states, reconciled, units, { here: open, there: [] }, hasGrownThere);
 }
 
 /** Places the planned files, and records in their set which of them are now applied. */
@@ -176,8 +181,9 @@ function recordAfterPlacing(
   if (record !== undefined && isEquivalent(replaced, placed))
     return { ...record, isApplied: !isUndo };
 
-  const ignoredRoot = record && shelvedIgnoredRoot(record);
-  const withRoot = (entry: MaybeEntry): MaybeEntry => entry && { ...entry, top: ignoredRoot };
+  const ignoredRoot = record === undefined ? undefined : shelvedIgnoredRoot(record);
+  const withRoot = (entry: MaybeEntry): MaybeEntry =>
+    entry === undefined ? undefined : { ...entry, top: ignoredRoot };
   return {
     path,
     before: withRoot(isUndo ? placed : replaced),
@@ -190,8 +196,10 @@ function recordAfterPlacing(
 /** Why each path could not be changed, if the cause is not an edit here. */
 function failuresOf({ damaged }: StagedContents, unplaced: Unplaced): Map<string, string> {
   const failures = new Map(damaged.map((path) => [path, DAMAGED_COPY]));
-  for (const [path, code] of unplaced)
-    if (code !== false) failures.set(path, `it can't be written here (${code})`);
+  for (const [path, code] of unplaced) {
+    const wasEditedHere = code === false;
+    if (!wasEditedHere) failures.set(path, `it can't be written here (${code})`);
+  }
   return failures;
 }
 
@@ -214,7 +222,8 @@ function reportEditedSince(unshelving: Unshelving, states: States, paths: readon
   for (const path of files) {
     const isIgnoredFile =
       states.ignoredRootOf(path) !== null && states.here.get(path)?.kind !== 'folder';
-    if (!(undoesWholeJob && isIgnoredFile)) report.conflicts.add(path);
+    const isTolerated = undoesWholeJob && isIgnoredFile;
+    if (!isTolerated) report.conflicts.add(path);
   }
 
   const hint = `${quotedCommand(`diff ${job}`)} shows the job's change`;

@@ -37,6 +37,7 @@ import { type ShelfFile, shelvedIgnoredRoot } from '../../shelf/shelf.ts';
 import type { UndoRequest } from '../../thread/origin-interface.ts';
 import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { mergeFile } from '../contents/merge-texts.ts';
+import { readStoredContent } from '../contents/stored-content.ts';
 import type { Report } from '../notices/report.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 
@@ -57,23 +58,23 @@ export interface UnshelvePlan {
   readonly conflicting: ReadonlySet<string>;
 }
 
-/** The version here wins every conflict. */
+/** Plans the changes, and stores the texts that it merges. The version here wins every conflict. */
 export async function planUnshelving(
   unshelving: Unshelving,
   files: readonly ShelfFile[],
   scan: ScanHere,
 ): Promise<UnshelvePlan> {
-  const states = await statesOf(unshelving, files, scan);
+  const states = await readStates(unshelving, files, scan);
   const units = atomicUnitsOf(states);
   const records = new Map(files.map((file) => [file.path, file]));
   const reconcileWith = (merged: ReadonlyMap<string, FileEntry>): Reconciled =>
     reconcile(states, { units, holdReasons: new Set(), winnerAt: () => 'here', merged });
 
+  const withoutMerges = reconcileWith(new Map());
   // An interrupted `undo` or `apply` may have changed a file in doubt, so it has no base to merge
   // on.
-  const mergeable = reconcileWith(new Map()).losers.filter(
-    ({ path }) => !units.has(path) && records.get(path)?.isInDoubt !== true,
-  );
+  const isInDoubt = (path: string): boolean => records.get(path)?.isInDoubt === true;
+  const mergeable = withoutMerges.losers.filter(({ path }) => !units.has(path) && !isInDoubt(path));
   const merged = await mergeLosers(unshelving.store, states, mergeable);
   const reconciled = reconcileWith(merged);
 
@@ -85,7 +86,7 @@ export async function planUnshelving(
 }
 
 /** Builds the three states: `here` from the disk, and the other two from the shelf's records. */
-async function statesOf(
+async function readStates(
   { store, isUndo }: Unshelving,
   files: readonly ShelfFile[],
   scan: ScanHere,
@@ -104,9 +105,12 @@ async function statesOf(
   );
 
   const builds = new Set(files.flatMap(({ unit }) => (unit?.kind === 'build' ? [unit.name] : [])));
-  const shelvedRoots = new Map(files.map((file) => [file.path, shelvedIgnoredRoot(file)]));
-  const ignoredRootOf = (path: string): string | null =>
-    shelvedRoots.has(path) ? (shelvedRoots.get(path) ?? null) : ignoredRootOfEntry(here.get(path));
+  const records = new Map(files.map((file) => [file.path, file]));
+  const ignoredRootOf = (path: string): string | null => {
+    const record = records.get(path);
+    if (record === undefined) return ignoredRootOfEntry(here.get(path));
+    return shelvedIgnoredRoot(record) ?? null;
+  };
   return { agreed, here, there, changed, builds, ignoredRootOf };
 }
 
@@ -159,18 +163,18 @@ async function mergeLosers(
   states: States,
   losers: Reconciled['losers'],
 ): Promise<Map<string, FileEntry>> {
-  const entries = new Map<string, FileEntry>();
+  const mergedEntries = new Map<string, FileEntry>();
   for (const { path, entry } of losers) {
-    const shelvedText = store.contents.read(fileOf(entry)?.hash ?? '');
+    const shelvedText = readStoredContent(store.contents, entry);
     if (shelvedText === null) continue;
     const merged = await mergeFile(store, states, path, shelvedText);
     if (merged === null || merged === 'changed' || !isText(merged.text)) continue;
 
     store.contents.keep(merged.entry.hash, merged.text);
-    entries.set(path, merged.entry);
+    mergedEntries.set(path, merged.entry);
   }
   store.contents.flush();
-  return entries;
+  return mergedEntries;
 }
 
 /**
@@ -187,10 +191,12 @@ function pathsPlannedOtherwise(
     const old = states.agreed.get(path);
     const wanted = states.there.get(path);
     const wasDeletedHere = isFileOrLink(old) && !states.here.has(path);
-    if (isUndo && wasDeletedHere && wanted !== undefined) return true;
+    const wouldBringBack = isUndo && wasDeletedHere && wanted !== undefined;
+    if (wouldBringBack) return true;
 
     if (planned?.kind === 'folder' || merged.has(path)) return false;
-    return !hasSameContent(planned, wanted) && !hasSameContent(old, wanted);
+    const changesContent = !hasSameContent(old, wanted);
+    return changesContent && !hasSameContent(planned, wanted);
   });
 }
 
@@ -205,6 +211,8 @@ export function withNewTimes({
 }: UnshelvePlan): Map<string, MaybeEntry> {
   const { here } = states;
   const isSource = (path: string): boolean => states.ignoredRootOf(path) === null;
+  const entryAfterPlacing = (path: string): MaybeEntry =>
+    plan.has(path) ? plan.get(path) : here.get(path);
   const sourceTimeUs = newSourceTimeUs(states, plan);
   const timed = new Map(plan);
 
@@ -213,7 +221,7 @@ export function withNewTimes({
   const sourceTimes = new SourceTimes({ ...states, agreed: here, there: here }, timed);
 
   for (const path of [...changed, ...sourceTimes.siblings(deleted)]) {
-    const entry = fileOf(plan.has(path) ? plan.get(path) : here.get(path));
+    const entry = fileOf(entryAfterPlacing(path));
     if (entry === undefined) continue;
     if (records.get(path)?.unit?.kind === 'build') timed.set(path, { ...entry, timeUs: OLDEST_US });
     else if (isSource(path)) timed.set(path, { ...entry, timeUs: sourceTimeUs });
