@@ -102,7 +102,10 @@ function needsAnotherPass({ report }: Round, { situation, placed }: CompletedPas
   );
 }
 
-/** Tells the jobs what even the last pass has left undone. */
+/**
+ * Adds to the conclusion what even the last pass has left undone, unless another round follows.
+ * @throws RoundError if jobs are to start, and the last pass got no further than clearing the tree
+ */
 function giveUp(
   { request, syncState, report }: Round,
   lastPass: CompletedPass | OnlyCleared,
@@ -121,8 +124,10 @@ function giveUp(
 /** Turns an expected error into a fault for the round's jobs. A bug is thrown again. */
 function faultOf(error: unknown, store: ProjectStore): RoundFault {
   if (error instanceof RoundError) return error.fault;
-  if (!(error instanceof MeshError) && systemCodeOf(error) === '') throw error;
-  const full = fullDiskFault(error, store.folder);
-  if (full === null) return { code: 'io', message: messageOf(error) };
-  return { code: 'no_space', message: `on this machine, ${full.message}` };
+  const isExpected = error instanceof MeshError || systemCodeOf(error) !== '';
+  if (!isExpected) throw error;
+
+  const diskFault = fullDiskFault(error, store.folder);
+  if (diskFault === null) return { code: 'io', message: messageOf(error) };
+  return { code: 'no_space', message: `on this machine, ${diskFault.message}` };
 }

@@ -58,8 +58,9 @@ export function summaryOfScan(scan: ScanHere, root: string): ScanSummary {
 const compiledSourcesIn = pathSearch<Entry>((_, path) => isCompiledSource(path));
 const linksIn = pathSearch<Entry>(({ kind }) => kind === 'link');
 const settingsAndTestsIn = pathSearch<Entry>((entry, path) => {
-  const liesAmongSources = (ignoredRootOfEntry(entry) ?? path) === path;
-  if (entry.kind === 'folder' || !liesAmongSources) return false;
+  const ignoredRoot = ignoredRootOfEntry(entry);
+  const isInIgnoredFolder = ignoredRoot !== null && ignoredRoot !== path;
+  if (entry.kind === 'folder' || isInIgnoredFolder) return false;
   return (SETTINGS.test(path) || TEST.test(path)) && !NO_SETTINGS.test(path);
 });
 
@@ -78,7 +79,7 @@ function summarize(scan: ScanHere, root: string): ScanSummary {
     folder,
     hasMachineCode: rootsWithBuiltFiles.has(folder),
     needsOwnPath: isVirtualEnv(folder) || rootsLinkedToOwnPath.has(folder),
-    interpreter: isVirtualEnv(folder) ? interpreterOf(root, folder, entries) : null,
+    interpreter: isVirtualEnv(folder) ? findInterpreter(root, folder, entries) : null,
   }));
   const hasCompiledSources = compiledSourcesIn(entries).some(
     (path) => !dependencies.has(ignoredRootOrSelf(path)),
@@ -106,31 +107,44 @@ function absoluteLinksInto(root: string, entries: Entries): string[] {
 function likeliestSettings(paths: readonly string[]): string[] {
   return paths
     .toSorted()
-    .map((path) => ({ path, isTest: Number(TEST.test(path)), depth: path.split('/').length }))
-    .toSorted((one, other) => one.isTest - other.isTest || one.depth - other.depth)
+    .map((path) => ({ path, rank: TEST.test(path) ? 1 : 0, depth: path.split('/').length }))
+    .toSorted((one, other) => one.rank - other.rank || one.depth - other.depth)
     .slice(0, SETTINGS_MAX)
     .map(({ path }) => path);
 }
 
 /**
- * Finds a virtual environment's interpreter. A copied one still needs the original's library, which
- * `home` names.
+ * Finds the interpreter outside of the project that a virtual environment needs; null if the search
+ * ends within the project.
  */
-function interpreterOf(root: string, folder: string, entries: Entries): Installed['interpreter'] {
-  let path = `${root}/${folder}/bin/python`;
-  for (let links = 0; links < INTERPRETER_LINKS_MAX && path.startsWith(`${root}/`); links++) {
-    const entry = entries.get(path.slice(root.length + 1));
-    if (entry?.kind === 'link') path = posix.resolve(path, '..', entry.target);
-  }
+function findInterpreter(root: string, folder: string, entries: Entries): Installed['interpreter'] {
+  const environment = `${root}/${folder}`;
+  let path = followLinksInProject(root, entries, `${environment}/bin/python`);
 
-  if (path.startsWith(`${root}/${folder}/`)) {
-    const home = /^home *= *(\/.*)$/m.exec(readByteText(`${root}/${folder}/pyvenv.cfg`) ?? '')?.[1];
-    if (home !== undefined) path = `${home}/python3`;
-  }
+  // An interpreter that was copied into the environment still needs the original's library.
+  const isCopied = path.startsWith(`${environment}/`);
+  if (isCopied) path = readOriginalInterpreter(environment) ?? path;
 
   if (path.startsWith(`${root}/`)) return null;
   return {
     path: textOfBytes(path),
     name: nameOf(ifThere(() => realpathSync(nativePath(path)), UNREADABLE) ?? ''),
   };
+}
+
+/** Follows the scan's links from an absolute path, until one leads out of the project. */
+function followLinksInProject(root: string, entries: Entries, start: string): string {
+  let path = start;
+  for (let links = 0; links < INTERPRETER_LINKS_MAX && path.startsWith(`${root}/`); links++) {
+    const entry = entries.get(path.slice(root.length + 1));
+    if (entry?.kind === 'link') path = posix.resolve(path, '..', entry.target);
+  }
+  return path;
+}
+
+/** The interpreter in the folder that a virtual environment's settings name as its `home`. */
+function readOriginalInterpreter(environment: string): string | null {
+  const settings = readByteText(`${environment}/pyvenv.cfg`) ?? '';
+  const home = /^home *= *(\/.*)$/m.exec(settings)?.[1];
+  return home === undefined ? null : `${home}/python3`;
 }

@@ -86,8 +86,10 @@ export function provenanceOf(
   { here }: Compared,
   path: string,
 ): Provenance | undefined {
-  const known = store.provenance.get(path);
-  return known?.hash === fileOf(here.get(path))?.hash ? known : undefined;
+  const noted = store.provenance.get(path);
+  if (noted === undefined) return undefined;
+  const isStillThatFile = noted.hash === fileOf(here.get(path))?.hash;
+  return isStillThatFile ? noted : undefined;
 }
 
 /**

@@ -84,6 +84,7 @@ export async function survey(
   return ok(surveyOfScan(store, request, scanned.value));
 }
 
+/** Without a cached list of the tree, the next round needs the hashes of the agreed state. */
 function prepareFirstRound(store: ProjectStore, node: NodeId): void {
   const { list, agreed } = store.syncState(node, SHARED_TREE);
   if (list === null) hashAgreedAhead(agreed.all);
@@ -114,22 +115,28 @@ function sharedTreeOn(store: ProjectStore, node: NodeId): TreeState {
   return { agreed: agreed.all, revision: agreed.revision, pauseReason: facts.pauseReason };
 }
 
-const isInBuild = ({ entries }: ScanHere, { builds }: ScanSummary, path: string): boolean =>
-  builds.has(ignoredRootOfEntry(entries.get(path)) ?? '');
+function isInBuild({ entries }: ScanHere, { builds }: ScanSummary, path: string): boolean {
+  const ignoredRoot = ignoredRootOfEntry(entries.get(path));
+  return ignoredRoot !== null && builds.has(ignoredRoot);
+}
 
 /** A hash that changes whenever a source does. No file is read for it. */
 function stampOf(entries: Entries): string {
-  const lines = [...entries].flatMap(([path, entry]) => {
-    if (isProductEntry(entry) || entry.kind === 'folder') return [];
-    return `${path}\0${entry.kind === 'link' ? entry.target : `${entry.size} ${entry.mode} ${entry.timeUs}`}`;
-  });
+  const lines: string[] = [];
+  for (const [path, entry] of entries) {
+    if (isProductEntry(entry) || entry.kind === 'folder') continue;
+    const state =
+      entry.kind === 'link' ? entry.target : `${entry.size} ${entry.mode} ${entry.timeUs}`;
+    lines.push(`${path}\0${state}`);
+  }
   return createHash('sha256').update(lines.toSorted().join('\0')).digest('hex');
 }
 
 /** The user's home folder, by its real path if only that leads to the project. */
 function homeOf(root: string): string {
   const named = posix.resolve(homedir());
-  const real = isAtOrBelow(named, root) ? null : ifThere(() => realpathSync(named), UNREADABLE);
+  if (isAtOrBelow(named, root)) return named;
+  const real = ifThere(() => realpathSync(named), UNREADABLE);
   return real !== null && isAtOrBelow(real, root) ? real : named;
 }
 
@@ -139,16 +146,17 @@ function homeOf(root: string): string {
  */
 function workTreesIn({ excluded, entries }: ScanHere): string[] {
   return pathsWhere(excluded, (why) => why === 'work_tree').map((path) => {
-    const above = entries.get(folderOf(path));
-    return textOfBytes(above?.kind === 'folder' && above.isHollow === true ? folderOf(path) : path);
+    const parent = entries.get(folderOf(path));
+    const holdsNothingElse = parent?.kind === 'folder' && parent.isHollow === true;
+    return textOfBytes(holdsNothingElse ? folderOf(path) : path);
   });
 }
 
 function sharedGitOf({ root, kind, parts }: SurveyRequest['scan']['project']): Survey['sharedGit'] {
-  const places = kind === 'git' && parts === undefined ? gitDirsOf(bytesOfText(root)) : null;
-  return places === null
-    ? undefined
-    : { folder: textOfBytes(places.shared), isLinked: places.own !== places.shared };
+  if (kind !== 'git' || parts !== undefined) return undefined;
+  const gitDirs = gitDirsOf(bytesOfText(root));
+  if (gitDirs === null) return undefined;
+  return { folder: textOfBytes(gitDirs.shared), isLinked: gitDirs.own !== gitDirs.shared };
 }
 
 function cachedCosts(
@@ -201,21 +209,25 @@ function costsOfTree(
 ): SendCosts {
   const { sourceBytes, products } = missingIn(agreed, scan.entries);
   const installedBytes = new Map(summary.installed.map(({ folder }) => [folder, 0]));
-  const others: string[] = [];
+  const otherProducts: string[] = [];
   for (const path of products) {
     const entry = scan.entries.get(path);
-    const ignoredRoot = ignoredRootOfEntry(entry) ?? '';
-    const bytesSoFar = installedBytes.get(ignoredRoot);
-    if (bytesSoFar === undefined) others.push(path);
-    else installedBytes.set(ignoredRoot, bytesSoFar + sizeOf(entry) + FILE_COST_BYTES);
+    const ignoredRoot = ignoredRootOfEntry(entry);
+    const isDependency = ignoredRoot !== null && installedBytes.has(ignoredRoot);
+    if (isDependency) {
+      const bytesSoFar = installedBytes.get(ignoredRoot) ?? 0;
+      installedBytes.set(ignoredRoot, bytesSoFar + sizeOf(entry) + FILE_COST_BYTES);
+    } else {
+      otherProducts.push(path);
+    }
   }
 
   const isPortable = (path: string): boolean => !isInBuild(scan, summary, path);
-  const withBuilds = costOfPaths(scan, agreed, { sourceBytes, products: others }, budget);
+  const costWith = (sentProducts: readonly string[]): SendCost =>
+    costOfPaths(scan, agreed, { sourceBytes, products: sentProducts }, budget);
+  const withBuilds = costWith(otherProducts);
   const withoutBuilds =
-    summary.builds.size === 0
-      ? withBuilds
-      : costOfPaths(scan, agreed, { sourceBytes, products: others.filter(isPortable) }, budget);
+    summary.builds.size === 0 ? withBuilds : costWith(otherProducts.filter(isPortable));
   return { withBuilds, withoutBuilds, installedBytes, pauseReason };
 }
 
@@ -249,15 +261,15 @@ function costOfPaths(
 }
 
 /**
- * What a command would miss if this set is not sent: its folder, or its largest single file. Logs
- * don't count.
+ * What a command would miss if this set is not sent: its folder or, if its files lie among the
+ * sources, the largest of them. Logs and caches don't count.
  */
 function unsentOf({ name, paths, bytes }: IgnoredFileSet, entries: Entries): LeftThere[] {
   const files = paths.filter((path) => entries.get(path)?.kind === 'file');
-  const all =
-    name === ''
-      ? files.map((path) => ({ path, files: 1, bytes: sizeOf(entries.get(path)) }))
-      : [{ path: name, files: files.length, bytes }];
-  const missed = all.filter(pinsProject);
+  const liesAmongSources = name === '';
+  const candidates = liesAmongSources
+    ? files.map((path) => ({ path, files: 1, bytes: sizeOf(entries.get(path)) }))
+    : [{ path: name, files: files.length, bytes }];
+  const missed = candidates.filter(pinsProject);
   return missed.sort((one, other) => other.bytes - one.bytes).slice(0, 1);
 }

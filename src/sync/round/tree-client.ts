@@ -117,17 +117,22 @@ export class TreeClient implements Endpoint {
    * Whether the tree's node knows the calls and fields that came with this version of the protocol.
    */
   speaks(protocol: number): boolean {
-    return (this.#request.protocol ?? protocol) >= protocol;
+    const spoken = this.#request.protocol;
+    // Only a mirror has no version. This program serves it, and so it knows all calls.
+    return spoken === undefined || spoken >= protocol;
   }
 
   async scan(call: ScanCall): Promise<ScanThere> {
-    const known = this.#cache.list;
-    const seen =
-      known === null
-        ? await this.#scanWithoutList(call)
-        : this.#applyScan(await this.#call({ op: 'look', ...call, version: known.version }), known);
-    this.#cache.list = new TreeList(seen.version, seen.entries, seen.excluded);
-    return seen;
+    const lastList = this.#cache.list;
+    let scan: ScanThere;
+    if (lastList === null) {
+      scan = await this.#scanWithoutList(call);
+    } else {
+      const answer = await this.#call({ op: 'look', ...call, version: lastList.version });
+      scan = this.#applyScan(answer, lastList);
+    }
+    this.#cache.list = new TreeList(scan.version, scan.entries, scan.excluded);
+    return scan;
   }
 
   /** Gets the whole list, but for the sections in which the tree is as it was agreed. */
@@ -140,7 +145,7 @@ export class TreeClient implements Endpoint {
 
     const asAgreed = (value.sameSections ?? []).flatMap((index) => {
       const section = offered?.[index];
-      if (section === undefined) throw this.#invalid('a section that was not offered');
+      if (section === undefined) throw this.#wrongAnswerError('a section that was not offered');
       return section.entries;
     });
     const entries = [...asAgreed, ...value.entries].toSorted(([one], [other]) =>
@@ -154,15 +159,16 @@ export class TreeClient implements Endpoint {
    * @returns null if there is none, or if it answers another question than `call`
    */
   async scanSentAhead(call: ScanCall): Promise<ScanThere | null> {
-    const known = this.#cache.list;
-    if (!this.#hasScanAhead || known === null) return null;
+    const lastList = this.#cache.list;
+    if (!this.#hasScanAhead || lastList === null) return null;
     this.#hasScanAhead = false;
 
     // The daemon answers an empty frame with the scan that it holds.
     const { value, body } = await this.#exchange(new Uint8Array(0));
     const scan = TREE_ANSWERS.look.safeParse(value).data;
-    if (scan?.question !== known.requestHashOf(call)) return null;
-    return this.#applyScan({ value: scan, body }, known);
+    const question = lastList.requestHashOf(call);
+    if (scan === undefined || scan.question !== question) return null;
+    return this.#applyScan({ value: scan, body }, lastList);
   }
 
   /**
@@ -176,14 +182,13 @@ export class TreeClient implements Endpoint {
     );
   }
 
-  /**
-   * Applies a scan's answer to the known file list, and keeps the file contents that came with it.
-   */
-  #applyScan({ value, body }: Answer<'look'>, known: TreeList | null): ScanThere {
-    const last = value.isWhole || known === null ? new TreeList('', new Map(), new Map()) : known;
-    const entries = last.withDifference(value.entries);
+  /** Applies a scan's answer to the last file list, and keeps the contents that came with it. */
+  #applyScan({ value, body }: Answer<'look'>, lastList: TreeList | null): ScanThere {
+    const base =
+      value.isWhole || lastList === null ? new TreeList('', new Map(), new Map()) : lastList;
+    const entries = base.withDifference(value.entries);
     if (entries.size > MANIFEST_ENTRIES_MAX)
-      throw this.#invalid(`more than ${MANIFEST_ENTRIES_MAX} files`);
+      throw this.#wrongAnswerError(`more than ${MANIFEST_ENTRIES_MAX} files`);
 
     const files = value.ahead?.files ?? [];
     const sizes = files.map(([, size]) => size);
@@ -191,11 +196,14 @@ export class TreeClient implements Endpoint {
     this.#contentsFromScan = new Map(files.map(([path], at) => [path, contents[at] ?? NO_BYTES]));
     this.#closedAtScan = new Set(value.ahead?.closed);
 
-    const excluded = value.out === null ? last.excluded : new Map(value.out);
+    const excluded = value.out === null ? base.excluded : new Map(value.out);
     return { ...value, entries, excluded };
   }
 
-  /** Returns the bytes of these pieces if all of them came with the scan, and otherwise null. */
+  /**
+   * The bytes of these pieces, if each reaches to the end of a file that came with the scan, and
+   * otherwise null.
+   */
   #readFromScan(pieces: readonly Piece[]): Uint8Array[] | null {
     const found = pieces.flatMap(({ path, offset, size }) => {
       const bytes = this.#contentsFromScan.get(path);
@@ -228,7 +236,7 @@ export class TreeClient implements Endpoint {
     if (contents !== null) return contents;
 
     const { value, body } = await this.#call({ op: 'read', pieces });
-    const wasRead = this.#oneForEach(pieces, value);
+    const wasRead = this.#requireOneForEach(pieces, value);
     const sizes = pieces.map(({ size }, at) => (wasRead[at] ? size : 0));
     return this.#splitBody(body, sizes).map((bytes, at) => (wasRead[at] ? bytes : null));
   }
@@ -281,7 +289,7 @@ export class TreeClient implements Endpoint {
     const { list } = this.#cache;
     try {
       const { value } = await this.#call({ op: 'place', placings, areClocksApart, id }, body);
-      const placed = this.#oneForEach(placings, value);
+      const placed = this.#requireOneForEach(placings, value);
       list?.notePlaced(placings, placed);
       return placed;
     } catch (error) {
@@ -308,7 +316,8 @@ export class TreeClient implements Endpoint {
    */
   async finish(call: Omit<TreeCallOf<'finish'>, 'op'>): Promise<void> {
     const finished = this.#call({ op: 'finish', ...call });
-    const keepsOrder = (this.#request.protocol ?? 0) >= ORDERED_FINISH_PROTOCOL;
+    const { protocol } = this.#request;
+    const keepsOrder = protocol !== undefined && protocol >= ORDERED_FINISH_PROTOCOL;
     if (keepsOrder) void Promise.allSettled([finished]);
     else await finished;
   }
@@ -330,7 +339,9 @@ export class TreeClient implements Endpoint {
     const parsed = TREE_ANSWERS[call.op].safeParse(answer.value);
     if (parsed.success) return { value: parsed.data as TreeAnswer<C['op']>, body: answer.body };
     const [issue] = parsed.error.issues;
-    throw this.#invalid(`${call.op}: ${issue?.path.join('.') ?? ''} ${issue?.message ?? ''}`);
+    throw this.#wrongAnswerError(
+      `${call.op}: ${issue?.path.join('.') ?? ''} ${issue?.message ?? ''}`,
+    );
   }
 
   /** Asks about any number of items, in one call after the other. No items cost no call. */
@@ -342,7 +353,7 @@ export class TreeClient implements Endpoint {
     for (let at = 0; at < items.length; at += PATHS_PER_CALL_MAX) {
       const batch = items.slice(at, at + PATHS_PER_CALL_MAX);
       const answer = await call(batch);
-      values.push(...this.#oneForEach(batch, answer.value));
+      values.push(...this.#requireOneForEach(batch, answer.value));
     }
     return values;
   }
@@ -364,21 +375,21 @@ export class TreeClient implements Endpoint {
       offset += size;
     }
     if (offset !== body.length)
-      throw this.#invalid(`${body.length} bytes where ${offset} were announced`);
+      throw this.#wrongAnswerError(`${body.length} bytes where ${offset} were announced`);
     return parts;
   }
 
-  #oneForEach<T>(asked: readonly unknown[], answers: readonly T[]): readonly T[] {
+  #requireOneForEach<T>(asked: readonly unknown[], answers: readonly T[]): readonly T[] {
     if (answers.length !== asked.length)
-      throw this.#invalid(`${answers.length} answers to ${asked.length} questions`);
+      throw this.#wrongAnswerError(`${answers.length} answers to ${asked.length} questions`);
     return answers;
   }
 
-  #invalid(what: string): RoundError {
+  #wrongAnswerError(detail: string): RoundError {
     const { nodeName } = this.#request;
     return new RoundError(
       'refused',
-      `${nodeName} gave a wrong answer about the project's files (${what})`,
+      `${nodeName} gave a wrong answer about the project's files (${detail})`,
     );
   }
 }

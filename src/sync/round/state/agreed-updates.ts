@@ -31,7 +31,7 @@ import type { RoundParts, Situation } from '../situation.ts';
 import type { SyncState } from './sync-state.ts';
 
 /** What a tree's record holds, if it has this version. */
-interface Told {
+interface TreeRecord {
   readonly version: string | null;
   /** A copy of the agreed state from which the record was made. The next update takes it over. */
   readonly agreed: Map<string, Entry>;
@@ -42,7 +42,7 @@ interface Told {
 }
 
 const findReplacedEntries = differenceSearch<Entry>(Object.is);
-const lastToldTo = new WeakMap<SyncState, Told>();
+const lastToldTo = new WeakMap<SyncState, TreeRecord>();
 
 /**
  * What the round's last call has to tell the tree about which of its files are copies.
@@ -61,14 +61,17 @@ export async function newsOfCopies(
   return { agreed: await takeNextUpdate(parts, situation, remakeable) };
 }
 
-/** What the tree was last told, if its scan confirms that it has that version. */
-function recordInTree(syncState: SyncState, { scans }: Situation): Told {
+/** What the tree was last told, if its scan confirms that version; otherwise an empty record. */
+function recordInTree(syncState: SyncState, { scans }: Situation): TreeRecord {
   const told = lastToldTo.get(syncState);
   if (told !== undefined && told.version === scans.there.agreedVersion) return told;
   return { version: null, agreed: new Map(), remakeable: null, gitRevision: -1 };
 }
 
-/** @returns undefined if the tree's record is up to date */
+/**
+ * Works out the next update of the tree's record, and from then on counts it as told.
+ * @returns undefined if the record is up to date
+ */
 async function takeNextUpdate(
   parts: RoundParts,
   situation: Situation,
@@ -80,13 +83,16 @@ async function takeNextUpdate(
 
   const agreed = syncState.agreed.all;
   const replaced = findReplacedEntries(told.agreed, agreed);
-  const hasOtherRoots = !isDeepStrictEqual(remakeable, told.remakeable);
-  const hasOtherGit = syncState.git.revision !== told.gitRevision;
-  if (!hasOtherRoots && !hasOtherGit && replaced.length + fetched.length === 0) return undefined;
+  const hasRemakeableChanged = !isDeepStrictEqual(remakeable, told.remakeable);
+  const hasGitChanged = syncState.git.revision !== told.gitRevision;
+  const haveFilesChanged = replaced.length > 0 || fetched.length > 0;
+  if (!hasRemakeableChanged && !hasGitChanged && !haveFilesChanged) return undefined;
 
-  const contentBefore = recordedContents(told.agreed, told.remakeable ?? []);
-  const contentNow = recordedContents(agreed, remakeable);
-  const affected = hasOtherRoots ? [...new Set([...replaced, ...told.agreed.keys()])] : replaced;
+  const contentBefore = recordedContentLookup(told.agreed, told.remakeable ?? []);
+  const contentNow = recordedContentLookup(agreed, remakeable);
+  const affected = hasRemakeableChanged
+    ? [...new Set([...replaced, ...told.agreed.keys()])]
+    : replaced;
   const files = affected
     .map((path): [string, string | null] => [path, contentNow(path)])
     .filter(([path, content]) => content !== contentBefore(path));
@@ -104,8 +110,8 @@ async function takeNextUpdate(
     to: version,
     files,
     fetched,
-    remakeable: hasOtherRoots ? remakeable : undefined,
-    repositories: hasOtherGit ? agreedRepositoriesOf(syncState) : undefined,
+    remakeable: hasRemakeableChanged ? remakeable : undefined,
+    repositories: hasGitChanged ? agreedRepositoriesOf(syncState) : undefined,
   };
 }
 
@@ -122,9 +128,10 @@ function remakeableIn({ request }: RoundParts, { scans, states }: Situation): st
 }
 
 /**
- * A command with `--clean` starts without ignored files and brings none home unasked, so what it
- * ignores is a build from the sources alone. If that kept its private tree, each such command would
- * leave a whole copy of the project behind.
+ * The ignored roots that a command with `--clean` has made, but for those with left-out files that
+ * no tool makes again. It starts without ignored files and brings none home unasked, so these are a
+ * build from the sources alone. If they kept its private tree, each such command would leave a
+ * whole copy of the project behind.
  */
 function productsOfCleanRun({ request }: RoundParts, { scans: { there } }: Situation): string[] {
   if (request.budget !== null || request.tree === SHARED_TREE) return [];
@@ -135,17 +142,25 @@ function productsOfCleanRun({ request }: RoundParts, { scans: { there } }: Situa
   );
 }
 
-/** Says for each path what a record of this agreed state holds; null if it leaves the path out. */
-function recordedContents(
+/**
+ * Makes a function that says what a record of this agreed state holds for a path; null if it leaves
+ * the path out.
+ */
+function recordedContentLookup(
   agreed: Entries,
   remakeable: readonly string[],
 ): (path: string) => string | null {
-  const leftOut = new Set(remakeable);
+  const remakeableRoots = new Set(remakeable);
   return (path) => {
     const entry = agreed.get(path);
-    if (entry === undefined || leftOut.has(ignoredRootOfEntry(entry) ?? '')) return null;
+    if (entry === undefined || hasIgnoredRootAmong(entry, remakeableRoots)) return null;
     return contentOf(entry);
   };
+}
+
+function hasIgnoredRootAmong(entry: Entry, roots: ReadonlySet<string>): boolean {
+  const ignoredRoot = ignoredRootOfEntry(entry);
+  return ignoredRoot !== null && roots.has(ignoredRoot);
 }
 
 function copyEntries(paths: readonly string[], from: Entries, to: Map<string, Entry>): void {
@@ -181,7 +196,7 @@ async function fetchedOutputs(
   if (globs.isEmpty) return [];
 
   const named = pathsWhere(scans.there.entries, (entry, path) => {
-    if (entry.kind === 'folder' || remakeable.has(ignoredRootOfEntry(entry) ?? '')) return false;
+    if (entry.kind === 'folder' || hasIgnoredRootAmong(entry, remakeable)) return false;
     return globs.matches(path) && !hasSameContent(entry, syncState.agreed.get(path));
   });
 
@@ -200,5 +215,7 @@ async function fetchedOutputs(
 function mayHoldOnlyCopies({ request }: RoundParts, { scans, states }: Situation): boolean {
   if (request.tree !== SHARED_TREE) return false;
   const unlisted = pathsWhere(scans.there.excluded, (why) => !isRemade(why) && why !== 'special');
-  return unlisted.length + overBudgetThere(states, () => false).length > 0;
+  const isTakenByOut = (): boolean => false;
+  const overBudget = overBudgetThere(states, isTakenByOut);
+  return unlisted.length > 0 || overBudget.length > 0;
 }

@@ -3,7 +3,7 @@
 // each path once it is placed. The call's answer concludes the intention. Without an answer, the
 // next round reads the endpoint's receipt (`endpoint/receipts.ts`).
 import { randomUUID } from 'node:crypto';
-import type { Entries, FileEntry } from '../../../protocol/sync/file-entry.ts';
+import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entry.ts';
 import { type Placed, type Placing, RECEIPT } from '../../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from '../../endpoint/call-frame.ts';
 import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
@@ -16,6 +16,7 @@ import {
   sizeOf,
 } from '../../rules/round/path-states.ts';
 import type { ShelfFile } from '../../shelf/shelf.ts';
+import { readStoredContent } from '../contents/stored-content.ts';
 import type { Intent, Intention } from './intention-log.ts';
 import type { ProjectStore } from './project-store.ts';
 import type { SyncState } from './sync-state.ts';
@@ -44,7 +45,7 @@ export interface IntendedCall {
 
 export function intendedCall(store: ProjectStore, owner: LogOwner, purpose: Purpose): IntendedCall {
   const id = randomUUID();
-  const { resultOf, ...about } = purpose;
+  const { resultOf, ...treeOrSet } = purpose;
   const intentOf = (placing: Placing): Intent => ({
     path: placing.path,
     seen: placing.seen,
@@ -55,7 +56,7 @@ export function intendedCall(store: ProjectStore, owner: LogOwner, purpose: Purp
   return {
     id,
     intend: (placings) => {
-      owner.intentions.set(id, { ...about, intents: placings.map(intentOf) });
+      owner.intentions.set(id, { ...treeOrSet, intents: placings.map(intentOf) });
       owner.intentions.flush();
     },
     conclude: (placings, results) => {
@@ -88,23 +89,25 @@ function conclude(
 
 /** The sync state that an intention changes. Those of `undo` and `apply` change none. */
 function syncStateOf(store: ProjectStore, owner: LogOwner, { tree }: Intention): SyncState | null {
-  if ('agreed' in owner) return owner;
+  const isOwnerSyncState = 'agreed' in owner;
+  if (isOwnerSyncState) return owner;
   return tree === undefined ? null : store.syncState(...tree);
 }
 
 function storeOutcomes(
   store: ProjectStore,
   syncState: SyncState | null,
-  { intents, set }: Intention,
+  { intents, set: setId }: Intention,
   outcomes: ReadonlyMap<string, Outcome>,
 ): void {
   const newShelfFiles: ShelfFile[] = [];
   const pathsInDoubt = new Set<string>();
 
-  for (const { path, entry, agreed = entry ?? null, provenance, shelfFile } of intents) {
+  for (const intent of intents) {
+    const { path, entry, provenance, shelfFile } = intent;
     const outcome = outcomes.get(path);
     if (outcome === 'placed') {
-      syncState?.agreed.set(path, agreed);
+      syncState?.agreed.set(path, agreedOncePlaced(intent));
       if (provenance !== undefined) store.provenance.set(path, provenance);
       if (shelfFile !== undefined) newShelfFiles.push(shelfFile);
     } else if (outcome === 'unknown') {
@@ -114,10 +117,16 @@ function storeOutcomes(
     }
   }
 
-  if (set !== undefined) store.shelf.updateFiles(set, newShelfFiles, pathsInDoubt);
+  if (setId !== undefined) store.shelf.updateFiles(setId, newShelfFiles, pathsInDoubt);
   syncState?.pathsInDoubt.flush();
   syncState?.agreed.flush();
   store.provenance.flush();
+}
+
+/** @returns null if the path is to have no agreed entry */
+function agreedOncePlaced({ entry, agreed }: Intent): Entry | null {
+  if (agreed !== undefined) return agreed;
+  return entry ?? null;
 }
 
 /**
@@ -169,8 +178,9 @@ export async function recoverIntentions(
 
 /** A receipt has one character for each path of its call. It is empty if the call never began. */
 function outcomeByReceipt(receipt: string | undefined, at: number): Outcome {
-  if (receipt === '' || receipt?.[at] === RECEIPT.unplaced) return 'not placed';
-  return receipt?.[at] === RECEIPT.placed ? 'placed' : 'unknown';
+  if (receipt === undefined) return 'unknown';
+  if (receipt === '' || receipt[at] === RECEIPT.unplaced) return 'not placed';
+  return receipt[at] === RECEIPT.placed ? 'placed' : 'unknown';
 }
 
 /** A file was not placed if it is untouched, and it was if it has the new content. */
@@ -182,37 +192,40 @@ async function outcomeByFile(
   const { path, seen: before, entry: planned } = intent;
   if (isEquivalent(before, planned)) return 'not placed';
 
-  const now = entries.get(path);
+  const current = entries.get(path);
   const looksLike = (entry: MaybeEntry): boolean =>
-    now?.kind === 'file' ? seemsTheSame(now, entry) : isEquivalent(now, entry);
-  if (looksLike(before) !== looksLike(planned)) return placedIf(looksLike(planned));
-  if (now?.kind !== 'file' || planned?.kind !== 'file') return 'unknown';
+    current?.kind === 'file' ? seemsTheSame(current, entry) : isEquivalent(current, entry);
+  const looksUntouched = looksLike(before);
+  const looksPlaced = looksLike(planned);
+  if (looksPlaced && !looksUntouched) return 'placed';
+  if (looksUntouched && !looksPlaced) return 'not placed';
+  if (current?.kind !== 'file' || planned?.kind !== 'file') return 'unknown';
 
   const [hashed] = await endpoint.hash([
-    { path, size: now.size, timeUs: now.timeUs, prefixBytes: planned.size },
+    { path, size: current.size, timeUs: current.timeUs, prefixBytes: planned.size },
   ]);
   if (hashed?.hash === planned.hash) {
     const changesOnlyMode = planned.hash === fileOf(before)?.hash;
-    return changesOnlyMode ? placedIf(now.mode === planned.mode) : 'placed';
+    return changesOnlyMode ? placedIf(current.mode === planned.mode) : 'placed';
   }
-  if (looksLike(before)) return 'not placed';
+  if (looksUntouched) return 'not placed';
 
   const hasGrownFromPlanned = hashed?.prefixHash === planned.hash && planned.size > sizeOf(before);
-  return hasGrownFromPlanned ? 'placed' : outcomeByLines(store, endpoint, intent, now);
+  return hasGrownFromPlanned ? 'placed' : outcomeByLines(store, endpoint, intent, current);
 }
 
 /** A text that was edited since was placed if it has the planned lines, and the old one had not. */
 async function outcomeByLines(
   { contents }: ProjectStore,
   endpoint: Endpoint,
-  { path, seen, entry }: Intent,
-  now: FileEntry,
+  { path, seen: before, entry: planned }: Intent,
+  current: FileEntry,
 ): Promise<Outcome> {
-  const oldText = seen === undefined ? NO_BYTES : contents.read(fileOf(seen)?.hash ?? '');
-  const plannedText = now.size > TEXT_BYTES_MAX ? null : contents.read(fileOf(entry)?.hash ?? '');
+  const oldText = before === undefined ? NO_BYTES : readStoredContent(contents, before);
+  const plannedText = current.size > TEXT_BYTES_MAX ? null : readStoredContent(contents, planned);
   if (oldText === null || plannedText === null || hasLinesOf(oldText, plannedText))
     return 'unknown';
 
-  const [text] = await endpoint.read([{ path, offset: 0, size: now.size }]);
+  const [text] = await endpoint.read([{ path, offset: 0, size: current.size }]);
   return text && hasLinesOf(text, plannedText) ? 'placed' : 'unknown';
 }

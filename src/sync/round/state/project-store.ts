@@ -21,7 +21,7 @@ import { PROJECT_FILE } from './store-paths.ts';
 /** How many agreed states of one project stay in memory. */
 const SYNC_STATES_IN_MEMORY_MAX = 16;
 export const SHELF_FILE = 'shelf';
-/** It has a folder for each tree, named `NODE.TREE`. */
+/** This folder has a folder for each tree, named `NODE.TREE`. */
 const SYNC_STATES_FOLDER = 'agreed';
 
 /**
@@ -142,11 +142,15 @@ function syncStateNames(folder: string): string[] {
   return ifThere(() => readdirSync(join(folder, SYNC_STATES_FOLDER))) ?? [];
 }
 
-/** A project that was renamed keeps its store, which names the root that was there last. */
+/**
+ * Describes the project in its store. A renamed project keeps its store, so an earlier description
+ * is replaced only by one whose root exists.
+ */
 function writeProjectFile(folder: string, project: Project): void {
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   const file = join(folder, PROJECT_FILE);
   const stored = ifThere(() => readFileSync(file, 'utf8'));
   const text = JSON.stringify(project);
-  if (stored === null || (stored !== text && existsSync(project.root))) replaceFile(file, text);
+  if (stored === text) return;
+  if (stored === null || existsSync(project.root)) replaceFile(file, text);
 }

@@ -80,9 +80,9 @@ const runningSinceMs = ({ jobs }: Situation): number =>
   firstStartMs(jobs.filter(({ stage }) => stage === 'running'));
 
 function forgetSentBeforeRunningJobs({ sentDuringJobs }: SyncState, situation: Situation): void {
-  const sinceMs = runningSinceMs(situation);
+  const jobsSinceMs = runningSinceMs(situation);
   for (const [path, sentMs] of sentDuringJobs.all) {
-    if (sentMs <= sinceMs) sentDuringJobs.set(path, null);
+    if (sentMs <= jobsSinceMs) sentDuringJobs.set(path, null);
   }
 }
 
@@ -107,7 +107,8 @@ function recordPendingChanges(
 
   const postponed = [...decided.postponed].filter(isPending);
   const overBudget = states.overBudget.flatMap(({ name: folder, paths }) => {
-    if (folder === '') return paths.filter(isPending);
+    const liesAmongSources = folder === '';
+    if (liesAmongSources) return paths.filter(isPending);
     return paths.some(isPending) ? [folder] : [];
   });
   // What a job wrote where `--exclude` hid it stays pending until a scan lists it.
@@ -123,19 +124,20 @@ function recordFullRound(
   { situation, decided, isGitSettled }: CompletedPass,
 ): void {
   const { scans, jobs, reasonToHoldAll } = situation;
-  const before = syncState.facts;
+  const factsBefore = syncState.facts;
   const deleted = decided.deleted.filter((path) => !decided.postponed.has(path));
-  const deletions = [...before.deletions, { atMs, count: deleted.length }];
-  const sinceMs = runningSinceMs(situation);
+  const deletions = [...factsBefore.deletions, { atMs, count: deleted.length }];
+  const jobsSinceMs = runningSinceMs(situation);
 
   syncState.update({
     lastFullScanMs: scans.there.nowMs,
     isRestored: false,
-    lastJobs: jobs.length > 0 ? jobs.map(({ job }) => job) : before.lastJobs,
+    lastJobs: jobs.length > 0 ? jobs.map(({ job }) => job) : factsBefore.lastJobs,
     // A scan that trusted the file watcher may have missed changes of these jobs.
-    mayHaveMissedChanges: !request.isThorough && (jobs.length > 0 || before.mayHaveMissedChanges),
+    mayHaveMissedChanges:
+      !request.isThorough && (jobs.length > 0 || factsBefore.mayHaveMissedChanges),
     hasPendingGitChanges:
-      !isGitSettled && (reasonToHoldAll === null || before.hasPendingGitChanges),
-    deletions: deletions.filter((deletion) => deletion.atMs > sinceMs && deletion.count > 0),
+      !isGitSettled && (reasonToHoldAll === null || factsBefore.hasPendingGitChanges),
+    deletions: deletions.filter((deletion) => deletion.atMs > jobsSinceMs && deletion.count > 0),
   });
 }

@@ -11,6 +11,10 @@ import type { SyncState } from './sync-state.ts';
 
 const COUNT_DIGITS = 12;
 
+/**
+ * Stores the count that the tree is to get: an unconfirmed one again, or else the next number with
+ * a random suffix.
+ */
 function storeNextCount(syncState: SyncState): RoundCounts {
   const { count: last = null, nextCount: unconfirmed } = syncState.facts;
   const number = String(Number.parseInt(last ?? '0', 10) + 1).padStart(COUNT_DIGITS, '0');
@@ -30,7 +34,10 @@ export function confirmCount(syncState: SyncState, count: string | null): void {
   syncState.flush();
 }
 
-/** Scans the tree, counts the round, and finds out what an interrupted round had placed. */
+/**
+ * Scans the tree, counts the round, and finds out what an interrupted round had placed. If the
+ * count is not fresh, all this is done once more, so that the tree gets one that no backup holds.
+ */
 export async function scanThere(parts: RoundParts, call: ScanCall): Promise<ScanThere> {
   const first = await scanAndCount(parts, call);
   if (first.isCountFresh) return first.scan;
@@ -92,7 +99,7 @@ export async function scanSentAhead(
   if (nextCount !== undefined || syncState.intentions.all.size > 0) return null;
 
   const scan = await tree.scanSentAhead(call);
-  if (scan?.identity !== call.identity || scan.count !== count) return null;
+  if (scan === null || scan.identity !== call.identity || scan.count !== count) return null;
   if (!seemsMadeSince(scan, nowMs)) return null;
 
   tree.advanceCount(storeNextCount(syncState));
@@ -100,6 +107,6 @@ export async function scanSentAhead(
 }
 
 /** Whether the scan's own time lies between `sinceMs` and now, give or take the allowed skew. */
-export function seemsMadeSince({ nowMs }: ScanThere, sinceMs: number): boolean {
-  return nowMs >= sinceMs - CLOCK_SKEW_MS_MAX && nowMs <= Date.now() + CLOCK_SKEW_MS_MAX;
+export function seemsMadeSince({ nowMs: scannedMs }: ScanThere, sinceMs: number): boolean {
+  return scannedMs >= sinceMs - CLOCK_SKEW_MS_MAX && scannedMs <= Date.now() + CLOCK_SKEW_MS_MAX;
 }
