@@ -27,8 +27,8 @@ export function lostNotice(job: JobId, name: string, mayGoOn = false): string {
 }
 
 export function lateNotice(job: JobId, name: string): string {
-  const then = `\`${cliCommand(`diff ${job}`)}\` shows it, and \`${cliCommand(`apply ${job}`)}\` applies it here`;
-  return `what it may have changed on ${name} is held, since its end came late: ${then}`;
+  const remedy = `\`${cliCommand(`diff ${job}`)}\` shows it, and \`${cliCommand(`apply ${job}`)}\` applies it here`;
+  return `what it may have changed on ${name} is held, since its end came late: ${remedy}`;
 }
 
 export function heldNotice(job: JobId, name: string, why: string): string {

@@ -47,7 +47,7 @@ export interface JobProject extends Scanned {
   /** This is set if the job is an item of a batch. */
   readonly item: Demand['item'];
   readonly scan: ScanRequest;
-  /** The nodes that `survey.warm` is about. */
+  /** The nodes that had a tree at the scan. `survey.warm` lists their costs in the same order. */
   readonly nodesWithTree: readonly NodeId[];
   /**
    * The steps that would install all dependencies. `dependenciesTo` tells which of them a given
@@ -75,14 +75,15 @@ export function dependenciesTo(
   // It is unknown what a custom `prepare.run` installs. So no dependencies are sent then, and it
   // must install all.
   const getsNone = receiver === null || sync.clean || Array.isArray(settings.prepare.run);
-  const to = getsNone
+  const receiverWithTools = getsNone
     ? null
     : { ...receiver, toolsHere: { ...receiver.toolsHere, ...Object.fromEntries(toolVersions) } };
 
   const folders = survey.dependencies.map(({ folder }) => bytesOfText(folder));
-  const sending = sendingPlanOf(folders, survey.installed, survey.lockfiles.map(bytesOfText), to);
+  const lockfiles = survey.lockfiles.map(bytesOfText);
+  const sending = sendingPlanOf(folders, survey.installed, lockfiles, receiverWithTools);
   const { staying, reasons } = sending;
-  if (to === null) return { ...sending, prepare: installPlan };
+  if (getsNone) return { ...sending, prepare: installPlan };
 
   if (!installPlan.ok && staying.length > 0) {
     const message = [...reasons.slice(0, 1), installPlan.error.message].join('. ');
@@ -99,10 +100,12 @@ export function dependenciesTo(
  * The paths, relative to the root, that a command may mean: its directory, each word, and what
  * follows a `=`.
  */
-export const namedPaths = ({ invocations }: TypedParts, root: string, cwd: string): string[] =>
-  ['', ...invocations.flatMap(wordsWithoutTask)]
-    .flatMap((word) => [word, word.slice(word.indexOf('=') + 1)])
-    .map((word) => relative(root, resolve(cwd, word)));
+export function namedPaths({ invocations }: TypedParts, root: string, cwd: string): string[] {
+  const ownDirectory = '';
+  const words = [ownDirectory, ...invocations.flatMap(wordsWithoutTask)];
+  const names = words.flatMap((word) => [word, word.slice(word.indexOf('=') + 1)]);
+  return names.map((name) => relative(root, resolve(cwd, name)));
+}
 
 /** The build folders here that a command names or runs in. */
 export function buildsNamedBy({ project: { root }, typed, folder, survey }: JobProject): string[] {

@@ -77,18 +77,19 @@ export class LiveRounds {
     const { rounds, jobs } = this.#options;
     this.#settleFinishedJobs();
 
-    const busy = this.#treesWithRunningJobs();
-    const wanted = new Map([...rounds.needingClosingRound, ...busy]);
-    for (const tree of this.#schedules.keys()) if (!wanted.has(tree)) this.#schedules.delete(tree);
-    for (const [tree, terms] of wanted) {
-      if (busy.has(tree)) this.#tickIfDue(terms);
+    const withRunningJobs = this.#treesWithRunningJobs();
+    const needingRounds = new Map([...rounds.needingClosingRound, ...withRunningJobs]);
+    for (const tree of this.#schedules.keys())
+      if (!needingRounds.has(tree)) this.#schedules.delete(tree);
+    for (const [tree, terms] of needingRounds) {
+      if (withRunningJobs.has(tree)) this.#tickIfDue(terms);
       else this.#closeIfDue(terms);
     }
 
     const hasJobsToSettle = jobs.all.some(
       ({ stage }) => stage === 'running' || stage === 'returned',
     );
-    if (wanted.size === 0 && !hasJobsToSettle) this.#sleep();
+    if (needingRounds.size === 0 && !hasJobsToSettle) this.#sleep();
   }
 
   #settleFinishedJobs(): void {
@@ -115,7 +116,7 @@ export class LiveRounds {
     // After a large round, a node needs seconds to start the job. A periodic round would delay it.
     if (rounds.jobsIn(terms).every(({ job }) => isAboutToStart(job))) return;
 
-    const schedule = this.#scheduleOf(terms);
+    const schedule = this.#ensureSchedule(terms);
     // A batch's own rounds make a tick needless.
     const hadRoundJustNow = nowMs() - rounds.lastSyncMs(terms) < PAUSE_MS_MIN;
     if (hadRoundJustNow || schedule.dueAtMs > nowMs()) return;
@@ -126,7 +127,7 @@ export class LiveRounds {
   /** The closing round of a batch waits until all ended items have had their own. */
   #closeIfDue(terms: TreeTerms): void {
     const { rounds, isOpen } = this.#options;
-    const schedule = this.#scheduleOf(terms);
+    const schedule = this.#ensureSchedule(terms);
     const awaitsItems = rounds
       .jobsIn(terms)
       .some(({ job, stage }) => stage === 'done' && isOpen(job));
@@ -136,7 +137,7 @@ export class LiveRounds {
     void this.#runRound({ terms, why: 'closing' }, schedule);
   }
 
-  #scheduleOf(terms: TreeTerms): TickSchedule {
+  #ensureSchedule(terms: TreeTerms): TickSchedule {
     const tree = treeIdOf(terms);
     const firstPauseMs = Math.max(PAUSE_MS_MIN, FIRST_PAUSE_TRIPS * (terms.tripMs ?? 0));
     const schedule = this.#schedules.get(tree) ?? {

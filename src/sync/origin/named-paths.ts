@@ -17,9 +17,7 @@ import type { ProjectFacts } from '../thread/executor-interface.ts';
  */
 const CONSENTED_MAX = 64;
 
-/**
- * Of further paths to which a command redirects output, merges do not know how they were written.
- */
+/** Merges are told of at most this many appended paths, and as many overwritten ones. */
 const REDIRECTED_MAX = 256;
 
 const APPENDING: ReadonlySet<string> = new Set(['>>', '&>>']);
@@ -56,7 +54,7 @@ export function consentedPaths(
   return {
     named: withinLimit(touched.filter((path) => isProtected(path) || fromDotName(path) !== null)),
     removed: withinLimit(removals.map(({ path }) => path)),
-    cleared: withinLimit(removals.flatMap(({ path, isRecursive }) => (isRecursive ? [path] : []))),
+    cleared: withinLimit(removals.filter(({ isRecursive }) => isRecursive).map(({ path }) => path)),
   };
 }
 
@@ -71,11 +69,11 @@ export function redirectedPaths(typed: TypedParts, root: string, folderBytes: st
   ): Set<string> => new Set(pathsInWords({ invocations, otherWords }, root, folderBytes).touched);
 
   const appends = typed.otherWords.filter(({ place }) => APPENDING.has(place));
-  const others = typed.otherWords.filter(({ place }) => !APPENDING.has(place));
-  const overwrites = others.filter(({ place }) => OVERWRITING.has(place));
+  const nonAppends = typed.otherWords.filter(({ place }) => !APPENDING.has(place));
+  const overwrites = nonAppends.filter(({ place }) => OVERWRITING.has(place));
 
   // Another part of the command, such as `cp` or `rm`, may have made the file anew.
-  const usedOtherwise = pathsIn(typed.invocations, others);
+  const usedOtherwise = pathsIn(typed.invocations, nonAppends);
   return {
     appended: [...pathsIn([], appends)]
       .filter((path) => !usedOtherwise.has(path))
@@ -114,7 +112,7 @@ function pathsInWords(
   folder: string,
 ): PathsInWords {
   const cwd = resolve(root, textOfBytes(folder));
-  const pathOf = (directory: string | null, name: string): TreePath[] => {
+  const pathIfInProject = (directory: string | null, name: string): TreePath[] => {
     const path = parseChangedPath(
       bytesOfText(relative(root, resolve(cwd, directoryAt(directory, name)))),
     );
@@ -122,12 +120,11 @@ function pathsInWords(
   };
 
   const removals = invocations.flatMap(({ name, args, directory }) => {
-    const named = REMOVERS.has(name)
-      ? args.filter(({ text, dynamic }) => !dynamic && !text.startsWith('-'))
-      : [];
+    if (!REMOVERS.has(name)) return [];
+    const operands = args.filter(({ text, dynamic }) => !dynamic && !text.startsWith('-'));
     const isRecursive = name === 'rm' && args.some(({ text }) => RECURSIVE.test(text));
-    return named
-      .flatMap(({ text }) => pathOf(directory, text))
+    return operands
+      .flatMap(({ text }) => pathIfInProject(directory, text))
       .map((path) => ({ path, isRecursive }));
   });
 
@@ -135,8 +132,9 @@ function pathsInWords(
     ...invocations.flatMap(({ argv, directory }) => argv.map((word) => ({ word, directory }))),
     ...otherWords,
   ];
-  const touched = words.flatMap(({ word: { text }, directory }) =>
-    [text, text.slice(text.indexOf('=') + 1)].flatMap((name) => pathOf(directory, name)),
-  );
+  const touched = words.flatMap(({ word: { text }, directory }) => {
+    const afterEquals = text.slice(text.indexOf('=') + 1);
+    return [...pathIfInProject(directory, text), ...pathIfInProject(directory, afterEquals)];
+  });
   return { touched, removals };
 }

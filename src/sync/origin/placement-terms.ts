@@ -71,11 +71,12 @@ export type Refusal = ScanRefusal | { readonly code: 'needs_prepare'; readonly m
  * refuses it.
  */
 export function cannotBeSent({ code, message }: Refusal): WorkspaceTerms {
-  const known = code === 'too_large' || code === 'needs_prepare' ? code : 'sync';
-  const reason = { code: known, text: message } as const;
+  const reasonCode = code === 'too_large' || code === 'needs_prepare' ? code : 'sync';
+  const reason = { code: reasonCode, text: message } as const;
   return { ...SENT_ANYWHERE, staysHere: reason, refused: reason };
 }
 
+/** What sending costs for this node's own tree, or else for any node without a tree. */
 function costsOf({ survey, nodesWithTree }: JobProject, node: NodeId): SendCosts {
   const { warm: withTree, cold: withoutTree } = survey;
   return withTree[nodesWithTree.indexOf(node)] ?? withoutTree;
@@ -125,7 +126,8 @@ function whyTooLarge({ scanned, productsAt }: PlacementFacts, { missed }: Transf
 /** Keeps the job here if every node, with a tree or without, would miss large ignored files. */
 function whyTooLargeForAll(facts: PlacementFacts): StaysHere | null {
   const { survey, nodesWithTree } = facts.scanned;
-  const { withBuilds, withoutBuilds } = survey.cold;
+  const { cold: withoutTree } = survey;
+  const { withBuilds, withoutBuilds } = withoutTree;
   const transfers = [withoutBuilds, ...nodesWithTree.map((node) => transferTo(facts, node))];
   if (transfers.some((transfer) => whyTooLarge(facts, transfer) === null)) return null;
   return { code: 'products', text: whyTooLarge(facts, withBuilds) ?? '' };
@@ -158,8 +160,8 @@ function whyNeedsOwnPath(
     word.text,
     ...pathsOf(word).map((path) => path.replaceAll(PLACEHOLDER.home, () => home)),
   ]);
-  const named = roots.find((root) => texts.some((text) => mentionsPath(text, root)));
-  if (named !== undefined) return `the command names ${named}`;
+  const namedRoot = roots.find((root) => texts.some((text) => mentionsPath(text, root)));
+  if (namedRoot !== undefined) return `the command names ${namedRoot}`;
   // A build folder is not sent to a node that has the project at another path. That node makes its
   // own build.
   return buildTree === null || isBuildTreeBound ? null : `${buildTree} was made for ${roots[0]}`;
@@ -190,7 +192,7 @@ function outwardText(links: readonly string[], dependencies: Survey['dependencie
   return `${shown} ${verb} out of the project, and what is behind ${pronoun} would be missing there (${remedy})`;
 }
 
-/** This is short enough for the one line that a shim prints, so that both decisions are seen. */
+/** The text must fit the one line that a shim prints, so that both decisions are seen. */
 function undecidedText(files: readonly string[]): string {
   const shown = files.slice(0, NAMES_SHOWN_MAX);
   const [verb, pronoun] = files.length === 1 ? ['is', 'it'] : ['are', 'them'];

@@ -16,6 +16,7 @@ export const rootsOf = ({ root, parts }: Project): readonly string[] =>
 
 const ownFolder = ({ parts }: Project): string => parts?.[0]?.folder ?? '';
 
+/** Makes a path that is relative to the root relative to the command's own folder. */
 export const fromOwnFolder = (project: Project, path: string): string =>
   relative(ownFolder(project), path);
 
@@ -24,8 +25,8 @@ export const fromOwnFolder = (project: Project, path: string): string =>
  * @throws MeshError `bad_config`
  */
 export async function settingsOf(project: Project): Promise<ProjectSettings> {
-  const [own = project.root] = rootsOf(project);
-  const settings = await readProjectSettings(own);
+  const [ownRoot = project.root] = rootsOf(project);
+  const settings = await readProjectSettings(ownRoot);
   const folder = ownFolder(project);
   if (folder === '') return settings;
 
@@ -34,7 +35,9 @@ export async function settingsOf(project: Project): Promise<ProjectSettings> {
   const below = (path: string): string => join(folder, path);
   return {
     ...settings,
-    outputs: outputs.map((glob) => glob.replace(/^!?/, (not) => `${not}${literalGlob(folder)}/`)),
+    outputs: outputs.map((glob) =>
+      glob.replace(/^!?/, (negation) => `${negation}${literalGlob(folder)}/`),
+    ),
     prepare: {
       run:
         prepare.run === null || prepare.run === false

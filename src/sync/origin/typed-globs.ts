@@ -39,7 +39,7 @@ export function outputGlobsOf(
 
 /**
  * Makes a glob of `--out` relative to the project's root.
- * @throws MeshError `bad_argument` if it leads out of that
+ * @throws MeshError `bad_argument` if it leads out of the project, or gets too long
  */
 function globBelow(place: JobPlace, glob: string): string {
   const isNegated = glob.startsWith('!');

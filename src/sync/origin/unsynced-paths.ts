@@ -17,12 +17,12 @@ interface UnsyncedQuery {
 
 /** Why automatic routing keeps the command here; null if rounds carry all that it names. */
 export function whyUnsynced({ project, survey, folder, files }: UnsyncedQuery): StaysHere | null {
-  const from = join(project.root, textOfBytes(folder));
+  const cwd = join(project.root, textOfBytes(folder));
   const withHome = (path: string): string => path.replace(/^~(?=\/|$)/, () => survey.home);
-  const placeOf = ({ path }: NamedFile): string => resolve(from, withHome(path));
+  const placeOf = ({ path }: NamedFile): string => resolve(cwd, withHome(path));
 
-  const workTree = survey.workTrees.find((one) =>
-    files.some((file) => mayLeadInto(one, relative(project.root, placeOf(file)))),
+  const workTree = survey.workTrees.find((candidate) =>
+    files.some((file) => mayLeadInto(candidate, relative(project.root, placeOf(file)))),
   );
   if (workTree !== undefined) {
     const text = `the command names ${fromOwnFolder(project, workTree)}, and other work trees of the repository are not sent`;
@@ -40,8 +40,8 @@ export function whyUnsynced({ project, survey, folder, files }: UnsyncedQuery): 
   };
 }
 
-export function unsyncedNotices(asked: UnsyncedQuery): string[] {
-  const why = whyUnsynced(asked);
+export function unsyncedNotices(query: UnsyncedQuery): string[] {
+  const why = whyUnsynced(query);
   return why === null ? [] : [why.text];
 }
 
@@ -61,5 +61,6 @@ function mayBeNamed(name: string, pattern: string): boolean {
   const [start = '', ...rest] = pattern.split('*');
   const end = rest.at(-1);
   if (end === undefined) return name === pattern;
-  return name.startsWith(start) && name.endsWith(end) && (start !== '' || !name.startsWith('.'));
+  if (start === '' && name.startsWith('.')) return false;
+  return name.startsWith(start) && name.endsWith(end);
 }

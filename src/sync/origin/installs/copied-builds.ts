@@ -20,9 +20,18 @@ export function missingBuilds(
 ): string[] {
   if (!invocations.some(({ name }) => name === CARGO.name)) return [];
   const locks = new Set(lockfiles.map(bytesOfText));
-  for (let at = folder; ; at = folderOf(at)) {
-    const made = childPath(at, CARGO.makes);
-    if (locks.has(childPath(at, CARGO.lock))) return ignoredFolders.includes(made) ? [] : [made];
-    if (at === '') return [];
+  const cargoRoot = nearestFolderWithCargoLock(folder, locks);
+  if (cargoRoot === null) return [];
+
+  const build = childPath(cargoRoot, CARGO.makes);
+  const existsHere = ignoredFolders.includes(build);
+  return existsHere ? [] : [build];
+}
+
+/** Searches from this folder up to the project's root. */
+function nearestFolderWithCargoLock(start: string, locks: ReadonlySet<string>): string | null {
+  for (let folder = start; ; folder = folderOf(folder)) {
+    if (locks.has(childPath(folder, CARGO.lock))) return folder;
+    if (folder === '') return null;
   }
 }

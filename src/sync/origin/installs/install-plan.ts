@@ -52,12 +52,12 @@ export async function planDependencyInstall(
   folder: string,
 ): Promise<Result<readonly PrepareStep[], PrepareRefusal>> {
   const { run, inputs, makes } = settings.prepare;
-  const files = scan.lockfiles.map(bytesOfText);
+  const lockfiles = scan.lockfiles.map(bytesOfText);
   const folders = scan.dependencies.map((dependency) => bytesOfText(dependency.folder));
-  const used = await packageManagersOf(root, files);
-  const lists = await installedLists(root, folders);
+  const managers = await findPackageManagers(root, lockfiles);
+  const lists = await hashInstalledLists(root, folders);
 
-  const facts = { folders, files, used, lists };
+  const facts = { folders, files: lockfiles, used: managers, lists };
   const steps = prepareSteps(facts, {
     run,
     inputs: inputs.map(bytesOfText),
@@ -123,7 +123,7 @@ export function unpreparedNotice(nodeName: string, steps: readonly PrepareStep[]
  * By dependency folder, a hash of the file in it that lists what is installed, if its recipe names
  * such a `list`.
  */
-async function installedLists(
+async function hashInstalledLists(
   root: string,
   folders: readonly string[],
 ): Promise<ReadonlyMap<string, string>> {
@@ -142,11 +142,11 @@ async function installedLists(
  * By folder, which of the SIMILAR_MANAGERS is in use, if a file that it left there or its
  * lockfile's header shows that.
  */
-async function packageManagersOf(
+async function findPackageManagers(
   root: string,
   files: readonly string[],
 ): Promise<ReadonlyMap<string, DependencyRecipe>> {
-  const used = new Map<string, DependencyRecipe>();
+  const managers = new Map<string, DependencyRecipe>();
   const locks = files.filter((file) =>
     SIMILAR_MANAGERS.some((recipe) => recipe.locks.includes(nameOf(file))),
   );
@@ -155,9 +155,9 @@ async function packageManagersOf(
     const byMarker = await managerByMarkerFile(root, folder);
     const byHeader = await managerByLockHeader(root, folder, lockNames);
     const recipe = byMarker ?? byHeader;
-    if (recipe !== undefined) used.set(folder, recipe);
+    if (recipe !== undefined) managers.set(folder, recipe);
   }
-  return used;
+  return managers;
 }
 
 async function managerByMarkerFile(

@@ -47,10 +47,11 @@ export async function withSecretsHint(
     ...survey.withheld.filter((path) => AUTH_FILES.includes(nameOf(path))),
   ];
 
-  const ofHome = AUTH_ERROR.test(failure)
+  const homeHint = AUTH_ERROR.test(failure)
     ? '; settings in your home folder, such as ~/.npmrc, do not go along'
     : '';
-  return failure.replace(/$/m, () => notSentText(lacked, own) + ofHome);
+  const endOfFirstLine = /$/m;
+  return failure.replace(endOfFirstLine, () => notSentText(lacked, own) + homeHint);
 }
 
 /** The paths are absolute, as bytes. */
@@ -90,10 +91,11 @@ function unsentSecretVariables(
 }
 
 function notSentText(names: readonly string[], own: Variables): string {
-  if (names.length === 0) return '';
+  const [first] = names;
+  if (first === undefined) return '';
 
   const shown = names.slice(0, SHOWN_MAX);
   const [verb, pronoun] = names.length === 1 ? ['was', 'it'] : ['were', 'them'];
-  const once = Object.hasOwn(own, shown[0] ?? '') ? `, \`--env ${shown[0]}\` with one command` : '';
-  return `; ${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun} with this project${once}`;
+  const envHint = Object.hasOwn(own, first) ? `, \`--env ${first}\` with one command` : '';
+  return `; ${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun} with this project${envHint}`;
 }

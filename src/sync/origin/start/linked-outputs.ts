@@ -15,7 +15,8 @@ export async function whyOutputsAreRefused({
   outputs,
   settings,
 }: JobProject): Promise<string | null> {
-  for (const glob of outputs.slice(settings.outputs.length)) {
+  const namedByJob = outputs.slice(settings.outputs.length);
+  for (const glob of namedByJob) {
     const link = glob.startsWith('!') ? null : await linkLeadingOut(project.root, glob);
     if (link === null) continue;
     const why = `${escapeControls(link)} is a link that leads out of the project, and --out writes nothing through a link`;
@@ -24,7 +25,7 @@ export async function whyOutputsAreRefused({
   return null;
 }
 
-/** Finds the first such link among the names of a glob that stand before its first wildcard. */
+/** Finds the first link out of the project among the names before a glob's first wildcard. */
 async function linkLeadingOut(root: string, glob: string): Promise<string | null> {
   let path = '';
   for (const name of glob.split('/').filter((one) => one !== '')) {
@@ -33,8 +34,8 @@ async function linkLeadingOut(root: string, glob: string): Promise<string | null
     const stat = await whenThere(userFiles.lstat(join(root, path)), UNREADABLE);
     if (stat === null) return null;
     if (!stat.isSymbolicLink()) continue;
-    const end = await whenThere(userFiles.realpath(join(root, path)), UNREADABLE);
-    if (end === null || !`${end}/`.startsWith(`${root}/`)) return path;
+    const target = await whenThere(userFiles.realpath(join(root, path)), UNREADABLE);
+    if (target === null || !`${target}/`.startsWith(`${root}/`)) return path;
   }
   return null;
 }

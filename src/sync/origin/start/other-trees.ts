@@ -17,15 +17,17 @@ export async function syncOtherTrees(
     scan.project.key === own.scan.project.key &&
     tree === SHARED_TREE &&
     (node !== own.node || tree !== own.tree);
-  const others = jobs.all.filter(
+  const jobsElsewhere = jobs.all.filter(
     ({ terms, stage }) => isOtherSharedTree(terms) && stage !== 'returned',
   );
-  const trees = [...new Map(others.map(({ terms }) => [terms.node, terms])).values()];
+  const latestTermsByNode = new Map(jobsElsewhere.map(({ terms }) => [terms.node, terms]));
 
-  const notices = trees.map(async (terms) => {
-    const isBusy = others.some((job) => job.terms.node === terms.node && job.stage === 'running');
+  const notices = [...latestTermsByNode.values()].map(async (terms) => {
+    const hasRunningJob = jobsElsewhere.some(
+      (job) => job.terms.node === terms.node && job.stage === 'running',
+    );
     const { fault } = await rounds.run({ terms, why: 'start elsewhere', item });
-    if (fault === null || !isBusy) return [];
+    if (fault === null || !hasRunningJob) return [];
     const why = fault.code === 'away' ? 'that node does not answer' : fault.message;
     return [`what commands on ${terms.nodeName} have written lately may be missing: ${why}`];
   });

@@ -70,8 +70,8 @@ export function treeRequestOf(
     ...(project.parts === undefined
       ? {}
       : { parts: project.parts.map((part) => bytesOfText(part.folder)) }),
-    // A file that works only at the project's own path. One in a build folder does not count: it
-    // can stay here.
+    // `build_tree` names a file that works only at the project's own path. A file in a build folder
+    // does not count: it can stay here.
     ...(survey.buildTree === null || survey.isBuildTreeBound
       ? {}
       : { build_tree: survey.buildTree }),
