@@ -6,7 +6,7 @@ import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { Project } from '../thread/executor-interface.ts';
-import type { ProjectRegistry } from './project-registry.ts';
+import { nodesWithTreeOf, type ProjectRegistry } from './project-registry.ts';
 
 /** With automatic routing, this many of the nodes that ran the project last are told. */
 const LIKELY_NODES_MAX = 2;
@@ -17,24 +17,24 @@ export interface EarlyScanOptions extends Pick<ThisNode, 'link' | 'mesh'> {
 }
 
 /**
- * The project is looked up in the registry, since the sync thread that finds projects may have to
- * start first.
+ * Requests a scan from each node that is likely to get the job. The project is looked up in the
+ * registry, since the sync thread that finds projects may have to start first.
  */
 export function requestEarlyScans({ cwd, target }: JobSpec, options: EarlyScanOptions): void {
-  const around = options.registry.all.filter(({ root }) => isAtOrBelow(root, cwd));
-  const [project] = around.toSorted((one, other) => other.root.length - one.root.length);
-  if (project === undefined) return;
+  const aroundCwd = options.registry.all.filter(({ root }) => isAtOrBelow(root, cwd));
+  const [innermost] = aroundCwd.toSorted((one, other) => other.root.length - one.root.length);
+  if (innermost === undefined) return;
 
-  const withTree = project.warm.map(({ node }) => node);
+  const withTree = nodesWithTreeOf(innermost);
   const likely =
     target.kind === 'node'
       ? namedAmong(withTree, target.node, options)
       : withTree.slice(-LIKELY_NODES_MAX);
-  for (const node of likely) requestEarlyScan(node, project.key, options);
+  for (const node of likely) requestScanThere(node, innermost.key, options);
 }
 
 /** A named node without a tree has nothing to scan, but the request starts its sync thread. */
-export function announceFirstSync(
+export function wakeNamedNodeWithoutTree(
   { target }: JobSpec,
   project: Project,
   options: EarlyScanOptions,
@@ -42,10 +42,11 @@ export function announceFirstSync(
   if (target.kind !== 'node') return;
   const [node] = namedAmong([...options.mesh().trust.members.keys()], target.node, options);
   if (node !== undefined && !options.registry.warmNodes(project).includes(node))
-    requestEarlyScan(node, project.key, options);
+    requestScanThere(node, project.key, options);
 }
 
-export function requestEarlyScan(
+/** Asks a node to scan its tree of the project. No answer comes, and an older node is not asked. */
+export function requestScanThere(
   node: NodeId,
   key: Project['key'],
   options: Pick<ThisNode, 'link'>,
@@ -55,13 +56,14 @@ export function requestEarlyScan(
     link.send({ t: 'ws.expect', project: key });
 }
 
+/** The one of these nodes that the user means by `typed`, as a list that is empty if none is. */
 function namedAmong(nodes: readonly NodeId[], typed: string, { mesh }: EarlyScanOptions): NodeId[] {
   const { members } = mesh().trust;
-  const named = nodes.map((id) => ({
+  const candidates = nodes.map((id) => ({
     id,
     name: members.get(id)?.name ?? '',
     state: 'alive' as const,
   }));
-  const found = lookupNode(typed, named);
+  const found = lookupNode(typed, candidates);
   return found.ok ? [found.value.id] : [];
 }

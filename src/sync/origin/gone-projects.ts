@@ -13,9 +13,9 @@ import type { ApiParams } from '../../protocol/control-requests.ts';
 import { GONE_PROJECTS_MAX } from '../../protocol/sync/tree-session.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
-import type { ProjectRegistry, WorkTree } from './project-registry.ts';
+import { nodesWithTreeOf, type ProjectRegistry, type WorkTree } from './project-registry.ts';
 import type { ProjectService } from './project-service.ts';
-import type { TreeJobs } from './tree-jobs.ts';
+import { projectKeyOf, type TreeJobs } from './tree-jobs.ts';
 
 const OPEN_MAX = 256;
 /** How long to wait for a project's jobs to end. A cancelled job has 5 s before it is killed. */
@@ -26,11 +26,13 @@ const POLL_MS = 100;
  * of these delays.
  */
 const NOTIFY_AFTER_MS = [0, 100, 1000, 5000, 20_000];
+/** The client is answered this long after the first `ws.gone`, so that the node has time to act. */
 const ANSWER_AFTER_MS = 250;
+const FIRST_PROTOCOL_WITH_GONE = 2;
 
 interface TemporaryProjectsOptions extends ThisNode {
   readonly files: Pick<ProjectFiles, 'findProject' | 'forgetProject'>;
-  readonly projects: Pick<ProjectService, 'jobsOf'>;
+  readonly projects: Pick<ProjectService, 'countJobsOf'>;
   readonly registry: ProjectRegistry;
   readonly jobs: TreeJobs;
 }
@@ -51,7 +53,7 @@ export class TemporaryProjects {
   }
 
   /**
-   * Registers a project. It is forgotten on `is_over` or `clientGone`.
+   * Registers a project until its client is gone. With `is_over`, ends the project instead.
    * @throws MeshError `no_project`, `limit`
    */
   async register(
@@ -78,7 +80,7 @@ export class TemporaryProjects {
   }
 
   linkUp(node: NodeId): void {
-    const projects = this.#ended.filter((one) => one.node === node).map(({ key }) => key);
+    const projects = this.#ended.filter((ended) => ended.node === node).map(({ key }) => key);
     if (projects.length > 0) this.#notify(node, projects);
   }
 
@@ -90,9 +92,9 @@ export class TemporaryProjects {
     const { key } = project;
 
     const untilMs = nowMs() + JOBS_END_MS_MAX;
-    while (projects.jobsOf(project) > 0 && nowMs() < untilMs) await pause(POLL_MS);
+    while (projects.countJobsOf(project) > 0 && nowMs() < untilMs) await pause(POLL_MS);
 
-    for (const job of jobs.all) if (job.terms.scan.project.key === key) jobs.forget(job);
+    for (const job of jobs.all) if (projectKeyOf(job) === key) jobs.forget(job);
     await files.forgetProject(project);
     registry.forget(project);
 
@@ -105,7 +107,7 @@ export class TemporaryProjects {
   #notify(node: NodeId, projects: readonly string[]): void {
     const send = (): void => {
       const link = this.#options.link(node);
-      if (link !== null && link.protocol > 1)
+      if (link !== null && link.protocol >= FIRST_PROTOCOL_WITH_GONE)
         link.send({ t: 'ws.gone', projects: [...projects], for_good: true });
     };
     for (const afterMs of NOTIFY_AFTER_MS) setTimeout(send, afterMs).unref();
@@ -118,17 +120,17 @@ export class TemporaryProjects {
  */
 export async function reportRemoved(
   registry: ProjectRegistry,
-  node: Pick<ThisNode, 'link' | 'log'>,
+  thisNode: Pick<ThisNode, 'link' | 'log'>,
 ): Promise<void> {
   try {
     for (const workTree of registry.workTrees) {
       // This check is optional, so it is left out for a disk that hangs.
       if (liesOnBlockedDisk(workTree)) continue;
       const isRemoved = await wasRemoved(workTree, (place) => registry.notePlace(workTree, place));
-      if (isRemoved) tellNodesWithTree(workTree, registry, node);
+      if (isRemoved) tellNodesWithTree(workTree, registry, thisNode);
     }
   } catch (error) {
-    node.log.warn('removed work trees could not be looked for', { error: messageOf(error) });
+    thisNode.log.warn('removed work trees could not be looked for', { error: messageOf(error) });
   }
 }
 
@@ -140,11 +142,11 @@ function tellNodesWithTree(
   registry: ProjectRegistry,
   thisNode: Pick<ThisNode, 'link'>,
 ): void {
-  for (const { node } of removed.warm) {
+  for (const node of nodesWithTreeOf(removed)) {
     const link = thisNode.link(node);
-    if (link === null || link.protocol <= 1) continue;
+    if (link === null || link.protocol < FIRST_PROTOCOL_WITH_GONE) continue;
     const wasSent = link.send({ t: 'ws.gone', projects: [removed.key] });
-    if (wasSent) registry.treeRemoved(removed, node);
+    if (wasSent) registry.noteTreeRemoved(removed, node);
   }
 }
 
@@ -152,19 +154,19 @@ function tellNodesWithTree(
  * Whether a git work tree was really deleted. It is also missing while its disk is unmounted, and
  * git may even prune it then. So its disk must be mounted, and either its parent folder is still
  * the same one, or git no longer lists it.
- * @param note is called with the work tree's device and its parent's inode, if the work tree still
- *   exists
+ * @param notePlace is called with the work tree's device and its parent's inode, if the work tree
+ *   still exists
  */
 export async function wasRemoved(
   { root, repository, place }: Pick<WorkTree, 'root' | 'repository' | 'place'>,
-  note: (place: NonNullable<WorkTree['place']>) => void,
+  notePlace: (place: NonNullable<WorkTree['place']>) => void,
 ): Promise<boolean> {
   const statOf = (path: string) => whenThere(userFiles.stat(path), UNREADABLE);
-  const own = await statOf(root);
-  if (own !== null) {
+  const rootStat = await statOf(root);
+  if (rootStat !== null) {
     const parent = await statOf(dirname(root));
     if (parent !== null && (await userFiles.exists(join(root, '.git'))))
-      note({ device: own.dev, parent: parent.ino });
+      notePlace({ device: rootStat.dev, parent: parent.ino });
     return false;
   }
 
@@ -178,6 +180,7 @@ export async function wasRemoved(
   return hasSameParent || !(await isListedByGit(root, repository));
 }
 
+/** A record that can't be read may be this work tree's, so it counts as listing it. */
 async function isListedByGit(root: string, repository: string): Promise<boolean> {
   const reader = new SmallFileReader();
   const records = join(repository, 'worktrees');

@@ -21,7 +21,7 @@ import {
 } from './end-notices.ts';
 import type { RoundQueue } from './round-queue.ts';
 import type { Demand } from './round-request.ts';
-import { hadLastRound, type TreeJob, type TreeJobs } from './tree-jobs.ts';
+import { hadFinalRound, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 
 /** `meshwork apply` waits less for a node than the end of a job does, since it can be repeated. */
 export const APPLY_TIMEOUT_MS = 5000;
@@ -37,7 +37,7 @@ const ACTIVE_ROUND_MS_MIN = 5000;
  */
 const LINGERS_MS = 1000;
 /**
- * Replaces the fault of a cancelled round. Such a round reports `away`, although its node may be
+ * Replaces the fault of a cancelled round, which reports `away` although its node may be
  * reachable.
  */
 const GIVEN_UP = { code: 'busy', message: 'the job was cancelled on its way home' } as const;
@@ -66,7 +66,7 @@ export class JobEnds {
   readonly #rounds: RoundQueue;
   readonly #jobs: TreeJobs;
   /** The jobs whose changes somebody waits for. */
-  readonly #waiting = new Map<JobId, AbortController>();
+  readonly #awaitedJobs = new Map<JobId, AbortController>();
 
   constructor(rounds: RoundQueue, jobs: TreeJobs) {
     this.#rounds = rounds;
@@ -86,7 +86,7 @@ export class JobEnds {
    * command there.
    */
   giveUp(job: JobId): void {
-    this.#waiting.get(job)?.abort();
+    this.#awaitedJobs.get(job)?.abort();
   }
 
   /**
@@ -94,15 +94,19 @@ export class JobEnds {
    * throws.
    */
   async bringBack({ outcome, isNodeDown, ...key }: JobEnd): Promise<ReturnResult> {
-    const begun = this.#jobs.get(key);
-    if (begun === null) return { changes: NO_CHANGES, notices: [], missing: null };
-    if (hadLastRound(begun.stage)) return resultSoFar(begun, outcome);
+    const beforeEnd = this.#jobs.get(key);
+    if (beforeEnd === null) return { changes: NO_CHANGES, notices: [], missing: null };
+    if (hadFinalRound(beforeEnd.stage)) return resultSoFar(beforeEnd, outcome);
 
-    this.#noteEnd(begun, outcome, isNodeDown);
-    if (!begun.returns) return resultSoFar(begun, outcome);
+    this.#noteEnd(beforeEnd, outcome, isNodeDown);
+    if (!beforeEnd.returns) return resultSoFar(beforeEnd, outcome);
 
-    const round = await this.#roundFor(key.job, demandAtEnd(begun, outcome), CHANGES_WAIT_MS);
-    const job = this.#jobs.get(key) ?? begun;
+    const round = await this.#roundUnlessGivenUp(
+      key.job,
+      demandAtEnd(beforeEnd, outcome),
+      CHANGES_WAIT_MS,
+    );
+    const job = this.#jobs.get(key) ?? beforeEnd;
     const result = resultSoFar(job, outcome);
 
     // Another round may have brought the changes since this one failed.
@@ -117,11 +121,12 @@ export class JobEnds {
     return withFault(result, job, round.fault);
   }
 
-  /** Notes it only in memory: until it is acknowledged, the executor would report the end again. */
+  /** The end is noted only in memory: until it is acknowledged, the executor reports it again. */
   #noteEnd(job: TreeJob, outcome: Outcome, isNodeDown = false): void {
     const why = endedByItself(outcome) ? null : whyInterrupted(outcome, isNodeDown);
-    const stage = why === null ? 'done' : 'interrupted';
-    this.#jobs.update(job, { stage: job.returns ? stage : 'returned', whyInterrupted: why }, false);
+    const stageBeforeRound = why === null ? 'done' : 'interrupted';
+    const stage = job.returns ? stageBeforeRound : 'returned';
+    this.#jobs.updateInMemory(job, { stage, whyInterrupted: why });
   }
 
   /**
@@ -136,40 +141,40 @@ export class JobEnds {
     return returned;
   }
 
-  /** Called when the job's end is in the journal. */
+  /**
+   * Called when the job's end is in the journal. Attempts with nothing left to bring are forgotten,
+   * and those whose end never came count as lost.
+   */
   finished(job: JobId): void {
-    for (const one of this.#jobs.attemptsOf(job)) {
-      if (one.stage === 'returned' || !one.returns) this.#jobs.forget(one);
-      else if (one.stage === 'running') this.#jobs.update(one, { stage: 'lost' });
+    for (const attempt of this.#jobs.attemptsOf(job)) {
+      if (attempt.stage === 'returned' || !attempt.returns) this.#jobs.forget(attempt);
+      else if (attempt.stage === 'running') this.#jobs.update(attempt, { stage: 'lost' });
     }
   }
 
   /**
-   * Called when a job's outcome is unknown.
-   * @returns a notice for the user, if the job ran in a tree of that node
+   * The notice for a job whose outcome is unknown, if it may have left changes in a tree of that
+   * node. Nothing is changed.
    */
   lost(job: JobId, node: NodeId, mayGoOn = false): readonly string[] {
-    const known = this.#jobs
+    const attempt = this.#jobs
       .attemptsOf(job)
-      .findLast((one) => one.terms.node === node && one.returns);
-    return known === undefined ? [] : [lostNotice(job, known.terms.nodeName, mayGoOn)];
+      .findLast(({ terms, returns }) => terms.node === node && returns);
+    return attempt === undefined ? [] : [lostNotice(job, attempt.terms.nodeName, mayGoOn)];
   }
 
   /**
    * Shelves the changes of an attempt that ended after it was given up.
-   * @returns a notice; null if it had no tree
+   * @returns a notice; null if the attempt had no tree, or has had its final round
    */
   hold(key: Omit<JobEnd, 'outcome'>): string | null {
     const job = this.#jobs.get(key);
-    if (job === null || hadLastRound(job.stage)) return null;
+    if (job === null || hadFinalRound(job.stage)) return null;
 
     this.#jobs.update(key, { stage: 'interrupted', whyInterrupted: 'its end came late' });
     // The node has just come back, and its first link is often replaced by another.
-    void this.#retryRound(
-      { terms: job.terms, why: 'end' },
-      APPLY_TIMEOUT_MS,
-      new AbortController().signal,
-    );
+    const neverAborted = new AbortController().signal;
+    void this.#retryRound({ terms: job.terms, why: 'end' }, APPLY_TIMEOUT_MS, neverAborted);
 
     const name = job.terms.nodeName;
     if (!job.isLive) return lateNotice(job.job, name);
@@ -183,16 +188,22 @@ export class JobEnds {
    * @throws MeshError `job_unreachable`, `io`
    */
   async catchUp(job: JobId): Promise<ReturnResult | null> {
-    const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage !== 'returned');
-    if (due === undefined) return null;
+    const unreturned = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage !== 'returned');
+    if (unreturned === undefined) return null;
 
-    const { nodeName } = due.terms;
-    const round = await this.#roundFor(job, { terms: due.terms, why: 'end' }, APPLY_TIMEOUT_MS);
+    const { nodeName } = unreturned.terms;
+    const round = await this.#roundUnlessGivenUp(
+      job,
+      { terms: unreturned.terms, why: 'end' },
+      APPLY_TIMEOUT_MS,
+    );
     const { fault, notices, missing, running } = round;
-    if (fault?.code === 'gone' || this.#jobs.get(due)?.stage === 'returned') this.#jobs.forget(due);
+    if (fault?.code === 'gone' || this.#jobs.get(unreturned)?.stage === 'returned')
+      this.#jobs.forget(unreturned);
 
-    const still = running.includes(job) ? [`job ${job} still runs on ${nodeName}`] : [];
-    if (fault === null && missing === null) return { ...round, notices: [...notices, ...still] };
+    const runningNotices = running.includes(job) ? [`job ${job} still runs on ${nodeName}`] : [];
+    if (fault === null && missing === null)
+      return { ...round, notices: [...notices, ...runningNotices] };
 
     if (fault?.code !== 'away')
       throw new MeshError(
@@ -205,11 +216,11 @@ export class JobEnds {
 
   /** The notice that a job which ended by itself still has changes on its node; else null. */
   pendingNotice(job: JobId): string | null {
-    const due = this.#jobs
+    const unreturned = this.#jobs
       .attemptsOf(job)
       .findLast(({ stage }) => stage === 'done' || stage === 'partly returned');
-    if (due === undefined) return null;
-    return `some of what it changed is still on ${due.terms.nodeName}, and is not shown: \`${cliCommand(`apply ${job}`)}\` brings it`;
+    if (unreturned === undefined) return null;
+    return `some of what it changed is still on ${unreturned.terms.nodeName}, and is not shown: \`${cliCommand(`apply ${job}`)}\` brings it`;
   }
 
   /**
@@ -223,18 +234,18 @@ export class JobEnds {
     // If the round after a stopped copy failed, no other code asks for one, and its node would keep
     // the tree for ever.
     for (const { job, stage, terms } of this.#jobs.all)
-      if (stage === 'interrupted' && terms.isSecondCopy && !this.#waiting.has(job))
+      if (stage === 'interrupted' && terms.isSecondCopy && !this.#awaitedJobs.has(job))
         void this.#rounds.run({ terms, why: 'discard' });
   }
 
   /** Runs a round that `giveUp` can end. */
-  async #roundFor(job: JobId, demand: Demand, timeoutMs: number): Promise<RoundOutcome> {
+  async #roundUnlessGivenUp(job: JobId, demand: Demand, timeoutMs: number): Promise<RoundOutcome> {
     const control = new AbortController();
-    this.#waiting.set(job, control);
+    this.#awaitedJobs.set(job, control);
     try {
       return await this.#retryRound(demand, timeoutMs, control.signal);
     } finally {
-      this.#waiting.delete(job);
+      this.#awaitedJobs.delete(job);
     }
   }
 
@@ -263,10 +274,11 @@ function demandAtEnd({ terms, sinceMs }: TreeJob, outcome: Outcome): Demand {
   const isStoppedCopy = terms.isSecondCopy && !endedByItself(outcome);
   // A failure is reported at once, since it may halt its batch.
   const mayLinger = terms.batch !== undefined && outcome.kind === 'exited' && outcome.code === 0;
+  const lingersUntilMs = sinceMs + LINGERS_MS;
   return {
     terms,
     why: isStoppedCopy ? 'discard' : 'end',
-    lingersMs: mayLinger ? Math.min(LINGERS_MS, sinceMs + LINGERS_MS - Date.now()) : 0,
+    lingersMs: mayLinger ? Math.min(LINGERS_MS, lingersUntilMs - Date.now()) : 0,
   };
 }
 

@@ -30,8 +30,8 @@ const factsSchema = z.strictObject({
   /** Where a linked work tree was last seen: its device, and the inode of the folder above it. */
   place: z.strictObject({ device: z.number(), parent: z.number() }).optional(),
   /**
-   * The nodes that have a tree of the project, the latest last. Only earlier releases wrote
-   * `manifest`.
+   * An entry for each node that has a tree of the project, in the order in which they were noted.
+   * Only earlier releases wrote `manifest`.
    */
   warm: z
     .array(z.strictObject({ node: nodeIdSchema, manifest: z.string().optional() }))
@@ -59,16 +59,20 @@ const factsSchema = z.strictObject({
   prepared: z.array(z.string().max(64)).max(NODES_MAX).optional(),
 });
 export type ProductsAt = NonNullable<z.infer<typeof factsSchema>['products_at']>;
-type ProjectFacts = z.infer<typeof factsSchema>;
-export type WorkTree = ProjectFacts & { readonly repository: string };
+export type RegisteredProject = z.infer<typeof factsSchema>;
+export type WorkTree = RegisteredProject & { readonly repository: string };
 type ProjectRef = Pick<Project, 'key' | 'root'>;
 const fileSchema = z.array(factsSchema).max(PROJECTS_MAX);
+
+/** The nodes that have a tree of the project, in the order in which they were noted. */
+export const nodesWithTreeOf = ({ warm }: RegisteredProject): NodeId[] =>
+  warm.map(({ node }) => node);
 
 /** Remembers facts about this node's projects in `MESHWORK_HOME/workspaces/projects.json`. */
 export class ProjectRegistry {
   readonly #path: string;
   readonly #log: Logger;
-  readonly #projects = new RecentMap<string, ProjectFacts>(PROJECTS_MAX);
+  readonly #projects = new RecentMap<string, RegisteredProject>(PROJECTS_MAX);
   #lastSavedKey: string | null = null;
 
   /** Never throws: without this file jobs take longer, but stay correct. */
@@ -80,17 +84,25 @@ export class ProjectRegistry {
     else log.warn('what was known of projects is lost', { path, error: read.error.what });
   }
 
-  /** The nodes that have a tree of the project, the latest last. */
+  /** The nodes that have a tree of the project, in the order in which they were noted. */
   warmNodes({ key }: ProjectRef): readonly NodeId[] {
-    return (this.#projects.get(key)?.warm ?? []).map(({ node }) => node);
+    const facts = this.#projects.get(key);
+    return facts === undefined ? [] : nodesWithTreeOf(facts);
   }
 
-  get all(): readonly ProjectFacts[] {
+  /** Of the projects with a tree on the node, the one about which something was noted last. */
+  latestWithTreeOn(node: NodeId): RegisteredProject | undefined {
+    return this.all.findLast((facts) => nodesWithTreeOf(facts).includes(node));
+  }
+
+  /** The project about which something was noted last comes last. */
+  get all(): readonly RegisteredProject[] {
     return [...this.#projects.values()];
   }
 
+  /** The nodes that have a tree of any project. A node is listed once for each project. */
   get nodes(): readonly NodeId[] {
-    return this.all.flatMap(({ warm }) => warm.map(({ node }) => node));
+    return this.all.flatMap(nodesWithTreeOf);
   }
 
   /** The linked git work trees of which other nodes have trees. */
@@ -106,10 +118,10 @@ export class ProjectRegistry {
       this.#save({ ...facts, place });
   }
 
-  treeRemoved({ key }: ProjectRef, node: NodeId): void {
+  noteTreeRemoved({ key }: ProjectRef, node: NodeId): void {
     const facts = this.#projects.get(key);
     if (facts !== undefined)
-      this.#save({ ...facts, warm: facts.warm.filter((one) => one.node !== node) });
+      this.#save({ ...facts, warm: facts.warm.filter((tree) => tree.node !== node) });
   }
 
   forget({ key }: ProjectRef): void {
@@ -131,13 +143,14 @@ export class ProjectRegistry {
     node: NodeId,
     { makesImages }: { readonly makesImages: boolean },
   ): void {
-    const known = this.imagesAt(project);
-    if (known === null || (makesImages && known !== node))
+    const notedNode = this.imagesAt(project);
+    if (notedNode === null || (makesImages && notedNode !== node))
       this.#save({ ...this.#factsOf(project), images_at: node });
   }
 
   hasPrepared({ key }: ProjectRef, fingerprint: string): boolean {
-    return this.#projects.get(key)?.prepared?.includes(fingerprint) === true;
+    const fingerprints = this.#projects.get(key)?.prepared ?? [];
+    return fingerprints.includes(fingerprint);
   }
 
   notePrepared(project: ProjectRef, fingerprint: string): void {
@@ -172,7 +185,7 @@ export class ProjectRegistry {
    * Finds the project around a directory here, if jobs left its newest products, such as builds, on
    * another node.
    */
-  withProductsElsewhere(cwd: string): ProjectFacts | undefined {
+  withProductsElsewhere(cwd: string): RegisteredProject | undefined {
     return this.all.find(({ root, products_at: at }) => at !== null && isAtOrBelow(root, cwd));
   }
 
@@ -183,9 +196,9 @@ export class ProjectRegistry {
   noteSent(project: ProjectRef, node: NodeId, repository?: string): void {
     const facts = { ...this.#factsOf(project), repository };
     // Most jobs change nothing here. Writing the file would hold up the daemon for milliseconds.
-    if (this.#lastSavedKey === project.key && facts.warm.some((one) => one.node === node)) return;
-    const others = facts.warm.filter((one) => one.node !== node);
-    this.#save({ ...facts, warm: [...others, { node }].slice(-NODES_MAX) });
+    if (this.#lastSavedKey === project.key && nodesWithTreeOf(facts).includes(node)) return;
+    const otherTrees = facts.warm.filter((tree) => tree.node !== node);
+    this.#save({ ...facts, warm: [...otherTrees, { node }].slice(-NODES_MAX) });
   }
 
   setProductsAt(project: ProjectRef, at: ProductsAt | null): void {
@@ -197,11 +210,11 @@ export class ProjectRegistry {
     this.#save({ ...this.#factsOf(project), products_at: { node: at.node, what, paths } });
   }
 
-  #factsOf({ key, root }: ProjectRef): ProjectFacts {
+  #factsOf({ key, root }: ProjectRef): RegisteredProject {
     return this.#projects.get(key) ?? { key, root, warm: [], products_at: null };
   }
 
-  #save(facts: ProjectFacts): void {
+  #save(facts: RegisteredProject): void {
     this.#projects.set(facts.key, facts);
     this.#lastSavedKey = facts.key;
     this.#write();

@@ -30,14 +30,13 @@ import { userFiles, whenResponsive } from '../../platform/user-files.ts';
 import type { ExplainReport } from '../../protocol/control-reports.ts';
 import type { JobSpec, SyncSpec } from '../../protocol/job-spec.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
-import { isInProduct } from '../rules/newest-products.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
 import { BEST_RECEIVER, type Receiver } from '../rules/sent-dependencies.ts';
 import type { Project, ScanRefusal, ScanRequest } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import type { SurveyRequest } from '../thread/origin-interface.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
-import { requestEarlyScans, announceFirstSync } from './early-scans.ts';
+import { requestEarlyScans, wakeNamedNodeWithoutTree } from './early-scans.ts';
 import {
   installFingerprint,
   installNotice,
@@ -45,8 +44,9 @@ import {
   planDependencyInstall,
 } from './installs/install-plan.ts';
 import { Installs } from './installs/installs.ts';
-import { dependenciesTo, type JobProject, namedPaths } from './job-project.ts';
+import { dependenciesTo, type JobProject } from './job-project.ts';
 import { cannotBeSent, placementTermsOf, type Refusal } from './placement-terms.ts';
+import { ProducingJobs, staleProductsNotice } from './products-elsewhere.ts';
 import { decisionsOf, patternOf, rootsOf, settingsOf } from './project-parts.ts';
 import { type ProjectRegistry, PROJECTS_MAX } from './project-registry.ts';
 import type { ProjectSettings } from './project-settings.ts';
@@ -103,32 +103,30 @@ export class ProjectService {
   readonly #jobs = new Map<JobId, JobProject>();
   /** When changes of jobs were last applied, in monotonic ms, by the project's key. */
   readonly #appliedAtMs = new RecentMap<string, number>(PROJECTS_MAX);
-  /**
-   * Jobs that may make new products, if the newest products of their project are on another node.
-   */
-  readonly #producingJobs = new Map<JobId, Pick<Project, 'key' | 'root'>>();
+  readonly #producingJobs: ProducingJobs;
 
   constructor(options: ProjectServiceOptions) {
     this.#options = options;
     this.installs = new Installs(options.files);
     this.#scans = new ScanQueue(options.files);
+    this.#producingJobs = new ProducingJobs(options.registry);
   }
 
   /**
    * Scans a job's project, and returns what the scheduler needs to place the job; null if no files
    * would be sent.
-   * @param outside finds what the job needs outside the project's folders; then automatic routing
-   *   keeps it here
+   * @param findNeedOutside finds what the job needs outside the project's folders; then automatic
+   *   routing keeps it here
    */
   async terms(
     job: JobId,
     spec: JobSpec,
     classified: CommandFacts,
-    outside: (roots: readonly string[]) => Promise<StaysHere | null> = async () => null,
+    findNeedOutside: (roots: readonly string[]) => Promise<StaysHere | null> = async () => null,
   ): Promise<WorkspaceTerms | null> {
     const { sync } = spec;
     const submittedMs = nowMs();
-    this.#noteIfProducing(job, spec, classified);
+    this.#producingJobs.addIfProducing(job, spec.cwd, classified.class);
     if (sync === null || !this.mayLeave(spec, classified)) return null;
 
     // The items of a batch come by the thousand, and the first ones bring the trees up to date.
@@ -136,9 +134,9 @@ export class ProjectService {
     if (tellsNodesAhead) requestEarlyScans(spec, this.#options);
     const project = await this.#findProject(spec.cwd, sync);
     if (project === null) return null;
-    if (tellsNodesAhead) announceFirstSync(spec, project, this.#options);
+    if (tellsNodesAhead) wakeNamedNodeWithoutTree(spec, project, this.#options);
 
-    const reasonToStay = await outside(rootsOf(project));
+    const reasonToStay = await findNeedOutside(rootsOf(project));
     const isPlacedByUser = isUserPlaced({ target: spec.target, mustLeave: classified.mustLeave });
     if (reasonToStay !== null && !isPlacedByUser) {
       const productsAt = this.#options.registry.productsAt(project);
@@ -146,19 +144,13 @@ export class ProjectService {
     }
 
     const submission = { spec, sync, classified, submittedMs, isPlacedByUser };
-    const unscanned = await this.#describe(project, submission);
+    const unscanned = await this.#describeUnscanned(project, submission);
     const scanned = await this.#scanProject(unscanned, spec, submittedMs);
     if (!scanned.ok) return cannotBeSent(scanned.error);
     this.#jobs.set(job, isPlacedByUser ? this.#withLargeProducts(scanned.value) : scanned.value);
 
     const terms = await this.#placementTerms(scanned.value, submission);
     return reasonToStay === null ? terms : { ...terms, staysHere: reasonToStay };
-  }
-
-  #noteIfProducing(job: JobId, { cwd }: JobSpec, classified: ClassifiedCommand): void {
-    const project = this.#options.registry.withProductsElsewhere(cwd);
-    const mayProduce = classified.class === 'heavy' || classified.class === 'other';
-    if (project !== undefined && mayProduce) this.#producingJobs.set(job, project);
   }
 
   async #findProject(cwd: string, sync: SyncSpec): Promise<Project | null> {
@@ -168,7 +160,7 @@ export class ProjectService {
     return found.value;
   }
 
-  async #describe(project: Project, submission: Submission): Promise<UnscannedProject> {
+  async #describeUnscanned(project: Project, submission: Submission): Promise<UnscannedProject> {
     const { spec, sync, classified, submittedMs, isPlacedByUser } = submission;
     const canRunHere = classified.mustLeave === undefined;
     return {
@@ -221,14 +213,14 @@ export class ProjectService {
    * The job's project, scanned again if the last scan is too old. Null if `terms` found none to
    * send.
    */
-  async fresh(job: JobId, spec: JobSpec): Promise<Result<JobProject, ScanRefusal> | null> {
-    const known = this.#jobs.get(job);
-    if (known === undefined) return null;
-    const afterMs = this.#outdatedUntilMs(known);
-    if (known.scannedAtMs > afterMs) return ok(known);
+  async rescanIfOld(job: JobId, spec: JobSpec): Promise<Result<JobProject, ScanRefusal> | null> {
+    const lastScanned = this.#jobs.get(job);
+    if (lastScanned === undefined) return null;
+    const afterMs = this.#outdatedUntilMs(lastScanned);
+    if (lastScanned.scannedAtMs > afterMs) return ok(lastScanned);
 
     const scanned = await this.#scanProject(
-      { ...known, settings: await settingsOf(known.project) },
+      { ...lastScanned, settings: await settingsOf(lastScanned.project) },
       spec,
       afterMs,
     );
@@ -237,36 +229,38 @@ export class ProjectService {
       return scanned;
     }
 
+    // The install could be planned at the first scan, so `needs_prepare` means a change since then.
     const { code, message } = scanned.error;
     return err({ code: code === 'needs_prepare' ? 'unstable' : code, message });
   }
 
   /** A scan that began at this moment or earlier is too old to send files by. */
-  #outdatedUntilMs(known: JobProject): number {
-    const ageMaxMs = Math.max(SCAN_AGE_MS_MAX, SCAN_AGE_PER_DURATION * known.scanTookMs);
+  #outdatedUntilMs({ project, scanTookMs }: JobProject): number {
+    const ageMaxMs = Math.max(SCAN_AGE_MS_MAX, SCAN_AGE_PER_DURATION * scanTookMs);
+    const tooOldUntilMs = nowMs() - ageMaxMs;
+    const isScanSlow = scanTookMs > SCAN_AGE_MS_MAX;
+    if (isScanSlow) return tooOldUntilMs;
+
     // Another job may have changed a lockfile since the scan, and lockfiles decide what a node
     // installs.
-    const appliedMs =
-      known.scanTookMs <= SCAN_AGE_MS_MAX ? this.#appliedAtMs.get(known.project.key) : undefined;
-    return Math.max(nowMs() - ageMaxMs, appliedMs ?? Number.NEGATIVE_INFINITY);
+    const appliedAtMs = this.#appliedAtMs.get(project.key);
+    return appliedAtMs === undefined ? tooOldUntilMs : Math.max(tooOldUntilMs, appliedAtMs);
   }
 
   /**
    * The notice that a node will run these steps; none if it has prepared the project by the same
    * commands before.
    */
-  installNotes(
+  installNotices(
     { project, settings }: JobProject,
     node: NodeId,
-    name: string,
+    nodeName: string,
     steps: readonly PrepareStep[],
   ): string[] {
-    if (
-      steps.length === 0 ||
-      this.#options.registry.hasPrepared(project, installFingerprint(node, steps))
-    )
-      return [];
-    return [installNotice(name, steps, settings.prepare.run !== null)];
+    if (steps.length === 0) return [];
+    if (this.#options.registry.hasPrepared(project, installFingerprint(node, steps))) return [];
+    const isOwnCommand = settings.prepare.run !== null;
+    return [installNotice(nodeName, steps, isOwnCommand)];
   }
 
   /**
@@ -282,7 +276,7 @@ export class ProjectService {
 
     const { prepare } = dependenciesTo(this.#options.receiverOf(node), scanned);
     const steps = prepare.ok && scanned.waitsForInstall(prepare.value) ? prepare.value : [];
-    const announced = this.installNotes(scanned, node, report.would_run_on ?? node, steps);
+    const announced = this.installNotices(scanned, node, report.would_run_on ?? node, steps);
     return { ...report, notices: [...report.notices, ...unsyncedNotices(scanned), ...announced] };
   }
 
@@ -290,10 +284,10 @@ export class ProjectService {
     const builds = survey.builds.map(
       (build) => relative(`/${textOfBytes(folder)}`, `/${build}`) || '.',
     );
-    const lacksThem = (node: NodeId): boolean =>
+    const lacksBuilds = (node: NodeId): boolean =>
       builds.length > 0 && node !== this.#options.self() && !this.#canUseBuilds(node);
-    const candidates = report.candidates.map((one) =>
-      lacksThem(one.id as NodeId) ? { ...one, lacked_builds: builds } : one,
+    const candidates = report.candidates.map((candidate) =>
+      lacksBuilds(candidate.id as NodeId) ? { ...candidate, lacked_builds: builds } : candidate,
     );
     return { ...report, candidates };
   }
@@ -332,47 +326,47 @@ export class ProjectService {
   }
 
   noteVersions(job: JobId, versions: Readonly<Record<string, string>> = {}): void {
-    const known = this.#jobs.get(job)?.toolVersions;
-    for (const [tool, version] of Object.entries(versions)) known?.set(tool, version);
+    const toolVersions = this.#jobs.get(job)?.toolVersions;
+    for (const [tool, version] of Object.entries(versions)) toolVersions?.set(tool, version);
   }
 
   /**
-   * Notes that a job's changes were applied to the project. If scans are fast, the next `fresh`
-   * scans it again.
+   * Notes that a job's changes were applied to the project. If scans are fast, the next
+   * `rescanIfOld` scans it again.
    */
   noteApplied({ key }: Project): void {
     this.#appliedAtMs.set(key, nowMs());
   }
 
   /** Counts the project's unfinished jobs whose files may be sent to another node. */
-  jobsOf({ key }: Project): number {
+  countJobsOf({ key }: Project): number {
     return [...this.#jobs.values()].filter(({ project }) => project.key === key).length;
   }
 
   /**
-   * The project's root, and the job's directory relative to it. Returns null if no files are sent.
+   * The project's root, and the job's directory relative to it. If `--sync` joins several folders,
+   * the root is the command's own. Returns null if no files are sent.
    */
   placeOf(job: JobId): {
     readonly root: string;
     readonly folder: string;
     readonly settings: readonly string[];
   } | null {
-    const known = this.#jobs.get(job);
-    if (known === undefined) return null;
-    const [root = known.project.root] = rootsOf(known.project);
-    const folder = relative(root, join(known.project.root, textOfBytes(known.folder)));
-    return { root, folder, settings: known.survey.settings };
+    const scanned = this.#jobs.get(job);
+    if (scanned === undefined) return null;
+    const { project, survey } = scanned;
+    const [ownRoot = project.root] = rootsOf(project);
+    const cwd = join(project.root, textOfBytes(scanned.folder));
+    return { root: ownRoot, folder: relative(ownRoot, cwd), settings: survey.settings };
   }
 
   /**
    * Drops what is known of a job.
    * @param ranHere the job ran on this machine, so it may have made newer products
    */
-  async forget(job: JobId, ranHere = false): Promise<void> {
+  forget(job: JobId, ranHere = false): Promise<void> {
     this.#jobs.delete(job);
-    const project = this.#producingJobs.get(job);
-    this.#producingJobs.delete(job);
-    if (project !== undefined && ranHere) await this.#noteIfHere(project);
+    return this.#producingJobs.finish(job, { ranHere });
   }
 
   /**
@@ -391,28 +385,9 @@ export class ProjectService {
     spec: JobSpec,
     classified: ClassifiedCommand & Pick<Classification, 'tools'>,
   ): string | null {
-    const { class: jobClass, tools } = classified;
-    const { root = '', products_at: products = null } =
-      this.#options.registry.withProductsElsewhere(spec.cwd) ?? {};
-    if (products === null || this.mayLeave(spec, classified)) return null;
-
-    // Commands that publish use the products without naming them.
-    const isPublished = jobClass === 'bound' && tools.some((tool) => tool !== 'git');
-    const named = namedPaths(classified.typed, root, spec.cwd);
-    if (!isPublished && !named.some((path) => isInProduct(path, products.paths))) return null;
-    return `stays here, where the project's newest products (${products.what}) are not: what is here is older, or missing`;
-  }
-
-  /**
-   * Notes that the newest products are here, if they exist now. A command that failed may have made
-   * none.
-   */
-  async #noteIfHere(project: Pick<Project, 'key' | 'root'>): Promise<void> {
-    const { registry } = this.#options;
-    const products = registry.productsAt(project);
-    const paths = products?.paths ?? [];
-    const areHere = paths.length === 0 || (await userFiles.hasAny(project.root, paths));
-    if (areHere && registry.productsAt(project) === products) registry.setProductsAt(project, null);
+    const project = this.#options.registry.withProductsElsewhere(spec.cwd);
+    if (project === undefined || this.mayLeave(spec, classified)) return null;
+    return staleProductsNotice(project, spec.cwd, classified);
   }
 
   /**
@@ -423,7 +398,7 @@ export class ProjectService {
     const { files_max: filesMax, project_bytes_max: bytesMax } = this.#options.config.workspaces;
     const typedInclude = typed?.include.map((glob) => patternOf(project, glob)) ?? [];
     const typedExclude = typed?.exclude.map((glob) => patternOf(project, glob)) ?? [];
-    const joined = {
+    const shipWithTyped = {
       ...ship,
       include: ship.include.concat(typedInclude),
       exclude: ship.exclude.concat(typedExclude),
@@ -433,7 +408,7 @@ export class ProjectService {
     const handedOver = typed?.handed_over?.map((glob) => patternOf(project, glob)) ?? [];
     return {
       project,
-      ship: joined,
+      ship: shipWithTyped,
       secrets,
       filesMax,
       bytesMax,
@@ -456,7 +431,7 @@ export class ProjectService {
   }
 
   /**
-   * Plans installs from a scan begun after `afterMs`.
+   * Gets a scan that began after `afterMs`, and plans the job's installs and outputs.
    * @throws MeshError `bad_argument`, `limit` for bad globs
    */
   async #scanProject(
@@ -469,18 +444,18 @@ export class ProjectService {
 
     const scan = this.scanRequest(project, settings, sync);
     const nodesWithTree = this.#options.registry.warmNodes(project);
-    const request = { scan, budget, warm: nodesWithTree, isBusy: this.jobsOf(project) > 0 };
+    const request = { scan, budget, warm: nodesWithTree, isBusy: this.countJobsOf(project) > 0 };
     const scanned = await this.#scans.scan(request, afterMs);
     if (!scanned.ok) return scanned;
 
     const { survey } = scanned.value;
     const installPlan = await planDependencyInstall(project.root, survey, settings, typed, folder);
-    const known = { ...unscanned, ...scanned.value, scan, nodesWithTree, installPlan };
+    const planned = { ...unscanned, ...scanned.value, scan, nodesWithTree, installPlan };
     // Dependencies that no node can install are no obstacle if they might be sent as files.
-    if (!installPlan.ok && !dependenciesTo(BEST_RECEIVER, known).prepare.ok) return installPlan;
+    if (!installPlan.ok && !dependenciesTo(BEST_RECEIVER, planned).prepare.ok) return installPlan;
 
     const place = { root: project.root, cwd: spec.cwd, folder: textOfBytes(folder) };
-    return ok({ ...known, outputs: outputGlobsOf(place, settings, sync) });
+    return ok({ ...planned, outputs: outputGlobsOf(place, settings, sync) });
   }
 
   /**

@@ -25,7 +25,7 @@ import {
 } from './round-records.ts';
 import { type Demand, type DueRound, roundJobOf, roundRequestOf } from './round-request.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
-import { hadLastRound, treeIdOf, type TreeJob, type TreeName } from './tree-jobs.ts';
+import { hadFinalRound, projectKeyOf, treeIdOf, type TreeJob, type TreeName } from './tree-jobs.ts';
 
 /** How long a node may be silent in a round before a job's start. */
 const START_ROUND_TIMEOUT_MS = 30_000;
@@ -87,11 +87,11 @@ export class RoundQueue {
     const { terms, lingersMs = 0 } = demand;
     return new Promise((resolve) => {
       const waiting = { ...demand, resolve, isLingering: lingersMs > 0 };
-      const hurry = (): void => {
+      const stopLingering = (): void => {
         waiting.isLingering = false;
         void this.#drainQueue(terms.scan.project);
       };
-      if (waiting.isLingering) setTimeout(hurry, lingersMs).unref();
+      if (waiting.isLingering) setTimeout(stopLingering, lingersMs).unref();
       this.#waiting.add(waiting);
       void this.#drainQueue(terms.scan.project);
     });
@@ -99,11 +99,11 @@ export class RoundQueue {
 
   /** Has the sync thread compare a project with its shared tree on a node, between two rounds. */
   audit(
-    of: Pick<TreeTerms, 'scan' | 'node' | 'nodeName'>,
+    target: Pick<TreeTerms, 'scan' | 'node' | 'nodeName'>,
     link: TreeLink,
   ): ReturnType<ProjectFiles['audit']> {
     const { files, config, home } = this.#options;
-    const terms = { ...of, tree: SHARED_TREE };
+    const terms = { ...target, tree: SHARED_TREE };
     const request: AuditRequest = {
       ...terms,
       protocol: link.protocol,
@@ -120,7 +120,7 @@ export class RoundQueue {
   jobsIn(terms: TreeName): TreeJob[] {
     return this.#options.jobs
       .inTree(terms)
-      .filter(({ returns, stage }) => returns && !hadLastRound(stage));
+      .filter(({ returns, stage }) => returns && !hadFinalRound(stage));
   }
 
   /** When the last round began that left the tree ready for a start. The time is monotonic. */
@@ -132,14 +132,14 @@ export class RoundQueue {
     if (this.#busyProjects.has(project.key)) return;
     this.#busyProjects.add(project.key);
 
-    let demands = this.#takeDue(project);
+    let demands = this.#takeDueDemands(project);
     while (demands.length > 0) {
       const wanted = demands.filter((demand) => !isGivenUp(demand));
       const outcome = await this.#roundIfPossible(wanted).catch((error: unknown) =>
         this.#outcomeOfError(error),
       );
       for (const { resolve } of demands) resolve(outcome);
-      demands = this.#takeDue(project);
+      demands = this.#takeDueDemands(project);
     }
 
     this.#busyProjects.delete(project.key);
@@ -153,10 +153,8 @@ export class RoundQueue {
   }
 
   /** Dequeues the demands for the project's next round, after resolving those that need none. */
-  #takeDue(project: Project): QueuedDemand[] {
-    const ofProject = [...this.#waiting].filter(
-      ({ terms }) => terms.scan.project.key === project.key,
-    );
+  #takeDueDemands(project: Project): QueuedDemand[] {
+    const ofProject = [...this.#waiting].filter((demand) => projectKeyOf(demand) === project.key);
     const needingRound: QueuedDemand[] = [];
     for (const demand of ofProject) {
       const recent = this.#recentRoundCovering(demand);
@@ -179,10 +177,10 @@ export class RoundQueue {
   #jobCounts(project: Project): { readonly waiting: number; readonly running: number } {
     const { jobs, projects } = this.#options;
     const started = jobs.all.filter(
-      ({ terms, stage }) => terms.scan.project.key === project.key && stage !== 'partly returned',
+      (job) => projectKeyOf(job) === project.key && job.stage !== 'partly returned',
     );
     const running = started.filter(({ stage }) => stage === 'running').length;
-    return { waiting: Math.max(0, projects.jobsOf(project) - started.length), running };
+    return { waiting: Math.max(0, projects.countJobsOf(project) - started.length), running };
   }
 
   /** A round for another item of the same batch, on which this item may start, too. */
@@ -191,7 +189,9 @@ export class RoundQueue {
     const last = this.#reusable.get(treeIdOf(terms));
     if (last?.item?.batch !== item.batch) return null;
     if (why === 'start' && last.why !== 'start') return null;
-    if (last.beganMs <= Math.max(item.submittedMs, nowMs() - ROUND_REUSE_MS)) return null;
+    const beganAfterSubmission = last.beganMs > item.submittedMs;
+    const isRecent = last.beganMs > nowMs() - ROUND_REUSE_MS;
+    if (!beganAfterSubmission || !isRecent) return null;
 
     // The changes of an interrupted job must be held back before another job works on them.
     const hasChangesToHold = this.jobsIn(terms).some(
@@ -215,8 +215,9 @@ export class RoundQueue {
   }
 
   async #roundIfPossible(demands: readonly Demand[]): Promise<RoundOutcome> {
-    const terms = (demands.findLast(({ why }) => why === 'start') ?? demands.at(-1))?.terms;
-    if (terms === undefined) return emptyOutcome({ code: 'away', message: 'it was given up' });
+    const leading = demands.findLast(({ why }) => why === 'start') ?? demands.at(-1);
+    if (leading === undefined) return emptyOutcome({ code: 'away', message: 'it was given up' });
+    const { terms } = leading;
 
     const link = this.#options.link(terms.node);
     if (link === null) return emptyOutcome({ code: 'away', message: 'the link is down' });
@@ -241,8 +242,12 @@ export class RoundQueue {
     const request = { ...roundRequestOf(due, this.#options), hasScanAhead };
 
     const beganMs = nowMs();
-    const ofThread = await this.#options.files.round(request, callTree);
-    const outcome = this.#records.passOnUnreportedNotices({ ...due, request, outcome: ofThread });
+    const threadOutcome = await this.#options.files.round(request, callTree);
+    const outcome = this.#records.passOnUnreportedNotices({
+      ...due,
+      request,
+      outcome: threadOutcome,
+    });
 
     const finished = { ...due, request, outcome };
     this.#noteReusable(finished, beganMs);
@@ -259,25 +264,27 @@ export class RoundQueue {
   }
 
   /**
-   * Remembers the last round before a start. A later round that sent nothing extends its validity.
+   * Remembers the last round before a start. A later round that sent nothing extends its validity,
+   * unless it is periodic. A round that fails or overwrites the tree ends it.
    */
   #noteReusable({ request, demands, outcome }: FinishedRound, beganMs: number): void {
-    const name = treeIdOf(request);
-    const last = this.#reusable.get(name);
-    const served =
+    const tree = treeIdOf(request);
+    const last = this.#reusable.get(tree);
+    const start =
       demands.findLast(({ why }) => why === 'start') ??
       demands.findLast(({ why }) => why === 'start elsewhere');
 
-    if (outcome.fault !== null || request.kind === 'overwrite') this.#reusable.delete(name);
-    else if (served !== undefined)
-      this.#reusable.set(name, { why: served.why, item: served.item, beganMs, outcome });
+    if (outcome.fault !== null || request.kind === 'overwrite') this.#reusable.delete(tree);
+    else if (start !== undefined)
+      this.#reusable.set(tree, { why: start.why, item: start.item, beganMs, outcome });
     else if (last !== undefined && !request.isPeriodic && outcome.sent.files === 0)
-      this.#reusable.set(name, { ...last, beganMs });
+      this.#reusable.set(tree, { ...last, beganMs });
   }
 
+  /** The link's channel for rounds. It is opened now if there is none, or if it has closed. */
   channelOf(link: TreeLink): TreeChannel {
-    const known = this.#channels.get(link.mux);
-    const channel = known === undefined || known.isClosed ? new TreeChannel(link) : known;
+    const existing = this.#channels.get(link.mux);
+    const channel = existing === undefined || existing.isClosed ? new TreeChannel(link) : existing;
     this.#channels.set(link.mux, channel);
     return channel;
   }
@@ -308,8 +315,8 @@ function treeCallerFor(
     const answer = await (wantsScanAhead ? scanAhead() : channel.call(call, timeoutMs));
 
     for (const { starting } of demands) {
-      if ((await starting?.isGrantAsGuessed?.()) === false)
-        throw new MeshError('job_unreachable', 'it was given up');
+      const isWrongGuess = (await starting?.confirmGuess?.()) === false;
+      if (isWrongGuess) throw new MeshError('job_unreachable', 'it was given up');
     }
     return answer;
   };

@@ -17,7 +17,7 @@ const GLOBS_NAMED_MAX = 4;
 export interface RoundRecordsOptions {
   readonly jobs: TreeJobs;
   readonly registry: ProjectRegistry;
-  readonly projects: { jobsOf(project: Project): number; noteApplied(project: Project): void };
+  readonly projects: { countJobsOf(project: Project): number; noteApplied(project: Project): void };
   /** Sends a notice to every client that follows a running job. */
   readonly tell: (job: JobId, notice: string) => void;
 }
@@ -78,20 +78,22 @@ export class RoundRecords {
     // event.
     const hasConflicts = outcome.changes.conflicts.length > 0;
 
-    for (const job of jobs.filter((one) => ranDuring(one, outcome))) {
-      const news = outcome.notices.filter((one) => hasConflicts || !job.notices.includes(one));
+    const runningJobs = jobs.filter((job) => ranDuring(job, outcome));
+    for (const job of runningJobs) {
+      const news = outcome.notices.filter((text) => hasConflicts || !job.notices.includes(text));
       for (const notice of [...pauseNews, ...news]) this.#options.tell(job.job, notice);
     }
   }
 
-  /** Returns a notice if the tree's rounds have just paused, or have just resumed. */
+  /** Notes whether the tree's rounds pause. Returns a notice if that or its reason has changed. */
   #trackPause(round: FinishedRound): string[] {
     const { request, outcome } = round;
     const tree = treeIdOf(request);
     const why = whyPaused(round);
     if (why === null) {
-      const hasResumed = outcome.fault === null && this.#paused.delete(tree);
-      return hasResumed ? [`files go to and from ${request.nodeName} again`] : [];
+      if (outcome.fault !== null) return [];
+      const wasPaused = this.#paused.delete(tree);
+      return wasPaused ? [`files go to and from ${request.nodeName} again`] : [];
     }
 
     const notice = `no files go to or from ${request.nodeName} for now: ${why}`;
@@ -110,10 +112,11 @@ export class RoundRecords {
 
     for (const job of round.jobs) {
       // A job that ended during the round needs another round.
-      const isLastRound = hasSettledTree(round) && !ranDuring(job, outcome);
-      if (isLastRound) {
-        const isWritten = hasNews || outcome.hasPending;
-        jobs.update(job, afterLastRound(job, outcome, notices), isWritten);
+      const isFinalRound = hasSettledTree(round) && !ranDuring(job, outcome);
+      if (isFinalRound) {
+        const change = afterFinalRound(job, outcome, notices);
+        if (hasNews || outcome.hasPending) jobs.update(job, change);
+        else jobs.updateInMemory(job, change);
       } else if (hasNews) {
         jobs.update(job, withNews(job, { ...outcome.changes, left_there: [] }, notices));
       }
@@ -159,7 +162,7 @@ function withNews(job: TreeJob, changes: Changes, notices: readonly string[]): P
   };
 }
 
-function afterLastRound(
+function afterFinalRound(
   job: TreeJob,
   outcome: RoundOutcome,
   notices: readonly string[],

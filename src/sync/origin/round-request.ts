@@ -14,10 +14,10 @@ import { isWorthCompressing, type TreeLink } from '../thread/tree-channel.ts';
 import { decisionsOf } from './project-parts.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
-import { hadLastRound, type TreeJob } from './tree-jobs.ts';
+import { hadFinalRound, type TreeJob } from './tree-jobs.ts';
 
 /**
- * The last round of a job shorter than this trusts the file watcher, if other jobs are under way.
+ * The final round of a job shorter than this trusts the file watcher, if other jobs are under way.
  */
 const SHORT_JOB_MS = 2000;
 
@@ -42,21 +42,19 @@ export interface Demand {
   /** Which tree it is, and the options for rounds with it. */
   readonly terms: TreeTerms;
   readonly why: RoundReason;
+  /** Set if a job starts in the tree after this round. */
   readonly starting?: {
     readonly job: JobId;
     readonly onProgress: (progress: RoundProgress) => void;
     /** Called before the project's next round begins, so that the next round knows of the job. */
     readonly onRoundEnded: (outcome: RoundOutcome) => void;
     /**
-     * Set if the terms are a guess. The round gets the node's answers only once this returns true;
-     * false aborts it.
+     * Set if the terms are a guess at the node's grant. The round gets the node's answers only once
+     * this resolves with true; false aborts the round.
      */
-    readonly isGrantAsGuessed?: (() => Promise<boolean>) | undefined;
+    readonly confirmGuess?: (() => Promise<boolean>) | undefined;
   };
-  /**
-   * The job that is about to start is an item of a batch. The time is
-   * monotonic.
-   */
+  /** Set if the job that is about to start is an item of a batch. The time is monotonic. */
   readonly item?: { readonly batch: string; readonly submittedMs: number } | undefined;
   /**
    * For `end`: how long the request may wait to share another's round, as long as enough jobs wait
@@ -69,7 +67,7 @@ export interface Demand {
 
 /** A round that is about to run. */
 export interface DueRound {
-  /** Those of the last job that is about to start, or else of the last demand. */
+  /** The terms of the last job that is about to start, or else of the last demand. */
   readonly terms: TreeTerms;
   readonly demands: readonly Demand[];
   /** The tree's jobs whose changes no full round has brought yet, the oldest first. */
@@ -88,7 +86,7 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
   const { config, home, secrets, registry } = sources;
   const { terms, demands, jobs, link } = due;
   const { node, scan } = terms;
-  const allTerms = [...jobs, ...demands].map((one) => one.terms);
+  const allTerms = [...jobs, ...demands].map((jobOrDemand) => jobOrDemand.terms);
   const kind = kindOf(due);
 
   return {
@@ -139,6 +137,7 @@ function needsThoroughScan(due: DueRound): boolean {
   return !mayTrustWatcher;
 }
 
+/** The batch that a round is counted for, which is that of its oldest ended job if there is one. */
 function batchOf({ jobs, demands }: DueRound): TreeTerms['batch'] {
   const cause = jobs.find(hasEnded) ?? jobs[0] ?? demands.find(({ why }) => why === 'closing');
   return cause?.terms.batch;
@@ -170,21 +169,23 @@ function joinedProductTerms(
  */
 function joinedScan(scan: ScanRequest, all: readonly TreeTerms[]): ScanRequest {
   const scans = all.map((terms) => terms.scan);
-  const typedInclude = [...new Set(scans.flatMap((one) => one.typedInclude ?? []))];
+  const typedInclude = [...new Set(scans.flatMap((request) => request.typedInclude ?? []))];
   const isWantedByAnother = (glob: string): boolean =>
-    scan.typedExclude?.includes(glob) === true &&
-    scans.some((one) => one.typedExclude?.includes(glob) !== true);
+    hasTypedExclude(scan, glob) && scans.some((request) => !hasTypedExclude(request, glob));
   const stillExcluded = (globs: readonly string[] = []): string[] =>
     globs.filter((glob) => !isWantedByAnother(glob));
 
-  const more = typedInclude.filter((glob) => !scan.ship.include.includes(glob));
+  const addedInclude = typedInclude.filter((glob) => !scan.ship.include.includes(glob));
   const ship = {
     ...scan.ship,
-    include: [...scan.ship.include, ...more],
+    include: [...scan.ship.include, ...addedInclude],
     exclude: stillExcluded(scan.ship.exclude),
   };
   return { ...scan, ship, typedInclude, typedExclude: stillExcluded(scan.typedExclude) };
 }
+
+const hasTypedExclude = ({ typedExclude = [] }: ScanRequest, glob: string): boolean =>
+  typedExclude.includes(glob);
 
 /** The part of a job that the sync thread needs. */
 export function roundJobOf(job: TreeJob): RoundJob {
@@ -200,6 +201,6 @@ export function roundJobOf(job: TreeJob): RoundJob {
     outputs: job.outputs,
     asked: job.asked,
     isPreparing: job.isPreparing,
-    stage: hadLastRound(job.stage) ? 'done' : job.stage,
+    stage: hadFinalRound(job.stage) ? 'done' : job.stage,
   };
 }

@@ -34,7 +34,7 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   /** Which tree the job runs in, and the options that it sets for rounds. */
   readonly terms: TreeTerms;
   readonly stage: TreeJobStage;
-  /** This is false with `--no-return`. Then no round follows the job's start. */
+  /** Whether the job's changes come home. With `--no-return`, no round follows its start. */
   readonly returns: boolean;
   /**
    * The `outputs` that the job itself named. The others come from the settings, and not every job
@@ -85,8 +85,11 @@ function fromStored({ stage, whyCut, ...job }: StoredJob): TreeJob {
 }
 
 /** Whether a full round has followed the job's end, even if it left changes in the tree. */
-export const hadLastRound = (stage: TreeJobStage): stage is 'returned' | 'partly returned' =>
+export const hadFinalRound = (stage: TreeJobStage): stage is 'returned' | 'partly returned' =>
   stage === 'returned' || stage === 'partly returned';
+
+export const projectKeyOf = ({ terms }: { readonly terms: TreeTerms }): string =>
+  terms.scan.project.key;
 
 export type TreeName = Pick<TreeTerms, 'scan' | 'node' | 'tree'>;
 
@@ -120,19 +123,19 @@ export class TreeJobs {
   }
 
   attemptsOf(job: JobId): TreeJob[] {
-    return this.all.filter((one) => one.job === job);
+    return this.all.filter((attempt) => attempt.job === job);
   }
 
   inTree(terms: TreeName): TreeJob[] {
     const id = treeIdOf(terms);
-    return this.all.filter((one) => treeIdOf(one.terms) === id);
+    return this.all.filter((job) => treeIdOf(job.terms) === id);
   }
 
   /**
    * @throws MeshError that names the file and the remedy, or else the system's error. The job is
    *   then not kept.
    */
-  add(job: TreeJob, mustFlush: boolean): void {
+  add(job: TreeJob, { mustFlush }: { readonly mustFlush: boolean }): void {
     try {
       writeJsonFile(this.#pathOf(job), toStored(job), { flush: mustFlush });
     } catch (error) {
@@ -146,17 +149,13 @@ export class TreeJobs {
     this.#jobs.set(attemptName(job), job);
   }
 
-  /**
-   * Ignores a forgotten job.
-   * @param isWritten false for a change that a restarted daemon would make again by itself
-   */
-  update(key: AttemptKey, change: Partial<TreeJob>, isWritten = true): void {
-    const known = this.get(key);
-    if (known === null) return;
-    const job = { ...known, ...change };
-    this.#jobs.set(attemptName(key), job);
+  /** Changes a job and its file. A forgotten job is ignored, and a failed write is logged. */
+  update(key: AttemptKey, change: Partial<TreeJob>): void {
+    this.updateInMemory(key, change);
+    const job = this.get(key);
+    if (job === null) return;
     try {
-      if (isWritten) writeJsonFile(this.#pathOf(key), toStored(job));
+      writeJsonFile(this.#pathOf(key), toStored(job));
     } catch (error) {
       this.#log.warn('what is known of a job in a tree cannot be written', {
         job: key.job,
@@ -165,8 +164,15 @@ export class TreeJobs {
     }
   }
 
+  /** Makes a change that a restarted daemon would make again by itself. */
+  updateInMemory(key: AttemptKey, change: Partial<TreeJob>): void {
+    const job = this.get(key);
+    if (job !== null) this.#jobs.set(attemptName(key), { ...job, ...change });
+  }
+
   forget(key: AttemptKey): void {
-    if (this.#jobs.delete(attemptName(key))) rmSync(this.#pathOf(key), { force: true });
+    const wasKept = this.#jobs.delete(attemptName(key));
+    if (wasKept) rmSync(this.#pathOf(key), { force: true });
   }
 
   #pathOf(key: AttemptKey): string {

@@ -23,14 +23,14 @@ type InstallJob = Pick<JobProject, 'project' | 'settings' | 'acceptsOtherPackage
 export interface Comparison {
   readonly steps: readonly PrepareStep[];
   readonly notices: readonly string[];
-  /**
-   * Records the node's answer: how its install differs or has failed, or null if it runs the job.
-   */
-  readonly noteDifference: (difference: string | null) => void;
+  /** Records how the node's install differs, or how it has failed. */
+  readonly noteDifference: (difference: string) => void;
+  /** Records that the node runs the job with its install. */
+  readonly noteAccepted: () => void;
 }
 
 /** The last comparison with a node's install. */
-interface Outcome {
+interface PastComparison {
   readonly planned: readonly PrepareStep[];
   /** The planned steps, with their commands adapted to the install here. */
   readonly steps: readonly PrepareStep[];
@@ -47,7 +47,7 @@ type InstallHere = ScannedInstall & { readonly step: PrepareStep };
 
 export class Installs {
   readonly #reader: InstallReader;
-  readonly #outcomes = new RecentMap<string, Map<NodeId, Outcome>>(PROJECTS_MAX);
+  readonly #pastComparisons = new RecentMap<string, Map<NodeId, PastComparison>>(PROJECTS_MAX);
 
   constructor(files: Pick<ExecutorFiles, 'readInstall'>) {
     this.#reader = new InstallReader(files);
@@ -64,12 +64,18 @@ export class Installs {
     env: Variables,
   ): Promise<Comparison> {
     const { project, settings, item } = job;
-    const outcomes = this.#outcomes.get(project.key) ?? new Map<NodeId, Outcome>();
-    const last = outcomes.get(node);
-    const isRepeated = item !== undefined && last?.batch === item.batch && last.difference === null;
+    const byNode = this.#pastComparisons.get(project.key) ?? new Map<NodeId, PastComparison>();
+    const last = byNode.get(node);
+    const wasAcceptedInBatch =
+      item !== undefined && last?.batch === item.batch && last.difference === null;
     // Reading the install for each item of a batch would take too long.
-    if (isRepeated && JSON.stringify(last.planned) === JSON.stringify(planned))
-      return { steps: last.steps, notices: [], noteDifference: () => undefined };
+    if (wasAcceptedInBatch && JSON.stringify(last.planned) === JSON.stringify(planned))
+      return {
+        steps: last.steps,
+        notices: [],
+        noteDifference: () => undefined,
+        noteAccepted: () => undefined,
+      };
 
     const installs = await this.#read(project, planned, env);
     const hasOwnCommand = settings.prepare.run !== null;
@@ -77,9 +83,9 @@ export class Installs {
       ...step,
       run: hasOwnCommand ? step.run : run,
     }));
-    const noteDifference = (difference: string | null): void => {
+    const noteAnswer = (difference: string | null): void => {
       const changeStamp = changeStampOf(installs);
-      const outcome = {
+      const comparison = {
         planned,
         steps,
         changeStamp,
@@ -87,12 +93,14 @@ export class Installs {
         difference,
         atMs: nowMs(),
       };
-      this.#outcomes.set(project.key, outcomes.set(node, outcome));
+      byNode.set(node, comparison);
+      this.#pastComparisons.set(project.key, byNode);
     };
+    const recorders = { noteDifference: noteAnswer, noteAccepted: () => noteAnswer(null) };
 
     if (!fitIntoMessage(installs)) {
       const notice = 'too many packages are installed here to compare them with those there';
-      return { steps, notices: [notice], noteDifference };
+      return { steps, notices: [notice], ...recorders };
     }
 
     const lists = installs.map(({ packages, print: hashOfPackagesAndPatches }) => ({
@@ -101,7 +109,7 @@ export class Installs {
       must_match: isRefusedOnDifference(job),
     }));
     const withLists = steps.map((step, at) => ({ ...step, here: lists[at] }));
-    return { steps: withLists, notices: [], noteDifference };
+    return { steps: withLists, notices: [], ...recorders };
   }
 
   /**
@@ -113,11 +121,11 @@ export class Installs {
     const found = new Map<NodeId, string>();
     if (!isRefusedOnDifference(job)) return found;
 
-    const outcomes = this.#outcomes.get(project.key) ?? [];
-    for (const [node, { planned, changeStamp, difference, atMs }] of outcomes) {
+    const byNode = this.#pastComparisons.get(project.key) ?? [];
+    for (const [node, { planned, changeStamp, difference, atMs }] of byNode) {
       if (difference === null || nowMs() - atMs > RECHECK_MS) continue;
-      if (changeStampOf(await this.#read(project, planned, {})) === changeStamp)
-        found.set(node, difference);
+      const installsNow = await this.#read(project, planned, {});
+      if (changeStampOf(installsNow) === changeStamp) found.set(node, difference);
     }
     return found;
   }
@@ -129,8 +137,8 @@ export class Installs {
   }
 }
 
-const changeStampOf = (read: readonly ScannedInstall[]): string =>
-  read.map(({ changed }) => changed).join();
+const changeStampOf = (installs: readonly ScannedInstall[]): string =>
+  installs.map(({ changed }) => changed).join();
 
 /** Whether a node refuses the job if it gets other packages than those here. */
 const isRefusedOnDifference = ({ settings, acceptsOtherPackages }: InstallJob): boolean =>

@@ -44,7 +44,7 @@ import { unsyncedNotices } from '../unsynced-paths.ts';
 import { whyOutputsAreRefused } from './linked-outputs.ts';
 import { syncOtherTrees } from './other-trees.ts';
 import type { RepeatedNotices } from './repeated-notices.ts';
-import { type ProgressNews, StartProgress } from './start-progress.ts';
+import { type ProgressNews, SIGN_OF_LIFE, StartProgress } from './start-progress.ts';
 import type {
   JobStartsOptions,
   LeasedJob,
@@ -95,14 +95,15 @@ const TRANSIENT_CODES = new Set<RoundFault['code']>([
 
 /** What all starts of a daemon have in common. */
 export interface SharedByStarts {
-  /** The start of each job that is under way. One that is no longer here has no say. */
+  /** The start of each job that is under way. A start that was ended or replaced is not listed. */
   readonly starts: Map<JobId, JobStart>;
   /** By tree, the round under way that restores the sources which an install has changed. */
   readonly roundsAfterInstall: Map<string, Promise<RoundOutcome>>;
   /** What each node last answered for a project's shared tree. */
   readonly lastGrants: RecentMap<string, TreeGrant>;
   /**
-   * Jobs that did not wait for `ws.ready`. One that is placed again does, and so gets the error.
+   * The jobs that were started without waiting for `ws.ready`. If one is placed again, it waits,
+   * so that it gets the executor's error.
    */
   readonly startedEarly: RecentMap<JobId, true>;
   readonly recurringNotices: RepeatedNotices;
@@ -123,7 +124,7 @@ export class JobStart {
   #resolveGrant: (grant: TreeGrant | null) => void = () => undefined;
   /** What the executor runs before the command, to install the dependencies that are not sent. */
   #installSteps: readonly PrepareStep[] = [];
-  /** Those steps with the packages that are installed here, for the executor to compare. */
+  /** The install steps with the packages that are installed here, for the executor to compare. */
   #comparison: Comparison | null = null;
   /** What the job's client is told when the tree is ready. */
   #notices: string[] = [];
@@ -150,10 +151,10 @@ export class JobStart {
       case 'ws.taken':
         return this.#onGranted(message);
       case 'ws.progress':
-        if (message.phase !== 'preparing') return this.#report('syncing', null);
-        return this.#report('preparing', message.line);
+        if (message.phase !== 'preparing') return this.#reportProgress('syncing', SIGN_OF_LIFE);
+        return this.#reportProgress('preparing', message.line);
       case 'ws.ready':
-        return void this.#failOnError(() => this.#onInstalled(message));
+        return void this.#failOnError(() => this.#onReady(message));
       case 'ws.failed':
         return this.#onFailed(message);
       default:
@@ -180,11 +181,11 @@ export class JobStart {
   async #scanAndSend(): Promise<void> {
     const { key, spec, link } = this.job;
     const { projects, old } = this.#options;
-    const scanned = await projects.fresh(key.job, spec);
-    const refusal = scanned?.ok === true ? await whyOutputsAreRefused(scanned.value) : null;
+    const scanned = await projects.rescanIfOld(key.job, spec);
+    const outputsRefusal = scanned?.ok === true ? await whyOutputsAreRefused(scanned.value) : null;
     if (this.#abort.signal.aborted) return;
 
-    if (refusal !== null) return this.#fail({ code: 'refused', message: refusal });
+    if (outputsRefusal !== null) return this.#fail({ code: 'refused', message: outputsRefusal });
     if (scanned === null)
       return this.#fail({ code: 'busy', message: 'its project is not known any more' });
     if (!scanned.ok) return this.#fail(scanned.error);
@@ -197,14 +198,14 @@ export class JobStart {
     const answer = this.#askForTree(scanned);
     const guess = this.#guessGrant(scanned);
     if (guess !== null)
-      await this.#fill(scanned, guess, () => this.#confirmGuess(scanned, guess, answer));
+      await this.#fillTree(scanned, guess, () => this.#confirmGuess(scanned, guess, answer));
 
-    // After a right guess the stage has moved on, and no second round is needed.
     const grant = await answer;
-    if (grant === null || this.#stage.name !== 'awaiting tree' || this.#abort.signal.aborted)
-      return;
+    if (grant === null || this.#abort.signal.aborted) return;
+    // After a right guess the stage has moved on, and no second round is needed.
+    if (this.#stage.name !== 'awaiting tree') return;
     this.#stage = { name: 'filling', scanned };
-    await this.#fill(scanned, grant);
+    await this.#fillTree(scanned, grant);
   }
 
   /** Resolves with null if the start is aborted before the executor answers. */
@@ -220,7 +221,8 @@ export class JobStart {
   /**
    * Guesses the answer `ws.taken`, so that the round's first call can be sent together with
    * `ws.tree`. Null if a wrong guess would have visible effects: if an install would be announced,
-   * or if the items of a batch share the round.
+   * or if the items of a batch share the round. There is also no guess for a private tree, a
+   * project of several folders, or an older node.
    */
   #guessGrant(scanned: JobProject): TreeGrant | null {
     const { spec, link, node } = this.job;
@@ -234,6 +236,7 @@ export class JobStart {
     return steps.ok && steps.value.length === 0 ? guess : null;
   }
 
+  /** Waits a while for the grant. If it is as guessed, the round under way fills the job's tree. */
   async #confirmGuess(
     scanned: JobProject,
     guess: TreeGrant,
@@ -247,8 +250,8 @@ export class JobStart {
 
   /** Describes the executor, if it can be sent installed dependencies as files. */
   #receiverOf({ is_own_path: isOwnPath, programs = {} }: TreeGrant): Receiver | null {
-    const known = this.#options.receiverOf(this.job.node);
-    return known && { ...known, isOwnPath, programs };
+    const receiver = this.#options.receiverOf(this.job.node);
+    return receiver === null ? null : { ...receiver, isOwnPath, programs };
   }
 
   #onGranted(grant: TreeGrant): void {
@@ -275,7 +278,8 @@ export class JobStart {
     }
 
     this.#stage = { name: 'filling', scanned };
-    const planned = this.#planSending(scanned, usualGrant(link), null);
+    const receiverOfDependencies = null;
+    const planned = this.#planSending(scanned, usualGrant(link), receiverOfDependencies);
     if (!planned.ok) return this.#fail(planned.error);
     // A node of protocol 1 accepts no ignored files. One of protocol 2 gives a job without them a
     // tree of its own.
@@ -293,7 +297,7 @@ export class JobStart {
       link,
       signal,
       withheld: withheldOf(scanned),
-      onProgress: (progress) => this.#report('syncing', progress),
+      onProgress: (progress) => this.#reportProgress('syncing', progress),
       onRoundEnded: ({ fault, startNotices, notices }) => {
         if (fault !== null) return this.#fail(fault);
         this.#notices.push(...startNotices, ...notices);
@@ -306,8 +310,8 @@ export class JobStart {
   }
 
   /**
-   * Decides what this tree is sent and what its node installs, and drops the notices of an earlier
-   * plan. It fails if dependencies can get there in neither way.
+   * Decides what this tree is sent and what its node installs, announces the install, and drops the
+   * notices of an earlier plan. It fails if dependencies can be neither sent nor installed.
    */
   #planSending(
     scanned: JobProject,
@@ -334,38 +338,41 @@ export class JobStart {
   #announceInstall(scanned: JobProject, needed: readonly PrepareStep[]): void {
     const { key, spec, node, nodeName } = this.job;
     const { projects, announce } = this.#options;
-    for (const notice of projects.installNotes(scanned, node, nodeName, this.#installSteps))
+    for (const notice of projects.installNotices(scanned, node, nodeName, this.#installSteps))
       announce(key.job, notice);
 
     const isShellWithoutInstall = spec.shell === true && this.#installSteps.length === 0;
-    if (isShellWithoutInstall && projects.installNotes(scanned, node, nodeName, needed).length > 0)
+    if (
+      isShellWithoutInstall &&
+      projects.installNotices(scanned, node, nodeName, needed).length > 0
+    )
       announce(key.job, unpreparedNotice(nodeName, needed));
   }
 
   /**
    * Runs a round with every other node that works on the project, and then the job's own.
-   * @param isGrantAsGuessed is given if the grant is a guess
+   * @param confirmGuess is given if the grant is a guess
    */
-  async #fill(
+  async #fillTree(
     scanned: JobProject,
     grant: TreeGrant,
-    isGrantAsGuessed?: () => Promise<boolean>,
+    confirmGuess?: () => Promise<boolean>,
   ): Promise<void> {
     const terms = this.#planSending(scanned, grant, this.#receiverOf(grant));
     if (!terms.ok) return this.#fail(terms.error);
 
     this.#notices.push(...(await syncOtherTrees(this.#options, terms.value, scanned.item)));
-    if (this.#installSteps.length > 0) await this.#readInstallHere(scanned);
-    const { fault } = await this.#runOwnRound(scanned, terms.value, isGrantAsGuessed);
+    if (this.#installSteps.length > 0) await this.#prepareComparison(scanned);
+    const { fault } = await this.#runOwnRound(scanned, terms.value, confirmGuess);
 
-    // The round's first call arrived before `ws.tree`, which uses another socket. `#sendByRound`
-    // repeats the round.
-    const wasTooEarly = fault?.code === 'gone' && isGrantAsGuessed !== undefined;
+    // On a guess, the round's first call may arrive before `ws.tree`, which uses another socket.
+    // `#sendByRound` then repeats the round.
+    const wasTooEarly = fault?.code === 'gone' && confirmGuess !== undefined;
     if (wasTooEarly) this.#stage = { name: 'awaiting tree', scanned };
     if (fault !== null && this.#stage.name === 'filling') this.#fail(fault);
   }
 
-  async #readInstallHere(scanned: JobProject): Promise<void> {
+  async #prepareComparison(scanned: JobProject): Promise<void> {
     const { node, environment } = this.job;
     const { installs } = this.#options.projects;
     this.#comparison = await installs.compare(scanned, this.#installSteps, node, environment);
@@ -375,20 +382,20 @@ export class JobStart {
   #runOwnRound(
     scanned: JobProject,
     terms: TreeTerms,
-    isGrantAsGuessed?: () => Promise<boolean>,
+    confirmGuess?: () => Promise<boolean>,
   ): Promise<RoundOutcome> {
     const { signal } = this.#abort;
     const starting: Demand['starting'] = {
       job: this.job.key.job,
-      onProgress: (progress) => this.#report('syncing', progress),
+      onProgress: (progress) => this.#reportProgress('syncing', progress),
       onRoundEnded: (outcome) =>
         void this.#failOnError(async () => this.#onRoundEnded(terms, outcome)),
-      isGrantAsGuessed,
+      confirmGuess,
     };
     return reportIfBlocked(
       () => this.#options.rounds.run({ terms, why: 'start', item: scanned.item, starting, signal }),
       scanned.project.root,
-      (text) => this.#report('syncing', text),
+      (text) => this.#reportProgress('syncing', text),
     );
   }
 
@@ -407,7 +414,7 @@ export class JobStart {
     const record = { ...treeJobOf(this.job, scanned, terms, outcome), isPreparing };
     const { durable: runsInBackground } = this.job.spec;
     try {
-      jobs.add(record, runsInBackground);
+      jobs.add(record, { mustFlush: runsInBackground });
     } catch (error) {
       return this.#fail({ code: 'refused', message: `on this machine, ${messageOf(error)}` });
     }
@@ -416,12 +423,13 @@ export class JobStart {
     this.#sendFilled(scanned, record, isAloneInTree);
   }
 
+  /** Sends `ws.filled`, and finishes the start at once if it need not wait for `ws.ready`. */
   #sendFilled(scanned: JobProject, record: TreeJob, isAloneInTree: boolean): void {
     const { link } = this.job;
     const { job, attempt } = record;
     const shortcuts = isBeforeProtocol4(link)
       ? {}
-      : this.#shortcuts(scanned, record, isAloneInTree);
+      : this.#arrangeShortcuts(scanned, record, isAloneInTree);
     const steps = this.#comparison?.steps ?? [];
     link.send({ t: 'ws.filled', job, attempt, prepare: [...steps], ...shortcuts });
     this.#options.onStarted();
@@ -431,8 +439,8 @@ export class JobStart {
     this.#finish({ cwd: shortcuts.starts_in, notices: [] });
   }
 
-  /** The fields of `ws.filled` that save waits. */
-  #shortcuts(
+  /** Makes the fields of `ws.filled` that save waits, and has the channel expect `last_look`. */
+  #arrangeShortcuts(
     scanned: JobProject,
     record: TreeJob,
     isAloneInTree: boolean,
@@ -459,7 +467,7 @@ export class JobStart {
   }
 
   /** Passes progress on at a limited rate, and fails a start whose executor has stalled. */
-  #report(phase: 'syncing' | 'preparing', news: ProgressNews): void {
+  #reportProgress(phase: 'syncing' | 'preparing', news: ProgressNews): void {
     const progress = this.#progress;
     if (phase === 'syncing' && progress.wasJustUpdated) return;
     progress.update(news);
@@ -471,8 +479,11 @@ export class JobStart {
     this.#options.post({ kind: 'sync_progress', ...this.job.key, phase, detail: progress.detail });
   }
 
-  /** Restores the sources that an install has changed. All jobs that shared it wait for that. */
-  async #onInstalled(ready: TreeMessageOf<'ws.ready'>): Promise<void> {
+  /**
+   * Finishes the start. If the node has run an install, a round first restores the sources that it
+   * has changed, and all jobs that shared the install wait for that round.
+   */
+  async #onReady(ready: TreeMessageOf<'ws.ready'>): Promise<void> {
     const { jobs, rounds } = this.#options;
     const { roundsAfterInstall } = this.#shared;
     const record = jobs.get(this.job.key);
@@ -501,7 +512,7 @@ export class JobStart {
     this.#shared.starts.delete(key.job);
     log.info('project sent', { job: key.job, node, ms: Math.round(nowMs() - grantedAtMs) });
     notify(key.job, [...this.#noticesOfProject(scanned), ...this.#notices, ...notices], this.#sent);
-    this.#comparison?.noteDifference(null);
+    this.#comparison?.noteAccepted();
     post({ kind: 'synced', ...key, cwd });
 
     // The registry is written last: it only speeds up the next job, and this command should not
@@ -525,7 +536,8 @@ export class JobStart {
   #updateRegistry({ project, survey: { sharedGit }, containers }: JobProject): void {
     const { node } = this.job;
     const { registry } = this.#options;
-    registry.noteSent(project, node, sharedGit?.isLinked === true ? sharedGit.folder : undefined);
+    const repository = sharedGit?.isLinked === true ? sharedGit.folder : undefined;
+    registry.noteSent(project, node, repository);
     if (this.#installSteps.length > 0)
       registry.notePrepared(project, installFingerprint(node, this.#installSteps));
     if (containers !== null) registry.noteContainers(project, node, containers);
@@ -545,8 +557,8 @@ export class JobStart {
     const variables = { own: environment, sent: spec.env };
     const message = await withSecretsHint(output, this.#installSteps, scanned, variables);
 
-    if (nowMs() - grantedAtMs > COSTLY_FAILURE_MS)
-      this.#comparison?.noteDifference(message.split('\n')[0] ?? '');
+    const [firstLine = ''] = message.split('\n');
+    if (nowMs() - grantedAtMs > COSTLY_FAILURE_MS) this.#comparison?.noteDifference(firstLine);
     this.#fail({ code: 'prepare_failed', message });
   }
 
@@ -559,8 +571,9 @@ export class JobStart {
 
     // A package manager's output is shown in full. The schema of `ws.failed` already limits its
     // size.
-    const short = reasonOf(code === 'needs_prepare' ? 'needs_prepare' : 'sync', message);
-    const reason = code === 'prepare_failed' ? ({ code: 'sync', text: message } as const) : short;
+    const shortened = reasonOf(code === 'needs_prepare' ? 'needs_prepare' : 'sync', message);
+    const reason =
+      code === 'prepare_failed' ? ({ code: 'sync', text: message } as const) : shortened;
     this.#options.post({ kind: 'sync_failed', ...key, reason, final: !TRANSIENT_CODES.has(code) });
   }
 

@@ -4,8 +4,11 @@ import { progressText } from './progress-text.ts';
 
 const PROGRESS_MS_MIN = 200;
 
-/** The progress of a round, a line of text, or null for a mere sign of life from the executor. */
-export type ProgressNews = RoundProgress | string | null;
+/** News that says only that the executor is still at work. */
+export const SIGN_OF_LIFE = null;
+
+/** The progress of a round, a line of text, or a mere sign of life. */
+export type ProgressNews = RoundProgress | string | typeof SIGN_OF_LIFE;
 
 /** The line of progress that a starting job shows. */
 export class StartProgress {
@@ -28,6 +31,7 @@ export class StartProgress {
     return nowMs() - this.#updatedAtMs < PROGRESS_MS_MIN;
   }
 
+  /** For how long the line had stayed the same at the last update. */
   get unchangedForMs(): number {
     return this.#updatedAtMs - this.#changedAtMs;
   }
@@ -35,7 +39,7 @@ export class StartProgress {
   update(news: ProgressNews): void {
     const atMs = nowMs();
     this.#updatedAtMs = atMs;
-    if (news === null) return;
+    if (news === SIGN_OF_LIFE) return;
 
     const detail = typeof news === 'string' ? news : progressText(news, atMs - this.#beganMs);
     if (detail !== this.#detail) this.#changedAtMs = atMs;

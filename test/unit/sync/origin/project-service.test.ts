@@ -282,12 +282,12 @@ test('a scan that is a moment old is sent, and one that lacks applied changes is
   const rig = new Rig();
   await rig.terms();
   const spec = specOf({ cwd: rig.root, target: { kind: 'any' }, sync: SHIPPED });
-  expect(await rig.service.fresh(JOB, spec)).toMatchObject({ ok: true });
+  expect(await rig.service.rescanIfOld(JOB, spec)).toMatchObject({ ok: true });
   expect(rig.scans).toHaveLength(1);
-  const looked = await rig.service.fresh(JOB, spec);
+  const looked = await rig.service.rescanIfOld(JOB, spec);
   if (looked?.ok === true) rig.service.noteApplied(looked.value.project);
-  await rig.service.fresh(JOB, spec);
-  await rig.service.fresh(JOB, spec);
+  await rig.service.rescanIfOld(JOB, spec);
+  await rig.service.rescanIfOld(JOB, spec);
   expect(rig.scans).toHaveLength(2);
 });
 
@@ -298,10 +298,10 @@ test('a scan that took long is sent, since each later one would outlast the leas
   await rig.terms();
   const spec = specOf({ cwd: rig.root, target: { kind: 'any' }, sync: SHIPPED });
   vi.advanceTimersByTime(2000);
-  expect(await rig.service.fresh(JOB, spec)).toMatchObject({ ok: true });
+  expect(await rig.service.rescanIfOld(JOB, spec)).toMatchObject({ ok: true });
   expect(rig.scans).toHaveLength(1);
   vi.advanceTimersByTime(12_000);
-  await rig.service.fresh(JOB, spec);
+  await rig.service.rescanIfOld(JOB, spec);
   expect(rig.scans).toHaveLength(2);
 });
 
@@ -359,12 +359,12 @@ test('settings, options and decisions reach the scan; outputs are relative to th
     bytesMax: 1000,
   });
   expect(rig.scans[0]?.secrets).toEqual({ '.env': 'send' });
-  const fresh = await rig.service.fresh(JOB, specOf());
+  const fresh = await rig.service.rescanIfOld(JOB, specOf());
   if (fresh?.ok !== true) throw new Error('it is not known');
   expect(Buffer.from(fresh.value.folder, 'latin1').toString()).toBe('sub/ü');
   expect(fresh.value.outputs).toEqual(['dist/**', 'sub/ü/out/*', '!sub/ü/out/y']);
   await rig.service.forget(JOB);
-  expect(await rig.service.fresh(JOB, specOf())).toBeNull();
+  expect(await rig.service.rescanIfOld(JOB, specOf())).toBeNull();
 });
 
 test('a glob of outputs means the directory that it is given in by its very name, or an absolute path', async () => {
@@ -381,7 +381,7 @@ test('a glob of outputs means the directory that it is given in by its very name
     `${cwd}/*.o`,
   ];
   await rig.terms({ cwd }, 'heavy', { outputs });
-  const fresh = await rig.service.fresh(JOB, specOf());
+  const fresh = await rig.service.rescanIfOld(JOB, specOf());
   if (fresh?.ok !== true) throw new Error('it is not known');
   const below = String.raw`\!app/\[slug]?a,b?\*`;
   expect(fresh.value.outputs).toEqual([
@@ -401,7 +401,7 @@ test('an absolute glob may begin as the directory was given, though that leads t
   const cwd = `${rig.root}-link`;
   symlinkSync(join(rig.root, 'sub'), cwd);
   await rig.terms({ cwd }, 'heavy', { outputs: [`${cwd}/dist/*.o`, `!${cwd}/dist/x`, cwd] });
-  const fresh = await rig.service.fresh(JOB, specOf());
+  const fresh = await rig.service.rescanIfOld(JOB, specOf());
   if (fresh?.ok !== true) throw new Error('it is not known');
   expect(fresh.value.outputs).toEqual(['sub/dist/*.o', '!sub/dist/x', 'sub']);
 });
