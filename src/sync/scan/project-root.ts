@@ -18,18 +18,22 @@ import { lstatOrNull, statOrNull, readByteText, resolveLinks } from '../files/by
 const KEY_CHARS = 32;
 const FIRST_PERSON_UID = 1000;
 const NO_LOGIN = /\/(nologin|false|sync)$/;
+/** The slash of `/` itself does not count. */
+const TRAILING_SLASHES = /(?!^)\/+$/;
 
 /**
  * Lists `/` and all home directories. They are never projects, though many people keep a dotfiles
  * repository there.
  */
-export function homeFolders(more: readonly string[]): ReadonlySet<string> {
-  const homes = [...more, process.env['HOME'], homedir(), ...homesOfPeople()].flatMap((folder) =>
-    folder?.startsWith('/') === true
-      ? [folder.replace(/(?!^)\/+$/, ''), realpathOrNull(folder) ?? '/']
-      : [],
-  );
-  return new Set(['/', ...homes]);
+export function homeFolders(furtherHomes: readonly string[]): ReadonlySet<string> {
+  const homes = new Set(['/']);
+  for (const folder of [...furtherHomes, process.env['HOME'], homedir(), ...homesOfPeople()]) {
+    if (folder === undefined || !folder.startsWith('/')) continue;
+    homes.add(folder.replace(TRAILING_SLASHES, ''));
+    const realFolder = realpathOrNull(folder);
+    if (realFolder !== null) homes.add(realFolder);
+  }
+  return homes;
 }
 
 function homesOfPeople(): (string | undefined)[] {
@@ -49,38 +53,43 @@ function homesOfPeople(): (string | undefined)[] {
  * Finds the project that a directory lies in: the nearest folder upwards that is the top of a git
  * work tree or contains `.meshwork.toml`. Outside of git work trees, `.meshworkignore` marks a
  * project, too.
- * @param named the folder of `--sync`: the project if `cwd` lies in it or has none, else added to
- *   the project of `cwd`
+ * @param syncFolder the folder of `--sync`: the project if `cwd` lies in it or has none, else
+ *   added to the project of `cwd`
  */
 export function findProject(
   cwd: string,
-  named: string | null,
+  syncFolder: string | null,
   homes: ReadonlySet<string>,
 ): Result<Project | null, ScanRefusal> {
-  if (named !== null) return projectWithSyncFolder(cwd, named, homes);
+  if (syncFolder !== null) return projectWithSyncFolder(cwd, syncFolder, homes);
 
-  const real = realpathOrNull(cwd);
-  const root = real === null ? null : projectRootAbove(real, homes);
+  const realCwd = realpathOrNull(cwd);
+  const root = realCwd === null ? null : projectRootAbove(realCwd, homes);
   return ok(root === null ? null : projectAt(root, homes));
 }
 
 function projectWithSyncFolder(
   cwd: string,
-  named: string,
+  syncFolder: string,
   homes: ReadonlySet<string>,
 ): Result<Project, ScanRefusal> {
-  const real = realpathOrNull(named);
-  if (real === null || lstatOrNull(bytesOfText(real))?.isDirectory() !== true)
-    return refuse(`--sync ${named} is not a directory here`);
-  const reason = whyForbidden(real, homes);
-  if (reason !== null) return refuse(`--sync ${named} can't be a project: it is ${reason}`);
-  if (insideGitFolder(real))
-    return refuse(`--sync ${named} can't be a project: it is part of a .git folder`);
+  const realSyncFolder = realpathOrNull(syncFolder);
+  if (realSyncFolder === null || lstatOrNull(bytesOfText(realSyncFolder))?.isDirectory() !== true)
+    return refuse(`--sync ${syncFolder} is not a directory here`);
+  const reason = whyForbidden(realSyncFolder, homes);
+  if (reason !== null) return refuse(`--sync ${syncFolder} can't be a project: it is ${reason}`);
+  if (insideGitFolder(realSyncFolder))
+    return refuse(`--sync ${syncFolder} can't be a project: it is part of a .git folder`);
 
-  const from = realpathOrNull(cwd);
-  const own = from === null || isAtOrBelow(real, from) ? null : projectRootAbove(from, homes);
-  if (own === null) return ok(projectAt(real, homes));
-  return isAtOrBelow(own, real) ? ok(projectAt(own, homes)) : joinProjects([own, real], homes);
+  const realCwd = realpathOrNull(cwd);
+  const isCwdOutside = realCwd !== null && !isAtOrBelow(realSyncFolder, realCwd);
+  const rootOfCwd = isCwdOutside ? projectRootAbove(realCwd, homes) : null;
+  if (rootOfCwd === null) return ok(projectAt(realSyncFolder, homes));
+
+  const holdsSyncFolder = isAtOrBelow(rootOfCwd, realSyncFolder);
+  return holdsSyncFolder
+    ? ok(projectAt(rootOfCwd, homes))
+    : joinProjects([rootOfCwd, realSyncFolder], homes);
 }
 
 /**
@@ -103,10 +112,10 @@ function joinProjects(
   return ok({ root: above, key: keyOf(name), kind: 'plain', parts });
 }
 
-const refuse = (what: string): Result<never, ScanRefusal> =>
+const refuse = (problem: string): Result<never, ScanRefusal> =>
   err({
     code: 'no_project',
-    message: `${what}. Nothing was sent. Name a project's own directory.`,
+    message: `${problem}. Nothing was sent. Name a project's own directory.`,
   });
 
 function whyForbidden(folder: string, homes: ReadonlySet<string>): string | null {
@@ -127,7 +136,7 @@ function projectRootAbove(start: string, homes: ReadonlySet<string>): string | n
   return folders.find((folder) => isWorkTreeRoot(folder) || isMarked(folder)) ?? null;
 }
 
-/** The folder and those above it, up to the first that can't be a project. */
+/** The folder and those above it. The list ends before the first that can't be a project. */
 const withAncestors = (folder: string, homes: ReadonlySet<string>): string[] =>
   whyForbidden(folder, homes) === null ? [folder, ...withAncestors(dirname(folder), homes)] : [];
 
