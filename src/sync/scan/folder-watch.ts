@@ -34,9 +34,10 @@ let watchesOfThread = 0;
 export class FolderWatch {
   readonly #root: string;
   readonly #watchers = new Map<string, FSWatcher>();
+  /** The root's path, '', stands for "anything may have changed". */
   #reported = new Set<string>(['']);
-  #reportsBefore = reportsOfThread;
-  #ownReports = 0;
+  #reportsOfThreadAtLastTake = reportsOfThread;
+  #ownReportsSinceLastTake = 0;
   #isStopped = false;
 
   constructor(root: string) {
@@ -45,14 +46,15 @@ export class FolderWatch {
 
   /** Whether the next scan checks every file in any case. */
   get mayHaveLostEvents(): boolean {
-    const mayHaveOverflowed = reportsOfThread - this.#reportsBefore > REPORTS_MAX;
+    const mayHaveOverflowed = reportsOfThread - this.#reportsOfThreadAtLastTake > REPORTS_MAX;
     return this.#isStopped || mayHaveOverflowed || this.#reported.has('');
   }
 
   /**
    * Watches a folder. Call it before the folder is listed.
    * @param mayBeReplaced the folder may have been replaced, so its watch is renewed
-   * @returns true if a new watch began
+   * @returns true if a new watch was needed, even if it could not be started. Earlier changes in
+   *   the folder may then have gone unreported
    */
   add(folder: string, mayBeReplaced: boolean): boolean {
     if (this.#isStopped || (system.watchesRecursively && folder !== '')) return false;
@@ -63,7 +65,8 @@ export class FolderWatch {
     } catch (error) {
       if (systemCodeOf(error) === '') throw error;
       // If a missing or unreadable folder comes back, the watch of its parent reports that.
-      if (NO_ACCESS.includes(systemCodeOf(error)) && folder !== '') this.remove(folder);
+      const isLeftToParent = NO_ACCESS.includes(systemCodeOf(error)) && folder !== '';
+      if (isLeftToParent) this.remove(folder);
       else this.stop();
     }
     return true;
@@ -79,15 +82,21 @@ export class FolderWatch {
 
     const previous = this.#watchers.get(folder);
     this.#watchers.set(folder, watcher);
-    if (previous !== undefined) return previous.close();
+    if (previous !== undefined) {
+      previous.close();
+      return;
+    }
 
     watchesOfThread += 1;
     if (watchesOfThread > WATCHES_MAX) this.stop();
   }
 
   remove(folder: string): void {
-    this.#watchers.get(folder)?.close();
-    if (!this.#watchers.delete(folder)) return;
+    const watcher = this.#watchers.get(folder);
+    if (watcher === undefined) return;
+
+    watcher.close();
+    this.#watchers.delete(folder);
     watchesOfThread -= 1;
     // Removing a watch also puts an event into the queue.
     reportsOfThread += 1;
@@ -106,8 +115,8 @@ export class FolderWatch {
     const reported = this.#reported;
     if (this.mayHaveLostEvents) reported.add('');
     this.#reported = new Set();
-    this.#reportsBefore = reportsOfThread;
-    this.#ownReports = 0;
+    this.#reportsOfThreadAtLastTake = reportsOfThread;
+    this.#ownReportsSinceLastTake = 0;
     return reported;
   }
 
@@ -125,10 +134,13 @@ export class FolderWatch {
   #report(folder: string, name: string | null): void {
     if (name !== null && IN_GIT.test(name)) return;
     reportsOfThread += 1;
-    this.#ownReports += 1;
+    this.#ownReportsSinceLastTake += 1;
     // Further reports would tell nothing, and a program that writes for hours must not keep an idle
     // daemon busy.
-    if (this.#ownReports > REPORTS_MAX) return this.#removeAll();
+    if (this.#ownReportsSinceLastTake > REPORTS_MAX) {
+      this.#removeAll();
+      return;
+    }
 
     // An event for the watched folder itself has its own name, or none. Only the root has no parent
     // watch to report it.
