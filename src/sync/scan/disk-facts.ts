@@ -38,10 +38,11 @@ export function timeUsOf(path: string | Buffer, { mtimeMs }: Pick<Stats, 'mtimeM
   // `mtimeMs` was rounded to a double, perhaps across a whole microsecond.
   const gapBetweenDoublesMs = 2 ** (Math.floor(Math.log2(mtimeMs)) - MANTISSA_BITS);
   const errorUs = gapBetweenDoublesMs * ERROR_US_PER_GAP_MS;
-  if (restUs === 0 || Math.abs(restUs - Math.round(restUs)) > errorUs) return timeUs;
+  const isCertain = restUs === 0 || Math.abs(restUs - Math.round(restUs)) > errorUs;
+  if (isCertain) return timeUs;
 
   const exactUs = Number((exactStat(path)?.mtimeNs ?? 0n) / 1000n);
-  // If it differs by more, the file has changed since `stat`.
+  // If the times differ by more than a microsecond, the file has changed or gone since `stat`.
   return Math.abs(exactUs - timeUs) <= 1 ? Math.min(exactUs, Number.MAX_SAFE_INTEGER) : timeUs;
 }
 
@@ -60,14 +61,21 @@ let procStat: Stats | null = null;
  * reboot may change.
  */
 export function identityOf(stat: Stats): string {
-  // When Linux refuses statx(2), Node.js reports the ctime as the birth time. Equal times of /proc
-  // reveal that.
-  const proc = system.hasProc ? (procStat ??= lstatOrNull('/proc')) : null;
-  const hasBirth = stat.birthtimeMs > 0 && (proc === null || proc.birthtimeMs !== proc.ctimeMs);
-  return hasBirth ? `${stat.ino}:${stat.birthtimeMs}` : `${stat.ino}`;
+  const hasBirthTime = areBirthTimesReal() && stat.birthtimeMs > 0;
+  return hasBirthTime ? `${stat.ino}:${stat.birthtimeMs}` : `${stat.ino}`;
 }
 
-const otherSpelling = (name: string): string =>
+/**
+ * When Linux refuses statx(2), Node.js reports the ctime as the birth time. Equal times of /proc
+ * reveal that.
+ */
+function areBirthTimesReal(): boolean {
+  if (!system.hasProc) return true;
+  procStat ??= lstatOrNull('/proc');
+  return procStat === null || procStat.birthtimeMs !== procStat.ctimeMs;
+}
+
+const swapCase = (name: string): string =>
   name.replaceAll(/[a-z]/gi, (letter) =>
     letter < 'a' ? letter.toLowerCase() : letter.toUpperCase(),
   );
@@ -76,27 +84,28 @@ const otherSpelling = (name: string): string =>
  * Whether the disk ignores case. It looks up an existing name in another case, or else makes a file
  * to test with.
  */
-export function ignoresCaseIn(folder: string): boolean {
+export function probeIgnoresCase(folder: string): boolean {
   const names = listNames(folder);
   const probe = temporaryName('spelling', folder);
-  const file = nativePath(`${folder}/${probe}`);
+  const probeFile = nativePath(`${folder}/${probe}`);
   // A killed process may have left the probe behind.
-  if (names.includes(probe)) ifThere(() => rmSync(file), [...UNREADABLE, 'EROFS']);
+  if (names.includes(probe)) ifThere(() => rmSync(probeFile), [...UNREADABLE, 'EROFS']);
 
-  const has = (name: string): boolean => lstatOrNull(`${folder}/${name}`) !== null;
+  const exists = (name: string): boolean => lstatOrNull(`${folder}/${name}`) !== null;
   for (const name of names) {
-    const other = otherSpelling(name);
-    if (other === name) continue;
-    const isFound = has(other);
-    if (has(name)) return isFound && !names.includes(other);
+    const swapped = swapCase(name);
+    if (swapped === name) continue;
+    const isFound = exists(swapped);
+    // A name that has vanished since the listing shows nothing.
+    if (exists(name)) return isFound && !names.includes(swapped);
   }
 
   const made = ifThere(
-    () => writeFileSync(file, '', { flag: 'wx' }),
+    () => writeFileSync(probeFile, '', { flag: 'wx' }),
     [...UNREADABLE, 'EROFS', 'ENOSPC', 'EDQUOT'],
   );
   if (made === null) return system.foldsNames;
-  const isFound = has(otherSpelling(probe));
-  rmSync(file, { force: true });
+  const isFound = exists(swapCase(probe));
+  rmSync(probeFile, { force: true });
   return isFound;
 }

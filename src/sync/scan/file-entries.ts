@@ -21,9 +21,9 @@ const MODE_MASK = 0o777;
  * machine code.
  */
 const LIBRARY = /\.(?:node|so|so\.[\d.]+|dylib|bundle|dll|a|o)$/;
-const OWNER_READS = 0o400;
+const OWNER_READS_FILE = 0o400;
 const EXECUTABLE = 0o111;
-const head = Buffer.alloc(HEAD_BYTES);
+const headBuffer = Buffer.alloc(HEAD_BYTES);
 
 /**
  * What the last scan found at a path. `ctimeMs` is NaN if the stamp is too recent to be trusted.
@@ -87,17 +87,18 @@ export class FileEntries {
    */
   #lastTime = { mtimeMs: 0, timeUs: 0 };
 
-  /** @param all what the walker has found, by path */
-  constructor(root: string, hashFile: string, all: ReadonlyMap<string, ScannedPath>) {
+  /** @param scannedPaths what the walker has found; it keeps this map up to date */
+  constructor(root: string, hashFile: string, scannedPaths: ReadonlyMap<string, ScannedPath>) {
     this.#root = root;
-    this.#scannedPaths = all;
+    this.#scannedPaths = scannedPaths;
     this.#hashCache = new HashCache(hashFile);
     this.#proofs = new HashProofs(root, (path) => this.#fileAt(path));
   }
 
   /**
    * Begins a scan, and applies the hashes that rounds noted.
-   * @returns the noted paths that have to be checked again
+   * @returns the paths to check again: the noted ones that the last scan saw in another state or
+   *   not at all, and all with an unproved hash
    */
   begin(scanMs: number): string[] {
     const noted = this.#noted;
@@ -107,23 +108,35 @@ export class FileEntries {
     this.#lastTime = { mtimeMs: 0, timeUs: 0 };
     this.hasNewHardLink = false;
 
-    const outdated = noted.filter((path) => !this.#tryApplyCachedHash(path));
+    const outdated: string[] = [];
+    for (const path of noted) {
+      const isApplied = this.#tryApplyCachedHash(path);
+      if (!isApplied) outdated.push(path);
+    }
     // The file watcher reports no write through a mapping.
     return [...outdated, ...this.#proofs.unproved];
   }
 
   #tryApplyCachedHash(path: string): boolean {
-    const seen = this.#scannedPaths.get(path);
-    if (seen?.entry?.kind !== 'file') return false;
-    const cached = this.#cachedIfUnchanged(path, seen);
+    const scanned = this.#scannedPaths.get(path);
+    if (scanned?.entry?.kind !== 'file') return false;
+    const cached = this.#cachedIfUnchanged(path, scanned);
     if (cached === null) return false;
 
-    this.set(seen, entryOf(seen.size, seen.entry.mode, cached.timeUs, cached.hash, seen.entry));
+    this.set(
+      scanned,
+      makeFileEntry(scanned.size, scanned.entry.mode, cached.timeUs, cached.hash, scanned.entry),
+    );
     return true;
   }
 
-  setFile(seen: ScannedPath, stat: Stats, ignoredRoot: string | null, isDependency: boolean): void {
-    const { path } = seen;
+  setFile(
+    scanned: ScannedPath,
+    stat: Stats,
+    ignoredRoot: string | null,
+    liesInDependencies: boolean,
+  ): void {
+    const { path } = scanned;
     const cached = this.#hashCache.get(path);
     // The cached time stays valid after chmod or a new hard link, which change only the ctime.
     const hasSameTime = cached?.mtimeMs === stat.mtimeMs && cached.ino === stat.ino;
@@ -131,46 +144,51 @@ export class FileEntries {
     const hash = cached !== null && isSameStamp(cached, stat) ? cached.hash : null;
 
     // The hard links of dependencies only save room, so they are ignored.
-    const inode = stat.nlink > 1 && !isDependency ? inodeOf(`${this.#root}/${path}`, stat) : null;
-    if (inode !== null && inode !== this.#hardLinked.get(seen)) this.hasNewHardLink = true;
+    const inode =
+      stat.nlink > 1 && !liesInDependencies ? inodeOf(`${this.#root}/${path}`, stat) : null;
+    if (inode !== null && inode !== this.#hardLinked.get(scanned)) this.hasNewHardLink = true;
 
-    if (seen.entry !== null) this.drop(seen);
-    const isRewritten = this.#trackRewrite(path, stat, cached);
+    if (scanned.entry !== null) this.forgetDerived(scanned);
+    this.#trackRewrite(path, stat, cached);
+    const isRewritten = this.#rewritten.has(path) || undefined;
     const flags = { top: ignoredRoot ?? undefined, isRewritten };
-    this.set(seen, entryOf(stat.size, stat.mode & MODE_MASK, timeUs, hash, flags));
-    if (inode !== null) this.#hardLinked.set(seen, inode);
+    this.set(scanned, makeFileEntry(stat.size, stat.mode & MODE_MASK, timeUs, hash, flags));
+    if (inode !== null) this.#hardLinked.set(scanned, inode);
 
-    const mayBeBuilt = !isDependency || (stat.mode & EXECUTABLE) !== 0 || LIBRARY.test(path);
-    if (ignoredRoot !== null && mayBeBuilt) this.#addBuildCandidate(ignoredRoot, seen);
+    const mayBeBuilt = !liesInDependencies || (stat.mode & EXECUTABLE) !== 0 || LIBRARY.test(path);
+    if (ignoredRoot !== null && mayBeBuilt) this.#addBuildCandidate(ignoredRoot, scanned);
   }
 
-  #addBuildCandidate(ignoredRoot: string, seen: ScannedPath): void {
+  #addBuildCandidate(ignoredRoot: string, scanned: ScannedPath): void {
     const candidates = this.#candidatesByRoot.get(ignoredRoot) ?? {
       files: new Set(),
       built: undefined,
     };
     this.#candidatesByRoot.set(ignoredRoot, candidates);
-    candidates.files.add(seen);
+    candidates.files.add(scanned);
     this.#changedRoots.add(ignoredRoot);
   }
 
-  setLink(seen: ScannedPath, target: string, ignoredRoot: string | null): void {
-    this.set(seen, { kind: 'link', target, ...(ignoredRoot !== null && { top: ignoredRoot }) });
+  setLink(scanned: ScannedPath, target: string, ignoredRoot: string | null): void {
+    this.set(scanned, { kind: 'link', target, ...(ignoredRoot !== null && { top: ignoredRoot }) });
   }
 
-  set(seen: ScannedPath, entry: Entry | null): void {
-    seen.entry = this.entries.set(seen.path, entry);
+  set(scanned: ScannedPath, entry: Entry | null): void {
+    scanned.entry = this.entries.set(scanned.path, entry);
   }
 
-  /** Forgets what was derived from a path's entry. The snapshot changes only by `set`. */
-  drop(seen: ScannedPath): void {
-    const ignoredRoot = ignoredRootOfEntry(seen.entry);
+  /**
+   * Takes a path's entry from it, and the path out of the hard links and build candidates. The
+   * snapshot keeps the entry until `set` is called.
+   */
+  forgetDerived(scanned: ScannedPath): void {
+    const ignoredRoot = ignoredRootOfEntry(scanned.entry);
     if (ignoredRoot !== null) {
-      const wasCandidate = this.#candidatesByRoot.get(ignoredRoot)?.files.delete(seen) === true;
+      const wasCandidate = this.#candidatesByRoot.get(ignoredRoot)?.files.delete(scanned) === true;
       if (wasCandidate) this.#changedRoots.add(ignoredRoot);
     }
-    this.#hardLinked.delete(seen);
-    seen.entry = null;
+    this.#hardLinked.delete(scanned);
+    scanned.entry = null;
   }
 
   /**
@@ -179,13 +197,14 @@ export class FileEntries {
    */
   async finish(slice: TimeSlice): Promise<void> {
     this.#markHardLinks();
-    // This comes first, since the search for built files caches the new stamps of changed files.
-    // Those would then get hashes, and a node sends only files without one ahead of a round.
+    // Hashes are renewed before the search for built files, which caches the new stamps of changed
+    // files. Those would then get hashes, and a node sends only files without one ahead of a round.
     this.#renewUnproved();
     for (const ignoredRoot of this.#changedRoots) await this.#markBuiltFile(ignoredRoot, slice);
     this.#changedRoots.clear();
 
-    if (this.#noted.length === 0) this.#hashCache.forgetOthers(this.#scannedPaths);
+    // A file that was noted during this scan may be missing from its paths, and must stay cached.
+    if (this.#noted.length === 0) this.#hashCache.forgetAbsentIfMany(this.#scannedPaths);
     for (const path of this.#rewritten)
       if (!this.#scannedPaths.has(path)) this.#rewritten.delete(path);
   }
@@ -193,11 +212,14 @@ export class FileEntries {
   /** Lets each further name of a hard-linked file point to its first one, in byte order. */
   #markHardLinks(): void {
     const firstByInode = new Map<string, string>();
-    for (const [{ path }, inode] of this.#hardLinked)
-      if (path <= (firstByInode.get(inode) ?? path)) firstByInode.set(inode, path);
-    for (const [seen, inode] of this.#hardLinked) {
+    for (const [{ path }, inode] of this.#hardLinked) {
       const first = firstByInode.get(inode);
-      this.#setFlag(seen, 'twin', first === seen.path ? undefined : first);
+      if (first === undefined || path < first) firstByInode.set(inode, path);
+    }
+
+    for (const [scanned, inode] of this.#hardLinked) {
+      const first = firstByInode.get(inode);
+      this.#setFlag(scanned, 'twin', first === scanned.path ? undefined : first);
     }
   }
 
@@ -214,11 +236,12 @@ export class FileEntries {
       this.#cachedIfUnchanged(path, before)?.hash === hash;
     // No scan could read a file again whose mode locks its owner out, and `undo` of that mode needs
     // the hash.
-    const isKept = isProved || (stat.mode & OWNER_READS) === 0;
-    if (isKept) this.#proofs.forget(path);
+    const locksOwnerOut = (stat.mode & OWNER_READS_FILE) === 0;
+    const countsAsProved = isProved || locksOwnerOut;
+    if (countsAsProved) this.#proofs.forget(path);
     else this.#proofs.markUnproved(path);
 
-    const isDoubted = mayHideLaterWrite(stat, readMs) || !isKept;
+    const isDoubted = mayHideLaterWrite(stat, readMs) || !countsAsProved;
     if (isDoubted) this.#doubtedHashes.set(path, hash);
 
     this.#trackRewrite(path, stat, this.#hashCache.get(path));
@@ -237,77 +260,82 @@ export class FileEntries {
     stat: Stats,
     ignoredRootOf: (path: string) => string | null,
   ): Entry | null {
-    const seen = this.#scannedPaths.get(path);
-    const entry = seen?.entry ?? null;
+    const scanned = this.#scannedPaths.get(path);
+    const entry = scanned?.entry ?? null;
     if (stat.isDirectory()) return entry?.kind === 'folder' ? entry : null;
-    if (!stat.isFile()) return entry?.kind === 'link' && isSameStamp(seen, stat) ? entry : null;
+    if (!stat.isFile()) return entry?.kind === 'link' && isSameStamp(scanned, stat) ? entry : null;
 
-    const file = entry?.kind === 'file' ? entry : null;
+    const lastEntry = entry?.kind === 'file' ? entry : null;
     const mode = stat.mode & MODE_MASK;
-    const known = this.#cachedIfUnchanged(path, stat);
-    const hash = known?.hash ?? this.#doubtedHashes.get(path);
-    if (known === null || hash === undefined)
-      return file?.mode === mode && isSameStamp(seen, stat) ? file : null;
+    const cached = this.#cachedIfUnchanged(path, stat);
+    const hash = cached?.hash ?? this.#doubtedHashes.get(path);
+    if (cached === null || hash === undefined)
+      return lastEntry?.mode === mode && isSameStamp(scanned, stat) ? lastEntry : null;
 
-    const noted = entryOf(
-      stat.size,
-      mode,
-      known.timeUs,
-      hash,
-      file ?? { top: ignoredRootOf(path) ?? undefined },
-    );
-    return isShallowEqual(noted, file) ? file : noted;
+    const flags = lastEntry ?? { top: ignoredRootOf(path) ?? undefined };
+    const notedEntry = makeFileEntry(stat.size, mode, cached.timeUs, hash, flags);
+    return isShallowEqual(notedEntry, lastEntry) ? lastEntry : notedEntry;
   }
 
   flush(): void {
     this.#hashCache.flush();
   }
 
-  /** Gives the files with unproved hashes the hashes that they have now, or none. */
+  /**
+   * Reads a few of the files with unproved hashes again, and gives the others no hash. A file is no
+   * longer unproved once it has changed or gone, or was read while no program wrote to it.
+   */
   #renewUnproved(): void {
     const toRead = new Set(this.#proofs.toReadAgain().map(({ path }) => path));
     for (const path of this.#proofs.unproved) {
-      const seen = this.#scannedPaths.get(path);
-      const known = seen === undefined ? null : this.#cachedIfUnchanged(path, seen);
-      if (seen?.entry?.kind !== 'file' || known === null) {
+      const scanned = this.#scannedPaths.get(path);
+      const cached = scanned === undefined ? null : this.#cachedIfUnchanged(path, scanned);
+      if (scanned?.entry?.kind !== 'file' || cached === null) {
         this.#proofs.forget(path);
         continue;
       }
 
-      const hash = toRead.has(path) ? hashAtStamp(`${this.#root}/${path}`, seen) : null;
-      this.set(seen, entryOf(seen.size, seen.entry.mode, known.timeUs, hash, seen.entry));
+      const hash = toRead.has(path) ? hashAtStamp(`${this.#root}/${path}`, scanned) : null;
+      this.set(
+        scanned,
+        makeFileEntry(scanned.size, scanned.entry.mode, cached.timeUs, hash, scanned.entry),
+      );
 
-      if (hash === null || !this.#proofs.wasClosed(path, seen)) continue;
-      this.#hashCache.set(path, seen, known.timeUs, hash, known.isCode);
+      const isProved = hash !== null && this.#proofs.wasClosed(path, scanned);
+      if (!isProved) continue;
+      this.#hashCache.set(path, scanned, cached.timeUs, hash, cached.isCode);
       this.#proofs.forget(path);
     }
   }
 
   #fileAt(path: string): ScannedFile | null {
-    const seen = this.#scannedPaths.get(path);
-    if (seen?.entry?.kind !== 'file') return null;
-    const { ino, size, mtimeMs, ctimeMs } = seen;
-    return { path, ino, size, mtimeMs, ctimeMs, hasOtherNames: this.#hardLinked.has(seen) };
+    const scanned = this.#scannedPaths.get(path);
+    if (scanned?.entry?.kind !== 'file') return null;
+    const { ino, size, mtimeMs, ctimeMs } = scanned;
+    return { path, ino, size, mtimeMs, ctimeMs, hasOtherNames: this.#hardLinked.has(scanned) };
   }
 
   /**
-   * Finds out whether the file was written in place since it was last read or placed. A new file
+   * Notes whether the file was written in place since it was last read or placed. A new file
    * often reuses the old inode number, so birth times count, too. Machine code is exempt: rewriting
    * it would crash a process that uses it.
    */
-  #trackRewrite(path: string, stat: Stats, known: Stamp | null): true | undefined {
-    const isNewFile = known?.ino !== stat.ino || stat.birthtimeMs > known.ctimeMs;
-    if (isNewFile) this.#rewritten.delete(path);
-    else if (known.mtimeMs !== stat.mtimeMs || known.size !== stat.size) {
-      if (isUnportableContent(headOf(`${this.#root}/${path}`))) this.#rewritten.delete(path);
-      else this.#rewritten.add(path);
+  #trackRewrite(path: string, stat: Stats, cached: Stamp | null): void {
+    const isNewFile = cached?.ino !== stat.ino || stat.birthtimeMs > cached.ctimeMs;
+    if (isNewFile) {
+      this.#rewritten.delete(path);
+      return;
     }
-    return this.#rewritten.has(path) || undefined;
+
+    const wasWritten = cached.mtimeMs !== stat.mtimeMs || cached.size !== stat.size;
+    if (!wasWritten) return;
+    if (isUnportableContent(readHead(`${this.#root}/${path}`))) this.#rewritten.delete(path);
+    else this.#rewritten.add(path);
   }
 
   #cachedIfUnchanged(path: string, stamp: Stamp): CachedFile | null {
-    const known = this.#hashCache.get(path);
-    return isSameStamp(known, stamp) ? known : null;
+    const cached = this.#hashCache.get(path);
+    return isSameStamp(cached, stamp) ? cached : null;
   }
 
   #timeOf(path: string, stat: Stats): number {
@@ -318,15 +346,15 @@ export class FileEntries {
   }
 
   #setFlag<Name extends keyof EntryFlags>(
-    seen: ScannedPath | undefined,
+    scanned: ScannedPath | undefined,
     name: Name,
     value: EntryFlags[Name],
   ): void {
-    const file = seen?.entry;
-    if (seen === undefined || file?.kind !== 'file' || file[name] === value) return;
+    const file = scanned?.entry;
+    if (scanned === undefined || file?.kind !== 'file' || file[name] === value) return;
     this.set(
-      seen,
-      entryOf(file.size, file.mode, file.timeUs, file.hash, { ...file, [name]: value }),
+      scanned,
+      makeFileEntry(file.size, file.mode, file.timeUs, file.hash, { ...file, [name]: value }),
     );
   }
 
@@ -334,16 +362,17 @@ export class FileEntries {
   async #markBuiltFile(ignoredRoot: string, slice: TimeSlice): Promise<void> {
     const candidates = this.#candidatesByRoot.get(ignoredRoot);
     if (candidates === undefined) return;
-    const { files, built } = candidates;
+    const { files, built: marked } = candidates;
     if (files.size === 0) this.#candidatesByRoot.delete(ignoredRoot);
 
     const isStillBuilt =
-      built !== undefined &&
-      files.has(built) &&
-      (isBuildState(built.path) || this.#isMachineCode(built));
+      marked !== undefined &&
+      files.has(marked) &&
+      (isBuildState(marked.path) || this.#isMachineCode(marked));
     if (!isStillBuilt) {
-      if (ignoredRootOfEntry(built?.entry) === ignoredRoot)
-        this.#setFlag(built, 'isBuilt', undefined);
+      // A file that lies in another ignored root by now may be the marked one of that root.
+      if (ignoredRootOfEntry(marked?.entry) === ignoredRoot)
+        this.#setFlag(marked, 'isBuilt', undefined);
       candidates.built = await this.#findBuiltFile(files, slice);
     }
     this.#setFlag(candidates.built, 'isBuilt', true);
@@ -367,16 +396,17 @@ export class FileEntries {
     return undefined;
   }
 
-  #isMachineCode(seen: ScannedPath): boolean {
-    const { path, entry } = seen;
+  /** Reads the file's first bytes unless the answer is cached, and caches it for a settled file. */
+  #isMachineCode(scanned: ScannedPath): boolean {
+    const { path, entry } = scanned;
     if (entry?.kind !== 'file' || entry.size === 0) return false;
-    const known = this.#cachedIfUnchanged(path, seen);
-    if (known !== null && known.isCode !== null) return known.isCode;
+    const cached = this.#cachedIfUnchanged(path, scanned);
+    if (cached !== null && cached.isCode !== null) return cached.isCode;
 
-    const isCode = isUnportableContent(headOf(`${this.#root}/${path}`));
-    const { timeUs, hash } = known ?? { timeUs: entry.timeUs, hash: null };
-    if (!mayHaveChangedSince(seen.ctimeMs, this.#scanMs))
-      this.#hashCache.set(path, seen, timeUs, hash, isCode);
+    const isCode = isUnportableContent(readHead(`${this.#root}/${path}`));
+    const { timeUs, hash } = cached ?? { timeUs: entry.timeUs, hash: null };
+    if (!mayHaveChangedSince(scanned.ctimeMs, this.#scanMs))
+      this.#hashCache.set(path, scanned, timeUs, hash, isCode);
     return isCode;
   }
 }
@@ -388,14 +418,15 @@ export class FileEntries {
  */
 function mayHideLaterWrite({ mtimeMs, ctimeMs }: Stamp, readMs: number): boolean {
   if (!mayHaveChangedSince(ctimeMs, readMs)) return false;
-  return mayHaveChangedSince(mtimeMs, readMs) || ctimeMs % 1000 === 0;
+  const storesWholeSeconds = ctimeMs % 1000 === 0;
+  return mayHaveChangedSince(mtimeMs, readMs) || storesWholeSeconds;
 }
 
 /**
  * Fields are added one by one, since spreading objects would cost more than the `lstat` of the
  * file.
  */
-function entryOf(
+function makeFileEntry(
   size: number,
   mode: number,
   timeUs: number,
@@ -430,11 +461,11 @@ function hashAtStamp(path: string, stamp: Stamp): string | null {
  * The first bytes of a file; none if it can't be read. A link or a FIFO may have taken its place by
  * now.
  */
-function headOf(file: string): string {
+function readHead(file: string): string {
   const fd = ifThere(() => openSync(nativePath(file), READ_FLAGS), UNREADABLE);
   if (fd === null) return '';
   const size = closing(fd, () =>
-    ifThere(() => readSync(fd, head, 0, HEAD_BYTES, 0), [...UNREADABLE, 'ESPIPE']),
+    ifThere(() => readSync(fd, headBuffer, 0, HEAD_BYTES, 0), [...UNREADABLE, 'ESPIPE']),
   );
-  return head.toString('latin1', 0, size ?? 0);
+  return headBuffer.toString('latin1', 0, size ?? 0);
 }

@@ -13,11 +13,19 @@ import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { childPath, shownPath } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
-import { gitIgnoredRootOf, isTracked, type Repository, type Scope, tracksBelow } from './scope.ts';
+import {
+  AS_FILE,
+  AS_FOLDER,
+  gitIgnoredRootOf,
+  isTracked,
+  type Repository,
+  type Scope,
+  tracksBelow,
+} from './scope.ts';
 
 export const IGNORE_FILE = '.meshworkignore';
 const LOCKS_WITH_EXCLUDES = [...new Set(RECIPES.flatMap(({ locks }) => locks))].filter(
-  excludesBeside,
+  (lock) => excludesBeside(lock) !== undefined,
 );
 const LINES_WITHOUT_NEGATION = /^[^!\n].*\n?/gm;
 
@@ -63,16 +71,17 @@ export function withIgnoreFiles(
   if (!beginsRepository && !hasIgnoreFiles && lockfiles.length === 0 && !scope.isAboveParts)
     return scope;
 
-  const text = normalisedText(contents.meshworkignore);
-  const negations = text.replaceAll(LINES_WITHOUT_NEGATION, '');
-  const ignoring =
+  const meshworkignore = normalisedText(contents.meshworkignore);
+  // Without git, the `!` lines of a `.meshworkignore` also take back what is ignored by default.
+  const negations = meshworkignore.replaceAll(LINES_WITHOUT_NEGATION, '');
+  const gitignoreTexts =
     repository === null
       ? [isRootWithoutGit ? PLAIN_IGNORED : '', negations]
       : [contents.repository?.excludes ?? '', contents.gitignore];
-  const excluding = [
+  const meshworkignoreTexts = [
     isRootWithoutGit ? PLAIN_EXCLUDES : '',
     ...lockfiles.map((name) => excludesBeside(name) ?? ''),
-    text,
+    meshworkignore,
   ];
 
   const outerGitignore = beginsRepository ? null : scope.gitignore;
@@ -84,17 +93,17 @@ export function withIgnoreFiles(
     gitignore: Patterns.below(
       outerGitignore,
       folder,
-      ignoring,
+      gitignoreTexts,
       previous?.gitignore,
       repository?.foldsCase,
     ),
     meshworkignore: Patterns.below(
       scope.meshworkignore,
       folder,
-      excluding,
+      meshworkignoreTexts,
       previous?.meshworkignore,
     ),
-    ignoreFileProblem: encodingProblem(folder, text) ?? scope.ignoreFileProblem,
+    ignoreFileProblem: encodingProblem(folder, meshworkignore) ?? scope.ignoreFileProblem,
   };
 }
 
@@ -136,8 +145,12 @@ function ignoresAllIn(
 
   const isIgnored = (name: string): boolean => {
     const path = childPath(folder, name);
-    if (isTracked(inner, path, false) || gitIgnoredRootOf(inner, path, true) === null) return false;
-    const isIgnoredAsFile = gitIgnoredRootOf(inner, path, false) !== null;
+    if (isTracked(inner, path, AS_FILE)) return false;
+    const isIgnoredAsFolder = gitIgnoredRootOf(inner, path, AS_FOLDER) !== null;
+    if (!isIgnoredAsFolder) return false;
+
+    // The disk is asked only if a pattern such as `build/` makes the kind of the path matter.
+    const isIgnoredAsFile = gitIgnoredRootOf(inner, path, AS_FILE) !== null;
     return isIgnoredAsFile || lstatOrNull(`${root}/${path}`)?.isDirectory() === true;
   };
   return names.every(isIgnored) && !tracksBelow(inner, folder);

@@ -11,6 +11,9 @@ import type { Stamp } from './disk-facts.ts';
 const OUTDATED_MIN = 1024;
 const ROWS_PER_BLOCK_MAX = 1024;
 const NUMBERS_PER_ROW = 6;
+const TEXTS_PER_ROW = 2;
+/** Stands for an `isCode` of null; false and true are stored as 0 and 1. */
+const IS_CODE_UNKNOWN = -1;
 const ROW_BYTES = NUMBERS_PER_ROW * Float64Array.BYTES_PER_ELEMENT;
 const HEADER_BYTES = 8;
 
@@ -60,10 +63,10 @@ export class HashCache {
     const end = textAt + bytes.readUInt32LE(4);
     if (end > bytes.length) return null;
     const texts = bytes.toString('latin1', textAt, end).split('\0');
-    if (texts.length !== 2 * rows) return null;
+    if (texts.length !== TEXTS_PER_ROW * rows) return null;
 
     for (let row = 0; row < rows; row++)
-      this.#rowByPath.set(texts[2 * row] ?? '', this.#rowsInFile + row);
+      this.#rowByPath.set(texts[TEXTS_PER_ROW * row] ?? '', this.#rowsInFile + row);
     this.#rowsInFile += rows;
     this.#texts.push(...texts);
 
@@ -83,8 +86,8 @@ export class HashCache {
       mtimeMs: numbers[at + 2] ?? 0,
       ctimeMs: numbers[at + 3] ?? 0,
       timeUs: numbers[at + 4] ?? 0,
-      isCode: numbers[at + 5] === -1 ? null : numbers[at + 5] === 1,
-      hash: this.#texts[2 * row + 1] || null,
+      isCode: numbers[at + 5] === IS_CODE_UNKNOWN ? null : numbers[at + 5] === 1,
+      hash: this.#texts[TEXTS_PER_ROW * row + 1] || null,
     };
   }
 
@@ -95,14 +98,14 @@ export class HashCache {
     hash: string | null,
     isCode: boolean | null,
   ): void {
-    this.#rowByPath.set(path, this.#texts.length / 2);
+    this.#rowByPath.set(path, this.#rowCount);
     this.#numbers.push(
       stamp.ino,
       stamp.size,
       stamp.mtimeMs,
       stamp.ctimeMs,
       timeUs,
-      Number(isCode ?? -1),
+      isCode === null ? IS_CODE_UNKNOWN : Number(isCode),
     );
     this.#texts.push(path, hash ?? '');
   }
@@ -111,16 +114,17 @@ export class HashCache {
    * Forgets the paths that are not in `present`, but only once they clearly outnumber those that
    * are.
    */
-  forgetOthers(present: ReadonlyMap<string, unknown>): void {
+  forgetAbsentIfMany(present: ReadonlyMap<string, unknown>): void {
     if (this.#rowByPath.size <= 2 * present.size + OUTDATED_MIN) return;
     for (const path of this.#rowByPath.keys()) if (!present.has(path)) this.#rowByPath.delete(path);
   }
 
   /**
+   * Appends the new rows to the file, or writes it anew if it is torn or mostly outdated.
    * @throws the system's error, such as for a full disk. The rows are then written by the next call
    */
   flush(): void {
-    const rows = this.#texts.length / 2;
+    const rows = this.#rowCount;
     if (rows === this.#rowsInFile) return;
     if (this.#rowsInFile === 0) mkdirSync(dirname(this.#file), { recursive: true, mode: 0o700 });
 
@@ -132,7 +136,12 @@ export class HashCache {
     if (mustRewrite) replaceFile(this.#file, this.#unwrittenBlocks());
     else appendFileSync(this.#file, this.#unwrittenBlocks(), { mode: 0o600 });
     this.#isTorn = false;
-    this.#rowsInFile = this.#texts.length / 2;
+    this.#rowsInFile = this.#rowCount;
+  }
+
+  /** The rows in memory, also those that a newer one has replaced. */
+  get #rowCount(): number {
+    return this.#texts.length / TEXTS_PER_ROW;
   }
 
   #dropOutdated(): void {
@@ -140,18 +149,19 @@ export class HashCache {
     this.#numbers = [];
     this.#texts = [];
     this.#rowsInFile = 0;
-    for (const [path, one] of kept)
-      if (one !== null) this.set(path, one, one.timeUs, one.hash, one.isCode);
+    for (const [path, cached] of kept)
+      if (cached !== null) this.set(path, cached, cached.timeUs, cached.hash, cached.isCode);
   }
 
   #unwrittenBlocks(): Buffer {
     const parts: Uint8Array[] = [];
-    for (let row = this.#rowsInFile; 2 * row < this.#texts.length; row += ROWS_PER_BLOCK_MAX) {
+    for (let row = this.#rowsInFile; row < this.#rowCount; row += ROWS_PER_BLOCK_MAX) {
       const end = row + ROWS_PER_BLOCK_MAX;
       const numbers = new Float64Array(
         this.#numbers.slice(row * NUMBERS_PER_ROW, end * NUMBERS_PER_ROW),
       );
-      const text = Buffer.from(this.#texts.slice(2 * row, 2 * end).join('\0'), 'latin1');
+      const texts = this.#texts.slice(row * TEXTS_PER_ROW, end * TEXTS_PER_ROW);
+      const text = Buffer.from(texts.join('\0'), 'latin1');
       const header = Buffer.alloc(HEADER_BYTES);
       header.writeUInt32LE(numbers.length / NUMBERS_PER_ROW, 0);
       header.writeUInt32LE(text.length, 4);

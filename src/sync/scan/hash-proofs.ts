@@ -45,11 +45,13 @@ export class HashProofs {
    */
   expectReads(paths: readonly string[]): void {
     if (paths.length === 0) return;
-    const files = this.#filesAt(new Set([...paths, ...this.toReadAgain().map(({ path }) => path)]));
-    if (withinLimits(files).length === files.length) return;
+    const unprovedPaths = this.toReadAgain().map(({ path }) => path);
+    const files = this.#filesAt(new Set([...paths, ...unprovedPaths]));
+    const canReadAllAgain = withinLimits(files).length === files.length;
+    if (canReadAllAgain) return;
 
     const askedMs = Date.now();
-    const written = this.#possiblyWritten(files);
+    const written = this.#askWhichMayBeWritten(files);
     this.#ctimesWhenClosed.clear();
     for (const { path, ctimeMs } of files)
       if (!written.has(path) && !mayHaveChangedSince(ctimeMs, askedMs))
@@ -82,7 +84,7 @@ export class HashProofs {
     return [...paths].flatMap((path) => this.#fileAt(path) ?? []);
   }
 
-  #possiblyWritten(files: readonly ScannedFile[]): Set<string> {
+  #askWhichMayBeWritten(files: readonly ScannedFile[]): Set<string> {
     const asked = files.map(({ path, ino, hasOtherNames }) => ({
       name: path,
       path: `${this.#root}/${path}`,

@@ -18,9 +18,9 @@ export class FoldersLockedByRounds {
   }
 
   noteMode(path: string, mode: number): void {
-    const locks = (mode & OWNER_READS) !== OWNER_READS;
-    if (locks === this.has(path)) return;
-    this.#paths.set(path, locks ? true : null);
+    const locksOwnerOut = (mode & OWNER_READS) !== OWNER_READS;
+    if (locksOwnerOut === this.has(path)) return;
+    this.#paths.set(path, locksOwnerOut ? true : null);
     this.#paths.flush();
   }
 

@@ -5,8 +5,10 @@ export function memoizeLast<A extends readonly unknown[], R>(
 ): (...args: A) => R {
   let last: { readonly args: A; readonly result: R } | null = null;
   return (...args) => {
-    const result =
-      last?.args.every((arg, at) => isSame(arg, args[at])) === true ? last.result : make(...args);
+    const previous = last;
+    const hasSameArgs =
+      previous !== null && previous.args.every((arg, at) => isSame(arg, args[at]));
+    const result = hasSameArgs ? previous.result : make(...args);
     last = { args, result };
     return result;
   };

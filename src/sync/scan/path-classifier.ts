@@ -21,7 +21,15 @@ import {
   withIgnoreFiles,
 } from './folder-contents.ts';
 import { PathSet } from './path-set.ts';
-import { gitIgnoredRootOf, isTracked, outermostScope, type Scope, tracksBelow } from './scope.ts';
+import {
+  AS_FILE,
+  AS_FOLDER,
+  gitIgnoredRootOf,
+  isTracked,
+  outermostScope,
+  type Scope,
+  tracksBelow,
+} from './scope.ts';
 import {
   type FolderTreatment,
   OUTSIDE_OF_PARTS,
@@ -63,7 +71,7 @@ interface Matches {
   readonly isInIndex: boolean;
   readonly gitIgnoredRoot: string | null;
   /** The reason to give if `--exclude` or `[ship] exclude` matches. */
-  readonly byExclude: ExclusionReason | null;
+  readonly reasonOfExclude: ExclusionReason | null;
   readonly isIncluded: boolean;
   /** `.meshworkignore` or a tool's marker file leaves the path out, and nothing includes it. */
   readonly isLeftOut: boolean;
@@ -72,7 +80,7 @@ interface Matches {
 interface FolderMatches extends Matches {
   readonly isInIgnoreFile: boolean;
   /** The reason to give if a tool's marker file lies in the folder. */
-  readonly byMarker: ExclusionReason | null;
+  readonly reasonOfMarker: ExclusionReason | null;
 }
 
 export const patternsOf = (lines: readonly string[]): Patterns | null =>
@@ -102,8 +110,8 @@ export class PathClassifier {
    */
   readonly #listedDependencyNames: readonly string[] | null;
 
-  /** @param asked is given for a tree on an executor, and absent for the user's own folder */
-  constructor(root: string, rules: ClassifierRules, asked?: TreeScanOptions) {
+  /** @param treeOptions is given for a tree on an executor, and absent for the user's own folder */
+  constructor(root: string, rules: ClassifierRules, treeOptions?: TreeScanOptions) {
     this.rules = rules;
     this.#root = root;
     this.#exclude = patternsOf(rules.exclude);
@@ -115,9 +123,9 @@ export class PathClassifier {
       (patterns) => patterns !== null,
     );
     this.#sentByDecision = new PathSet(rules.sent);
-    this.#outputs = new OutputGlobs(asked?.outputs ?? []);
-    this.#installedByNode = new Set(asked?.prepared);
-    this.#listedDependencyNames = asked === undefined ? null : (asked.installed ?? []);
+    this.#outputs = new OutputGlobs(treeOptions?.outputs ?? []);
+    this.#installedByNode = new Set(treeOptions?.prepared);
+    this.#listedDependencyNames = treeOptions === undefined ? null : (treeOptions.installed ?? []);
   }
 
   /** Undefined unless the folder is the project's own, or one of those that `--sync` joins. */
@@ -130,10 +138,8 @@ export class PathClassifier {
    * comes first.
    */
   leavesOutTracked(scope: Scope, path: string): boolean {
-    return (
-      (this.#exclude !== null || scope.meshworkignore !== null) &&
-      this.file(scope, path, false).excluded !== null
-    );
+    const hasExcludingRules = this.#exclude !== null || scope.meshworkignore !== null;
+    return hasExcludingRules && this.file(scope, path).excluded !== null;
   }
 
   /**
@@ -141,24 +147,25 @@ export class PathClassifier {
    * `.git`.
    */
   leavesOutGit(scope: Scope, dotGit: string): boolean {
-    if (this.#matchExclude(scope, dotGit, true) !== null) return true;
+    if (this.#matchExclude(scope, dotGit, AS_FOLDER) !== null) return true;
     return (
-      scope.meshworkignore?.match(dotGit, true) === true && !this.#isIncluded(scope, dotGit, true)
+      scope.meshworkignore?.match(dotGit, AS_FOLDER) === true &&
+      !this.#isIncluded(scope, dotGit, AS_FOLDER)
     );
   }
 
   /** Classifies anything but a folder. */
-  file(scope: Scope, path: string, isLink: boolean): Treatment {
+  file(scope: Scope, path: string, isLink = false): Treatment {
     if (scope.isAboveParts) return OUTSIDE_OF_PARTS;
 
-    const isInIndex = isTracked(scope, path, false);
-    const gitIgnoredRoot = isInIndex ? null : gitIgnoredRootOf(scope, path, false);
-    const byExclude = this.#matchExclude(scope, path, false);
-    const isIncluded = this.#isIncluded(scope, path, false);
-    const isLeftOut = !isIncluded && leavesOut(scope.meshworkignore, scope, path, false);
+    const isInIndex = isTracked(scope, path, AS_FILE);
+    const gitIgnoredRoot = isInIndex ? null : gitIgnoredRootOf(scope, path, AS_FILE);
+    const reasonOfExclude = this.#matchExclude(scope, path, AS_FILE);
+    const isIncluded = this.#isIncluded(scope, path, AS_FILE);
+    const isLeftOut = !isIncluded && patternsLeaveOut(scope.meshworkignore, scope, path, AS_FILE);
 
     // Nearly all files end here, without a new object.
-    if (byExclude === null && !isLeftOut) {
+    if (reasonOfExclude === null && !isLeftOut) {
       if (isInIndex) return SOURCE;
       const isOrdinary = gitIgnoredRoot === null && scope.excluded === null && !isLink;
       if (isOrdinary && !FINDER_FILE.test(path) && !this.#installedByNode.has(path)) return SOURCE;
@@ -168,15 +175,16 @@ export class PathClassifier {
       isFolder: false,
       isInIndex,
       gitIgnoredRoot,
-      byExclude,
+      reasonOfExclude,
       isIncluded,
       isLeftOut,
     };
     return this.#weighFileRules(scope, path, isLink, matches);
   }
 
+  /** The first rule that applies to the file decides. */
   #weighFileRules(scope: Scope, path: string, isLink: boolean, matches: Matches): Treatment {
-    const { isInIndex, gitIgnoredRoot, byExclude, isIncluded, isLeftOut } = matches;
+    const { isInIndex, gitIgnoredRoot, reasonOfExclude, isIncluded, isLeftOut } = matches;
     const isDependency = this.#isMadeByInstall(path, isLink, matches) && isAmongSources(scope);
     const treated = (excluded: ExclusionReason | null, ignoredRoot: string | null): Treatment => ({
       excluded,
@@ -185,15 +193,17 @@ export class PathClassifier {
       isDependency,
     });
 
-    if (byExclude !== null) return treated(byExclude, gitIgnoredRoot);
-    if (!isInIndex && this.#sentByDecision.has(path, false)) return { ...SOURCE, gitIgnoredRoot };
+    if (reasonOfExclude !== null) return treated(reasonOfExclude, gitIgnoredRoot);
+    if (!isInIndex && this.#sentByDecision.has(path, AS_FILE)) return { ...SOURCE, gitIgnoredRoot };
     if (!isInIndex && FINDER_FILE.test(path)) return treated('cache', gitIgnoredRoot);
-    if (isIncluded || (scope.isSentByDecision && !isLeftOut)) return treated(null, null);
+    const travelsAsSource = isIncluded || (scope.isSentByDecision && !isLeftOut);
+    if (travelsAsSource) return { excluded: null, ignoredRoot: null, gitIgnoredRoot, isDependency };
 
     const excluded =
       scope.excluded ??
       (isDependency ? 'dependency' : this.#whyExcludedByRules(scope, path, matches));
     const isOutput = mayBeOutput(excluded) && !this.#outputs.isEmpty && this.#outputs.matches(path);
+    // An output, and what a tool makes again, is a product even if git does not ignore it.
     if (isOutput) return treated(null, gitIgnoredRoot ?? path);
     if (isRemadeByTools(excluded)) return treated(excluded, gitIgnoredRoot ?? path);
     return treated(excluded, gitIgnoredRoot);
@@ -201,8 +211,10 @@ export class PathClassifier {
 
   #isMadeByInstall(path: string, isLink: boolean, matches: Matches): boolean {
     if (matches.isInIndex || matches.isIncluded) return false;
-    const isApart = matches.gitIgnoredRoot !== null || matches.isLeftOut;
-    return (isApart && isInstalledFile(path)) || (isLink && this.#leadsToDependencies(path));
+    const isIgnoredOrLeftOut = matches.gitIgnoredRoot !== null || matches.isLeftOut;
+    return (
+      (isIgnoredOrLeftOut && isInstalledFile(path)) || (isLink && this.#leadsToDependencies(path))
+    );
   }
 
   /** Classifies a folder by its path and, once its names have been read, by what they show. */
@@ -210,7 +222,7 @@ export class PathClassifier {
     if (scope.isAboveParts) return this.#leadsToPart(path) ? SOURCE_FOLDER : OUTSIDE_OF_PARTS;
 
     const matches = this.#matchFolder(scope, path, kind);
-    const { byExclude, isIncluded, isInIndex, isLeftOut } = matches;
+    const { reasonOfExclude, isIncluded, isInIndex, isLeftOut } = matches;
     const isDependency = this.#holdsDependencies(scope, path, matches);
     const isSentByDecision = this.#isFolderSentByDecision(scope, path, matches);
     const isSource = isIncluded || isSentByDecision || (isInIndex && !isLeftOut);
@@ -218,18 +230,19 @@ export class PathClassifier {
 
     const isWanted = isSource || isListedDependency;
     const excluded =
-      byExclude ??
+      reasonOfExclude ??
       (isWanted ? null : this.#whyFolderIsExcluded(scope, path, matches, isDependency));
-    const gitIgnoredRoot =
-      matches.gitIgnoredRoot ?? (isListedDependency || isRemadeByTools(excluded) ? path : null);
+    const countsAsIgnored = isListedDependency || isRemadeByTools(excluded);
+    const gitIgnoredRoot = matches.gitIgnoredRoot ?? (countsAsIgnored ? path : null);
 
     const listsDependencies = isListedDependency || scope.listsDependencies;
     const holdsSources = scope.repository !== null && gitIgnoredRoot === null;
+    const isListedOutsideDependencies = excluded === null && !listsDependencies;
     const mayInclude =
-      (excluded === null && !listsDependencies) ||
+      isListedOutsideDependencies ||
       (scope.mayInclude && this.#mayIncludeBelow(path, holdsSources));
     const isEntered =
-      byExclude === null &&
+      reasonOfExclude === null &&
       (excluded === null || mayInclude || this.#hasExceptionsBelow(scope, path, matches, excluded));
 
     return {
@@ -252,21 +265,23 @@ export class PathClassifier {
   }
 
   #matchFolder(scope: Scope, path: string, kind: KindByContents): FolderMatches {
-    const isInIndex = isTracked(scope, path, true);
+    const isInIndex = isTracked(scope, path, AS_FOLDER);
     const rootByContents = kind === 'all ignored' ? path : null;
-    const byMarker = kind === 'cache' || kind === 'dependency' ? kind : null;
-    const byExclude = this.#matchExclude(scope, path, true);
-    const isIncluded = byExclude === null && this.#isIncluded(scope, path, true);
-    const isInIgnoreFile = leavesOut(scope.meshworkignore, scope, path, true);
+    const reasonOfMarker = kind === 'cache' || kind === 'dependency' ? kind : null;
+    const reasonOfExclude = this.#matchExclude(scope, path, AS_FOLDER);
+    const isIncluded = reasonOfExclude === null && this.#isIncluded(scope, path, AS_FOLDER);
+    const isInIgnoreFile = patternsLeaveOut(scope.meshworkignore, scope, path, AS_FOLDER);
     return {
       isFolder: true,
       isInIndex,
-      gitIgnoredRoot: isInIndex ? null : (gitIgnoredRootOf(scope, path, true) ?? rootByContents),
-      byExclude,
+      gitIgnoredRoot: isInIndex
+        ? null
+        : (gitIgnoredRootOf(scope, path, AS_FOLDER) ?? rootByContents),
+      reasonOfExclude,
       isIncluded,
-      isLeftOut: !isIncluded && (byMarker !== null || isInIgnoreFile),
+      isLeftOut: !isIncluded && (reasonOfMarker !== null || isInIgnoreFile),
       isInIgnoreFile,
-      byMarker,
+      reasonOfMarker,
     };
   }
 
@@ -277,7 +292,9 @@ export class PathClassifier {
 
   #isFolderSentByDecision(scope: Scope, folder: string, matches: Matches): boolean {
     const hasOwnDecision =
-      isSetApart(scope, matches) && !scope.isInDependency && this.#sentByDecision.has(folder, true);
+      isSetApart(scope, matches) &&
+      !scope.isInDependency &&
+      this.#sentByDecision.has(folder, AS_FOLDER);
     const inheritsDecision = scope.isSentByDecision && !matches.isLeftOut;
     return (hasOwnDecision || inheritsDecision) && !isDependencyFolder(folder);
   }
@@ -289,7 +306,7 @@ export class PathClassifier {
     isDependency: boolean,
   ): ExclusionReason | null {
     if (scope.excluded !== null) return scope.excluded;
-    if (matches.byMarker !== null) return matches.byMarker;
+    if (matches.reasonOfMarker !== null) return matches.reasonOfMarker;
     if (isDependency && (matches.isLeftOut || !isBuildFolder(folder))) return 'dependency';
     return this.#whyExcludedByRules(scope, folder, matches);
   }
@@ -315,39 +332,41 @@ export class PathClassifier {
   enter(
     scope: Scope,
     path: string,
-    byPath: FolderTreatment,
+    treatmentByPath: FolderTreatment,
     contents = NO_CONTENTS,
     previous: Scope | null = null,
   ): { readonly treatment: FolderTreatment; readonly inner: Scope } {
-    const part = scope.isAboveParts ? this.kindOfPart(path) : undefined;
-    if (scope.isAboveParts && part === undefined) return { treatment: byPath, inner: scope };
+    const partKind = scope.isAboveParts ? this.kindOfPart(path) : undefined;
+    if (scope.isAboveParts && partKind === undefined)
+      return { treatment: treatmentByPath, inner: scope };
 
     // Ignore files within packages don't count.
-    const extended = byPath.listsDependencies
+    const withOwnRules = treatmentByPath.listsDependencies
       ? scope
-      : withIgnoreFiles(scope, path, contents, part === 'plain', previous);
+      : withIgnoreFiles(scope, path, contents, partKind === 'plain', previous);
 
-    const dependsOnContents = part === undefined && byPath.gitIgnoredRoot === null;
+    const dependsOnContents = partKind === undefined && treatmentByPath.gitIgnoredRoot === null;
     const kind = dependsOnContents
-      ? kindByContents(this.#root, extended, path, contents)
+      ? kindByContents(this.#root, withOwnRules, path, contents)
       : 'ordinary';
-    let treatment = kind === 'ordinary' ? byPath : this.folder(scope, path, kind);
+    let treatment = kind === 'ordinary' ? treatmentByPath : this.folder(scope, path, kind);
     if (contents.whyUnlistable !== null)
       treatment = { ...treatment, excluded: contents.whyUnlistable };
 
-    const inner = scopeWithin(extended, path, treatment, contents.repository !== null);
-    const reused = [scope, previous].find((known) => isShallowEqual(known, inner));
+    const beginsRepository = contents.repository !== null;
+    const inner = scopeWithin(withOwnRules, path, treatment, beginsRepository);
+    const reused = [scope, previous].find((existing) => isShallowEqual(existing, inner));
     return { treatment, inner: reused ?? inner };
   }
 
   /**
-   * Finds the scope in any folder, even a missing one.
-   * @param known the scopes of folders with rules of their own
+   * Makes a function that finds the scope in any folder, even a missing one.
+   * @param walkedScopes the scopes of folders with rules of their own
    */
-  scopeFinder(known: ReadonlyMap<string, Scope>): (folder: string) => Scope {
+  makeScopeFinder(walkedScopes: ReadonlyMap<string, Scope>): (folder: string) => Scope {
     const found = new Map<string, Scope>();
     const find = (folder: string): Scope => {
-      let scope = known.get(folder) ?? found.get(folder);
+      let scope = walkedScopes.get(folder) ?? found.get(folder);
       if (scope !== undefined) return scope;
       const above = folder === '' ? this.outermost : find(folderOf(folder));
       scope = this.enter(above, folder, this.folder(above, folder)).inner;
@@ -359,14 +378,14 @@ export class PathClassifier {
 
   #listsFilesOf(dependencies: string, { isInIgnoreFile }: FolderMatches): boolean {
     if (isInIgnoreFile || isBuildFolder(dependencies)) return false;
-    return (
-      !this.#installedByNode.has(dependencies) &&
-      this.#listedDependencyNames?.includes(nameOf(dependencies)) !== false
-    );
+    if (this.#installedByNode.has(dependencies)) return false;
+
+    const listedNames = this.#listedDependencyNames;
+    return listedNames === null || listedNames.includes(nameOf(dependencies));
   }
 
   #matchExclude(scope: Scope, path: string, isFolder: boolean): ExclusionReason | null {
-    if (!leavesOut(this.#exclude, scope, path, isFolder)) return null;
+    if (!patternsLeaveOut(this.#exclude, scope, path, isFolder)) return null;
     return this.#typedExclude?.match(path, isFolder) === true ? 'option' : 'ignore_file';
   }
 
@@ -400,8 +419,9 @@ export class PathClassifier {
   }
 
   /**
-   * Whether an include pattern may match below. In dependencies it must name their path; a bare
-   * name finds sources.
+   * Whether an include pattern may match in a folder. A pattern with a path must lead to or through
+   * the folder, and into dependencies it must lead without a wildcard. A bare name counts only in a
+   * folder that holds sources.
    */
   #mayIncludeBelow(folder: string, holdsSources: boolean): boolean {
     return this.#includeLines.some((pattern) => {
@@ -412,10 +432,9 @@ export class PathClassifier {
       if (!fromRoot.includes('/')) return false;
 
       const beforeWildcard = fromRoot.slice(0, fromRoot.search(/[*?[\\]|$/));
-      return (
-        beforeWildcard.startsWith(`${folder}/`) ||
-        (!isDependencyFolder(folder) && `${folder}/`.startsWith(beforeWildcard))
-      );
+      const namesFolder = beforeWildcard.startsWith(`${folder}/`);
+      if (namesFolder) return true;
+      return !isDependencyFolder(folder) && `${folder}/`.startsWith(beforeWildcard);
     });
   }
 
@@ -424,10 +443,11 @@ export class PathClassifier {
    * itself.
    */
   #leadsToDependencies(link: string): boolean {
-    const end = isDependencyFolder(link) ? resolveLinks(`${this.#root}/${link}`) : null;
-    return (
-      end !== null && !end.startsWith(`${this.#root}/`) && lstatOrNull(end)?.isDirectory() === true
-    );
+    if (!isDependencyFolder(link)) return false;
+
+    const target = resolveLinks(`${this.#root}/${link}`);
+    const leadsOut = target !== null && !target.startsWith(`${this.#root}/`);
+    return leadsOut && lstatOrNull(target)?.isDirectory() === true;
   }
 
   #hasLockBeside(folder: string): boolean {
@@ -443,8 +463,11 @@ const isAmongSources = (scope: Scope): boolean =>
  * Whether git or the project's rules set a folder apart from the sources. Only such a folder can
  * hold dependencies, or be sent by a decision.
  */
-const isSetApart = (scope: Scope, { gitIgnoredRoot, isLeftOut, byExclude }: Matches): boolean =>
-  gitIgnoredRoot !== null || (scope.repository === null && (isLeftOut || byExclude !== null));
+const isSetApart = (
+  scope: Scope,
+  { gitIgnoredRoot, isLeftOut, reasonOfExclude }: Matches,
+): boolean =>
+  gitIgnoredRoot !== null || (scope.repository === null && (isLeftOut || reasonOfExclude !== null));
 
 const isRemadeByTools = (excluded: ExclusionReason | null): boolean =>
   excluded === 'dependency' || excluded === 'cache';
@@ -455,14 +478,14 @@ const mayBeOutput = (excluded: ExclusionReason | null): boolean =>
  * Whether the patterns exclude a path. In dependencies they must name that folder: `dist/` would
  * break packages.
  */
-function leavesOut(
+function patternsLeaveOut(
   patterns: Patterns | null,
   scope: Scope,
   path: string,
   isFolder: boolean,
 ): boolean {
   const { listsDependencies, gitIgnoredRoot } = scope;
-  if (patterns?.match(path, isFolder) !== true) return false;
+  if (patterns === null || !patterns.match(path, isFolder)) return false;
   if (!listsDependencies || gitIgnoredRoot === null) return true;
 
   // A pattern that names the folder no longer matches once the folder has another name.

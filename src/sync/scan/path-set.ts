@@ -12,7 +12,7 @@ export class PathSet {
 
   constructor(paths: readonly string[], foldsNames = false) {
     this.paths = paths;
-    this.#fold = foldsNames ? foldedPath : String;
+    this.#fold = foldsNames ? foldedPath : (path) => path;
     this.#set = new Set(foldsNames ? paths.map(foldedPath) : paths);
   }
 

@@ -26,7 +26,7 @@ import { Patterns, patternsBelow } from '../patterns/ignore-matcher.ts';
 import { GitFiles } from '../repository/git-files.ts';
 import { isSameStamp, type Stamp } from './disk-facts.ts';
 import { PathSet } from './path-set.ts';
-import { NO_GIT, type Repository } from './scope.ts';
+import { AS_FOLDER, NO_GIT, type Repository } from './scope.ts';
 import { SettingsFiles } from '../repository/settings-files.ts';
 
 /**
@@ -34,6 +34,8 @@ import { SettingsFiles } from '../repository/settings-files.ts';
  * each time.
  */
 const FAILED_GIT_RETRY_MS = 300_000;
+/** A ctime this far ahead comes from a wrong clock, and does not show a recent change. */
+const FAR_FUTURE_MS = 300_000;
 const PARTIAL_CLONE_KEY = /^(?:extensions\.partialclone|remote\..*\.promisor)$/i;
 const TRUE = /^(?:true|yes|on|1)$/i;
 
@@ -47,19 +49,17 @@ class InputStamps {
   #untilMs = Infinity;
 
   /**
-   * Notes a file's stamp and returns its path. A file changed just now may change unseen, so the
-   * result expires.
+   * Notes a file's stamp. A file that has changed just now may change again unseen, so the result
+   * then expires at once.
    */
-  add(file: string): string {
+  add(file: string): void {
     const stat = statOrNull(file);
     this.#stamps.set(file, stat);
-    if (
-      stat !== null &&
-      mayHaveChangedSince(stat.ctimeMs, this.#beganMs) &&
-      stat.ctimeMs < Date.now() + FAILED_GIT_RETRY_MS
-    )
-      this.#untilMs = 0;
-    return file;
+    if (stat === null) return;
+
+    const hasJustChanged =
+      mayHaveChangedSince(stat.ctimeMs, this.#beganMs) && stat.ctimeMs < Date.now() + FAR_FUTURE_MS;
+    if (hasJustChanged) this.#untilMs = 0;
   }
 
   /** Makes the result expire after a while, since reading it failed. */
@@ -67,10 +67,12 @@ class InputStamps {
     this.#untilMs = Math.min(this.#untilMs, Date.now() + FAILED_GIT_RETRY_MS);
   }
 
-  areSame(): boolean {
+  /** Whether all files have their noted stamps, and the result has not expired. */
+  areCurrent(): boolean {
     for (const [file, stamp] of this.#stamps) {
       const stat = statOrNull(file);
-      if (stat === null ? stamp !== null : !isSameStamp(stamp, stat)) return false;
+      const isUnchanged = stat === null ? stamp === null : isSameStamp(stamp, stat);
+      if (!isUnchanged) return false;
     }
     return Date.now() < this.#untilMs;
   }
@@ -87,7 +89,7 @@ interface WorkTree {
 interface Settings {
   readonly workTree: WorkTree;
   readonly git: Git;
-  readonly all: readonly GitSetting[];
+  readonly config: readonly GitSetting[];
   /** The file with the user's own ignore patterns. */
   readonly excludesFile: string;
   /**
@@ -107,6 +109,7 @@ export class RepositoryReader {
   readonly #absolute: string;
   readonly #env: Variables;
   #settings: Settings | null = null;
+  /** The files behind `#last`, besides those behind the settings. */
   #inputs: InputStamps | null = null;
   #last: Repository | null = null;
 
@@ -121,20 +124,24 @@ export class RepositoryReader {
     return this.#settings?.workTree.gitDirs.shared;
   }
 
-  /** Returns null if the folder is neither the root of a work tree nor the project's own folder. */
+  /**
+   * Returns null if the folder is neither the root of a work tree nor the project's own folder. The
+   * project's folder may also lie inside a work tree, or in none: then it gets the defaults.
+   */
   async read(isProjectFolder: boolean): Promise<Repository | null> {
-    const workTree = workTreeOf(this.#absolute, isProjectFolder);
+    const workTree = findWorkTree(this.#absolute, isProjectFolder);
     if (workTree === null) return isProjectFolder ? this.#reuseIfSame({}) : null;
 
     if (
-      !isDeepStrictEqual(workTree, this.#settings?.workTree) ||
-      this.#settings?.inputs.areSame() !== true
+      this.#settings === null ||
+      !isDeepStrictEqual(workTree, this.#settings.workTree) ||
+      !this.#settings.inputs.areCurrent()
     ) {
       this.#inputs = null;
-      this.#settings = await settingsOf(workTree, this.#env);
+      this.#settings = await readSettings(workTree, this.#env);
     }
 
-    if (this.#inputs?.areSame() === true) return this.#last;
+    if (this.#inputs?.areCurrent() === true) return this.#last;
     const inputs = new InputStamps();
     const repository = await this.#readAnew(this.#settings, inputs);
     this.#inputs = inputs;
@@ -142,27 +149,27 @@ export class RepositoryReader {
   }
 
   async #readAnew(settings: Settings, inputs: InputStamps): Promise<Repository> {
-    const { workTree, all } = settings;
-    const ignoreFiles = outerIgnoreFiles(settings, inputs);
+    const { workTree, config } = settings;
+    const ignoreFiles = readOuterIgnoreFiles(settings, inputs);
     const excludes = ignoreFiles
       .flatMap(([depth, text]) => patternsBelow(text, workTree.names.slice(depth)))
       .join('\n');
-    if (hasWorkTreeElsewhere(workTree, all)) {
+    if (hasWorkTreeElsewhere(workTree, config)) {
       const why = 'the work tree of its repository is another folder (core.worktree)';
       return this.#unusableRepository(why, excludes);
     }
 
-    const tracked = await trackedIn(settings, inputs);
+    const tracked = await readTrackedPaths(settings, inputs);
     const paths = tracked.ok ? tracked.value : [];
     if (paths.length === 0 && isIgnoredByOuterFiles(workTree, ignoreFiles))
       return this.#unusableRepository('its folder is ignored by the repository around it', '');
 
     const isSubfolder = workTree.names.length > 0;
     const syncsGit = !isSubfolder && tracked.ok;
-    const filterNotices = syncsGit ? this.#filterNotices(all, paths, inputs) : [];
+    const filterNotices = syncsGit ? this.#readFilterNotices(config, paths, inputs) : [];
     const found = {
       excludes,
-      foldsCase: TRUE.test(valueOf(all, 'core.ignorecase') ?? ''),
+      foldsCase: TRUE.test(valueOf(config, 'core.ignorecase') ?? ''),
       syncsGit,
       notices: this.#notices(settings, tracked, syncsGit),
       recurringNotices: isSubfolder ? [noticeOfSubfolder(workTree.root)] : filterNotices,
@@ -178,7 +185,7 @@ export class RepositoryReader {
   }
 
   #notices(
-    { all, failure }: Settings,
+    { config, failure }: Settings,
     tracked: Result<unknown, string>,
     syncsGit: boolean,
   ): string[] {
@@ -186,17 +193,17 @@ export class RepositoryReader {
     const notices: string[] = [];
     if (failure !== null) notices.push(this.#listedWithoutGit(failure));
     if (!tracked.ok) notices.push(`${name}: ${tracked.error}; .git stays here`);
-    if (syncsGit && all.some(({ key }) => PARTIAL_CLONE_KEY.test(key)))
+    if (syncsGit && config.some(({ key }) => PARTIAL_CLONE_KEY.test(key)))
       notices.push(`${name} is a partial clone: objects that are missing here are missing there`);
     return notices;
   }
 
-  #filterNotices(
-    settings: readonly GitSetting[],
+  #readFilterNotices(
+    config: readonly GitSetting[],
     tracked: readonly string[],
     inputs: InputStamps,
   ): string[] {
-    const filters = filtersInUse(settings, this.#absolute, tracked);
+    const filters = filtersInUse(config, this.#absolute, tracked);
     inputs.add(childPath(this.#absolute, '.gitattributes'));
     return filters.length === 0 ? [] : [filterNotice(filters)];
   }
@@ -216,17 +223,17 @@ export class RepositoryReader {
   #reuseIfSame(found: Partial<Repository>, paths: readonly string[] = []): Repository {
     const next = { ...NO_GIT, folder: this.#folder, ...found };
     const last = this.#last;
-    if (
+    const isSame =
       last !== null &&
-      isDeepStrictEqual({ ...last, tracked: last.tracked.paths }, { ...next, tracked: paths })
-    )
-      return last;
+      isDeepStrictEqual({ ...last, tracked: last.tracked.paths }, { ...next, tracked: paths });
+    if (isSame) return last;
+
     this.#last = { ...next, tracked: new PathSet(paths, next.foldsCase) };
     return this.#last;
   }
 }
 
-function workTreeOf(folder: string, mayLieAbove: boolean): WorkTree | null {
+function findWorkTree(folder: string, mayLieAbove: boolean): WorkTree | null {
   for (let root = folder; ; root = dirname(root)) {
     const gitDirs = gitDirsOf(root);
     if (gitDirs !== null)
@@ -235,39 +242,45 @@ function workTreeOf(folder: string, mayLieAbove: boolean): WorkTree | null {
   }
 }
 
-const valueOf = (settings: readonly GitSetting[], wanted: string): string | undefined =>
-  settings.findLast(({ key }) => key.toLowerCase() === wanted)?.value;
+const valueOf = (config: readonly GitSetting[], wanted: string): string | undefined =>
+  config.findLast(({ key }) => key.toLowerCase() === wanted)?.value;
 
 /**
  * Runs `git config`, since only git knows which conditional includes apply. It runs again when its
  * files change.
  */
-async function settingsOf(workTree: WorkTree, env: Variables): Promise<Settings> {
+async function readSettings(workTree: WorkTree, env: Variables): Promise<Settings> {
   const { root, gitDirs } = workTree;
   const git = gitIn(root, env);
   const inputs = new InputStamps();
 
-  const reader = new SettingsFiles(root, gitDirs, new GitFiles(null, true), env);
-  const parsedFromFiles = reader
-    .all()
-    .files.flatMap((file) => reader.of(inputs.add(file))?.value ?? []);
-  if (parsedFromFiles.some(({ key }) => key.startsWith('includeif.onbranch:')))
+  const owner = null;
+  const followsLinks = true;
+  const reader = new SettingsFiles(root, gitDirs, new GitFiles(owner, followsLinks), env);
+  const parsedFromFiles = reader.all().files.flatMap((file) => {
+    inputs.add(file);
+    return reader.of(file)?.value ?? [];
+  });
+  const dependsOnBranch = parsedFromFiles.some(({ key }) => key.startsWith('includeif.onbranch:'));
+  if (dependsOnBranch)
     for (const name of ['HEAD', TABLES_LIST]) inputs.add(`${gitDirs.own}/${name}`);
 
   const listed = await git.run(['config', '--list', '-z', '--includes']);
   if (!listed.ok) inputs.expireLater();
-  const all = listed.ok
+  const config = listed.ok
     ? parseGitConfigList(listed.value.stdout.toString('latin1'))
     : parsedFromFiles;
-  const excludesFile = reader.excludesFiles(all).at(-1) ?? '';
-  return { workTree, git, all, excludesFile, failure: listed.ok ? null : listed.error, inputs };
+  const excludesFile = reader.excludesFiles(config).at(-1) ?? '';
+  return { workTree, git, config, excludesFile, failure: listed.ok ? null : listed.error, inputs };
 }
 
 /** Where git cannot be started, every call of the result fails with the reason. */
 function gitIn(root: string, env: Variables): Git {
-  const why = isUtf8(root) ? 'its folder is gone' : 'the name of its folder is not UTF-8';
-  const made = isUtf8(root) ? ifThere(() => createGit(textOfBytes(root), env), NO_ACCESS) : null;
-  return made ?? { env, run: () => Promise.resolve(err(why)) };
+  const failingGit = (why: string): Git => ({ env, run: () => Promise.resolve(err(why)) });
+  if (!isUtf8(root)) return failingGit('the name of its folder is not UTF-8');
+
+  const git = ifThere(() => createGit(textOfBytes(root), env), NO_ACCESS);
+  return git ?? failingGit('its folder is gone');
 }
 
 /** An ignore file that holds from the folder `depth` names below the root of the work tree. */
@@ -277,46 +290,54 @@ type OuterIgnoreFile = readonly [depth: number, text: string];
  * Reads, by rising precedence, the user's global patterns, info/exclude, and .gitignore files above
  * the folder.
  */
-function outerIgnoreFiles(
+function readOuterIgnoreFiles(
   { workTree, excludesFile }: Settings,
   inputs: InputStamps,
 ): OuterIgnoreFile[] {
   const { root, gitDirs, names } = workTree;
   const atRoot = [excludesFile, `${gitDirs.shared}/info/exclude`];
   const above = names.map((_, depth) => [root, ...names.slice(0, depth), '.gitignore'].join('/'));
-  return [
-    ...atRoot.map((file) => [0, readByteText(inputs.add(file)) ?? ''] as const),
-    ...above.map((file, depth) => [depth, readIgnoreFile(inputs.add(file))] as const),
-  ];
+
+  const ignoreFiles: OuterIgnoreFile[] = [];
+  for (const file of atRoot) {
+    inputs.add(file);
+    ignoreFiles.push([0, readByteText(file) ?? '']);
+  }
+  for (const [depth, file] of above.entries()) {
+    inputs.add(file);
+    ignoreFiles.push([depth, readIgnoreFile(file)]);
+  }
+  return ignoreFiles;
 }
 
 function isIgnoredByOuterFiles({ names }: WorkTree, rules: readonly OuterIgnoreFile[]): boolean {
   const patterns = new Patterns();
   for (const [depth, text] of rules) patterns.add(names.slice(0, depth).join('/'), text);
-  return names.length > 0 && patterns.match(names.join('/'), true);
+  return names.length > 0 && patterns.match(names.join('/'), AS_FOLDER);
 }
 
 function hasWorkTreeElsewhere(
   { root, gitDirs: { own, shared } }: WorkTree,
-  settings: readonly GitSetting[],
+  config: readonly GitSetting[],
 ): boolean {
-  const named = valueOf(settings, 'core.worktree');
+  const configured = valueOf(config, 'core.worktree');
   // git-config(1): core.worktree is about the main work tree only.
-  if (named === undefined || own !== shared) return false;
-  return resolveLinks(isAbsolute(named) ? named : childPath(own, named)) !== resolveLinks(root);
+  if (configured === undefined || own !== shared) return false;
+  const absolute = isAbsolute(configured) ? configured : childPath(own, configured);
+  return resolveLinks(absolute) !== resolveLinks(root);
 }
 
 /**
  * The tracked paths, relative to the folder, without doubtful ones that a node added. Submodules
  * end with a slash.
  */
-async function trackedIn(
-  { workTree, all, git }: Settings,
+async function readTrackedPaths(
+  { workTree, config, git }: Settings,
   inputs: InputStamps,
 ): Promise<Result<string[], string>> {
   const { root, gitDirs, names } = workTree;
   const format =
-    valueOf(all, 'extensions.objectformat')?.toLowerCase() === 'sha256' ? 'sha256' : 'sha1';
+    valueOf(config, 'extensions.objectformat')?.toLowerCase() === 'sha256' ? 'sha256' : 'sha1';
   inputs.add(`${gitDirs.own}/index`);
   const index = await readGitIndex(gitDirs.own, git, format);
   if (!index.ok) {
@@ -324,7 +345,10 @@ async function trackedIn(
     return index;
   }
 
-  const paths = trustedTrackedPaths(index.value, root, gitDirs, (file) => inputs.add(file));
+  const paths = trustedTrackedPaths(index.value, root, gitDirs, (file) => {
+    inputs.add(file);
+    return file;
+  });
   if (names.length === 0) return ok(paths);
   const prefix = `${names.join('/')}/`;
   const within = paths.filter((path) => path.startsWith(prefix) && path !== prefix);

@@ -14,7 +14,7 @@ import type { ScanRefusal } from '../thread/executor-interface.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { folderOf } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
-import { ignoresCaseIn, identityOf } from './disk-facts.ts';
+import { probeIgnoresCase, identityOf } from './disk-facts.ts';
 import type { HashedFile } from './file-entries.ts';
 import { FolderWatch } from './folder-watch.ts';
 import { memoizeLast } from './memoize-last.ts';
@@ -36,15 +36,17 @@ const TRUSTED_MS_MIN = 5000;
  * Installed dependencies are checked in full again after this time, whatever the file watcher
  * reports.
  */
-const INSTALLED_TRUSTED_MS = 10 * 60_000;
+const DEPENDENCIES_TRUSTED_MS = 10 * 60_000;
 /**
  * A timer checks the dependencies just before their trust ends, so that no command waits for it.
  */
-const CHECK_AHEAD_AFTER_MS = INSTALLED_TRUSTED_MS - 30_000;
+const CHECK_AHEAD_AFTER_MS = DEPENDENCIES_TRUSTED_MS - 30_000;
 /** After this time without a scan, the timer no longer checks the dependencies. */
 const CHECKS_AHEAD_END_AFTER_MS = HOUR_MS;
 /** The first scan after a pause of this length checks the dependencies that have hard links. */
 const PAUSE_MS_MIN = 60_000;
+/** Scans and checks of dependencies share one key, so that none overlaps another. */
+const ONLY_QUEUE_KEY = '';
 
 export interface ScannerOptions {
   /** The folder's absolute path, without links, as text. */
@@ -67,44 +69,46 @@ function trustOfWalk({ dependencies, otherFiles }: Trusted): WatcherTrust {
 }
 
 /** Lets the origin add its facts to a scan, or refuse it. */
-type FinishScan<Seen> = (
+type FinishScan<Finished> = (
   scan: Scan,
   classifier: PathClassifier,
   walked: WalkResult,
   scopeIn: ScopeIn,
-) => Scanned<Seen>;
+) => Scanned<Finished>;
 export type ScopeIn = (folder: string) => Scope;
-type Scanned<Seen> = Result<Seen, ScanRefusal>;
+type Scanned<Finished> = Result<Finished, ScanRefusal>;
 
 /**
  * Scans one folder repeatedly, a project or a tree, and caches the hashes of its files across
  * restarts of the daemon. It decides how far to trust the file watcher, and lets the `Walker` list
  * the folder.
  */
-export class Scanner<Rules, Seen extends Scan> {
+export class Scanner<Rules, Finished extends Scan> {
   readonly #root: string;
   readonly #scanRulesOf: (rules: Rules) => ScanRules;
-  readonly #finishScan: FinishScan<Seen>;
+  readonly #finishScan: FinishScan<Finished>;
   readonly #walker: Walker;
-  readonly #foldsNames = memoizeLast((_identity: string) => ignoresCaseIn(this.#root));
+  /** The disk is probed again only when another folder has taken the root's place. */
+  readonly #foldsNames = memoizeLast((_identity: string) => probeIgnoresCase(this.#root));
   readonly #refusalOfSize = memoizeLast(refusalOfSize);
   readonly #syncedRepositories = memoizeLast(syncedRepositories);
   readonly #scopeFinder = memoizeLast((classifier: PathClassifier, scopes: WalkResult['scopes']) =>
-    classifier.scopeFinder(scopes),
+    classifier.makeScopeFinder(scopes),
   );
+  /** Answers by the rules of the last scan. */
   #ignoredRootOf: (path: string) => string | null = () => null;
   readonly #queue = new KeyedQueue();
   #watch: FolderWatch | null = null;
   #identity = '';
-  #trustedUntilMs = 0;
-  #installedTrustedUntilMs = 0;
+  #otherFilesTrustedUntilMs = 0;
+  #dependenciesTrustedUntilMs = 0;
   #checkAheadTimer: NodeJS.Timeout | undefined;
   #lastScan: ScanMark | null = null;
 
   constructor(
     { root, memory }: ScannerOptions,
     scanRulesOf: (rules: Rules) => ScanRules,
-    finishScan: FinishScan<Seen>,
+    finishScan: FinishScan<Finished>,
   ) {
     this.#root = bytesOfText(root);
     // While the rules are equal, the classifier and its scopes stay the same objects, so nothing is
@@ -118,8 +122,8 @@ export class Scanner<Rules, Seen extends Scan> {
    * One scan at a time; others wait.
    * @returns `no_project` if the root is missing or can't be read
    */
-  scan(rules: Rules, depth: ScanDepth): Promise<Scanned<Seen>> {
-    return this.#queue.run('', () => this.#scanNow(rules, depth));
+  scan(rules: Rules, depth: ScanDepth): Promise<Scanned<Finished>> {
+    return this.#queue.run(ONLY_QUEUE_KEY, () => this.#scanNow(rules, depth));
   }
 
   get lastScan(): ScanMark | null {
@@ -127,14 +131,14 @@ export class Scanner<Rules, Seen extends Scan> {
   }
 
   /**
-   * Whether the next `watched` scan has to check files that one soon after it would leave to the
-   * file watcher.
+   * Whether the trust in the file watcher has run out. A scan now would renew it, and so make the
+   * next `watched` scan cheaper.
    */
   get isOutdated(): boolean {
     const nowMs = performance.now();
     return (
-      nowMs >= this.#installedTrustedUntilMs ||
-      (!system.watchesRecursively && nowMs >= this.#trustedUntilMs)
+      nowMs >= this.#dependenciesTrustedUntilMs ||
+      (!system.watchesRecursively && nowMs >= this.#otherFilesTrustedUntilMs)
     );
   }
 
@@ -182,38 +186,38 @@ export class Scanner<Rules, Seen extends Scan> {
     this.#watch = null;
   }
 
-  async #scanNow(rules: Rules, depth: ScanDepth): Promise<Scanned<Seen>> {
+  async #scanNow(rules: Rules, depth: ScanDepth): Promise<Scanned<Finished>> {
     const scanRules = this.#scanRulesOf(rules);
     if (depth !== 'thorough') this.#watch ??= new FolderWatch(this.#root);
     const watch = this.#watch;
     const changes = (await watch?.takeChanges()) ?? new Set<string>();
 
     const beganMs = performance.now();
-    const root = lstatOrNull(this.#root);
-    if (root?.isDirectory() !== true) {
+    const rootStat = lstatOrNull(this.#root);
+    if (rootStat === null || !rootStat.isDirectory()) {
       this.stopWatching();
       return err(missingFolder(this.#root));
     }
 
-    const identity = identityOf(root);
+    const identity = identityOf(rootStat);
     // The root's own path, '', stands for "anything may have changed".
     const reported = identity === this.#identity ? changes : new Set(['']);
     this.#identity = identity;
 
-    const pausedMs = beganMs - (this.#lastScan?.atMs ?? beganMs);
-    if (pausedMs >= PAUSE_MS_MIN) this.#walker.recheckHardLinkedDependencies();
+    const followsPause = this.#lastScan !== null && beganMs - this.#lastScan.atMs >= PAUSE_MS_MIN;
+    if (followsPause) this.#walker.recheckHardLinkedDependencies();
 
     const trusted = watch === null || reported.has('') ? NO_TRUST : this.#trustAt(beganMs, depth);
     const request = { ...scanRules, watch, reported, trust: trustOfWalk(trusted) };
-    const walked = await this.#walker.walk(root, request);
+    const walked = await this.#walker.walk(rootStat, request);
     if ('code' in walked) return err(walked);
     const endMs = performance.now();
     this.#renewTrust(trusted, beganMs, endMs);
 
     // A root that was moved away during the walk would look as if its files were deleted.
-    if (lstatOrNull(this.#root)?.ino !== root.ino) return err(missingFolder(this.#root));
+    if (lstatOrNull(this.#root)?.ino !== rootStat.ino) return err(missingFolder(this.#root));
     this.#lastScan = { atMs: endMs, paths: walked.entries.size };
-    return this.#scanOf(walked, scanRules, identity);
+    return this.#assembleScan(walked, scanRules, identity);
   }
 
   /**
@@ -225,8 +229,8 @@ export class Scanner<Rules, Seen extends Scan> {
     const servesOtherFiles = reportsLate ? depth === 'hinted' : depth !== 'thorough';
     const servesDependencies = !reportsLate || depth !== 'thorough';
     return {
-      dependencies: servesDependencies && nowMs < this.#installedTrustedUntilMs,
-      otherFiles: servesOtherFiles && nowMs < this.#trustedUntilMs,
+      dependencies: servesDependencies && nowMs < this.#dependenciesTrustedUntilMs,
+      otherFiles: servesOtherFiles && nowMs < this.#otherFilesTrustedUntilMs,
     };
   }
 
@@ -235,17 +239,18 @@ export class Scanner<Rules, Seen extends Scan> {
     const trustedMs = Math.max(TRUSTED_MS_MIN, TRUSTED_FOR_DURATIONS * (endMs - beganMs));
     // The timer checks only dependencies, so the trust in other files needs its own upper bound.
     if (!trusted.otherFiles)
-      this.#trustedUntilMs = endMs + Math.min(trustedMs, INSTALLED_TRUSTED_MS);
+      this.#otherFilesTrustedUntilMs = endMs + Math.min(trustedMs, DEPENDENCIES_TRUSTED_MS);
     if (!trusted.dependencies) this.#trustDependencies(endMs);
   }
 
   #trustDependencies(checkedMs: number): void {
-    this.#installedTrustedUntilMs = checkedMs + INSTALLED_TRUSTED_MS;
+    this.#dependenciesTrustedUntilMs = checkedMs + DEPENDENCIES_TRUSTED_MS;
 
     clearTimeout(this.#checkAheadTimer);
     // Without prompt reports, the scan before a command checks the dependencies in any case.
     if (this.#watch === null || system.watchesRecursively) return;
-    const check = (): void => void this.#queue.run('', () => this.#checkDependenciesAhead());
+    const check = (): void =>
+      void this.#queue.run(ONLY_QUEUE_KEY, () => this.#checkDependenciesAhead());
     this.#checkAheadTimer = setTimeout(check, CHECK_AHEAD_AFTER_MS).unref();
   }
 
@@ -257,15 +262,14 @@ export class Scanner<Rules, Seen extends Scan> {
     this.#trustDependencies(performance.now());
   }
 
-  #scanOf(walked: WalkResult, scanRules: ScanRules, identity: string): Scanned<Seen> {
+  #assembleScan(walked: WalkResult, scanRules: ScanRules, identity: string): Scanned<Finished> {
     const { entries, excluded, scopes } = walked;
     const refusal = this.#refusalOfSize(entries, scanRules.filesMax, scanRules.bytesMax);
     if (refusal !== null) return err(refusal);
 
     const { classifier } = scanRules;
     const scopeIn = this.#scopeFinder(classifier, scopes);
-    this.#ignoredRootOf = (path) =>
-      classifier.file(scopeIn(folderOf(path)), path, false).ignoredRoot;
+    this.#ignoredRootOf = (path) => classifier.file(scopeIn(folderOf(path)), path).ignoredRoot;
 
     const repositories = this.#syncedRepositories(classifier, scopes);
     const foldersWithGit = [...walked.withDotGit.keys()].toSorted();

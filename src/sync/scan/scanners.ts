@@ -42,7 +42,7 @@ export function scannerHere(
     scanRulesHere(root, request, readers, options.env);
 
   return new Scanner(options, scanRulesOf, (scan, classifier, { scopes, remarks }, scopeIn) => {
-    for (const folder of readers.keys()) if (!scopes.has(folder)) readers.delete(folder);
+    dropUnusedReaders(readers, scopes);
 
     const refusal = refusalOfMissingPart(root, scan, classifier) ?? refusalOfIgnoreFiles(scopes);
     if (refusal !== null) return err(refusal);
@@ -56,6 +56,14 @@ export function scannerHere(
       ...pathQueries(scan, classifier, scopeIn),
     });
   });
+}
+
+/** A folder at which a repository begins has a scope of its own, so one without needs no reader. */
+function dropUnusedReaders(
+  readers: Map<string, RepositoryReader>,
+  scopes: ReadonlyMap<string, Scope>,
+): void {
+  for (const folder of readers.keys()) if (!scopes.has(folder)) readers.delete(folder);
 }
 
 /** Refuses a project of which a folder that `--sync` has joined is gone. */
@@ -93,11 +101,11 @@ function pathQueries(
 
       const scope = scopeIn(folderOf(path));
       if (isFolder) return classifier.folder(scope, path).ignoredRoot;
-      return classifier.file(scope, path, false).ignoredRoot;
+      return classifier.file(scope, path).ignoredRoot;
     },
     leavesOut: (path, isFolder) => {
       const scope = scopeIn(folderOf(path));
-      if (!isFolder) return classifier.file(scope, path, false).excluded !== null;
+      if (!isFolder) return classifier.file(scope, path).excluded !== null;
 
       const { excluded, isEntered } = classifier.folder(scope, path);
       return excluded !== null && !isEntered;
@@ -118,17 +126,20 @@ function scanRulesHere(
   const classifier = classifierHere(root, request, decided);
 
   const repositoryAt = (folder: string, hasDotGit: boolean): Promise<Repository | null> | null => {
-    const isProjectFolder = classifier.kindOfPart(folder) === 'git';
-    if (!hasDotGit && !isProjectFolder) return null;
+    const isProjectInGit = classifier.kindOfPart(folder) === 'git';
+    if (!hasDotGit && !isProjectInGit) return null;
     const reader = readers.get(folder) ?? new RepositoryReader(root, folder, env);
     readers.set(folder, reader);
-    return reader.read(isProjectFolder);
+    return reader.read(isProjectInGit);
   };
 
   const isOtherWorkTree = (folder: string): boolean => {
-    const gitDirs =
-      classifier.kindOfPart(folder) === undefined ? gitDirsOf(`${root}/${folder}`) : null;
-    if (gitDirs === null || gitDirs.own === gitDirs.shared) return false;
+    const isProjectFolder = classifier.kindOfPart(folder) !== undefined;
+    if (isProjectFolder) return false;
+
+    const gitDirs = gitDirsOf(`${root}/${folder}`);
+    const isLinkedWorkTree = gitDirs !== null && gitDirs.own !== gitDirs.shared;
+    if (!isLinkedWorkTree) return false;
     return classifier.rules.parts.some(
       (part) => readers.get(part.folder)?.sharedGit === gitDirs.shared,
     );
@@ -176,21 +187,25 @@ export function scannerThere(options: ScannerOptions): Scanner<RulesThere, Scan>
   );
 }
 
-function scanRulesThere(root: string, { rules, filesMax, ...asked }: RulesThere): ScanRules {
+function scanRulesThere(root: string, { rules, filesMax, ...treeOptions }: RulesThere): ScanRules {
   const foldsNames = rules.repositories.some(({ foldsCase }) => foldsCase);
   const tracked = new PathSet(rules.tracked, foldsNames);
   const atOrigin = new Map(rules.repositories.map((repository) => [repository.folder, repository]));
 
-  const known = new Map<string, Repository>();
+  // A repository stays the same object while it is unchanged, so that its scope is reused.
+  const repositories = new Map<string, Repository>();
   const repositoryAt = (folder: string, hasDotGit: boolean): Repository | null => {
     const syncsGit = hasDotGit && gitDirsOf(`${root}/${folder}`) !== null;
     if (!syncsGit && !atOrigin.has(folder)) return null;
-    if (known.get(folder)?.syncsGit !== syncsGit)
-      known.set(folder, { ...NO_GIT, folder, ...atOrigin.get(folder), tracked, syncsGit });
-    return known.get(folder) ?? null;
+
+    const previous = repositories.get(folder);
+    if (previous?.syncsGit === syncsGit) return previous;
+    const repository = { ...NO_GIT, folder, ...atOrigin.get(folder), tracked, syncsGit };
+    repositories.set(folder, repository);
+    return repository;
   };
 
-  const classifier = new PathClassifier(root, rules, asked);
+  const classifier = new PathClassifier(root, rules, treeOptions);
   return {
     side: 'there',
     classifier,

@@ -64,11 +64,17 @@ export interface Scope {
   readonly listsDependencies: boolean;
 }
 
+/** The values for a parameter `isFolder`. Patterns and git's index tell files from folders. */
+export const AS_FILE = false;
+export const AS_FOLDER = true;
+
+/** Whether the index of the nearest repository, or of one around it, has the path. */
 export const isTracked = (scope: Scope | null, path: string, isFolder: boolean): boolean =>
   scope !== null &&
   (scope.repository?.tracked.has(path, isFolder) === true ||
     isTracked(scope.outer, path, isFolder));
 
+/** Whether the index of the nearest repository, or of one around it, has a path in the folder. */
 export const tracksBelow = (scope: Scope | null, folder: string): boolean =>
   scope !== null &&
   (scope.repository?.tracked.hasBelow(folder) === true || tracksBelow(scope.outer, folder));

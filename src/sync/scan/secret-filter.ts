@@ -17,7 +17,7 @@ import { folderOf, isPortableLink, shownPath } from '../../protocol/sync/tree-pa
 import { statOrNull, readByteText } from '../files/byte-files.ts';
 import type { Patterns } from '../patterns/ignore-matcher.ts';
 import { patternsOf } from './path-classifier.ts';
-import { isTracked, type Scope } from './scope.ts';
+import { AS_FILE, isTracked, type Scope } from './scope.ts';
 import { excludedAs, type Listing, type Treatment } from './treatment.ts';
 
 /** A file that might be a secret and is larger than this counts as one without being read. */
@@ -29,6 +29,10 @@ const SECRET_BYTES_MAX = 1024 * 1024;
 const INTERPRETER = /(?:^\/bin|\/node_gyp_bins)\/(?:python|pypy|graalpy)[^/]*$/;
 /** The files by which Python finds code that is installed as editable. */
 const LEADS_TO_CODE = /\/site-packages\/(?:[^/]+\.pth|[^/]+\.dist-info\/direct_url\.json)$/;
+/** The lines of a `.pth` file that begin with a slash or a dot, without spaces at their end. */
+const LINES_WITH_PATH = /^[/.](?:.*\S)?/gm;
+/** Lets `classifySecret` take a key among test data for a secret, as it does in ignored files. */
+const AS_IF_IGNORED = true;
 
 export class SecretFilter {
   readonly #decided: DecidedSecrets;
@@ -36,7 +40,7 @@ export class SecretFilter {
   readonly #typedIncludes: ReadonlySet<string>;
   readonly #shippedIgnored: Patterns | null;
   /** The absolute paths of the project's folders, each with a slash at its end. */
-  readonly #parts: readonly string[];
+  readonly #projectFolders: readonly string[];
 
   constructor(
     root: string,
@@ -44,7 +48,7 @@ export class SecretFilter {
     decided: DecidedSecrets,
   ) {
     this.#root = root;
-    this.#parts = (project.parts ?? [{ folder: '' }]).map(({ folder }) =>
+    this.#projectFolders = (project.parts ?? [{ folder: '' }]).map(({ folder }) =>
       posix.join(root, bytesOfText(folder), '/'),
     );
     this.#decided = decided;
@@ -64,7 +68,7 @@ export class SecretFilter {
 
     if (target === null) {
       const mayBeEditable = scope.listsDependencies && LEADS_TO_CODE.test(path);
-      return mayBeEditable ? this.#checkEditable(path, listing) : listing;
+      return mayBeEditable ? this.#remarkOnOutsideCode(path, listing) : listing;
     }
 
     if (this.#linkWorksThere(scope, path, target)) return listing;
@@ -77,17 +81,17 @@ export class SecretFilter {
       return isPortableLink(path as TreePath, target) || isPortableTarget(target, this.#root);
 
     // A package that is a link to elsewhere on this machine would lead to other files on a node.
-    return (
-      !this.#leadsOut(path, target) || INTERPRETER.test(path.slice(scope.gitIgnoredRoot?.length))
-    );
+    if (!this.#leadsOut(path, target)) return true;
+    const pathInDependencies = path.slice(scope.gitIgnoredRoot?.length ?? 0);
+    return INTERPRETER.test(pathInDependencies);
   }
 
   #leadsOut(path: string, target: string): boolean {
     const end = `${posix.resolve(this.#root, folderOf(path), target)}/`;
-    return !this.#parts.some((part) => end.startsWith(part));
+    return !this.#projectFolders.some((folder) => end.startsWith(folder));
   }
 
-  #checkEditable(path: string, listing: Listing): Listing {
+  #remarkOnOutsideCode(path: string, listing: Listing): Listing {
     const text = readByteText(`${this.#root}/${path}`) ?? '';
     const target = codeFoldersIn(path, text).find((folder) => this.#leadsOut(path, folder));
     if (target === undefined) return listing;
@@ -98,39 +102,40 @@ export class SecretFilter {
   #checkSecret(scope: Scope, path: string, treatment: Treatment): Listing {
     if (treatment.excluded !== null) {
       const isInIgnoreFile = treatment.excluded === 'ignore_file' && !scope.isAboveParts;
-      const isSecret = isInIgnoreFile && classifySecret(path, true) === 'secret';
+      const isSecret = isInIgnoreFile && classifySecret(path, AS_IF_IGNORED) === 'secret';
       return isSecret ? excludedAs('secret') : treatment;
     }
 
-    return isTracked(scope, path, false)
+    return isTracked(scope, path, AS_FILE)
       ? this.#checkTracked(path, treatment)
       : this.#checkUntracked(scope, path, treatment);
   }
 
   /** A tracked file travels, unless the user skips it, or it is a secret in a skipped folder. */
   #checkTracked(path: string, treatment: Treatment): Listing {
-    const byName = this.#decided.ofName(path);
-    if (byName === 'send') return { ...treatment, remark: 'tracked secret' };
+    const ownDecision = this.#decided.ofName(path);
+    if (ownDecision === 'send') return { ...treatment, remark: 'tracked secret' };
 
     const isSkipped =
-      byName === 'skip' || (this.#decided.ofFolders(path) === 'skip' && this.#isSecret(path, true));
+      ownDecision === 'skip' ||
+      (this.#decided.ofFolders(path) === 'skip' && this.#isSecret(path, AS_IF_IGNORED));
     return isSkipped ? excludedAs('secret', 'tracked secret') : treatment;
   }
 
   #checkUntracked(scope: Scope, path: string, treatment: Treatment): Listing {
-    const byName = this.#decided.ofName(path);
-    const decision = byName ?? this.#decided.ofFolders(path);
-    if (byName === null) {
+    const ownDecision = this.#decided.ofName(path);
+    const decision = ownDecision ?? this.#decided.ofFolders(path);
+    // A file about which the user has decided by name counts as a secret, whatever it holds.
+    if (ownDecision === null) {
       if (decision !== 'skip' && belongsToPackage(scope, path)) return treatment;
-      if (!this.#isSecret(path, treatment.gitIgnoredRoot !== null)) return treatment;
+      const isIgnored = treatment.gitIgnoredRoot !== null;
+      if (!this.#isSecret(path, isIgnored)) return treatment;
     }
 
     const isSent = decision === 'send' || (decision === null && this.#typedIncludes.has(path));
     if (isSent) return { excluded: null, ignoredRoot: null, remark: 'sent secret' };
 
-    const { ignoredRoot } = treatment;
-    const isInIgnoredFolder =
-      ignoredRoot === null ? this.#isInSentDependencies(path) : ignoredRoot !== path;
+    const isInIgnoredFolder = this.#isInIgnoredFolder(path, treatment);
     if (decision === 'skip')
       return excludedAs('secret', isInIgnoredFolder ? undefined : 'skipped secret');
     return excludedAs(
@@ -139,16 +144,19 @@ export class SecretFilter {
     );
   }
 
-  #isInSentDependencies(path: string): boolean {
-    if (this.#shippedIgnored?.match(path, false) !== true) return false;
+  /** Dependencies that `[ship] ignored` sends as sources count as an ignored folder, too. */
+  #isInIgnoredFolder(path: string, { ignoredRoot }: Treatment): boolean {
+    if (ignoredRoot !== null) return ignoredRoot !== path;
+
+    if (this.#shippedIgnored === null || !this.#shippedIgnored.match(path, AS_FILE)) return false;
     for (let at = folderOf(path); at !== ''; at = folderOf(at))
       if (isDependencyFolder(at) || identifyingLockfiles(at).length > 0) return true;
     return false;
   }
 
   #isSecret(path: string, isIgnored: boolean): boolean {
-    const byName = classifySecret(path, isIgnored);
-    if (byName !== 'content') return byName === 'secret';
+    const secrecy = classifySecret(path, isIgnored);
+    if (secrecy !== 'content') return secrecy === 'secret';
 
     const stat = statOrNull(`${this.#root}/${path}`);
     if (stat?.isFile() !== true) return false;
@@ -169,7 +177,8 @@ const belongsToPackage = (scope: Scope, path: string): boolean =>
  * The folders that a `.pth` file adds to Python's path, or that a `direct_url.json` names as
  * editable.
  */
-const codeFoldersIn = (path: string, text: string): string[] =>
-  path.endsWith('.pth')
-    ? (text.match(/^[/.](?:.*\S)?/gm) ?? [])
-    : [editableFolderOf(text) ?? []].flat();
+function codeFoldersIn(path: string, text: string): string[] {
+  if (path.endsWith('.pth')) return text.match(LINES_WITH_PATH) ?? [];
+  const folder = editableFolderOf(text);
+  return folder === undefined ? [] : [folder];
+}

@@ -39,6 +39,8 @@ const repositoriesIn = (scopes: Scopes): Repository[] =>
 
 /** The folders whose `.git` travels, for `Scan.repositories`. */
 export function syncedRepositories(classifier: PathClassifier, scopes: Scopes): string[] {
+  if (!classifier.rules.git) return [];
+
   const travels = ({ folder, syncsGit }: Repository): boolean => {
     const scope = scopes.get(folder);
     return (
@@ -47,7 +49,7 @@ export function syncedRepositories(classifier: PathClassifier, scopes: Scopes): 
       !classifier.leavesOutGit(scope, childPath(folder, '.git'))
     );
   };
-  return (classifier.rules.git ? repositoriesIn(scopes) : [])
+  return repositoriesIn(scopes)
     .filter(travels)
     .map(({ folder }) => folder);
 }
@@ -66,10 +68,10 @@ export function clonesAmong(
   });
 }
 
-const isSource = (entry: Entry): boolean => !isProductEntry(entry) && entry.kind !== 'folder';
+const isSourceFile = (entry: Entry): boolean => !isProductEntry(entry) && entry.kind !== 'folder';
 
-const countSources = pathSum<Entry>((entry) => (isSource(entry) ? 1 : 0));
-export const bytesOfSources = pathSum<Entry>((entry) => (isSource(entry) ? sizeOf(entry) : 0));
+const countSources = pathSum<Entry>((entry) => (isSourceFile(entry) ? 1 : 0));
+export const bytesOfSources = pathSum<Entry>((entry) => (isSourceFile(entry) ? sizeOf(entry) : 0));
 
 export function refusalOfSize(
   entries: Entries,
@@ -77,9 +79,11 @@ export function refusalOfSize(
   bytesMax: number,
 ): ScanRefusal | null {
   const hasTooMany = countSources(entries) > filesMax;
-  if (!hasTooMany && (bytesMax === Infinity || bytesOfSources(entries) <= bytesMax)) return null;
+  const isWithinLimits =
+    !hasTooMany && (bytesMax === Infinity || bytesOfSources(entries) <= bytesMax);
+  if (isWithinLimits) return null;
 
-  const paths = pathsWhere(entries, isSource);
+  const paths = pathsWhere(entries, isSourceFile);
   const files = paths.map((path) => ({ path, weight: hasTooMany ? 1 : sizeOf(entries.get(path)) }));
   if (hasTooMany) return { code: 'too_large', message: whyTooLarge(files, 'files_max', filesMax) };
   return { code: 'too_large', message: whyTooLarge(files, 'project_bytes_max', bytesMax) };
@@ -87,7 +91,9 @@ export function refusalOfSize(
 
 type EntryFacts = Pick<ProjectFacts, 'lockfiles' | 'buildTree'>;
 
-const lockfilesIn = pathSearch<Entry>((entry, path) => isSource(entry) && isDependencyFile(path));
+const lockfilesIn = pathSearch<Entry>(
+  (entry, path) => isSourceFile(entry) && isDependencyFile(path),
+);
 const linksAndBuildTreesIn = pathSearch<Entry>(
   ({ kind }, path) => kind === 'link' || (kind === 'file' && isBuildTreeFile(path)),
 );
@@ -107,50 +113,53 @@ export function factsOfEntries(entries: Entries, root: string, scopes: Scopes): 
 
 interface TrackedPaths {
   /** Those that the executor would not take for sources unless it is told. */
-  readonly tracked: readonly string[];
+  readonly toList: readonly string[];
   /** How many tracked files the rules exclude. */
-  readonly leftOut: number;
+  readonly leftOutCount: number;
 }
 
-function trackedIn(
+function surveyTrackedPaths(
   classifier: PathClassifier,
   repositories: readonly Repository[],
   scopes: Scopes,
 ): TrackedPaths {
-  const scopeIn = classifier.scopeFinder(scopes);
-  const tracked: string[] = [];
-  let leftOut = 0;
-  for (const named of repositories.flatMap((repository) => repository.tracked.paths)) {
-    const isSubmodule = named.endsWith('/');
-    const path = isSubmodule ? named.slice(0, -1) : named;
+  const scopeIn = classifier.makeScopeFinder(scopes);
+  const toList: string[] = [];
+  let leftOutCount = 0;
+  for (const indexPath of repositories.flatMap((repository) => repository.tracked.paths)) {
+    const isSubmodule = indexPath.endsWith('/');
+    const path = isSubmodule ? indexPath.slice(0, -1) : indexPath;
     const scope = scopeIn(folderOf(path));
-    if (!isSubmodule && classifier.leavesOutTracked(scope, path)) leftOut += 1;
-    else if (mustListAsTracked(scope, path, isSubmodule)) tracked.push(named);
+    if (!isSubmodule && classifier.leavesOutTracked(scope, path)) leftOutCount += 1;
+    else if (mustListAsTracked(scope, path, isSubmodule)) toList.push(indexPath);
   }
-  return { tracked, leftOut };
+  return { toList, leftOutCount };
 }
 
 /** The notices about git that hold for every job. */
 function recurringNotices(
   classifier: PathClassifier,
   repositories: readonly Repository[],
-  leftOut: number,
+  leftOutCount: number,
 ): string[] {
   const recurring = classifier.rules.git
     ? repositories.flatMap((repository) => repository.recurringNotices)
     : [];
-  const files = leftOut === 1 ? '1 tracked file' : `${leftOut} tracked files`;
-  if (leftOut > 0)
+  const files = leftOutCount === 1 ? '1 tracked file' : `${leftOutCount} tracked files`;
+  if (leftOutCount > 0)
     recurring.push(`git there misses ${files} that .meshworkignore or --exclude leaves out`);
   return [...new Set(recurring)].slice(0, NOTICES_MAX);
 }
 
 function firstThatFit<T>(items: readonly T[], charsMax: number, textOf: (item: T) => string): T[] {
+  const fitting: T[] = [];
   let chars = 0;
-  return items.filter((item) => {
+  for (const item of items) {
     chars += charsOf([textOf(item)]);
-    return chars <= charsMax;
-  });
+    if (chars > charsMax) break;
+    fitting.push(item);
+  }
+  return fitting;
 }
 
 interface Summary {
@@ -169,9 +178,9 @@ export function summaryOf(
   remarks: WalkResult['remarks'],
 ): Summary {
   const repositories = repositoriesIn(scopes);
-  const { tracked, leftOut } = trackedIn(classifier, repositories, scopes);
-  const sorted = [...remarks].toSorted(([one], [other]) => (one < other ? -1 : 1));
-  const secrets = new Set(pathsWith(sorted, ['sent secret']));
+  const { toList: tracked, leftOutCount } = surveyTrackedPaths(classifier, repositories, scopes);
+  const sortedRemarks = [...remarks].toSorted(([one], [other]) => (one < other ? -1 : 1));
+  const secrets = new Set(pathsWith(sortedRemarks, ['sent secret']));
   const sent = [...new Set([...classifier.rules.sent, ...secrets])];
 
   const treeRules = treeRulesWithinLimits(classifier, repositories, tracked, sent);
@@ -185,12 +194,12 @@ export function summaryOf(
     ...(areRulesIncomplete
       ? ['there are too many ignore rules: some ignored files may come back']
       : []),
-    ...sorted.flatMap(([, remark]) => (typeof remark === 'string' ? [] : remark.notice)),
+    ...sortedRemarks.flatMap(([, remark]) => (typeof remark === 'string' ? [] : remark.notice)),
   ];
   const facts = {
-    ...factsOfRemarks(sorted),
+    ...factsOfRemarks(sortedRemarks),
     notices: notices.slice(0, NOTICES_MAX),
-    recurring: recurringNotices(classifier, repositories, leftOut),
+    recurring: recurringNotices(classifier, repositories, leftOutCount),
   };
   return { facts, treeRules, secrets };
 }
@@ -206,8 +215,8 @@ function treeRulesWithinLimits(
     repositories: firstThatFit(repositories, RULES_CHARS_MAX, ({ excludes }) => excludes)
       .slice(0, RULE_REPOSITORIES_MAX)
       .map(({ folder, excludes, foldsCase }) => ({ folder, excludes, foldsCase })),
-    tracked: firstThatFit(tracked, RULE_PATHS_CHARS_MAX, String),
-    sent: firstThatFit(sent, RULE_PATHS_CHARS_MAX, String),
+    tracked: firstThatFit(tracked, RULE_PATHS_CHARS_MAX, (path) => path),
+    sent: firstThatFit(sent, RULE_PATHS_CHARS_MAX, (path) => path),
   };
 }
 

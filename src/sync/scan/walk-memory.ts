@@ -80,13 +80,12 @@ export class WalkMemory {
    * @returns the paths that it must check in any case, with the folders above them
    */
   begin(scanMs: number, reported: ReadonlySet<string>): ReadonlySet<string> {
+    const touchedByRounds = this.files.begin(scanMs);
     // A path that no scan has seen yet is found anyway when its folder is checked.
-    const noted = this.files
-      .begin(scanMs)
-      .map((path) => (this.#items.has(path) ? path : folderOf(path)));
+    const toCheck = touchedByRounds.map((path) => (this.#items.has(path) ? path : folderOf(path)));
 
     const suspects = new Set<string>();
-    addWithFolders(suspects, noted);
+    addWithFolders(suspects, toCheck);
     addWithFolders(suspects, reported);
     addWithFolders(suspects, this.recheckedUntilMs.keys());
 
@@ -106,10 +105,9 @@ export class WalkMemory {
     };
   }
 
-  /** Makes the item if the path is new. */
-  itemAt(path: string): Item {
-    const known = this.#items.get(path);
-    if (known !== undefined) return known;
+  ensureItem(path: string): Item {
+    const existing = this.#items.get(path);
+    if (existing !== undefined) return existing;
 
     const item: Item = {
       path,
@@ -127,6 +125,7 @@ export class WalkMemory {
   }
 
   recheckInNextWalk(path: string): void {
+    // `begin` takes a path among the suspects once more before it drops an expired time.
     this.recheckedUntilMs.set(path, 0);
   }
 
@@ -143,7 +142,7 @@ export class WalkMemory {
     folder.namesOfChildren = names;
     folder.children = names
       .filter((name) => name !== '.git')
-      .map((name) => this.itemAt(childPath(path, name)));
+      .map((name) => this.ensureItem(childPath(path, name)));
     if (previous.length === 0) return;
 
     const staying = new Set(folder.children);
@@ -190,7 +189,7 @@ export class WalkMemory {
       watch?.remove(path);
     }
 
-    this.files.drop(item);
+    this.files.forgetDerived(item);
     this.files.set(item, null);
     this.#remarks.set(path, null);
     this.recheckedUntilMs.delete(path);

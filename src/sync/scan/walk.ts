@@ -121,7 +121,8 @@ interface OpenFolder {
   readonly stat: Stats;
   readonly parent: Parent;
   /** Its treatment before its contents were known. */
-  readonly byPath: FolderTreatment;
+  readonly treatmentByPath: FolderTreatment;
+  /** The file watcher reported this folder or one above it. */
   readonly isReported: boolean;
   readonly isWatchNew: boolean;
 }
@@ -171,7 +172,11 @@ export class Walk {
     }
   }
 
-  /** Makes a folder readable whose mode locks its owner out, unless the user has set that mode. */
+  /**
+   * Makes a folder readable whose mode locks its owner out: any in a tree, but in a project only
+   * one that a round has locked.
+   * @returns the function that locks it again, or null if it was left as it is
+   */
   #unlockIfAllowed(item: Item, stat: Stats): (() => void) | null {
     const { lockedByRounds, side } = this.#options;
     const wasLockedByRound = lockedByRounds.has(item.path);
@@ -184,8 +189,14 @@ export class Walk {
   /** Watches a folder and reads its names. If it is not entered, records why and returns null. */
   #openFolder(item: Item, stat: Stats, parent: Parent): OpenFolder | null {
     const { watch, reported } = this.#options;
-    const byPath = this.#classifyFolder(item, parent.scope);
-    if (!byPath.isEntered || this.#excludeIfBadName(item)) return null;
+    const treatmentByPath = this.#beginFolder(item, parent.scope);
+    if (!treatmentByPath.isEntered) return null;
+
+    const badName = exclusionForBadName(item.path);
+    if (badName !== null) {
+      this.#memory.record(item, badName);
+      return null;
+    }
 
     // On network disks and FUSE, neither the file watcher nor a folder's time shows that its names
     // have changed.
@@ -195,20 +206,39 @@ export class Walk {
     const isWatchNew = this.#traced(item, () => watch?.add(item.path, isReported)) === true;
 
     item.folder ??= emptyFolder();
-    const open = { item, folder: item.folder, stat, parent, byPath, isReported, isWatchNew };
+    const open = {
+      item,
+      folder: item.folder,
+      stat,
+      parent,
+      treatmentByPath,
+      isReported,
+      isWatchNew,
+    };
     const mayHaveNewNames = isWatchNew || !areTimesReliable || !isSameStamp(item, stat);
-    if (mayHaveNewNames && !this.#tryReadNames(open)) return null;
+    if (mayHaveNewNames) {
+      const couldRead = this.#tryReadNames(open);
+      if (!couldRead) return null;
+    }
 
     const hasDotGit = open.folder.names.includes('.git');
-    if (hasDotGit && this.#excludeIfOtherWorkTree(item)) return null;
+    if (hasDotGit && this.#options.isOtherWorkTree?.(item.path) === true) {
+      this.#excludeOtherWorkTree(item);
+      return null;
+    }
     this.#memory.withDotGit.set(item.path, hasDotGit ? true : null);
     return open;
   }
 
-  #classifyFolder(item: Item, scope: Scope): FolderTreatment {
+  /**
+   * Classifies a folder by its path, and forgets what no longer holds of the item. A folder that is
+   * not entered is recorded at once.
+   */
+  #beginFolder(item: Item, scope: Scope): FolderTreatment {
     const { classifier, watch } = this.#options;
     const treatment = classifier.folder(scope, item.path);
-    if (item.folder === null || !treatment.isEntered) this.#memory.forget(item, watch);
+    const wasEnteredBefore = item.folder !== null;
+    if (!wasEnteredBefore || !treatment.isEntered) this.#memory.forget(item, watch);
 
     item.scope = scope;
     if (KNOWN_BY_LOCK_FILE.has(nameOf(item.path))) this.#memory.recheckInNextWalk(item.path);
@@ -216,37 +246,48 @@ export class Walk {
     return treatment;
   }
 
-  #tryReadNames({ item, folder, stat, parent, byPath }: OpenFolder): boolean {
+  #tryReadNames({ item, folder, stat, parent, treatmentByPath }: OpenFolder): boolean {
     // The names are read without their types, since some file systems have none in their listings.
-    const names = orErrorCode(() => this.#traced(item, (native) => readdirSync(native, 'latin1')));
-    if (typeof names === 'string') {
-      this.#onFailedRead(item, parent, { call: 'readdir', code: names, treatment: byPath });
+    const namesOrCode = orErrorCode(() =>
+      this.#traced(item, (native) => readdirSync(native, 'latin1')),
+    );
+    if (typeof namesOrCode === 'string') {
+      this.#onFailedRead(item, parent, {
+        call: 'readdir',
+        code: namesOrCode,
+        treatment: treatmentByPath,
+      });
       return false;
     }
 
-    folder.names = names.filter((name) => !isTemporary(name));
+    folder.names = namesOrCode.filter((name) => !isTemporary(name));
     setStamp(item, stat);
     // NaN equals no later stamp, so the names of a folder that has just changed are read again.
     if (!isSettled(stat, this.#options.scanMs)) item.ctimeMs = NaN;
     return true;
   }
 
-  async #readContents({ item, folder, parent, byPath }: OpenFolder): Promise<FolderContents> {
+  async #readContents({
+    item,
+    folder,
+    parent,
+    treatmentByPath,
+  }: OpenFolder): Promise<FolderContents> {
     const { classifier, root } = this.#options;
     const { path } = item;
     const { names } = folder;
     const isInProject = !parent.scope.isAboveParts || classifier.kindOfPart(path) !== undefined;
-    const isReadByGit = isInProject && byPath.gitIgnoredRoot === null;
+    const isReadByGit = isInProject && treatmentByPath.gitIgnoredRoot === null;
 
     const hasDotGit = names.includes('.git');
     const repository = isReadByGit ? await this.#options.repositoryAt(path, hasDotGit) : null;
-    // Nothing in `.git` is watched.
+    // Nothing in `.git` is watched, so only a visit to the folder shows a change of its repository.
     if (repository !== null || hasDotGit) this.#memory.recheckInNextWalk(path);
 
-    const textOf = (name: string): string =>
+    const ignoreFileText = (name: string): string =>
       names.includes(name) ? readIgnoreFile(`${root}/${childPath(path, name)}`) : '';
-    const gitignore = isReadByGit ? textOf('.gitignore') : '';
-    const meshworkignore = isInProject ? textOf(IGNORE_FILE) : '';
+    const gitignore = isReadByGit ? ignoreFileText('.gitignore') : '';
+    const meshworkignore = isInProject ? ignoreFileText(IGNORE_FILE) : '';
     return { names, gitignore, meshworkignore, repository, whyUnlistable: null };
   }
 
@@ -260,8 +301,8 @@ export class Walk {
     const circumstances = {
       scope: parent.scope,
       ino: stat.ino,
-      names: contents.names.length,
-      rules: contents.meshworkignore,
+      nameCount: contents.names.length,
+      meshworkignore: contents.meshworkignore,
     };
     forgetOutdatedObstacle(folder, circumstances, scanMs);
 
@@ -282,12 +323,12 @@ export class Walk {
    */
   async #enterFolder(open: OpenFolder, contents: FolderContents): Promise<Obstacle | null> {
     const { classifier, watch } = this.#options;
-    const { item, folder, parent, byPath, isReported } = open;
+    const { item, folder, parent, treatmentByPath, isReported } = open;
     const { path } = item;
     const { treatment, inner } = classifier.enter(
       parent.scope,
       path,
-      byPath,
+      treatmentByPath,
       contents,
       folder.innerScope,
     );
@@ -330,14 +371,17 @@ export class Walk {
       if (this.mustStop) return;
       if (tally === null) continue;
 
-      tally.files = filesBefore + ignoredFilesOf(item);
-      if (tally.files > IGNORED_FILES_MAX)
-        tally.obstacle ??= { reason: 'too_many', stillApplies: () => true };
+      // The visit of a subfolder may have counted some of its files already.
+      setFileCount(tally, filesBefore + ignoredFilesOf(item));
       if (tally.obstacle !== null) return;
     }
   }
 
-  /** Checks an item and updates its entry. For a folder it only returns the stat. */
+  /**
+   * Checks an item and updates its entry, unless it is a folder. This needs no `await`, which would
+   * cost time for each file.
+   * @returns the stat of a folder, which the caller has yet to visit; otherwise null
+   */
   #visitUnlessFolder(item: Item, parent: Parent): Stats | null {
     const { scope } = parent;
     try {
@@ -350,7 +394,7 @@ export class Walk {
     } catch (error) {
       const code = systemCodeOf(error);
       if (code === '') throw error;
-      const treatment = this.#options.classifier.file(scope, item.path, false);
+      const treatment = this.#options.classifier.file(scope, item.path);
       this.#onFailedRead(item, parent, { call: 'lstat', code, treatment });
     }
     return null;
@@ -363,7 +407,8 @@ export class Walk {
     const isFile = stat.isFile();
     const isLink = !isFile && stat.isSymbolicLink();
     const target = isLink ? readlinkSync(nativePath(this.#absolute(item)), 'latin1') : null;
-    const isSpecial = target === null ? !isFile : target.length > TREE_PATH_BYTES_MAX;
+    const isTargetTooLong = target !== null && target.length > TREE_PATH_BYTES_MAX;
+    const isSpecial = (!isFile && !isLink) || isTargetTooLong;
 
     const treatment = classifier.file(scope, path, isLink);
     const listing = isSpecial
@@ -371,9 +416,12 @@ export class Walk {
       : (secretFilter?.check(scope, path, treatment, target) ?? treatment);
 
     const isExcluded = listing.excluded !== null;
-    if (item.folder !== null || !isFile || isExcluded) this.#memory.forget(item, watch);
-    if (isExcluded || !this.#excludeIfBadName(item))
-      this.#memory.record(item, listing, treatment.isDependency);
+    const wasFolder = item.folder !== null;
+    if (wasFolder || !isFile || isExcluded) this.#memory.forget(item, watch);
+
+    const badName = isExcluded ? null : exclusionForBadName(path);
+    if (badName === null) this.#memory.record(item, listing, treatment.isDependency);
+    else this.#memory.record(item, badName);
 
     if (item.excluded === null) {
       const { files } = this.#memory;
@@ -393,7 +441,8 @@ export class Walk {
       (isLink && dependsOnTarget(item.path)) || mayHaveChangedSince(stat.ctimeMs, scanMs);
     item.scope = mustClassifyAgain ? null : scope;
 
-    // With pnpm or uv, hard-linked dependencies are too many to check in every walk.
+    // The file watcher misses a write through another hard link, so every walk checks files that
+    // have one. With pnpm or uv, dependencies have too many for that, and are only noted.
     if (stat.nlink > 1 && scope.listsDependencies) hardLinkedDependencies.add(item.path);
 
     const mayChangeByOtherName = stat.nlink > 1 && !scope.listsDependencies;
@@ -404,25 +453,16 @@ export class Walk {
     else recheckedUntilMs.delete(item.path);
   }
 
-  #excludeIfBadName(item: Item): boolean {
-    const problem = item.path === '' ? null : filePathProblem(item.path);
-    if (problem === null) return false;
-
-    const notice = `left out: ${shownPath(item.path)} ${problem}`;
-    this.#memory.record(item, excludedAs('special', { notice }));
-    return true;
-  }
-
-  #excludeIfOtherWorkTree(item: Item): boolean {
-    if (this.#options.isOtherWorkTree?.(item.path) !== true) return false;
-
+  #excludeOtherWorkTree(item: Item): void {
     this.#memory.forget(item, this.#options.watch);
     this.#memory.recheckInNextWalk(item.path);
     this.#memory.record(item, excludedAs('work_tree'));
-    return true;
   }
 
-  /** Refuses the scan if the project or one of its sources can't be read. Excludes other paths. */
+  /**
+   * Refuses the scan if the project's own folder can't be read, or a source here. Any other path is
+   * only forgotten if it has vanished, and else excluded.
+   */
   #onFailedRead(item: Item, { scope, tally }: Parent, failure: FailedRead): void {
     const { root, side, watch } = this.#options;
     const { path } = item;
@@ -439,23 +479,28 @@ export class Walk {
 
     if (MISSING_CODES.has(code)) return;
     if (side === 'here' && hidesSources(path, scope, failure))
-      this.refusal = unreadable(path, code);
+      this.refusal = refusalOfUnreadable(path, code);
     else this.#excludeUnreadable(item, tally, failure);
   }
 
+  /** An unreadable source gets a notice. An unreadable product is an obstacle in its folder. */
   #excludeUnreadable(item: Item, tally: IgnoredTally | null, failure: FailedRead): void {
     const { call, code, treatment } = failure;
     const { excluded, ignoredRoot, isDependency } = treatment;
-    if (excluded !== null) return this.#memory.record(item, treatment, isDependency);
+    if (excluded !== null) {
+      this.#memory.record(item, treatment, isDependency);
+      return;
+    }
     if (ignoredRoot === null) {
       const notice = `${shownPath(item.path)} can't be read: what it holds is left out`;
-      return this.#memory.record(item, excludedAs('unreadable', { notice }));
+      this.#memory.record(item, excludedAs('unreadable', { notice }));
+      return;
     }
 
     this.#memory.record(item, excludedAs('unreadable'), isDependency);
     const native = nativePath(this.#absolute(item));
-    const stillApplies = (): boolean =>
-      orErrorCode(() => (call === 'readdir' ? readdirSync(native) : lstatSync(native))) === code;
+    const readAgain = (): object => (call === 'readdir' ? readdirSync(native) : lstatSync(native));
+    const stillApplies = (): boolean => orErrorCode(readAgain) === code;
     if (tally !== null) tally.obstacle ??= { reason: 'unreadable', stillApplies };
   }
 
@@ -472,6 +517,12 @@ export class Walk {
     const absolute = this.#absolute(item);
     return syncThreadPosition.touching(absolute, () => call(nativePath(absolute)));
   }
+}
+
+function setFileCount(tally: IgnoredTally, files: number): void {
+  tally.files = files;
+  if (files > IGNORED_FILES_MAX)
+    tally.obstacle ??= { reason: 'too_many', stillApplies: () => true };
 }
 
 function forgetOutdatedObstacle(folder: Folder, circumstances: object, scanMs: number): void {
@@ -503,8 +554,18 @@ function orErrorCode<T extends object>(call: () => T): T | string {
   }
 }
 
-const dependsOnTarget = (link: string): boolean =>
-  isDependencyFolder(link) || classifySecret(link, true) === 'content';
+/** Whether the treatment of a link with this name depends on what it leads to. */
+function dependsOnTarget(link: string): boolean {
+  const isIgnored = true;
+  return isDependencyFolder(link) || classifySecret(link, isIgnored) === 'content';
+}
+
+/** Null if the path can travel under its name. */
+function exclusionForBadName(path: string): Listing | null {
+  const problem = path === '' ? null : filePathProblem(path);
+  if (problem === null) return null;
+  return excludedAs('special', { notice: `left out: ${shownPath(path)} ${problem}` });
+}
 
 /** Excludes a FIFO, a socket, a device, or a link whose target is too long to travel. */
 function listingOfSpecialFile(path: string, { repository }: Scope, treatment: Treatment): Listing {
@@ -516,7 +577,7 @@ function listingOfSpecialFile(path: string, { repository }: Scope, treatment: Tr
   return excludedAs('special', { notice });
 }
 
-const unreadable = (path: string, code: string): ScanRefusal => ({
+const refusalOfUnreadable = (path: string, code: string): ScanRefusal => ({
   code: 'unreadable_file',
   message: `${shownPath(path)} cannot be read here (${code}); nothing was sent. Make it readable, or leave it out (.meshworkignore, --exclude).`,
 });

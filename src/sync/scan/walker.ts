@@ -23,11 +23,11 @@ export class Walker {
     this.lockedByRounds = new FoldersLockedByRounds(`${hashFile}.locked`);
   }
 
-  /** A walk that meets far too many sources ends early, and returns those. */
+  /** A walk that meets far too many sources ends early, and returns what it has found so far. */
   async walk(rootStat: Stats, request: WalkRequest): Promise<WalkResult | ScanRefusal> {
     const memory = this.#memory;
     const scanMs = Date.now();
-    const rootItem = memory.itemAt('');
+    const rootItem = memory.ensureItem('');
     if (this.#isMemoryIncomplete) memory.forget(rootItem, request.watch);
     this.#isMemoryIncomplete = true;
 
@@ -44,6 +44,7 @@ export class Walker {
 
     const trustsWatcher = request.trust === 'everywhere';
     await walk.visitRoot(rootItem, rootStat, { trustsWatcher });
+    // The file watcher does not report the older name of a file that has got a new hard link.
     if (trustsWatcher && this.files.hasNewHardLink && !walk.mustStop)
       await walk.visitRoot(rootItem, rootStat, { trustsWatcher: false });
     if (walk.refusal !== null) return walk.refusal;
@@ -62,7 +63,7 @@ export class Walker {
    * changed.
    */
   async checkDependencies(): Promise<void> {
-    const changed = await changedDependencies(this.#root, this.#memory.itemAt(''));
+    const changed = await changedDependencies(this.#root, this.#memory.ensureItem(''));
     for (const path of changed) this.#memory.recheckInNextWalk(path);
   }
 }

@@ -50,7 +50,7 @@ test('outdated rows and files that are gone do not fill the file', () => {
   const memory = new HashCache(file);
   for (let count = 0; count < 6000; count++)
     memory.set(count % 2 === 0 ? 'a' : `${count}`, STAMP, count, HASH, null);
-  memory.forgetOthers(new Map([['a', true]]));
+  memory.forgetAbsentIfMany(new Map([['a', true]]));
   memory.flush();
   expect([statSync(file).size < 200, new HashCache(file).get('a')?.timeUs]).toEqual([true, 5998]);
 });

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
-import { ignoresCaseIn, timeUsOf } from '../../../../src/sync/scan/disk-facts.ts';
+import { probeIgnoresCase, timeUsOf } from '../../../../src/sync/scan/disk-facts.ts';
 import type { Scan } from '../../../../src/sync/scan/scan-types.ts';
 import { isBuildState, isMachineCode } from '../../../../src/sync/rules/machine-code.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
@@ -218,7 +218,7 @@ test('whether a disk folds names is found in an empty folder too, and nothing is
   const filled = temporary();
   for (const name of ['a', 'A']) writeFileSync(join(filled, name), '');
   const folds = readdirSync(filled).length === 1;
-  expect([ignoresCaseIn(empty), ignoresCaseIn(filled), readdirSync(empty)]).toEqual([
+  expect([probeIgnoresCase(empty), probeIgnoresCase(filled), readdirSync(empty)]).toEqual([
     folds,
     folds,
     [],
