@@ -21,18 +21,19 @@ export function closeJob(
   result: JobResult,
 ): void {
   const { job, streams, client } = active;
-  const record = finalRecordOf(parts, active, draft, result);
+  const record = completeRecord(parts, active, draft, result);
 
   parts.jobs.delete(job);
   if (result.kind === 'unknown') keepAttemptUnresolved(parts, active, record.attempt, result.place);
   parts.store.note({ e: 'finished', record });
 
-  parts.projects?.finished(job, result.kind === 'ended' ? result.place.node : null);
+  const ranAt = result.kind === 'ended' ? result.place : null;
+  parts.projects?.finished(job, ranAt?.node ?? null);
   if (result.kind === 'ended') acknowledge(parts, active, result);
 
   streams?.finish();
   client?.resolve(answerOf(parts, active, record, result));
-  onRecorded(parts, active, record, result);
+  onRecorded(parts, active, record, ranAt?.loadFactor);
 }
 
 /** Writes the records of a group's items, and tells the client. An item keeps its first record. */
@@ -40,7 +41,7 @@ export function closeItems(
   parts: OriginParts,
   group: ActiveJob,
   items: readonly JobRecord[],
-  result: JobResult,
+  place: AttemptPlace,
 ): void {
   for (const [index, item] of items.entries()) {
     const earlierRecord = parts.store.finished.get(item.job);
@@ -51,23 +52,27 @@ export function closeItems(
 
     parts.store.note({ e: 'finished', record: item });
     group.client?.onEvent({ kind: 'item', index, run: runObjectOf(item) });
-    onRecorded(parts, itemOf(group, index), item, result);
+    onRecorded(parts, itemOf(group, index), item, place.loadFactor);
   }
 }
 
-function finalRecordOf(
+/**
+ * Adds the last notices and the trace. Call it only once: it takes the unreported late results of
+ * the project, and may give the command a mark.
+ */
+function completeRecord(
   parts: OriginParts,
   active: ActiveJob,
   draft: JobRecord,
   result: JobResult,
 ): JobRecord {
   const hasRun = result.kind === 'ended';
-  const lateResults =
+  const lateNotices =
     hasRun && active.client !== null ? takeLateResultNotices(draft.project, parts.store) : [];
-  const lessons = hasRun ? learnWhetherToStay(parts, active.spec, draft, result) : [];
+  const markNotices = hasRun ? learnWhetherToStay(parts, active.spec, draft, result) : [];
 
   const record = {
-    ...withNotices(draft, [...lessons, ...lateResults]),
+    ...withNotices(draft, [...markNotices, ...lateNotices]),
     trace: active.stepTimes?.trace(nowMs()),
   };
   return hadPipedInput(active) ? withoutRepeatInfo(record) : record;
@@ -99,11 +104,15 @@ function learnWhetherToStay(
   if (wasTypedWithoutMeshwork && ended.left_running > 0)
     return marks.onLeftRunning(spec, place.name);
 
-  // A failure on another node was reported when its changes had come back, and must be remembered.
+  // A failure on another node was reported when its changes had come back. `onEnded` would forget
+  // that failure, so it is called only after a success.
   return hasPassed ? marks.onEnded(spec, { hasPassedHere: false }) : [];
 }
 
-/** The attempt may still run. Only that of a background job which nobody has ended may go on. */
+/**
+ * Notes an attempt whose outcome is unknown, since it may still run. It is to be ended once its
+ * node is in reach, unless its job is in the background and nobody has asked for the end.
+ */
 function keepAttemptUnresolved(
   { store }: OriginParts,
   { job, spec, endRequest }: ActiveJob,
@@ -139,14 +148,15 @@ function answerOf(
   return hereMs === null ? run : { ...run, here_ms: hereMs };
 }
 
+/** Adds the run to the history of durations, and answers those who wait for the job. */
 function onRecorded(
   { history, answerWaits }: OriginParts,
   { spec, streams }: ActiveJob,
   record: JobRecord,
-  result: JobResult,
+  loadFactor: number | undefined,
 ): void {
-  const loadFactor = result.kind === 'ended' ? result.place.loadFactor : undefined;
   const hadInput = streams?.hasReceivedInput === true;
+  // The items of a group enter the history one by one, so the group itself does not.
   if (spec.group === undefined) history?.onFinished(record, spec, hadInput, loadFactor);
 
   answerWaits(record.job);

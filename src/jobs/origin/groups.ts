@@ -20,7 +20,7 @@ import {
 } from '../../protocol/jobs.ts';
 import { type JobId, MeshError } from '../../util/index.ts';
 import { runObjectOf } from '../rules/run-object.ts';
-import type { JobResult, JobView } from '../rules/scheduling/origin-job.ts';
+import type { AttemptPlace, JobResult, JobView } from '../rules/scheduling/origin-job.ts';
 import type { ActiveJob } from './active-job.ts';
 
 export type EndedResult = Extract<JobResult, { kind: 'ended' }>;
@@ -55,7 +55,10 @@ export function itemOf(group: ActiveJob, index: number): ActiveJob {
   return { ...group, job: itemIdOf(group.job, index), spec: { ...spec, command }, streams: null };
 }
 
-/** The items of a group that have started; null if that is unknown, or if the job is no group. */
+/**
+ * The items of a group that have started. Null if the job is no group, or if the executor may have
+ * lost their list.
+ */
 export function begunItems({ spec }: ActiveJob, { ended }: EndedResult): readonly ItemEnd[] | null {
   if (spec.group === undefined) return null;
   if (ended.items !== undefined) return ended.items;
@@ -65,46 +68,58 @@ export function begunItems({ spec }: ActiveJob, { ended }: EndedResult): readonl
   return mayListBeLost ? null : [];
 }
 
-/** The result of an item that another one followed. */
-export function earlierItemResult(group: EndedResult, item: ItemEnd): EndedResult {
+/** The end of an item that another one followed, as if the executor had reported it alone. */
+function endOfEarlierItem(
+  group: Pick<JobEnded, 'job' | 'attempt' | 'lost'>,
+  item: ItemEnd,
+): JobEnded {
   // If the executor's disk has lost output, any item may be affected.
-  const { job, attempt, lost } = group.ended;
+  const { job, attempt, lost } = group;
   const facts = { ...emptyResult(item.outcome), lost, ...item };
-  return { ...group, ended: { t: 'job.ended', job, attempt, changes: null, ...facts } };
+  return { t: 'job.ended', job, attempt, changes: null, ...facts };
 }
 
 /** The results of an ended group's items. What is known only of the whole goes to the last one. */
 export function itemResults(group: EndedResult, items: readonly ItemEnd[]): EndedResult[] {
   return items.map((item, index) => {
     const isLast = index === items.length - 1;
-    return isLast
-      ? { ...group, ended: { ...group.ended, ...item } }
-      : earlierItemResult(group, item);
+    const ended = isLast ? { ...group.ended, ...item } : endOfEarlierItem(group.ended, item);
+    return { ...group, ended };
   });
 }
 
-/**
- * Makes a provisional result for a group whose last item still runs. Returns null if the group has
- * no node yet.
- */
-export function resultSoFar(job: JobId, view: JobView | null): EndedResult | null {
-  if (view?.place == null) return null;
+/** The scheduler's status of a group that has a node. */
+interface PlacedGroup extends JobView {
+  readonly job: JobId;
+  readonly place: AttemptPlace;
+}
 
-  const { place, attempt, route, automatic, reruns, syncMs, submittedAtMs } = view;
-  const ended: JobEnded = {
-    t: 'job.ended',
-    job,
-    attempt,
-    changes: null,
-    ...emptyResult({ kind: 'exited', code: 0 }),
+/**
+ * The result of an item that has ended while its group still runs. The group has no result yet, so
+ * the node and the times are taken from its status.
+ */
+export function resultOfEarlierItem(group: PlacedGroup, item: ItemEnd): EndedResult {
+  const { place, route, automatic, reruns, syncMs } = group;
+  return {
+    kind: 'ended',
+    place,
+    ended: endOfEarlierItem(group, item),
+    // Attempts are numbered from 1, so the number of the present one is also their count.
+    attempts: group.attempt,
+    queueMs: place.reservedAtMs - group.submittedAtMs,
+    // The scheduler works this time out only when the whole group ends, so the item reports none.
+    dispatchMs: 0,
+    syncMs,
+    route,
+    automatic,
+    reruns,
   };
-  const times = { queueMs: Math.max(0, place.reservedAtMs - submittedAtMs), dispatchMs: 0, syncMs };
-  return { kind: 'ended', place, ended, attempts: attempt, ...times, route, automatic, reruns };
 }
 
 /**
  * The outcome that decides if a group's changes come home. Its items share a tree, so all changes
- * do if one item ended by itself. Undefined if none did.
+ * do if one item ended by itself. Of such items, the first failure counts, or else a success.
+ * Undefined if no item ended by itself.
  */
 export function outcomeForChanges(items: readonly ItemEnd[]): Outcome | undefined {
   const uninterrupted = items.map(({ outcome }) => outcome).filter(endedByItself);
@@ -117,8 +132,8 @@ export function outcomeForChanges(items: readonly ItemEnd[]): Outcome | undefine
 type OutputSizes = Pick<ItemEnd, 'stdout_bytes' | 'stderr_bytes'>;
 
 /**
- * The event that tells a client that exactly `count` items have started. The last one has the
- * remaining output.
+ * The event that tells a client that exactly `count` items have started. It has the sizes of the
+ * outputs of all but the last of them, which gets the remaining output.
  */
 export const begunEvent = (
   count: number,
@@ -137,7 +152,8 @@ export const begunEvent = (
  */
 export function eventsOfEnded(job: JobId, finished: ReadonlyMap<JobId, JobRecord>): GroupEvent[] {
   const group = finished.get(job);
-  if (group?.group !== job) return [];
+  const isEndedGroup = group !== undefined && group.group === job;
+  if (!isEndedGroup) return [];
 
   const possibleIds = Array.from({ length: GROUP_ITEMS_MAX }, (_, index) => itemIdOf(job, index));
   const items = possibleIds.flatMap((id) => finished.get(id) ?? []);

@@ -6,7 +6,7 @@ import type { JobRecord } from '../../protocol/job-record.ts';
 import { leavesOnlyIfWorthIt, runsInBackground } from '../../protocol/job-spec.ts';
 import type { ItemEnd } from '../../protocol/jobs.ts';
 import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
-import { cliCommand, type JobId } from '../../util/index.ts';
+import { type AttemptKey, cliCommand, type JobId } from '../../util/index.ts';
 import { shownCommand } from '../executor/job-end.ts';
 import { endedByShutdown } from '../rules/node-away-text.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
@@ -15,12 +15,11 @@ import { closeItems, closeJob } from './close-job.ts';
 import {
   begunEvent,
   begunItems,
-  earlierItemResult,
   type EndedResult,
   itemOf,
   itemResults,
   outcomeForChanges,
-  resultSoFar,
+  resultOfEarlierItem,
 } from './groups.ts';
 import { factsOfJob, type OriginParts, type ProjectSync } from './origin-parts.ts';
 import { recordOf, returningRecordOf, withChanges } from './records/job-records.ts';
@@ -50,7 +49,7 @@ export class OriginEnds {
 
   /** Finishes a job. If it ran in a tree, its changes are first brought back from there. */
   finish(job: JobId, result: JobResult): void {
-    const { jobs, ports, projects, isDaemonEnding } = this.#parts;
+    const { jobs, ports, isDaemonEnding } = this.#parts;
     const active = jobs.get(job);
     if (active === undefined || active.stage.at === 'returning') return;
     // Work that fails because this daemon stops is not the job's end: the next daemon finds the job
@@ -63,35 +62,51 @@ export class OriginEnds {
     const items = result.kind === 'ended' ? this.#announceBegunItems(active, result) : [];
     const drafts = { job: this.#recordOf(active, result), items };
 
-    if (result.kind === 'ended' && projects !== undefined && ranInTree(result, projects.returns))
-      this.#bringChangesBack(active, result, drafts, projects.returns);
-    else this.#closeWithoutChanges(active, result, drafts);
+    if (result.kind !== 'ended') return this.#closeWithoutChanges(active, result, drafts);
+
+    const returns = this.#returnsIfRanInTree(result.ended, result.place);
+    if (returns === null) this.#closeWithoutChanges(active, result, drafts);
+    else this.#bringChangesBack(active, result, drafts, returns);
   }
 
   /** Finishes the items of a group that have ended, while its last item keeps running. */
-  async finishEarlierItems(group: ActiveJob, ended: readonly ItemEnd[]): Promise<void> {
-    const { origin, projects, isDaemonEnding } = this.#parts;
-    const result = resultSoFar(group.job, origin.view(group.job, nowMs()));
-    const isRepeated = group.runningLastItem !== undefined;
-    const isAnItemLeft = ended.length < (group.spec.group?.commands.length ?? 0);
-    if (result === null || isRepeated || !isAnItemLeft) return;
+  async finishEarlierItems(group: ActiveJob, endedItems: readonly ItemEnd[]): Promise<void> {
+    const { origin, isDaemonEnding } = this.#parts;
+    const { job } = group;
+    const status = origin.view(job, nowMs());
+    // The scheduler may be done with the group, or may have put it back in the queue.
+    if (status === null || status.place === null) return;
 
-    group.runningLastItem = ended.length;
-    group.client?.onEvent({ ...begunEvent(ended.length + 1, ended), is_slow: true });
+    const wasReportedBefore = group.runningLastItem !== undefined;
+    const isAnItemLeft = endedItems.length < (group.spec.group?.commands.length ?? 0);
+    if (wasReportedBefore || !isAnItemLeft) return;
 
-    const results = ended.map((item) => earlierItemResult(result, item));
+    group.runningLastItem = endedItems.length;
+    group.client?.onEvent({ ...begunEvent(endedItems.length + 1, endedItems), is_slow: true });
+
+    const { place, attempt } = status;
+    const results = endedItems.map((item) => resultOfEarlierItem({ ...status, job, place }, item));
     const drafts = this.#itemRecords(group, results);
-    const outcome = outcomeForChanges(ended);
-    if (outcome === undefined || projects === undefined || !ranInTree(result, projects.returns))
-      return closeItems(this.#parts, group, drafts, result);
+    const outcome = outcomeForChanges(endedItems);
+    if (outcome === undefined) return closeItems(this.#parts, group, drafts, place);
 
-    const firstItem = itemIdOf(group.job, 0);
-    const returned = await projects.returns.bringBackPart(result.ended, firstItem, outcome);
+    const returns = this.#returnsIfRanInTree({ job, attempt }, place);
+    if (returns === null) return closeItems(this.#parts, group, drafts, place);
+
+    const firstItem = itemIdOf(job, 0);
+    const returned = await returns.bringBackPart({ job, attempt }, firstItem, outcome);
     // If their changes did not come, these items wait for the round at the end of the group.
     if (isDaemonEnding() || returned.missing !== null) return;
 
     const items = drafts.map((item) => withChanges(item, returned));
-    closeItems(this.#parts, group, items, result);
+    closeItems(this.#parts, group, items, place);
+  }
+
+  /** The service that brings the attempt's changes back; null if the attempt ran in no tree. */
+  #returnsIfRanInTree(attempt: AttemptKey, place: AttemptPlace): Returns | null {
+    const returns = this.#parts.projects?.returns;
+    if (returns === undefined) return null;
+    return returns.nodeOf(attempt) === place.node ? returns : null;
   }
 
   /**
@@ -110,7 +125,7 @@ export class OriginEnds {
   #closeWithoutChanges(active: ActiveJob, result: JobResult, drafts: DraftRecords): void {
     const advice =
       result.kind === 'unknown' ? this.#adviceOnUnknownOutcome(active, result.place) : [];
-    closeItems(this.#parts, active, drafts.items, result);
+    if (result.kind === 'ended') closeItems(this.#parts, active, drafts.items, result.place);
     closeJob(this.#parts, active, withNotices(drafts.job, advice), result);
   }
 
@@ -120,7 +135,8 @@ export class OriginEnds {
     { node, name }: AttemptPlace,
   ): readonly string[] {
     const { projects, jobLinks } = this.#parts;
-    const adviceOnChanges = projects?.returns.lost(job, node, runsInBackground(spec)) ?? [];
+    const mayGoOn = runsInBackground(spec);
+    const adviceOnChanges = projects?.returns.lost(job, node, mayGoOn) ?? [];
     if (adviceOnChanges.length > 0) return adviceOnChanges;
 
     const isNodeInReach = jobLinks.executor(node) !== null;
@@ -157,7 +173,8 @@ export class OriginEnds {
   }
 
   /**
-   * Closes a job whose changes have come or can't be fetched, unless the next daemon is to do it.
+   * Closes a job whose changes have come or can't be fetched. If this daemon is ending, that is
+   * left to the next one.
    */
   async #closeWithChanges(
     active: ActiveJob,
@@ -174,7 +191,7 @@ export class OriginEnds {
     if (isDaemonEnding()) return;
 
     const items = drafts.items.map((item) => withChanges(item, returned));
-    closeItems(this.#parts, active, items, result);
+    closeItems(this.#parts, active, items, result.place);
 
     // If the node went down, the record's error says only that, and not where the changes are.
     const needsAdvice = returned.missing !== null && endedByShutdown(draft);
@@ -212,9 +229,6 @@ export class OriginEnds {
     });
   }
 }
-
-const ranInTree = ({ ended, place }: EndedResult, returns: Returns): boolean =>
-  returns.nodeOf(ended) === place.node;
 
 function enterReturningStage(active: ActiveJob, draft: JobRecord, nodeName: string): void {
   const detail = `brings changes back from ${nodeName}`;
