@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
-import type { ApiResults, RunObject } from '../../protocol/control-reports.ts';
+import type { ApiResults } from '../../protocol/control-reports.ts';
 import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import {
@@ -32,13 +32,13 @@ import {
   activeJobOf,
   addResultNotice,
   connectedAttemptOf,
-  type EndRequest,
   type OnEvent,
-  requestEnd,
 } from './active-job.ts';
 import { answerUnfinished, lateAnswer, notifyFollowers, recordOfActive } from './client-answers.ts';
+import { endJob } from './end-requests.ts';
 import { asSubmitted, eventsOfEnded } from './groups.ts';
 import { receiveFromExecutor } from './incoming-messages.ts';
+import { addJobWithClient, openClientStreams, stopReadingOutput } from './job-clients.ts';
 import { acceptBackgroundJob, acceptForegroundJob } from './job-intake.ts';
 import { JobWaits } from './job-waits.ts';
 import { backgroundEntryOf, openEntryOf, type ParentJob } from './journal/entry-conversion.ts';
@@ -47,18 +47,12 @@ import { outlastsClient } from './long-waits.ts';
 import { carryOutEffect } from './origin-effects.ts';
 import { OriginEnds, type PartsWithEnds } from './origin-ends.ts';
 import { isUnfinished, type OriginParts, type OriginServiceOptions } from './origin-parts.ts';
-import {
-  type ClientStreams,
-  type EarlierProgress,
-  OriginStreams,
-  type OutputBytes,
-} from './origin-streams.ts';
+import { type ClientStreams, OriginStreams, type OutputBytes } from './origin-streams.ts';
 import { sendToExecutor } from './outgoing-messages.ts';
 import { resumedRecordOf } from './records/job-records.ts';
 import { StepTimes } from './records/job-trace.ts';
 import { withoutApplyAdvice } from './records/record-notices.ts';
 import { OriginRestore } from './restore-jobs.ts';
-import { CANCELLED_BEFORE_PLACEMENT } from './unplaced-results.ts';
 
 export interface SubmittedJob {
   readonly job: JobId;
@@ -180,13 +174,13 @@ export class OriginService {
    * answered.
    */
   submit(
-    asked: JobSpec,
+    requestedSpec: JobSpec,
     client: ClientStreams,
     onEvent: OnEvent,
     parent: ParentJob | null = null,
     environment: ClientEnvironment | null = null,
   ): SubmittedJob {
-    const { job, spec } = asSubmitted(newJobId(), asked);
+    const { job, spec } = asSubmitted(newJobId(), requestedSpec);
     const isBackground = runsInBackground(spec);
     if (isBackground && spec.stdin)
       throw new MeshError('bad_argument', 'a job in the background has no stdin; nothing was run');
@@ -199,8 +193,8 @@ export class OriginService {
       ...(isBackground && environment !== null && { environment }),
     };
     const active = activeJobOf(entry, environment, new StepTimes(nowMs()));
-    const result = this.#addJob(active, onEvent);
-    this.#openStreams(active, client);
+    const result = addJobWithClient(this.#parts, active, onEvent);
+    openClientStreams(this.#parts, active, client);
 
     if (isBackground) {
       stopReadingOutput(active);
@@ -231,8 +225,8 @@ export class OriginService {
     }
 
     const active = activeJobOf(entry, environment);
-    const result = this.#addJob(active, onEvent);
-    this.#openStreams(active, client, {
+    const result = addJobWithClient(this.#parts, active, onEvent);
+    openClientStreams(this.#parts, active, client, {
       received,
       fromEarlierAttempts: { stdout: entry.stdout_before, stderr: entry.stderr_before },
       stdinBytes: entry.place === null ? null : entry.stdin_bytes,
@@ -305,15 +299,15 @@ export class OriginService {
   }
 
   /**
-   * Cancels the job.
+   * Cancels the job. The id of a group's running last item cancels that group.
    * @returns false if it is unknown or has finished
    */
   cancel(job: JobId): boolean {
-    return this.#endJob(this.#groupEndingWith(job)?.job ?? job, { kind: 'cancelled' });
+    const group = this.#runningGroupWithLastItem(job);
+    return endJob(this.#parts, this.#restore, group?.job ?? job, { kind: 'cancelled' });
   }
 
-  /** The running group whose last item has this id. */
-  #groupEndingWith(item: JobId): ActiveJob | undefined {
+  #runningGroupWithLastItem(item: JobId): ActiveJob | undefined {
     const group = this.#jobs.get(groupIdOf(item));
     return group?.runningLastItem === itemIndexOf(item) ? group : undefined;
   }
@@ -328,52 +322,13 @@ export class OriginService {
     return active !== undefined;
   }
 
-  /** Ends every job of this origin for `down`. Nobody cancelled them, so their result is `lost`. */
-  cancelAll(): void {
-    for (const job of this.openJobs) this.#endJob(job, { kind: 'lost', reason: DAEMON_DOWN });
-  }
-
-  /** @returns false if the job is unknown or has finished */
-  #endJob(job: JobId, request: EndRequest): boolean {
-    if (this.#isDaemonEnding) return false;
-
-    const active = this.#jobs.get(job);
-    if (active === undefined) return this.#restore.cancel(job) || this.#endResumed(job);
-
-    if (active.endRequest === null) this.#parts.store.note({ e: 'cancel', job });
-    requestEnd(active, request);
-    this.#interruptStage(active);
-    return true;
-  }
-
-  #interruptStage({ job, stage }: ActiveJob): void {
-    switch (stage.at) {
-      case 'accepted':
-        // The request is seen before the job would go to the scheduler.
-        return;
-      case 'examining':
-        return this.#parts.ends.finish(job, CANCELLED_BEFORE_PLACEMENT);
-      case 'scheduled':
-        return this.post({ kind: 'cancel', job });
-      case 'returning':
-        return this.#parts.projects?.returns.giveUp(job);
-    }
-  }
-
   /**
-   * Ends a job that was reported as unknown but is still running.
-   * @returns false if the job is not such a job
+   * Ends every job of this origin for `down`. Nobody cancelled them, so their result is `lost`, but
+   * see `endJob` for those that wait for their clients.
    */
-  #endResumed(job: JobId): boolean {
-    const { origin, store } = this.#parts;
-    if (!origin.resumedJobs.includes(job)) return false;
-
-    const unresolved = store.unresolved.find(
-      (attempt) => attempt.job === job && !attempt.mustBeEnded,
-    );
-    if (unresolved !== undefined) store.noteUnresolved({ ...unresolved, mustBeEnded: true });
-    this.post({ kind: 'cancel', job });
-    return true;
+  cancelAll(): void {
+    for (const job of this.openJobs)
+      endJob(this.#parts, this.#restore, job, { kind: 'lost', reason: DAEMON_DOWN });
   }
 
   /**
@@ -393,7 +348,9 @@ export class OriginService {
   records(isWanted: (record: JobRecord) => boolean = isListed): readonly JobRecord[] {
     const atMs = nowMs();
     const resumed = this.#parts.origin.resumedJobs;
-    const active = [...this.#jobs.values()].map((one) => recordOfActive(this.#parts, one, atMs));
+    const active = [...this.#jobs.values()].map((activeJob) =>
+      recordOfActive(this.#parts, activeJob, atMs),
+    );
     const waiting = this.#restore.waitingForClient.flatMap(
       (job) => this.#restore.record(job) ?? [],
     );
@@ -425,10 +382,13 @@ export class OriginService {
 
   /** The submitter's environment. It has PWD only if that names the job's directory. */
   environmentOf(job: JobId): ClientEnvironment | null {
-    const { environment = null, shownCwd } = this.#jobs.get(job) ?? {};
-    if (environment === null || shownCwd !== null) return environment;
-    const { PWD: _elsewhere, ...others } = environment;
-    return others;
+    const active = this.#jobs.get(job);
+    if (active === undefined || active.environment === null) return null;
+
+    const isPwdRight = active.shownCwd !== null;
+    if (isPwdRight) return active.environment;
+    const { PWD: _elsewhere, ...withoutPwd } = active.environment;
+    return withoutPwd;
   }
 
   /** Whether processes that the job's command leaves running on this machine may go on. */
@@ -461,7 +421,7 @@ export class OriginService {
     const finished = this.#parts.store.finished.get(job);
     if (finished !== undefined) return this.#asOfNow(finished, this.#parts.origin.resumedJobs);
 
-    const group = this.#groupEndingWith(job);
+    const group = this.#runningGroupWithLastItem(job);
     if (group !== undefined) return { ...recordOfActive(this.#parts, group), job };
 
     return this.#restore.record(job);
@@ -539,8 +499,8 @@ export class OriginService {
   linkDown(node: NodeId): void {
     this.post({ kind: 'link_down', node });
 
-    // Don't wait for a stopped node: it won't be back soon, and the changes of an interrupted job
-    // are held anyway.
+    // The changes of jobs that the node has ended on going down are not waited for: it won't be
+    // back soon, and the changes of an interrupted job are held anyway.
     for (const { job, stage } of this.#jobs.values()) {
       if (stage.at !== 'returning' || stage.shownRecord.executed_on_id !== node) continue;
       if (stage.isNodeDown) this.#parts.projects?.returns.giveUp(job);
@@ -551,43 +511,13 @@ export class OriginService {
     this.post({ kind: 'nodes_changed' });
   }
 
-  /** @returns the answer for the job's client */
-  #addJob(active: ActiveJob, onEvent: OnEvent): Promise<RunObject> {
-    this.#jobs.set(active.job, active);
-    return new Promise((resolve) => {
-      active.client = { onEvent, resolve };
-    });
-  }
-
-  /**
-   * Opens the client's streams. The end of stdin is journalled, so that another daemon can take the
-   * job over.
-   */
-  #openStreams(active: ActiveJob, client: ClientStreams, earlier?: EarlierProgress): void {
-    const { job, spec } = active;
-    const onStdinEnded = (bytes: number): void => {
-      if (isUnfinished(this.#parts, active))
-        this.#parts.store.note({ e: 'stdin_ended', job, bytes });
-    };
-    active.streams = new OriginStreams(
-      { ...client, jobOutlastsClient: outlastsClient(spec) },
-      onStdinEnded,
-      earlier,
-    );
-  }
-
+  /** Answers those who wait for this job and, if it was the last one, those who wait for all. */
   #answerWaits(ended: JobId): void {
     this.#waits.answerAllFor(ended);
 
     if (this.openJobs.length > 0) return;
     for (const callback of this.#idleCallbacks.splice(0)) callback();
   }
-}
-
-/** Nobody reads the output of a background job here; the executor's log keeps it. */
-function stopReadingOutput(active: ActiveJob): void {
-  active.streams?.leaveAttemptRunning();
-  active.streams = null;
 }
 
 export const newJobId = (): JobId => makeJobId(Date.now(), randomBytes(16));

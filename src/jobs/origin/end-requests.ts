@@ -1,0 +1,62 @@
+// Passes a request to end a job on to whatever holds the job at the moment.
+import type { JobId } from '../../util/index.ts';
+import { type ActiveJob, type EndRequest, requestEnd } from './active-job.ts';
+import type { PartsWithEnds } from './origin-ends.ts';
+import type { OriginParts } from './origin-parts.ts';
+import type { OriginRestore } from './restore-jobs.ts';
+import { CANCELLED_BEFORE_PLACEMENT } from './unplaced-results.ts';
+
+/**
+ * Begins to end a job. A job of an earlier daemon that still waits for its client counts as
+ * cancelled, whatever the request.
+ * @returns false if the job is unknown or has finished, or if this daemon is ending
+ */
+export function endJob(
+  parts: PartsWithEnds,
+  restore: Pick<OriginRestore, 'cancel'>,
+  job: JobId,
+  request: EndRequest,
+): boolean {
+  if (parts.isDaemonEnding()) return false;
+
+  const active = parts.jobs.get(job);
+  if (active === undefined) {
+    const wasWaitingForClient = restore.cancel(job);
+    if (wasWaitingForClient) return true;
+    return endResumedJob(parts, job);
+  }
+
+  if (active.endRequest === null) parts.store.note({ e: 'cancel', job });
+  requestEnd(active, request);
+  interruptStage(parts, active);
+  return true;
+}
+
+function interruptStage(parts: PartsWithEnds, { job, stage }: ActiveJob): void {
+  switch (stage.at) {
+    case 'accepted':
+      // The request is seen before the job would go to the scheduler.
+      return;
+    case 'examining':
+      return parts.ends.finish(job, CANCELLED_BEFORE_PLACEMENT);
+    case 'scheduled':
+      return parts.post({ kind: 'cancel', job });
+    case 'returning':
+      return parts.projects?.returns.giveUp(job);
+  }
+}
+
+/**
+ * Ends a job that was reported with an unknown outcome, but whose node has since said that it runs.
+ * @returns false for any other job
+ */
+function endResumedJob({ origin, store, post }: OriginParts, job: JobId): boolean {
+  if (!origin.resumedJobs.includes(job)) return false;
+
+  const unresolved = store.unresolved.find(
+    (attempt) => attempt.job === job && !attempt.mustBeEnded,
+  );
+  if (unresolved !== undefined) store.noteUnresolved({ ...unresolved, mustBeEnded: true });
+  post({ kind: 'cancel', job });
+  return true;
+}

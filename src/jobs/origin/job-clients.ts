@@ -1,0 +1,48 @@
+// Joins a job to the client that waits for it: for its events, its answer and its streams.
+import type { RunObject } from '../../protocol/control-reports.ts';
+import type { ActiveJob, OnEvent } from './active-job.ts';
+import { outlastsClient } from './long-waits.ts';
+import { isUnfinished, type OriginParts } from './origin-parts.ts';
+import { type ClientStreams, type EarlierProgress, OriginStreams } from './origin-streams.ts';
+
+/**
+ * Adds the job to the unfinished ones.
+ * @returns the answer for the job's client
+ */
+export function addJobWithClient(
+  { jobs }: OriginParts,
+  active: ActiveJob,
+  onEvent: OnEvent,
+): Promise<RunObject> {
+  jobs.set(active.job, active);
+  return new Promise((resolve) => {
+    active.client = { onEvent, resolve };
+  });
+}
+
+/**
+ * Opens the client's streams. The end of stdin is journalled, so that another daemon can take the
+ * job over.
+ */
+export function openClientStreams(
+  parts: OriginParts,
+  active: ActiveJob,
+  client: ClientStreams,
+  earlier?: EarlierProgress,
+): void {
+  const { job, spec } = active;
+  const onStdinEnded = (bytes: number): void => {
+    if (isUnfinished(parts, active)) parts.store.note({ e: 'stdin_ended', job, bytes });
+  };
+  active.streams = new OriginStreams(
+    { ...client, jobOutlastsClient: outlastsClient(spec) },
+    onStdinEnded,
+    earlier,
+  );
+}
+
+/** Nobody reads the output of a background job here; the executor's log keeps it. */
+export function stopReadingOutput(active: ActiveJob): void {
+  active.streams?.leaveAttemptRunning();
+  active.streams = null;
+}
