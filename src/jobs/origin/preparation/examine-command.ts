@@ -68,7 +68,10 @@ export interface ExaminedCommand extends SubmittedCommand {
   readonly variables: ClientEnvironment;
   readonly classified: Classification;
   readonly routing: Routing;
-  /** The programs that the command calls. None are examined if the job surely runs here. */
+  /**
+   * The programs that the command calls, with the directory and the variables that they get. The
+   * list of calls is empty if the job surely runs here.
+   */
   readonly caller: CallerInFolder;
   readonly viewNeeds: ViewNeeds;
 }
@@ -76,28 +79,33 @@ export interface ExaminedCommand extends SubmittedCommand {
 export const mayRunElsewhere = (routing: Routing): boolean =>
   routing.mayLeaveAutomatically || routing.isPlacedByUser;
 
+/**
+ * Classifies the command, and finds out who chooses its node. If it may run on another node, the
+ * makefiles and shell scripts that it calls are read, too.
+ */
 export async function examineCommand(
   submitted: SubmittedCommand,
   context: PreparationContext,
 ): Promise<ExaminedCommand> {
   const { spec, environment } = submitted;
-  const reader = readerFor(spec);
+  const reader = sharedOrNewReader(spec);
   const variables = variablesOf(submitted);
 
   const [classified] = await Promise.all([
     classifyInProject(spec, context.lists, environment, reader),
+    // The history answers for the right project only once it has found that project.
     context.history?.loadProject(spec.cwd),
   ]);
-  const routing = await routingOf(submitted, classified, context);
+  const routing = await decideRouting(submitted, classified, context);
 
-  const invocations = mayRunElsewhere(routing) ? classified.invocations : [];
+  const directInvocations = classified.invocations;
+  const invocationsToFollow = mayRunElsewhere(routing) ? directInvocations : [];
   const machine = context.probe.facts();
-  const caller = await callerOf(spec, invocations, { env: variables, reader, machine });
-  const viewNeeds = viewNeedsOf(
-    requiredTools(spec.requires),
-    classified.invocations,
-    caller.calls.map(({ invocation }) => invocation),
-  );
+  const caller = await followCalls(spec, invocationsToFollow, { env: variables, reader, machine });
+
+  const directAndNestedInvocations = caller.calls.map(({ invocation }) => invocation);
+  const required = requiredTools(spec.requires);
+  const viewNeeds = viewNeedsOf(required, directInvocations, directAndNestedInvocations);
 
   return { ...submitted, variables, classified, routing, caller, viewNeeds };
 }
@@ -108,7 +116,7 @@ function variablesOf({ spec, environment }: SubmittedCommand): ClientEnvironment
   return { ...environment, ...spec.env };
 }
 
-async function routingOf(
+async function decideRouting(
   submitted: SubmittedCommand,
   classified: Classification,
   context: PreparationContext,
@@ -129,7 +137,8 @@ async function routingOf(
   };
 }
 
-async function callerOf(
+/** Finds the programs that the invocations call, also through makefiles and shell scripts. */
+async function followCalls(
   spec: JobSpec,
   invocations: Classification['invocations'],
   { env, reader, machine }: Omit<Caller, 'calls'>,
@@ -150,7 +159,7 @@ let lastReader: {
   readonly reader: SmallFileReader;
 } | null = null;
 
-function readerFor({ batch }: JobSpec): SmallFileReader {
+function sharedOrNewReader({ batch }: JobSpec): SmallFileReader {
   if (batch === undefined) return new SmallFileReader();
   if (lastReader?.batch !== batch || nowMs() - lastReader.atMs > READER_SHARED_MS)
     lastReader = { batch, atMs: nowMs(), reader: new SmallFileReader() };

@@ -55,13 +55,13 @@ export async function examineProject(
   context: PreparationContext,
 ): Promise<ExaminedProject> {
   const scan = await scanProject(command, context);
-  const sent = context.projects?.placeOf(command.job) ?? null;
+  const sentProject = context.projects?.placeOf(command.job) ?? null;
 
   const { routing, caller } = command;
   const outgoing = {
     ...command,
     calls: caller.calls,
-    sent,
+    sent: sentProject,
     terms: scan.terms,
     isNamed: routing.isPlacedByUser,
   };
@@ -76,7 +76,7 @@ export async function examineProject(
     : scan.files;
 
   return {
-    sentRoot: sent?.root ?? null,
+    sentRoot: sentProject?.root ?? null,
     syncTerms: servers.workspace,
     hasNodeToGoTo,
     files,
@@ -94,7 +94,8 @@ async function scanProject(
   let files: FileFindings = { scope: { kind: 'not examined' }, reasonToStay: null };
   if (routing.isTooShortToSend || projects === null) return { terms: null, files };
 
-  // The service asks this once it has found the project, so that it need not scan one that stays.
+  // `projects.terms` may call this once it has found the project, so that it need not scan one that
+  // stays. If it does not, `files` remains 'not examined'.
   const whyStay = async (roots: readonly string[]): Promise<StaysHere | null> => {
     files = await examineFiles(command, { kind: 'synced', roots });
     return files.reasonToStay?.reason ?? null;

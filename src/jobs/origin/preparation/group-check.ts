@@ -41,7 +41,7 @@ async function isLikeGroup(
   if (classified.class !== group.classified.class) return false;
   if (!classified.tools.every((tool) => group.classified.tools.includes(tool))) return false;
 
-  // No calls were examined, because the group stays on this machine whatever its programs need.
+  // A group has no examined calls if it stays on this machine whatever its programs need.
   if (caller.calls.length === 0) return true;
 
   const calls = await callsOf(classified.invocations, caller.cwd, caller.reader, caller.env);

@@ -24,6 +24,8 @@ const SCRIPT_FOLDERS_MAX = 16;
  * runs.
  */
 const INTERACTIVE_SHELL: JobSpec['command'] = { kind: 'argv', argv: ['sh', '-i'] };
+/** In place of the submitter's variables, this has tools searched in the login PATH. */
+const LOGIN_ENVIRONMENT = null;
 
 /** Classifies a command by its words, and by the package scripts and shell functions it runs. */
 export async function classifyInProject(
@@ -48,7 +50,7 @@ export async function classifyInProject(
       isAttended: terminal !== null && env['CI'] === undefined,
       env: { ...environment, ...env },
       scripts: (name) => scriptIn(cwd, name),
-      scriptsAt: (named, name) => scriptIn(directoryFrom(cwd, named), name),
+      scriptsAt: (folder, name) => scriptIn(directoryFrom(cwd, folder), name),
     });
 
   // The first pass knows no scripts, and shows in which folders they are looked for.
@@ -82,7 +84,10 @@ export async function whyItMustLeave(
   const facts = probe.facts();
   const isHere = (tool: string): boolean =>
     found.includes(tool) || Object.hasOwn(facts.tools, tool);
-  if (requirementReasons(spec.requires, facts, null, isHere).length > 0) return 'requirement';
+  // Without a load, the memory that is free at present is not looked at.
+  const load = null;
+  const unmetRequirements = requirementReasons(spec.requires, facts, load, isHere);
+  if (unmetRequirements.length > 0) return 'requirement';
   return containerTools.every(isHere) ? undefined : 'containers';
 }
 
@@ -112,7 +117,7 @@ export async function classOf(
   const reader = new SmallFileReader();
   const classified = await classifyInProject(spec, lists, environment, reader);
   const { locks, settingsFault } = await locksOf(spec, reader, async () => classified);
-  const mustLeave = await whyItMustLeave(spec, classified, probe, null);
+  const mustLeave = await whyItMustLeave(spec, classified, probe, LOGIN_ENVIRONMENT);
 
   const jobClass = classified.class;
   const isLight = jobClass === 'light' || (jobClass === 'other' && !isOverloaded);

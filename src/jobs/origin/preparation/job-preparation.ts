@@ -63,7 +63,7 @@ export async function prepareJob(
   if (group !== undefined) await checkItemsAreAlike(command, project, context.lists);
 
   const findings = { command, project };
-  const { placement, settingsFault } = await placementOf(findings, context);
+  const { placement, settingsFault } = await requestForPlacement(findings, context);
   const cwd = await describeDirectory(findings, context);
   const notices = [...placementNotices(findings, context), ...faultNotices(settingsFault)];
   const sentContext = await sentContextOf(findings, context);
@@ -81,7 +81,8 @@ export async function prepareJob(
   };
 }
 
-async function placementOf(
+/** Gathers what placement asks of a node, and notes the versions of the tools here for the sync. */
+async function requestForPlacement(
   { command, project }: Findings,
   context: PreparationContext,
 ): Promise<{ readonly placement: PlacementRequest; readonly settingsFault: string | null }> {
@@ -138,7 +139,8 @@ async function whyUnsyncedJobStays({ command, project }: Findings): Promise<Stay
   const { spec, routing, caller, environment } = command;
   if (project.syncTerms !== null || !mayRunElsewhere(routing)) return null;
 
-  const gitReason = await gitReasonToStay(caller, null, environment);
+  const syncedRoots = null;
+  const gitReason = await gitReasonToStay(caller, syncedRoots, environment);
   if (gitReason !== null) return gitReason;
   if (routing.isPlacedByUser) return null;
   if (project.files.reasonToStay !== null) return project.files.reasonToStay.reason;
@@ -162,7 +164,8 @@ function newerReleaseNeed(
   if (locks.length > 0) return { isOlder, lack: 'knows no locks' };
   if (unrecorded === true) return { isOlder, lack: 'records every shell' };
 
-  // The releases that have no tunnels to local servers also lack the following.
+  // `servers.isOlder` finds the releases without tunnels to local servers. The same releases lack
+  // groups, and terminals for background jobs.
   if (servers === undefined) return undefined;
   if (group !== undefined) return { isOlder: servers.isOlder, lack: 'takes no groups of commands' };
   if (runsInBackground(spec) && terminal !== null)
@@ -182,6 +185,7 @@ async function describeDirectory(
   const evidence = await directories.evidence(spec.cwd, { git: needsSameCheckout });
 
   const startsInHome = !sendsFiles && (spec.shell === true || spec.in_home === true);
+  // An empty path relative to the home directory names the home directory itself.
   return startsInHome ? { ...evidence, home_relative: '' } : evidence;
 }
 
@@ -228,7 +232,7 @@ async function sentContextOf(
     ports: project.tunnelledPorts,
   };
   const runsHereAsSubmitter = user === null && !mayRunElsewhere(routing);
-  const [settings, context] = await Promise.all([
+  const [settings, jobContext] = await Promise.all([
     toolSettings(caller, project.sentRoot),
     captureContext(source, runsHereAsSubmitter),
   ]);
@@ -236,6 +240,6 @@ async function sentContextOf(
   return {
     ...(settings.length > 0 && { settings }),
     ...(namedVariables.length > 0 && { variables: namedVariables.slice(0, VARIABLES_MAX) }),
-    ...(context !== undefined && { context }),
+    ...(jobContext !== undefined && { context: jobContext }),
   };
 }

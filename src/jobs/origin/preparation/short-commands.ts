@@ -24,7 +24,7 @@ export async function isTooShortToSend(
   { probe, projects, history, ownLoad }: ShortCommandContext,
 ): Promise<boolean> {
   if (history === undefined || ownLoad === undefined) return false;
-  if (!mayStayForItsLength(spec, classified)) return false;
+  if (!mayStayIfShort(spec, classified)) return false;
 
   const usualS = history.estimate(spec.cwd, spec.command);
   if (usualS === null || usualS >= SHORT_COMMAND_S) return false;
@@ -35,15 +35,16 @@ export async function isTooShortToSend(
 
   // An overloaded node passes commands on. It keeps only a build that has never had any work to
   // speak of.
-  const longestS = history.longestS(spec.cwd, spec.command) ?? Number.POSITIVE_INFINITY;
-  const isIdleBuild = classified.class === 'heavy' && longestS < SHORT_COMMAND_S;
+  const longestS = history.longestS(spec.cwd, spec.command);
+  const wasAlwaysShort = longestS !== null && longestS < SHORT_COMMAND_S;
+  const isIdleBuild = classified.class === 'heavy' && wasAlwaysShort;
   if (load.overloaded && !isIdleBuild) return false;
 
   const found = await toolsHere(probe, classified.tools);
   return classified.tools.every((tool) => found.includes(tool));
 }
 
-function mayStayForItsLength(spec: JobSpec, classified: Pick<Classification, 'class'>): boolean {
+function mayStayIfShort(spec: JobSpec, classified: Pick<Classification, 'class'>): boolean {
   // The items of a batch are examined before any of them takes a slot, so all of them would find
   // one free.
   const isAlone = spec.batch === undefined && spec.avoid.length === 0;

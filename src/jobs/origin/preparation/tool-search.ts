@@ -50,7 +50,7 @@ export class ToolSearch {
     const { origin, random } = this.#options;
     const required = requiredTools(request.requires);
     const names = [...request.tools, ...required].filter(
-      ({ length }) => length > 0 && length <= TOOL_CHARS_MAX,
+      (name) => name.length > 0 && name.length <= TOOL_CHARS_MAX,
     );
     if (names.length === 0) return;
 
@@ -69,7 +69,8 @@ export class ToolSearch {
   }
 
   #canBeAsked(node: NodeId): boolean {
-    return (this.#options.link(node)?.protocol ?? 0) >= TOOLS_QUESTION_PROTOCOL;
+    const protocol = this.#options.link(node)?.protocol;
+    return protocol !== undefined && protocol >= TOOLS_QUESTION_PROTOCOL;
   }
 
   #searchOncePerBatch(node: NodeId, names: string[], batch: string | undefined): Promise<void> {
@@ -94,6 +95,6 @@ export class ToolSearch {
     if (answer.kind !== 'tools') return;
 
     const haveFactsArrived = (): boolean => isDeepStrictEqual(factsOf(node)?.tools, answer.tools);
-    await pollFor(() => haveFactsArrived() || null, FACTS_POLL_MS, FACTS_MS_MAX);
+    await pollFor(() => (haveFactsArrived() ? 'arrived' : null), FACTS_POLL_MS, FACTS_MS_MAX);
   }
 }
