@@ -127,7 +127,7 @@ export class CommandMarks {
       throw new MeshError('bad_argument', `there is no such mark: ${remedy}; nothing was changed`);
     }
 
-    const otherMarks = [...this.#marks].filter(([other]) => other !== id);
+    const otherMarks = [...this.#marks].filter(([markId]) => markId !== id);
     writeJsonFile(this.#path, Object.fromEntries(otherMarks));
     this.#marks.delete(id);
   }

@@ -75,9 +75,12 @@ export function readHistory(path: string, log: Logger): KeptHistory {
 function samplesOf(nodeIndexesAndSeconds: readonly number[], ids: readonly NodeId[]): Sample[] {
   const samples: Sample[] = [];
   for (let at = 0; at + 1 < nodeIndexesAndSeconds.length; at += 2) {
-    const node = ids[nodeIndexesAndSeconds[at] ?? -1];
+    const nodeIndex = nodeIndexesAndSeconds[at];
     const seconds = nodeIndexesAndSeconds[at + 1];
-    if (node !== undefined && seconds !== undefined) samples.push({ node, seconds });
+    if (nodeIndex === undefined || seconds === undefined) continue;
+
+    const node = ids[nodeIndex];
+    if (node !== undefined) samples.push({ node, seconds });
   }
   return samples;
 }
@@ -90,9 +93,8 @@ export async function writeHistory(
   path: string,
   { durations, memory }: KeptHistory,
 ): Promise<void> {
-  const ids = [
-    ...new Set(durations.runs.flatMap(({ samples }) => samples.map(({ node }) => node))),
-  ];
+  const allSamples = durations.runs.flatMap(({ samples }) => samples);
+  const ids = [...new Set(allSamples.map(({ node }) => node))];
   const indexOfNode = new Map(ids.map((id, at) => [id, at]));
   const runs = durations.runs.map(({ key, samples }) => [
     key,

@@ -54,8 +54,8 @@ export class HistoryStore {
   /**
    * Records a job's memory peak and duration. Durations of failed or interactive jobs say little,
    * and are skipped.
-   * @param loadFactor how many times longer its node's load made it. It is taken out, since
-   *   estimates add the load anew
+   * @param loadFactor how many times longer the job took because of its node's load. The duration
+   *   is divided by it, since estimates add the load anew
    */
   onFinished(record: JobRecord, spec: JobSpec, hadInput: boolean, loadFactor = 1): void {
     const { executed_on_id: node, duration_ms: durationMs, memory_peak_bytes: peakBytes } = record;
@@ -140,9 +140,14 @@ export class HistoryStore {
   /** How many times longer commands take on that node than here; null if too little is known. */
   readonly #slownessOf = (node: NodeId): number | null => {
     if (node === this.#self()) return 1;
-    const there = this.#durations.slownessOf(node);
-    return there === null ? null : there / (this.#durations.slownessOf(this.#self()) ?? 1);
+    const slownessThere = this.#durations.slownessOf(node);
+    return slownessThere === null ? null : slownessThere / this.#slownessHere();
   };
+
+  /** This node counts as being of usual speed until enough is known of it. */
+  #slownessHere(): number {
+    return this.#durations.slownessOf(this.#self()) ?? 1;
+  }
 
   async close(): Promise<void> {
     if (this.#writeTimer !== null) this.#write();
@@ -155,7 +160,7 @@ export class HistoryStore {
 
   #secondsHere(key: CommandKey): number | null {
     const seconds = this.#durations.estimate(key);
-    return seconds === null ? null : seconds * (this.#durations.slownessOf(this.#self()) ?? 1);
+    return seconds === null ? null : seconds * this.#slownessHere();
   }
 
   #writeSoon(): void {

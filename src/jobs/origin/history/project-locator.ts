@@ -80,10 +80,12 @@ async function repositoryOf(folder: string): Promise<string | null> {
     // In a linked work tree, `.git` is a file that points into the main one.
     const file = await userFiles.readStart(path, GIT_FILE_BYTES_MAX);
     if (file === null) return null;
-    const linked = /^gitdir: (\/.+)\/\.git\/worktrees\/[^/\n]+\n?$/.exec(file.bytes.toString());
-    return linked?.[1] ?? folder;
+    const gitdirLine = /^gitdir: (\/.+)\/\.git\/worktrees\/[^/\n]+\n?$/.exec(file.bytes.toString());
+    const mainWorkTree = gitdirLine?.[1];
+    return mainWorkTree ?? folder;
   } catch (error) {
-    if (systemCodeOf(error) === '') throw error;
+    const isSystemError = systemCodeOf(error) !== '';
+    if (!isSystemError) throw error;
     return null;
   }
 }

@@ -127,8 +127,8 @@ export class JobStore {
   }
 
   /**
-   * Whether the damaged journal may have lost the start of the job, which must not be started again
-   * then.
+   * Whether a damaged journal may have lost the entry about the job's start. If so, the job must
+   * not be started again.
    */
   mayHaveLostStart(job: JobId): boolean {
     return this.#mayHaveLostStart.has(job);
@@ -138,7 +138,11 @@ export class JobStore {
     const { skippedCount, writeError } = this.#journal;
     const damage = `${countOf(skippedCount, 'entry', 'entries')} of the journal of jobs could not be read at the start (see daemon.log): what was submitted here before may be missing or be told wrong`;
     const forgets = `jobs are not written to this node's disk, a restart forgets them: ${writeError}`;
-    return [...(skippedCount === 0 ? [] : [damage]), ...(writeError === null ? [] : [forgets])];
+
+    const notices: string[] = [];
+    if (skippedCount !== 0) notices.push(damage);
+    if (writeError !== null) notices.push(forgets);
+    return notices;
   }
 
   /**
@@ -168,7 +172,10 @@ export class JobStore {
       if (hasVariableFile(entry)) continue;
 
       const { forMemory, variables } = this.#splitOffVariables(entry);
-      if (variables !== null && this.#saveVariables(variables)) this.#state.apply(forMemory);
+      if (variables === null) continue;
+
+      const areSaved = this.#saveVariables(variables);
+      if (areSaved) this.#state.apply(forMemory);
     }
   }
 
@@ -194,15 +201,23 @@ export class JobStore {
   note(entry: OriginEntry): boolean {
     const endingJob = entry.e === 'finished' ? this.#state.open.get(entry.record.job) : undefined;
 
-    const { forMemory, forJournal, variables } = this.#splitOffVariables(entry);
-    const areVariablesSaved = variables === null || this.#saveVariables(variables);
-    this.#state.apply(areVariablesSaved ? forMemory : entry);
-    const isWritten = this.#journal.append(areVariablesSaved ? forJournal : entry);
+    const { forMemory, forJournal } = this.#saveVariablesApart(entry);
+    this.#state.apply(forMemory);
+    const isWritten = this.#journal.append(forJournal);
 
     if (isWritten && endingJob !== undefined && hasVariableFile(endingJob))
       this.#removeVariables(endingJob.job);
     if (entry.e === 'finished') this.dropOld();
     return isWritten;
+  }
+
+  /** Saves an entry's variables in their file. If the disk refuses that, they stay in the entry. */
+  #saveVariablesApart(entry: OriginEntry): Pick<SplitEntry, 'forMemory' | 'forJournal'> {
+    const split = this.#splitOffVariables(entry);
+    if (split.variables === null) return split;
+
+    const areSaved = this.#saveVariables(split.variables);
+    return areSaved ? split : { forMemory: entry, forJournal: entry };
   }
 
   noteUnresolved(attempt: UnresolvedEntry): void {
@@ -243,7 +258,8 @@ export class JobStore {
   }
 
   #splitOffVariables(entry: OriginEntry): SplitEntry {
-    return splitOffVariables(entry, 'job' in entry ? this.#state.open.get(entry.job) : undefined);
+    const openJob = 'job' in entry ? this.#state.open.get(entry.job) : undefined;
+    return splitOffVariables(entry, openJob);
   }
 
   /**
@@ -292,7 +308,8 @@ export class JobStore {
     const { keepMax, keepDays } = this.#options;
     const nowMs = this.#options.wallMs();
     for (const [job, { finished_ms: finishedMs, mesh }] of this.#state.finished) {
-      const isOld = nowMs - (finishedMs ?? nowMs) > keepDays * DAY_MS;
+      const ageMs = finishedMs === null ? 0 : nowMs - finishedMs;
+      const isOld = ageMs > keepDays * DAY_MS;
       if (!isOld && this.#state.finished.size <= keepMax) return;
       yield { e: 'dropped', job, at_ms: nowMs, mesh };
     }

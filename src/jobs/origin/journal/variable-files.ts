@@ -42,11 +42,11 @@ export const hasVariableFile = (entry: OpenEntry): boolean => entry.values_apart
 
 /**
  * Separates an entry from its variables, which may be secrets.
- * @param open the entry's job, if it is known
+ * @param openJob the unfinished job that the entry is about, if there is one
  */
-export function splitOffVariables(entry: OriginEntry, open: OpenEntry | undefined): SplitEntry {
+export function splitOffVariables(entry: OriginEntry, openJob: OpenEntry | undefined): SplitEntry {
   if (entry.e === 'open') return splitSubmission(entry);
-  if (entry.e === 'detached' && open !== undefined) return splitMoveToBackground(entry, open);
+  if (entry.e === 'detached' && openJob !== undefined) return splitMoveToBackground(entry, openJob);
   return unsplit(entry);
 }
 
@@ -78,7 +78,7 @@ function splitSubmission(entry: OpenEntry): SplitEntry {
 
 function splitMoveToBackground(
   entry: Extract<OriginEntry, { e: 'detached' }>,
-  open: OpenEntry,
+  openJob: OpenEntry,
 ): SplitEntry {
   const { environment, ...withoutEnvironment } = entry;
   if (environment === undefined) return unsplit(entry);
@@ -86,7 +86,7 @@ function splitMoveToBackground(
   return {
     forMemory: { ...entry, ...IN_VARIABLE_FILE },
     forJournal: { ...withoutEnvironment, ...IN_VARIABLE_FILE },
-    variables: splitSubmission({ ...open, environment }).variables,
+    variables: splitSubmission({ ...openJob, environment }).variables,
   };
 }
 
