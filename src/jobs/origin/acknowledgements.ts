@@ -34,8 +34,8 @@ export class Acknowledgements {
     const earlier = this.#latestByNode.get(node) ?? [];
     this.#latestByNode.set(node, [...earlier, { job, attempt }].slice(-ACKS_MAX));
 
-    const isSent = jobLinks.executor(node)?.send({ t: 'job.ack', job, attempt });
-    if (isSent !== true) log.debug('not sent: no link', { to: node, message: 'job.ack' });
+    const isSent = jobLinks.executor(node)?.send({ t: 'job.ack', job, attempt }) ?? false;
+    if (!isSent) log.debug('not sent: no link', { to: node, message: 'job.ack' });
   }
 
   /** Sends in the next turn of the event loop, so that a waiting client gets its answer first. */

@@ -79,7 +79,7 @@ export interface ActiveJob {
    * accepted the job.
    */
   readonly entry: OpenEntry;
-  /** It changes when the job goes to the background, and when the client's terminal is resized. */
+  /** The spec changes when the job goes to the background, and when its terminal is resized. */
   spec: JobSpec;
   /** The submitter's environment; null if the submitter did not send it. */
   readonly environment: ClientEnvironment | null;
@@ -140,10 +140,11 @@ export const activeJobOf = (
   stepTimes,
 });
 
-export function newScheduledStage(
-  context: JobContext | undefined,
-  staysHere: StaysHere | null,
-): ScheduledStage {
+/** The stage of a job that is with the scheduler, and has nothing of an attempt yet. */
+export function newScheduledStage({
+  context,
+  staysHere,
+}: Pick<ScheduledStage, 'context' | 'staysHere'>): ScheduledStage {
   return {
     at: 'scheduled',
     staysHere,

@@ -27,7 +27,11 @@ import { type AttemptStreams, NO_OUTPUT } from './origin-streams.ts';
 import { contextForNode } from './outgoing-messages.ts';
 import { beginPortAdvice } from './port-advice.ts';
 import { otherFolderNotices } from './records/record-notices.ts';
-import { oddNamesLost, type SentEnvironment, type SentVariables } from './sent-environment.ts';
+import {
+  lostVariablePhrases,
+  type SentEnvironment,
+  type SentVariables,
+} from './sent-environment.ts';
 
 interface PlacedAttempt extends AttemptKey {
   /** The node and the lease that the attempt has got. */
@@ -101,7 +105,10 @@ function whyReleaseIsTooOld({ group, unrecorded }: JobSpec, link: JobLink): stri
   return null;
 }
 
-/** The notices so far are about sent files. They count only if the files went to this node. */
+/**
+ * For an attempt in a tree, the notices that sending its files has left in the stage. For any
+ * other, a warning if it runs in a folder of the node's own.
+ */
 function fileNotices(
   { projects }: OriginParts,
   { job, attempt, place, active, stage }: LinkedAttempt,
@@ -118,7 +125,7 @@ function nodeNotices(
   const phrases = [
     ...(place.differs ?? []),
     ...lackingNotices(context ?? {}, active.spec.command, link),
-    ...oddNamesLost(link, variables?.odd_env),
+    ...lostVariablePhrases(link, variables?.odd_env),
   ];
   return phrases.map((phrase) => `${place.name} ${phrase}`);
 }
@@ -137,8 +144,10 @@ function journalStart(
   { origin, store }: OriginParts,
   { job, attempt, place }: PlacedAttempt,
 ): void {
-  const view = origin.view(job, nowMs());
-  const queueMs = view === null ? 0 : Math.max(0, place.reservedAtMs - view.submittedAtMs);
+  const status = origin.view(job, nowMs());
+  // A slot is asked for only after the submission. The bound is a guard: the journal's schema
+  // refuses a negative time.
+  const queueMs = status === null ? 0 : Math.max(0, place.reservedAtMs - status.submittedAtMs);
   store.note({ e: 'started', job, attempt, place: placeEntryOf(place), queue_ms: queueMs });
 }
 
@@ -177,7 +186,7 @@ function watchPorts(
   beginPortAdvice(parts, active, place);
   if (node === parts.self()) return;
 
-  const portsHere = contextForNode(parts, node, stage.context)?.ports?.back ?? [];
+  const portsToTunnelBack = contextForNode(parts, node, stage.context)?.ports?.back ?? [];
   parts.ports?.origin.watch({
     job,
     attempt,
@@ -185,7 +194,7 @@ function watchPorts(
     name,
     comeHere: active.spec.ports === undefined,
     forward: active.spec.forward,
-    back: mayTunnelBack ? portsHere : [],
+    back: mayTunnelBack ? portsToTunnelBack : [],
     notify: (notice) => notifyClient(active, 'running', name, notice),
   });
 }

@@ -17,7 +17,7 @@ import {
   noticesOf,
   portsTunnelledBack,
 } from './active-job.ts';
-import { viewFromJournal, withEarlierRunTime } from './earlier-jobs.ts';
+import { statusFromJournal, withEarlierRunTime } from './earlier-jobs.ts';
 import { itemOf } from './groups.ts';
 import { factsOfJob, type OriginServiceOptions } from './origin-parts.ts';
 import type { OutputBytes } from './origin-streams.ts';
@@ -28,25 +28,25 @@ const FIRST_ANSWER_MS_MAX = RESERVE_TIMEOUT_MS + 500;
 const LIVE_NOTICES_MAX = 12;
 
 export function recordOfActive(
-  node: OriginServiceOptions,
+  parts: OriginServiceOptions,
   active: ActiveJob,
   atMs = nowMs(),
 ): JobRecord {
-  const record = withEarlierRunTime(recordOfStage(node, active, atMs), active.entry);
-  const away = node.origin.awayOf(active.job, atMs);
+  const record = withEarlierRunTime(recordOfStage(parts, active, atMs), active.entry);
+  const away = parts.origin.awayOf(active.job, atMs);
   return away === null ? record : { ...record, detail: awayText(away), away };
 }
 
-function recordOfStage(node: OriginServiceOptions, active: ActiveJob, atMs: number): JobRecord {
+function recordOfStage(parts: OriginServiceOptions, active: ActiveJob, atMs: number): JobRecord {
   const { job, entry, stage, streams, runningLastItem } = active;
   if (stage.at === 'returning') return stage.shownRecord;
 
   // A group whose last item is still running is shown with only that item's command.
   const { spec } = runningLastItem === undefined ? active : itemOf(active, runningLastItem);
-  const { ports = [], notices: portNotices = [] } = node.ports?.origin.of(job) ?? {};
+  const { ports = [], notices: portNotices = [] } = parts.ports?.origin.of(job) ?? {};
   const notices = [...new Set([...portNotices, ...noticesOf(active), ...active.liveNotices])];
-  const facts = { ...factsOfJob(node, entry, spec), notices, received: streams?.received ?? null };
-  const record = liveRecordOf(schedulerViewOf(node, active, atMs), facts, atMs);
+  const facts = { ...factsOfJob(parts, entry, spec), notices, received: streams?.received ?? null };
+  const record = liveRecordOf(schedulerStatusOf(parts, active, atMs), facts, atMs);
 
   if (ports.length > 0) return { ...record, ports };
   if (stage.at === 'examining' && stage.waitsFor !== undefined)
@@ -54,15 +54,18 @@ function recordOfStage(node: OriginServiceOptions, active: ActiveJob, atMs: numb
   return record;
 }
 
-/** Null for a new job that the scheduler has not been given yet. */
-function schedulerViewOf(
-  node: OriginServiceOptions,
+/**
+ * Until the scheduler has the job, this is null for a new job, and is made from the journal for a
+ * job of an earlier daemon.
+ */
+function schedulerStatusOf(
+  parts: OriginServiceOptions,
   active: ActiveJob,
   atMs: number,
 ): JobView | null {
-  if (active.stage.at === 'scheduled') return node.origin.view(active.job, atMs);
+  if (active.stage.at === 'scheduled') return parts.origin.view(active.job, atMs);
   if (!isFromEarlierDaemon(active)) return null;
-  return viewFromJournal(
+  return statusFromJournal(
     active.entry,
     'is taken over: the daemon of this node started again',
     atMs,
@@ -78,32 +81,37 @@ export type ClientState = Extract<JobEvent, { kind: 'state' }>['state'];
 export function notifyClient(
   { client }: ActiveJob,
   state: ClientState,
-  node: string | null,
+  nodeName: string | null,
   notice: string,
 ): void {
-  client?.onEvent({ kind: 'state', state, node, detail: notice, notice });
+  client?.onEvent({ kind: 'state', state, node: nodeName, detail: notice, notice });
 }
 
 /**
  * Sends a notice to all who follow an unfinished job: to its client as an event, and to `logs -f`,
  * `attach`, `job_output` and the page through its record. It is not added to the job's result.
  */
-export function notifyFollowers(node: OriginServiceOptions, active: ActiveJob, text: string): void {
-  // Readers of the record tell notices apart by their text.
+export function notifyFollowers(
+  parts: OriginServiceOptions,
+  active: ActiveJob,
+  text: string,
+): void {
+  // Readers of the record tell notices apart by their text, so a repeated one gets the time of day.
+  // If it is repeated again within the same second, it is dropped.
   const isRepeated = active.liveNotices.some((earlier) => earlier.startsWith(text));
   const notice = isRepeated ? `${text} (again at ${timeOfDay()})` : text;
   if (active.liveNotices.includes(notice)) return;
   active.liveNotices = [...active.liveNotices, notice].slice(-LIVE_NOTICES_MAX);
 
-  const { state, executed_on: nodeName } = recordOfActive(node, active);
+  const { state, executed_on: nodeName } = recordOfActive(parts, active);
   if (state !== 'finished') notifyClient(active, state, nodeName, notice);
 }
 
 const timeOfDay = (): string => new Date().toTimeString().slice(0, 'hh:mm:ss'.length);
 
 /** Answers the client's `submit` with the job's present state. The client gets no more events. */
-export function answerUnfinished(node: OriginServiceOptions, active: ActiveJob): void {
-  const run = runObjectOf(recordOfActive(node, active));
+export function answerUnfinished(parts: OriginServiceOptions, active: ActiveJob): void {
+  const run = runObjectOf(recordOfActive(parts, active));
   // Tunnels are announced when the job is sent. A client that leaves before would miss that.
   const unannouncedPorts = connectedAttemptOf(active) === null ? portsTunnelledBack(active) : [];
   const tunnelNotices = unannouncedPorts.length === 0 ? [] : [earlyTunnelNotice(unannouncedPorts)];
@@ -149,8 +157,8 @@ export function lateAnswer(job: JobId, record: JobRecord | null, received: Outpu
   }
 
   const run = runObjectOf(record);
-  const missedBytes =
-    record.stdout_bytes - received.stdout + (record.stderr_bytes - received.stderr);
+  const writtenBytes = record.stdout_bytes + record.stderr_bytes;
+  const missedBytes = writtenBytes - (received.stdout + received.stderr);
   if (record.state !== 'finished' || missedBytes <= 0) return run;
 
   const notice = `${missedBytes} bytes of output came while nobody read: \`${cliCommand(`logs ${job}`)}\` has them`;

@@ -12,10 +12,10 @@ export const queueMsOf = (entry: OpenEntry): number =>
   entry.place === null ? Math.max(0, Date.now() - entry.submitted_ms) : entry.queue_ms;
 
 /**
- * Stands in for the scheduler's view of a job that it has not been given yet.
+ * Stands in for the scheduler's status of a job that it has not been given yet.
  * @param nowMs on the monotonic clock
  */
-export function viewFromJournal(entry: OpenEntry, detail: string, nowMs: number): JobView {
+export function statusFromJournal(entry: OpenEntry, detail: string, nowMs: number): JobView {
   const { spec, place, attempt, reruns } = entry;
   return {
     state: place === null ? 'queued' : 'detached',

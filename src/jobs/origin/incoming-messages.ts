@@ -24,24 +24,34 @@ export function receiveFromExecutor(parts: PartsWithEnds, from: NodeId, message:
 }
 
 function onStarted(parts: OriginParts, from: NodeId, message: JobMessageOf<'job.started'>): void {
-  const active = jobOfMessage(parts, from, message);
+  const active = connectedJobOf(parts, from, message);
   if (active !== null && connectedAttemptOf(active)?.request === 'start')
     active.streams?.startStdin();
   tellScheduler(parts, from, message);
 }
 
-/** Resends the stdin that the command lacks. If part of it is no longer buffered, ends the job. */
+/** Handles the answer to `job.attach`, by which an attempt goes on over a new link. */
 function onAttached(parts: OriginParts, from: NodeId, message: JobMessageOf<'job.attached'>): void {
-  const active = jobOfMessage(parts, from, message);
+  const active = connectedJobOf(parts, from, message);
   tellScheduler(parts, from, message);
-  if (active === null || active.streams === null || !message.running) return;
 
-  const isStdinWhole = active.streams.startStdin(message.stdin_offset);
-  if (!isStdinWhole) {
-    const reason =
-      'part of its stdin was lost with the link to its executor: it ran in part and was ended';
-    endAsLost(parts, active, reason);
-  }
+  // A command that has ended meanwhile needs no more stdin.
+  if (active !== null && message.running) resumeStdinOrEndJob(parts, active, message.stdin_offset);
+}
+
+/**
+ * Sends the stdin that follows the bytes which have arrived at the executor. If part of it is no
+ * longer buffered, the job is ended, since its command must not read an input with a gap.
+ */
+function resumeStdinOrEndJob(parts: OriginParts, active: ActiveJob, arrivedBytes: number): void {
+  if (active.streams === null) return;
+
+  const isResumed = active.streams.startStdin(arrivedBytes);
+  if (isResumed) return;
+
+  const reason =
+    'part of its stdin was lost with the link to its executor: it ran in part and was ended';
+  endAsLost(parts, active, reason);
 }
 
 function onItemsEnded(
@@ -49,20 +59,20 @@ function onItemsEnded(
   from: NodeId,
   message: JobMessageOf<'job.items'>,
 ): void {
-  const group = jobOfMessage(parts, from, message);
+  const group = connectedJobOf(parts, from, message);
   if (group !== null) void parts.ends.finishEarlierItems(group, message.ended);
 }
 
 /** If the output is read here, the scheduler learns of the end only once all of it has arrived. */
 function onEnded(parts: PartsWithEnds, from: NodeId, ended: JobEnded): void {
-  // The executor missed the acknowledgement and repeats the end.
+  // An executor repeats an end if it has missed the acknowledgement.
   if (isAlreadyRecorded(parts, ended)) return parts.acks.send(from, ended);
 
-  const active = jobOfMessage(parts, from, ended);
+  const active = connectedJobOf(parts, from, ended);
   if (active === null) return tellScheduler(parts, from, ended);
 
-  // The command may have failed for want of a server that has come up here just now. Its result
-  // then says so.
+  // The command may have failed for want of a server that has come up here just now. So that its
+  // result can say so, the ports are looked at once more, and the end is handled after that.
   const lateServers = active.portAdvice?.lateServers;
   if (lateServers?.isAwaiting === true && hasFailed(ended)) {
     void lateServers.lookLastTime().then(() => onEnded(parts, from, ended));
@@ -100,8 +110,11 @@ function tellScheduler({ post }: OriginParts, from: NodeId, message: JobMessage)
   post({ kind: 'message', from, message });
 }
 
-/** Null unless the message is about a job's connected attempt, and from that attempt's node. */
-function jobOfMessage(
+/**
+ * The job that a message is about. Null if that job has finished, or if the message is not about
+ * the attempt that is connected now, or not from that attempt's node.
+ */
+function connectedJobOf(
   { jobs }: OriginParts,
   from: NodeId,
   { job, attempt }: AttemptKey,

@@ -72,7 +72,8 @@ async function examineJob(parts: OriginParts, active: ActiveJob): Promise<Prepar
   const { job, spec, environment } = active;
 
   const pwd = environment?.['PWD'];
-  if (pwd?.startsWith('/') === true && pwd !== spec.cwd) {
+  const mayLeadThroughLinks = pwd !== undefined && pwd.startsWith('/') && pwd !== spec.cwd;
+  if (mayLeadThroughLinks) {
     const realPwd = await whenThere(userFiles.realpath(pwd), UNREADABLE);
     if (realPwd === spec.cwd) active.shownCwd = pwd;
   }
@@ -94,7 +95,10 @@ function submitToScheduler(parts: OriginParts, active: ActiveJob, prepared: Prep
   const { notices = [], silentPorts, ...submission } = prepared;
   for (const notice of notices) addResultNotice(active, notice);
   active.silentPorts = silentPorts;
-  active.stage = newScheduledStage(submission.context, whatKeepsHere(submission.placement));
+  active.stage = newScheduledStage({
+    context: submission.context,
+    staysHere: whatKeepsHere(submission.placement),
+  });
 
   parts.post({ kind: 'submit', submission: { ...submission, terms: termsOf(active.entry) } });
 }

@@ -20,14 +20,16 @@ export class JobWaits {
   wait(job: JobId, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
     const record = this.#recordOf(job);
     const isUnderWay = record !== null && record.state !== 'finished';
-    const mayWait = waitMs > 0 && signal?.aborted !== true && this.#waits.size < WAITS_MAX;
+    const isAborted = signal?.aborted ?? false;
+    const mayWait = waitMs > 0 && !isAborted && this.#waits.size < WAITS_MAX;
     if (!isUnderWay || !mayWait) return Promise.resolve(record);
 
     return new Promise((resolve) => {
       const answer = (): void => {
         clearTimeout(timer);
         signal?.removeEventListener('abort', answer);
-        if (this.#waits.delete(answer)) resolve(this.#recordOf(job));
+        const wasWaiting = this.#waits.delete(answer);
+        if (wasWaiting) resolve(this.#recordOf(job));
       };
       const timer = setTimeout(answer, waitMs);
       this.#waits.set(answer, job);

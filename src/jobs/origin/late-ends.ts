@@ -29,6 +29,7 @@ export function recordLateEnd(
   parts.acks.sendOnceJournalIsOnDisk(unresolved.place.node, unresolved);
 }
 
+/** Notes the late end in the job's record or, if a later attempt is under way, in its notices. */
 function updateJob(
   { jobs, store }: OriginParts,
   unresolved: UnresolvedAttempt,

@@ -30,7 +30,10 @@ export function longWaitMsAt(
 export const olderLimitNotice = (node: string, origin: string): string =>
   `${node} has an earlier release, which also ends a shell or command if ${origin} is away for a minute: update it. There, ${limitAdvice(false)}`;
 
-/** Tells a new shell of earlier ones that still run, and if its node is too old to wait long. */
+/**
+ * Tells a new shell of earlier ones that still run, and if its node is too old to wait long. Other
+ * jobs get no notices.
+ */
 export function noticesForNewShell(
   parts: OriginParts,
   active: ActiveJob,
@@ -42,7 +45,8 @@ export function noticesForNewShell(
     const node = parts.origin.nodeNameOf(job) ?? 'its node';
     return `an earlier shell of yours still runs on ${node}: \`${cliCommand(`attach ${job}`)}\` comes back to it`;
   });
-  if (active.longWaitMs === undefined) notices.push(olderLimitNotice(place.name, parts.name));
+  const isNodeTooOld = active.longWaitMs === undefined;
+  if (isNodeTooOld) notices.push(olderLimitNotice(place.name, parts.name));
   return notices;
 }
 

@@ -41,12 +41,10 @@ export function carryOutEffect(parts: PartsWithEnds, effect: OriginEffect): void
       return parts.projects?.sync.abort(effect);
     case 'start':
       return startAttempt(parts, effect);
-    case 'attach':
-      return attachAttempt(
-        parts,
-        effect,
-        effect.unresolved ? undefined : parts.jobs.get(effect.job),
-      );
+    case 'attach': {
+      const waitingJob = effect.unresolved ? undefined : parts.jobs.get(effect.job);
+      return attachAttempt(parts, effect, waitingJob);
+    }
     case 'detached':
       return onLinkLost(parts, effect.job);
     case 'requeued':
@@ -84,7 +82,8 @@ function beginSendingFiles(parts: OriginParts, { job, attempt, place }: EffectOf
   const active = parts.jobs.get(job);
   if (active === undefined) return;
 
-  // The tree's path on the executor is not known yet.
+  // The tree's path on the executor is not known yet, so variables with paths in the project are
+  // left out.
   const env = parts.environments?.to(place.node, active)?.withoutProjectPaths ?? active.spec.env;
   parts.projects?.sync.begin(
     job,
@@ -100,7 +99,7 @@ function onLinkLost({ jobs }: OriginParts, job: JobId): void {
   if (active?.stage.at !== 'scheduled') return;
 
   active.stage.connectedAttempt = null;
-  active.streams?.detach();
+  active.streams?.releaseExecutorStreams();
 }
 
 function onAttemptNotStarted(parts: OriginParts, { job, attempt }: AttemptKey): void {
@@ -145,7 +144,7 @@ function forgetAttempt({ ports, jobs }: OriginParts, job: JobId): void {
   const active = jobs.get(job);
   if (active?.stage.at !== 'scheduled') return;
 
-  active.stage = newScheduledStage(active.stage.context, active.stage.staysHere);
+  active.stage = newScheduledStage(active.stage);
   endPortAdvice(active);
   active.streams?.dropAttempt();
 }
@@ -177,8 +176,8 @@ function reportNodeAwayOrBack(
   jobs.get(job)?.client?.onEvent({ kind: 'state', state, node: name, detail, away });
 }
 
-/** @param view null once the command has ended, while its changes come back */
-function stateOfPlacedJob(view: JobView | null): ClientState {
-  if (view?.isSent === true) return 'running';
-  return view?.state === 'preparing' ? 'preparing' : 'syncing';
+/** @param status null once the command has ended, while its changes come back */
+function stateOfPlacedJob(status: JobView | null): ClientState {
+  if (status?.isSent === true) return 'running';
+  return status?.state === 'preparing' ? 'preparing' : 'syncing';
 }

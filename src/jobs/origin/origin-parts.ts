@@ -64,7 +64,7 @@ export interface OriginServiceOptions extends ThisNode {
   };
 }
 
-/** What `OriginService` shares with its helper classes. */
+/** What `OriginService` shares with the other files of this folder. */
 export interface OriginParts extends OriginServiceOptions {
   /** The unfinished jobs. */
   readonly jobs: Map<JobId, ActiveJob>;
@@ -82,7 +82,7 @@ export interface OriginParts extends OriginServiceOptions {
 
 /** The facts that all records of a job have in common. */
 export function factsOfJob(
-  node: OriginServiceOptions,
+  parts: OriginServiceOptions,
   entry: OpenEntry,
   spec: JobSpec,
 ): Omit<JobFacts, 'notices' | 'received'> {
@@ -91,9 +91,9 @@ export function factsOfJob(
     spec,
     mesh: entry.mesh,
     submittedMs: entry.submitted_ms,
-    origin: { id: node.self(), name: node.name },
-    factsOf: node.factsOf,
-    projectOf: node.history?.projectOf,
+    origin: { id: parts.self(), name: parts.name },
+    factsOf: parts.factsOf,
+    projectOf: parts.history?.projectOf,
   };
 }
 
@@ -107,11 +107,8 @@ export function isStillConnected(
   active: ActiveJob,
   attempt: ConnectedAttempt | null,
 ): boolean {
-  return (
-    isUnfinished(parts, active) &&
-    connectedAttemptOf(active) === attempt &&
-    attempt?.mux.isDead === false
-  );
+  if (attempt === null || attempt.mux.isDead) return false;
+  return isUnfinished(parts, active) && connectedAttemptOf(active) === attempt;
 }
 
 /**

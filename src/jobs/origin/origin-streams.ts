@@ -57,10 +57,13 @@ interface Output {
   fromExecutor: IncomingStream | null;
   /** True from the opening of `fromExecutor` until it ends, is lost, or is given up. */
   expectsMore: boolean;
-  /** A stream over the next link goes on from here. */
+  /** How much of the present attempt's output has come. The next link goes on from here. */
   bytesOfAttempt: number;
   bytesOfEarlierAttempts: number;
-  /** Bytes that are still queued for the client. `fromExecutor` gets no credit for them. */
+  /**
+   * Bytes that came before `fromExecutor` was opened, and are still queued for the client.
+   * `fromExecutor` gets no credit for them.
+   */
   queuedBytesOfEarlierStreams: number;
   hasClientStoppedReading: boolean;
 }
@@ -122,6 +125,10 @@ export class OriginStreams {
     return [this.#stdout, this.#stderr];
   }
 
+  get #expectsMoreOutput(): boolean {
+    return this.#outputs.some(({ expectsMore }) => expectsMore);
+  }
+
   /** How much output of the present attempt has arrived. */
   get received(): OutputBytes {
     return { stdout: this.#stdout.bytesOfAttempt, stderr: this.#stderr.bytesOfAttempt };
@@ -155,7 +162,7 @@ export class OriginStreams {
 
   /** Opens streams over a link. Call this before `job.start` or `job.attach` is sent. */
   open(peer: StreamMux): AttemptStreams {
-    this.detach();
+    this.releaseExecutorStreams();
     for (const output of this.#outputs) output.expectsMore = true;
 
     const stdout = this.#openFromExecutor(this.#stdout, peer);
@@ -195,7 +202,7 @@ export class OriginStreams {
   }
 
   /**
-   * Starts the flow of stdin at that offset.
+   * Starts the flow of stdin, after the bytes that the executor already has.
    * @returns false if bytes that the process lacks are no longer buffered
    */
   startStdin(stdinOffset = 0): boolean {
@@ -204,14 +211,14 @@ export class OriginStreams {
 
   /** Calls back once both outputs have ended or were lost, or at once if they have. */
   whenOutputsClosed(callback: () => void): void {
-    if (this.#outputs.some(({ expectsMore }) => expectsMore)) this.#onOutputsClosed = callback;
+    if (this.#expectsMoreOutput) this.#onOutputsClosed = callback;
     else callback();
   }
 
   #expectNoMore(output: Output): void {
     if (!output.expectsMore) return;
     output.expectsMore = false;
-    if (this.#outputs.some(({ expectsMore }) => expectsMore)) return;
+    if (this.#expectsMoreOutput) return;
 
     const onClosed = this.#onOutputsClosed;
     this.#onOutputsClosed = null;
@@ -222,7 +229,7 @@ export class OriginStreams {
    * Lets go of the streams to the executor without aborting them, since the same attempt may go on
    * over others.
    */
-  detach(): void {
+  releaseExecutorStreams(): void {
     this.#dropAttemptStreams('leave open');
   }
 
@@ -246,7 +253,7 @@ export class OriginStreams {
 
   /** Ends the client's streams, while the attempt goes on without a reader. */
   leaveAttemptRunning(): void {
-    this.detach();
+    this.releaseExecutorStreams();
     this.#endClientStreams();
   }
 

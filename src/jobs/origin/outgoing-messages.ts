@@ -79,8 +79,7 @@ export function contextForNode(
 ): JobContext | undefined {
   if (context?.ports === undefined) return context;
 
-  const back = context.ports.back.filter(
-    (port) => ports?.origin.isForwardedTo(node, port) !== true,
-  );
+  const isForwarded = (port: number): boolean => ports?.origin.isForwardedTo(node, port) ?? false;
+  const back = context.ports.back.filter((port) => !isForwarded(port));
   return { ...context, ports: { ...context.ports, back } };
 }

@@ -37,10 +37,10 @@ function takenPortsOf(
   { node, name }: AttemptPlace,
 ): TakenPorts {
   const isHere = node === parts.self();
-  const ownPorts = isHere ? [] : portsTunnelledBack(active);
+  const portsOfOwnTunnels = isHere ? [] : portsTunnelledBack(active);
 
   return new TakenPorts({
-    held: () => parts.ports.heldOn(node).filter(({ port }) => !ownPorts.includes(port)),
+    held: () => parts.ports.heldOn(node).filter(({ port }) => !portsOfOwnTunnels.includes(port)),
     where: isHere ? 'here' : `on ${name}`,
     commandOf: (job) => {
       const holder = parts.jobs.get(job);

@@ -13,7 +13,7 @@ import {
   newScheduledStage,
   requestEnd,
 } from './active-job.ts';
-import { queueMsOf, viewFromJournal, withEarlierRunTime } from './earlier-jobs.ts';
+import { queueMsOf, statusFromJournal, withEarlierRunTime } from './earlier-jobs.ts';
 import { backgroundEntryOf, restoredOf, unresolvedOf } from './journal/entry-conversion.ts';
 import { outlastsClient } from './long-waits.ts';
 import type { PartsWithEnds } from './origin-ends.ts';
@@ -51,16 +51,19 @@ export class OriginRestore {
     const unfinished = [...store.open.values()];
     for (const entry of unfinished) this.#takeOver(entry);
 
-    const waitForClient = this.#waitingForClient.size;
+    const waitingCount = this.#waitingForClient.size;
     if (unfinished.length > 0)
-      log.info('jobs of an earlier daemon', { jobs: unfinished.length, waitForClient });
-    if (waitForClient > 0) setTimeout(() => this.#giveUpOnClients(), timings.clientMs).unref();
+      log.info('jobs of an earlier daemon', {
+        jobs: unfinished.length,
+        waitForClient: waitingCount,
+      });
+    if (waitingCount > 0) setTimeout(() => this.#giveUpOnClients(), timings.clientMs).unref();
   }
 
   #takeOver(entry: OpenEntry): void {
     const obstacle = wasSent(entry) ? null : this.#whyItMustNotStart(entry.job);
-    // Such a job does not wait for its client: the journal has been rewritten, and the next daemon
-    // would see no damage.
+    // A job that must not start is ended without waiting for its client. A damaged journal has been
+    // rewritten by now, so the next daemon would see no reason against the start.
     if (obstacle !== null) return this.#endJob(entry, { kind: 'lost', reason: obstacle });
 
     if (runsInBackground(entry.spec)) this.resume(activeJobOf(entry));
@@ -99,7 +102,7 @@ export class OriginRestore {
     const facts = { ...factsOfJob(this.#parts, entry, spec), notices, received: null };
     const detail = 'waits for its client: the daemon of this node started again';
     const atMs = nowMs();
-    const record = liveRecordOf(viewFromJournal(entry, detail, atMs), facts, atMs);
+    const record = liveRecordOf(statusFromJournal(entry, detail, atMs), facts, atMs);
     return withEarlierRunTime(record, entry);
   }
 
@@ -140,14 +143,14 @@ export class OriginRestore {
 
   #schedule(active: ActiveJob, prepared: PreparedJob): void {
     active.silentPorts = prepared.silentPorts;
-    active.stage = newScheduledStage(prepared.context, null);
+    active.stage = newScheduledStage({ context: prepared.context, staysHere: null });
 
-    const job = {
+    const restored = {
       ...restoredOf(active.entry, prepared),
       cancelAsked: active.endRequest !== null,
       queueMs: queueMsOf(active.entry),
     };
-    this.#parts.post({ kind: 'restore', job });
+    this.#parts.post({ kind: 'restore', job: restored });
   }
 
   #giveUpOnClients(): void {
@@ -180,7 +183,7 @@ export class OriginRestore {
 
 /** Stands in for the submission of a running job whose project cannot be read any more. */
 function bareSubmission(job: JobId, spec: OpenEntry['spec']): Submission {
-  const cwd = {
+  const noEvidence = {
     home_relative: null,
     boot_id: null,
     device: '0',
@@ -191,7 +194,7 @@ function bareSubmission(job: JobId, spec: OpenEntry['spec']): Submission {
   return {
     job,
     command: spec.command,
-    cwd: { path: spec.cwd, ...cwd },
+    cwd: { path: spec.cwd, ...noEvidence },
     placement: {
       jobClass: 'other',
       classReason: 'its project cannot be read any more',

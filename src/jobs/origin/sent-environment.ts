@@ -64,13 +64,16 @@ export interface SentEnvironment {
   readonly at: (cwd: string) => SentVariables;
 }
 
-/** The notice for a node whose release can't receive variables with unusual names. */
-export function oddNamesLost(
+/**
+ * Says that a node's release can't receive variables with unusual names, in a phrase to follow the
+ * node's name. Empty if there are no such variables, or if the node can receive them.
+ */
+export function lostVariablePhrases(
   link: { readonly protocol?: number },
-  odd: AttemptSpec['odd_env'],
+  oddVariables: AttemptSpec['odd_env'],
 ): string[] {
-  if (odd === undefined || !isBeforeProtocol4(link)) return [];
-  const names = namesOf(Object.keys(odd));
+  if (oddVariables === undefined || !isBeforeProtocol4(link)) return [];
+  const names = namesOf(Object.keys(oddVariables));
   return [
     `runs an older meshwork, so the command did not get your ${names}: install the newest there`,
   ];
@@ -141,7 +144,9 @@ export class EnvironmentFilter {
     filtered: PassedOn,
   ): Pick<SentEnvironment, 'notices' | 'onOutput' | 'searchProject'> {
     const { command, batch } = spec;
-    const mentions = new VariableMentions(withheldNames(filtered, true));
+    // The notices of a failed command name more variables, and this one may yet fail.
+    const mayFail = true;
+    const mentions = new VariableMentions(withheldNames(filtered, mayFail));
     const commandText = command.kind === 'line' ? command.line : command.argv.join(' ');
     mentions.read(Buffer.from(`${commandText}\n`));
 
@@ -156,6 +161,7 @@ export class EnvironmentFilter {
         const names = withheldNames(filtered, hasFailed).filter((name) => !mentions.has(name));
         if (names.length === 0) return;
 
+        // All successful commands share a search. A failed one shares it only within its batch.
         const asker = hasFailed ? (batch ?? job) : ANY_SUCCESSFUL_JOB;
         const found = await this.#search(root, names, asker);
         mentions.read(Buffer.from(`\n${found}`));
@@ -185,9 +191,9 @@ export class EnvironmentFilter {
    */
   async #search(root: string, names: readonly string[], asker: string): Promise<string> {
     const key = [asker, root, ...names].join('\0');
-    const known = this.#searches.get(key);
+    const earlier = this.#searches.get(key);
     const beganMs = nowMs();
-    if (known !== undefined && beganMs < known.untilMs) return known.found;
+    if (earlier !== undefined && beganMs < earlier.untilMs) return earlier.found;
 
     const search = {
       untilMs: beganMs + SEARCH_SHARED_MS,
@@ -212,11 +218,11 @@ export class EnvironmentFilter {
 
   #filter(
     projectPaths: readonly string[],
-    given: Omit<Submitter, 'login' | 'roots' | 'topNames'>,
+    request: Omit<Submitter, 'login' | 'roots' | 'topNames'>,
   ): PassedOn {
     const roots = [...new Set(projectPaths)].filter((path) => path !== '/' && path !== '');
     const submitter = {
-      ...given,
+      ...request,
       roots,
       login: this.#options.login.env,
       topNames: this.#topLevelNames(),
@@ -252,7 +258,10 @@ function onlyNamedVariables({ env }: JobSpec, cause: MeshError): SentEnvironment
   return { notices: () => notices, withoutProjectPaths: env, at: () => ({ env }) };
 }
 
-/** The root in which `directory` has the relative path `folder`; null if it does not end so. */
+/**
+ * Takes `folder` off the end of `directory`: `/a/b/c` and `b/c` give `/a`. Null if `directory` does
+ * not end with it.
+ */
 function rootAbove(directory: string, folder: string): string | null {
   if (folder === '') return directory;
 

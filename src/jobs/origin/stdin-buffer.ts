@@ -11,6 +11,8 @@ import {
  * flow-control window.
  */
 const KEPT_BYTES_MAX = 2 * STREAM_WINDOW_BYTES;
+/** Both streams of stdin begin without a window. Their receivers grant one later. */
+const NO_CREDIT_YET = 0;
 
 export type StdinSource =
   | {
@@ -62,7 +64,7 @@ export class StdinBuffer {
       return;
     }
 
-    this.#source = source.mux.openIncoming(source.id, 0, {
+    this.#source = source.mux.openIncoming(source.id, NO_CREDIT_YET, {
       onData: (bytes) => this.#receive(bytes),
       onEnd: () => {
         this.#input = 'ended';
@@ -90,7 +92,7 @@ export class StdinBuffer {
     this.drop('leave open');
 
     const id = peer.nextId();
-    const sink: OutgoingStream = peer.openOutgoing(id, 0, {
+    const sink: OutgoingStream = peer.openOutgoing(id, NO_CREDIT_YET, {
       onSent: (bytes) => this.#onSent(sink, bytes),
       onEnded: () => {
         if (this.#sink === sink) this.#onEnded(this.#receivedBytes);
@@ -177,18 +179,19 @@ export class StdinBuffer {
     this.#sink.write(chunk);
   }
 
+  /** Writes the kept bytes from `#writtenBytes` on. */
   #writeKept(sink: OutgoingStream): void {
-    let at = this.#keptFrom;
+    let chunkStart = this.#keptFrom;
     // A copy, because `write` may call `#dropOldest`, which removes chunks.
     const chunks = [...this.#chunks];
     for (const chunk of chunks) {
-      const end = at + chunk.byteLength;
-      if (end > this.#writtenBytes) {
-        const rest = chunk.subarray(Math.max(0, this.#writtenBytes - at));
-        this.#writtenBytes = end;
+      const chunkEnd = chunkStart + chunk.byteLength;
+      if (chunkEnd > this.#writtenBytes) {
+        const rest = chunk.subarray(Math.max(0, this.#writtenBytes - chunkStart));
+        this.#writtenBytes = chunkEnd;
         sink.write(rest);
       }
-      at = end;
+      chunkStart = chunkEnd;
     }
   }
 
@@ -206,10 +209,12 @@ export class StdinBuffer {
 
   /** Drops sent bytes that no executor can ask for again. */
   #dropOldest(): void {
-    for (let first = this.#chunks[0]; first !== undefined; first = this.#chunks[0]) {
-      if (this.#keptFrom + first.byteLength > this.#sentBytes - KEPT_BYTES_MAX) return;
+    const neededFrom = this.#sentBytes - KEPT_BYTES_MAX;
+    for (let oldest = this.#chunks[0]; oldest !== undefined; oldest = this.#chunks[0]) {
+      const oldestEnd = this.#keptFrom + oldest.byteLength;
+      if (oldestEnd > neededFrom) return;
       this.#chunks.shift();
-      this.#keptFrom += first.byteLength;
+      this.#keptFrom = oldestEnd;
     }
   }
 

@@ -70,17 +70,18 @@ function hasWord(text: Buffer, word: string): boolean {
 export async function namesInProject(
   root: string,
   names: readonly string[],
-  path = '',
+  searchPath = '',
 ): Promise<string> {
   const grep = [
     'grep',
     '--no-index',
     '--exclude-standard',
+    // Skips binary files, and prints only the matches of the names as whole, literal words.
     '-IhowF',
     ...names.flatMap((name) => ['-e', name]),
   ];
   const bounds = { timeoutMs: SEARCH_MS_MAX, outputBytesMax: FOUND_BYTES_MAX, isUrgent: true };
   const args = ['-C', root, ...grep, '--', '.', ...WITHOUT_DEPENDENCIES];
-  const found = await outputOf({ file: 'git', args, env: { PATH: path }, ...bounds });
+  const found = await outputOf({ file: 'git', args, env: { PATH: searchPath }, ...bounds });
   return [...new Set(found?.split('\n'))].join('\n');
 }

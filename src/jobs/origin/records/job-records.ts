@@ -60,38 +60,39 @@ export function recordOf(result: JobResult, context: RecordContext): JobRecord {
 
 /**
  * Makes the record of an unfinished job.
- * @param view null while the project is being read
+ * @param status the scheduler's; null while the project is being read
  */
-export function liveRecordOf(view: JobView | null, facts: JobFacts, nowMs: number): JobRecord {
+export function liveRecordOf(status: JobView | null, facts: JobFacts, nowMs: number): JobRecord {
   const submitted = { ...recordOfSubmission(facts), notices: boundedNotices(facts.notices) };
-  if (view === null)
+  if (status === null)
     return { ...submitted, state: 'preparing', detail: 'reads what placement needs to know' };
 
-  const { place, isSent } = view;
-  const sentAttempts = isSent ? view.attempt : view.attempt - 1;
+  const { place, isSent } = status;
+  const sentAttempts = isSent ? status.attempt : status.attempt - 1;
   return {
     ...submitted,
-    state: RECORD_STATES[view.state],
-    detail: bounded(view.detail, NOTICE_CHARS_MAX),
-    queue_position: view.queuePosition,
+    state: RECORD_STATES[status.state],
+    detail: bounded(status.detail, NOTICE_CHARS_MAX),
+    queue_position: status.queuePosition,
     notices: boundedNotices([
       ...facts.notices,
-      ...view.reruns.map((text) => `${text}; it is run again`),
+      ...status.reruns.map((text) => `${text}; it is run again`),
     ]),
     ...placeFields(place, facts),
     // The directory on the executor is known only once the files are there.
     ...(isSent ? {} : { cwd: null }),
     attempt: sentAttempts,
     attempts: sentAttempts,
-    route: bounded(view.route, ROUTE_CHARS_MAX),
-    auto_routed: view.automatic,
+    route: bounded(status.route, ROUTE_CHARS_MAX),
+    auto_routed: status.automatic,
     stdout_bytes: facts.received?.stdout ?? 0,
     stderr_bytes: facts.received?.stderr ?? 0,
-    queue_ms: Math.round(Math.max(0, (place?.reservedAtMs ?? nowMs) - view.submittedAtMs)),
-    sync_ms: Math.round(view.syncMs),
-    duration_ms: view.startedAtMs === null ? 0 : Math.round(Math.max(0, nowMs - view.startedAtMs)),
-    waits_at: view.queuePosition === null ? undefined : view.waitsAt?.slice(0, WAITS_AT_MAX),
-    slotless: view.slotless,
+    queue_ms: Math.round(Math.max(0, (place?.reservedAtMs ?? nowMs) - status.submittedAtMs)),
+    sync_ms: Math.round(status.syncMs),
+    duration_ms:
+      status.startedAtMs === null ? 0 : Math.round(Math.max(0, nowMs - status.startedAtMs)),
+    waits_at: status.queuePosition === null ? undefined : status.waitsAt?.slice(0, WAITS_AT_MAX),
+    slotless: status.slotless,
   };
 }
 
@@ -119,15 +120,15 @@ export function lateRecordOf(
   record: JobRecord,
   place: AttemptPlace,
   ended: JobEnded,
-  at: { readonly finishedMs: number; readonly cancelAsked: boolean },
+  { finishedMs, cancelAsked }: Pick<RecordContext, 'finishedMs' | 'cancelAsked'>,
 ): JobRecord {
-  const wasEndedByExecutor = ended.outcome.kind === 'cancelled' && !at.cancelAsked;
+  const wasEndedByExecutor = ended.outcome.kind === 'cancelled' && !cancelAsked;
   const end = wasEndedByExecutor
     ? lostEnd(executorDownText(place.name))
     : endOfOutcome(ended.outcome, place);
   return {
     ...record,
-    finished_ms: at.finishedMs,
+    finished_ms: finishedMs,
     late: true,
     return_code: end.returnCode,
     signal: end.signal,
@@ -202,12 +203,12 @@ function commandTextOf({ command, group }: JobFacts['spec']): string {
  */
 function placeFields(place: AttemptPlace | null, { factsOf }: Pick<JobFacts, 'factsOf'>) {
   if (place === null) return {};
-  const facts = factsOf(place.node);
+  const nodeFacts = factsOf(place.node);
   return {
     executed_on: place.name,
     executed_on_id: place.node,
-    os: facts?.os ?? null,
-    arch: facts?.arch ?? null,
+    os: nodeFacts?.os ?? null,
+    arch: nodeFacts?.arch ?? null,
     cwd: bounded(place.cwd, PATH_CHARS_MAX),
     tools: Object.fromEntries(Object.entries(place.tools).slice(0, TOOLS_MAX)),
   };
@@ -228,8 +229,8 @@ const boundedError = ({ error }: JobEnd) =>
   error === undefined ? null : { ...error, message: bounded(error.message, ERROR_CHARS_MAX) };
 
 /**
- * Derives reason, exit code and error. A command that was cancelled without this node's request
- * counts as lost.
+ * Derives reason, exit code and error. A cancelled job counts as lost if this node has ended it of
+ * its own accord, or if its executor has done so unasked.
  */
 function endOf(
   result: JobResult,
@@ -246,7 +247,7 @@ function endOf(
     return { reason: 'cancelled', returnCode: CANCELLED_CODE, signal: null };
   if (cancelAsked) return endOfOutcome(result.ended.outcome, result.place);
 
-  // Its executor did. Exit code 130 would wrongly say that the user ended it.
+  // The executor has cancelled the command. Exit code 130 would wrongly say that the user did.
   const { name } = result.place;
   const awayMs = result.ended.origin_away_ms;
   return lostEnd(

@@ -33,7 +33,7 @@ export class StepTimes {
   }
 
   enter(step: TracedStep, nowMs: number): void {
-    this.#spentMs.set(this.#currentStep, this.#msInCurrentStep(nowMs));
+    this.#spentMs.set(this.#currentStep, this.#totalMsOfCurrentStep(nowMs));
     this.#currentStep = step;
     this.#sinceMs = nowMs;
   }
@@ -46,7 +46,8 @@ export class StepTimes {
   }
 
   trace(nowMs: number): JobTrace {
-    const steps = new Map([...this.#spentMs, [this.#currentStep, this.#msInCurrentStep(nowMs)]]);
+    const steps = new Map(this.#spentMs);
+    steps.set(this.#currentStep, this.#totalMsOfCurrentStep(nowMs));
     return {
       ...Object.fromEntries([...steps].map(([step, ms]) => [`${step}_ms`, Math.round(ms)])),
       ...(this.#sent === null
@@ -55,7 +56,8 @@ export class StepTimes {
     };
   }
 
-  #msInCurrentStep(nowMs: number): number {
+  /** Includes the earlier times that the job was in this step. */
+  #totalMsOfCurrentStep(nowMs: number): number {
     return (this.#spentMs.get(this.#currentStep) ?? 0) + Math.max(0, nowMs - this.#sinceMs);
   }
 }

@@ -70,12 +70,16 @@ function withoutRecentlyShown(
 }
 
 function noticesFromExecutor(ended: JobEnded, name: string): string[] {
-  const { left_running: leftCount, changed_dependencies: changed, lost: hasDiskFailed } = ended;
+  const {
+    left_running: leftCount,
+    changed_dependencies: changedDependencies,
+    lost: hasDiskFailed,
+  } = ended;
   const notices: string[] = [];
 
-  if (changed !== undefined) {
+  if (changedDependencies !== undefined) {
     notices.push(
-      `the command changed dependencies on ${name} (${escapeControls(changed)}), which that node installs for itself: only --out brings such files home. To change those here, run it with --local`,
+      `the command changed dependencies on ${name} (${escapeControls(changedDependencies)}), which that node installs for itself: only --out brings such files home. To change those here, run it with --local`,
     );
   }
   if (leftCount > 0) {
@@ -93,16 +97,22 @@ function noticesFromExecutor(ended: JobEnded, name: string): string[] {
 }
 
 /**
- * Warns that a named node ran the job in a folder of its own, unless expected: in the home, or with
- * `--no-sync`.
+ * Warns that a named node ran the job in a folder of its own. The user expects that for a shell,
+ * with `--no-sync`, and in the home directory or a folder above it.
  */
 export function otherFolderNotices(
   { cwd, sync, shell }: Pick<JobSpec, 'cwd' | 'sync' | 'shell'>,
-  { name, cwd: there, isOtherDirectory }: Pick<AttemptPlace, 'name' | 'cwd' | 'isOtherDirectory'>,
+  {
+    name,
+    cwd: cwdThere,
+    isOtherDirectory,
+  }: Pick<AttemptPlace, 'name' | 'cwd' | 'isOtherDirectory'>,
 ): readonly string[] {
-  if (isOtherDirectory !== true || shell === true || sync === null || isAtOrBelow(cwd, homedir()))
-    return [];
-  const text = `this folder is in no project: ${name} used its own ${there}, and what changed there stays there`;
+  if (isOtherDirectory !== true) return [];
+  const isExpected = shell === true || sync === null || isAtOrBelow(cwd, homedir());
+  if (isExpected) return [];
+
+  const text = `this folder is in no project: ${name} used its own ${cwdThere}, and what changed there stays there`;
   return [`${text}. \`git init\` or \`--sync .\` sends yours`];
 }
 
