@@ -9,6 +9,7 @@ import { system } from '../system/this-system.ts';
 import type { LoginEnvironment } from './machine-interface.ts';
 import { findExecutable, pathDirectories } from './path-scan.ts';
 import { MeshError, splitAtEquals, systemCodeOf } from '../../util/index.ts';
+import PRINT_ENVIRONMENT_PROGRAM from './print-environment.program.cjs' with { type: 'text' };
 
 /**
  * Profiles may start version managers, which takes seconds on a busy machine. If they are killed,
@@ -139,12 +140,10 @@ function printCommand(mark: string): string {
   return `/bin/sh -c 'echo ${mark}; ${print}; echo; echo ${mark}'`;
 }
 
-/**
- * A script for macOS, whose older versions lack `env -0`. It is nested in both kinds of quotes, so
- * it may use none.
- */
-const PRINT_ENVIRONMENT =
-  'for (const k in process.env) process.stdout.write(k + String.fromCharCode(61) + process.env[k] + String.fromCharCode(0))';
+/** The program as one line without comments: csh takes no line break within quotes. */
+const PRINT_ENVIRONMENT = PRINT_ENVIRONMENT_PROGRAM.replaceAll(/^\/\/.*$/gm, '')
+  .replaceAll(/\s+/g, ' ')
+  .trim();
 
 function between(output: string, mark: string): string | null {
   const start = output.indexOf(`${mark}\n`);
