@@ -2,17 +2,49 @@
 // source. The tables list the options of which that is known. With any other, a file compiles here:
 // the option may read or write a further file, or look at the machine.
 import { basename, extname } from 'node:path';
-import { wordSet, wordsIn } from '../../../commands/rules/word-lists.ts';
+import { wordSet } from '../../../commands/rules/word-lists.ts';
 
 const SOURCE_ENDINGS = wordSet('.c .cc .cp .cpp .cxx .c++ .C');
 const OBJECT_ENDINGS = wordSet('.o .obj .lo .os');
 
 /** The value of these options is the next argument. */
-const BEFORE_VALUE = wordSet(`-o -D -U -I -MF -MT -MQ -include -imacros -isystem -iquote -idirafter
-  -isysroot --sysroot -arch -target --param`);
+const BEFORE_VALUE = new Set([
+  '-o',
+  '-D',
+  '-U',
+  '-I',
+  '-MF',
+  '-MT',
+  '-MQ',
+  '-include',
+  '-imacros',
+  '-isystem',
+  '-iquote',
+  '-idirafter',
+  '-isysroot',
+  '--sysroot',
+  '-arch',
+  '-target',
+  '--param',
+]);
 
-const PLAIN_OPTIONS = wordSet(`-c -w -pipe -pthread -ansi -pedantic -pedantic-errors -nostdinc
-  -nostdinc++ -undef -MD -MMD -MP -Qunused-arguments -Wa,--noexecstack`);
+const PLAIN_OPTIONS = new Set([
+  '-c',
+  '-w',
+  '-pipe',
+  '-pthread',
+  '-ansi',
+  '-pedantic',
+  '-pedantic-errors',
+  '-nostdinc',
+  '-nostdinc++',
+  '-undef',
+  '-MD',
+  '-MMD',
+  '-MP',
+  '-Qunused-arguments',
+  '-Wa,--noexecstack',
+]);
 
 const OPTION_FAMILIES: readonly RegExp[] = [
   /^-(?:[oDUIO]|M[FTQ]|isystem|iquote|-?std=|stdlib=|-sysroot=|-target=|-param=)/,
@@ -25,16 +57,76 @@ const OPTION_FAMILIES: readonly RegExp[] = [
 ];
 
 /** The names of options that begin with -f. Each may have a value, and `*` stands for any rest. */
-const FEATURES = wordsIn(`PIC PIE pic pie plt common builtin freestanding hosted exceptions rtti
-  non-call-exceptions asynchronous-unwind-tables unwind-tables omit-frame-pointer visibility*
-  function-sections data-sections strict-* wrapv trapv signed-char unsigned-char short-enums
-  short-wchar stack-protector* stack-clash-protection cf-protection trivial-auto-var-init
-  zero-call-used-regs fast-math finite-math-only math-errno rounding-math fp-contract
-  excess-precision float-store unsafe-math-optimizations unroll-* inline* tree-* align-* vectorize
-  merge-* semantic-interposition tls-model openmp openmp-simd permissive coroutines concepts char8_t
-  sized-deallocation aligned-new threadsafe-statics template-* constexpr-* ms-extensions
-  gnu89-inline file-prefix-map debug-prefix-map macro-prefix-map diagnostics-color color-diagnostics
-  diagnostics-show-* message-length max-errors error-limit`);
+const FEATURES = [
+  'PIC',
+  'PIE',
+  'pic',
+  'pie',
+  'plt',
+  'common',
+  'builtin',
+  'freestanding',
+  'hosted',
+  'exceptions',
+  'rtti',
+  'non-call-exceptions',
+  'asynchronous-unwind-tables',
+  'unwind-tables',
+  'omit-frame-pointer',
+  'visibility*',
+  'function-sections',
+  'data-sections',
+  'strict-*',
+  'wrapv',
+  'trapv',
+  'signed-char',
+  'unsigned-char',
+  'short-enums',
+  'short-wchar',
+  'stack-protector*',
+  'stack-clash-protection',
+  'cf-protection',
+  'trivial-auto-var-init',
+  'zero-call-used-regs',
+  'fast-math',
+  'finite-math-only',
+  'math-errno',
+  'rounding-math',
+  'fp-contract',
+  'excess-precision',
+  'float-store',
+  'unsafe-math-optimizations',
+  'unroll-*',
+  'inline*',
+  'tree-*',
+  'align-*',
+  'vectorize',
+  'merge-*',
+  'semantic-interposition',
+  'tls-model',
+  'openmp',
+  'openmp-simd',
+  'permissive',
+  'coroutines',
+  'concepts',
+  'char8_t',
+  'sized-deallocation',
+  'aligned-new',
+  'threadsafe-statics',
+  'template-*',
+  'constexpr-*',
+  'ms-extensions',
+  'gnu89-inline',
+  'file-prefix-map',
+  'debug-prefix-map',
+  'macro-prefix-map',
+  'diagnostics-color',
+  'color-diagnostics',
+  'diagnostics-show-*',
+  'message-length',
+  'max-errors',
+  'error-limit',
+];
 const FEATURE = new RegExp(`^-f(?:${FEATURES.join('|').replaceAll('*', '.*')})(?:=|$)`);
 
 export interface SendableFile {
