@@ -1,3 +1,5 @@
+// Entry point of the worker thread that reads and writes projects' files. It is built as a bundle
+// of its own.
 import { inspect } from 'node:util';
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert, setCommandHome } from '../util/index.ts';
@@ -14,11 +16,6 @@ import {
   type ThreadSettings,
 } from '../sync/thread/thread-messages.ts';
 import { AllExecutorOperations } from '../compat/origins/thread/old-trees.ts';
-
-/**
- * Entry point of the worker thread that reads and writes projects' files. It is built as a bundle
- * of its own.
- */
 
 assert(parentPort !== null, 'this file runs as a thread of the daemon');
 const port = parentPort;

@@ -1,9 +1,6 @@
+// Limits of the schemas that the CLI checks, too. They have their own file because the CLI does not
+// load zod.
 import { DAY_MS } from '../util/index.ts';
-
-/**
- * Limits of the schemas that the CLI checks, too. They have their own file because the CLI does not
- * load zod.
- */
 
 export const RETRIES_MAX = 10;
 /** Jobs with a higher priority go first. The default is 0. */

@@ -1,10 +1,7 @@
+// The parts that all binary formats here share. Encoders return strings with one character for each
+// byte.
 import { err, ok, type Result } from '../../util/index.ts';
 import type { ObjectHash } from '../../protocol/sync/manifest.ts';
-
-/**
- * The parts that all binary formats here share. Encoders return strings with one character for each
- * byte.
- */
 
 export const HASH_BYTES = 32;
 const FORMAT_VERSION = 1;

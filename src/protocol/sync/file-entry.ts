@@ -1,11 +1,8 @@
+// How a scan lists a file, symbolic link or folder. Paths and link targets have one character per
+// byte (TreePath).
 import { z } from 'zod';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { filePathProblem } from './tree-path.ts';
-
-/**
- * How a scan lists a file, symbolic link or folder. Paths and link targets have one character per
- * byte (TreePath).
- */
 
 /**
  * The permission bits, the sticky bit and setgid. On a folder, the last two give no program any

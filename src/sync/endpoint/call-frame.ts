@@ -1,12 +1,9 @@
+// Encodes a sync call or its answer:
+// `u8 flags | u32 length of the JSON (big endian) | JSON | body`.
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { KIB, MeshError, messageOf } from '../../util/index.ts';
 import { CALL_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import { zeroBytesIn } from '../files/sparse-files.ts';
-
-/**
- * Encodes a sync call or its answer: `u8 flags | u32 length of the JSON (big endian) | JSON |
- * body`.
- */
 
 const HEAD_BYTES = 5;
 /** What follows the head is compressed (RFC 1951). */

@@ -1,11 +1,8 @@
+// Writes and copies sparse files. Node.js can't find a file's holes, so every block of zeros
+// becomes one.
 import { constants, copyFileSync, fstatSync, ftruncateSync, openSync, statSync } from 'node:fs';
 import { KIB, MIB } from '../../util/index.ts';
 import { closing, readAt, writeWhole } from '../../platform/descriptors.ts';
-
-/**
- * Writes and copies sparse files. Node.js can't find a file's holes, so every block of zeros
- * becomes one.
- */
 
 /** Most file systems store files in blocks of this size. */
 const BLOCK_BYTES = 4 * KIB;

@@ -1,12 +1,9 @@
+// Decides which dependencies are sent to a node as installed here. The node installs the rest.
+// Paths are bytes.
 import { compatible } from '../../commands/rules/tools/compatible-versions.ts';
 import { childPath, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import { escapeControls, managedVersions } from '../../util/index.ts';
 import { isBuildFolder, RECIPES, recipesFor } from './dependency-recipes.ts';
-
-/**
- * Decides which dependencies are sent to a node as installed here. The node installs the rest.
- * Paths are bytes.
- */
 
 /** A folder of dependencies whose files a scan lists. */
 export interface Installed {

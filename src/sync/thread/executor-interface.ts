@@ -1,3 +1,4 @@
+// The requests and answers of the executor's file operations (`ExecutorFiles`).
 import type { AttemptKey, NodeId } from '../../util/index.ts';
 import type { OnlyCopies } from '../../protocol/sync/only-copies.ts';
 import type {
@@ -6,8 +7,6 @@ import type {
   PrepareStep,
   WsFailure,
 } from '../../protocol/sync/tree-session.ts';
-
-/** The requests and answers of the executor's file operations (`ExecutorFiles`). */
 
 export interface Project {
   /** The path is absolute, and has no symbolic links. */

@@ -1,3 +1,5 @@
+// Notes the secrets that were sent into a tree. If a command there runs `meshwork run` itself, they
+// may travel on.
 import { realpathSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { textOfBytes } from '../../util/index.ts';
@@ -6,11 +8,6 @@ import { ifThere } from '../../platform/if-there.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
 import type { Tree } from './tree.ts';
 import { TreeRegistry } from './tree-registry.ts';
-
-/**
- * Notes the secrets that were sent into a tree. If a command there runs `meshwork run` itself, they
- * may travel on.
- */
 
 const NOTE = 'secrets';
 const SECRETS_MAX = 1024;

@@ -1,6 +1,5 @@
+// Lays out the jobs of one machine on the time line. Positions are in pixels from the left.
 import type { Row } from '../api-types.ts';
-
-/** Lays out the jobs of one machine on the time line. Positions are in pixels from the left. */
 
 /**
  * A track is one line of bars in a machine's lane. If more jobs than this run at once, the rest

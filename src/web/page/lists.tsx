@@ -1,3 +1,4 @@
+// The parts of the page that are lists: the queue, all jobs, the work done elsewhere, and health.
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { formatDuration, groupedCountOf } from '../../util/index.ts';
@@ -25,10 +26,6 @@ import {
 } from './parts.tsx';
 import { callApi, usePolling } from './server.tsx';
 import type { Check } from '../../protocol/doctor.ts';
-
-/**
- * The parts of the page that are lists: the queue, all jobs, the work done elsewhere, and health.
- */
 
 const WAITING_SHOWN_MAX = 6;
 const BLOCKERS_SHOWN_MAX = 3;

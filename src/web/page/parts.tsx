@@ -1,9 +1,8 @@
+// Small pieces that several parts of the page show.
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { formatDuration, withShortIds } from '../../util/index.ts';
 import type { Result, Row } from '../api-types.ts';
-
-/** Small pieces that several parts of the page show. */
 
 /** Each result has a sign and a word, so that colour is never the only cue. */
 export const SIGNS: Readonly<Record<Result, string>> = {

@@ -1,8 +1,7 @@
+// How the page sends requests to its server, once or repeatedly.
 import { useEffect, useState } from 'preact/hooks';
 import { messageOf } from '../../util/index.ts';
 import type { Requests } from '../api-types.ts';
-
-/** How the page sends requests to its server, once or repeatedly. */
 
 /**
  * The pause between polls. With the server's own delay, a change still reaches the page within a

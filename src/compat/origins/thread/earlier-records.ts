@@ -1,3 +1,5 @@
+// Reads the record files that an executor of the first or second release left beside a tree before
+// its upgrade.
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
@@ -14,11 +16,6 @@ import {
   readManifest,
   type Stamp,
 } from './tree-state.ts';
-
-/**
- * Reads the record files that an executor of the first or second release left beside a tree before
- * its upgrade.
- */
 
 const RECORD_FILE = /^(?:manifest-[0-9a-f]{64}|state|told|clock|scratch)(?:\.tmp)?$/;
 /**

@@ -1,3 +1,5 @@
+// Checks what an old origin (protocol 1 or 2) sends: a manifest, and packs with the requested file
+// contents.
 import { closeSync, existsSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { err, ok, type Result } from '../../../util/index.ts';
@@ -10,11 +12,6 @@ import { hashOf } from '../../../sync/files/file-content.ts';
 import { readAt, writeWhole } from '../../../platform/descriptors.ts';
 import type { HashedManifest } from './tree-state.ts';
 import { tryDecode } from '../../packs/byte-codec.ts';
-
-/**
- * Checks what an old origin (protocol 1 or 2) sends: a manifest, and packs with the requested file
- * contents.
- */
 
 /** @param frame the whole manifest, compressed */
 export function receivedManifest(
