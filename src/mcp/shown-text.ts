@@ -55,14 +55,24 @@ export function clip(text: string, charsMax: number): string {
   return `${text.slice(0, charsMax - 1).replace(/[\uD800-\uDBFF]$/, '')}…`;
 }
 
+interface FittedText {
+  text: string;
+  cut: boolean;
+  /** How much of the head comes before the mark, in UTF-16 units of the original text. */
+  headChars: number;
+}
+
 /**
- * Leaves out the middle of a text, so that it takes at most `charsMax` within JSON. `mark` replaces
- * the removed part. If `tail` is null, `head` is the whole text; else the middle is missing
- * already.
- * In the result, `headChars` is how much of `head` comes before the mark, in UTF-16 units of the
- * original text.
+ * Leaves out the middle of a text, so that it takes at most `charsMax` within JSON.
+ * @param tail null if `head` is the whole text; else the middle is missing already
+ * @param mark stands in place of the removed part
  */
-export function fitText(head: string, tail: string | null, mark: string, charsMax: number) {
+export function fitText(
+  head: string,
+  tail: string | null,
+  mark: string,
+  charsMax: number,
+): FittedText {
   if (tail === null && textCharsUpTo(head, charsMax) <= charsMax)
     return { text: escaped(head), cut: false, headChars: head.length };
   const charsLeft = charsMax - textChars(mark);

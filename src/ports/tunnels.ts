@@ -86,10 +86,6 @@ export class Tunnels {
     this.#offer(node, id, this.#add(node, id, socket, { port, wide, offeredFor: job }));
   }
 
-  /**
-   * In `port.connect`, `forth` and `back` are stream ids, and `received` counts bytes; null: never
-   * answered yet.
-   */
   receive(node: NodeId, message: TunnelMessageOf<'port.connect' | 'port.done'>): void {
     const known = this.#byNode.get(node)?.get(message.id);
     if (message.t === 'port.done') return known?.tunnel.onDone(message.is_whole);

@@ -69,13 +69,11 @@ export type JobEvent =
  * result.
  */
 export type GroupEvent =
-  /**
-   * This many items have started, and no more will. `sizes` has the output bytes of each but the
-   * last.
-   */
   | {
       readonly kind: 'begun';
+      /** This many items have started, and no more will. */
       readonly count: number;
+      /** The bytes of stdout and of stderr, for each of these items but the last. */
       readonly sizes: readonly (readonly [number, number])[];
       /** The last item still runs. */
       readonly is_slow?: true;

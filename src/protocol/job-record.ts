@@ -62,29 +62,27 @@ export type JobTrace = z.infer<typeof jobTraceSchema>;
 type StepKey<K> = K extends `${infer Step}_ms` ? Step : never;
 export type TracedStep = StepKey<keyof JobTrace>;
 
-/**
- * A tunnel between `port` on the origin's localhost and `port_there` at `node`. `leads` names the
- * server's side.
- */
+/** A tunnel between a port on the origin's localhost and one at another node. */
 const jobPortSchema = z.object({
   port: portSchema,
   port_there: portSchema,
   node: z.string().max(63),
+  /** The side on which the server is. */
   leads: z.enum(['there', 'here']),
 });
 export type JobPort = z.infer<typeof jobPortSchema>;
 
-/**
- * Describes a job whose node is out of reach. `fate` says what happens in `in_ms` if the node stays
- * away:
- * - `ends`: the foreground command is ended on that node;
- * - `given_up`: the origin stops waiting for the foreground command;
- * - `unknown`: the outcome of the background command counts as unknown;
- * - `not_begun`: the command is queued again, maybe sooner;
- * - `changes_wait`: the job is finished without the changes that wait on that node, maybe sooner.
- */
+/** Describes a job whose node is out of reach. */
 const awaySchema = z.object({
   node: z.string().max(63),
+  /**
+   * What happens after `in_ms` if the node stays away:
+   * - `ends`: the foreground command is ended on that node;
+   * - `given_up`: the origin stops waiting for the foreground command;
+   * - `unknown`: the outcome of the background command counts as unknown;
+   * - `not_begun`: the command is queued again, maybe sooner;
+   * - `changes_wait`: the job is finished without the changes that wait on that node, maybe sooner.
+   */
   fate: z.enum(['ends', 'given_up', 'unknown', 'not_begun', 'changes_wait']),
   in_ms: ms,
   /**

@@ -60,12 +60,11 @@ export type Group = z.infer<typeof groupSchema>;
 /** If a job has a group, its own command only describes the items, and is not run. */
 export const groupField = { group: groupSchema.optional() };
 
-/**
- * Strict requirements for a node. `os`, `arch`: `any` allows all; automatic routing reads null as
- * the origin's.
- */
+/** Strict requirements for a node. */
 export const requirementsSchema = z.object({
+  /** `any` allows all. Automatic routing reads null as the origin's system. */
   os: z.enum([...OS_NAMES, 'any']).nullable(),
+  /** `any` allows all. Automatic routing reads null as the origin's architecture. */
   arch: z.enum([...ARCH_NAMES, 'any']).nullable(),
   /** `tool:docker`, `gpu`, `label:K=V`. */
   capabilities: z.array(z.string().min(1).max(200)).max(CAPABILITIES_MAX),

@@ -147,12 +147,14 @@ const protocolSchema = z.int().min(0).max(0xffff);
  */
 export const pairHeadSchema = z.object({ t: z.literal('pair.request'), protocol: protocolSchema });
 
-/** The joiner's only message. `node` must be the id of its TLS key. `name` is just a label. */
+/** The joiner's only message. */
 export const pairRequestSchema = z.object({
   t: z.literal('pair.request'),
   protocol: protocolSchema,
   invite: z.string().refine(isInviteId, 'is not an invite id'),
+  /** Must be the id of the joiner's TLS key. */
   node: nodeIdSchema,
+  /** Just a label. */
   name: z.string().regex(/^[A-Za-z0-9._-]{1,63}$/),
   /**
    * The roles that the joiner accepts, of those that are offered. `join --submit-only` leaves out

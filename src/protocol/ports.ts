@@ -75,7 +75,7 @@ export const tunnelMessageSchema = z.discriminatedUnion('t', [
      */
     forth: streamIdSchema,
     back: streamIdSchema,
-    /** How much the sender has received; null if it has never had an answer. */
+    /** How many bytes the sender has received; null if it has never had an answer. */
     received: z.int().nonnegative().nullable(),
     /**
      * Selects the larger window. Fixed for a connection, since a node can resend no more than its

@@ -27,11 +27,12 @@ export interface Row {
   readonly slotless?: true;
   /** Its place in the queue of its origin, with the nodes that could run it. */
   readonly queue?: { readonly position: number; readonly nodes: readonly string[] };
-  /**
-   * Set if the job is part of a split test suite: `run` is the suite's batch, and `command` the
-   * suite's command.
-   */
-  readonly split?: { readonly run: string; readonly command: string };
+  /** The split test suite of which the job is a part. */
+  readonly split?: {
+    /** The id of the suite's batch. */
+    readonly run: string;
+    readonly command: string;
+  };
   /** The job has conflicts, or changes that were held back. */
   readonly needsLook?: true;
   /**

@@ -68,16 +68,14 @@ export function joblogEnd(result: RunReport): {
   return signal > 0 ? { exitCode: 0, signal } : { exitCode: exitCodeOf(result), signal: 0 };
 }
 
-/**
- * Reads the results in a joblog of meshwork or GNU parallel, by job number.
- */
-export function parseJoblog(
-  text: string,
-  path: string,
-): {
-  jobs: Map<number, JoblogOutcome> /** The last line if it was cut off, and else ''. */;
+interface ParsedJoblog {
+  jobs: Map<number, JoblogOutcome>;
+  /** The last line if it was cut off, and else ''. */
   incompleteLine: string;
-} {
+}
+
+/** Reads the results in a joblog of meshwork or GNU parallel, by job number. */
+export function parseJoblog(text: string, path: string): ParsedJoblog {
   const jobs = new Map<number, JoblogOutcome>();
   const [first = '', ...lines] = text.replace(/^\uFEFF/, '').split('\n');
   const lineEnd = first.endsWith('\r') ? '\r' : '';

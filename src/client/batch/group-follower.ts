@@ -138,10 +138,6 @@ export class GroupFollower<M extends GroupMember> {
     }
   }
 
-  /**
-   * `begun` says that `count` items have begun and no more will. `sizes` has their bytes of stdout
-   * and stderr.
-   */
   #onGroupEvent(event: GroupEvent): void {
     if (event.kind === 'item') this.#runs.set(event.index, event.run);
     else {

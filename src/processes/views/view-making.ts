@@ -81,8 +81,6 @@ const privateFolderOf = ({ kept }: ViewPlan): string => (kept === null ? '/sys' 
 
 function argumentsOf(plan: ViewPlan): string[] {
   const { tree, shown, kept, isRoot } = plan;
-  // Each `folder` of the tree is shown at `path`. `isInHome` marks an optional extra path in this
-  // node's home.
   const paths = shown.flatMap(({ folder, path, isInHome }) => [
     folder,
     path,

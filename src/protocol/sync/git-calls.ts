@@ -81,15 +81,15 @@ const requestSchema = z.discriminatedUnion('kind', [
 ]);
 export type GitRequest = z.infer<typeof requestSchema>;
 
-/**
- * `at` is the place of this call's body within the whole body of the request. Since version 4, a
- * call that is sent before the last one is answered names that one's `id` in `after`, and fails
- * unless that one has succeeded.
- */
 export const gitCallSchema = z.object({
   request: requestSchema,
+  /** The place of this call's body within the whole body of the request. */
   at: count,
   id: mark.optional(),
+  /**
+   * Since version 4, a call that is sent before the last one is answered names that one's `id`
+   * here, and fails unless that one has succeeded.
+   */
   after: mark.optional(),
 });
 

@@ -204,16 +204,16 @@ export class ExecutorOperations {
   }
 
   /**
-   * Notes that the command may run from now on. `reopen` gives `note` back. `returns`: changes are
-   * to go home.
+   * Notes that the command may run from now on.
+   * @param note what `reopen` gives back
    */
-  async begin(id: string, note: string, returns: boolean): Promise<void> {
+  async begin(id: string, note: string, changesGoHome: boolean): Promise<void> {
     // This waits in the tree's queue, since a call that is writing files assumes that no command
     // runs.
     await this.queue.run(this.treeOf(id).id, async () => {
       const tree = this.treeOf(id);
-      if (tree.name !== SHARED_TREE) tree.setThrowaway(!returns);
-      tree.begin(attemptOf(id), note, returns);
+      if (tree.name !== SHARED_TREE) tree.setThrowaway(!changesGoHome);
+      tree.begin(attemptOf(id), note, changesGoHome);
     });
   }
 
