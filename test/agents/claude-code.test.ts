@@ -369,7 +369,7 @@ it.runIf(hasCommit(SECOND_RELEASE))(
   },
 );
 
-it('the plugin is valid', async () => {
+it('Claude Code finds the plugin valid', async () => {
   const { code, stdout } = await machine.run([
     process.execPath,
     CLAUDE,

@@ -476,7 +476,7 @@ describe.runIf(thorough)('much output', () => {
     expect(full.stderr.toString()).not.toContain('    at ');
   });
 
-  it('a reader of stderr that goes away ends it, too', async () => {
+  it('a reader of stderr that goes away ends the command', async () => {
     const yes = yesWords();
     const command = `echo first >&2; exec ${yes} >&2`;
     const words = [

@@ -301,7 +301,7 @@ describe('commands that are none', () => {
     expect(readdirSync(folder)).toEqual([]);
   });
 
-  it.runIf(thorough).each(['map', 'explain'])('%s refuses invalid commands, too', (command) =>
+  it.runIf(thorough).each(['map', 'explain'])('`%s` refuses a command that is empty', (command) =>
     expectRefusal(
       [command, '--', ' '],
       { code: 'bad_command', message: /empty/ },

@@ -27,12 +27,15 @@ describe('the name of a node in the place of the command', () => {
     ['map tower -- gzip ::: a', 'map --on tower -- gzip ::: a'],
     ['explain tower -- make', 'explain --on tower -- make'],
     ['run --background tower -- make', 'run --on tower … -- make'],
-  ])('`%s` suggests `%s`', async (typed, meant) => {
-    const { stderr } = await type(emptyProject(), `meshwork ${typed}`);
-    expect(stderr.replace(/ --home \S+/, '')).toContain(
-      `was taken for the program to run. --on names a node: \`meshwork ${meant}`,
-    );
-  });
+  ])(
+    '`meshwork %s`, which has a node in the place of the command, suggests `%s`',
+    async (typed, meant) => {
+      const { stderr } = await type(emptyProject(), `meshwork ${typed}`);
+      expect(stderr.replace(/ --home \S+/, '')).toContain(
+        `was taken for the program to run. --on names a node: \`meshwork ${meant}`,
+      );
+    },
+  );
 
   it('the name of a node in the place of the command gets no hint if it is a program, too, and neither does a program that is merely missing', async () => {
     const root = emptyProject();

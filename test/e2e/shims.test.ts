@@ -261,7 +261,7 @@ describe('the real program runs at once', () => {
     ).toEqual(IN_PLACE);
   });
 
-  it('a shim runs the real program at once once the shims are removed', async () => {
+  it('a shim runs the real program at once after the shims were removed', async () => {
     const env = { MESHWORK_HOME: join(mesh.root, 'purged') };
     const ran = await typed(
       'make >/dev/null; rm -r "$MESHWORK_HOME"; make && ./gradlew all >/dev/null',

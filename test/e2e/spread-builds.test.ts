@@ -64,7 +64,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   // doctor does not wait long for a node that has stalled.
   const expectOfDoctor = () => expect.poll(doctorOnBuilds, { timeout: BUILD_MS_MAX });
 
-  it('makes the objects and dependency files of a plain one, and is one job in the list', async () => {
+  it('a spread build makes the objects and dependency files of a plain build, and is one job in the list', async () => {
     const project = mesh.project(filesWith('char large[1000000] = {1};'));
     await project.plain('make CFLAGS="-g -Werror"');
     const plain = project.takeObjects();
@@ -78,7 +78,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   });
 
   it.runIf(thorough && !lacks('clang'))(
-    "makes the same objects with the user's CC=clang",
+    "a spread build makes the same objects with the user's CC=clang",
     async () => {
       const project = mesh.project(filesWith());
       await project.plain('CC=clang make');
@@ -91,7 +91,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   it.runIf(thorough && !lacks('ccache')).each([
     ['before the compiler', 'make -j2 CC="ccache gcc"'],
     ['under the name of the compiler', 'PATH="$PWD/links:$PATH" make -j2 CC=gcc'],
-  ])('fills the cache that a plain build reads, with ccache %s', async (_, line) => {
+  ])('a spread build fills the cache that a plain build reads, with ccache %s', async (_, line) => {
     const project = mesh.project(filesWith());
     await project.plain('mkdir links && ln -s "$(command -v ccache)" links/gcc');
     expect(await project.spread(line)).toMatchObject(ON_BOTH);
@@ -104,7 +104,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     ['CMake for make', 'mkdir build && (cd build && cmake ..)', 'cmake --build build'],
     ['Meson', 'CC=gcc meson setup build', 'meson compile -C build'],
   ])(
-    'needs no -j with %s, and leaves a tree that does without meshwork',
+    'a spread build needs no -j with %s, and leaves a tree that does without meshwork',
     async (_, setup, build) => {
       const project = mesh.project(filesWith());
       expect(await project.spread(`${setup} && ${build}`)).toMatchObject(ON_BOTH);
@@ -120,26 +120,32 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   it.runIf(thorough && !lacks('cmake', 'ninja', 'meson')).each([
     ['CMake', 'cmake -G Ninja -B build', 'cmake -B build && ninja -C build'],
     ['Meson', 'CC=$(command -v gcc) meson setup build', 'ninja -C build'],
-  ])('gives the line that opens an earlier tree of %s to it', async (_, setup, build) => {
-    const project = mesh.project(filesWith());
-    await project.plain(setup);
-    const whole = await project.split(build);
-    expect(whole).toMatchObject(onlyHere(/calls its compilers by their paths/));
-    await project.plain(commandIn(whole.notices));
-    expect(await project.spread(build)).toMatchObject(ON_BOTH);
-  });
+  ])(
+    'a spread build gives the line that opens an earlier tree of %s to it',
+    async (_, setup, build) => {
+      const project = mesh.project(filesWith());
+      await project.plain(setup);
+      const whole = await project.split(build);
+      expect(whole).toMatchObject(onlyHere(/calls its compilers by their paths/));
+      await project.plain(commandIn(whole.notices));
+      expect(await project.spread(build)).toMatchObject(ON_BOTH);
+    },
+  );
 
-  it.runIf(thorough)('gives the line for a make whose CC is a path', async () => {
+  it.runIf(thorough)('a spread build gives the line for a make whose CC is a path', async () => {
     const project = mesh.project(filesWith());
     const { notices } = await project.split(`make -j2 CC=${mesh.path}/gcc`);
     expect(await project.spread(`${commandIn(notices)} -B`)).toMatchObject(ON_BOTH);
   });
 
-  it.runIf(thorough)('leaves a plain make serial, and gives the -j to type', async () => {
-    expect(await mesh.project(filesWith()).split('make')).toMatchObject(onlyHere(/`make -j2`/));
-  });
+  it.runIf(thorough)(
+    'a spread build leaves a plain make serial, and gives the -j to type',
+    async () => {
+      expect(await mesh.project(filesWith()).split('make')).toMatchObject(onlyHere(/`make -j2`/));
+    },
+  );
 
-  it.runIf(thorough)('compiles here what depends on this machine', async () => {
+  it.runIf(thorough)('a spread build compiles here what depends on this machine', async () => {
     const run = await mesh.project(filesWith()).split('make -j2 CFLAGS=-march=native');
     expect(run).toMatchObject(onlyHere(/^3 files had to compile here, because of -march=native$/));
   });
@@ -147,31 +153,34 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   it.each([
     ['warnings', '-Wall', 0],
     ['errors', '-Wall -Werror', 2],
-  ])('prints the %s of a plain one, in colour at a terminal', async (_, flags, code) => {
-    const project = mesh.project(filesWith('#define IDLE int idle\nvoid f(void) { IDLE; }'));
-    const make = ['make', '-Bk', `CFLAGS=${flags}`];
-    const atTerminal = (words: readonly string[]): string =>
-      `TERM=xterm ${shellWords(['script', '-qec', shellWords(words), '/dev/null'])}`;
-    // make may print its own lines in the middle of a compiler's.
-    const messagesIn = (output: string): string[] =>
-      output
-        .replaceAll(/make: .*\r*\n/g, '')
-        .split(/\r*\n/)
-        .filter((line) => /idle/i.test(line))
-        .toSorted();
-    const plain = await project.plain(atTerminal(make), code);
-    expect(plain).toContain('\u001B[');
-    const meshwork = [process.execPath, CLI, '--home', mesh.node('here').home];
-    const line = atTerminal([...meshwork, 'run', '--split', '--', ...make, '-j2']);
-    const spread = await project.plain(`touch ${mesh.path}/../marks/spreads; ${line}`, code);
-    expect(messagesIn(spread)).toEqual(messagesIn(plain));
-  });
+  ])(
+    'a spread build prints the %s of a plain build, in colour at a terminal',
+    async (_, flags, code) => {
+      const project = mesh.project(filesWith('#define IDLE int idle\nvoid f(void) { IDLE; }'));
+      const make = ['make', '-Bk', `CFLAGS=${flags}`];
+      const atTerminal = (words: readonly string[]): string =>
+        `TERM=xterm ${shellWords(['script', '-qec', shellWords(words), '/dev/null'])}`;
+      // make may print its own lines in the middle of a compiler's.
+      const messagesIn = (output: string): string[] =>
+        output
+          .replaceAll(/make: .*\r*\n/g, '')
+          .split(/\r*\n/)
+          .filter((line) => /idle/i.test(line))
+          .toSorted();
+      const plain = await project.plain(atTerminal(make), code);
+      expect(plain).toContain('\u001B[');
+      const meshwork = [process.execPath, CLI, '--home', mesh.node('here').home];
+      const line = atTerminal([...meshwork, 'run', '--split', '--', ...make, '-j2']);
+      const spread = await project.plain(`touch ${mesh.path}/../marks/spreads; ${line}`, code);
+      expect(messagesIn(spread)).toEqual(messagesIn(plain));
+    },
+  );
 
   it.runIf(thorough).each([
     ['-Werror', '-Wall -Werror', ''],
     ['a pragma', '', '#pragma GCC diagnostic error "-Wmisleading-indentation"'],
   ])(
-    'fails if %s forbids what only the source shows before it is preprocessed',
+    'a spread build fails if %s forbids what only the source shows before it is preprocessed',
     async (_, flags, pragma) => {
       const misleading = 'int f(int n) {\n  if (n)\n    n++;\n    n++;\n  return n;\n}';
       const project = mesh.project(filesWith(`${pragma}\n${misleading}`));
@@ -182,7 +191,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   );
 
   it.runIf(thorough)(
-    'leaves out a node with another version of the compiler, as doctor says',
+    'a spread build leaves out a node with another version of the compiler, as doctor says',
     async () => {
       await expectOfDoctor().toMatchObject([{ found: expect.stringMatching(/^can compile/) }]);
       mesh.mark('other-version');
@@ -197,40 +206,49 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   it.runIf(thorough).each([
     ['here', 'distcc'],
     ['there', 'distccd'],
-  ])('runs whole without distcc %s, and says how to install it', async (node, program) => {
-    hide(program);
-    const project = mesh.project(filesWith());
-    const run = await (node === 'here'
-      ? project.split('make -j2')
-      : project.splitUntilAnswered('make -j2'));
-    expect(run).toMatchObject(onlyHere(/lacks distcc.*`sudo apt install distcc`/));
-    const remedy = expect.stringContaining('apt install distcc');
-    await expectOfDoctor().toMatchObject([{ node, ok: true, remedy }]);
-  });
-
-  it.runIf(thorough)('does without a node whose compiler does not start', async () => {
-    mesh.mark('broken-there');
-    const run = await mesh.project(filesWith()).spread('make -j2');
-    expect(run).toMatchObject(onlyHere(/^there dropped out.*no such library/));
-  });
-
-  it.runIf(thorough)('leaves no process and no file on the other node after Ctrl-C', async () => {
-    const project = mesh.project(filesWith());
-    mesh.mark('spreads');
-    mesh.mark('held-there');
-    const running = project.start('--split', '--', 'make', '-j2');
-    const folderThere = await mesh.untilCompilesThere();
-    running.child.kill('SIGINT');
-    expect((await running.done).code).toBe(130);
-    await until('the files there are gone', () => !existsSync(folderThere));
-    await until(
-      'no process is left',
-      () => [folderThere, project.root].flatMap(processesAt).length === 0,
-    );
-  });
+  ])(
+    'a spread build runs whole without distcc %s, and says how to install it',
+    async (node, program) => {
+      hide(program);
+      const project = mesh.project(filesWith());
+      const run = await (node === 'here'
+        ? project.split('make -j2')
+        : project.splitUntilAnswered('make -j2'));
+      expect(run).toMatchObject(onlyHere(/lacks distcc.*`sudo apt install distcc`/));
+      const remedy = expect.stringContaining('apt install distcc');
+      await expectOfDoctor().toMatchObject([{ node, ok: true, remedy }]);
+    },
+  );
 
   it.runIf(thorough)(
-    'goes on while the other node is full, and uses it once it is free',
+    'a spread build does without a node whose compiler does not start',
+    async () => {
+      mesh.mark('broken-there');
+      const run = await mesh.project(filesWith()).spread('make -j2');
+      expect(run).toMatchObject(onlyHere(/^there dropped out.*no such library/));
+    },
+  );
+
+  it.runIf(thorough)(
+    'a spread build leaves no process and no file on the other node after Ctrl-C',
+    async () => {
+      const project = mesh.project(filesWith());
+      mesh.mark('spreads');
+      mesh.mark('held-there');
+      const running = project.start('--split', '--', 'make', '-j2');
+      const folderThere = await mesh.untilCompilesThere();
+      running.child.kill('SIGINT');
+      expect((await running.done).code).toBe(130);
+      await until('the files there are gone', () => !existsSync(folderThere));
+      await until(
+        'no process is left',
+        () => [folderThere, project.root].flatMap(processesAt).length === 0,
+      );
+    },
+  );
+
+  it.runIf(thorough)(
+    'a spread build goes on while the other node is full, and uses it once it is free',
     async () => {
       const project = mesh.project(filesWith());
       const holding = 'touch held; until [ -e out/unit3.o ]; do sleep 0.1; done';
@@ -247,17 +265,20 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     },
   );
 
-  it.runIf(thorough)('gives its slot to a job that waits, while it goes on building', async () => {
-    const project = mesh.project(filesWith());
-    const building = project.spread('until [ -e enough ]; do make -B -j3; done');
-    await mesh.untilCompilesThere();
-    const withSlot = ['--local', '--cpus', '1'];
-    await mesh.node('there').must(['run', ...withSlot, '--', 'touch', 'enough'], project.options);
-    expect(await building).toMatchObject(ON_BOTH);
-  });
+  it.runIf(thorough)(
+    'a spread build gives its slot to a job that waits, while it goes on building',
+    async () => {
+      const project = mesh.project(filesWith());
+      const building = project.spread('until [ -e enough ]; do make -B -j3; done');
+      await mesh.untilCompilesThere();
+      const withSlot = ['--local', '--cpus', '1'];
+      await mesh.node('there').must(['run', ...withSlot, '--', 'touch', 'enough'], project.options);
+      expect(await building).toMatchObject(ON_BOTH);
+    },
+  );
 
   it.runIf(thorough)(
-    'is followed by the split tests of the same command, also through MCP',
+    'a spread build is followed by the split tests of the same command, also through MCP',
     async () => {
       const test = "require('node:test')('passes', () => {});";
       const project = mesh.project({ ...filesWith(), 'a.test.js': test });
@@ -279,7 +300,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   );
 
   it.runIf(thorough)(
-    'is offered after a long parallel build, and made under [split] auto',
+    'a spread build is offered after a long parallel build, and made under [split] auto',
     async () => {
       const project = mesh.project(filesWith());
       const offer = (line: string) => {
@@ -297,28 +318,31 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     },
   );
 
-  it.runIf(thorough)('makes the objects of a plain one although a node is killed', async () => {
-    const project = mesh.project(filesWith());
-    await project.plain('make');
-    const plain = project.takeObjects();
-    mesh.mark('held-there');
-    const building = project.spread('make -j2');
-    await mesh.untilCompilesThere();
-    await mesh.node('there').crash();
-    const run = await building.finally(async () => {
-      mesh.unmark('held-there');
-      await mesh.node('there').up();
-      await mesh.started.linked();
-    });
-    expect(run).toMatchObject(onlyHere(/^there dropped out/));
-    expect(project.takeObjects()).toEqual(plain);
-  });
+  it.runIf(thorough)(
+    'a spread build makes the objects of a plain build although a node is killed',
+    async () => {
+      const project = mesh.project(filesWith());
+      await project.plain('make');
+      const plain = project.takeObjects();
+      mesh.mark('held-there');
+      const building = project.spread('make -j2');
+      await mesh.untilCompilesThere();
+      await mesh.node('there').crash();
+      const run = await building.finally(async () => {
+        mesh.unmark('held-there');
+        await mesh.node('there').up();
+        await mesh.started.linked();
+      });
+      expect(run).toMatchObject(onlyHere(/^there dropped out/));
+      expect(project.takeObjects()).toEqual(plain);
+    },
+  );
 });
 
 describe.runIf(thorough && hasTools && hasCommit(FOURTH_RELEASE))('a node of 1.0.0', () => {
   const mesh = new BuildMesh(() => buildAt(FOURTH_RELEASE).cli);
 
-  it('compiles for a spread build', { timeout: BUILD_MS_MAX }, async () => {
+  it('a node of 1.0.0 compiles for a spread build', { timeout: BUILD_MS_MAX }, async () => {
     expect(await mesh.project(filesWith()).spread('make -j2')).toMatchObject(ON_BOTH);
   });
 });

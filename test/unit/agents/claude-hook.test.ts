@@ -85,7 +85,7 @@ it.each([
   expect(machine().ask(input, more)).toBeNull(),
 );
 
-it('a link leads out of the project, too', () => {
+it('a build behind a link that leads out of the project stays as it is', () => {
   const { home, project, ask } = machine();
   symlinkSync(home, join(project, 'link'));
   expect(ask({ command: 'cd link && make' })).toBeNull();

@@ -107,9 +107,12 @@ it.each<[string, unknown, Call]>([
   ['tool_input', ['make'], {}],
   ['cwd', 'make', { event: { cwd: undefined } }],
   ['transcript_path', 'make', { record: '{"type":"another"}\n' }],
-])('%s in another shape is told, and changes nothing', (field, command, call) => {
-  expect(ask(command, call)).toEqual({ output: null, unknown: [field] });
-});
+])(
+  'the hook for Codex notes a %s of another shape, and changes nothing',
+  (field, command, call) => {
+    expect(ask(command, call)).toEqual({ output: null, unknown: [field] });
+  },
+);
 
 it.each([
   ['./migrate up', true],

@@ -9,7 +9,7 @@ const lost = (seconds: number): string =>
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }));
 afterEach(() => void vi.useRealTimers());
 
-test('a terminal is told at once, and once for all jobs of a batch', () => {
+test('a terminal is told of a lost link at once, and once for all jobs of a batch', () => {
   const lines: string[] = [];
   const line = new LinkReporter((text) => lines.push(text), true);
   for (const news of [away(58_000), away(57_990), null, null]) line.note('laptop', news);

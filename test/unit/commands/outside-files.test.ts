@@ -177,7 +177,7 @@ it.each<[string, string]>([
   ['cat ../lib/*.h', 'it names ../lib/*.h'],
   ['wc ../notes ../foo/x; cat < ../lib/x.h', 'it names ../notes, ../foo/x, ../lib/x.h'],
   ['cat $HOME/notes', 'it names ~/notes'],
-])('%s stays here', async (line, reason) => {
+])('`%s` stays here, since it names files outside the project', async (line, reason) => {
   expect(await reasonFor(project(), line)).toBe(`${reason}, outside the project`);
 });
 

@@ -11,7 +11,7 @@ describe('waitForSharedSignal', () => {
     { exitCode: 2 },
     { exitCode: 1 },
   ])(
-    'After a child has ended with %j, its parent waits until its own signal has arrived',
+    'after a child has ended with %j, its parent waits until its own signal has arrived',
     async (end) => {
       const hasArrived = vi.fn(() => true).mockReturnValueOnce(false);
       await waitForSharedSignal(end, hasArrived, 255);
@@ -19,7 +19,7 @@ describe('waitForSharedSignal', () => {
     },
   );
 
-  it('After a child has succeeded, its parent expects no signal', async () => {
+  it('after a child has succeeded, its parent expects no signal', async () => {
     const hasArrived = vi.fn(() => false);
     await waitForSharedSignal({ exitCode: 0 }, hasArrived);
     expect(hasArrived).not.toHaveBeenCalled();
@@ -31,7 +31,7 @@ describe('waitForSharedSignal', () => {
     [{ exitCode: 1 }, 100],
     [{ signal: 'SIGKILL' }, 100],
   ])(
-    'After a child alone has ended with %j, its parent stops waiting after %d ms',
+    'after a child alone has ended with %j, its parent stops waiting after %d ms',
     async (end, waitMs) => {
       vi.useFakeTimers();
       try {

@@ -4,7 +4,7 @@ import { ByteRing } from '../../../src/ports/byte-ring.ts';
 import { STREAM_CHUNK_BYTES_MAX } from '../../../src/protocol/stream-frame.ts';
 import { TUNNEL_WINDOW_BYTES } from '../../../src/protocol/ports.ts';
 
-it('a copy stays as it is for a whole window, and for the piece after that', () => {
+it('a copy in the byte ring stays as it is for a whole window, and for the piece after that', () => {
   const size = fc.oneof(
     fc.integer({ min: 1, max: STREAM_CHUNK_BYTES_MAX }),
     fc.constant(STREAM_CHUNK_BYTES_MAX),

@@ -20,7 +20,7 @@ it.runIf(thorough && process.platform === 'linux').each([
   ['p = select.poll(); p.register(other); p.poll()', false],
   ['p = select.epoll(); p.register(other); p.poll()', false],
   ['time.sleep(600)', false],
-])('%s wants keys: %s', async (line, wantsKeys) => {
+])('whether a program that waits in `%s` wants keys is %s', async (line, wantsKeys) => {
   const terminal = spawn('python3', ['-c', `${PYTHON}\n${line}`], {});
   onTestFinished(() => terminal.kill('SIGKILL'));
   await new Promise((resolve) => terminal.onData(resolve));

@@ -28,7 +28,7 @@ test.each([
     record({ addresses: [{ host: 'fe80::1%eth0', port: 1 }] }),
   ],
   ['an accusation', { t: 'member.accuse', incarnation: 1, state: 'suspect' }],
-])('%s is read as it was written', (_, msg) => {
+])('a message about members is read as it was written: %s', (_, msg) => {
   expect(memberMessageSchema.parse(JSON.parse(JSON.stringify(msg)))).toEqual(msg);
 });
 
@@ -54,7 +54,7 @@ test.each([
   ['too many addresses', record({ addresses: times(17, { host: 'a', port: 1 }) })],
   ['a claim to be dead', record({ state_claim: 'dead' })],
   ['an accusation of being alive', { t: 'member.accuse', incarnation: 1, state: 'alive' }],
-])('%s is refused', (_, msg) => {
+])('an invalid message about members is refused: %s', (_, msg) => {
   expect(memberMessageSchema.safeParse(msg).success).toBe(false);
 });
 

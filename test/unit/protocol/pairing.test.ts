@@ -131,7 +131,7 @@ describe('pairing messages', () => {
     mac: `${'A'.repeat(43)}=`,
   };
 
-  it('a request is far below its bound of bytes', () => {
+  it('a pairing request is far below its bound of bytes', () => {
     const parsed = pairRequestSchema.parse(request);
     expect(JSON.stringify(parsed).length).toBeLessThan(PAIR_REQUEST_BYTES_MAX / 4);
   });
@@ -144,7 +144,7 @@ describe('pairing messages', () => {
     { mac: `${'A'.repeat(42)}B=` },
     { wants: [] },
     { wants: ['root'] },
-  ])('a request with %j is refused', (change) => {
+  ])('a pairing request with %j is refused', (change) => {
     expect(pairRequestSchema.safeParse({ ...request, ...change }).success).toBe(false);
   });
 
@@ -153,7 +153,7 @@ describe('pairing messages', () => {
     expect(rolesGranted(['submit', 'run'], ['submit'])).toEqual(['submit']);
   });
 
-  it('a refusal has a known code', () => {
+  it('the refusal of a pairing has a known code', () => {
     expect(
       pairReplySchema.safeParse({ t: 'pair.refused', code: 'token_used', message: 'x' }).success,
     ).toBe(true);

@@ -446,14 +446,17 @@ describe('a project in several folders is as one folder', () => {
   for (const [name, project, play] of [...someOf(quick, 20), ...someOf(slow, 1)]) {
     const isSkipped = hasNoViews || lacks(...project.tools);
     const title = `${project.name}: ${name}`;
-    it.skipIf(!thorough || isSkipped)(title, async () => {
-      const one = await played('one folder', project, play);
-      const several = await played('several', project, play);
-      const spare = SPARE[title] ?? [];
-      expect(differences(one.said, several.said).filter((found) => !spare.includes(found))).toEqual(
-        [],
-      );
-    });
+    it.skipIf(!thorough || isSkipped)(
+      `several nodes build as one folder does, with ${title}`,
+      async () => {
+        const one = await played('one folder', project, play);
+        const several = await played('several', project, play);
+        const spare = SPARE[title] ?? [];
+        expect(
+          differences(one.said, several.said).filter((found) => !spare.includes(found)),
+        ).toEqual([]);
+      },
+    );
   }
 
   it.skipIf(hasNoViews)('a round keeps what changed on both sides, and names it', async () => {

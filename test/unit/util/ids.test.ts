@@ -90,7 +90,7 @@ test.each([
   ['a lease id', isLeaseId, 'a'.repeat(26), ['a'.repeat(12), 'a'.repeat(53)]],
   ['an invite id', isInviteId, 'a'.repeat(13), ['a'.repeat(12), '0'.repeat(13)]],
   ['a node name', isNodeName, 'my-desk_2.lan', ['', 'a b', 'a'.repeat(64), 'ä', 'a/b', 'a\n']],
-] as const)('%s is told from what is none', (_what, is, good, bad) => {
+] as const)('%s is told from texts of another form', (_what, is, good, bad) => {
   expect(is(good)).toBe(true);
   for (const text of bad) expect(is(text), JSON.stringify(text)).toBe(false);
 });

@@ -138,7 +138,7 @@ describe('the spool', () => {
     spool.close();
   });
 
-  test('what is given up lets those that wait go', async () => {
+  test('output that is given up lets the pushes go on that wait for the spool', async () => {
     const spool = new Spool({ memoryBytesMax: 0, fileBytesMax: 0 });
     const held = new SpooledOutput(spool);
     const waits = held.push(Buffer.alloc(200 * KIB));

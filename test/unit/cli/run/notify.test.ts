@@ -45,7 +45,7 @@ describe('the bell', () => {
     ['asked for', { afterMs: 60_000, notify: true }],
     ['as the settings say', { afterMs: 60_000, setting: true }],
     ['after a failure', { afterMs: 60_000, notify: true, code: 1 }],
-  ])('the bell rings: %s', async (_, ended) =>
+  ])('the bell rings at the end of a job: %s', async (_, ended) =>
     expect((await written(ended)).at(-1)).toBe('\u0007'),
   );
 
@@ -56,7 +56,9 @@ describe('the bell', () => {
     ['--no-notify', { afterMs: 60_000, setting: true, notify: false }],
     ['stderr is no terminal', { afterMs: 60_000, notify: true, isTTY: false }],
     ['Ctrl-C ended it', { afterMs: 60_000, notify: true, code: 130 }],
-  ])('the bell is silent: %s', async (_, ended) => expect(await written(ended)).toBe(''));
+  ])('the bell is silent at the end of a job: %s', async (_, ended) =>
+    expect(await written(ended)).toBe(''),
+  );
 });
 
 it.each([
@@ -65,6 +67,6 @@ it.each([
   [{ TERM: 'foot' }, '\u001B]777;notify;meshwork;done\u001B\\'],
   [{ TERM: 'xterm-256color' }, ''],
   [{ TERM: 'tmux-256color', TERM_PROGRAM: 'tmux', TMUX: '/tmp/x' }, ''],
-])('%j gets the message as it shows one', (env, text) =>
+])('a terminal with %j gets a notification in the form that it shows, if any', (env, text) =>
   expect(notificationFor(env, 'done')).toBe(text),
 );

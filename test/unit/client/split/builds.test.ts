@@ -24,9 +24,12 @@ describe("a compiler's arguments", () => {
     ['-O2 -g -Wall -fPIC -std=c++17 -march=x86-64-v2 -I x.c -c a.cc -oout/a.o', 'out/a.o', []],
     ['-MMD -c a.c -o out/a.c.o', 'out/a.c.o', ['-MF', 'out/a.c.d', '-MQ', 'out/a.c.o']],
     ['-MD -MT a -MF deps -c a.c', 'a.o', []],
-  ])('let the file of `%s` go to another node', (line, object, dependencyArgs) => {
-    expect(read(line)).toEqual({ object, dependencyArgs });
-  });
+  ])(
+    "a compiler's arguments let the file of `%s` go to another node",
+    (line, object, dependencyArgs) => {
+      expect(read(line)).toEqual({ object, dependencyArgs });
+    },
+  );
 
   it.each([
     '-march=native',
@@ -39,12 +42,12 @@ describe("a compiler's arguments", () => {
     '-save-temps',
     '-Wa,-al=list',
     '-fof-a-later-compiler',
-  ])('keep the file here with %s', (option) => {
+  ])("a compiler's arguments keep the file here with %s", (option) => {
     expect(read(`${option} -c a.c`)).toBe(option);
   });
 
   it.each(['-c a.c b.c', '-c a.S', '-c a.h', '-c @more a.c', '-c a.c -o -'])(
-    'keep the call `%s` here',
+    "a compiler's arguments keep the call `%s` here",
     (line) => {
       expect(read(line)).toBeTypeOf('string');
     },
@@ -57,7 +60,7 @@ it('a source that has the assembler read a file is told from one that does not',
 });
 
 describe("distcc's messages", () => {
-  it('are read however they are cut into chunks', () => {
+  it("distcc's messages are read however they are cut into chunks", () => {
     const success = 'DONE00000001STAT00000000SERR00000001xSOUT00000000DOTO00000003elf';
     const reader = new AnswerReader();
     const bytes = [...Buffer.from(success + failureAnswer(1))];
@@ -68,13 +71,13 @@ describe("distcc's messages", () => {
   });
 
   it.each(['Welcome to this machine', 'DOTO00000000', 'DONE00000001STAT00000000SERRffffffff'])(
-    'do not include the answer "%s"',
+    'distcc\'s messages do not include the answer "%s"',
     (text) => {
       expect(() => [...new AnswerReader().push(Buffer.from(text))]).toThrow(/distcc/);
     },
   );
 
-  it('do not include a request that is cut short', () => {
+  it("distcc's messages do not include a request that is cut short", () => {
     const request = writeRequest('cc', { args: ['größe.c'], source: Buffer.from('int a;') });
     expect(readRequest(request).args.at(-1)).toBe('größe.c');
     expect(() => readRequest(request.subarray(0, -1))).toThrow(/no source/);
@@ -122,12 +125,12 @@ describe('a build tool', () => {
     ['cmake --build --preset all', {}, '7'],
     ['cmake --build --preset=slowly', {}, undefined],
     ['cmake --build earlier', {}, undefined],
-  ])('that is called as `%s` with %j gets the job count %s', (line, given, count) => {
+  ])('a build tool that is called as `%s` with %j gets the job count %s', (line, given, count) => {
     const { env, firstArgs } = planOf(line, given);
     expect(firstArgs?.[0] ?? env.CMAKE_BUILD_PARALLEL_LEVEL).toBe(count);
   });
 
-  it('keeps its other arguments in the command that is offered for a compiler with a path', () => {
+  it('a build tool keeps its other arguments in the command that is offered for a compiler with a path', () => {
     expect(planOf('make -j4 CC=/usr/bin/gcc CXX=g++ all').remedy).toMatch(
       /^use `make -j4 '?CXX=g\+\+'? all CC='env \/usr\/bin\/gcc'`$/,
     );
@@ -141,7 +144,10 @@ describe('a build tool', () => {
     ['cmake --preset new', {}, 'env'],
     ['cmake --preset earlier', {}, undefined],
     ['cmake --preset any', {}, undefined],
-  ])('that is called as `%s` with %j gets the launcher %s', (line, given, launcher) => {
-    expect(planOf(line, given).env.CMAKE_C_COMPILER_LAUNCHER).toBe(launcher);
-  });
+  ])(
+    'a build tool that is called as `%s` with %j gets the launcher %s',
+    (line, given, launcher) => {
+      expect(planOf(line, given).env.CMAKE_C_COMPILER_LAUNCHER).toBe(launcher);
+    },
+  );
 });

@@ -105,11 +105,14 @@ describe('a run on two nodes', () => {
       1.05,
       2,
     ],
-  ])('%s', (_, speeds, expected, areKnown, isSpeedMeasured, shareMax, partsMax) => {
-    const { share, parts } = play(speeds, expected, areKnown, isSpeedMeasured);
-    expect(share).toBeLessThanOrEqual(shareMax);
-    expect(parts).toBeLessThanOrEqual(partsMax);
-  });
+  ])(
+    'in a suite that is split over two nodes, %s',
+    (_, speeds, expected, areKnown, isSpeedMeasured, shareMax, partsMax) => {
+      const { share, parts } = play(speeds, expected, areKnown, isSpeedMeasured);
+      expect(share).toBeLessThanOrEqual(shareMax);
+      expect(parts).toBeLessThanOrEqual(partsMax);
+    },
+  );
 });
 
 describe('a part', () => {

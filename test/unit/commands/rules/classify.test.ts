@@ -380,10 +380,12 @@ describe('commands for devices', () => {
       idf.py app-flash, python $IDF/tools/idf.py flash, python -m esptool write_flash 0 a.bin, esptool.py chip_id
       openocd -f a.cfg, west flash, west build -t flash, probe-rs run a.elf, cargo flash, arduino-cli upload
       arduino-cli compile -u sketch, make flash, make -j4 all flash-app, cmake --build b --target all flash`),
-  )('%s is bound', (line) => expect(ofLine(line).class).toBe('bound'));
+  )('`%s` works on a device, and is bound', (line) => expect(ofLine(line).class).toBe('bound'));
 
   it.each(
     rows(`pio run, pio run -e upload, platformio run -t clean, idf.py build, idf.py -B flash build, west build -b x app
       arduino-cli compile sketch, cmake --build b --target flashlight`),
-  )('%s is heavy', (line) => expect(ofLine(line).class).toBe('heavy'));
+  )('`%s` only builds for a device, and is heavy', (line) =>
+    expect(ofLine(line).class).toBe('heavy'),
+  );
 });

@@ -55,9 +55,11 @@ it.each<[string, Partial<LineNeeds>]>([
   ['npm i -g x', { installer: 'npm' }],
   ['npm install; make test', { installer: null }],
   ['$(npm bin)/jest', { doubt: null }],
-])('%s needs %j', (line, expected) => expect(ofLine(line)).toMatchObject(expected));
+])('the line `%s` has the needs %j', (line, expected) =>
+  expect(ofLine(line)).toMatchObject(expected),
+);
 
 it.each(['eval "$(cat steps)"', '$UNSET a', 'sh -c "$UNSET"', 'if true; then'])(
-  '%s is not understood',
+  'the needs of the line `%s` are in doubt',
   (line) => expect(ofLine(line).doubt).not.toBeNull(),
 );

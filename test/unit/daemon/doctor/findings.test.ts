@@ -40,7 +40,7 @@ async function faultsOf(peer: Partial<PeerFindings>, api = TAKES): Promise<strin
   );
 }
 
-test('the report is asked for again while a peer that was just lost is being dialled', async () => {
+test('`doctor` asks for the report again while a peer that was just lost is being dialled', async () => {
   const lost = { ...PEER, reachable: false };
   const refused = {
     ...lost,

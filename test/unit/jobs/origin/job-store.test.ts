@@ -71,7 +71,7 @@ const finished = (number: number): OriginEntry => ({
   record: recordFixture(jobId(number)),
 });
 
-test('what was noted is there after a crash', () => {
+test('what the job store has noted is there after a crash', () => {
   const file = new MemoryJournalFile();
   const store = bookOf(file);
   for (const entry of [
@@ -267,7 +267,7 @@ test('the entries that a state of the job store gives add up to that state', () 
   );
 });
 
-test.runIf(thorough)('damage is told and costs only what it hit', () => {
+test.runIf(thorough)('damage to the job store is told, and costs only what it hit', () => {
   const file = new MemoryJournalFile();
   const store = bookOf(file);
   for (let number = 1; number <= 50; number++) store.note(finished(number));
@@ -286,7 +286,7 @@ test.runIf(thorough)('damage is told and costs only what it hit', () => {
   );
 });
 
-test('an entry of another shape is damage too', () => {
+test('the job store takes an entry of another shape for damage', () => {
   const file = new MemoryJournalFile();
   file.open().journal.append({ e: 'of the future' });
   expect(bookOf(file).notices).toHaveLength(1);

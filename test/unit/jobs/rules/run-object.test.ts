@@ -180,7 +180,7 @@ test.each<[string, JobResult, object]>([
 });
 
 test.each(Object.keys(MEASURED_FIELDS))(
-  '%s gets from the executor into every view of the result',
+  'the field %s gets from the executor into every view of the result',
   (name) => {
     const measured = attemptResultSchema.parse({
       ...emptyResult({ kind: 'exited', code: 0 }),

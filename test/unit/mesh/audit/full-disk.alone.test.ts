@@ -51,7 +51,7 @@ test('a full disk costs the audit log whole lines, never half ones, and the chai
   });
 });
 
-test('the loss is told while the disk is full and after it, and noted in the log once there is room', () => {
+test('a loss of audit entries is told while the disk is full and after it, and noted in the log once there is room', () => {
   const path = join(folder(), 'audit.log');
   const audit = openAuditLog(path, { bytesMax: 100_000, segmentsMax: 1 }, silentLogger);
   expect(audit.lossNotice()).toBeNull();

@@ -34,7 +34,7 @@ test('a flood of refused requests washes nothing out of the audit log, and is co
   expect(entries.length).toBe(REFUSALS_BURST_MAX + 2);
 });
 
-test('origins beyond the bound push out the longest unused', () => {
+test('the trail of refusals forgets the longest unused origin beyond its bound', () => {
   const { entries, trail } = rig();
   for (let i = 0; i < REFUSALS_BURST_MAX + 1; i++) trail.append(origin(0), { event: 'refused' });
   for (let i = 1; i <= REFUSING_ORIGINS_MAX; i++) trail.append(origin(i), { event: 'refused' });

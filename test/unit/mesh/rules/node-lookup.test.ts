@@ -35,7 +35,7 @@ describe('lookup by name and id prefix', () => {
     });
   });
 
-  test('several matches are listed', () => {
+  test('a name that fits several nodes is refused with a list of them', () => {
     const found = lookupNode('alph', nodes);
     expect(found.ok ? null : found.error.code).toBe('ambiguous_node');
     expect(found.ok ? '' : found.error.message).toMatch(/alpha \(alpha.{3}\), alphb \(alphb.{3}\)/);
@@ -76,7 +76,7 @@ describe('lookup by name and id prefix', () => {
     'b; rm -rf /',
     '\u001b[31m',
     'x'.repeat(5000),
-  ])('unknown %j lists the nodes', (typed) => {
+  ])('the unknown name %j is refused with a list of the nodes', (typed) => {
     const found = lookupNode(typed, nodes);
     expect(found.ok ? null : found.error.code).toBe('unknown_node');
     const message = found.ok ? '' : found.error.message;

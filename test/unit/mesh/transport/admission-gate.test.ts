@@ -58,7 +58,7 @@ describe('the admission gate', () => {
     expect(gate.pendingCount).toBe(PENDING_PER_ADDRESS_MAX);
   });
 
-  test('failures use up the burst, then the rate is what is left', () => {
+  test('failed connections use up the burst of the admission gate, and then only its rate is left', () => {
     const gate = new AdmissionGate();
     let admitted = 0;
     for (let ms = 0; ms < 10_000; ms++) {

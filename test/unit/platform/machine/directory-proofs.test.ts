@@ -90,7 +90,7 @@ describe('evidence', () => {
     ['/etc/passwd', 'is not a directory'],
     ['/etc/passwd/x', 'a part of its path is a file'],
     ['relative', 'not an absolute path'],
-  ])('%s is refused: %s', async (cwd, why) => {
+  ])('the directory %s gives no evidence, and is refused: %s', async (cwd, why) => {
     await expect(machine('/root', 'boot').evidence(cwd)).rejects.toMatchObject({
       code: 'cwd_missing',
       message: expect.stringMatching(new RegExp(`"${cwd}".*${why}`)),

@@ -69,7 +69,7 @@ describe('tools on PATH', () => {
     for (const name of VERSION_PROBES.keys()) expect(KNOWN_TOOLS).toContain(name);
   });
 
-  it('stamps change when something is installed', async () => {
+  it('the stamps of the folders in the PATH change when something is installed', async () => {
     const root = folder();
     writeScript(join(root, 'git'));
     utimesSync(root, 1, 1);

@@ -44,7 +44,7 @@ function macWith(...lines: readonly string[]) {
   };
 }
 
-it('an agent is loaded into the session of the screen, started again after a restart, and forgotten when it is stopped', async () => {
+it('an agent of launchd is loaded into the session of the screen, started again after a restart, and forgotten when it is stopped', async () => {
   const { home, service, target, domain, since, end } = macWith();
   const file = join(home, 'Library/LaunchAgents/meshwork.plist');
   mkdirSync(dirname(file), { recursive: true });

@@ -23,7 +23,7 @@ it.each([
   ['rm -f a; rmdir b; unlink c; rm -vR d', ['a', 'b', 'c', 'd'], ['d']],
   ['rm -rf . /p .. "$DIR" /', [], []],
   ['cd "$DIR" && rm -rf src', [], []],
-])('the paths to which a command consents are found in %s', (line, removed, cleared) => {
+])('the paths to whose removal a command consents are found in %s', (line, removed, cleared) => {
   expect(consented(line)).toEqual({ named: [], removed, cleared });
 });
 

@@ -454,7 +454,7 @@ test.each([
   ['--input=build/app', '', '/p/build/app'],
   ['../../q', 'src', '/q'],
   ['-v', 'build', '/p/build'],
-])('%s in /p/%s may name %s', (word, below, path) => {
+])('the word %s of a command in /p/%s may name the path %s', (word, below, path) => {
   expect(namedPaths(typed({ kind: 'argv', argv: ['cat', word] }), '/', `/p/${below}`)).toContain(
     path.slice(1),
   );

@@ -13,7 +13,7 @@ afterEach(() => rmSync(folder, { recursive: true }));
 
 const storedIn = (file: string): unknown => JSON.parse(readFileSync(join(folder, file), 'utf8'));
 
-test('The facts of a sync state are written and read with the names of release 1.0.0', () => {
+test('the facts of a sync state are written and read with the names of release 1.0.0', () => {
   const state = new SyncState(folder);
   const unrenamed = {
     identities: { here: 'a', there: 'b' },
@@ -51,7 +51,7 @@ test('The facts of a sync state are written and read with the names of release 1
   expect(new SyncState(folder).facts).toEqual(state.facts);
 });
 
-test('An intention is written and read with the names of release 1.0.0', () => {
+test('an intention is written and read with the names of release 1.0.0', () => {
   const state = new SyncState(folder);
   const change = { path: 'a', seen: undefined, entry: undefined };
   const provenance = { hash: 'abc', atMs: 1 };
@@ -67,7 +67,7 @@ test('An intention is written and read with the names of release 1.0.0', () => {
   expect(new SyncState(folder).intentions.all).toEqual(state.intentions.all);
 });
 
-test('A sync state keeps its lists of paths in the files of release 1.0.0', () => {
+test('a sync state keeps its lists of paths in the files of release 1.0.0', () => {
   const state = new SyncState(folder);
   state.pathsInDoubt.set('a', true);
   state.pending.set('b', true);
@@ -83,7 +83,7 @@ test('A sync state keeps its lists of paths in the files of release 1.0.0', () =
   });
 });
 
-test('The warning about a shelved set is written and read with the name of release 1.0.0', () => {
+test('the warning about a shelved set is written and read with the name of release 1.0.0', () => {
   const file = join(folder, 'shelf');
   const files = [{ path: 'a', isApplied: false }];
   const set = { jobs: ['job'], nodeName: 'b', why: 'conflict', atMs: 1, files, git: [] } as const;

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { bytesOfText } from '../../../../src/util/byte-text.ts';
 import { DecidedSecrets } from '../../../../src/commands/rules/secret-files.ts';
 
-test('a name decides for itself, the nearest folder for what lies in it', () => {
+test('a decision about a secret holds by its own name, or else by the nearest folder', () => {
   const decided = new DecidedSecrets({
     '.env': 'send',
     'conf/': 'send',

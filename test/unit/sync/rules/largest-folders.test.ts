@@ -21,7 +21,7 @@ test('at most ten of the largest folders are listed, the largest first and none 
   }
 });
 
-test('the message names the limit and the largest folders', () => {
+test('the message about too large a project names the limit and the largest folders', () => {
   const files = ['a', 'b/c', 'b/d'].map((path) => ({ path, weight: 1 }));
   expect(whyTooLarge(files, 'files_max', 2)).toContain(
     '3 files, more than the 2 of workspaces.files_max',

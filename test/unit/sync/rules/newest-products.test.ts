@@ -21,7 +21,7 @@ test.each([
   { path: 'tsconfig.tsbuildinfo', files: 1 },
   { path: 'logs', files: 9 },
   { path: 'a/tmp', files: 2 },
-])('$path binds nothing', ({ path, files }) => {
+])('the product $path binds no command to the node that made it', ({ path, files }) => {
   expect(pinsProject({ path, files, bytes: 5_000_000 })).toBe(false);
 });
 

@@ -47,7 +47,7 @@ it('a search finds what a test of every path finds, in old and new maps of any h
   fc.assert(property, { numRuns: 30 });
 });
 
-it('a sum is that of all values, in old and new maps of any history', () => {
+it('`pathSum` gives the sum of all values, in old and new maps of any history', () => {
   const property = fc.property(fc.array(step, { minLength: 20 }), (steps) => {
     const sumOf = pathSum<number>((number) => number);
     const maps: ReadonlyMap<string, number>[] = [new Map()];

@@ -305,7 +305,7 @@ describe.runIf(!system.watchesRecursively)('dependencies during a pause', () => 
     expect(await project.scannedFile()).toMatchObject({ size: 0 });
   });
 
-  test('checks end after an hour, and the next scan then checks every file', async () => {
+  test('the checks of dependencies end after an hour, and the next scan then checks every file', async () => {
     const project = await pausedProject();
     await project.pause(70);
     expect(vi.getTimerCount()).toBe(0);

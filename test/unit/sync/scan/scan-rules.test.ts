@@ -249,7 +249,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
     expect([dependenciesOf(sent), outOf(sent)]).toEqual([[], {}]);
   });
 
-  test('there, outputs are listed within dependencies, caches and what is left out, and what is prepared is out', async () => {
+  test('the scan of a tree lists outputs within dependencies, caches and what is left out, and leaves out what is prepared', async () => {
     const made = project(
       { '.gitignore': 'node_modules\n.turbo\n', '.meshworkignore': 'left\n' },
       isGit ? [] : null,

@@ -204,7 +204,7 @@ describe('WorkspaceThread', () => {
 });
 
 describe('detachable', () => {
-  it('detachable copies slices, and takes whole buffers where they are given away', () => {
+  it('`detachable` copies slices, and takes whole buffers where they are given away', () => {
     const whole = new Uint8Array([1, 2, 3]);
     const transfer: ArrayBuffer[] = [];
     const value = detachable(

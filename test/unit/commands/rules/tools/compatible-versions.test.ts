@@ -110,7 +110,7 @@ describe('the pins of a project', () => {
     ['1.79', '1.80.1', 'cargo', false],
     ['1.79.0', '', 'cargo', true],
     ['1.79.0', '1.79', 'cargo', true],
-  ])('%s allows %j of %s: %s', (pin, version, tool, expected) => {
+  ])('whether the pin %s allows the version %j of %s is %s', (pin, version, tool, expected) => {
     expect(pinSatisfied(pin, version, tool)).toBe(expected);
   });
 });

@@ -74,7 +74,7 @@ describe('a moment after this node has started', () => {
     });
   });
 
-  test('later, a member that stays silent holds up no job that all others refuse', () => {
+  test('once the time for the first links is over, a silent member holds up no job that all others refuse', () => {
     const young = new YoungWorld();
     young.world.nodes = [...young.world.nodes, one('gamma')];
     young.world.nowMs = SETTLED_AT_MS;

@@ -80,7 +80,7 @@ test('newcomers without end keep nobody waiting for ever', () => {
   expect(turns).toBeGreaterThan(1);
 });
 
-test('a turn that was in vain does not count', () => {
+test('a turn in the queue that was in vain does not count', () => {
   const queue = queueOf(waiting('a'), waiting('a'));
   queue.settled(takeNext(queue).job);
   for (let turn = 0; turn < 2 * NEWCOMER_TURNS; turn++) queue.put(takeNext(queue));

@@ -151,7 +151,7 @@ describe('files that are in place', () => {
     });
   });
 
-  test('what was sent twice counts the last time', () => {
+  test('if the files of a job were sent twice, the last sync counts', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = syncing(world);
     world.nowMs += 300;

@@ -72,7 +72,7 @@ describe('a target', () => {
     expect(dials.nextDeadlineMs()).toBe(1);
   });
 
-  test('hurry voids every back-off', () => {
+  test('`hurry` voids the back-off of every dial', () => {
     const dials = schedule();
     dials.want('b', at(2), 0);
     for (let i = 0; i < 9; i++) {

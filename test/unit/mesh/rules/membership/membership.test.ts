@@ -166,7 +166,7 @@ describe('this node accused', () => {
     expect(rig.core.selfRecord()?.record.incarnation).toBe(2);
   });
 
-  test('a write that failed is tried again at the next accusation', () => {
+  test('an incarnation that could not be stored is written again at the next accusation', () => {
     const { rig } = linkedRig();
     rig.answers.persist = false;
     rig.from(B, { t: 'member.accuse', incarnation: 1, state: 'suspect' });
@@ -285,7 +285,7 @@ describe('records', () => {
     expect(rig.kinds('verify').length).toBe(VERIFICATIONS_PER_PEER_MAX);
   });
 
-  test('the table is bounded: the oldest tombstone makes room for the living, nothing for the dead', () => {
+  test('the table of members is bounded: the oldest tombstone makes room for the living, nothing for the dead', () => {
     const ids = Array.from(
       { length: MEMBERS_MAX + 1 },
       (_, i) => `${i.toString(4)}`.padStart(52, 'b') as typeof B,
