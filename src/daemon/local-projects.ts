@@ -277,7 +277,7 @@ export class LocalProjects implements ProjectSync {
   }
 
   nodesWithTreeOf(project: Project): readonly NodeId[] {
-    return this.#registry.warmNodes(project);
+    return this.#registry.nodesWithTree(project);
   }
 
   /** Nodes that have, or had, files of this node's projects. */

@@ -421,7 +421,7 @@ export class ProjectRequests {
       scan,
       isBusy: false,
       budget: null,
-      warm: [],
+      nodesWithTree: [],
     });
     if (!scanned.ok) {
       const notices = [`the project cannot be looked through: ${scanned.error.message}`];

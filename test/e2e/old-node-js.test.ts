@@ -7,7 +7,7 @@ import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 
-it('Under a Node.js that lacks what meshwork needs, the program says which versions to install', () => {
+it('under a Node.js that lacks what meshwork needs, the program says which versions to install', () => {
   const likeVersion21 = join(folder(), 'like-21.cjs');
   writeFileSync(likeVersion21, "delete process.getBuiltinModule; delete require('zlib').crc32;");
 

@@ -286,7 +286,7 @@ describe('upgrade', () => {
     'an upgrade goes back, and then forth, under %s while a job runs',
     async ([, makeAccount, fault], { skip }) => {
       const account = await makeAccount();
-      if (account === null) return skip();
+      if (account === null) return skip('this case needs a systemd that runs');
       const name = `served-${await ownPort()}`;
       const cli = install(name, true);
       const home = join(account.home, 'node');

@@ -315,8 +315,8 @@ export class BatchWorld {
         bringBackPart: round,
         notStarted: nothing,
         giveUp: nothing,
-        hold: () => null,
-        lost: () => [],
+        holdLateChanges: () => null,
+        noticesOnUnknownOutcome: () => [],
       },
     };
   }

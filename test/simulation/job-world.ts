@@ -295,7 +295,7 @@ export class JobWorld {
   get syncing(): { readonly job: JobId; readonly origin: number; readonly node: number }[] {
     return this.machines.flatMap(({ index: origin, daemon }) =>
       (daemon?.origin.openJobs ?? []).flatMap((job) => {
-        const view = daemon?.origin.machine.view(job, this.clock.nowMs) ?? null;
+        const view = daemon?.origin.machine.statusOf(job, this.clock.nowMs) ?? null;
         if (view?.place == null || view.isSent) return [];
         return [{ job, origin, node: this.#indexOf(view.place.node) }];
       }),

@@ -62,7 +62,7 @@ test.each([...SEEDS, 295_368_116])(
     const view = () =>
       third === undefined
         ? null
-        : world.machine(0).daemon?.origin.machine.view(third, world.clock.nowMs);
+        : world.machine(0).daemon?.origin.machine.statusOf(third, world.clock.nowMs);
     // A waiting job asks the nodes again about once a second.
     for (let steps = 0; steps < 50 && view()?.state === 'reserving'; steps++) pass(10);
     for (const holder of [first, second])
@@ -181,7 +181,7 @@ test.each(SEEDS)(
     pass(500);
     const later = submit(withLocks('a'));
     pass(60_000);
-    const view = world.machine(0).daemon?.origin.machine.view(later, world.clock.nowMs);
+    const view = world.machine(0).daemon?.origin.machine.statusOf(later, world.clock.nowMs);
     expect(view?.detail).toContain(`keeps the lock a for job ${both}`);
     world.cancel(both);
     pass(5000);

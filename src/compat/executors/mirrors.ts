@@ -79,7 +79,7 @@ export function requestOf(
         ? SHARED_TREE
         : SPARE_MIRROR,
     isFar: false,
-    newerThere: registry.productsOn(scan.project, node).map(bytesOfText),
+    foldersNewerThere: registry.productsOn(scan.project, node).map(bytesOfText),
     bytesMax: config.workspaces.quota_bytes,
     shelfBytesMax: config.workspaces.shelf_bytes_max,
   };

@@ -183,7 +183,7 @@ export class AllJobEnds extends JobEnds {
     super.finished(job);
   }
 
-  override lost(job: JobId, node: NodeId, mayGoOn = false): readonly string[] {
+  override noticesOnUnknownOutcome(job: JobId, node: NodeId, mayGoOn = false): readonly string[] {
     const shipped = this.#shipped.get(job);
     if (shipped?.node === node && shipped.returns)
       return [lostNotice(job, shipped.node_name, mayGoOn)];
@@ -192,13 +192,13 @@ export class AllJobEnds extends JobEnds {
       .attemptsOf(job)
       .findLast(({ terms, returns }) => terms.node === node && returns);
     if (inTree === undefined || link === null || !isOldExecutor(link))
-      return super.lost(job, node, mayGoOn);
+      return super.noticesOnUnknownOutcome(job, node, mayGoOn);
     return [heldNotice(job, inTree.terms.nodeName, downgradedText(inTree.terms.nodeName))];
   }
 
-  override hold(ended: Omit<JobEnd, 'outcome'>): string | null {
+  override holdLateChanges(ended: Omit<JobEnd, 'outcome'>): string | null {
     const shipped = this.#shipped.of(ended);
-    if (shipped === null) return super.hold(ended);
+    if (shipped === null) return super.holdLateChanges(ended);
     const held = this.#withPack(shipped, ended.changes ?? null, 'its end came late');
     if (held === null) this.#forget(shipped);
     else void this.#bringLate(held, CHANGES_WAIT_MS);

@@ -1,6 +1,5 @@
-// How a job's command appears in the audit log. `command` is always made from what this node is
-// told to run. What the origin says about the job stands apart, in `asked`, so that it can't hide
-// anything.
+// How a job's command appears in the audit log. It is always made from what this node is told to
+// run. What the origin says about the job stands apart, so that it can't hide anything.
 import { isDeepStrictEqual } from 'node:util';
 import { quoteWord, shortened } from '../../util/index.ts';
 import { COPY_ARGV, SLEEP_ARGV } from '../../commands/rules/own-scripts.ts';

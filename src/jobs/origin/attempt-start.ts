@@ -69,7 +69,7 @@ export function startAttempt(parts: OriginParts, placed: PlacedAttempt): void {
 function startOverLink(parts: OriginParts, linked: LinkedAttempt): void {
   const { active, stage, place } = linked;
 
-  stage.sentEnvironment = parts.environments?.to(place.node, active) ?? null;
+  stage.sentEnvironment = parts.environments?.forNode(place.node, active) ?? null;
   const inheritance = {
     variables: stage.sentEnvironment?.at(place.cwd),
     context: contextForNode(parts, place.node, stage.context),
@@ -144,7 +144,7 @@ function journalStart(
   { origin, store }: OriginParts,
   { job, attempt, place }: PlacedAttempt,
 ): void {
-  const status = origin.view(job, nowMs());
+  const status = origin.statusOf(job, nowMs());
   // A slot is asked for only after the submission. The bound is a guard: the journal's schema
   // refuses a negative time.
   const queueMs = status === null ? 0 : Math.max(0, place.reservedAtMs - status.submittedAtMs);

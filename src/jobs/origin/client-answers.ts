@@ -7,7 +7,7 @@ import type { JobRecord } from '../../protocol/job-record.ts';
 import { cliCommand, type JobId, MeshError } from '../../util/index.ts';
 import { awayText } from '../rules/node-away-text.ts';
 import { runObjectOf } from '../rules/run-object.ts';
-import type { JobView } from '../rules/scheduling/origin-job.ts';
+import type { JobStatus } from '../rules/scheduling/origin-job.ts';
 import type { Origin } from '../rules/scheduling/origin.ts';
 import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/answer-times.ts';
 import {
@@ -62,8 +62,8 @@ function schedulerStatusOf(
   parts: OriginServiceOptions,
   active: ActiveJob,
   atMs: number,
-): JobView | null {
-  if (active.stage.at === 'scheduled') return parts.origin.view(active.job, atMs);
+): JobStatus | null {
+  if (active.stage.at === 'scheduled') return parts.origin.statusOf(active.job, atMs);
   if (!isFromEarlierDaemon(active)) return null;
   return statusFromJournal(
     active.entry,
@@ -130,7 +130,8 @@ export async function waitForFirstAnswer(
   result: Promise<RunObject>,
 ): Promise<void> {
   const { client } = active;
-  const isAskingForSlot = (): boolean => origin.view(active.job, nowMs())?.state === 'reserving';
+  const isAskingForSlot = (): boolean =>
+    origin.statusOf(active.job, nowMs())?.state === 'reserving';
   if (client === null || !isAskingForSlot()) return;
 
   let timer: NodeJS.Timeout | undefined;

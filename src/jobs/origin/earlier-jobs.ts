@@ -3,7 +3,7 @@
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
-import type { JobView } from '../rules/scheduling/origin-job.ts';
+import type { JobStatus } from '../rules/scheduling/origin-job.ts';
 import { placeOf } from './journal/entry-conversion.ts';
 import { runTimeMs } from './records/job-records.ts';
 
@@ -15,7 +15,7 @@ export const queueMsOf = (entry: OpenEntry): number =>
  * Stands in for the scheduler's status of a job that it has not been given yet.
  * @param nowMs on the monotonic clock
  */
-export function statusFromJournal(entry: OpenEntry, detail: string, nowMs: number): JobView {
+export function statusFromJournal(entry: OpenEntry, detail: string, nowMs: number): JobStatus {
   const { spec, place, attempt, reruns } = entry;
   return {
     state: place === null ? 'queued' : 'detached',

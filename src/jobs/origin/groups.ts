@@ -20,7 +20,7 @@ import {
 } from '../../protocol/jobs.ts';
 import { type JobId, MeshError } from '../../util/index.ts';
 import { runObjectOf } from '../rules/run-object.ts';
-import type { AttemptPlace, JobResult, JobView } from '../rules/scheduling/origin-job.ts';
+import type { AttemptPlace, JobResult, JobStatus } from '../rules/scheduling/origin-job.ts';
 import type { ActiveJob } from './active-job.ts';
 
 export type EndedResult = Extract<JobResult, { kind: 'ended' }>;
@@ -89,7 +89,7 @@ export function itemResults(group: EndedResult, items: readonly ItemEnd[]): Ende
 }
 
 /** The scheduler's status of a group that has a node. */
-interface PlacedGroup extends JobView {
+interface PlacedGroup extends JobStatus {
   readonly job: JobId;
   readonly place: AttemptPlace;
 }

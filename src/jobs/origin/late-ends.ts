@@ -21,7 +21,7 @@ export function recordLateEnd(
   unresolved: UnresolvedAttempt,
   ended: JobEnded,
 ): void {
-  const heldChangesNotice = parts.projects?.returns.hold(ended) ?? null;
+  const heldChangesNotice = parts.projects?.returns.holdLateChanges(ended) ?? null;
   const tellsSomethingNew = ended.outcome.kind !== 'unknown' || heldChangesNotice !== null;
   if (tellsSomethingNew) updateJob(parts, unresolved, ended, heldChangesNotice);
 

@@ -3,7 +3,7 @@
 import { nowMs } from '../../platform/machine-loop.ts';
 import { type AttemptKey, type JobId, unreachable } from '../../util/index.ts';
 import { awayText, backText } from '../rules/node-away-text.ts';
-import type { JobView, OriginEffect, ReportedState } from '../rules/scheduling/origin-job.ts';
+import type { JobStatus, OriginEffect, ReportedState } from '../rules/scheduling/origin-job.ts';
 import { addResultNotice, newScheduledStage } from './active-job.ts';
 import { attachAttempt, startAttempt } from './attempt-start.ts';
 import type { ClientState } from './client-answers.ts';
@@ -84,7 +84,8 @@ function beginSendingFiles(parts: OriginParts, { job, attempt, place }: EffectOf
 
   // The tree's path on the executor is not known yet, so variables with paths in the project are
   // left out.
-  const env = parts.environments?.to(place.node, active)?.withoutProjectPaths ?? active.spec.env;
+  const env =
+    parts.environments?.forNode(place.node, active)?.withoutProjectPaths ?? active.spec.env;
   parts.projects?.sync.begin(
     job,
     attempt,
@@ -171,13 +172,13 @@ function reportNodeAwayOrBack(
   { jobs, origin }: OriginParts,
   { job, name, away }: EffectOf<'reach'>,
 ): void {
-  const state = stateOfPlacedJob(origin.view(job, nowMs()));
+  const state = stateOfPlacedJob(origin.statusOf(job, nowMs()));
   const detail = away === null ? backText(name) : awayText(away);
   jobs.get(job)?.client?.onEvent({ kind: 'state', state, node: name, detail, away });
 }
 
 /** @param status null once the command has ended, while its changes come back */
-function stateOfPlacedJob(status: JobView | null): ClientState {
+function stateOfPlacedJob(status: JobStatus | null): ClientState {
   if (status?.isSent === true) return 'running';
   return status?.state === 'preparing' ? 'preparing' : 'syncing';
 }

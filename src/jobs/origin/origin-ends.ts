@@ -73,7 +73,7 @@ export class OriginEnds {
   async finishEarlierItems(group: ActiveJob, endedItems: readonly ItemEnd[]): Promise<void> {
     const { origin, isDaemonEnding } = this.#parts;
     const { job } = group;
-    const status = origin.view(job, nowMs());
+    const status = origin.statusOf(job, nowMs());
     // The scheduler may be done with the group, or may have put it back in the queue.
     if (status === null || status.place === null) return;
 
@@ -136,7 +136,7 @@ export class OriginEnds {
   ): readonly string[] {
     const { projects, jobLinks } = this.#parts;
     const mayGoOn = runsInBackground(spec);
-    const adviceOnChanges = projects?.returns.lost(job, node, mayGoOn) ?? [];
+    const adviceOnChanges = projects?.returns.noticesOnUnknownOutcome(job, node, mayGoOn) ?? [];
     if (adviceOnChanges.length > 0) return adviceOnChanges;
 
     const isNodeInReach = jobLinks.executor(node) !== null;
@@ -195,7 +195,9 @@ export class OriginEnds {
 
     // If the node went down, the record's error says only that, and not where the changes are.
     const needsAdvice = returned.missing !== null && endedByShutdown(draft);
-    const advice = needsAdvice ? (projects?.returns.lost(active.job, result.place.node) ?? []) : [];
+    const advice = needsAdvice
+      ? (projects?.returns.noticesOnUnknownOutcome(active.job, result.place.node) ?? [])
+      : [];
     closeJob(this.#parts, active, withNotices(withChanges(draft, returned), advice), result);
   }
 
@@ -219,7 +221,7 @@ export class OriginEnds {
       noticesIfFailed: possibleCausesOfFailure(active),
       notices: noticesOf(active),
       notShownRecently: (notices) =>
-        this.#recurringNotices.dueFor(job, spec.command, projectAndNode, notices, nowMs()),
+        this.#recurringNotices.takeDue(job, spec.command, projectAndNode, notices, nowMs()),
       staysHere: scheduledStageOf(active)?.staysHere ?? null,
       cancelAsked: endRequest !== null,
       lostBecause: endRequest?.kind === 'lost' ? endRequest.reason : null,

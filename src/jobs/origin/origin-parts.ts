@@ -27,7 +27,13 @@ export interface ProjectSync {
   readonly sync: Pick<JobStarts, 'openChannelTo' | 'begin' | 'abort'>;
   readonly returns: Pick<
     JobEnds,
-    'nodeOf' | 'notStarted' | 'bringBack' | 'bringBackPart' | 'hold' | 'lost' | 'giveUp'
+    | 'nodeOf'
+    | 'notStarted'
+    | 'bringBack'
+    | 'bringBackPart'
+    | 'holdLateChanges'
+    | 'noticesOnUnknownOutcome'
+    | 'giveUp'
   >;
   /**
    * Called when the job has finished and its journal says so.
@@ -58,7 +64,7 @@ export interface OriginServiceOptions extends ThisNode {
     'onFailedThere' | 'onBeginsHere' | 'onEnded' | 'onLeftRunning'
   >;
   /** If missing, other nodes get only the variables that a job's spec names. */
-  readonly environments?: Pick<EnvironmentFilter, 'to'>;
+  readonly environments?: Pick<EnvironmentFilter, 'forNode'>;
   readonly ports?: Pick<PortService, 'heldOn'> & {
     readonly origin: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'isForwardedTo' | 'isServedAt'>;
   };

@@ -121,7 +121,7 @@ export class OriginService {
 
   /** Whether the job has its slot, and waits only for its files or for its start. */
   isAboutToStart(job: JobId): boolean {
-    const state = this.#parts.origin.view(job, nowMs())?.state;
+    const state = this.#parts.origin.statusOf(job, nowMs())?.state;
     return state === 'syncing' || state === 'starting';
   }
 
@@ -280,7 +280,9 @@ export class OriginService {
   #isRunningShell(job: JobId): boolean {
     const active = this.#jobs.get(job);
     if (active === undefined || active.endRequest !== null) return false;
-    return outlastsClient(active.spec) && this.#parts.origin.view(job, nowMs())?.isSent === true;
+    return (
+      outlastsClient(active.spec) && this.#parts.origin.statusOf(job, nowMs())?.isSent === true
+    );
   }
 
   /**

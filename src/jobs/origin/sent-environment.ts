@@ -108,7 +108,7 @@ export class EnvironmentFilter {
    * Picks the variables for a job on that node.
    * @returns null if the node gets all, or if the submitter sent none
    */
-  to(node: NodeId, submitted: SubmittedJob): SentEnvironment | null {
+  forNode(node: NodeId, submitted: SubmittedJob): SentEnvironment | null {
     const { job, spec, environment, shownCwd = null } = submitted;
     const { projects, self, user } = this.#options;
     // If jobs run as another account, they get that account's environment, as on another node.
@@ -154,7 +154,7 @@ export class EnvironmentFilter {
       notices: ({ hasFailed }) => {
         const { notices, onFailure } = noticesOf(filtered, mentions.has);
         if (hasFailed) return [...notices, ...onFailure];
-        return this.#recurringNotices.dueFor(job, command, root, notices, nowMs());
+        return this.#recurringNotices.takeDue(job, command, root, notices, nowMs());
       },
       onOutput: (bytes) => mentions.read(bytes),
       searchProject: async (hasFailed) => {

@@ -70,7 +70,7 @@ const NO_JOB_STARTS = {
   isThorough: false,
   isSecondCopy: false,
   starting: [],
-  newerThere: [],
+  foldersNewerThere: [],
   bytesMax: 0,
 } as const;
 

@@ -22,7 +22,7 @@ export interface AuditedFolder {
   /** It is never asked what a file holds. It is only corrected. */
   readonly scanner: Pick<
     Scanner<unknown, Scan>,
-    'entryIfUnchanged' | 'note' | 'stopWatching' | 'flush'
+    'entryIfUnchanged' | 'noteHash' | 'stopWatching' | 'flush'
   >;
 }
 
@@ -76,7 +76,7 @@ async function hashSome(
     states.set(path, { ...state, hash });
     const believed = corrects ? scanner.entryIfUnchanged(path, found.stat) : null;
     if (hash !== null && believed?.kind === 'file')
-      scanner.note(path, { ...believed, hash, readMs }, found.stat);
+      scanner.noteHash(path, { ...believed, hash, readMs }, found.stat);
     return 'skip';
   });
   return [...states];

@@ -251,7 +251,7 @@ export class FolderEndpoint implements Endpoint {
     }
     const hash = sum.digest('hex');
     const isSteady = wasSeen && file.stat.size === size && isUnchanged(file);
-    if (isSteady) memory.note(path, { hash, timeUs, readMs }, file.stat);
+    if (isSteady) memory.noteHash(path, { hash, timeUs, readMs }, file.stat);
     return { hash, prefixHash, isSteady };
   }
 

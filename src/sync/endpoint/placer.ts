@@ -68,7 +68,7 @@ const OWN_CONTENT = { isOwnContent: true };
 
 export type ScanCache = Pick<
   Scanner<never, never>,
-  'entryIfUnchanged' | 'expectReads' | 'note' | 'noteFolder'
+  'entryIfUnchanged' | 'expectReads' | 'noteHash' | 'noteFolderMode'
 >;
 
 export interface PlacerOptions {
@@ -175,7 +175,7 @@ export class Placer {
     // A new folder here inherits setgid from its parent, as it would if a command had made it here.
     const inherited =
       side === 'here' && now === null ? (folders.lstat(path)?.mode ?? 0) & SET_GROUP_ID : 0;
-    if (side === 'here') memory.noteFolder(path, mode);
+    if (side === 'here') memory.noteFolderMode(path, mode);
     return folders.setMode(path, mode | inherited);
   }
 
@@ -539,7 +539,7 @@ export class Placer {
     stat: Stats,
     proof: Pick<HashedFile, 'isOwnContent' | 'before'>,
   ): true {
-    if (hash !== null) this.#options.memory.note(path, { hash, timeUs, ...proof }, stat);
+    if (hash !== null) this.#options.memory.noteHash(path, { hash, timeUs, ...proof }, stat);
     return true;
   }
 }

@@ -5,7 +5,7 @@ import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { listNames, lstatOrNull, bufferOf } from './byte-files.ts';
 import type { TimeSlice } from './time-slice.ts';
 
-export const OWNER_READS = 0o500;
+export const OWNER_READS_FOLDER = 0o500;
 export const OWNER_ALL = 0o700;
 const OWNER_EDITS_FILE = 0o600;
 const MODE_BITS = 0o7777;

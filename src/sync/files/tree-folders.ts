@@ -21,7 +21,7 @@ import { bytesOfText, systemCodeOf } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { nativePath, bufferOf } from './byte-files.ts';
-import { OWNER_ALL, OWNER_READS, unlock } from './folder-modes.ts';
+import { OWNER_ALL, OWNER_READS_FOLDER, unlock } from './folder-modes.ts';
 import { runAtOnce, type TimeSlice } from './time-slice.ts';
 import { closing } from '../../platform/descriptors.ts';
 
@@ -223,7 +223,7 @@ export class TreeFolders {
     const relock =
       path === '' || process.geteuid?.() === 0
         ? null
-        : unlock(where, lstatSync(where), OWNER_READS);
+        : unlock(where, lstatSync(where), OWNER_READS_FOLDER);
     let fd: number;
     try {
       fd = openSync(where, FOLDER_FLAGS);

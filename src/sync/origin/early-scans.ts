@@ -13,7 +13,7 @@ const LIKELY_NODES_MAX = 2;
 const FIRST_PROTOCOL_WITH_EARLY_SCANS = 5;
 
 export interface EarlyScanOptions extends Pick<ThisNode, 'link' | 'mesh'> {
-  readonly registry: Pick<ProjectRegistry, 'all' | 'warmNodes'>;
+  readonly registry: Pick<ProjectRegistry, 'all' | 'nodesWithTree'>;
 }
 
 /**
@@ -41,7 +41,7 @@ export function wakeNamedNodeWithoutTree(
 ): void {
   if (target.kind !== 'node') return;
   const [node] = namedAmong([...options.mesh().trust.members.keys()], target.node, options);
-  if (node !== undefined && !options.registry.warmNodes(project).includes(node))
+  if (node !== undefined && !options.registry.nodesWithTree(project).includes(node))
     requestScanThere(node, project.key, options);
 }
 

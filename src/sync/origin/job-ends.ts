@@ -156,7 +156,7 @@ export class JobEnds {
    * The notice for a job whose outcome is unknown, if it may have left changes in a tree of that
    * node. Nothing is changed.
    */
-  lost(job: JobId, node: NodeId, mayGoOn = false): readonly string[] {
+  noticesOnUnknownOutcome(job: JobId, node: NodeId, mayGoOn = false): readonly string[] {
     const attempt = this.#jobs
       .attemptsOf(job)
       .findLast(({ terms, returns }) => terms.node === node && returns);
@@ -167,7 +167,7 @@ export class JobEnds {
    * Shelves the changes of an attempt that ended after it was given up.
    * @returns a notice; null if the attempt had no tree, or has had its final round
    */
-  hold(key: Omit<JobEnd, 'outcome'>): string | null {
+  holdLateChanges(key: Omit<JobEnd, 'outcome'>): string | null {
     const job = this.#jobs.get(key);
     if (job === null || hadFinalRound(job.stage)) return null;
 

@@ -78,7 +78,7 @@ export function cannotBeSent({ code, message }: Refusal): WorkspaceTerms {
 
 /** What sending costs for this node's own tree, or else for any node without a tree. */
 function costsOf({ survey, nodesWithTree }: JobProject, node: NodeId): SendCosts {
-  const { warm: withTree, cold: withoutTree } = survey;
+  const { costsWithTree: withTree, costsWithoutTree: withoutTree } = survey;
   return withTree[nodesWithTree.indexOf(node)] ?? withoutTree;
 }
 
@@ -126,7 +126,7 @@ function whyTooLarge({ scanned, productsAt }: PlacementFacts, { missed }: Transf
 /** Keeps the job here if every node, with a tree or without, would miss large ignored files. */
 function whyTooLargeForAll(facts: PlacementFacts): StaysHere | null {
   const { survey, nodesWithTree } = facts.scanned;
-  const { cold: withoutTree } = survey;
+  const { costsWithoutTree: withoutTree } = survey;
   const { withBuilds, withoutBuilds } = withoutTree;
   const transfers = [withoutBuilds, ...nodesWithTree.map((node) => transferTo(facts, node))];
   if (transfers.some((transfer) => whyTooLarge(facts, transfer) === null)) return null;

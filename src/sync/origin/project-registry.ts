@@ -85,7 +85,7 @@ export class ProjectRegistry {
   }
 
   /** The nodes that have a tree of the project, in the order in which they were noted. */
-  warmNodes({ key }: ProjectRef): readonly NodeId[] {
+  nodesWithTree({ key }: ProjectRef): readonly NodeId[] {
     const facts = this.#projects.get(key);
     return facts === undefined ? [] : nodesWithTreeOf(facts);
   }

@@ -118,7 +118,7 @@ export class ProjectService {
    * @param findNeedOutside finds what the job needs outside the project's folders; then automatic
    *   routing keeps it here
    */
-  async terms(
+  async scanForPlacement(
     job: JobId,
     spec: JobSpec,
     classified: CommandFacts,
@@ -187,7 +187,7 @@ export class ProjectService {
    * missed, the limit stays, since it also applies to what comes home.
    */
   #withLargeProducts(scanned: JobProject): JobProject {
-    if (scanned.survey.cold.withBuilds.missed.length === 0) return scanned;
+    if (scanned.survey.costsWithoutTree.withBuilds.missed.length === 0) return scanned;
     return { ...scanned, budget: this.#budgetOf(scanned.sync, { isUnlimited: true }) };
   }
 
@@ -210,7 +210,7 @@ export class ProjectService {
   }
 
   /**
-   * The job's project, scanned again if the last scan is too old. Null if `terms` found none to
+   * The job's project, scanned again if the last scan is too old. Null if placement found none to
    * send.
    */
   async rescanIfOld(job: JobId, spec: JobSpec): Promise<Result<JobProject, ScanRefusal> | null> {
@@ -304,7 +304,7 @@ export class ProjectService {
    * A hash that changes whenever a source of the command's project does; null if no project can be
    * scanned.
    */
-  async stampOf({ cwd, sync }: JobSpec): Promise<string | null> {
+  async scanForStamp({ cwd, sync }: JobSpec): Promise<string | null> {
     try {
       const found = await this.#options.files.findProject(cwd, sync?.root ?? null);
       if (!found.ok || found.value === null) return null;
@@ -314,7 +314,7 @@ export class ProjectService {
         scan,
         isBusy: false,
         budget: null,
-        warm: [],
+        nodesWithTree: [],
         wantsStamp: true,
       };
       const scanned = await this.#options.files.survey(request);
@@ -443,8 +443,8 @@ export class ProjectService {
     checkSyncGlobs(project, sync);
 
     const scan = this.scanRequest(project, settings, sync);
-    const nodesWithTree = this.#options.registry.warmNodes(project);
-    const request = { scan, budget, warm: nodesWithTree, isBusy: this.countJobsOf(project) > 0 };
+    const nodesWithTree = this.#options.registry.nodesWithTree(project);
+    const request = { scan, budget, nodesWithTree, isBusy: this.countJobsOf(project) > 0 };
     const scanned = await this.#scans.scan(request, afterMs);
     if (!scanned.ok) return scanned;
 

@@ -112,7 +112,7 @@ export class RoundQueue {
       shelfBytesMax: config.workspaces.shelf_bytes_max,
       conflicts: home.conflicts,
     };
-    const channel = this.channelOf(link);
+    const channel = this.openChannel(link);
     return files.audit(request, (call) => channel.call(call, START_ROUND_TIMEOUT_MS));
   }
 
@@ -224,7 +224,7 @@ export class RoundQueue {
     if (isOldExecutor(link))
       return emptyOutcome({ code: 'refused', message: downgradedText(terms.nodeName) });
 
-    const channel = this.channelOf(link);
+    const channel = this.openChannel(link);
     if (channel.isSilent && !demands.some(holdsUpStart))
       return emptyOutcome({ code: 'away', message: 'it does not answer' });
 
@@ -282,7 +282,7 @@ export class RoundQueue {
   }
 
   /** The link's channel for rounds. It is opened now if there is none, or if it has closed. */
-  channelOf(link: TreeLink): TreeChannel {
+  openChannel(link: TreeLink): TreeChannel {
     const existing = this.#channels.get(link.mux);
     const channel = existing === undefined || existing.isClosed ? new TreeChannel(link) : existing;
     this.#channels.set(link.mux, channel);

@@ -103,7 +103,7 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
     followsInstall: isDemandedFor(due, 'installed'),
     starting: demands.flatMap(({ starting }) => starting?.job ?? []),
     batch: batchOf(due),
-    newerThere: registry.productsOn(scan.project, node).map(bytesOfText),
+    foldersNewerThere: registry.productsOn(scan.project, node).map(bytesOfText),
     bytesMax: config.workspaces.quota_bytes,
     shelfBytesMax: config.workspaces.shelf_bytes_max,
     conflicts: home.conflicts,

@@ -80,7 +80,8 @@ export async function survey(
   if (!scanned.ok) return scanned;
 
   store.repositories = scanned.value.repositories;
-  if (request.isAheadOfCommand) for (const node of request.warm) prepareFirstRound(store, node);
+  if (request.isAheadOfCommand)
+    for (const node of request.nodesWithTree) prepareFirstRound(store, node);
   return ok(surveyOfScan(store, request, scanned.value));
 }
 
@@ -93,7 +94,7 @@ function prepareFirstRound(store: ProjectStore, node: NodeId): void {
 function surveyOfScan(store: ProjectStore, request: SurveyRequest, scan: ScanHere): Survey {
   const { project } = request.scan;
   const summary = summaryOfScan(scan, bytesOfText(project.root));
-  const trees = request.warm.map((node) => sharedTreeOn(store, node));
+  const trees = request.nodesWithTree.map((node) => sharedTreeOn(store, node));
   const { buildTree } = scan.facts;
 
   return {
@@ -105,8 +106,8 @@ function surveyOfScan(store: ProjectStore, request: SurveyRequest, scan: ScanHer
     workTrees: workTreesIn(scan),
     builds: [...summary.builds].map(textOfBytes),
     isBuildTreeBound: buildTree !== null && isInBuild(scan, summary, bytesOfText(buildTree)),
-    cold: cachedCosts(scan, summary, NO_TREE, request.budget),
-    warm: trees.map((tree) => cachedCosts(scan, summary, tree, request.budget)),
+    costsWithoutTree: cachedCosts(scan, summary, NO_TREE, request.budget),
+    costsWithTree: trees.map((tree) => cachedCosts(scan, summary, tree, request.budget)),
   };
 }
 

@@ -1,5 +1,5 @@
 import type { Stats } from 'node:fs';
-import { isLocked, isUnlockedForNow, OWNER_READS } from '../files/folder-modes.ts';
+import { isLocked, isUnlockedForNow, OWNER_READS_FOLDER } from '../files/folder-modes.ts';
 import { StoredMap } from '../files/stored-map.ts';
 
 /**
@@ -18,7 +18,7 @@ export class FoldersLockedByRounds {
   }
 
   noteMode(path: string, mode: number): void {
-    const locksOwnerOut = (mode & OWNER_READS) !== OWNER_READS;
+    const locksOwnerOut = (mode & OWNER_READS_FOLDER) !== OWNER_READS_FOLDER;
     if (locksOwnerOut === this.has(path)) return;
     this.#paths.set(path, locksOwnerOut ? true : null);
     this.#paths.flush();
@@ -26,6 +26,7 @@ export class FoldersLockedByRounds {
 
   /** Once the user has unlocked a folder, a later lock is the user's own. */
   forgetIfUnlocked(path: string, stat: Stats): void {
-    if (!isLocked(stat, OWNER_READS) && !isUnlockedForNow(stat)) this.noteMode(path, OWNER_READS);
+    if (!isLocked(stat, OWNER_READS_FOLDER) && !isUnlockedForNow(stat))
+      this.noteMode(path, OWNER_READS_FOLDER);
   }
 }

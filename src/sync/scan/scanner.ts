@@ -52,7 +52,7 @@ export interface ScannerOptions {
   /** The folder's absolute path, without links, as text. */
   readonly root: string;
   /** The file in which hashes are remembered. */
-  readonly memory: string;
+  readonly hashFile: string;
 }
 
 /** For which files a scan may rely on the file watcher. */
@@ -106,7 +106,7 @@ export class Scanner<Rules, Finished extends Scan> {
   #lastScan: ScanMark | null = null;
 
   constructor(
-    { root, memory }: ScannerOptions,
+    { root, hashFile }: ScannerOptions,
     scanRulesOf: (rules: Rules) => ScanRules,
     finishScan: FinishScan<Finished>,
   ) {
@@ -115,7 +115,7 @@ export class Scanner<Rules, Finished extends Scan> {
     // classified again.
     this.#scanRulesOf = memoizeLast(scanRulesOf, isDeepStrictEqual);
     this.#finishScan = finishScan;
-    this.#walker = new Walker(this.#root, memory);
+    this.#walker = new Walker(this.#root, hashFile);
   }
 
   /**
@@ -134,7 +134,7 @@ export class Scanner<Rules, Finished extends Scan> {
    * Whether the trust in the file watcher has run out. A scan now would renew it, and so make the
    * next `watched` scan cheaper.
    */
-  get isOutdated(): boolean {
+  get hasTrustExpired(): boolean {
     const nowMs = performance.now();
     return (
       nowMs >= this.#dependenciesTrustedUntilMs ||
@@ -163,7 +163,7 @@ export class Scanner<Rules, Finished extends Scan> {
    * same, later scans give this time, even if the disk stores a coarser one, and this hash if it is
    * proved.
    */
-  note(path: string, file: HashedFile, stat: Stats): void {
+  noteHash(path: string, file: HashedFile, stat: Stats): void {
     this.#walker.files.note(path, file, stat);
   }
 
@@ -171,7 +171,7 @@ export class Scanner<Rules, Finished extends Scan> {
    * Notes the mode that a round gives a folder here. Later scans enter it even if that mode locks
    * the owner out.
    */
-  noteFolder(path: string, mode: number): void {
+  noteFolderMode(path: string, mode: number): void {
     this.#walker.lockedByRounds.noteMode(path, mode);
   }
 

@@ -10,7 +10,7 @@ import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { childPath, nameOf, shownPath, filePathProblem } from '../../protocol/sync/tree-path.ts';
 import { isTemporary, nativePath, readIgnoreFile } from '../files/byte-files.ts';
 import { isSettled, mayHaveChangedSince } from '../../platform/disk-clock.ts';
-import { isLocked, OWNER_READS, unlock } from '../files/folder-modes.ts';
+import { isLocked, OWNER_READS_FOLDER, unlock } from '../files/folder-modes.ts';
 import { freshStat, isOnLocalDisk } from '../files/fresh-stat.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
 import { isSameStamp } from './disk-facts.ts';
@@ -182,8 +182,8 @@ export class Walk {
     const wasLockedByRound = lockedByRounds.has(item.path);
     if (wasLockedByRound) lockedByRounds.forgetIfUnlocked(item.path, stat);
 
-    const mustUnlock = (side === 'there' || wasLockedByRound) && isLocked(stat, OWNER_READS);
-    return mustUnlock ? unlock(nativePath(this.#absolute(item)), stat, OWNER_READS) : null;
+    const mustUnlock = (side === 'there' || wasLockedByRound) && isLocked(stat, OWNER_READS_FOLDER);
+    return mustUnlock ? unlock(nativePath(this.#absolute(item)), stat, OWNER_READS_FOLDER) : null;
   }
 
   /** Watches a folder and reads its names. If it is not entered, records why and returns null. */

@@ -15,10 +15,9 @@ export interface SurveyRequest {
   readonly isBusy: boolean;
   /** The limits for ignored files. With null, none of them travel. */
   readonly budget: Budget | null;
-  /** The nodes that have a tree of the project. */
-  readonly warm: readonly NodeId[];
+  readonly nodesWithTree: readonly NodeId[];
   readonly wantsStamp?: true;
-  /** No command waits, so there is time to prepare the first round with each warm node. */
+  /** No command waits, so there is time to prepare the first round with each of those nodes. */
   readonly isAheadOfCommand?: true;
 }
 
@@ -72,11 +71,9 @@ export interface Survey extends ProjectFacts {
   readonly installed: readonly Installed[];
   /** Whether `buildTree` lies in a build folder, which passes to no node with other paths. */
   readonly isBuildTreeBound: boolean;
-  /**
-   * What must be sent to a node without a tree (`cold`), and to each of the request's `warm` nodes.
-   */
-  readonly cold: SendCosts;
-  readonly warm: readonly SendCosts[];
+  readonly costsWithoutTree: SendCosts;
+  /** For each of the request's nodes with a tree, in their order. */
+  readonly costsWithTree: readonly SendCosts[];
 }
 
 export interface RoundProgress {
@@ -213,7 +210,7 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
   /** The jobs that start after this round. */
   readonly starting: readonly JobId[];
   /** The ignored folders, as bytes, of which the node is known to have the newest version. */
-  readonly newerThere: readonly string[];
+  readonly foldersNewerThere: readonly string[];
   /** The limit for what one round takes from a node. */
   readonly bytesMax: number;
 }

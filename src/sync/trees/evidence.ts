@@ -176,7 +176,7 @@ async function scanByOwnRules({ root, meta }: Tree) {
     sent: [],
     sendsCaches: true,
   };
-  const scanner = scannerThere({ root, memory: join(meta, 'look') });
+  const scanner = scannerThere({ root, hashFile: join(meta, 'look') });
   const scanned = await scanner.scan(
     { rules, outputs: [], prepared: [], filesMax: MANIFEST_ENTRIES_MAX },
     'thorough',

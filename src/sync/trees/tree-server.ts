@@ -113,7 +113,7 @@ export class TreeServer {
     this.#context = context;
     this.#agreed = new AgreedRecord(meta);
     this.#scanRequest = new ScanRequestFile(meta);
-    this.scanner = scannerThere({ root, memory: join(meta, 'look') });
+    this.scanner = scannerThere({ root, hashFile: join(meta, 'look') });
     const isQuiet = (): boolean => tree.running.length === 0;
     const { owner } = context.trees;
     this.endpoint = new FolderEndpoint({
@@ -236,7 +236,7 @@ export class TreeServer {
    */
   async scanEarly(): Promise<void> {
     const request = this.#scanRequest.last;
-    if (request === null || this.#isWriting || !this.scanner.isOutdated) return;
+    if (request === null || this.#isWriting || !this.scanner.hasTrustExpired) return;
     // A failure is dropped here: the origin's own request for a scan follows, and its answer
     // reports why.
     const scanned = await this.scanner.scan(rulesOf(request), 'watched');

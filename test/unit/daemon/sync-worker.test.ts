@@ -61,7 +61,7 @@ it.runIf(thorough)(
       const ship = { include: [], exclude: [], ignored: [], git: true };
       const scan = { project, ship, secrets: {}, filesMax: 1000, bytesMax: 1e9 };
       expect(
-        await thread.files.survey({ scan, isBusy: false, budget: null, warm: [] }),
+        await thread.files.survey({ scan, isBusy: false, budget: null, nodesWithTree: [] }),
       ).toMatchObject({
         value: { cold: { withBuilds: { bytes: 5_000_008 } } },
       });
@@ -90,7 +90,7 @@ it.runIf(thorough)(
         starting: [job],
         budget: null,
         prepared: [],
-        newerThere: [],
+        foldersNewerThere: [],
         bytesMax: 1e9,
         shelfBytesMax: 1e9,
         conflicts: temporaryFolder(),

@@ -54,7 +54,7 @@ function folderWith(files: Record<string, string>) {
   const own = temporary();
   writeTree(root, files);
   const start = (): FolderEndpoint => {
-    const memory = scannerThere({ root, memory: join(own, 'look') });
+    const memory = scannerThere({ root, hashFile: join(own, 'look') });
     return new FolderEndpoint({
       side: 'there',
       root,

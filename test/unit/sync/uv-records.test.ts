@@ -17,7 +17,7 @@ it("the reader of uv's records tells nothing of what links lead to: neither time
   writeTree(root, { 'app/pyproject.toml': '', 'a.dist-info/other': '' });
   symlinkSync(outside, join(root, 'out'));
   symlinkSync(join(outside, 'guessed'), join(root, RECORD));
-  const memory = scannerThere({ root, memory: join(own, 'look') });
+  const memory = scannerThere({ root, hashFile: join(own, 'look') });
   const side = new FolderEndpoint({
     side: 'there',
     root,

@@ -180,7 +180,7 @@ async function roundOf(
   };
   const outcome = await runRound(
     store,
-    { ...request, isMirror: true, newerThere: [], ...change },
+    { ...request, isMirror: true, foldersNewerThere: [], ...change },
     ask,
   );
   return keepWithinLimit(store, request, outcome);

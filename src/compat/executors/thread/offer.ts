@@ -113,12 +113,12 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
  * their own path.
  */
 function unsentOf(
-  { newerThere, budget }: RoundRequest,
+  { foldersNewerThere, budget }: RoundRequest,
   agreed: Entries,
   here: ScanHere,
   there: Scan,
 ): Set<string> {
-  const keptByExecutor = new Set(newerThere);
+  const keptByExecutor = new Set(foldersNewerThere);
   for (const side of budget === null ? [] : [here, there]) {
     for (const [path, { top: ignoredRoot }] of side.entries) {
       const mine = here.entries.get(path);

@@ -50,8 +50,8 @@ export class PlanPlacer {
       memory: {
         entryIfUnchanged: () => null,
         expectReads: () => undefined,
-        noteFolder: () => undefined,
-        note: (path, _file, stat) => void this.#stats.set(path, stat),
+        noteFolderMode: () => undefined,
+        noteHash: (path, _file, stat) => void this.#stats.set(path, stat),
       },
       owner,
       isQuiet: () => !planning.mayHaveUnpackedChanges,

@@ -21,7 +21,7 @@ interface CommandMarksOptions {
   readonly home: Pick<Home, 'jobs' | 'shims'>;
   readonly log: Logger;
   readonly history: Pick<HistoryStore, 'idOf'>;
-  readonly projects: Pick<ProjectService, 'stampOf'>;
+  readonly projects: Pick<ProjectService, 'scanForStamp'>;
 }
 
 interface Failure {
@@ -71,7 +71,7 @@ export class CommandMarks {
   async onFailedThere(spec: JobSpec, node: string): Promise<void> {
     const { command, cwd } = spec;
     const line = `${cwd} ${command.kind === 'line' ? command.line : command.argv.join(' ')}`;
-    const fingerprint = await this.#options.projects.stampOf(spec);
+    const fingerprint = await this.#options.projects.scanForStamp(spec);
     this.#failures.set(this.#options.history.idOf(spec), {
       node,
       line,
@@ -89,7 +89,7 @@ export class CommandMarks {
     const failure = this.#failures.get(this.#options.history.idOf(spec));
     if (failure === undefined || failure.fingerprint === null) return;
 
-    const fingerprint = await this.#options.projects.stampOf(spec);
+    const fingerprint = await this.#options.projects.scanForStamp(spec);
     failure.isRetriedOnSameFiles = fingerprint === failure.fingerprint;
   }
 

@@ -33,7 +33,12 @@ export interface PreparationContext
   /** Null: projects' files are not sent. */
   readonly projects: Pick<
     ProjectService,
-    'terms' | 'mayLeave' | 'staleNotice' | 'placeOf' | 'noteVersions' | 'hasProductsElsewhere'
+    | 'scanForPlacement'
+    | 'mayLeave'
+    | 'staleNotice'
+    | 'placeOf'
+    | 'noteVersions'
+    | 'hasProductsElsewhere'
   > | null;
   readonly history?: Pick<HistoryStore, 'loadProject' | 'memoryOf' | 'estimate' | 'longestS'>;
   readonly marks?: Pick<CommandMarks, 'whyHere'>;

@@ -101,7 +101,7 @@ async function scanProject(
     return files.reasonToStay?.reason ?? null;
   };
   const needs = { ...classified, mustLeave: routing.mustLeave, view: viewNeeds };
-  const terms = await projects.terms(job, spec, needs, whyStay);
+  const terms = await projects.scanForPlacement(job, spec, needs, whyStay);
   return { terms, files };
 }
 

@@ -17,7 +17,7 @@ import { bounded, type ErrorCode } from '../../../util/index.ts';
 import { CANCELLED_CODE, endOfOutcome, type JobEnd, shownCommand } from '../../executor/job-end.ts';
 import { executorDownText, originAwayText, waitsLong } from '../../rules/node-away-text.ts';
 import { NO_RECORD, SHELL_COMMAND } from '../../rules/run-object.ts';
-import type { AttemptPlace, JobResult, JobView } from '../../rules/scheduling/origin-job.ts';
+import type { AttemptPlace, JobResult, JobStatus } from '../../rules/scheduling/origin-job.ts';
 import type { OutputBytes } from '../origin-streams.ts';
 import type { JobFacts, RecordContext } from './record-context.ts';
 import {
@@ -62,7 +62,7 @@ export function recordOf(result: JobResult, context: RecordContext): JobRecord {
  * Makes the record of an unfinished job.
  * @param status the scheduler's; null while the project is being read
  */
-export function liveRecordOf(status: JobView | null, facts: JobFacts, nowMs: number): JobRecord {
+export function liveRecordOf(status: JobStatus | null, facts: JobFacts, nowMs: number): JobRecord {
   const submitted = { ...recordOfSubmission(facts), notices: boundedNotices(facts.notices) };
   if (status === null)
     return { ...submitted, state: 'preparing', detail: 'reads what placement needs to know' };
@@ -214,7 +214,7 @@ function placeFields(place: AttemptPlace | null, { factsOf }: Pick<JobFacts, 'fa
   };
 }
 
-const RECORD_STATES: Readonly<Record<JobView['state'], JobRecord['state']>> = {
+const RECORD_STATES: Readonly<Record<JobStatus['state'], JobRecord['state']>> = {
   queued: 'queued',
   reserving: 'queued',
   syncing: 'syncing',

@@ -287,7 +287,7 @@ export type OriginEffect =
     }
   | { readonly kind: 'finish'; readonly job: JobId; readonly result: JobResult };
 
-export interface JobView {
+export interface JobStatus {
   readonly state: ReportedState;
   readonly detail: string;
   readonly queuePosition: number | null;

@@ -13,7 +13,7 @@ import type {
   AttemptPlace,
   JobEnd,
   JobResult,
-  JobView,
+  JobStatus,
   OriginEffect,
   OriginJobState,
   ReportedState,
@@ -185,7 +185,7 @@ export class OriginState {
     this.emit({ kind: 'finish', job: job.submission.job, result: resultOf(job, end, nowMs) });
   }
 
-  view(id: JobId, nowMs: number): JobView | null {
+  statusOf(id: JobId, nowMs: number): JobStatus | null {
     const job = this.table.get(id);
     if (job === undefined) return null;
     const { state } = job;

@@ -4,7 +4,7 @@ import type { JobMessage } from '../../../protocol/jobs.ts';
 import { CHANGES_WAIT_MS, LINK_CLOSED_MS_MAX } from '../../../protocol/timings.ts';
 import { AttemptWatch } from './attempt-watch.ts';
 import type { Candidate, UnseenMember } from './candidate.ts';
-import type { JobView, OriginEffect, OriginInput } from './origin-job.ts';
+import type { JobStatus, OriginEffect, OriginInput } from './origin-job.ts';
 import { OriginState, type OriginOptions } from './origin-state.ts';
 import { type AwayForecast, ReachWatch } from './reach-watch.ts';
 import { SlotSearch, type Impossible } from './slot-search.ts';
@@ -67,8 +67,8 @@ export class Origin {
     return this.#search.countStrandedBy(node, nowMs);
   }
 
-  view(job: JobId, nowMs: number): JobView | null {
-    return this.#shared.view(job, nowMs);
+  statusOf(job: JobId, nowMs: number): JobStatus | null {
+    return this.#shared.statusOf(job, nowMs);
   }
 
   /** What becomes of the job if its node stays out of reach; null if the node is in reach. */

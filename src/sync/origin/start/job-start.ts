@@ -446,7 +446,7 @@ export class JobStart {
     isAloneInTree: boolean,
   ): Partial<TreeMessageOf<'ws.filled'>> {
     const { job, terms, outputs, returns } = record;
-    const channel = this.#options.rounds.channelOf(this.job.link);
+    const channel = this.#options.rounds.openChannel(this.job.link);
     const mustAwaitReady =
       this.#installSteps.length > 0 ||
       buildsToCopy(scanned).length > 0 ||
@@ -523,7 +523,7 @@ export class JobStart {
   #noticesOfProject(scanned: JobProject): string[] {
     const { key, spec } = this.job;
     const { project, survey } = scanned;
-    const recurring = this.#shared.recurringNotices.dueFor(
+    const recurring = this.#shared.recurringNotices.takeDue(
       key.job,
       spec.command,
       project.key,

@@ -40,7 +40,7 @@ export class JobStarts {
    */
   openChannelTo(node: NodeId): void {
     const link = this.#options.link(node);
-    if (link !== null && !isBeforeProtocol4(link)) this.#options.rounds.channelOf(link);
+    if (link !== null && !isBeforeProtocol4(link)) this.#options.rounds.openChannel(link);
   }
 
   /**

@@ -18,7 +18,7 @@ export class RepeatedNotices {
    * Returns the notices that are due, and marks them as shown. A git command gets all: they may
    * explain its output.
    */
-  dueFor(
+  takeDue(
     job: JobId,
     command: Command,
     project: string,

@@ -141,7 +141,7 @@ export class Fetcher {
       from: this.#parts.tree,
       to: endpoint,
       name,
-      like: isAppend ? null : reusableOf(path, entry, this.#entriesHere),
+      reusable: isAppend ? null : findReusableFile(path, entry, this.#entriesHere),
       onBytes: () => undefined,
     });
     if (copied === null) return;
@@ -213,7 +213,7 @@ function pieceToFetch(file: Wanted): Piece {
  * Finds a file that the receiver of a large transfer has, and whose chunks need not be sent: one
  * with the wanted content at any path, or else the old version at `path`.
  */
-export function reusableOf(
+export function findReusableFile(
   path: string,
   wanted: FileEntry,
   receiverEntries: Entries,
@@ -221,11 +221,11 @@ export function reusableOf(
   if (wanted.hash !== null) {
     for (const [candidatePath, entry] of receiverEntries) {
       const hasWantedContent = entry.kind === 'file' && entry.hash === wanted.hash;
-      if (hasWantedContent) return { path: candidatePath, isSame: true };
+      if (hasWantedContent) return { path: candidatePath, hasWantedContent: true };
     }
   }
 
   // An old version that fits into one call could save no more than that call.
   const isOldVersionWorthReusing = sizeOf(receiverEntries.get(path)) > BATCH_BYTES;
-  return isOldVersionWorthReusing ? { path, isSame: false } : null;
+  return isOldVersionWorthReusing ? { path, hasWantedContent: false } : null;
 }

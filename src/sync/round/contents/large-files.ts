@@ -32,7 +32,7 @@ const LISTED_BYTES_MIN = 8 * MIB;
 export interface ReusableFile {
   readonly path: string;
   /** It has the very content that is wanted. Otherwise it is an earlier version. */
-  readonly isSame: boolean;
+  readonly hasWantedContent: boolean;
 }
 
 export interface LargeCopy extends Piece {
@@ -41,7 +41,7 @@ export interface LargeCopy extends Piece {
   /** The name of the staged file at the receiver. */
   readonly name: string;
   /** The receiver's file from which chunks are taken; null if all is to be sent. */
-  readonly like: ReusableFile | null;
+  readonly reusable: ReusableFile | null;
   /** Is told how many bytes have crossed the link, after each call. */
   readonly onBytes: (bytes: number) => void;
 }
@@ -98,14 +98,15 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
 }
 
 /** Plans which stretches of the file are sent, and which the receiver has. */
-async function planRuns({ from, to, path, offset, size, like }: LargeCopy): Promise<Run[]> {
+async function planRuns({ from, to, path, offset, size, reusable }: LargeCopy): Promise<Run[]> {
   const sendAll = [{ piece: { path, offset, size }, isReused: false }];
-  if (like === null) return sendAll;
-  if (like.isSame) return [{ piece: { path: like.path, offset, size }, isReused: true }];
+  if (reusable === null) return sendAll;
+  if (reusable.hasWantedContent)
+    return [{ piece: { path: reusable.path, offset, size }, isReused: true }];
 
   const [senderChunks, receiverChunks] = await Promise.all([
     from.chunks(path),
-    to.chunks(like.path),
+    to.chunks(reusable.path),
   ]);
   if (!areValidChunks(senderChunks, size)) return sendAll;
 
@@ -116,7 +117,7 @@ async function planRuns({ from, to, path, offset, size, like }: LargeCopy): Prom
     const receiverOffset = receiverOffsets.get(chunk.hash);
     const isReused = receiverOffset !== undefined;
     const source = isReused
-      ? { path: like.path, offset: receiverOffset }
+      ? { path: reusable.path, offset: receiverOffset }
       : { path, offset: senderOffset };
     appendRun(runs, { piece: { ...source, size: chunk.size }, isReused });
     senderOffset += chunk.size;
@@ -188,7 +189,7 @@ function pieceBytesAfter(sentBytes: number): number {
  *   shorter
  */
 export async function sendLarge(
-  copy: Omit<LargeCopy, 'like'>,
+  copy: Omit<LargeCopy, 'reusable'>,
   fd: number,
   receiverChunks: readonly Chunk[],
   lists: ChunkLists | null,
@@ -249,13 +250,13 @@ class StagedFileWriter {
   hasFailed = false;
   /** How many bytes were given to the link. Reused ones don't count. */
   sentBytes = 0;
-  readonly #copy: Omit<LargeCopy, 'like'>;
+  readonly #copy: Omit<LargeCopy, 'reusable'>;
   readonly #receiverOffsets: ReadonlyMap<string, number>;
   readonly #calls = new Pipeline(PIECES_AHEAD_MAX);
   #nextCall = emptyCall();
   #stagedOffset = 0;
 
-  constructor(copy: Omit<LargeCopy, 'like'>, receiverChunks: readonly Chunk[]) {
+  constructor(copy: Omit<LargeCopy, 'reusable'>, receiverChunks: readonly Chunk[]) {
     this.#copy = copy;
     this.#receiverOffsets = offsetsOf(receiverChunks);
   }

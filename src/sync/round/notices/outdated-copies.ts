@@ -45,13 +45,13 @@ function noticesOf(
   const report = new Report();
   const remove = quotedCommand(`run --on ${node} -- rm PATH`);
   const remedy = `--include sends what .meshworkignore names, and ${remove} removes a copy`;
-  report.notifyOf(
+  report.notifyIfAny(
     outdated,
     (names) =>
       `${names} changed here and ${pluralize(outdated, 'is', 'are')} left out now, ` +
       `so ${node} has another version: ${remedy}`,
   );
-  report.notifyOf(
+  report.notifyIfAny(
     unchecked,
     (names) =>
       `${node} has ${names} as it was before it was left out, maybe older than here: ${remedy}`,

@@ -18,7 +18,7 @@ const INSTALLS_NAMED_MAX = 3;
  * Reports to ended jobs which of their changes are not here, and notes as pending those that
  * `--exclude` kept there.
  */
-export async function reportLeft(
+export async function reportAndNoteLeft(
   parts: RoundParts,
   situation: Situation,
   decided: Decided,
@@ -81,7 +81,7 @@ function reportOpenHere(
   for (const path of blocked) report.held.add(path);
 
   const apply = quotedCommand(`apply ${jobs[0]?.job ?? ''}`);
-  report.notifyOf(
+  report.notifyIfAny(
     blocked,
     (names) =>
       `a program here is writing to ${names}, ` +
@@ -100,7 +100,7 @@ function reportOpenThere(
   if (unclosed.length === 0) return;
   const waiting = left.filter(({ why }) => why === 'postponed').map(({ path }) => path);
 
-  report.notifyOf(
+  report.notifyIfAny(
     waiting,
     (names) =>
       `${names} ${pluralize(waiting, 'stays', 'stay')} on ${request.nodeName} for now, ` +
@@ -124,7 +124,7 @@ function reportNewlyUnsearched(
   const newlyUnsearched = unsearchedForWrites.filter((path) => !unsearchedBefore.includes(path));
   unsearchedLastTime.set(syncState, unsearchedForWrites);
 
-  report.notifyOf(
+  report.notifyIfAny(
     newlyUnsearched,
     (names) =>
       `${names} ${pluralize(newlyUnsearched, 'is', 'are')} left out, ` +
@@ -151,7 +151,7 @@ function reportInstalls({ request, report, syncState }: RoundParts, scans: Scans
   );
   syncState.dependenciesOnlyThere = onlyThere;
 
-  report.notifyOf(
+  report.notifyIfAny(
     newlyOnlyThere,
     (names) =>
       `${names} ${pluralize(newlyOnlyThere, 'is', 'are')} installed only on ${request.nodeName}, ` +
@@ -168,7 +168,7 @@ export function unlistedProducts({ request, report }: RoundParts, scans: Scans):
   const leftNow = new Set(report.leftThere.map(({ path }) => path));
   // The size of the earlier products is no longer known. `files: 2` makes `pinsProject` treat each
   // as a folder.
-  const leftEarlier = request.newerThere
+  const leftEarlier = request.foldersNewerThere
     .filter((path) => !leftNow.has(path))
     .map((path) => ({ path, files: 2, bytes: 0 }));
   return [...report.leftThere, ...leftEarlier].filter(

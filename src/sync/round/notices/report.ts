@@ -56,7 +56,7 @@ export class Report {
    * Adds a notice about these paths, unless there are none. `wordNotice` builds its text from
    * their names.
    */
-  notifyOf(
+  notifyIfAny(
     paths: readonly string[],
     wordNotice: (names: string) => string,
     shownMax?: number,

@@ -105,11 +105,11 @@ async function gitLinesOf(store: ProjectStore, sets: readonly ShelfSet[]): Promi
 /** Says what the patches do not show. */
 function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
   const report = new Report();
-  report.notifyOf(
+  report.notifyIfAny(
     replacedIgnoredFiles(sets),
     (names) => `it also replaced or deleted ignored files, which \`undo\` puts back: ${names}`,
   );
-  report.notifyOf(
+  report.notifyIfAny(
     foldersWithNewMode(sets),
     (names) => `it changed the permissions of folders: ${names}`,
   );

@@ -211,7 +211,7 @@ function wasWarnedInTime(
 function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): string[] {
   const report = new Report();
   const limit = `${formatSize(bytesMax)} (workspaces.shelf_bytes_max)`;
-  report.notifyOf(
+  report.notifyIfAny(
     [...new Set(evicted.flatMap(({ jobs }) => jobs))],
     (jobNames) =>
       `to stay within ${limit}, ` +
@@ -221,7 +221,7 @@ function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): strin
 
   for (const set of atRisk) {
     const command = quotedCommand(`${isUndoOnly(set) ? 'undo' : 'apply'} ${set.jobs[0] ?? ''}`);
-    report.notifyOf(
+    report.notifyIfAny(
       shownPaths(set.files),
       (names) =>
         `the shelf, with ${limit}, is short of room for versions of ${names}; ` +

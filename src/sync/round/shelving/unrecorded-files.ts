@@ -72,15 +72,15 @@ export async function moveUnrecordedFiles(
   const unrespelled = respell(store, respellings, moves.pinnedFolders);
 
   for (const path of [...unmoved, ...unrespelled]) report.conflicts.add(path);
-  report.notifyOf(
+  report.notifyIfAny(
     unmoved,
     (names) => `a folder was renamed, but this stays at its old place: ${names}`,
   );
-  report.notifyOf(
+  report.notifyIfAny(
     unrespelled,
     (names) => `${names} keeps its spelling, since not all in it may move`,
   );
-  report.notifyOf(
+  report.notifyIfAny(
     leftInRemovedFolders(here, recorded, [...renames, ...respellings]),
     (names) => `a folder was to go, but what never travelled is still in it: ${names}`,
   );
@@ -113,7 +113,7 @@ function planMoves(
   return {
     needed,
     allowed: needed.filter(
-      ({ from, by: folderRename }) =>
+      ({ from, rename: folderRename }) =>
         !wouldTravel.includes(from) && !foldersWithConflicts.has(folderRename.from),
     ),
     pinnedFolders: new Set([...foldersWithConflicts, ...foldersAboveAll(wouldTravel)]),

@@ -19,7 +19,7 @@ import { type ShelfFile, shelvedIgnoredRoot } from '../../shelf/shelf.ts';
 import { backUpHere } from '../contents/hash-and-back-up.ts';
 import { quotedCommand, type Report } from '../notices/report.ts';
 import type { ProjectStore } from '../state/project-store.ts';
-import { expendableByShelf } from '../steps/expendable.ts';
+import { whyExpendableByShelf } from '../steps/expendable.ts';
 import { writeHere } from '../steps/place-here.ts';
 import {
   planUnshelving,
@@ -131,7 +131,7 @@ async function findAndReportPathsInUse(
 ): Promise<string[]> {
   const paths = new Set([...replaced.map(({ path }) => path), ...units.keys()]);
   const open = await store.endpoint.beingWritten([...paths]);
-  report.notifyOf(
+  report.notifyIfAny(
     open,
     (names) => `a program here is writing to ${names}: try again once it is closed`,
   );
@@ -157,7 +157,7 @@ async function placeAndRecord(
     contentOf: (path) => ({ content: staged.names.get(path) }),
     areClocksApart: false,
     purpose: { set: setId, resultOf: ({ path }) => ({ shelfFile: newRecords.get(path) }) },
-    whyExpendable: expendableByShelf(store, [...newRecords.values()]),
+    whyExpendable: whyExpendableByShelf(store, [...newRecords.values()]),
   });
 
   for (const path of unplaced.keys()) newRecords.delete(path);
@@ -207,7 +207,7 @@ function reportFailures(report: Report, failures: ReadonlyMap<string, string>): 
   for (const path of failures.keys()) report.conflicts.add(path);
   for (const why of new Set(failures.values())) {
     const affected = pathsWhere(failures, (reason) => reason === why);
-    report.notifyOf(affected, (names) => `${names} stayed as it is, since ${why}`);
+    report.notifyIfAny(affected, (names) => `${names} stayed as it is, since ${why}`);
   }
 }
 
@@ -227,5 +227,5 @@ function reportEditedSince(unshelving: Unshelving, states: States, paths: readon
   }
 
   const hint = `${quotedCommand(`diff ${job}`)} shows the job's change`;
-  report.notifyOf(files, (names) => `${names} changed here since, and stayed as it is: ${hint}`);
+  report.notifyIfAny(files, (names) => `${names} changed here since, and stayed as it is: ${hint}`);
 }

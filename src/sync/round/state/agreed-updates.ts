@@ -48,7 +48,7 @@ const lastToldTo = new WeakMap<SyncState, TreeRecord>();
  * What the round's last call has to tell the tree about which of its files are copies.
  * @param hasBroughtAll nothing that was to come home has failed to
  */
-export async function newsOfCopies(
+export async function takeNewsOfCopies(
   parts: RoundParts,
   situation: Situation,
   hasBroughtAll: boolean,

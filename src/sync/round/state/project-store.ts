@@ -52,7 +52,7 @@ export class ProjectStore {
     this.env = env;
     writeProjectFile(folder, project);
 
-    this.scanner = scannerHere({ root, memory: join(folder, 'look'), env });
+    this.scanner = scannerHere({ root, hashFile: join(folder, 'look'), env });
     this.endpoint = new FolderEndpoint({
       side: 'here',
       owner: null,

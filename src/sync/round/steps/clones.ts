@@ -173,7 +173,7 @@ export function reportClonesLeft(
     .filter(isHereWithoutGit);
 
   const consequence = 'so git in such a folder here acts on the repository around it';
-  report.notifyOf(
+  report.notifyIfAny(
     leftThere,
     (names) => `the .git of ${names} stayed on ${request.nodeName}, ${consequence}`,
   );

@@ -6,12 +6,16 @@ import { overBudgetThere } from '../../rules/round/carried-products.ts';
 import { isSame, isSource, pathsWhere } from '../../rules/round/path-states.ts';
 import { keepStartScan } from '../notices/left-there.ts';
 import { outdatedCopyNotices } from '../notices/outdated-copies.ts';
-import { reportLeft, reportPendingGit, unlistedProducts } from '../notices/pending-notices.ts';
+import {
+  reportAndNoteLeft,
+  reportPendingGit,
+  unlistedProducts,
+} from '../notices/pending-notices.ts';
 import { namesOfPaths } from '../notices/report.ts';
 import { startNoticesOf } from '../notices/start-notices.ts';
 import { type Conclusion, NOTHING_CONCLUDED, type Round } from '../running-round.ts';
 import { isTreeIdle, type Situation } from '../situation.ts';
-import { newsOfCopies } from '../state/agreed-updates.ts';
+import { takeNewsOfCopies } from '../state/agreed-updates.ts';
 import { type CompletedPass, recordPass } from '../state/record-pass.ts';
 import { noticesOfMissingGit, reportClonesLeft } from './clones.ts';
 import { bringOutputs } from './out-files.ts';
@@ -38,7 +42,7 @@ async function concludeEndedJobs(
   const missing = whyChangesAreMissing(round, [...placed.unplaced, ...outputs.unplaced]);
 
   reportPendingGit(round, situation);
-  await reportLeft(round, situation, decided, outputs);
+  await reportAndNoteLeft(round, situation, decided, outputs);
 
   const leftThere = [
     ...overBudgetThere(situation.states, outputs.isTaken),
@@ -118,7 +122,7 @@ async function lastCallToTree(
   if (!hasSent && !isSettled) return null;
 
   const haveAllChangesArrived = conclusion.missing === null;
-  const copies = await newsOfCopies(round, situation, haveAllChangesArrived);
+  const copies = await takeNewsOfCopies(round, situation, haveAllChangesArrived);
   const becomesSettled = isSettled && scans.there.isUnsettled;
   const hasNewsOfAgreedState = copies.agreed !== undefined;
   if (!hasSent && !becomesSettled && !hasNewsOfAgreedState) return null;

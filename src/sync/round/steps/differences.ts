@@ -102,7 +102,7 @@ function resetAgreedState({ request, syncState }: RoundParts, { here, there }: S
     keepsChangesThere ? there.newer.filter((path) => !isDependency(path)) : [],
   );
   // This node remembers of which ignored folders the tree has the newest version.
-  const foldersNewerThere = new Set(keepsChangesThere ? request.newerThere : []);
+  const foldersNewerThere = new Set(keepsChangesThere ? request.foldersNewerThere : []);
 
   for (const folder of foldersNewerThere) syncState.pending.set(folder, true);
   for (const [path, entry] of there.entries) {

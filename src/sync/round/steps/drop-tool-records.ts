@@ -16,7 +16,7 @@ import type { Round } from '../running-round.ts';
 import type { RoundParts, Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import type { Decided } from './decide.ts';
-import { expendableByShelf } from './expendable.ts';
+import { whyExpendableByShelf } from './expendable.ts';
 import { writeHere } from './place-here.ts';
 import { shelve, withoutConflicts } from './shelve-versions.ts';
 
@@ -89,7 +89,7 @@ async function dropFromToolFoldersHere(
     here: inToolFolders,
     contentOf: () => ({}),
     areClocksApart: false,
-    whyExpendable: expendableByShelf(store),
+    whyExpendable: whyExpendableByShelf(store),
   });
 }
 

@@ -54,11 +54,11 @@ export function reportEqualLines(
   const keptTwiceUnproven = alike.filter(
     (path) => merged.has(path) && writingOf(path).there === 'unknown',
   );
-  report.notifyOf(
+  report.notifyIfAny(
     keptOnce,
     (names) => `${finding}, and they are kept once, not twice, in ${names}`,
   );
-  report.notifyOf(
+  report.notifyIfAny(
     keptTwiceUnproven,
     (names) => `${finding}; both seem to have appended them, so they are kept twice in ${names}`,
   );

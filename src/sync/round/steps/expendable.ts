@@ -45,7 +45,7 @@ function shelvedVersionKeys(
  * `apply` would bring it back.
  * @param aboutToBeShelved files that join a set once they are placed, even after a crash
  */
-export function expendableByShelf(
+export function whyExpendableByShelf(
   store: ProjectStore,
   aboutToBeShelved: readonly ShelfFile[] = [],
 ): WhyExpendable {
@@ -64,11 +64,11 @@ export function expendableByShelf(
  * Like `expendableByShelf`, but the function also allows replacing what is agreed, what came from a
  * node, and what was merged. Use it for both endpoints, after `shelve`.
  */
-export function expendableInRound(
+export function whyExpendableInRound(
   { store, syncState }: RoundParts,
   { merged, holdReasons }: Pick<Decided, 'merged' | 'holdReasons'>,
 ): WhyExpendable {
-  const reasonFromShelf = expendableByShelf(store);
+  const reasonFromShelf = whyExpendableByShelf(store);
   return (path, replaced) => {
     if (replaced === undefined) return null;
     const isFromNode =

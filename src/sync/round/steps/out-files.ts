@@ -26,7 +26,7 @@ import { pluralize } from '../notices/report.ts';
 import type { ShelfWriter } from '../shelving/shelf-writer.ts';
 import { type Compared, firstStartMs, type RoundParts, type Situation } from '../situation.ts';
 import type { Decided } from './decide.ts';
-import { expendableByShelf } from './expendable.ts';
+import { whyExpendableByShelf } from './expendable.ts';
 import { gatherHoldRules } from './hold-changes.ts';
 import { writeHere } from './place-here.ts';
 import { shelve } from './shelve-versions.ts';
@@ -160,7 +160,7 @@ function withoutHardLink(entry: Entry): Entry {
 }
 
 function reportNotReplaced({ report, request }: RoundParts, paths: readonly string[]): void {
-  report.notifyOf(
+  report.notifyIfAny(
     paths,
     (names) =>
       `${names} ${pluralize(paths, 'is', 'are')} as new here as on ${request.nodeName}, ` +
@@ -210,7 +210,7 @@ async function placeOutputs(
     here: situation.states.here,
     contentOf: (path) => fetcher.contentOf(path),
     areClocksApart: situation.scans.skewMs !== 0,
-    whyExpendable: expendableByShelf(store),
+    whyExpendable: whyExpendableByShelf(store),
   });
 
   shelfWriter.removeFromUndoSet(new Set(unplaced.keys()));

@@ -20,7 +20,7 @@ import { intendedCall, type Purpose } from '../state/intentions.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import type { Decided } from './decide.ts';
 import { SECRET_MODE } from './differences.ts';
-import { expendableInRound } from './expendable.ts';
+import { whyExpendableInRound } from './expendable.ts';
 import { CHANGED_MEANWHILE, type Unplaced } from './place-there.ts';
 import { clearRemovedHere } from './removed-folders.ts';
 
@@ -45,7 +45,7 @@ export async function placeHere(
     here: withRealModes(states.here),
     contentOf: (path) => fetcher.contentOf(path),
     areClocksApart: scans.skewMs !== 0,
-    whyExpendable: expendableInRound(round, decided),
+    whyExpendable: whyExpendableInRound(round, decided),
     purpose: {
       tree: [request.node, request.tree],
       resultOf: (placing) => toStoreOncePlaced(round, placing, states.there.get(placing.path)),

@@ -300,7 +300,7 @@ export class Sender {
     const { path, seen } = change;
     const entry = { ...currentEntry(store, change, file), size: bytes.length, hash: hashOf(bytes) };
 
-    if (isSteady) store.scanner.note(path, entry, file.stat);
+    if (isSteady) store.scanner.noteHash(path, entry, file.stat);
     const isSource = !isProductEntry(entry);
     if (isSource && store.contents.acceptsTexts && isText(bytes))
       store.contents.keep(entry.hash, bytes);

@@ -11,7 +11,7 @@ import type { Round } from '../running-round.ts';
 import { type Compared, isTreeIdle, type Situation } from '../situation.ts';
 import { RoundError } from '../tree-client.ts';
 import type { Decided } from './decide.ts';
-import { expendableInRound } from './expendable.ts';
+import { whyExpendableInRound } from './expendable.ts';
 import { sendInstallRecords } from './kept-dependencies.ts';
 import { placeHere } from './place-here.ts';
 import { CHANGED_MEANWHILE, Sender, type SendResult, type Unplaced } from './place-there.ts';
@@ -73,7 +73,7 @@ async function placeThere(
   const sender = new Sender(round, states, plan, {
     areClocksApart: situation.scans.skewMs !== 0,
     isTreeIdle: isTreeIdle(situation),
-    whyExpendable: expendableInRound(round, decided),
+    whyExpendable: whyExpendableInRound(round, decided),
   });
   const result = await sender.send().finally(() => round.report.countAsSent(sender.progress));
 

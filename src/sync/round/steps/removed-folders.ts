@@ -87,7 +87,7 @@ export async function clearRemovedHere(
   );
 
   const deletion = `a folder was deleted on ${request.nodeName}`;
-  report.notifyOf(
+  report.notifyIfAny(
     toKeep,
     (names) => `${deletion}, but what had not gone there is still here: ${names}`,
   );
@@ -117,7 +117,7 @@ export async function clearRemovedThere(
 
   if (request.starting.length > 0) refuseIfInTheWayOfFile(toKeep, plan, request.nodeName);
   const kept = `what had not come from ${request.nodeName} is still there`;
-  report.notifyOf(toKeep, (names) => `a folder is gone here, but ${kept}: ${names}`);
+  report.notifyIfAny(toKeep, (names) => `a folder is gone here, but ${kept}: ${names}`);
 }
 
 function refuseIfInTheWayOfFile(leftovers: readonly string[], plan: Plan, node: string): void {

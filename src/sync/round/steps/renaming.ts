@@ -210,8 +210,8 @@ async function renameHereWithUndo(
 
   const made = await renameOn(parts, 'here', renames);
   const succeeded = new Set(made);
-  const doneMoves = moves.filter(({ by }) => succeeded.has(by));
-  const failedMoves = moves.filter(({ by }) => !succeeded.has(by));
+  const doneMoves = moves.filter(({ rename }) => succeeded.has(rename));
+  const failedMoves = moves.filter(({ rename }) => !succeeded.has(rename));
   shelfWriter.removeFromUndoSet(new Set(failedMoves.flatMap(({ from, to }) => [from, to])));
   shelfWriter.addRenames(made);
 
@@ -239,10 +239,10 @@ function planForUndo(
   const movesOfSources = moves.filter(
     ({ value }) => value.kind === 'file' && !isProductEntry(value),
   );
-  const renamesWithSources = new Set(movesOfSources.map(({ by }) => by));
+  const renamesWithSources = new Set(movesOfSources.map(({ rename }) => rename));
   for (const move of moves) {
     // `undo` moves ignored files along with the sources of their folder, so they need no copy.
-    if (isProductEntry(move.value) && renamesWithSources.has(move.by)) continue;
+    if (isProductEntry(move.value) && renamesWithSources.has(move.rename)) continue;
     plan.set(move.from, undefined);
     plan.set(move.to, movedEntry(move));
   }

@@ -8,7 +8,7 @@ import {
 } from '../../../protocol/sync/file-entry.ts';
 import { bytesOfText } from '../../../util/index.ts';
 import { lstatOrNull, readIgnoreFile } from '../../files/byte-files.ts';
-import { OWNER_READS } from '../../files/folder-modes.ts';
+import { OWNER_READS_FOLDER } from '../../files/folder-modes.ts';
 import { Patterns } from '../../patterns/ignore-matcher.ts';
 import { heldChanges } from '../../rules/round/held-changes.ts';
 import { isRemade } from '../../rules/round/left-there.ts';
@@ -57,7 +57,7 @@ export function safeRenames(
       ? unsafeMovesHere(parts, situation, renames)
       : unsafeMovesThere(parts, situation, renames);
   const unsafe = new Set(
-    [...unsafeMoves, ...movedRepositories(situation, renames)].map(({ by }) => by),
+    [...unsafeMoves, ...movedRepositories(situation, renames)].map(({ rename }) => rename),
   );
   const safe = renames.filter(
     (rename) => !unsafe.has(rename) && mayFolderMove(situation, on, rename),
@@ -77,7 +77,7 @@ function reportOldSpellings(
 ): void {
   const where = on === 'here' ? 'here' : `on ${request.nodeName}`;
   const why = 'it holds a repository, or files that are left out only under that spelling';
-  report.notifyOf(
+  report.notifyIfAny(
     renames.map(({ from }) => from),
     (names) =>
       `${names} keeps its old spelling ${where}, and so on both sides, since ${why}: rename it on that disk`,
@@ -112,7 +112,7 @@ function unsafeMovesHere(
   const isUnreadableFolder = (entry: Entry): boolean =>
     entry.kind === 'folder' &&
     entry.mode !== undefined &&
-    (entry.mode & OWNER_READS) !== OWNER_READS;
+    (entry.mode & OWNER_READS_FOLDER) !== OWNER_READS_FOLDER;
   const unsentProducts = [...withheldIn(here, states.agreed)].filter(([, why]) => why === 'unsent');
 
   return [
@@ -169,7 +169,7 @@ const leavesOut = (here: ScanHere, path: string): boolean =>
 function staysIgnored(
   { store }: RoundParts,
   here: ScanHere,
-  { from, to, by: rename }: Moved<unknown>,
+  { from, to, rename }: Moved<unknown>,
 ): boolean {
   const root = bytesOfText(store.project.root);
   // The ignore files in a folder move with it.

@@ -11,7 +11,7 @@ import { isUnchanged, type OpenFile, resumableName } from '../../endpoint/folder
 import { fileOf, type MaybeEntry } from '../../rules/round/path-states.ts';
 import { hasDependencyName } from '../../rules/sent-dependencies.ts';
 import { timeUsOf } from '../../scan/disk-facts.ts';
-import { reusableOf } from '../contents/fetcher.ts';
+import { findReusableFile } from '../contents/fetcher.ts';
 import { copyLarge, type LargeCopy, sendLarge } from '../contents/large-files.ts';
 import type { RoundParts } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
@@ -72,10 +72,14 @@ async function stageWholeFile(
 ): Promise<Placing | null> {
   const { path, seen, file } = upload;
   const entry = currentEntry(parts.store, upload, file);
-  const copy = describeCopy(parts, { ...upload, size: entry.size }, reusableOf(path, entry, there));
+  const copy = describeCopy(
+    parts,
+    { ...upload, size: entry.size },
+    findReusableFile(path, entry, there),
+  );
 
   let staged = await sendMissingParts(parts, upload, copy);
-  const hasReuseFailed = staged === null && copy.like !== null;
+  const hasReuseFailed = staged === null && copy.reusable !== null;
   // If the file changed here during the copy, the mixed pieces match no known hash.
   const mayBeMixed = staged?.hash === null && !isUnchanged(file);
   if (hasReuseFailed || mayBeMixed) {
@@ -86,7 +90,8 @@ async function stageWholeFile(
 
   const hash = staged.hash ?? entry.hash ?? (await hashIfSteady(parts, path, entry));
   if (hash === null) return null;
-  if (isUnchanged(file)) parts.store.scanner.note(path, { hash, timeUs: entry.timeUs }, file.stat);
+  if (isUnchanged(file))
+    parts.store.scanner.noteHash(path, { hash, timeUs: entry.timeUs }, file.stat);
 
   const placing = { path, seen, entry: { ...entry, hash }, content: staged.name };
   return staged.isUnchecked ? { ...placing, isUnchecked: true } : placing;
@@ -95,7 +100,7 @@ async function stageWholeFile(
 function describeCopy(
   { store, tree }: RoundParts,
   { path, offset, size, file, onBytes }: Upload,
-  similarFileThere: LargeCopy['like'] = null,
+  similarFileThere: LargeCopy['reusable'] = null,
 ): LargeCopy {
   const { ino, mtimeMs, ctimeMs } = file.stat;
   const name = resumableName(path, offset, size, ino, mtimeMs, ctimeMs);
@@ -106,7 +111,7 @@ function describeCopy(
     from: store.endpoint,
     to: tree,
     name,
-    like: similarFileThere,
+    reusable: similarFileThere,
     onBytes,
   };
 }
@@ -117,14 +122,13 @@ async function sendMissingParts(
   copy: LargeCopy,
 ): Promise<StagedFile | null> {
   const { store, tree } = parts;
-  // `like` is a file in the tree that may have some or all of the content.
-  if (copy.like?.isSame === true) return completeFromNode(copy, NO_CHUNKS);
+  if (copy.reusable?.hasWantedContent === true) return completeFromNode(copy, NO_CHUNKS);
 
   const cachedOrAskedChunks = () =>
     store.chunkLists.get(fileOf(upload.seen)?.hash) ?? tree.chunks(copy.path);
   const [stagedBytes, chunksThere] = await Promise.all([
     tree.stagedBytes(copy.name),
-    copy.like === null ? NO_CHUNKS : cachedOrAskedChunks(),
+    copy.reusable === null ? NO_CHUNKS : cachedOrAskedChunks(),
   ]);
   if (stagedBytes === 0) return sendFromStart(parts, upload, copy, chunksThere);
   return completeFromNode(copy, chunksThere);

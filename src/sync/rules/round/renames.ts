@@ -34,7 +34,7 @@ export const otherEndpoint = (side: EndpointName): EndpointName =>
 /** Something at or below the `from` of a rename, with the path that it has afterwards. */
 export interface Moved<V> extends Rename {
   readonly value: V;
-  readonly by: Rename;
+  readonly rename: Rename;
 }
 
 /** Lists the items that these renames move. The keys of `map` are paths. */
@@ -45,8 +45,10 @@ export function movedBy<V>(
   const byOldName = new Map(renames.map((rename) => [rename.from, rename]));
   const moved: Moved<V>[] = [];
   for (const [from, value] of renames.length === 0 ? [] : map) {
-    const by = byOldName.get([from, ...foldersAbove(from)].find((one) => byOldName.has(one)) ?? '');
-    if (by !== undefined) moved.push({ from, to: renamedPath(from, by), value, by });
+    const rename = byOldName.get(
+      [from, ...foldersAbove(from)].find((one) => byOldName.has(one)) ?? '',
+    );
+    if (rename !== undefined) moved.push({ from, to: renamedPath(from, rename), value, rename });
   }
   return moved;
 }
@@ -55,10 +57,11 @@ export const renamedPath = (path: string, { from, to }: Rename): string =>
   `${path}/`.startsWith(`${from}/`) ? to + path.slice(from.length) : path;
 
 /** An entry names its ignored root and the other name of a hard link, which may move with it. */
-export function movedEntry({ value: entry, by }: Moved<Entry>): Entry {
+export function movedEntry({ value: entry, rename }: Moved<Entry>): Entry {
   const moved = { ...entry };
-  if (moved.top !== undefined) moved.top = renamedPath(moved.top, by);
-  if (moved.kind === 'file' && moved.twin !== undefined) moved.twin = renamedPath(moved.twin, by);
+  if (moved.top !== undefined) moved.top = renamedPath(moved.top, rename);
+  if (moved.kind === 'file' && moved.twin !== undefined)
+    moved.twin = renamedPath(moved.twin, rename);
   return moved;
 }
 

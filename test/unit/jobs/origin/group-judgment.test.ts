@@ -39,7 +39,7 @@ function project(files: Readonly<Record<string, string>> = {}): string {
 
 /** What decides where these commands run. Null if they are refused as a group. */
 async function verdictOn(root: string, commands: readonly [...Command[], Command]) {
-  const terms: NonNullable<PreparationContext['projects']>['terms'] = async (
+  const terms: NonNullable<PreparationContext['projects']>['scanForPlacement'] = async (
     _job,
     _spec,
     judged,

@@ -38,7 +38,7 @@ it.each([
         spec: lineSpec('true'),
         environment: { SHOP_CONFIG: '/home/somebody/shop.conf' },
       };
-      await filter.to('there' as NodeId, submitted)?.searchProject?.(row.hasFailed);
+      await filter.forNode('there' as NodeId, submitted)?.searchProject?.(row.hasFailed);
       world.nowMs += row.pauseMinutes * 60_000;
     }
     expect(world.searches).toBe(row.searches);

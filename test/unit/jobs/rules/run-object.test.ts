@@ -3,7 +3,7 @@ import type { JobId, LeaseId, NodeId } from '../../../../src/util/ids.ts';
 import type {
   AttemptPlace,
   JobResult,
-  JobView,
+  JobStatus,
 } from '../../../../src/jobs/rules/scheduling/origin-job.ts';
 import {
   lateRecordOf,
@@ -286,7 +286,7 @@ test('an unfinished job has no outcome and says what to call', () => {
 });
 
 describe('a job whose files are on their way', () => {
-  const view: JobView = {
+  const view: JobStatus = {
     state: 'syncing',
     detail: "sends the project's files to desk: 3 of 9 files",
     queuePosition: null,
@@ -300,7 +300,7 @@ describe('a job whose files are on their way', () => {
     automatic: true,
     reruns: [],
   };
-  const record = (state: JobView['state']) =>
+  const record = (state: JobStatus['state']) =>
     jobRecordSchema.parse(liveRecordOf({ ...view, state }, { ...CONTEXT, received: null }, 20));
 
   test('a job whose files are on their way names the node and how long it has taken; nothing was started there, and its directory is not known', () => {

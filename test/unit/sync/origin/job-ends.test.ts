@@ -67,7 +67,9 @@ test('changes on a node that stays away are named, and apply brings them later, 
 test('the next round of a tree knows of a job that was lost with its node', async () => {
   const rig = newRig();
   await rig.start(1);
-  expect(rig.ends.lost(JOB, idOf('beta'))).toEqual([expect.stringContaining('once beta is back')]);
+  expect(rig.ends.noticesOnUnknownOutcome(JOB, idOf('beta'))).toEqual([
+    expect.stringContaining('once beta is back'),
+  ]);
   rig.finish(1);
   await vi.advanceTimersByTimeAsync(5000);
   await rig.start(2);
@@ -132,7 +134,7 @@ test('the round for an end that came late is run again if the link breaks in it'
   const before = rig.requests.length;
   rig.tell = () =>
     rig.requests.length === before + 1 ? { fault: { code: 'away', message: 'link down' } } : {};
-  expect(rig.ends.hold({ job: jobId(1), attempt: 1 })).toContain('its end came late');
+  expect(rig.ends.holdLateChanges({ job: jobId(1), attempt: 1 })).toContain('its end came late');
   await vi.advanceTimersByTimeAsync(10_000);
   expect(rig.requests).toHaveLength(before + 2);
 });
@@ -142,7 +144,7 @@ test('the late end of a live job does not pass for one whose changes are here', 
   await rig.start(1, 'beta', { live: true });
   rig.finish(1);
   rig.away.add('beta');
-  expect(rig.ends.hold({ job: JOB, attempt: 1 })).toMatch(
+  expect(rig.ends.holdLateChanges({ job: JOB, attempt: 1 })).toMatch(
     /on beta may not be here yet.*`meshwork apply \w+`/,
   );
   await vi.advanceTimersByTimeAsync(10_000);

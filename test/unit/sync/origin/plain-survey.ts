@@ -28,6 +28,6 @@ export const SURVEY: Survey = {
   builds: [],
   compiles: false,
   isBuildTreeBound: false,
-  cold: lacking(3000),
-  warm: [],
+  costsWithoutTree: lacking(3000),
+  costsWithTree: [],
 };

@@ -89,7 +89,7 @@ class Rig {
     sync: Partial<SyncSpec> = {},
   ) {
     const target = { kind: 'any' } as const;
-    return this.service.terms(
+    return this.service.scanForPlacement(
       JOB,
       specOf({ cwd: this.root, target, sync: { ...SHIPPED, ...sync }, ...more }),
       {
@@ -185,7 +185,7 @@ test('a large build folder counts only for nodes to which it passes, and a pause
   const withBuilds = { bytes: 5000, missed: [{ path: 'target', files: 2, bytes: 3 * 2 ** 30 }] };
   rig.scan = ok({
     ...SURVEY,
-    cold: { ...SURVEY.cold, withBuilds },
+    costsWithoutTree: { ...SURVEY.costsWithoutTree, withBuilds },
     warm: [{ ...lacking(7), pauseReason: 'a rebase is under way' }],
   });
   const terms = await rig.terms();
@@ -208,7 +208,7 @@ test('the bytes to send are those that a node lacks, and the node with the produ
   expect([terms?.bytesTo(WARM), terms?.bytesTo(COLD)]).toEqual([7, 3000]);
   expect(terms?.productsAt).toEqual({ node: WARM, what: 'dist', paths: ['dist'] });
   const again = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
-  expect(again.warmNodes(rig.project)).toEqual(rig.registry.warmNodes(rig.project));
+  expect(again.nodesWithTree(rig.project)).toEqual(rig.registry.nodesWithTree(rig.project));
   // What ended here did not make them here.
   await rig.service.forget(JOB, true);
   expect(rig.registry.productsAt(rig.project)).not.toBeNull();
@@ -254,7 +254,7 @@ test('what a job needs outside of its project keeps it here before any file is s
   const outside = { code: 'files', text: 'it names ../x, outside the project' } as const;
   const termsFor = (target: JobSpec['target']) => {
     const spec = specOf({ cwd: rig.root, target, sync: SHIPPED });
-    return rig.service.terms(
+    return rig.service.scanForPlacement(
       JOB,
       spec,
       {
@@ -427,7 +427,7 @@ test('names of products that are too long to be kept cost nothing else that is k
     paths: ['x'.repeat(8000), 'dist'],
   });
   const again = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
-  expect(again.warmNodes(rig.project)).toHaveLength(1);
+  expect(again.nodesWithTree(rig.project)).toHaveLength(1);
   expect(again.productsAt(rig.project)?.paths).toEqual(['dist']);
 });
 

@@ -204,7 +204,7 @@ export class RoundsRig {
       batch: this.batch,
     });
     this.open.add(job);
-    await this.#service.terms(job, spec, {
+    await this.#service.scanForPlacement(job, spec, {
       class: 'heavy',
       typed: typed(spec.command),
       invocations: [],

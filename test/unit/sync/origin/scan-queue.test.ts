@@ -9,7 +9,7 @@ import { SURVEY } from './plain-survey.ts';
 const request = (root: string): SurveyRequest => ({
   isBusy: false,
   budget: null,
-  warm: [],
+  nodesWithTree: [],
   scan: {
     project: { root, key: '0'.repeat(32), kind: 'git' },
     ship: { include: [], exclude: [], ignored: [], git: true },

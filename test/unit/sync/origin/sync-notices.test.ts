@@ -20,8 +20,8 @@ function carrier(isShipped: boolean, notStarted: string[] = []): ProjectSync {
       notStarted: ({ job, attempt }) => void notStarted.push(`${job}/${attempt}`),
       bringBackPart: () => Promise.reject(new Error('no job here is a group')),
       bringBack: async () => ({ changes: NO_CHANGES, notices: [], missing: null }),
-      hold: () => null,
-      lost: () => [],
+      holdLateChanges: () => null,
+      noticesOnUnknownOutcome: () => [],
       giveUp: ignore,
     },
     finished: ignore,
@@ -99,14 +99,14 @@ const make: Command = { kind: 'argv', argv: ['make'] };
 test('a standing notice of a project is shown with its first job, to whoever asks git, and again after a while', () => {
   const recurring = new RepeatedNotices();
   const due = (job: number, nowMs: number, command: Command = make, project = 'p') =>
-    recurring.dueFor(jobId(job), command, project, ['one', 'two'], nowMs);
+    recurring.takeDue(jobId(job), command, project, ['one', 'two'], nowMs);
   expect(due(1, 0)).toEqual(['one', 'two']);
   expect(due(2, 1000)).toEqual([]);
   // Its files are sent to another node.
   expect(due(1, 2000)).toEqual(['one', 'two']);
   expect(due(3, 3000, { kind: 'line', line: 'cd x && git status' })).toEqual(['one', 'two']);
   expect(due(4, 4000, make, 'q')).toEqual(['one', 'two']);
-  expect(recurring.dueFor(jobId(5), make, 'p', ['two', 'three'], 5000)).toEqual(['three']);
+  expect(recurring.takeDue(jobId(5), make, 'p', ['two', 'three'], 5000)).toEqual(['three']);
   expect(due(6, 40 * MINUTE_MS)).toEqual(['one', 'two']);
   expect(due(7, 41 * MINUTE_MS)).toEqual([]);
 });
@@ -114,7 +114,7 @@ test('a standing notice of a project is shown with its first job, to whoever ask
 test('a bounded number of standing notices is remembered', () => {
   const recurring = new RepeatedNotices();
   for (let project = 0; project < 300; project++)
-    recurring.dueFor(jobId(1), make, `${project}`, ['x'], 0);
-  expect(recurring.dueFor(jobId(2), make, '299', ['x'], 1)).toEqual([]);
-  expect(recurring.dueFor(jobId(2), make, '0', ['x'], 1)).toEqual(['x']);
+    recurring.takeDue(jobId(1), make, `${project}`, ['x'], 0);
+  expect(recurring.takeDue(jobId(2), make, '299', ['x'], 1)).toEqual([]);
+  expect(recurring.takeDue(jobId(2), make, '0', ['x'], 1)).toEqual(['x']);
 });

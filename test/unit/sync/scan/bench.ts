@@ -64,7 +64,7 @@ export class Bench {
   }
 
   newScanner(root = this.root, env = this.env): Scanner<ScanRequest, ScanHere> {
-    return scannerHere({ root, memory: join(this.home, 'memory'), env });
+    return scannerHere({ root, hashFile: join(this.home, 'memory'), env });
   }
 
   request(asked: Asked = {}, root = this.root): ScanRequest {
@@ -94,7 +94,7 @@ export class Bench {
       ...more,
     };
     return valueOf(
-      await scannerThere({ root, memory: join(this.home, 'there') }).scan(rules, 'thorough'),
+      await scannerThere({ root, hashFile: join(this.home, 'there') }).scan(rules, 'thorough'),
     );
   }
 }

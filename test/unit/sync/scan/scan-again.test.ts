@@ -182,7 +182,7 @@ test.runIf(thorough)(
       async (isGit, isCalm, first, later) => {
         const made = new Bench(temporary(), { '.gitignore': '*.o\nout/\n' }, isGit ? [] : null);
         const remembering = made.newScanner();
-        const there = scannerThere({ root: made.root, memory: join(made.home, 'there') });
+        const there = scannerThere({ root: made.root, hashFile: join(made.home, 'there') });
         vi.useRealTimers();
         if (isCalm) vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
         let asked: Asked = {};

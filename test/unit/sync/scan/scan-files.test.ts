@@ -64,7 +64,7 @@ test('a note holds at once, in later scans and after a restart, until the file c
   utimesSync(made.at('out/a'), 1e6, 1e6);
   const stat = lstatSync(made.at('out/a'));
   expect(made.scanner.entryIfUnchanged('out/a', stat)).toBeNull();
-  made.scanner.note('out/a', PLACED, stat);
+  made.scanner.noteHash('out/a', PLACED, stat);
   const entry = { kind: 'file', size: 1, mode: stat.mode & 0o777, top: 'out', ...NOTED };
   expect(made.scanner.entryIfUnchanged('out/a', stat)).toEqual(entry);
   // Its time lies in the past, so it is not read again although it changed a moment ago.
@@ -89,11 +89,11 @@ test.each(['thorough', 'watched'] as const)(
       return (await made.scan({}, depth)).entries.get('a');
     };
     await entryAfter(1);
-    made.scanner.note('a', PLACED, stat);
+    made.scanner.noteHash('a', PLACED, stat);
     expect(await entryAfter(2)).toMatchObject({ ...NOTED, hash: null });
-    made.scanner.note('a', PLACED, stat);
+    made.scanner.noteHash('a', PLACED, stat);
     expect(await entryAfter(3000)).toMatchObject({ ...NOTED, hash: null });
-    made.scanner.note('a', PLACED, stat);
+    made.scanner.noteHash('a', PLACED, stat);
     expect(await entryAfter(3001)).toMatchObject(NOTED);
     made.scanner.stopWatching();
   },

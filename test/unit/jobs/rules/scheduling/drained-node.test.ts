@@ -78,7 +78,7 @@ describe('a job that waits for a node that is drained', () => {
     world.refuse('beta', job, 'full');
     set(world, { ...FULL, draining: true });
     world.waitFor(world.nowMs + LONG_MS);
-    expect(world.origin.view(job, world.nowMs)?.detail).toMatch(
+    expect(world.origin.statusOf(job, world.nowMs)?.detail).toMatch(
       /than beta, which is drained: .* until its owner or an admin/,
     );
     world.set('beta', { state: 'dead', reachable: false });

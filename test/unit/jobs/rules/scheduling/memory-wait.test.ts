@@ -46,7 +46,7 @@ describe('in the queue', () => {
   test('a job waits in the queue until there is memory, says why, and lets others pass', () => {
     const { world, job } = waiting();
     expect(world.asked()).toEqual([]);
-    expect(world.origin.view(job, world.nowMs)).toMatchObject({
+    expect(world.origin.statusOf(job, world.nowMs)).toMatchObject({
       detail:
         'waits for a slot: 1st of 1; beta has 4.0 GiB of memory free, and the command needs about 6.0 GiB',
       waitsAt: [one('beta').id],

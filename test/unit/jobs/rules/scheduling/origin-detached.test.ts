@@ -42,7 +42,7 @@ describe('a job whose executor is unreachable', () => {
     world.set('beta', { reachable: true, state: 'alive' });
     expect(world.sent(world.link('beta', 'link_up'))).toEqual(['attach beta #1']);
     world.receive('beta', attached(job));
-    expect(world.origin.view(job, world.nowMs)).toMatchObject({ state: 'running', attempt: 1 });
+    expect(world.origin.statusOf(job, world.nowMs)).toMatchObject({ state: 'running', attempt: 1 });
     world.end('beta', job);
     expect(world.result(job)).toMatchObject({ kind: 'ended', attempts: 1 });
     expect(world.origin.nextDeadlineMs()).toBeNull();
@@ -100,7 +100,7 @@ describe('a job whose executor is unreachable', () => {
     world.link('beta', 'link_down');
     expect(world.sent(world.link('beta', 'link_up'))).toEqual(['attach beta #1']);
     world.receive('beta', attached(job));
-    expect(world.origin.view(job, world.nowMs)?.state).toBe('running');
+    expect(world.origin.statusOf(job, world.nowMs)?.state).toBe('running');
   });
 
   test('a job whose executor is unreachable is ended when its end was asked for meanwhile', () => {
@@ -111,7 +111,7 @@ describe('a job whose executor is unreachable', () => {
       'attach beta #1',
     ]);
     world.receive('beta', attached(job));
-    expect(world.origin.view(job, world.nowMs)?.state).toBe('cancelling');
+    expect(world.origin.statusOf(job, world.nowMs)?.state).toBe('cancelling');
     world.end('beta', job, 1, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
     expect(world.result(job)).toMatchObject({ kind: 'ended' });
   });
@@ -422,10 +422,10 @@ describe('what a waiting job is told', () => {
     world.grant('gamma', jobId(2));
     world.refuse('beta', jobId(3), 'full');
     world.refuse('gamma', jobId(3), 'full');
-    const view = world.origin.view(jobId(4), world.nowMs);
+    const view = world.origin.statusOf(jobId(4), world.nowMs);
     expect(view).toMatchObject({ state: 'queued', queuePosition: 2 });
     world.waitFor(world.nowMs + 1300);
-    expect(world.origin.view(jobId(4), world.nowMs)?.detail).toBe(
+    expect(world.origin.statusOf(jobId(4), world.nowMs)?.detail).toBe(
       'waits for a slot: 2nd of 2; all 2 nodes that can run it are full',
     );
   });
@@ -433,7 +433,7 @@ describe('what a waiting job is told', () => {
   test('a waiting job is told why in the words of the only node that can run it, also while that is asked again', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = world.submit(1);
-    const detail = (): string | undefined => world.origin.view(job, world.nowMs)?.detail;
+    const detail = (): string | undefined => world.origin.statusOf(job, world.nowMs)?.detail;
     world.refuse('beta', job, 'full', FULL, 'gives others 1 of its 2 slots');
     expect(detail()).toBe('waits for a slot: 1st of 1; beta gives others 1 of its 2 slots');
     world.waitFor(world.nowMs + 1300);

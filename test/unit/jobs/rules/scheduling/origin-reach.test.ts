@@ -105,7 +105,7 @@ describe('a node with a job that falls silent', () => {
     Object.assign(link, { isCut: false, heardAtMs: world.nowMs });
     pass(120_000);
     expect(told.map(({ fate }) => fate)).toEqual(['ends', 'back']);
-    expect(world.origin.view(job, world.nowMs)?.state).toBe('running');
+    expect(world.origin.statusOf(job, world.nowMs)?.state).toBe('running');
     expect(world.origin.awayOf(job, world.nowMs)).toBeNull();
   });
 

@@ -16,7 +16,7 @@ const key = (job: JobId) => ({ job, attempt: 1, lease: LEASE });
 function syncing(world: OriginWorld, asked: Parameters<typeof request>[0] = ANY): JobId {
   const job = world.submit(1, {}, asked);
   world.grant('beta', job);
-  expect(world.origin.view(job, world.nowMs)?.state).toBe('syncing');
+  expect(world.origin.statusOf(job, world.nowMs)?.state).toBe('syncing');
   return job;
 }
 
@@ -88,7 +88,7 @@ describe('while files are on their way', () => {
     expect(say('preparing', '')).toEqual(['preparing: beta: prepares dependencies']);
     expect(say('preparing', 'running `npm ci`')).toEqual(['preparing: beta: running `npm ci`']);
     world.nowMs += 500;
-    const view = world.origin.view(job, world.nowMs);
+    const view = world.origin.statusOf(job, world.nowMs);
     expect(view).toMatchObject({
       state: 'preparing',
       isSent: false,
@@ -123,7 +123,7 @@ describe('while files are on their way', () => {
     );
     const reason = { code: 'sync', text: 'no' } as const;
     expect(world.step({ kind: 'sync_failed', ...other, reason, final: true })).toEqual([]);
-    expect(world.origin.view(job, world.nowMs)?.state).toBe('syncing');
+    expect(world.origin.statusOf(job, world.nowMs)?.state).toBe('syncing');
   });
 });
 
@@ -189,7 +189,7 @@ describe('files that do not get there', () => {
     world.set('beta', { state: 'suspect', reachable: false });
     const effects = world.link('beta', 'link_down');
     expect(kinds(effects)).toEqual(['sync_abort']);
-    expect(world.origin.view(job, world.nowMs)).toMatchObject({
+    expect(world.origin.statusOf(job, world.nowMs)).toMatchObject({
       state: 'queued',
       attempt: 1,
       place: null,
@@ -208,7 +208,7 @@ describe('files that do not get there', () => {
     world.set('beta', { state: 'alive', reachable: true });
     world.link('beta', 'link_up');
     world.grant('beta', job);
-    expect(world.origin.view(job, world.nowMs)).toMatchObject({ state: 'syncing', attempt: 1 });
+    expect(world.origin.statusOf(job, world.nowMs)).toMatchObject({ state: 'syncing', attempt: 1 });
 
     world.set('beta', { state: 'dead', reachable: false });
     world.link('beta', 'link_down');
@@ -236,7 +236,7 @@ describe('files that do not get there', () => {
     const job = syncing(world);
     world.step({ kind: 'sync_failed', ...key(job), reason, final: true });
     expect(world.asked()).toEqual(['1@beta', '1@here']);
-    expect(world.origin.view(job, world.nowMs)?.route).toContain('beta has no room for them');
+    expect(world.origin.statusOf(job, world.nowMs)?.route).toContain('beta has no room for them');
   });
 
   test('a job whose sync to a named node fails for good is refused with the reason', () => {
@@ -270,7 +270,7 @@ describe('files that do not get there', () => {
       world.link('beta', 'link_down');
       world.grant('beta', job);
     }
-    expect(world.origin.view(job, world.nowMs)?.state).toBe('syncing');
+    expect(world.origin.statusOf(job, world.nowMs)?.state).toBe('syncing');
   });
 
   test('a job that waits behind a failing sync is not held up', () => {

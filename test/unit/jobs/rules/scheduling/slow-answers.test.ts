@@ -30,7 +30,7 @@ describe('slow answers to requests for slots', () => {
     const { world, job } = afterLateGrant();
     world.waitFor(world.nowMs + RESERVE_TIMEOUT_MS + 500);
     world.grant('beta', job);
-    expect(world.origin.view(job, world.nowMs)?.state).toBe('starting');
+    expect(world.origin.statusOf(job, world.nowMs)?.state).toBe('starting');
   });
 
   test('a node that grants a slot at once again gets the usual time for its next answer', () => {
