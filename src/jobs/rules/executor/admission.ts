@@ -12,6 +12,7 @@ import { type JobMessageOf, type Reason, SLOTLESS_MAX } from '../../../protocol/
 export interface AdmissionOptions {
   readonly self: () => NodeId;
   readonly facts: () => Facts;
+  /** Origins get the executor's own counts for `jobs_running`, `jobs_slotless` and `slots_free`. */
   readonly load: () => Load;
   /**
    * How this node shares itself with others (`share.*` in config.toml). These limits never apply to
@@ -25,13 +26,14 @@ export interface AdmissionOptions {
   readonly memoryOf?: (attempt: AttemptKey) => number;
 }
 
-export type Admitted =
-  | { readonly ok: true; readonly grant: Grant }
-  /** `waitsFor` is null if waiting does not help. */
-  | { readonly ok: false; readonly reasons: readonly Reason[]; readonly waitsFor: WaitsFor | null };
+type Decision =
+  | { readonly kind: 'admitted'; readonly grant: Grant }
+  | { readonly kind: 'full'; readonly reasons: readonly Reason[]; readonly waitsFor: WaitsFor }
+  /** Waiting does not help. */
+  | { readonly kind: 'impossible'; readonly reasons: readonly Reason[] };
 
-const refuseAsFull = (text: string, waitsFor: WaitsFor): Admitted => ({
-  ok: false,
+const refuseAsFull = (text: string, waitsFor: WaitsFor): Decision => ({
+  kind: 'full',
   reasons: [reasonOf('full', text)],
   waitsFor,
 });
@@ -121,19 +123,15 @@ export class Admission {
     checkResult: CheckResult,
     slotsPromisedToOthers: number,
     nowMs: number,
-  ): Admitted {
+  ): Decision {
     const facts = this.#options.facts();
     const reasons = [
       ...this.#batteryReasons(from, facts),
       ...this.#requirementReasons(reserve, checkResult, facts),
     ];
-    if (!checkResult.ok || reasons.length > 0) {
-      return {
-        ok: false,
-        reasons: checkResult.ok ? reasons : [...checkResult.reasons, ...reasons],
-        waitsFor: null,
-      };
-    }
+    if (!checkResult.ok)
+      return { kind: 'impossible', reasons: [...checkResult.reasons, ...reasons] };
+    if (reasons.length > 0) return { kind: 'impossible', reasons };
     if (!this.runnerAnswers) return refuseAsFull(RUNNER_SILENT, 'slot');
     const self = this.#options.self();
     const wasted = this.#wastedAtMs.get(from)?.filter((atMs) => atMs > nowMs - WASTED_FOR_MS) ?? [];
@@ -171,10 +169,10 @@ export class Admission {
   }
 
   /** Throws if the grant needs a slot of its own and none is free (rule E1 of `Executor`). */
-  #admit(grant: Grant): Admitted {
+  #admit(grant: Grant): Decision {
     const isWithin = !ownsSlot(grant) || this.#reservations.slotsTaken < this.slots;
     assert(isWithin, 'a lease was granted without a free slot');
-    return { ok: true, grant };
+    return { kind: 'admitted', grant };
   }
 
   #batteryReasons(from: NodeId, facts: Facts): Reason[] {

@@ -9,7 +9,13 @@ import {
 } from '../../../util/index.ts';
 import type { AttemptEntry } from '../../../protocol/journal-entries.ts';
 import { attemptResultSchema, emptyResult } from '../../../protocol/jobs.ts';
-import type { AttemptResult, GivenAttempt, RestoredAttempt, RunState } from './executor-state.ts';
+import type {
+  AttemptResult,
+  EarlierAttempts,
+  GivenAttempt,
+  RestoredAttempt,
+  RunState,
+} from './executor-state.ts';
 
 export const DROPPED_MAX = 10_000;
 
@@ -48,17 +54,7 @@ export interface RetentionLimits {
  */
 export type KeptAttempt = AttemptKey & RunState;
 
-export interface Restored {
-  readonly attempts: readonly RestoredAttempt[];
-  /** Attempts that were handed to a runner and are over. They must never start again. */
-  readonly given: readonly AttemptKey[];
-  /**
-   * Attempts that still run, although the journal has lost them. The caller ends them, and reports
-   * each end.
-   */
-  readonly unjournaled: readonly AttemptKey[];
-  /** False if the journal may lack some attempts that were handed to a runner. */
-  readonly isWhole: boolean;
+export interface Restored extends EarlierAttempts {
   /** New entries for the journal: attempts that ended while no daemon ran. */
   readonly entries: readonly AttemptEntry[];
 }

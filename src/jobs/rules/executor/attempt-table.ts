@@ -27,7 +27,7 @@ export const ENDED_ATTEMPTS_MAX = 4096;
  */
 export const REMEMBERED_ATTEMPTS_MAX = 16_384;
 
-type OriginLink =
+export type OriginLink =
   | { readonly kind: 'up' }
   /** The origin has reconnected, and the attempt's streams are being connected to it again. */
   | { readonly kind: 'attaching' }
@@ -68,6 +68,7 @@ export type Attempt =
     });
 
 export type AttemptOf<K extends Attempt['kind']> = Extract<Attempt, { kind: K }>;
+export type SlotRequest = AttemptOf<'checking'>;
 export type GrantHolder = AttemptOf<'leased' | 'running'>;
 type Live = Exclude<Attempt, { kind: 'ended' }>;
 

@@ -2,7 +2,7 @@ import { attemptKey, type AttemptKey, type LeaseId, type NodeId } from '../../..
 import type { Load } from '../../../protocol/facts.ts';
 import type { JobMessage, Reason } from '../../../protocol/jobs.ts';
 import { boundedReasons } from '../../../protocol/refusal-reasons.ts';
-import { type AttemptOf } from './attempt-table.ts';
+import type { AttemptOf, SlotRequest } from './attempt-table.ts';
 import { LEASE_TTL_MS } from './leases.ts';
 import type { ExecutorEffect, Place } from './executor-state.ts';
 
@@ -67,25 +67,13 @@ export class ExecutorAnswers {
     if (reserve.workspace) this.push({ kind: 'lease_ended', ...attemptKey(leased), lease });
   }
 
-  /**
-   * @param full the refusal is temporary: this node may have a slot later, and then sends
-   *   `job.slot_free`
-   */
-  refused(
-    to: NodeId,
-    key: AttemptKey,
-    reasons: readonly Reason[],
-    full: boolean,
-    nowMs: number,
-  ): void {
-    const load = this.#loadFor(to, nowMs);
-    this.send(to, {
-      t: 'job.refused',
-      ...attemptKey(key),
-      reasons: boundedReasons(reasons),
-      full,
-      load,
-    });
+  /** This node may have a slot later, and then sends `job.slot_free`. */
+  refusedForNow(request: SlotRequest, reasons: readonly Reason[], nowMs: number): void {
+    this.#refused(request, { reasons, full: true }, nowMs);
+  }
+
+  refusedForGood(request: SlotRequest, reasons: readonly Reason[], nowMs: number): void {
+    this.#refused(request, { reasons, full: false }, nowMs);
   }
 
   notStarted(to: NodeId, key: AttemptKey, reason: Reason): void {
@@ -98,5 +86,19 @@ export class ExecutorAnswers {
 
   ended({ from, result, ...attempt }: AttemptOf<'ended'>): void {
     this.send(from, { t: 'job.ended', ...attemptKey(attempt), changes: null, ...result });
+  }
+
+  #refused(
+    request: SlotRequest,
+    { reasons, full }: { readonly reasons: readonly Reason[]; readonly full: boolean },
+    nowMs: number,
+  ): void {
+    this.send(request.from, {
+      t: 'job.refused',
+      ...attemptKey(request),
+      reasons: boundedReasons(reasons),
+      full,
+      load: this.#loadFor(request.from, nowMs),
+    });
   }
 }

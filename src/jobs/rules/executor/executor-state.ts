@@ -64,6 +64,20 @@ export type RunState =
   | { readonly kind: 'running' }
   | { readonly kind: 'ended'; readonly result: AttemptResult };
 
+/** The attempts that an earlier daemon has left. */
+export interface EarlierAttempts {
+  readonly attempts: readonly RestoredAttempt[];
+  /** Attempts that were handed to a runner and are over. They must never start again. */
+  readonly given: readonly AttemptKey[];
+  /**
+   * Attempts that still run, although the journal has lost them. The daemon ends them, and reports
+   * each end.
+   */
+  readonly unjournaled: readonly AttemptKey[];
+  /** False if the journal may lack some attempts that were handed to a runner. */
+  readonly isWhole: boolean;
+}
+
 /** Where a command may run here, and what its origin is told about that. */
 export interface Place {
   /** If files are sent, this path is valid only once they are in place. */
@@ -85,13 +99,14 @@ export type CheckResult =
     })
   | { readonly ok: false; readonly reasons: readonly Reason[] };
 
+export interface FinishedCheck extends AttemptKey {
+  readonly from: NodeId;
+  readonly checkResult: CheckResult;
+}
+
 export type ExecutorInput =
   | { readonly kind: 'message'; readonly from: NodeId; readonly message: JobMessage }
-  | (AttemptKey & {
-      readonly kind: 'checked';
-      readonly from: NodeId;
-      readonly checkResult: CheckResult;
-    })
+  | (FinishedCheck & { readonly kind: 'checked' })
   | { readonly kind: 'started'; readonly job: JobId; readonly attempt: number }
   | {
       readonly kind: 'ended';
@@ -125,17 +140,8 @@ export type ExecutorInput =
   | { readonly kind: 'runner_answers'; readonly answers: boolean }
   /** The runner's process is gone and its commands were killed, so their outcomes are unknown. */
   | { readonly kind: 'runner_lost'; readonly message: string }
-  /**
-   * Comes once, before any other input. `isWhole` is false if attempts that are not listed may have
-   * run, too.
-   */
-  | {
-      readonly kind: 'restored';
-      readonly attempts: readonly RestoredAttempt[];
-      readonly given: readonly AttemptKey[];
-      readonly unjournaled: readonly AttemptKey[];
-      readonly isWhole: boolean;
-    }
+  /** Comes once, before any other input. */
+  | (EarlierAttempts & { readonly kind: 'restored' })
   | LeaseInput
   /**
    * Ends the job, whichever origin submitted it. The caller has checked that the requester may do

@@ -1,10 +1,22 @@
+// The state machine of a node as executor. It takes in every event, and follows each attempt from
+// its lease to its acknowledged end. `slot-requests.ts` decides who gets a lease.
+import type { Load } from '../../../protocol/facts.ts';
 import {
+  emptyResult,
+  type JobMessage,
+  type JobMessageOf,
+  type Reason,
+  type StopSignal,
+} from '../../../protocol/jobs.ts';
+import { reasonOf } from '../../../protocol/refusal-reasons.ts';
+import { DEFAULT_TIMINGS, MEMBER_SILENCE_MS, silenceEndsAtMs } from '../../../protocol/timings.ts';
+import type { LeaseInput, LeaseKey } from '../../../sync/rules/sync-events.ts';
+import {
+  attemptKey,
   type AttemptKey,
   type JobId,
   type LeaseId,
   type NodeId,
-  attemptKey,
-  attemptName,
   unreachable,
 } from '../../../util/index.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
@@ -14,29 +26,30 @@ import {
   AttemptTable,
   dueMs,
   type GrantHolder,
+  type OriginLink,
 } from './attempt-table.ts';
 import { ExecutorAnswers } from './executor-answers.ts';
-import type { AttemptResult, ExecutorEffect, ExecutorInput } from './executor-state.ts';
-import type { LeaseInput, LeaseKey } from '../../../sync/rules/sync-events.ts';
-import { newLease, startRefusal, renewedLease } from './leases.ts';
-import { Locks } from './locks.ts';
-import { WaitingOrigins } from './waiting-origins.ts';
-import { reasonOf } from '../../../protocol/refusal-reasons.ts';
-import { DEFAULT_TIMINGS, MEMBER_SILENCE_MS, silenceEndsAtMs } from '../../../protocol/timings.ts';
-import {
-  type JobMessage,
-  type JobMessageOf,
-  type Reason,
-  type StopSignal,
-  emptyResult,
-} from '../../../protocol/jobs.ts';
-import type { Load } from '../../../protocol/facts.ts';
+import type {
+  AttemptResult,
+  EarlierAttempts,
+  ExecutorEffect,
+  ExecutorInput,
+} from './executor-state.ts';
+import { renewedLease, startRefusal } from './leases.ts';
+import { SlotRequests } from './slot-requests.ts';
 
-/**
- * How often free slots are recounted while the machine's owner is busy, since no event reports the
- * end of that.
- */
-const OWNER_CHECK_MS = 1000;
+export interface ExecutorOptions extends AdmissionOptions {
+  readonly slots: number;
+  /** Returns the id of the current runner process. */
+  readonly instance: () => string;
+  /**
+   * Returns an unguessable id. The caller supplies this function, because rules may not use
+   * randomness.
+   */
+  readonly newLeaseId: () => LeaseId;
+  /** How long a foreground attempt survives a lost link, unless its origin says otherwise. */
+  readonly reconnectMs?: number;
+}
 
 /**
  * Gives slots of this node to origins, itself included, and follows each attempt to its
@@ -64,16 +77,10 @@ const OWNER_CHECK_MS = 1000;
 export class Executor {
   readonly #options: ExecutorOptions;
   readonly #attempts = new AttemptTable();
-  readonly #waiters = new WaitingOrigins();
-  readonly #locks = new Locks(this.#attempts);
-  /**
-   * The attempts that a damaged journal has lost, until they have ended. They may hold any lock.
-   */
-  readonly #unjournaled = new Set<string>();
   readonly #admission: Admission;
   readonly #answers: ExecutorAnswers;
+  readonly #requests: SlotRequests;
   readonly #reconnectMs: number;
-  #ownerCheckAtMs = Number.POSITIVE_INFINITY;
 
   constructor(options: ExecutorOptions) {
     this.#options = options;
@@ -81,6 +88,13 @@ export class Executor {
     this.#answers = new ExecutorAnswers(options.instance, (origin, nowMs) =>
       this.#loadFor(origin, nowMs),
     );
+    this.#requests = new SlotRequests({
+      attempts: this.#attempts,
+      admission: this.#admission,
+      answers: this.#answers,
+      newLeaseId: () => options.newLeaseId(),
+      kill: (attempt) => this.#kill(attempt, 'SIGTERM'),
+    });
     this.#reconnectMs = options.reconnectMs ?? DEFAULT_TIMINGS.reconnectMs;
   }
 
@@ -124,13 +138,13 @@ export class Executor {
   }
 
   holdsLease(from: NodeId, key: LeaseKey, nowMs: number): boolean {
-    return this.#shippedLease(key, nowMs)?.from === from;
+    return this.#leaseWithFiles(key, nowMs)?.from === from;
   }
 
   /** When to call `step` with `timer`; null if nothing is due. */
   nextDeadlineMs(): number | null {
     const dues = this.#attempts.grantHolders().map((attempt) => dueMs(attempt, this.#reconnectMs));
-    const deadlineMs = Math.min(this.#waiters.nextDeadlineMs(), this.#ownerCheckAtMs, ...dues);
+    const deadlineMs = Math.min(this.#requests.nextDeadlineMs(), ...dues);
     return Number.isFinite(deadlineMs) ? deadlineMs : null;
   }
 
@@ -140,7 +154,7 @@ export class Executor {
    */
   step(input: ExecutorInput, nowMs: number): ExecutorEffect[] {
     this.#handle(input, nowMs);
-    this.#notifyWaiters(nowMs);
+    this.#requests.notifyWaiters(nowMs);
     return this.#answers.take();
   }
 
@@ -149,11 +163,11 @@ export class Executor {
       case 'message':
         return this.#onMessage(input.from, input.message, nowMs);
       case 'checked':
-        return this.#onChecked(input, nowMs);
+        return this.#requests.onChecked(input, nowMs);
       case 'started':
         return this.#onStarted(input);
       case 'ended':
-        this.#unjournaled.delete(attemptName(input));
+        this.#requests.onCommandEnded(input);
         return this.#onEnded(input, input.result, nowMs);
       case 'not_run':
         return this.#onNotRun(input, input.reason, nowMs);
@@ -168,23 +182,11 @@ export class Executor {
         this.#admission.runnerAnswers = input.answers;
         return;
       case 'runner_lost':
-        this.#unjournaled.clear();
-        for (const attempt of this.#attempts.all('running')) {
-          this.#onEnded(attempt, emptyResult({ kind: 'unknown', message: input.message }), nowMs);
-        }
-        return;
+        return this.#onRunnerLost(input.message, nowMs);
       case 'restored':
-        // `given` attempts are over and must never start again. Unless the journal `isWhole`,
-        // others may have run, too.
-        for (const key of input.given) this.#attempts.remember(key);
-        for (const key of input.unjournaled) this.#unjournaled.add(attemptName(key));
-        if (!input.isWhole) this.#attempts.markIncomplete();
-        for (const attempt of input.attempts) this.#attempts.restore(attempt, nowMs);
-        return;
+        return this.#onRestored(input, nowMs);
       case 'cancel':
-        for (const attempt of this.#attempts.all('running'))
-          if (attempt.job === input.job) this.#end(attempt, nowMs);
-        return;
+        return this.#onCancel(input.job);
       case 'renew':
       case 'ready':
       case 'unlease':
@@ -204,7 +206,7 @@ export class Executor {
    * Messages come from origins, including this node. No origin can change another origin's attempt.
    */
   #onMessage(from: NodeId, message: JobMessage, nowMs: number): void {
-    if (message.t === 'job.reserve') return this.#onReserve(from, message, nowMs);
+    if (message.t === 'job.reserve') return this.#requests.onReserve(from, message, nowMs);
     if (message.t === 'job.start') return this.#onStart(from, message, nowMs);
     if (message.t === 'job.attach') return this.#onAttach(from, message, nowMs);
     const attempt = 'job' in message ? this.#attempts.get(message) : undefined;
@@ -219,7 +221,8 @@ export class Executor {
     const key = attemptKey(attempt);
     switch (message.t) {
       case 'job.release':
-        if (attempt.kind === 'leased' && attempt.lease === message.lease) this.#end(attempt, nowMs);
+        if (attempt.kind === 'leased' && attempt.lease === message.lease)
+          this.#endLease(attempt, nowMs);
         return;
       case 'job.cancel':
         return this.#end(attempt, nowMs, message.signal);
@@ -240,148 +243,43 @@ export class Executor {
   }
 
   /**
-   * Starts the check of a slot request. Refuses the request if too many are being checked, or if
-   * another attempt of the job still runs here. An earlier attempt is then killed.
-   */
-  #onReserve(from: NodeId, reserve: JobMessageOf<'job.reserve'>, nowMs: number): void {
-    const known = this.#attempts.get(reserve);
-    if (known?.from === from && known.kind === 'checking') return;
-    if (known?.from === from && known.kind === 'leased')
-      return this.#answers.reserved(known, nowMs);
-    if (known !== undefined || this.#attempts.wasGiven(reserve)) {
-      return this.#answers.refused(
-        from,
-        reserve,
-        [reasonOf('other', 'has this attempt already')],
-        false,
-        nowMs,
-      );
-    }
-    const earlier = this.#attempts
-      .all('running')
-      .filter(({ job }) => job === reserve.job && !reserve.dry_run);
-    if (earlier.some((attempt) => attempt.from === from)) {
-      for (const attempt of earlier)
-        if (attempt.from === from && attempt.attempt < reserve.attempt) this.#end(attempt, nowMs);
-      this.#waiters.add(from, 'resources');
-      const reason = reasonOf('full', 'still runs another attempt of this job');
-      return this.#answers.refused(from, reserve, [reason], true, nowMs);
-    }
-    const checks = this.#attempts.all('checking');
-    if (
-      checks.length >= CHECKS_MAX ||
-      checks.filter((one) => one.from === from).length >= CHECKS_PER_ORIGIN_MAX
-    ) {
-      if (!reserve.dry_run) this.#waiters.add(from, 'slot');
-      return this.#answers.refused(
-        from,
-        reserve,
-        [reasonOf('full', 'is judging too many requests')],
-        true,
-        nowMs,
-      );
-    }
-    if (!reserve.dry_run) this.#waiters.onAsked(from, nowMs);
-    this.#attempts.put({
-      kind: 'checking',
-      job: reserve.job,
-      attempt: reserve.attempt,
-      from,
-      reserve,
-    });
-    this.#answers.push({ kind: 'check', from, reserve });
-  }
-
-  /**
-   * Leases a slot for a checked request, or refuses it and notes what its origin waits for. Dry
-   * runs get no lease.
-   */
-  #onChecked(input: Extract<ExecutorInput, { kind: 'checked' }>, nowMs: number): void {
-    const { from, checkResult } = input;
-    const checking = this.#attempts.get(input);
-    if (checking?.kind !== 'checking' || checking.from !== from) return;
-    const { reserve } = checking;
-    this.#attempts.forgetChecked(checking);
-    const admitted = this.#admission.decide(
-      checking,
-      checkResult,
-      this.#waiters.keptForOthers(from, nowMs),
-      nowMs,
-    );
-    if (!reserve.dry_run) this.#waiters.onDecided(from);
-    // Which refusal is reported: a permanent reason first, then a lock that is taken, then the lack
-    // of a slot.
-    const isPossible = admitted.ok || admitted.waitsFor !== null;
-    const locked = isPossible ? this.#whyLocked(from, reserve, admitted.ok, nowMs) : null;
-    if (locked !== null)
-      return this.#answers.refused(from, reserve, [reasonOf('locked', locked)], true, nowMs);
-    if (!admitted.ok || !checkResult.ok) {
-      const waitsFor = admitted.ok ? null : admitted.waitsFor;
-      if (waitsFor !== null && !reserve.dry_run) this.#waiters.add(from, waitsFor);
-      return this.#answers.refused(
-        from,
-        reserve,
-        admitted.ok ? [] : admitted.reasons,
-        waitsFor !== null,
-        nowMs,
-      );
-    }
-    const { cwd } = checkResult;
-    if (reserve.dry_run)
-      return this.#answers.reserved({ ...checking, lease: null, place: { cwd } }, nowMs);
-    const leased = newLease(
-      checking,
-      { lease: this.#options.newLeaseId(), place: checkResult, grant: admitted.grant },
-      nowMs,
-    );
-    this.#attempts.put(leased);
-    this.#answers.reserved(leased, nowMs);
-  }
-
-  #whyLocked(
-    from: NodeId,
-    reserve: JobMessageOf<'job.reserve'>,
-    hasRoom: boolean,
-    nowMs: number,
-  ): string | null {
-    const wantsLocks = (reserve.locks ?? []).length > 0;
-    if (wantsLocks && this.#unjournaled.size > 0)
-      return 'is still ending a job whose locks it does not know';
-    return this.#locks.obstacle(from, reserve, hasRoom, nowMs);
-  }
-
-  /**
    * Starts an attempt that has a lease for this command, else answers `not_started`. Duplicates are
    * ignored.
    */
   #onStart(from: NodeId, start: JobMessageOf<'job.start'>, nowMs: number): void {
     const known = this.#attempts.get(start);
-    if (known?.from === from && (known.kind === 'running' || known.kind === 'ended')) return;
+    if (hasGoneToRunner(known) && known.from === from) return;
     if (this.#attempts.wasGiven(start)) return;
+
     const leased = this.#attempts.leaseOf(start, nowMs);
     if (leased?.from !== from) {
-      return this.#answers.notStarted(
-        from,
-        start,
-        reasonOf('other', 'has no such slot lease: it came too late'),
-      );
+      const reason = reasonOf('other', 'has no such slot lease: it came too late');
+      return this.#answers.notStarted(from, start, reason);
     }
+
     const obstacle = startRefusal(start, leased, this.#attempts);
     if (obstacle !== null) {
-      this.#end(leased, nowMs);
+      this.#endLease(leased, nowMs);
       return this.#answers.notStarted(from, start, obstacle);
     }
-    const { durable: isBackground, nesting, reconnect_ms: reconnectMs } = start.spec;
-    const { place, grant } = leased;
-    const fresh = { isStarted: false, link: { kind: 'up' }, killed: false, reconnectMs } as const;
+
+    this.#run(leased, start);
+  }
+
+  /** Uses up the lease, so that the runner gets the attempt only once. */
+  #run(leased: AttemptOf<'leased'>, start: JobMessageOf<'job.start'>): void {
+    const { from, place, grant, reserve } = leased;
     this.#attempts.put({
       ...attemptKey(start),
       kind: 'running',
       from,
-      isBackground,
-      nesting,
+      isBackground: start.spec.durable,
+      nesting: start.spec.nesting,
       grant,
-      ...fresh,
+      isStarted: false,
+      link: { kind: 'up' },
+      killed: false,
+      reconnectMs: start.spec.reconnect_ms,
     });
     this.#answers.push({
       kind: 'run',
@@ -389,7 +287,7 @@ export class Executor {
       start,
       cwd: place.cwd,
       grant,
-      runsInTree: leased.reserve.workspace,
+      runsInTree: reserve.workspace,
     });
   }
 
@@ -401,33 +299,35 @@ export class Executor {
     const known = this.#attempts.get(attach);
     if (known !== undefined && known.from !== from)
       return this.#answers.gone(from, attach, 'unknown', 'it is of another node');
-    if (known?.kind === 'running' || known?.kind === 'ended') {
+
+    if (hasGoneToRunner(known)) {
       this.#attempts.put({ ...known, link: { kind: 'attaching' } });
-      const isRunning = known.kind === 'running';
       return this.#answers.push({
         kind: 'attach',
         from,
         attach,
-        isRunning,
+        isRunning: known.kind === 'running',
         isBackground: known.isBackground,
       });
     }
+
     if (known !== undefined) this.#end(known, nowMs);
-    const isSame = attach.instance === this.#options.instance();
-    if (isSame && this.#attempts.isProvablyUnused(attach)) {
+    this.#answerGone(from, attach);
+  }
+
+  /** After `not_started` the origin places the job again, so that is said only if it is certain. */
+  #answerGone(from: NodeId, attach: JobMessageOf<'job.attach'>): void {
+    if (attach.instance !== this.#options.instance())
+      return this.#answers.gone(from, attach, 'unknown', 'the runner that it was given to is gone');
+    if (this.#attempts.isProvablyUnused(attach))
       return this.#answers.gone(from, attach, 'not_started', 'it never came here');
-    }
-    const why = isSame ? 'its result is no longer kept' : 'the runner that it was given to is gone';
-    this.#answers.gone(from, attach, 'unknown', why);
+    this.#answers.gone(from, attach, 'unknown', 'its result is no longer kept');
   }
 
   #onAttachReady(key: AttemptKey, stdinOffset: number): void {
     const attempt = this.#attempts.get(key);
-    if (
-      (attempt?.kind !== 'running' && attempt?.kind !== 'ended') ||
-      attempt.link.kind !== 'attaching'
-    )
-      return;
+    if (!hasGoneToRunner(attempt) || attempt.link.kind !== 'attaching') return;
+
     const running = attempt.kind === 'running';
     this.#attempts.put({ ...attempt, link: { kind: 'up' } });
     this.#answers.send(attempt.from, {
@@ -470,7 +370,7 @@ export class Executor {
       result,
     } as const;
     this.#attempts.put(ended);
-    this.#onSlotFreed(attempt, nowMs);
+    this.#requests.onSlotFreed(attempt, nowMs);
     if (link.kind === 'up') this.#answers.ended(ended);
   }
 
@@ -478,10 +378,29 @@ export class Executor {
     const attempt = this.#attempts.get(key);
     if (attempt?.kind !== 'running') return;
     this.#attempts.forgetUnused(attempt);
-    this.#onSlotFreed(attempt, nowMs);
+    this.#requests.onSlotFreed(attempt, nowMs);
     if (attempt.link.kind === 'up') this.#answers.notStarted(attempt.from, attempt, reason);
     else if (attempt.link.kind === 'attaching')
       this.#answers.gone(attempt.from, attempt, 'not_started', reason.text);
+  }
+
+  #onRunnerLost(message: string, nowMs: number): void {
+    this.#requests.onRunnerLost();
+    for (const attempt of this.#attempts.all('running'))
+      this.#onEnded(attempt, emptyResult({ kind: 'unknown', message }), nowMs);
+  }
+
+  #onRestored(restored: EarlierAttempts, nowMs: number): void {
+    for (const key of restored.given) this.#attempts.remember(key);
+    for (const key of restored.unjournaled) this.#requests.onUnjournaledFound(key);
+    if (!restored.isWhole) this.#attempts.markIncomplete();
+    for (const attempt of restored.attempts) this.#attempts.restore(attempt, nowMs);
+  }
+
+  #onCancel(job: JobId): void {
+    for (const attempt of this.#attempts.all('running')) {
+      if (attempt.job === job) this.#kill(attempt, 'SIGTERM');
+    }
   }
 
   /**
@@ -489,22 +408,27 @@ export class Executor {
    * one goes on.
    */
   #onLinkDown(peer: NodeId, heardAtMs: number, nowMs: number): void {
-    // The origin counts from the start of the silence and has shown its user that deadline, so
-    // count the same way.
-    const wasSilent = nowMs - heardAtMs >= MEMBER_SILENCE_MS;
-    this.#waiters.drop(peer);
+    this.#requests.onLinkDown(peer);
     for (const attempt of this.#attempts.from(peer)) {
-      if (attempt.kind !== 'running' && attempt.kind !== 'ended') {
+      if (!hasGoneToRunner(attempt)) {
         this.#end(attempt, nowMs);
         continue;
       }
-      const waitMs = attempt.reconnectMs ?? this.#reconnectMs;
-      const sinceMs = wasSilent ? silenceEndsAtMs(heardAtMs, waitMs) - waitMs : nowMs;
-      const link =
-        attempt.link.kind === 'down' ? attempt.link : ({ kind: 'down', sinceMs } as const);
-      this.#attempts.put({ ...attempt, link });
-      if (attempt.kind === 'running') this.#onDue({ ...attempt, link }, nowMs);
+      const cutOff = { ...attempt, link: this.#lostLink(attempt, heardAtMs, nowMs) };
+      this.#attempts.put(cutOff);
+      if (cutOff.kind === 'running') this.#onDue(cutOff, nowMs);
     }
+  }
+
+  #lostLink(attempt: AttemptOf<'running' | 'ended'>, heardAtMs: number, nowMs: number): OriginLink {
+    if (attempt.link.kind === 'down') return attempt.link;
+    const wasSilent = nowMs - heardAtMs >= MEMBER_SILENCE_MS;
+    if (!wasSilent) return { kind: 'down', sinceMs: nowMs };
+
+    // The origin counts from the start of the silence and has shown its user that deadline, so
+    // count the same way.
+    const waitMs = attempt.reconnectMs ?? this.#reconnectMs;
+    return { kind: 'down', sinceMs: silenceEndsAtMs(heardAtMs, waitMs) - waitMs };
   }
 
   /**
@@ -512,15 +436,15 @@ export class Executor {
    * arrive.
    */
   #onLeaseInput(input: LeaseInput, nowMs: number): void {
-    const leased = this.#shippedLease(input, nowMs);
+    const leased = this.#leaseWithFiles(input, nowMs);
     if (leased === null) return;
     if (input.kind !== 'unlease') return this.#attempts.put(renewedLease(leased, input, nowMs));
     if (input.wasted) this.#admission.noteWasted(leased.from, nowMs);
-    this.#end(leased, nowMs);
+    this.#endLease(leased, nowMs);
   }
 
   /** The attempt with this valid lease, if files are sent for it. */
-  #shippedLease(key: LeaseKey, nowMs: number): AttemptOf<'leased'> | null {
+  #leaseWithFiles(key: LeaseKey, nowMs: number): AttemptOf<'leased'> | null {
     const leased = this.#attempts.leaseOf(key, nowMs);
     return leased?.reserve.workspace === true ? leased : null;
   }
@@ -528,56 +452,41 @@ export class Executor {
   /** Ends a lease that has expired, or an attempt whose origin has been away too long. */
   #onDue(attempt: GrantHolder, nowMs: number): void {
     if (dueMs(attempt, this.#reconnectMs) > nowMs) return;
-    if (attempt.kind === 'leased' && !attempt.isRenewed)
-      this.#admission.noteWasted(attempt.from, nowMs);
-    const awayMs =
-      attempt.kind === 'running' ? (attempt.reconnectMs ?? this.#reconnectMs) : undefined;
-    this.#end(attempt, nowMs, 'SIGTERM', awayMs);
+    if (attempt.kind === 'running') {
+      const awayMs = attempt.reconnectMs ?? this.#reconnectMs;
+      return this.#kill(attempt, 'SIGTERM', awayMs);
+    }
+    if (!attempt.isRenewed) this.#admission.noteWasted(attempt.from, nowMs);
+    this.#endLease(attempt, nowMs);
   }
 
-  /**
-   * Frees an attempt's lease, or kills its command if it runs. In that case the slot is free once
-   * the command ends.
-   */
-  #end(attempt: Attempt, nowMs: number, signal: StopSignal = 'SIGTERM', awayMs?: number): void {
-    if (attempt.kind === 'checking') this.#attempts.forgetUnused(attempt);
-    else if (attempt.kind === 'leased') {
-      this.#attempts.forgetUnused(attempt);
-      this.#answers.leaseEnded(attempt);
-      this.#onSlotFreed(attempt, nowMs);
-    } else if (attempt.kind === 'running' && !attempt.killed) {
-      this.#attempts.put({ ...attempt, killed: true });
-      this.#answers.push({ kind: 'kill', ...attemptKey(attempt), signal, awayMs });
+  /** Ends an attempt in whichever state it is. */
+  #end(attempt: Attempt, nowMs: number, signal: StopSignal = 'SIGTERM'): void {
+    switch (attempt.kind) {
+      case 'checking':
+        return this.#attempts.forgetUnused(attempt);
+      case 'leased':
+        return this.#endLease(attempt, nowMs);
+      case 'running':
+        return this.#kill(attempt, signal);
+      case 'ended':
+        return;
+      default:
+        unreachable(attempt);
     }
   }
 
-  /**
-   * An attempt has given up its slot. Notifies the origins that wait for its locks, or for a slot
-   * that it borrowed.
-   */
-  #onSlotFreed(attempt: GrantHolder, nowMs: number): void {
-    const { grant } = attempt;
-    if (attempt.kind === 'running') this.#admission.ended(grant, attempt, nowMs);
-    this.#waiters.onReleased();
-    for (const origin of this.#locks.release(grant.locks ?? [], nowMs))
-      this.#answers.slotFree(origin, nowMs);
-    if (grant.lender === null) return;
-    for (const origin of this.#waiters.onReturned()) this.#answers.slotFree(origin, nowMs);
+  #endLease(leased: AttemptOf<'leased'>, nowMs: number): void {
+    this.#attempts.forgetUnused(leased);
+    this.#answers.leaseEnded(leased);
+    this.#requests.onSlotFreed(leased, nowMs);
   }
 
-  /**
-   * Notifies waiting origins of free slots. If only the owner's load keeps slots from them, checks
-   * again soon.
-   */
-  #notifyWaiters(nowMs: number): void {
-    this.#ownerCheckAtMs = Number.POSITIVE_INFINITY;
-    if (this.#waiters.isEmpty) return;
-    const freeFor = this.#admission.slotsFreeByOrigin(nowMs);
-    for (const origin of this.#waiters.takeToNotify(freeFor, nowMs))
-      this.#answers.slotFree(origin, nowMs);
-    const isYielding =
-      !this.#waiters.isEmpty && this.slotsFree > 0 && this.#admission.isYielding(nowMs);
-    if (isYielding) this.#ownerCheckAtMs = nowMs + OWNER_CHECK_MS;
+  /** The attempt keeps its slot until its command has ended. */
+  #kill(attempt: AttemptOf<'running'>, signal: StopSignal, awayMs?: number): void {
+    if (attempt.killed) return;
+    this.#attempts.put({ ...attempt, killed: true });
+    this.#answers.push({ kind: 'kill', ...attemptKey(attempt), signal, awayMs });
   }
 
   /**
@@ -591,24 +500,6 @@ export class Executor {
   }
 }
 
-export const CHECKS_MAX = 256;
-/**
- * The limit for one origin, so that its flood of requests can't delay the checks for other origins.
- */
-export const CHECKS_PER_ORIGIN_MAX = 64;
-
-/**
- * The executor replaces `jobs_running`, `jobs_slotless` and `slots_free` of the load by its own
- * counts.
- */
-export interface ExecutorOptions extends AdmissionOptions {
-  readonly slots: number;
-  /** Returns the id of the current runner process. */
-  readonly instance: () => string;
-  /**
-   * Returns an unguessable id. The caller supplies this function, because rules may not use
-   * randomness.
-   */
-  readonly newLeaseId: () => LeaseId;
-  readonly reconnectMs?: number;
+function hasGoneToRunner(attempt: Attempt | undefined): attempt is AttemptOf<'running' | 'ended'> {
+  return attempt?.kind === 'running' || attempt?.kind === 'ended';
 }

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { base32, makeJobId, type LeaseId, type NodeId } from '../../../../../src/util/ids.ts';
+import { Executor } from '../../../../../src/jobs/rules/executor/executor.ts';
 import {
   CHECKS_MAX,
   CHECKS_PER_ORIGIN_MAX,
-  Executor,
-} from '../../../../../src/jobs/rules/executor/executor.ts';
+} from '../../../../../src/jobs/rules/executor/slot-requests.ts';
 import type {
   ExecutorEffect,
   ExecutorInput,
