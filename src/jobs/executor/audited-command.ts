@@ -1,18 +1,24 @@
 // How a job's command appears in the audit log. It is always made from what this node is told to
 // run. What the origin says about the job stands apart, so that it can't hide anything.
 import { isDeepStrictEqual } from 'node:util';
-import { quoteWord, shortened } from '../../util/index.ts';
+import {
+  attemptKey,
+  type AttemptKey,
+  type NodeId,
+  quoteWord,
+  shortened,
+} from '../../util/index.ts';
 import { COPY_ARGV, SLEEP_ARGV } from '../../commands/rules/own-scripts.ts';
 import type { AttemptSpec, Command } from '../../protocol/job-spec.ts';
 import type { AuditEntry } from '../../mesh/index.ts';
-import { textOf } from './group-items.ts';
+import { OUTCOME_CHARS_MAX, textOf } from './group-items.ts';
 
 /** Enough for a `cp` with two paths of the greatest length. */
 const ASKED_CHARS_MAX = 10_000;
 /** copy.sh runs whatever its arguments name. Only these functions of it are an end of `cp`. */
 const COPY_ENDS: readonly string[] = ['send', 'receive'];
 
-export type AuditedJob = Pick<AttemptSpec, 'command' | 'group' | 'serves' | 'shell'>;
+type AuditedJob = Pick<AttemptSpec, 'command' | 'group' | 'serves' | 'shell'>;
 
 export function auditedCommand(
   job: AuditedJob,
@@ -21,6 +27,20 @@ export function auditedCommand(
   return {
     ...whatRuns(job),
     ...(asked !== undefined && { asked: shortened(asked, ASKED_CHARS_MAX) }),
+  };
+}
+
+export function refusalEntry(
+  origin: NodeId,
+  refused: AttemptKey & AuditedJob,
+  why: string,
+): AuditEntry {
+  return {
+    event: 'refused',
+    ...attemptKey(refused),
+    by: origin,
+    ...auditedCommand(refused),
+    outcome: why.slice(0, OUTCOME_CHARS_MAX),
   };
 }
 

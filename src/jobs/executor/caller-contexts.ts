@@ -3,7 +3,12 @@
 // This file checks that context when a slot is asked for, and applies it at the start.
 import { err, type JobId, messageOf, type NodeId, ok, type Result } from '../../util/index.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
-import { type JobMessageOf, REASON_CHARS_MAX, SETTINGS_MAX } from '../../protocol/jobs.ts';
+import {
+  type JobMessageOf,
+  type Reason,
+  REASON_CHARS_MAX,
+  SETTINGS_MAX,
+} from '../../protocol/jobs.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import {
   type Applied,
@@ -92,7 +97,7 @@ export class CallerContexts {
   async apply(
     { from, start }: RunEffect,
     env: Variables,
-  ): Promise<Result<Required<Applied>, string>> {
+  ): Promise<Result<Required<Applied>, Reason>> {
     const { job, spec } = start;
     const { context = {}, command } = spec;
     const { exec } = this.#options.config;
@@ -113,12 +118,8 @@ export class CallerContexts {
         ),
       );
     } catch (error) {
-      return err(
-        `cannot give the command its caller's context: ${messageOf(error)}`.slice(
-          0,
-          REASON_CHARS_MAX,
-        ),
-      );
+      const text = `cannot give the command its caller's context: ${messageOf(error)}`;
+      return err({ code: 'other', text: text.slice(0, REASON_CHARS_MAX) });
     }
   }
 

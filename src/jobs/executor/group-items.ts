@@ -17,7 +17,11 @@ import type { Config } from '../../settings/config-schema.ts';
 
 export const OUTCOME_CHARS_MAX = 200;
 
-export type EndedBy = AttemptKey & { readonly by: NodeId };
+/** The fields by which each entry of the audit log names an attempt. */
+export interface AuditedAttempt extends AttemptKey {
+  /** The attempt's origin. */
+  readonly by: NodeId;
+}
 
 /**
  * Where the output of an item lies in the log of its group. `until` is absent for the last item.
@@ -69,9 +73,9 @@ export const textOf = (command: Command): string =>
 
 type Start = Required<Pick<AuditEntry, 'command' | 'cwd' | 'user'>>;
 
-const endEntry = (by: EndedBy, { outcome, duration_ms: ms }: ItemEnd): AuditEntry => ({
+const endEntry = (attempt: AuditedAttempt, { outcome, duration_ms: ms }: ItemEnd): AuditEntry => ({
   event: 'end',
-  ...by,
+  ...attempt,
   outcome: JSON.stringify(outcome).slice(0, OUTCOME_CHARS_MAX),
   duration_ms: Math.round(ms),
 });
@@ -107,15 +111,15 @@ export class GroupItems {
    * Call this at the end of any attempt.
    * @returns its entries for the audit log, with those of each item
    */
-  ended(by: EndedBy, result: RunResult): AuditEntry[] {
-    const starts = this.#starts.get(attemptName(by));
-    this.#starts.delete(attemptName(by));
-    this.#ended.delete(attemptName(by));
+  ended(attempt: AuditedAttempt, result: RunResult): AuditEntry[] {
+    const starts = this.#starts.get(attemptName(attempt));
+    this.#starts.delete(attemptName(attempt));
+    this.#ended.delete(attemptName(attempt));
     const items = (result.items ?? []).flatMap((item, at): AuditEntry[] => {
-      const own = { ...by, job: itemIdOf(by.job, at) };
+      const own = { ...attempt, job: itemIdOf(attempt.job, at) };
       return [{ event: 'start', ...own, ...starts?.[at] }, endEntry(own, item)];
     });
-    return [...items, endEntry(by, result)];
+    return [...items, endEntry(attempt, result)];
   }
 
   /**

@@ -6,7 +6,7 @@ import { attemptKey, type AttemptKey, attemptName } from '../../util/index.ts';
 import type { AttemptFacts, KeptAttempt } from '../rules/executor/attempt-records.ts';
 import type { ExecutorInput } from '../rules/executor/executor-state.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
-import type { EndedBy } from './group-items.ts';
+import type { AuditedAttempt } from './group-items.ts';
 
 interface RestoreOptions extends Pick<
   ExecutorServiceOptions,
@@ -14,7 +14,7 @@ interface RestoreOptions extends Pick<
 > {
   readonly post: (input: ExecutorInput) => void;
   /** Begins to follow an attempt that still runs, and returns the handlers of its events. */
-  readonly follow: (attempt: EndedBy) => Omit<RunHandlers, 'onStarted'>;
+  readonly follow: (attempt: AuditedAttempt) => Omit<RunHandlers, 'onStarted'>;
 }
 
 export async function restoreAttempts(options: RestoreOptions): Promise<void> {

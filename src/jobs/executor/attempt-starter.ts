@@ -1,0 +1,222 @@
+// Carries out the effect `run`: applies the caller's context, waits until the runner answers,
+// writes the journal, and hands the attempt to the runner. If any of that fails, the state machine
+// gets `not_run`.
+import type { Applied } from '../../commands/index.ts';
+import { whyNoInput } from '../../commands/rules/exec-policy.ts';
+import type { AuditedRefusals } from '../../mesh/index.ts';
+import type { Runner } from '../../processes/index.ts';
+import { SHOWN_COMMAND_CHARS_MAX } from '../../protocol/job-record.ts';
+import { type AttemptSpec, runsInBackground } from '../../protocol/job-spec.ts';
+import type { Reason } from '../../protocol/jobs.ts';
+import type { AttemptEntry } from '../../protocol/journal-entries.ts';
+import {
+  attemptKey,
+  type AttemptKey,
+  attemptName,
+  err,
+  ok,
+  type Result,
+} from '../../util/index.ts';
+import { RUNNER_SILENT } from '../rules/executor/admission.ts';
+import { startedEntry } from '../rules/executor/attempt-records.ts';
+import type { ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
+import { SHELL_COMMAND } from '../rules/run-object.ts';
+import { auditedCommand, refusalEntry } from './audited-command.ts';
+import { type CallerContexts, NOTHING_APPLIED } from './caller-contexts.ts';
+import type { ExecutorServiceOptions } from './executor-options.ts';
+import {
+  type ExecutorStreams,
+  type JobLink,
+  STREAMS_IN_USE,
+  streamsAreFree,
+} from './executor-streams.ts';
+import type { AuditedAttempt, GroupItems } from './group-items.ts';
+import { shownCommand } from './job-end.ts';
+import { environmentOf, type RunEffect, runRequestOf } from './run-request.ts';
+import type { RunnerHeartbeat } from './runner-heartbeat.ts';
+import type { RunningAttempts } from './running-attempts.ts';
+
+interface AttemptStarterParts {
+  readonly post: (input: ExecutorInput) => void;
+  readonly carryOut: (effect: ExecutorEffect) => void;
+  readonly heartbeat: RunnerHeartbeat;
+  readonly contexts: CallerContexts;
+  readonly refusals: AuditedRefusals;
+  readonly items: GroupItems;
+  readonly streams: ExecutorStreams;
+  readonly running: RunningAttempts;
+}
+
+/** An attempt that the state machine counts as running, but that the runner does not have yet. */
+interface PendingStart {
+  readonly effect: RunEffect;
+  /** The link over which `job.start` came. The streams that it names exist on no later link. */
+  readonly link: JobLink | null;
+  /** Later effects for the attempt, such as `kill`, which the runner could not follow yet. */
+  readonly postponed: ExecutorEffect[];
+}
+
+export class AttemptStarter {
+  readonly #options: ExecutorServiceOptions;
+  readonly #parts: AttemptStarterParts;
+  readonly #pending = new Map<string, PendingStart>();
+
+  constructor(options: ExecutorServiceOptions, parts: AttemptStarterParts) {
+    this.#options = options;
+    this.#parts = parts;
+  }
+
+  start(effect: RunEffect): void {
+    const { from, start } = effect;
+    const { contexts, refusals } = this.#parts;
+    const link = this.#options.jobLinks.origin(from);
+    const pending: PendingStart = { effect, link, postponed: [] };
+    this.#pending.set(attemptName(start), pending);
+
+    const denial = this.#whyStdinIsDenied(effect);
+    if (denial !== null) {
+      refusals.append(from, refusalEntry(from, { ...start, ...start.spec }, denial));
+      return this.#runOrRefuse(pending, err({ code: 'denied', text: denial }));
+    }
+
+    if (start.spec.context === undefined) return this.#runOrRefuse(pending, ok(NOTHING_APPLIED));
+    void contexts
+      .apply(effect, environmentOf(this.#options, effect, effect.cwd))
+      .then((applied) => this.#runOrRefuse(pending, applied));
+  }
+
+  /**
+   * Keeps an effect for later if the start of its attempt is still pending.
+   * @returns false if the caller has to carry it out now
+   */
+  tryPostpone(effect: ExecutorEffect): boolean {
+    const key = attemptOfEffect(effect);
+    const pending = key === null ? undefined : this.#pending.get(attemptName(key));
+    if (pending === undefined) return false;
+    pending.postponed.push(effect);
+    return true;
+  }
+
+  /**
+   * `job.reserve` does not say whether a command gets stdin, so this is checked only at its start.
+   */
+  #whyStdinIsDenied({ from, start: { spec } }: RunEffect): string | null {
+    if (inputOf(spec) !== 'stdin' || from === this.#options.self()) return null;
+    return whyNoInput(spec.command, this.#options.config.exec.deny);
+  }
+
+  /** Starts an attempt only once the runner answers: a silent one might start it much later. */
+  #runOrRefuse(pending: PendingStart, applied: Result<Required<Applied>, Reason>): void {
+    const { heartbeat, carryOut } = this.#parts;
+    const { effect, postponed } = pending;
+    heartbeat.whenAnswered((runnerAnswers) => {
+      this.#pending.delete(attemptName(effect.start));
+
+      if (applied.ok) {
+        const obstacle = runnerAnswers ? this.#run(pending, applied.value) : RUNNER_SILENT;
+        if (obstacle !== null) this.#reportNotRun(effect, { code: 'other', text: obstacle });
+      } else {
+        this.#reportNotRun(effect, applied.error);
+      }
+
+      for (const later of postponed) carryOut(later);
+    });
+  }
+
+  #reportNotRun({ start, runsInTree }: RunEffect, reason: Reason): void {
+    const { contexts, post } = this.#parts;
+    contexts.ended(start.job);
+    if (runsInTree) this.#options.workspaces?.release(attemptKey(start), true);
+    post({ kind: 'not_run', ...attemptKey(start), reason });
+  }
+
+  /**
+   * Gives an attempt to the runner once the journal has it.
+   * @returns null, or why that is impossible
+   */
+  #run({ effect, link }: PendingStart, applied: Required<Applied>): string | null {
+    const { from, start, runsInTree } = effect;
+    const { workspaces, attempts } = this.#options;
+    if (runsInTree && workspaces?.begin(from, attemptKey(start)) !== true)
+      return 'its workspace is gone';
+
+    const runner = this.#options.runner();
+    if (link === null || link.mux.isDead) return 'the link to the origin is down';
+    if (runner === null) return 'the runner is starting again';
+    if (start.streams !== null && !streamsAreFree(link.mux, start.streams)) return STREAMS_IN_USE;
+
+    // Without this entry a restart of this daemon would end the command. A job in the background
+    // must outlive that.
+    const isJournaled = attempts.record(this.#journalEntryOf(effect, runner));
+    if (!isJournaled && runsInBackground(start.spec)) {
+      attempts.records.withdraw(attemptKey(start));
+      return 'cannot write its journal of jobs, so it takes none that must outlive its daemon';
+    }
+
+    this.#handToRunner(effect, link, runner, applied);
+    return null;
+  }
+
+  #journalEntryOf({ from, start, cwd, grant }: RunEffect, runner: Runner): AttemptEntry {
+    const { job, attempt, spec } = start;
+    const command = spec.shell === true ? SHELL_COMMAND : shownCommand(spec.command);
+    return startedEntry({
+      job,
+      attempt,
+      from,
+      cwd,
+      grant,
+      command: command.slice(0, SHOWN_COMMAND_CHARS_MAX),
+      isBackground: runsInBackground(spec),
+      nesting: spec.nesting,
+      reconnectMs: spec.reconnect_ms,
+      unrecorded: spec.unrecorded,
+      instance: runner.instance,
+      mesh: this.#options.mesh().id,
+      startedAtMs: Date.now(),
+    });
+  }
+
+  #handToRunner(
+    effect: RunEffect,
+    link: JobLink,
+    runner: Runner,
+    applied: Required<Applied>,
+  ): void {
+    const { from, start, cwd } = effect;
+    const { spec } = start;
+    const { login, launcher, audit } = this.#options;
+    const { running, items, streams } = this.#parts;
+    const attempt: AuditedAttempt = { ...attemptKey(start), by: from };
+    const handlers = running.follow(attempt);
+
+    const request = runRequestOf(this.#options, effect, applied);
+    if (spec.group !== undefined)
+      items.started(attempt, spec.group.commands, { cwd, user: login.user });
+    streams.run(link, runner, launcher.adaptRun(request), start, {
+      onStarted: (pid) => running.onStarted(attempt, pid, request.timeout_ms),
+      ...handlers,
+    });
+
+    // The audit entry is written while the runner is already starting the command.
+    const input = inputOf(spec);
+    audit.append({
+      event: 'start',
+      ...attempt,
+      ...auditedCommand(spec),
+      cwd,
+      user: login.user,
+      ...(input && { input }),
+    });
+  }
+}
+
+function inputOf({ terminal, stdin }: AttemptSpec): 'terminal' | 'stdin' | null {
+  if (terminal !== null) return 'terminal';
+  return stdin ? 'stdin' : null;
+}
+
+function attemptOfEffect(effect: ExecutorEffect): AttemptKey | null {
+  if ('attach' in effect) return effect.attach;
+  return 'job' in effect ? effect : null;
+}

@@ -1,0 +1,174 @@
+// Follows each attempt that the runner has, until its end is recorded. That may be well after its
+// command has ended, since the changes in its tree are collected first.
+import type { RunHandlers } from '../../processes/index.ts';
+import { emptyResult, type ItemEnd, type RunResult } from '../../protocol/jobs.ts';
+import type { AttemptTrees } from '../../sync/index.ts';
+import { attemptKey, type AttemptKey, attemptName, type JobId } from '../../util/index.ts';
+import { endedEntry } from '../rules/executor/attempt-records.ts';
+import type { AttemptResult, ExecutorInput } from '../rules/executor/executor-state.ts';
+import type { AttemptRetention } from './attempt-retention.ts';
+import type { CallerContexts } from './caller-contexts.ts';
+import type { CommandDeadlines, Deadline } from './command-deadlines.ts';
+import type { ExecutorServiceOptions } from './executor-options.ts';
+import type { ExecutorStreams } from './executor-streams.ts';
+import type { AuditedAttempt, GroupItems } from './group-items.ts';
+import type { MemoryWatch } from './memory-watch.ts';
+
+type HandlersAfterStart = Omit<RunHandlers, 'onStarted'>;
+
+interface RunningAttemptsParts {
+  readonly post: (input: ExecutorInput) => void;
+  readonly memory: MemoryWatch;
+  readonly items: GroupItems;
+  readonly contexts: CallerContexts;
+  readonly streams: ExecutorStreams;
+  readonly deadlines: CommandDeadlines;
+  readonly retention: AttemptRetention;
+}
+
+export class RunningAttempts {
+  readonly #options: ExecutorServiceOptions;
+  readonly #parts: RunningAttemptsParts;
+  /**
+   * Keyed by attempt, since a dishonest origin could make two attempts of one job run here at once.
+   */
+  readonly #jobs = new Map<string, JobId>();
+  /** The runner will report the ends of these attempts once more, when it answers again. */
+  readonly #endedWithoutRunner = new Set<string>();
+  readonly #waitingForIdle: (() => void)[] = [];
+
+  constructor(options: ExecutorServiceOptions, parts: RunningAttemptsParts) {
+    this.#options = options;
+    this.#parts = parts;
+  }
+
+  get jobs(): readonly JobId[] {
+    return [...this.#jobs.values()];
+  }
+
+  get isIdle(): boolean {
+    return this.#jobs.size === 0;
+  }
+
+  whenIdle(): Promise<void> {
+    if (this.isIdle) return Promise.resolve();
+    return new Promise((resolve) => this.#waitingForIdle.push(resolve));
+  }
+
+  /** Counts an attempt as running, and returns the handlers that the runner is to call for it. */
+  follow(attempt: AuditedAttempt): HandlersAfterStart {
+    this.#jobs.set(attemptName(attempt), attempt.job);
+    return {
+      onLastItemRuns: (ended, pid) => this.#onLastItemRuns(attempt, ended, pid),
+      onEnded: (result) => this.#onRunnerReportedEnd(attempt, result),
+    };
+  }
+
+  /** Follows an attempt that an earlier daemon has started. */
+  adopt(attempt: AuditedAttempt): HandlersAfterStart {
+    const handlers = this.follow(attempt);
+    if (this.#hasLocalProcesses) this.#parts.memory.started(attemptKey(attempt), null);
+    return handlers;
+  }
+
+  onStarted(key: AttemptKey, pid: number | null, timeoutMs: number | null): void {
+    const { memory, deadlines, post } = this.#parts;
+    if (this.#hasLocalProcesses) {
+      if (pid !== null) memory.started(key, pid);
+      if (timeoutMs !== null) deadlines.noteTimeLimit(key, timeoutMs);
+    }
+    post({ kind: 'started', ...attemptKey(key) });
+  }
+
+  /** Ends an attempt whose processes this daemon has killed, since the runner is silent. */
+  endWithoutRunner({ key, kind }: Deadline): void {
+    const origin = this.#options.attempts.records.get(key)?.from;
+    if (origin === undefined || !this.#jobs.has(attemptName(key))) return;
+
+    this.#endedWithoutRunner.add(attemptName(key));
+    this.#parts.streams.close(key);
+    const result = emptyResult({ kind, code: null, signal: null });
+    this.#end({ ...key, by: origin }, { ...result, lost: true });
+  }
+
+  /**
+   * False with a launcher: the local processes are then the launcher's, and say nothing about the
+   * command.
+   */
+  get #hasLocalProcesses(): boolean {
+    return this.#options.launcher.elsewhere === null;
+  }
+
+  #onLastItemRuns(
+    attempt: AuditedAttempt,
+    ended: readonly ItemEnd[],
+    pid: number | undefined,
+  ): void {
+    const { memory, items } = this.#parts;
+    if (pid !== undefined) memory.leaderChanged(attempt, pid);
+    items.lastItemRuns(attempt, ended);
+
+    const link = this.#options.jobLinks.origin(attempt.by);
+    link?.send({ t: 'job.items', ...attemptKey(attempt), ended: [...ended] });
+  }
+
+  #onRunnerReportedEnd(attempt: AuditedAttempt, result: RunResult): void {
+    const isEndKnown = this.#endedWithoutRunner.delete(attemptName(attempt));
+    if (isEndKnown) this.#options.runner()?.acknowledge(attemptKey(attempt));
+    else this.#end(attempt, result);
+  }
+
+  #end(attempt: AuditedAttempt, result: RunResult): void {
+    const { workspaces, launcher } = this.#options;
+    const { memory, contexts, deadlines } = this.#parts;
+    const peakBytes = memory.ended(attempt);
+    contexts.ended(attempt.job);
+    launcher.ended(attempt, result.outcome);
+
+    const awayMs = deadlines.awayMsOf(attempt);
+    const measured = {
+      ...result,
+      ...(peakBytes === null ? {} : { memory_peak_bytes: peakBytes }),
+      ...(awayMs === undefined ? {} : { origin_away_ms: awayMs }),
+    };
+
+    if (workspaces?.isInUse(attempt) === true)
+      void this.#recordEndOnceCollected(attempt, measured, workspaces);
+    else this.#recordEnd(attempt, measured);
+  }
+
+  /** The attempt keeps its slot until its changes are collected. */
+  async #recordEndOnceCollected(
+    attempt: AuditedAttempt,
+    result: RunResult,
+    workspaces: AttemptTrees,
+  ): Promise<void> {
+    const changes = await workspaces.collect(attempt, result.outcome);
+    const dependencies = await workspaces.changedDependencies(attempt);
+    this.#recordEnd(attempt, { ...result, changes, ...dependencies });
+  }
+
+  /**
+   * Writes an attempt's end to the journals, frees its workspace and slot, and notifies the origin.
+   */
+  #recordEnd(attempt: AuditedAttempt, result: AttemptResult): void {
+    const { attempts, audit, workspaces } = this.#options;
+    const { deadlines, items, retention, post } = this.#parts;
+    const key = attemptKey(attempt);
+    this.#jobs.delete(attemptName(key));
+    deadlines.forget(key);
+
+    for (const entry of items.ended(attempt, result)) audit.append(entry);
+    const isJournaled = attempts.record(endedEntry(attempt, result, Date.now()));
+    workspaces?.release(key);
+    post({ kind: 'ended', ...key, result });
+
+    // The origin was told first, because it waits for the end. Acknowledging it to the runner is
+    // not urgent.
+    if (isJournaled) this.#options.runner()?.acknowledge(key);
+    retention.dropExpired();
+
+    if (!this.isIdle) return;
+    for (const resolve of this.#waitingForIdle.splice(0)) resolve();
+  }
+}
