@@ -2,6 +2,7 @@
 // their clones and make them anew, and a copy has to follow them, while a repository with anything
 // of the user's own never goes.
 import { listNames } from '../files/byte-files.ts';
+import type { ExchangeContext } from './exchange-context.ts';
 import { digestOf } from './git-files.ts';
 import type { Repository } from './repository.ts';
 
@@ -29,10 +30,12 @@ export function noteCopy(repository: Repository, fingerprint: string): void {
 }
 
 /**
- * Whether a round made this clone, and nothing but rounds has changed it since. It reads the
- * repository afresh.
+ * Whether the repository here is a clone that a round made, and that nothing but rounds has changed
+ * since. It reads the repository afresh, and fails if a clone is gone.
  */
-export function isUntouchedCopy(repository: Repository): boolean {
+export function isUntouchedCopy({ folder, isClone, repositories }: ExchangeContext): boolean {
+  if (!isClone) return false;
+  const repository = repositories.get(folder);
   const { files, gitDirs, workTree } = repository;
   const noted =
     gitDirs.shared === `${workTree}/.git` ? files.read(`${gitDirs.own}/${COPY_FILE}`) : null;

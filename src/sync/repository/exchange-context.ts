@@ -1,13 +1,19 @@
-// What a round hands to the exchange of each of its repositories.
+// What a round hands to the exchange of each of its repositories, and every step of that exchange
+// reads.
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import type { AgreedStates } from './agreed-states.ts';
-import type { GitLink } from './git-link.ts';
 import type { GitChange } from './git-shelf.ts';
+import type { NodeRepository } from './node-repository.ts';
 import type { Repositories } from './repositories.ts';
 
 export interface ExchangeContext {
+  /** The repository's folder below the project's root, which is ''. */
+  readonly folder: string;
+  readonly scanned: ScannedRepository;
+  /** All repositories here. */
   readonly repositories: Repositories;
-  readonly link: GitLink;
+  /** The repository of this folder there. */
+  readonly node: NodeRepository;
   readonly agreed: AgreedStates;
   readonly nodeName: string;
   /** Whether changes go both ways, only to the node, or to the node in the place of its own. */
@@ -29,3 +35,12 @@ export interface ExchangeContext {
 export type ScannedRepository = Readonly<
   Record<'here' | 'there', GitFingerprints[string] | undefined>
 >;
+
+/**
+ * Where a round puts the node's changes in git:
+ * - `checkout`: into the repository here, with its HEAD and index.
+ * - `other branch`: the user works on another branch than the node. The node's commits go into
+ *   their own branch, and what it has not committed goes on the shelf.
+ * - `shelf`: all of them are held until the user applies them.
+ */
+export type Destination = 'checkout' | 'other branch' | 'shelf';

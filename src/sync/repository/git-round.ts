@@ -9,12 +9,13 @@ import { type GitState, withDelta } from '../rules/git-state.ts';
 import { foldersAbove, type MaybeEntry } from '../rules/round/path-states.ts';
 import { AgreedStates, type Agreement, type GitAgreed } from './agreed-states.ts';
 import type { CommittedFile } from './committed-files.ts';
-import type { ExchangeContext, ScannedRepository } from './exchange-context.ts';
+import type { Destination, ExchangeContext, ScannedRepository } from './exchange-context.ts';
 import { Exchange } from './exchange.ts';
 import { describeFailure } from './failure.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { type GitCall, GitLink, LinkLost } from './git-link.ts';
 import { beforeOf, type GitChange, shownGit } from './git-shelf.ts';
+import { NodeRepository } from './node-repository.ts';
 import { matchingUserCommits } from './own-commits.ts';
 import { removeShelfRef } from './pinned-objects.ts';
 
@@ -108,13 +109,14 @@ export class GitRound {
     const context = {
       ...options,
       repositories,
-      link,
       agreed,
       notifyOnce: this.#notifyOnce.bind(this),
     };
 
     for (const { folder, mode, isClone, here, there } of changedRepositories(options, agreed)) {
-      const exchange = new Exchange({ ...context, mode, isClone }, folder, { here, there });
+      const node = new NodeRepository(link, folder, repositories);
+      const scanned = { here, there };
+      const exchange = new Exchange({ ...context, folder, scanned, node, mode, isClone });
       this.#exchanges.push(exchange);
 
       const name = [options.nodeName, mode, folder, here?.mark, there?.mark].join('\0');
@@ -128,10 +130,8 @@ export class GitRound {
    * must wait.
    */
   isOnOtherBranch(sourcesChangedThere: boolean): boolean {
-    return (
-      this.#exchanges.find(({ folder }) => folder === '')?.isOnOtherBranch(sourcesChangedThere) ??
-      false
-    );
+    const root = this.#exchanges.find(({ folder }) => folder === '');
+    return root?.isOnOtherBranch({ sourcesChangedThere }) ?? false;
   }
 
   /**
@@ -214,12 +214,11 @@ export class GitRound {
     readonly areProductsHeld?: boolean;
     readonly isOnOtherBranch: boolean;
   }): Promise<void> {
-    return this.#forEachRepo((exchange) =>
-      exchange.beforePlacing(
-        exchange.isClone ? areProductsHeld : isHeld,
-        isOnOtherBranch && exchange.folder === '',
-      ),
-    );
+    const destinationOf = ({ folder, isClone }: Exchange): Destination => {
+      if (isClone ? areProductsHeld : isHeld) return 'shelf';
+      return isOnOtherBranch && folder === '' ? 'other branch' : 'checkout';
+    };
+    return this.#forEachRepo((exchange) => exchange.beforePlacing(destinationOf(exchange)));
   }
 
   /**
@@ -230,7 +229,9 @@ export class GitRound {
   async afterPlacing(
     isDeleted: (folder: string) => boolean = () => false,
   ): Promise<{ isSettled: boolean; hasMovedHere: boolean }> {
-    await this.#forEachRepo((exchange) => exchange.afterPlacing(isDeleted(exchange.folder)));
+    await this.#forEachRepo((exchange) =>
+      exchange.afterPlacing({ isFolderDeleted: isDeleted(exchange.folder) }),
+    );
     const isSettled = this.#exchanges.every((exchange) => exchange.isSettled);
     return { isSettled, hasMovedHere: this.#exchanges.some((exchange) => exchange.hasMovedHere) };
   }

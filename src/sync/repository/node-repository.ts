@@ -46,7 +46,7 @@ export interface NodeSnapshot extends Snapshot {
   readonly identity: string;
 }
 
-interface NodeReading extends NodeSnapshot {
+export interface NodeReading extends NodeSnapshot {
   /** It is a linked work tree (git-worktree(1)). */
   readonly isLinked: boolean;
   /** The changed keys that may not come home. In the state they keep their agreed values. */
@@ -70,11 +70,13 @@ export class NodeRepository {
   }
 
   /**
-   * Reads the state there.
-   * @param acceptsAll is for a tree that is overwritten: none of its state comes home, and all of
-   *   it is to be replaced
+   * Reads the state there. `acceptsAll` is for a tree that is overwritten: none of its state comes
+   * home, and all of it is to be replaced.
    */
-  async read(agreed: NodeSnapshot | null, acceptsAll: boolean): Promise<NodeReading> {
+  async read(
+    agreed: NodeSnapshot | null,
+    { acceptsAll }: { readonly acceptsAll: boolean },
+  ): Promise<NodeReading> {
     const request = {
       kind: 'read',
       repository: this.#folder,
@@ -112,7 +114,7 @@ export class NodeRepository {
       z.boolean(),
     );
     if (!this.isPipelined && !(await made)) return null;
-    const read = this.read(null, false);
+    const read = this.read(null, { acceptsAll: false });
     await Promise.allSettled([made, read]);
     return (await made) ? read : null;
   }

@@ -26,8 +26,7 @@ const REFUSED_SHOWN_MAX = 10;
 
 /** @param keys those of the repository's state there that may not come home */
 export function reportRefused(
-  { nodeName, notifyOnce }: ExchangeContext,
-  folder: string,
+  { folder, nodeName, notifyOnce }: ExchangeContext,
   keys: readonly string[],
 ): void {
   const notifyOf = (names: readonly string[], text: string): void => {
@@ -57,7 +56,6 @@ export function reportRefused(
  */
 export function withoutRefused(
   context: ExchangeContext,
-  folder: string,
   { agreed, here, there }: GitStates,
 ): GitState {
   const ignoresLess = (patterns: string | null): boolean =>
@@ -72,7 +70,7 @@ export function withoutRefused(
   const shown = refused.map((key) =>
     key === EXCLUDE ? 'a looser info/exclude' : key.replace(CONFIG, REFUSED),
   );
-  reportRefused(context, folder, shown);
+  reportRefused(context, shown);
 
   const reversal: GitDelta = refused.map((key) => [key, agreed.get(key) ?? null]);
   return withDelta(there, reversal);
@@ -83,8 +81,7 @@ export function withoutRefused(
  * file travel.
  */
 export function noteNewIndexEntries(
-  { repositories, nodeName, notify, withheld }: ExchangeContext,
-  folder: string,
+  { folder, repositories, nodeName, notify, withheld }: ExchangeContext,
   { agreed, here, there }: GitStates,
 ): void {
   const added = deltaOf(agreed, there)
