@@ -47,7 +47,7 @@ export interface JobProject extends Scanned {
   /** This is set if the job is an item of a batch. */
   readonly item: Demand['item'];
   readonly scan: ScanRequest;
-  /** The nodes that had a tree at the scan. `survey.warm` lists their costs in the same order. */
+  /** The nodes that had a tree at the scan. The survey lists their costs in the same order. */
   readonly nodesWithTree: readonly NodeId[];
   /**
    * The steps that would install all dependencies. `dependenciesTo` tells which of them a given

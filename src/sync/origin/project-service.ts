@@ -229,7 +229,7 @@ export class ProjectService {
       return scanned;
     }
 
-    // The install could be planned at the first scan, so `needs_prepare` means a change since then.
+    // The first scan accepted the dependencies, so `needs_prepare` means a change since then.
     const { code, message } = scanned.error;
     return err({ code: code === 'needs_prepare' ? 'unstable' : code, message });
   }

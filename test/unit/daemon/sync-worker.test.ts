@@ -63,7 +63,7 @@ it.runIf(thorough)(
       expect(
         await thread.files.survey({ scan, isBusy: false, budget: null, nodesWithTree: [] }),
       ).toMatchObject({
-        value: { cold: { withBuilds: { bytes: 5_000_008 } } },
+        value: { costsWithoutTree: { withBuilds: { bytes: 5_000_008 } } },
       });
       const opened = await thread.files.open({
         job,

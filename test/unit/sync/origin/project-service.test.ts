@@ -167,7 +167,7 @@ test.each(['cd ~/NAME && make', 'cc "$HOME/NAME/a.c"'])(
 test('automatic routing stays with ignored files that are too large to be sent unasked', async () => {
   const rig = new Rig();
   const data = { path: 'data', files: 2, bytes: 3 * 2 ** 30 };
-  rig.scan = ok({ ...SURVEY, cold: lacking(3000, [data]) });
+  rig.scan = ok({ ...SURVEY, costsWithoutTree: lacking(3000, [data]) });
   const terms = await rig.terms();
   expect(terms?.staysHere).toMatchObject({
     code: 'products',
@@ -186,7 +186,7 @@ test('a large build folder counts only for nodes to which it passes, and a pause
   rig.scan = ok({
     ...SURVEY,
     costsWithoutTree: { ...SURVEY.costsWithoutTree, withBuilds },
-    warm: [{ ...lacking(7), pauseReason: 'a rebase is under way' }],
+    costsWithTree: [{ ...lacking(7), pauseReason: 'a rebase is under way' }],
   });
   const terms = await rig.terms();
   expect(terms?.staysHere).toBeNull();
@@ -201,7 +201,7 @@ test('a large build folder counts only for nodes to which it passes, and a pause
 
 test('the bytes to send are those that a node lacks, and the node with the products is reported', async () => {
   const rig = new Rig();
-  rig.scan = ok({ ...SURVEY, warm: [lacking(7)] });
+  rig.scan = ok({ ...SURVEY, costsWithTree: [lacking(7)] });
   rig.registry.noteSent(rig.project, WARM);
   rig.registry.setProductsAt(rig.project, { node: WARM, what: 'dist', paths: ['dist'] });
   const terms = await rig.terms();
