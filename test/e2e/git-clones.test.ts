@@ -103,6 +103,14 @@ describe('between nodes of this release', () => {
     await run('test ! -e build');
   });
 
+  it('a clone that a command makes anew comes home although another of its changes is held', async () => {
+    await run(fetchContent('v1'));
+    const ran = await run(`rm -rf build; ${fetchContent('v2')}; echo {} > .mcp.json`);
+    expect(ran.changes.held_back).toEqual(['.mcp.json']);
+    expect(ran.notices).toEqual([expect.stringContaining('.mcp.json')]);
+    expect(here(`${FETCHED}; git tag`)).toBe('\nv2\nv2\n');
+  });
+
   it('`rm -rf build` here removes the clone there, too', async () => {
     here(fetchContent('v1'));
     expect((await run(FETCHED)).stdout).toBe('\nv1\n');

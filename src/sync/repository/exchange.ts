@@ -53,7 +53,7 @@ const UNKNOWN: There = { kind: 'unknown' };
  */
 export class Exchange {
   readonly #context: ExchangeContext;
-  readonly #incoming: IncomingChanges;
+  #incoming: IncomingChanges;
   /** The repository here as it was last read or changed; null if there is none. */
   #here: Snapshot | null = null;
   #there: There = UNKNOWN;
@@ -249,6 +249,8 @@ export class Exchange {
       repositories.remove(folder);
       this.#here = null;
       this.#there = UNKNOWN;
+      // The objects that an earlier step may have fetched went with the copy.
+      this.#incoming = new IncomingChanges(this.#context);
     } else {
       this.#agreed = checkoutOf(this.#here.state);
     }
