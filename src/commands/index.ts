@@ -21,7 +21,7 @@ export {
   knowsContext,
   captureContext,
   earlyTunnelNotice,
-  lackingNotices,
+  lostContextPhrases,
   withZoneVariable,
 } from './environment/job-context.ts';
 export { environmentHere, jobEnvironment, maySet } from './environment/job-environment.ts';

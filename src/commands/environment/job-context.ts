@@ -360,7 +360,7 @@ export const knowsContext = (link: { readonly protocol?: number } | null): boole
  * The notice that lists what the command does not get, because the node at the end of `link` is too
  * old for it.
  */
-export function lackingNotices(
+export function lostContextPhrases(
   context: JobContext,
   command: Command,
   link: { readonly protocol?: number },

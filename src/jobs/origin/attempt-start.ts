@@ -2,7 +2,7 @@
 import {
   isPortNotice,
   knowsContext,
-  lackingNotices,
+  lostContextPhrases,
   withZoneVariable,
 } from '../../commands/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
@@ -122,12 +122,15 @@ function nodeNotices(
   { active, place, link }: LinkedAttempt,
   { context, variables }: Inheritance,
 ): string[] {
-  const phrases = [
-    ...(place.differs ?? []),
-    ...lackingNotices(context ?? {}, active.spec.command, link),
-    ...lostVariablePhrases(link, variables?.odd_env),
+  const phrasesOnDifferences = place.differs ?? [];
+  const unusuallyNamedVariables = variables?.odd_env;
+  const phrasesOnOldRelease = [
+    ...lostContextPhrases(context ?? {}, active.spec.command, link),
+    ...lostVariablePhrases(link, unusuallyNamedVariables),
   ];
-  return phrases.map((phrase) => `${place.name} ${phrase}`);
+  return [...phrasesOnDifferences, ...phrasesOnOldRelease].map(
+    (phrase) => `${place.name} ${phrase}`,
+  );
 }
 
 /** Has the output searched for the names of withheld variables, and for ports that are taken. */

@@ -69,17 +69,18 @@ function adaptedToRelease(
 }
 
 /**
- * Removes the tunnels back for local ports that are forwarded to `node`: their servers run on that
- * node already.
+ * A job reaches the origin's servers through tunnels. This leaves out the ports that only lead on
+ * to the same port on `node`, where the job finds their servers without a tunnel.
  */
 export function contextForNode(
-  { ports }: OriginParts,
+  parts: OriginParts,
   node: NodeId,
   context: JobContext | undefined,
 ): JobContext | undefined {
   if (context?.ports === undefined) return context;
 
-  const isForwarded = (port: number): boolean => ports?.origin.isForwardedTo(node, port) ?? false;
-  const back = context.ports.back.filter((port) => !isForwarded(port));
-  return { ...context, ports: { ...context.ports, back } };
+  const leadsToNode = (port: number): boolean =>
+    parts.ports?.origin.isForwardedTo(node, port) ?? false;
+  const tunnelledToOrigin = context.ports.back.filter((port) => !leadsToNode(port));
+  return { ...context, ports: { ...context.ports, back: tunnelledToOrigin } };
 }

@@ -125,6 +125,11 @@ export class Receipts {
     return ids.map((id) => this.#lines(id)[0] ?? '');
   }
 
+  /** Call this once no intention is open that a receipt could settle. */
+  deleteAll(): void {
+    this.readAndPrune([]);
+  }
+
   #ids(): string[] {
     return ifThere(() => readdirSync(this.#folder)) ?? [];
   }

@@ -165,7 +165,7 @@ export class Exchange {
    * For each given path that the node's commits changed, returns its file in the node's HEAD, or
    * null if deleted.
    */
-  async committed(paths: readonly string[]): Promise<Map<string, CommittedFile | null>> {
+  async changesOfNodeCommits(paths: readonly string[]): Promise<Map<string, CommittedFile | null>> {
     const { folder, repositories } = this.#context;
     const sides = this.#sides;
     if (sides === null) return new Map();

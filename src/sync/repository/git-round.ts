@@ -164,10 +164,10 @@ export class GitRound {
    * For each given path that the node's commits changed, returns its file in the last commit, or
    * null if deleted.
    */
-  async committed(paths: readonly string[]): Promise<Map<string, CommittedFile | null>> {
+  async changesOfNodeCommits(paths: readonly string[]): Promise<Map<string, CommittedFile | null>> {
     let files = new Map<string, CommittedFile | null>();
     await this.#forEachRepo(async (exchange) => {
-      if (exchange.folder === '') files = await exchange.committed(paths);
+      if (exchange.folder === '') files = await exchange.changesOfNodeCommits(paths);
     });
     return files;
   }

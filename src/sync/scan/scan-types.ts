@@ -77,5 +77,5 @@ export interface ScanHere extends Scan {
    * Whether this ignored root, which need not exist here, is a folder of dependencies whose files
    * are listed.
    */
-  isInstalled(ignoredRoot: string): boolean;
+  isDependencyFolder(ignoredRoot: string): boolean;
 }

@@ -92,7 +92,7 @@ function pathQueries(
   scan: Scan,
   classifier: PathClassifier,
   scopeIn: ScopeIn,
-): Pick<ScanHere, 'ignoredRootOf' | 'leavesOut' | 'isInstalled'> {
+): Pick<ScanHere, 'ignoredRootOf' | 'leavesOut' | 'isDependencyFolder'> {
   return {
     ignoredRootOf: (path, isFolder) => {
       const entry = scan.entries.get(path);
@@ -110,7 +110,7 @@ function pathQueries(
       const { excluded, isEntered } = classifier.folder(scope, path);
       return excluded !== null && !isEntered;
     },
-    isInstalled: (ignoredRoot) =>
+    isDependencyFolder: (ignoredRoot) =>
       !scan.excluded.has(ignoredRoot) && scopeIn(ignoredRoot).listsDependencies,
   };
 }

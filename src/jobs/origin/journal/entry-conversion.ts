@@ -88,16 +88,16 @@ export const termsOf = ({ spec, parent }: OpenEntry): JobTerms => ({
   isOfBatch: spec.batch !== undefined,
 });
 
-export function restoredOf(entry: OpenEntry, submission: Submission): RestoredJob {
-  const { place, lost_at: lostAt } = entry;
+export function restoredOf(entry: OpenEntry, prepared: Omit<Submission, 'terms'>): RestoredJob {
+  const { place: placeOfRunningAttempt, lost_at: placeOfLostAttempt } = entry;
   return {
-    submission: { ...submission, terms: termsOf(entry) },
+    submission: { ...prepared, terms: termsOf(entry) },
     attempt: entry.attempt,
-    place: place === null ? null : placeOf(place),
+    place: placeOfRunningAttempt && placeOf(placeOfRunningAttempt),
     cancelAsked: entry.cancel_asked,
     reruns: entry.reruns,
     avoided: entry.avoided,
-    lostAt: lostAt === null ? null : placeOf(lostAt),
+    lostPlace: placeOfLostAttempt && placeOf(placeOfLostAttempt),
     queueMs: entry.queue_ms,
   };
 }

@@ -122,8 +122,10 @@ export function lateRecordOf(
   ended: JobEnded,
   { finishedMs, cancelAsked }: Pick<RecordContext, 'finishedMs' | 'cancelAsked'>,
 ): JobRecord {
-  const wasEndedByExecutor = ended.outcome.kind === 'cancelled' && !cancelAsked;
-  const end = wasEndedByExecutor
+  // A job that its executor has cancelled counts as lost: exit code 130 would blame the user.
+  const wasCancelledUnasked = ended.outcome.kind === 'cancelled' && !cancelAsked;
+  const stillValidNotices = withoutApplyAdvice(record).notices;
+  const end = wasCancelledUnasked
     ? lostEnd(executorDownText(place.name))
     : endOfOutcome(ended.outcome, place);
   return {
@@ -135,7 +137,7 @@ export function lateRecordOf(
     reason: end.reason,
     error: boundedError(end),
     notices: boundedNotices([
-      ...withoutApplyAdvice(record).notices,
+      ...stillValidNotices,
       'how it ended was unknown at first and came to be known later',
     ]),
     stdout_bytes: ended.stdout_bytes,

@@ -68,9 +68,9 @@ export class AttemptWatch {
    * that is in reach.
    */
   onRestore(restored: RestoredJob, nowMs: number): void {
-    const { submission, attempt, reruns, avoided, lostAt, place } = restored;
+    const { submission, attempt, reruns, avoided, lostPlace, place } = restored;
     const submittedAtMs = nowMs - restored.queueMs;
-    const known = { attempt, reruns, avoided, lostAt, route: place?.route ?? '', submittedAtMs };
+    const known = { attempt, reruns, avoided, lostPlace, route: place?.route ?? '', submittedAtMs };
     const patience = { patientUntilMs: nowMs + this.#shared.timings.restoreMs, wasPlaceable: true };
     const job = this.#search.enqueue(submission, { ...known, ...patience }, nowMs);
     if (place === null) {
@@ -457,7 +457,7 @@ export class AttemptWatch {
     if ((this.#shared.options.rerunObstacle?.(id) ?? null) !== null) return false;
     const text = `attempt ${job.attempt} on ${at.name}: ${message}`;
     const next = withAvoided(
-      { ...job, reruns: [...job.reruns, text], lostAt: at, attempt: job.attempt + 1 },
+      { ...job, reruns: [...job.reruns, text], lostPlace: at, attempt: job.attempt + 1 },
       at.node,
     );
     if (!this.#search.isPlaceable(next, nowMs)) return false;

@@ -39,7 +39,7 @@ export interface OriginJob {
    * Where the last lost attempt ran, or null. If no node can take the job again, the job's outcome
    * is unknown.
    */
-  readonly lostAt: AttemptPlace | null;
+  readonly lostPlace: AttemptPlace | null;
   /**
    * Until this time the job waits even if no node can take it. Set after a restart, or a link lost
    * during a sync.

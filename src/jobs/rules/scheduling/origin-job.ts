@@ -165,7 +165,7 @@ export interface RestoredJob {
   readonly cancelAsked: boolean;
   readonly reruns: readonly string[];
   readonly avoided: readonly NodeId[];
-  readonly lostAt: AttemptPlace | null;
+  readonly lostPlace: AttemptPlace | null;
   readonly queueMs: number;
 }
 

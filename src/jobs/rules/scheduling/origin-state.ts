@@ -170,10 +170,10 @@ export class OriginState {
     rejected: readonly Rejection[],
     nowMs: number,
   ): void {
-    const { lostAt } = job;
-    if (lostAt !== null) {
+    const { lostPlace } = job;
+    if (lostPlace !== null) {
       const text = `${job.reruns.at(-1) ?? ''}; it was not run again: ${message}`;
-      return this.finish(job, { kind: 'unknown', place: lostAt, message: text }, nowMs);
+      return this.finish(job, { kind: 'unknown', place: lostPlace, message: text }, nowMs);
     }
     this.finish(job, { kind: 'refused', code, message, rejected }, nowMs);
   }

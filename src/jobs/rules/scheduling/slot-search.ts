@@ -86,7 +86,7 @@ export class SlotSearch {
       syncFailures: new Map(),
       avoided: [],
       reruns: [],
-      lostAt: null,
+      lostPlace: null,
       patientUntilMs: nowMs,
       impossibleSinceMs: null,
       wasPlaceable: false,

@@ -48,7 +48,8 @@ export interface LargeCopy extends Piece {
 
 /** A stretch of the file that is either sent or copied from the receiver's own file. */
 interface Run {
-  readonly piece: Piece;
+  /** Where the bytes are read: at the receiver if they are reused, and else at the sender. */
+  readonly source: Piece;
   readonly isReused: boolean;
 }
 
@@ -74,7 +75,7 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
 
   const stage = async (step: Step, bytes: Uint8Array): Promise<void> => {
     // The receiver copies a piece from its own file, and takes a number of bytes from the body.
-    const parts = step.isReused ? piecesOf(step.piece, BATCH_BYTES) : [bytes.length];
+    const parts = step.isReused ? piecesOf(step.source, BATCH_BYTES) : [bytes.length];
     const call = to.stage(name, step.stagedOffset, parts, bytes);
     hasher?.update(bytes);
     await writes.add(call, (isStaged) => {
@@ -84,7 +85,7 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
   };
 
   for (const step of stepsOf(runs, stagedBytes)) {
-    const read = step.isReused ? Promise.resolve([NO_BYTES]) : from.read([step.piece]);
+    const read = step.isReused ? Promise.resolve([NO_BYTES]) : from.read([step.source]);
     await reads.add(read, async ([bytes = null]) => {
       if (bytes === null) hasFailed = true;
       else if (!hasFailed) await stage(step, bytes);
@@ -99,10 +100,10 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
 
 /** Plans which stretches of the file are sent, and which the receiver has. */
 async function planRuns({ from, to, path, offset, size, reusable }: LargeCopy): Promise<Run[]> {
-  const sendAll = [{ piece: { path, offset, size }, isReused: false }];
+  const sendAll = [{ source: { path, offset, size }, isReused: false }];
   if (reusable === null) return sendAll;
   if (reusable.hasWantedContent)
-    return [{ piece: { path: reusable.path, offset, size }, isReused: true }];
+    return [{ source: { path: reusable.path, offset, size }, isReused: true }];
 
   const [senderChunks, receiverChunks] = await Promise.all([
     from.chunks(path),
@@ -119,7 +120,7 @@ async function planRuns({ from, to, path, offset, size, reusable }: LargeCopy): 
     const source = isReused
       ? { path: reusable.path, offset: receiverOffset }
       : { path, offset: senderOffset };
-    appendRun(runs, { piece: { ...source, size: chunk.size }, isReused });
+    appendRun(runs, { source: { ...source, size: chunk.size }, isReused });
     senderOffset += chunk.size;
   }
   return runs;
@@ -136,10 +137,10 @@ function appendRun(runs: Run[], run: Run): void {
   const continuesLast =
     last !== undefined &&
     last.isReused === run.isReused &&
-    last.piece.offset + last.piece.size === run.piece.offset;
+    last.source.offset + last.source.size === run.source.offset;
   if (continuesLast) {
-    const size = last.piece.size + run.piece.size;
-    runs[runs.length - 1] = { ...last, piece: { ...last.piece, size } };
+    const size = last.source.size + run.source.size;
+    runs[runs.length - 1] = { ...last, source: { ...last.source, size } };
   } else {
     runs.push(run);
   }
@@ -148,20 +149,21 @@ function appendRun(runs: Run[], run: Run): void {
 /** Cuts the runs into one step for each call, and skips the bytes that are staged already. */
 function* stepsOf(runs: readonly Run[], stagedBytes: number): Generator<Step> {
   let stagedOffset = stagedBytes;
-  let runStart = 0;
+  let stagedRunStart = 0;
   let sentBytes = 0;
-  for (const { piece, isReused } of runs) {
-    const runEnd = runStart + piece.size;
-    while (stagedOffset < runEnd) {
+  for (const { source, isReused } of runs) {
+    const stagedRunEnd = stagedRunStart + source.size;
+    while (stagedOffset < stagedRunEnd) {
       const bytesMax = isReused ? REUSED_BYTES_MAX : pieceBytesAfter(sentBytes);
-      const size = Math.min(runEnd - stagedOffset, bytesMax);
-      const offset = piece.offset + stagedOffset - runStart;
-      yield { piece: { path: piece.path, offset, size }, isReused, stagedOffset };
+      const doneOfRun = stagedOffset - stagedRunStart;
+      const size = Math.min(source.size - doneOfRun, bytesMax);
+      const offset = source.offset + doneOfRun;
+      yield { source: { path: source.path, offset, size }, isReused, stagedOffset };
 
       stagedOffset += size;
       if (!isReused) sentBytes += size;
     }
-    runStart = runEnd;
+    stagedRunStart = stagedRunEnd;
   }
 }
 

@@ -123,7 +123,9 @@ function remakeableIn({ request }: RoundParts, { scans, states }: Situation): st
   const leftOut = remakeableLeftOut(scans.there, request.prepared).filter(
     (path) => !isSelfChecking(path),
   );
-  const sent = ignoredRootsIn(scans.there.entries).filter((path) => scans.here.isInstalled(path));
+  const sent = ignoredRootsIn(scans.there.entries).filter((path) =>
+    scans.here.isDependencyFolder(path),
+  );
   return [...leftOut, ...sent, ...states.unportable];
 }
 

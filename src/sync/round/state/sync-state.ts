@@ -173,18 +173,15 @@ export class SyncState {
     for (const map of [...this.#maps, this.#facts]) map.flush();
   }
 
-  /** Forgets all that was agreed. The round counter and the account of the last round stay. */
-  clear(): void {
-    const { atMs, lastJobs, count, nextCount, isRestored, lastTerms } = this.facts;
-    this.#facts.set(FACTS_KEY, {
-      ...NO_FACTS,
-      atMs,
-      lastJobs,
-      count,
-      nextCount,
-      isRestored,
-      lastTerms,
-    });
+  /**
+   * Forgets all but the history of rounds. What was agreed, pending or in doubt goes, and so do a
+   * pause and a notice that waits for a command.
+   */
+  startAnew(): void {
+    const { atMs, lastJobs, lastTerms, count, nextCount, isRestored } = this.facts;
+    const lastRound = { atMs, lastJobs, lastTerms };
+    const detectionOfRestores = { count, nextCount, isRestored };
+    this.#facts.set(FACTS_KEY, { ...NO_FACTS, ...lastRound, ...detectionOfRestores });
     this.#facts.flush();
     for (const map of this.#maps) map.clear();
   }

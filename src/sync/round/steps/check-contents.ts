@@ -83,7 +83,7 @@ function filesToCheck({ states, scans }: Situation): {
   const ruleFiles = changes.filter(
     (path) =>
       RULE_FILES.has(lowerCaseNameOf(path)) &&
-      !scans.here.isInstalled(states.ignoredRootOf(path) ?? ''),
+      !scans.here.isDependencyFolder(states.ignoredRootOf(path) ?? ''),
   );
   const possibleSettings = changes.filter(
     (path) =>

@@ -31,6 +31,9 @@ interface CachedScope {
   readonly scope: RoundScope;
 }
 
+/** Storing this removes a path from the agreed state. */
+const NOT_AGREED = null;
+
 /** Each tree's last scope, if it had no differences, so that an idle round compares no paths. */
 const idleScopes = new WeakMap<SyncState, CachedScope>();
 
@@ -81,8 +84,8 @@ export async function compareAndMendAgreedState(
 }
 
 /**
- * Starts an agreed state: the tree's files count as older versions from here, except those that
- * jobs changed.
+ * Starts an agreed state from the tree's files, so that the project's versions replace them. Files
+ * that jobs changed are left out of it, so that they count as new in the tree.
  */
 function resetAgreedState({ request, syncState }: RoundParts, { here, there }: Scans): void {
   const keepsChangesThere = request.kind !== 'overwrite';
@@ -91,23 +94,22 @@ function resetAgreedState({ request, syncState }: RoundParts, { here, there }: S
   // If a first round was interrupted, the paths that it had placed stay agreed.
   const isResumed = keepsChangesThere && syncState.facts.unfinishedFirstRound === identities;
   const placedEarlier = new Map(isResumed ? syncState.agreed.all : []);
-  syncState.clear();
+  syncState.startAnew();
   syncState.update({ unfinishedFirstRound: identities });
 
-  // The node may have installed dependencies itself, so they don't count as changes of a job.
+  // The executor may have installed dependencies itself, so they don't count as changes of a job.
   const isDependency = (path: string): boolean =>
-    here.isInstalled(ignoredRootOfEntry(there.entries.get(path)) ?? '');
-  // The tree tells which paths have changed since all its changes last came home.
-  const changedByJobs = new Set(
-    keepsChangesThere ? there.newer.filter((path) => !isDependency(path)) : [],
-  );
-  // This node remembers of which ignored folders the tree has the newest version.
+    here.isDependencyFolder(ignoredRootOfEntry(there.entries.get(path)) ?? '');
+  const changedSinceLastReturn = keepsChangesThere ? there.newer : [];
+  const changedByJobs = new Set(changedSinceLastReturn.filter((path) => !isDependency(path)));
+  // The origin remembers of which ignored folders the tree has the newest version.
   const foldersNewerThere = new Set(keepsChangesThere ? request.foldersNewerThere : []);
 
   for (const folder of foldersNewerThere) syncState.pending.set(folder, true);
   for (const [path, entry] of there.entries) {
     const isNewerThere = changedByJobs.has(path) || isWithin(path, foldersNewerThere);
-    syncState.agreed.set(path, isNewerThere ? (placedEarlier.get(path) ?? null) : entry);
+    const agreed = isNewerThere ? placedEarlier.get(path) : entry;
+    syncState.agreed.set(path, agreed ?? NOT_AGREED);
   }
   syncState.flush();
 }
@@ -189,7 +191,7 @@ function scannedProjectOf(scan: ScanHere): ScannedProject {
     foldsNames: scan.foldsNames,
     ignoredRootOf: scan.ignoredRootOf.bind(scan),
     leavesOut: scan.leavesOut.bind(scan),
-    isInstalled: scan.isInstalled.bind(scan),
+    isDependencyFolder: scan.isDependencyFolder.bind(scan),
   };
 }
 

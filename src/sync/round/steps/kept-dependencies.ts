@@ -36,7 +36,7 @@ function travels(request: RoundRequest, folder: string): boolean {
 const dependencyFoldersOf = (here: ScanHere): string[] =>
   here.facts.dependencies
     .map(({ folder }) => bytesOfText(folder))
-    .filter((folder) => here.isInstalled(folder));
+    .filter((folder) => here.isDependencyFolder(folder));
 
 /**
  * The folders of dependencies that the tree installed itself. Syncing them file by file would mix
@@ -69,7 +69,7 @@ export function withoutUnsyncedDependencies(
   const ownInstallsThere = installedThere(parts, here, there);
   const isUnsyncedDependency = (folder: string | null): boolean =>
     folder !== null &&
-    here.isInstalled(folder) &&
+    here.isDependencyFolder(folder) &&
     (!travels(parts.request, folder) || ownInstallsThere.includes(folder));
   return {
     ...here,

@@ -112,22 +112,23 @@ export async function writeHere(
 
   // An intention for the project goes into the store's own log, not into that of a tree.
   const logOwner = store;
-  const call = intendedCall(store, logOwner, purpose);
+  const { id, intend, conclude } = intendedCall(store, logOwner, purpose);
   const results = await placeOn(
     store.endpoint,
-    { ...call, placings, body: NO_BYTES, areClocksApart },
+    { id, intend, placings, body: NO_BYTES, areClocksApart },
     whyExpendable,
   );
 
   const unplaced: Unplaced = new Map();
   for (const [at, { path, seen, entry }] of placings.entries()) {
     const result = results[at] ?? CHANGED_MEANWHILE;
-    if (result !== true) unplaced.set(path, result);
+    const isPlaced = result === true;
+    if (!isPlaced) unplaced.set(path, result);
     else if (!getsOnlyNewTime(seen, entry)) report.notePlaced(path, seen, entry);
   }
 
-  call.conclude(placings, results);
-  store.endpoint.receipts.readAndPrune([]);
+  conclude(placings, results);
+  store.endpoint.receipts.deleteAll();
   return unplaced;
 }
 

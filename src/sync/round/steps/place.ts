@@ -138,7 +138,8 @@ function mustLeaveTree(
   const isExcludedByOption = whyExcluded === 'option';
   // After `npm link`, the published package must not stand in for the linked one.
   const isLinkedPackage =
-    whyExcluded === 'outward' && situation.scans.here.isInstalled(ignoredRootOfEntry(sent) ?? '');
+    whyExcluded === 'outward' &&
+    situation.scans.here.isDependencyFolder(ignoredRootOfEntry(sent) ?? '');
   return isTreeIdle(situation) && (isExcludedByOption || isLinkedPackage);
 }
 

@@ -31,7 +31,7 @@ import { Fetcher } from '../contents/fetcher.ts';
 import type { ShelfWriter } from '../shelving/shelf-writer.ts';
 import type { Compared, RoundParts, Scans, Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
-import { safeRenames, withoutHeldPaths } from './safe-renames.ts';
+import { safeRenames, renamesThatBypassNoHold } from './safe-renames.ts';
 import { shelve, withoutConflicts } from './shelve-versions.ts';
 
 /**
@@ -188,7 +188,7 @@ async function renameFoldersHere(
 ): Promise<Rename[]> {
   const renamedThere = renamedFolders(situation.states, 'there');
   const safe = safeRenames(parts, situation, 'here', renamedThere);
-  const allowed = await withoutHeldPaths(parts, situation, safe);
+  const allowed = await renamesThatBypassNoHold(parts, situation, safe);
   if (allowed.length === 0) return [];
 
   const made = await renameHereWithUndo(parts, situation, allowed, shelfWriter);

@@ -37,8 +37,11 @@ import { gatherHoldRules } from './hold-changes.ts';
  * put a copy into the old folder, if anything keeps that in being, and the next round would carry
  * the old name back.
  */
-const needsRealRename = ({ scans }: Situation, on: EndpointName, rename: Rename): boolean =>
-  scans[on].foldsNames && isRespelling(rename);
+const isRespellingOnFoldingDisk = (
+  { scans }: Situation,
+  on: EndpointName,
+  rename: Rename,
+): boolean => scans[on].foldsNames && isRespelling(rename);
 
 /**
  * Keeps the renames that may be made on the endpoint `on`. A notice names the others if no copy can
@@ -64,7 +67,7 @@ export function safeRenames(
   );
 
   const impossible = renames.filter(
-    (rename) => needsRealRename(situation, on, rename) && !safe.includes(rename),
+    (rename) => isRespellingOnFoldingDisk(situation, on, rename) && !safe.includes(rename),
   );
   reportOldSpellings(parts, on, impossible);
   return safe;
@@ -93,8 +96,8 @@ function mayFolderMove(situation: Situation, on: EndpointName, rename: Rename): 
   if (ignoredRoot === null) return isSource(states, rename.to);
   if (states.ignoredRootOf(rename.to) !== renamedPath(ignoredRoot, rename)) return false;
 
-  const isMadeByTool = states.builds.has(ignoredRoot) || scans.here.isInstalled(ignoredRoot);
-  return !isMadeByTool || needsRealRename(situation, on, rename);
+  const isMadeByTool = states.builds.has(ignoredRoot) || scans.here.isDependencyFolder(ignoredRoot);
+  return !isMadeByTool || isRespellingOnFoldingDisk(situation, on, rename);
 }
 
 /**
@@ -136,7 +139,7 @@ function unsafeMovesThere(
     const wouldBreak =
       isVirtualEnv(move.from) &&
       there.running.length === 0 &&
-      !needsRealRename(situation, 'there', move);
+      !isRespellingOnFoldingDisk(situation, 'there', move);
     return leavesOut(here, move.to) && !wouldBreak;
   };
   const becomesSource = ({ from, to, value }: Moved<Entry>): boolean =>
@@ -206,8 +209,8 @@ export function staysExcluded(
   );
 }
 
-/** Keeps only the renames in which no path would be held. */
-export async function withoutHeldPaths(
+/** Keeps the renames that can't bring a file into use here without the user's consent. */
+export async function renamesThatBypassNoHold(
   parts: RoundParts,
   situation: Situation,
   renames: readonly Rename[],
@@ -216,19 +219,20 @@ export async function withoutHeldPaths(
 
   const held = await heldPathsWith(parts, situation, renames);
   const atOrAboveHeld = new Set(held.flatMap((path) => [path, ...foldersAbove(path)]));
+  const isHeld = (path: string): boolean => held.includes(path);
+  const isOrContainsHeld = (path: string): boolean => atOrAboveHeld.has(path);
 
   return renames.filter((rename) => {
     const { from, to } = rename;
-    // Programs here find the same files by either spelling, so what is held within the folder can
-    // be held afterwards.
-    if (needsRealRename(situation, 'here', rename))
-      return !held.includes(from) && !held.includes(to);
-    if (atOrAboveHeld.has(from) || atOrAboveHeld.has(to)) return false;
+    // Programs here find the same files by either spelling, so the rename exposes nothing. Changes
+    // within the folder are still held by the steps that follow.
+    if (isRespellingOnFoldingDisk(situation, 'here', rename)) return !isHeld(from) && !isHeld(to);
+    if (isOrContainsHeld(from) || isOrContainsHeld(to)) return false;
 
-    // A source that gets a dot name may be a tool's settings. Its content must be checked, so it is
-    // copied instead.
-    const getsDotName = fromDotName(to) !== null && isSource(situation.states, to);
-    return !getsDotName;
+    // A source at or below a dot name may be a tool's settings. Its content must be checked, so it
+    // is copied instead.
+    const movesToDotName = fromDotName(to) !== null;
+    return !(movesToDotName && isSource(situation.states, to));
   });
 }
 

@@ -106,7 +106,7 @@ function startAnewIfFolderWasReplaced({ request, syncState }: RoundParts, here: 
       `${scan.project.root} is another folder than the one that was sent to ${nodeName}`,
     );
 
-  syncState.clear();
+  syncState.startAnew();
   return true;
 }
 

@@ -193,7 +193,7 @@ async function shelveHeldChanges(
   }
 }
 
-/** What the node's commits hold at some paths. */
+/** What the node's new commits leave at each path that they change; undefined if they delete it. */
 type CommittedVersions = ReadonlyMap<string, MaybeEntry>;
 
 /** Reads these paths from the node's commits, and stores their contents. */
@@ -202,18 +202,19 @@ async function committedVersions(
   git: GitRound,
   paths: readonly string[],
 ): Promise<CommittedVersions> {
-  const files = paths.length === 0 ? [] : await git.committed(paths);
+  const changedByCommits = paths.length === 0 ? [] : await git.changesOfNodeCommits(paths);
 
   const entries = new Map<string, MaybeEntry>();
-  for (const [path, file] of files) {
-    entries.set(path, file === null ? undefined : keepBlob(store, file.mode, file.content));
+  for (const [path, file] of changedByCommits) {
+    const isDeleted = file === null;
+    entries.set(path, isDeleted ? undefined : storeBlobAsEntry(store, file.mode, file.content));
   }
 
   store.contents.flush();
   return entries;
 }
 
-function keepBlob({ contents }: ProjectStore, gitMode: number, content: Uint8Array): Entry {
+function storeBlobAsEntry({ contents }: ProjectStore, gitMode: number, content: Uint8Array): Entry {
   if (gitMode === LINK_MODE)
     return { kind: 'link', target: Buffer.from(content).toString('latin1') };
 

@@ -47,7 +47,7 @@ export interface ScannedProject extends ScannedEndpoint {
    * Whether this ignored root holds installed dependencies. These count neither as a build nor
    * against the budget.
    */
-  isInstalled(ignoredRoot: string): boolean;
+  isDependencyFolder(ignoredRoot: string): boolean;
 }
 
 /** Limits for the ignored files that one round transfers. */
@@ -169,7 +169,7 @@ function findBuilds(
   for (const side of [here, there]) {
     for (const path of builtFilesIn(side.entries)) {
       const ignoredRoot = ignoredRootOf(path);
-      if (ignoredRoot !== null && !here.isInstalled(ignoredRoot)) builds.add(ignoredRoot);
+      if (ignoredRoot !== null && !here.isDependencyFolder(ignoredRoot)) builds.add(ignoredRoot);
     }
   }
   return builds;
@@ -221,7 +221,7 @@ function dropOverBudget(
   budget: Budget | null,
 ): readonly IgnoredFileSet[] {
   const fileSets = ignoredFileSetsOf(states, states.changed).filter(
-    ({ name }) => !here.isInstalled(name),
+    ({ name }) => !here.isDependencyFolder(name),
   );
   const overBudget = setsOverBudget(fileSets, budget);
   const paths = overBudget.flatMap((fileSet) => fileSet.paths);

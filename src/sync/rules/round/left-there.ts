@@ -50,7 +50,7 @@ export interface LeftFiles {
 interface RulesHere {
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
   leavesOut(path: string, isFolder: boolean): boolean;
-  isInstalled(ignoredRoot: string): boolean;
+  isDependencyFolder(ignoredRoot: string): boolean;
 }
 
 /** What tells the writes of jobs from older files. */
@@ -124,7 +124,7 @@ function reasonFinder(
     if (collidingName !== undefined) return { path: collidingName, why: 'folded' };
 
     const isToolsOwn = recordOf(path) !== null || path.endsWith(PNPM_STATE);
-    if (ignoredRoot !== null && (isToolsOwn || rules.isInstalled(ignoredRoot))) return null;
+    if (ignoredRoot !== null && (isToolsOwn || rules.isDependencyFolder(ignoredRoot))) return null;
     return { path, why: rules.leavesOut(path, false) ? 'ignore_file' : 'unknown' };
   };
 }

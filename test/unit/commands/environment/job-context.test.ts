@@ -11,7 +11,7 @@ import {
   applyContext,
   checkContext,
   type ContextTarget,
-  lackingNotices,
+  lostContextPhrases,
   withZoneVariable,
 } from '../../../../src/commands/environment/job-context.ts';
 import { zoneOf } from '../../../../src/commands/environment/time-zone.ts';
@@ -66,7 +66,7 @@ describe('functions', () => {
 test('an older node gets the zone as a variable, and a notice names what it lacks', () => {
   const context = { limits: { s: { soft: 1 } }, zone: { name: 'Asia/Tokyo', rule: 'JST-9' } };
   const lacking = (protocol: number) =>
-    lackingNotices({ ...context, niceness: 7 }, { kind: 'line', line: 'make' }, { protocol });
+    lostContextPhrases({ ...context, niceness: 7 }, { kind: 'line', line: 'make' }, { protocol });
   expect(lacking(2)).toEqual([expect.stringMatching(/niceness of 7.*ulimit -s/)]);
   expect(lacking(4)).toEqual([expect.stringContaining('your niceness of 7: ')]);
   expect(lacking(5)).toEqual([]);

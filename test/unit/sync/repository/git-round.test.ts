@@ -368,7 +368,7 @@ describe('work on both sides', () => {
       two.here('git checkout -q other');
       const deciding = async (round: GitRound): Promise<void> => {
         expect(round.isOnOtherBranch(true)).toBe(true);
-        expect([...(await round.committed(['a', 'b', 'x']))]).toEqual([
+        expect([...(await round.changesOfNodeCommits(['a', 'b', 'x']))]).toEqual([
           ['a', null],
           ['b', { mode: 0o100644, content: Buffer.from('2\n') }],
         ]);

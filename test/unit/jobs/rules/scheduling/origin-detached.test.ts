@@ -332,7 +332,7 @@ describe('jobs of an earlier daemon', () => {
     cancelAsked: false,
     reruns: [],
     avoided: [],
-    lostAt: null,
+    lostPlace: null,
     queueMs: 5,
     ...more,
   });
