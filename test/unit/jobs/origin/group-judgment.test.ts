@@ -39,7 +39,7 @@ function project(files: Readonly<Record<string, string>> = {}): string {
 
 /** What decides where these commands run. Null if they are refused as a group. */
 async function verdictOn(root: string, commands: readonly [...Command[], Command]) {
-  const terms: NonNullable<PreparationContext['projects']>['scanForPlacement'] = async (
+  const scanForPlacement: NonNullable<PreparationContext['projects']>['scanForPlacement'] = async (
     _job,
     _spec,
     judged,
@@ -51,7 +51,7 @@ async function verdictOn(root: string, commands: readonly [...Command[], Command
     directories: { evidence: async () => ({}) },
     probe: { hasTool: async () => true, toolsOf: async () => new Map(), facts: () => FACTS },
     projects: {
-      terms,
+      scanForPlacement,
       mayLeave,
       staleNotice: () => null,
       placeOf: () => null,
