@@ -27,6 +27,8 @@ const ON_NEWEST = [
   'test/unit/processes/runner/fidelity',
   'test/unit/processes/runner/terminal',
   'test/unit/platform/',
+  'test/unit/sync/files/file-time',
+  'test/unit/sync/one-folder',
   'test/e2e/mcp-stdio',
 ];
 /**

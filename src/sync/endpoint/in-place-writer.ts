@@ -14,6 +14,7 @@ import { readAt, writeWhole } from '../../platform/descriptors.ts';
 import { writeWithHoles, zeroBytesIn } from '../files/sparse-files.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { TreeFolders } from '../files/tree-folders.ts';
+import { secondsToSet } from '../files/file-time.ts';
 import { timeUsOf } from '../scan/disk-facts.ts';
 
 const BLOCK_BYTES = 256 * KIB;
@@ -175,8 +176,7 @@ function rollBack(diskPath: Buffer, note: JournalEntry): void {
     if (size > note.size) ftruncateSync(fd, note.size);
     for (const at of note.blocks)
       if (!oldAt(at).equals(readAt(fd, at, BLOCK_BYTES))) writeWhole(fd, oldAt(at), at);
-    // Half a microsecond more, since `node:fs` truncates timestamps.
-    const seconds = (note.timeUs + 0.5) / 1_000_000;
+    const seconds = secondsToSet(note.timeUs);
     futimesSync(fd, seconds, seconds);
   });
 }

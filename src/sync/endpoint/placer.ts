@@ -36,6 +36,7 @@ import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { KIB, systemCodeOf } from '../../util/index.ts';
 import { bufferOf, isTemporary } from '../files/byte-files.ts';
 import { hashSteps, isDiskFull, openRegular, withReadable } from '../files/file-content.ts';
+import { secondsToSet } from '../files/file-time.ts';
 import { freshStat } from '../files/fresh-stat.ts';
 import { copyWithHoles, writeFileWithHoles, writeWithHoles } from '../files/sparse-files.ts';
 import { runAtOnce } from '../files/time-slice.ts';
@@ -49,7 +50,6 @@ import type { InPlaceWriter } from './in-place-writer.ts';
 import type { Receipts } from './receipts.ts';
 import { NO_LINKS, OTHER_DISK, type ReplacedFiles } from './replaced-files.ts';
 
-const US_PER_SECOND = 1_000_000;
 const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
 const SET_GROUP_ID = 0o2000;
 /** Error codes that mean that somebody changed the path after the scan. */
@@ -514,8 +514,7 @@ export class Placer {
   #setTimeAndMode(fd: number, entry: FileEntry): Stats {
     const { mode, timeUs } = entry;
     const wantedUs = Math.min(timeUs, this.#options.latestUs);
-    // Half a microsecond more, since `node:fs` truncates timestamps.
-    const seconds = (wantedUs + 0.5) / US_PER_SECOND;
+    const seconds = secondsToSet(wantedUs);
     futimesSync(fd, seconds, seconds);
     let stat = fstatSync(fd);
     if ((stat.mode & 0o7777) !== mode) {

@@ -4,6 +4,7 @@ import { lstatSync, rmSync, type Stats, writeFileSync } from 'node:fs';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { listNames, lstatOrNull, nativePath, temporaryName } from '../files/byte-files.ts';
+import { microsecondOf, setsNanoseconds } from '../files/file-time.ts';
 
 /** The number of fraction bits in a double. It gives the rounding error of `mtimeMs`. */
 const MANTISSA_BITS = 52;
@@ -26,7 +27,7 @@ const exactStat = (path: string | Buffer) =>
   );
 
 /**
- * A file's time in microseconds, rounded down; 0 before 1970.
+ * A file's time in microseconds, rounded as by `microsecondOf`; 0 before 1970.
  * @param path absolute, as bytes
  */
 export function timeUsOf(path: string | Buffer, { mtimeMs }: Pick<Stats, 'mtimeMs'>): number {
@@ -39,9 +40,11 @@ export function timeUsOf(path: string | Buffer, { mtimeMs }: Pick<Stats, 'mtimeM
   const gapBetweenDoublesMs = 2 ** (Math.floor(Math.log2(mtimeMs)) - MANTISSA_BITS);
   const errorUs = gapBetweenDoublesMs * ERROR_US_PER_GAP_MS;
   const isCertain = restUs === 0 || Math.abs(restUs - Math.round(restUs)) > errorUs;
-  if (isCertain) return timeUs;
+  // A file that a round has placed may lie in the last half of the microsecond before its own.
+  const mayStandForNext = setsNanoseconds && (restUs % 1) + errorUs > 0.5;
+  if (isCertain && !mayStandForNext) return timeUs;
 
-  const exactUs = Number((exactStat(path)?.mtimeNs ?? 0n) / 1000n);
+  const exactUs = microsecondOf(exactStat(path)?.mtimeNs ?? 0n);
   // If the times differ by more than a microsecond, the file has changed or gone since `stat`.
   return Math.abs(exactUs - timeUs) <= 1 ? Math.min(exactUs, Number.MAX_SAFE_INTEGER) : timeUs;
 }
