@@ -141,6 +141,21 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
   });
 
   it.runIf(thorough)(
+    'a source of an old origin keeps its time, and gets a later one if only its content changes',
+    async () => {
+      const project = new Project(mesh, 'times');
+      const date = 'touch -d 2020-09-13T12:26:40.123Z a.txt';
+      const timeThere = async (): Promise<number> =>
+        Number((await project.run(`node -p 'fs.statSync("a.txt").mtimeMs'`)).stdout);
+
+      project.shell(date);
+      expect(Math.floor(await timeThere())).toBe(1_600_000_000_123);
+      project.shell(`echo edited > a.txt; ${date}`);
+      expect(await timeThere()).toBeGreaterThan(1_600_000_001_000);
+    },
+  );
+
+  it.runIf(thorough)(
     'an origin of an earlier release has its repository there, and gets a commit by `apply`',
     async () => {
       const project = new Project(mesh, 'git');

@@ -525,7 +525,8 @@ export class Placer {
     // On a disk that stores whole seconds, round up: a source must not get the same time as an
     // older product.
     if (!isProductEntry(entry) && stat.mtimeMs % 1000 === 0 && stat.mtimeMs * 1000 < wantedUs) {
-      futimesSync(fd, Math.ceil(seconds), Math.ceil(seconds));
+      const nextSecond = Math.floor(seconds) + 1;
+      futimesSync(fd, nextSecond, nextSecond);
       stat = fstatSync(fd);
     }
     this.newestMs = Math.max(this.newestMs, stat.mtimeMs);

@@ -9,6 +9,7 @@ import type { Placing } from '../../../protocol/sync/tree-calls.ts';
 import { foldedPath, folderOf, isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
 import { bufferOf } from '../../../sync/files/byte-files.ts';
+import { setsNanoseconds } from '../../../sync/files/file-time.ts';
 import { waitForDiskClock } from '../../../platform/disk-clock.ts';
 import type { TreeOwner } from '../../../sync/files/tree-folders.ts';
 import { FolderEndpoint } from '../../../sync/endpoint/folder-endpoint.ts';
@@ -28,6 +29,14 @@ const COMPILED = /\.(?:o|obj|a|so|d|class|pyc)$/;
  * moved aside first.
  */
 const byOrigin: WhyExpendable = () => 'unwanted';
+
+/**
+ * Old origins compare whole milliseconds, so a file must not fall into the one before its own.
+ * Where files are placed a little early, it gets a microsecond more.
+ */
+function timeUsWithin(timeMs: number): number {
+  return Math.floor(timeMs * US_PER_MS) + (setsNanoseconds ? 1 : 0);
+}
 
 /**
  * Writes and deletes the files of a `Plan` (see plan.ts) in a tree, through `FolderEndpoint`, as a
@@ -154,7 +163,7 @@ export class PlanPlacer {
         continue;
       }
       const { size, mode, hash } = entry;
-      const timeUs = Math.floor((keepsTime ? (stat?.mtimeMs ?? 0) : timeOf(entry)) * US_PER_MS);
+      const timeUs = timeUsWithin(keepsTime ? (stat?.mtimeMs ?? 0) : timeOf(entry));
       const file: Entry = { kind: 'file', size, mode, timeUs, hash };
       if (!isWritten)
         placings.push({
