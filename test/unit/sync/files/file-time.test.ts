@@ -1,7 +1,7 @@
 /** Versions of Node.js set times in different ways, so this file also runs on the newest. */
 import { lstatSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { secondsToSet } from '../../../../src/sync/files/file-time.ts';
 import { timeUsOf } from '../../../../src/sync/scan/disk-facts.ts';
