@@ -29,7 +29,8 @@ const TOOLS = {
   bash: '5.2.15',
   sh: '',
   make: '4.3',
-  node: '20.19.5',
+  // A caller whose PATH has a Node.js that no login shell finds is judged by that real version.
+  node: process.versions.node,
   npm: '10.8.2',
   python3: '3.11.2',
   git: '2.39.5',
@@ -293,14 +294,14 @@ describe.runIf(thorough)('the same platform', () => {
       // `setFacts` waits for the names of tools, and not for their versions.
       await expect
         .poll(async () => reasonsAgainst(await explain(['--', 'node --test']), 'calm'))
-        .toMatch(/has node 18\.20\.4 instead of 20\.19\.5/);
+        .toContain(`has node 18.20.4 instead of ${TOOLS.node}`);
       const kept = await runJson(['--', 'node --test']);
       expect(kept.executed_on).not.toBe('calm');
       expect(kept.route).toMatch(/calm has node 18/);
       const relaxed = await runJson(['--os', 'any', '--', 'node --test']);
       expectOn('calm', relaxed);
       if (relaxed.executed_on === 'calm') {
-        expect(relaxed.tools).toEqual({ node: { here: '20.19.5', there: '18.20.4' } });
+        expect(relaxed.tools).toEqual({ node: { here: TOOLS.node, there: '18.20.4' } });
       }
       // A command that does not use Node.js is not concerned.
       expectOn('calm', await runJson(['--', 'make']));

@@ -1,7 +1,7 @@
 /** What real tools read besides the project, with a peer that has a home of its own. */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { chmodSync, readFileSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
@@ -23,7 +23,9 @@ beforeAll(async () => {
   mesh = await TestMesh.start(['here', 'peer'], {
     launcherOf: (root) => {
       homes = { here: join(root, 'me'), peer: join(root, 'other') };
-      for (const home of Object.values(homes)) mkdirSync(home, { recursive: true });
+      // The facts name the Node.js of this test, so a login shell must find that one first.
+      const profile = `PATH=${dirname(process.execPath)}:$PATH\n`;
+      for (const home of Object.values(homes)) writeTree(home, { '.profile': profile });
       const launcher = (name: 'here' | 'peer'): string[] => [
         'env',
         `HOME=${homes[name]}`,
