@@ -1,12 +1,14 @@
-import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { PROFILE_FOR_OWN_NODE } from '../fixtures/bare-machine.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { processesAt, startProgram, TREE_GONE_MS_MAX, until } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
  * Runs the commands of docs/getting-started.md in an empty home, once for each way to a second
@@ -33,10 +35,11 @@ const PACK = `npm pack --ignore-scripts --silent '${process.cwd()}'`;
 async function follow(leftOut: string): Promise<void> {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-start-')));
   const home = join(folder, 'desk');
-  mkdirSync(home);
+  writeTree(home, PROFILE_FOR_OWN_NODE);
   const tower =
     leftOut === BY_SSH ? null : await SshMachine.start(join(folder, 'tower'), { env: SETTINGS });
   tower?.configure([], 'tower');
+  if (tower !== null) writeTree(tower.home, PROFILE_FOR_OWN_NODE);
   const env = {
     ...npmSettings,
     ...SETTINGS,

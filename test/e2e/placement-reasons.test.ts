@@ -6,6 +6,7 @@ import { appendFileSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ExplainReport, RunObject } from '../../src/protocol/control-reports.ts';
+import { PROFILE_FOR_OWN_NODE } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { type StatusJson, type TestFacts, TestMesh } from '../fixtures/nodes.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
@@ -33,6 +34,7 @@ beforeAll(async () => {
       towerBin = join(root, 'tower-bin');
       deskBin = join(root, 'desk-bin');
       for (const folder of [towerHome, towerBin, deskBin]) mkdirSync(folder, { recursive: true });
+      writeTree(towerHome, PROFILE_FOR_OWN_NODE);
       return { tower: ['env', `HOME=${towerHome}`, `PATH=${towerBin}:${DAEMONS_PATH}`] };
     },
   });

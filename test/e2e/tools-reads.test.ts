@@ -1,10 +1,10 @@
 /** What real tools read besides the project, with a peer that has a home of its own. */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, readFileSync, rmSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
-import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
+import { barePath, MACHINE_TOOLS, PROFILE_FOR_OWN_NODE } from '../fixtures/bare-machine.ts';
 import { cleanEnv, TestMesh, until } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { someOf, thorough } from '../fixtures/soak.ts';
@@ -23,9 +23,7 @@ beforeAll(async () => {
   mesh = await TestMesh.start(['here', 'peer'], {
     launcherOf: (root) => {
       homes = { here: join(root, 'me'), peer: join(root, 'other') };
-      // The facts name the Node.js of this test, so a login shell must find that one first.
-      const profile = `PATH=${dirname(process.execPath)}:$PATH\n`;
-      for (const home of Object.values(homes)) writeTree(home, { '.profile': profile });
+      for (const home of Object.values(homes)) writeTree(home, PROFILE_FOR_OWN_NODE);
       const launcher = (name: 'here' | 'peer'): string[] => [
         'env',
         `HOME=${homes[name]}`,
