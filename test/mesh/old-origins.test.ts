@@ -8,6 +8,7 @@ import {
   readlinkSync,
   rmSync,
   statSync,
+  utimesSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -144,13 +145,17 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     'a source of an old origin keeps its time, and gets a later one if only its content changes',
     async () => {
       const project = new Project(mesh, 'times');
-      const date = 'touch -d 2020-09-13T12:26:40.123Z a.txt';
+      const seconds = 1_600_000_000.1235;
+      const writeWithOldTime = (text: string): void => {
+        project.write('a.txt', text);
+        utimesSync(join(project.root, 'a.txt'), seconds, seconds);
+      };
       const timeThere = async (): Promise<number> =>
         Number((await project.run(`node -p 'fs.statSync("a.txt").mtimeMs'`)).stdout);
 
-      project.shell(date);
+      writeWithOldTime('first\n');
       expect(Math.floor(await timeThere())).toBe(1_600_000_000_123);
-      project.shell(`echo edited > a.txt; ${date}`);
+      writeWithOldTime('edited\n');
       expect(await timeThere()).toBeGreaterThan(1_600_000_001_000);
     },
   );
