@@ -278,7 +278,7 @@ export class ExecutorService implements ExecutorJobs {
         this.#options.attempts.record({ e: 'acked', ...attemptKey(effect) });
         return;
       case 'kill':
-        this.#deadlines.noteCancelled(effect, effect.awayMs);
+        this.#running.onCancelled(effect, effect.awayMs);
         this.#options.runner()?.cancel(effect.job, effect.attempt, effect.signal);
         return;
       default:

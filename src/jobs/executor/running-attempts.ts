@@ -26,13 +26,18 @@ interface RunningAttemptsParts {
   readonly retention: AttemptRetention;
 }
 
+interface FollowedAttempt {
+  readonly job: JobId;
+  readonly stage: 'command runs' | 'command has ended';
+}
+
 export class RunningAttempts {
   readonly #options: ExecutorServiceOptions;
   readonly #parts: RunningAttemptsParts;
   /**
    * Keyed by attempt, since a dishonest origin could make two attempts of one job run here at once.
    */
-  readonly #jobs = new Map<string, JobId>();
+  readonly #attempts = new Map<string, FollowedAttempt>();
   /** The runner will report the ends of these attempts once more, when it answers again. */
   readonly #endedWithoutRunner = new Set<string>();
   readonly #waitingForIdle: (() => void)[] = [];
@@ -43,11 +48,11 @@ export class RunningAttempts {
   }
 
   get jobs(): readonly JobId[] {
-    return [...this.#jobs.values()];
+    return [...this.#attempts.values()].map(({ job }) => job);
   }
 
   get isIdle(): boolean {
-    return this.#jobs.size === 0;
+    return this.#attempts.size === 0;
   }
 
   whenIdle(): Promise<void> {
@@ -57,7 +62,7 @@ export class RunningAttempts {
 
   /** Counts an attempt as running, and returns the handlers that the runner is to call for it. */
   follow(attempt: AuditedAttempt): HandlersAfterStart {
-    this.#jobs.set(attemptName(attempt), attempt.job);
+    this.#attempts.set(attemptName(attempt), { job: attempt.job, stage: 'command runs' });
     return {
       onLastItemRuns: (ended, pid) => this.#onLastItemRuns(attempt, ended, pid),
       onEnded: (result) => this.#onRunnerReportedEnd(attempt, result),
@@ -80,10 +85,15 @@ export class RunningAttempts {
     post({ kind: 'started', ...attemptKey(key) });
   }
 
+  /** @param awayMs how long the origin has stayed away, if that is the reason */
+  onCancelled(key: AttemptKey, awayMs: number | undefined): void {
+    if (this.#isCommandRunning(key)) this.#parts.deadlines.noteCancelled(key, awayMs);
+  }
+
   /** Ends an attempt whose processes this daemon has killed, since the runner is silent. */
   endWithoutRunner({ key, kind }: Deadline): void {
     const origin = this.#options.attempts.records.get(key)?.from;
-    if (origin === undefined || !this.#jobs.has(attemptName(key))) return;
+    if (origin === undefined || !this.#isCommandRunning(key)) return;
 
     this.#endedWithoutRunner.add(attemptName(key));
     this.#parts.streams.close(key);
@@ -97,6 +107,10 @@ export class RunningAttempts {
    */
   get #hasLocalProcesses(): boolean {
     return this.#options.launcher.elsewhere === null;
+  }
+
+  #isCommandRunning(key: AttemptKey): boolean {
+    return this.#attempts.get(attemptName(key))?.stage === 'command runs';
   }
 
   #onLastItemRuns(
@@ -121,11 +135,13 @@ export class RunningAttempts {
   #end(attempt: AuditedAttempt, result: RunResult): void {
     const { workspaces, launcher } = this.#options;
     const { memory, contexts, deadlines } = this.#parts;
+    this.#attempts.set(attemptName(attempt), { job: attempt.job, stage: 'command has ended' });
     const peakBytes = memory.ended(attempt);
     contexts.ended(attempt.job);
     launcher.ended(attempt, result.outcome);
 
     const awayMs = deadlines.awayMsOf(attempt);
+    deadlines.forget(attempt);
     const measured = {
       ...result,
       ...(peakBytes === null ? {} : { memory_peak_bytes: peakBytes }),
@@ -153,10 +169,9 @@ export class RunningAttempts {
    */
   #recordEnd(attempt: AuditedAttempt, result: AttemptResult): void {
     const { attempts, audit, workspaces } = this.#options;
-    const { deadlines, items, retention, post } = this.#parts;
+    const { items, retention, post } = this.#parts;
     const key = attemptKey(attempt);
-    this.#jobs.delete(attemptName(key));
-    deadlines.forget(key);
+    this.#attempts.delete(attemptName(key));
 
     for (const entry of items.ended(attempt, result)) audit.append(entry);
     const isJournaled = attempts.record(endedEntry(attempt, result, Date.now()));
