@@ -7,13 +7,12 @@ import type { OriginRestore } from './restore-jobs.ts';
 import { CANCELLED_BEFORE_PLACEMENT } from './unplaced-results.ts';
 
 /**
- * Begins to end a job. A job of an earlier daemon that still waits for its client counts as
- * cancelled, whatever the request.
+ * Begins to end a job.
  * @returns false if the job is unknown or has finished, or if this daemon is ending
  */
 export function endJob(
   parts: PartsWithEnds,
-  restore: Pick<OriginRestore, 'cancel'>,
+  restore: Pick<OriginRestore, 'endIfWaiting'>,
   job: JobId,
   request: EndRequest,
 ): boolean {
@@ -21,7 +20,7 @@ export function endJob(
 
   const active = parts.jobs.get(job);
   if (active === undefined) {
-    const wasWaitingForClient = restore.cancel(job);
+    const wasWaitingForClient = restore.endIfWaiting(job, request);
     if (wasWaitingForClient) return true;
     return endResumedJob(parts, job);
   }

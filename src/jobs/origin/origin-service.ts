@@ -324,10 +324,7 @@ export class OriginService {
     return active !== undefined;
   }
 
-  /**
-   * Ends every job of this origin for `down`. Nobody cancelled them, so their result is `lost`, but
-   * see `endJob` for those that wait for their clients.
-   */
+  /** Ends every job of this origin for `down`. Nobody cancelled them, so their result is `lost`. */
   cancelAll(): void {
     for (const job of this.openJobs)
       endJob(this.#parts, this.#restore, job, { kind: 'lost', reason: DAEMON_DOWN });

@@ -87,9 +87,9 @@ export class OriginRestore {
   }
 
   /** @returns false if the job does not wait for its client */
-  cancel(job: JobId): boolean {
+  endIfWaiting(job: JobId, request: EndRequest): boolean {
     const entry = this.takeForClient(job);
-    if (entry !== null) this.#endJob(entry, { kind: 'cancelled' });
+    if (entry !== null) this.#endJob(entry, request);
     return entry !== null;
   }
 

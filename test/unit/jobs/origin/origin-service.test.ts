@@ -609,6 +609,26 @@ describe('a foreground job of an earlier daemon', () => {
   });
 
   test.each([
+    ['`down`', 'lost', (rig: OriginRig) => rig.service.cancelAll()],
+    ['`cancel`', 'cancelled', (rig: OriginRig, job: JobId) => rig.service.cancel(job)],
+  ])(
+    'after %s, a foreground job of an earlier daemon that still waits for its client counts as %s',
+    async (_, reason, endIt) => {
+      const { file, rig, job } = await running();
+      const next = successor(file, rig);
+      next.heal();
+      next.service.restore();
+
+      endIt(next, job);
+      await expect.poll(() => next.count('job.attach')).toBe(1);
+      next.attached(job);
+      next.end(job, {}, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
+
+      expect(next.service.record(job)).toMatchObject({ reason });
+    },
+  );
+
+  test.each([
     ['goes on where its command has all of its stdin', 10, 0],
     ['goes on where its command reads no more', 0, 0],
     ['is lost where part of its stdin was on its way', 9, 1],
