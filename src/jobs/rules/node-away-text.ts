@@ -25,13 +25,15 @@ const SECONDS_SHOWN_MS_MAX = 120 * MS_PER_SECOND;
 const waitText = (ms: number): string =>
   ms > SECONDS_SHOWN_MS_MAX ? formatDuration(ms) : `${Math.round(ms / MS_PER_SECOND)} s`;
 
-export const originAwayText = (
+export const originAwayText = (node: string, origin: string, awayMs: number): string =>
+  `${origin} was away for more than ${waitText(awayMs)}, so ${node} ended the command: it ran in part`;
+
+export const originAwayTextWithAdvice = (
   node: string,
   origin: string,
   awayMs: number,
   isLong: boolean,
-): string =>
-  `${origin} was away for more than ${waitText(awayMs)}, so ${node} ended the command: it ran in part. ${limitAdvice(isLong)}`;
+): string => `${originAwayText(node, origin, awayMs)}. ${limitAdvice(isLong)}`;
 
 /**
  * Whether a job is `lost` because a node was shut down. A record shows that only by the text of its

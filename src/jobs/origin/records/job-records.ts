@@ -15,7 +15,12 @@ import { MEASURED_FIELDS, pickFields } from '../../../protocol/result-fields.ts'
 import type { ReturnResult } from '../../../sync/index.ts';
 import { bounded, type ErrorCode } from '../../../util/index.ts';
 import { CANCELLED_CODE, endOfOutcome, type JobEnd, shownCommand } from '../../executor/job-end.ts';
-import { executorDownText, originAwayText, waitsLong } from '../../rules/node-away-text.ts';
+import {
+  executorDownText,
+  originAwayText,
+  originAwayTextWithAdvice,
+  waitsLong,
+} from '../../rules/node-away-text.ts';
 import { NO_RECORD, SHELL_COMMAND } from '../../rules/run-object.ts';
 import type { AttemptPlace, JobResult, JobStatus } from '../../rules/scheduling/origin-job.ts';
 import type { OutputBytes } from '../origin-streams.ts';
@@ -125,9 +130,11 @@ export function lateRecordOf(
   // A job that its executor has cancelled counts as lost: exit code 130 would blame the user.
   const wasCancelledUnasked = ended.outcome.kind === 'cancelled' && !cancelAsked;
   const stillValidNotices = withoutApplyAdvice(record).notices;
-  const end = wasCancelledUnasked
-    ? lostEnd(executorDownText(place.name))
-    : endOfOutcome(ended.outcome, place);
+  const whyCancelled =
+    ended.origin_away_ms === undefined
+      ? executorDownText(place.name)
+      : originAwayText(place.name, record.origin, ended.origin_away_ms);
+  const end = wasCancelledUnasked ? lostEnd(whyCancelled) : endOfOutcome(ended.outcome, place);
   return {
     ...record,
     finished_ms: finishedMs,
@@ -255,7 +262,7 @@ function endOf(
   return lostEnd(
     awayMs === undefined
       ? executorDownText(name)
-      : originAwayText(name, origin.name, awayMs, waitsLong(spec)),
+      : originAwayTextWithAdvice(name, origin.name, awayMs, waitsLong(spec)),
   );
 }
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { longWaitMsAt } from '../../../../src/jobs/origin/long-waits.ts';
-import { originAwayText } from '../../../../src/jobs/rules/node-away-text.ts';
+import { originAwayTextWithAdvice } from '../../../../src/jobs/rules/node-away-text.ts';
 import type { JobSpec } from '../../../../src/protocol/job-spec.ts';
 import type { Config } from '../../../../src/settings/config-schema.ts';
 
@@ -17,7 +17,7 @@ it.each([
 });
 
 it('the end of the long wait names who was away, its setting and --background', () => {
-  expect(originAwayText('tower', 'desk', 43_200_000, true)).toMatch(
+  expect(originAwayTextWithAdvice('tower', 'desk', 43_200_000, true)).toMatch(
     /^desk was .* 12 h, so tower ended .* jobs\.terminal_reconnect_s .*--background/,
   );
 });

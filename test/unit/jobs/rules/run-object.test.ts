@@ -362,6 +362,20 @@ test('a late outcome takes the place of the unknown one', () => {
   expect(runObjectOf(late)).toMatchObject({ late: true, reason: 'exited' });
 });
 
+test.each([
+  ['that it went down', {}, /as it went down/],
+  ['that the origin was away', { origin_away_ms: 90_000 }, /^here was away for more than 90 s/],
+])('the late end of a command that its executor has cancelled says %s', (_, fields, message) => {
+  const record = recordOf({ ...COMMON, kind: 'unknown', place: PLACE, message: 'lost' }, CONTEXT);
+  const result = ended({ kind: 'cancelled', code: null, signal: 'SIGTERM' }, fields);
+  if (result.kind !== 'ended') throw new Error('not an end');
+
+  const late = lateRecordOf(record, PLACE, result.ended, { finishedMs: 9, cancelAsked: false });
+
+  expect(late.reason).toBe('lost');
+  expect(late.error?.message).toMatch(message);
+});
+
 test('a notice says what of the project kept a job here, if that alone did', () => {
   const staysHere = {
     code: 'too_large',
