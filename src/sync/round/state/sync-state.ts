@@ -174,14 +174,14 @@ export class SyncState {
   }
 
   /**
-   * Forgets all but the history of rounds. What was agreed, pending or in doubt goes, and so do a
-   * pause and a notice that waits for a command.
+   * Forgets all but the history of rounds. What was agreed, pending or in doubt goes, and so does a
+   * pause.
    */
   startAnew(): void {
-    const { atMs, lastJobs, lastTerms, count, nextCount, isRestored } = this.facts;
+    const { atMs, lastJobs, lastTerms, count, nextCount, isRestored, restoreNotice } = this.facts;
     const lastRound = { atMs, lastJobs, lastTerms };
-    const detectionOfRestores = { count, nextCount, isRestored };
-    this.#facts.set(FACTS_KEY, { ...NO_FACTS, ...lastRound, ...detectionOfRestores });
+    const aboutRestores = { count, nextCount, isRestored, restoreNotice };
+    this.#facts.set(FACTS_KEY, { ...NO_FACTS, ...lastRound, ...aboutRestores });
     this.#facts.flush();
     for (const map of this.#maps) map.clear();
   }

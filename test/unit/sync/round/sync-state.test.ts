@@ -51,6 +51,18 @@ test('the facts of a sync state are written and read with the names of release 1
   expect(new SyncState(folder).facts).toEqual(state.facts);
 });
 
+test('a sync state that starts anew keeps the notice of a restore that no command has shown', () => {
+  const state = new SyncState(folder);
+  state.update({ restoreNotice: 'restored', pauseReason: 'paused' });
+
+  state.startAnew();
+
+  expect(new SyncState(folder).facts).toMatchObject({
+    restoreNotice: 'restored',
+    pauseReason: null,
+  });
+});
+
 test('an intention is written and read with the names of release 1.0.0', () => {
   const state = new SyncState(folder);
   const change = { path: 'a', seen: undefined, entry: undefined };
