@@ -13,7 +13,12 @@ import type { ApiParams } from '../../protocol/control-requests.ts';
 import { GONE_PROJECTS_MAX } from '../../protocol/sync/tree-session.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
-import { nodesWithTreeOf, type ProjectRegistry, type WorkTree } from './project-registry.ts';
+import {
+  type DiskIdentity,
+  nodesWithTreeOf,
+  type ProjectRegistry,
+  type WorkTree,
+} from './project-registry.ts';
 import type { ProjectService } from './project-service.ts';
 import { projectKeyOf, type TreeJobs } from './tree-jobs.ts';
 
@@ -122,15 +127,17 @@ export async function reportRemoved(
   registry: ProjectRegistry,
   thisNode: Pick<ThisNode, 'link' | 'log'>,
 ): Promise<void> {
-  try {
-    for (const workTree of registry.workTrees) {
-      // This check is optional, so it is left out for a disk that hangs.
-      if (liesOnBlockedDisk(workTree)) continue;
-      const isRemoved = await wasRemoved(workTree, (place) => registry.notePlace(workTree, place));
-      if (isRemoved) tellNodesWithTree(workTree, registry, thisNode);
+  for (const workTree of registry.workTrees) {
+    // A disk that hangs is skipped. The next job looks at it again.
+    if (liesOnBlockedDisk(workTree)) continue;
+    try {
+      const found = await lookFor(workTree);
+      if (found.kind === 'present') registry.noteDiskIdentity(workTree, found.diskIdentity);
+      if (found.kind === 'removed') tellNodesWithTree(workTree, registry, thisNode);
+    } catch (error) {
+      const details = { root: workTree.root, error: messageOf(error) };
+      thisNode.log.warn('it is not known whether a work tree was removed', details);
     }
-  } catch (error) {
-    thisNode.log.warn('removed work trees could not be looked for', { error: messageOf(error) });
   }
 }
 
@@ -150,33 +157,37 @@ function tellNodesWithTree(
   }
 }
 
-/**
- * Whether a git work tree was really deleted. It is also missing while its disk is unmounted, and
- * git may even prune it then. So its disk must be mounted, and either its parent folder is still
- * the same one, or git no longer lists it.
- * @param notePlace is called with the work tree's device and its parent's inode, if the work tree
- *   still exists
- */
-export async function wasRemoved(
-  { root, repository, place }: Pick<WorkTree, 'root' | 'repository' | 'place'>,
-  notePlace: (place: NonNullable<WorkTree['place']>) => void,
-): Promise<boolean> {
-  const statOf = (path: string) => whenThere(userFiles.stat(path), UNREADABLE);
-  const rootStat = await statOf(root);
-  if (rootStat !== null) {
-    const parent = await statOf(dirname(root));
-    if (parent !== null && (await userFiles.exists(join(root, '.git'))))
-      notePlace({ device: rootStat.dev, parent: parent.ino });
-    return false;
-  }
+type Finding =
+  | { readonly kind: 'present'; readonly diskIdentity: DiskIdentity }
+  | { readonly kind: 'removed' | 'unknown' };
 
+type SoughtWorkTree = Pick<WorkTree, 'root' | 'repository' | 'place'>;
+
+const statOf = (path: string) => whenThere(userFiles.stat(path), UNREADABLE);
+
+export async function lookFor(workTree: SoughtWorkTree): Promise<Finding> {
+  const { root } = workTree;
+  const rootStat = await statOf(root);
+  if (rootStat === null) return { kind: (await wasDeleted(workTree)) ? 'removed' : 'unknown' };
+
+  const parent = await statOf(dirname(root));
+  if (parent === null || !(await userFiles.exists(join(root, '.git')))) return { kind: 'unknown' };
+  return { kind: 'present', diskIdentity: { device: rootStat.dev, parent: parent.ino } };
+}
+
+/**
+ * Whether a missing work tree was really deleted. It is also missing while its disk is unmounted,
+ * and git may even prune it then. So its disk must be mounted, and either its parent folder is
+ * still the same one, or git no longer lists it.
+ */
+async function wasDeleted({ root, repository, place: lastSeen }: SoughtWorkTree): Promise<boolean> {
   let above = dirname(root);
   while (above !== '/' && !(await userFiles.exists(above))) above = dirname(above);
   const nearest = await statOf(above);
-  const isDiskMounted = nearest !== null && nearest.dev === place?.device;
+  const isDiskMounted = nearest !== null && nearest.dev === lastSeen?.device;
   if (!isDiskMounted || !(await userFiles.exists(repository))) return false;
 
-  const hasSameParent = above === dirname(root) && nearest.ino === place.parent;
+  const hasSameParent = above === dirname(root) && nearest.ino === lastSeen.parent;
   return hasSameParent || !(await isListedByGit(root, repository));
 }
 

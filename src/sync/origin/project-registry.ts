@@ -22,13 +22,17 @@ const WHAT_CHARS_MAX = 500;
 const PRODUCTS_MAX = 64;
 const PRODUCTS_NAMED_MAX = 3;
 
+/** A folder's device, and the inode of the folder above it. */
+const diskIdentitySchema = z.strictObject({ device: z.number(), parent: z.number() });
+export type DiskIdentity = z.infer<typeof diskIdentitySchema>;
+
 const factsSchema = z.strictObject({
   key: projectKeySchema,
   root: z.string().max(PATH_CHARS_MAX),
   /** The git folder of the repository, if this is one of its linked work trees. */
   repository: z.string().max(PATH_CHARS_MAX).optional(),
-  /** Where a linked work tree was last seen: its device, and the inode of the folder above it. */
-  place: z.strictObject({ device: z.number(), parent: z.number() }).optional(),
+  /** Where a linked work tree was last seen. */
+  place: diskIdentitySchema.optional(),
   /**
    * An entry for each node that has a tree of the project, in the order in which they were noted.
    * Only earlier releases wrote `manifest`.
@@ -112,7 +116,7 @@ export class ProjectRegistry {
     );
   }
 
-  notePlace({ key }: ProjectRef, place: WorkTree['place']): void {
+  noteDiskIdentity({ key }: ProjectRef, place: DiskIdentity): void {
     const facts = this.#projects.get(key);
     if (facts !== undefined && JSON.stringify(facts.place) !== JSON.stringify(place))
       this.#save({ ...facts, place });

@@ -1,9 +1,8 @@
-import { mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
-import type { WorkTree } from '../../../../src/sync/origin/project-registry.ts';
-import { wasRemoved } from '../../../../src/sync/origin/gone-projects.ts';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { lookFor, reportRemoved } from '../../../../src/sync/origin/gone-projects.ts';
 import { writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const RECORD = 'app/.git/worktrees/work';
@@ -36,16 +35,40 @@ it.each<[string, boolean, Case]>([
     onTestFinished(() => rmSync(top, { recursive: true }));
     const tree = { root: join(top, 'disk/work'), repository: join(top, 'app/.git') };
     writeTree(top, { 'disk/work/.git': '', [`${RECORD}/gitdir`]: `${tree.root}/.git\n` });
-    let place: WorkTree['place'];
-    await wasRemoved(
-      tree,
-      (seen) => (place = { ...seen, device: seen.device + (wasElsewhere ? 1 : 0) }),
-    );
+    const found = await lookFor(tree);
+    if (found.kind !== 'present') throw new Error('the work tree was not found');
+    const { device, parent } = found.diskIdentity;
+    const place = { device: wasElsewhere ? device + 1 : device, parent };
     for (const path of gone) rmSync(join(top, path), { recursive: true });
     if (isCovered) {
       renameSync(join(top, 'disk'), join(top, 'away'));
       mkdirSync(join(top, 'disk'));
     }
-    expect(await wasRemoved({ ...tree, place }, () => undefined)).toBe(expected);
+    const { kind } = await lookFor({ ...tree, place });
+    expect(kind === 'removed').toBe(expected);
   },
 );
+
+it('a work tree whose check fails keeps no other from being reported as removed', async () => {
+  const top = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-test-')));
+  onTestFinished(() => rmSync(top, { recursive: true }));
+  const repository = join(top, 'app/.git');
+  mkdirSync(repository, { recursive: true });
+  const { dev: device, ino: parent } = statSync(top);
+  const shared = { repository, place: { device, parent }, warm: [{ node: 'tower' }] };
+  const unusablePath = join(top, 'a\0b');
+  const registry = {
+    workTrees: [
+      { ...shared, key: 'failing', root: unusablePath },
+      { ...shared, key: 'removed', root: join(top, 'work') },
+    ],
+    noteTreeRemoved: vi.fn(),
+  };
+  const link = { protocol: 4, send: vi.fn(() => true) };
+  const log = { warn: vi.fn() };
+
+  await reportRemoved(registry as never, { link: () => link, log } as never);
+
+  expect(link.send.mock.calls).toEqual([[{ t: 'ws.gone', projects: ['removed'] }]]);
+  expect(log.warn.mock.calls).toMatchObject([[expect.any(String), { root: unusablePath }]]);
+});
