@@ -127,14 +127,8 @@ export function lateRecordOf(
   ended: JobEnded,
   { finishedMs, cancelAsked }: Pick<RecordContext, 'finishedMs' | 'cancelAsked'>,
 ): JobRecord {
-  // A job that its executor has cancelled counts as lost: exit code 130 would blame the user.
-  const wasCancelledUnasked = ended.outcome.kind === 'cancelled' && !cancelAsked;
   const stillValidNotices = withoutApplyAdvice(record).notices;
-  const whyCancelled =
-    ended.origin_away_ms === undefined
-      ? executorDownText(place.name)
-      : originAwayText(place.name, record.origin, ended.origin_away_ms);
-  const end = wasCancelledUnasked ? lostEnd(whyCancelled) : endOfOutcome(ended.outcome, place);
+  const end = lateEndOf(ended, place, record.origin, cancelAsked);
   return {
     ...record,
     finished_ms: finishedMs,
@@ -152,6 +146,18 @@ export function lateRecordOf(
     truncated: ended.truncated,
     duration_ms: Math.round(ended.duration_ms),
   };
+}
+
+/** A job that its executor has cancelled counts as lost: exit code 130 would blame the user. */
+function lateEndOf(
+  { outcome, origin_away_ms: awayMs }: JobEnded,
+  place: AttemptPlace,
+  originName: string,
+  cancelAsked: boolean,
+): JobEnd {
+  if (outcome.kind !== 'cancelled') return endOfOutcome(outcome, place);
+  if (awayMs !== undefined) return lostEnd(originAwayText(place.name, originName, awayMs));
+  return cancelAsked ? endOfOutcome(outcome, place) : lostEnd(executorDownText(place.name));
 }
 
 /** The record that is shown while the changes of a job that has ended are brought back. */

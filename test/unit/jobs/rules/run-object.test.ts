@@ -363,14 +363,17 @@ test('a late outcome takes the place of the unknown one', () => {
 });
 
 test.each([
-  ['that it went down', {}, /as it went down/],
-  ['that the origin was away', { origin_away_ms: 90_000 }, /^here was away for more than 90 s/],
-])('the late end of a command that its executor has cancelled says %s', (_, fields, message) => {
+  ['that it went down', { cancelAsked: false, awayMs: undefined }, /as it went down/],
+  // The origin wants every foreground attempt ended that it has given up.
+  ['that the origin was away', { cancelAsked: true, awayMs: 90_000 }, /^here was away .* 90 s/],
+])('the late end of a command that its executor has cancelled says %s', (_, facts, message) => {
+  const { cancelAsked, awayMs } = facts;
   const record = recordOf({ ...COMMON, kind: 'unknown', place: PLACE, message: 'lost' }, CONTEXT);
-  const result = ended({ kind: 'cancelled', code: null, signal: 'SIGTERM' }, fields);
+  const outcome = { kind: 'cancelled', code: null, signal: 'SIGTERM' } as const;
+  const result = ended(outcome, { origin_away_ms: awayMs });
   if (result.kind !== 'ended') throw new Error('not an end');
 
-  const late = lateRecordOf(record, PLACE, result.ended, { finishedMs: 9, cancelAsked: false });
+  const late = lateRecordOf(record, PLACE, result.ended, { finishedMs: 9, cancelAsked });
 
   expect(late.reason).toBe('lost');
   expect(late.error?.message).toMatch(message);
