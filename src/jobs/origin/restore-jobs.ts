@@ -44,12 +44,12 @@ export class OriginRestore {
   }
 
   begin(): void {
-    const { store, log, post, timings } = this.#parts;
+    const { store, log, post: tellScheduler, timings } = this.#parts;
     for (const unresolved of store.unresolved)
-      post({ kind: 'restore_unresolved', unresolved: unresolvedOf(unresolved) });
+      tellScheduler({ kind: 'restore_unresolved', unresolved: unresolvedOf(unresolved) });
 
     const unfinished = [...store.open.values()];
-    for (const entry of unfinished) this.#takeOver(entry);
+    for (const entry of unfinished) this.#endResumeOrAwaitClient(entry);
 
     const waitingCount = this.#waitingForClient.size;
     if (unfinished.length > 0)
@@ -60,7 +60,7 @@ export class OriginRestore {
     if (waitingCount > 0) setTimeout(() => this.#giveUpOnClients(), timings.clientMs).unref();
   }
 
-  #takeOver(entry: OpenEntry): void {
+  #endResumeOrAwaitClient(entry: OpenEntry): void {
     const obstacle = wasSent(entry) ? null : this.#whyItMustNotStart(entry.job);
     // A job that must not start is ended without waiting for its client. A damaged journal has been
     // rewritten by now, so the next daemon would see no reason against the start.
@@ -89,8 +89,11 @@ export class OriginRestore {
   /** @returns false if the job does not wait for its client */
   endIfWaiting(job: JobId, request: EndRequest): boolean {
     const entry = this.takeForClient(job);
-    if (entry !== null) this.#endJob(entry, request);
-    return entry !== null;
+    if (entry === null) return false;
+
+    // The first request counts, and the journal may have one from before the restart.
+    this.#endJob(entry, entry.cancel_asked ? { kind: 'cancelled' } : request);
+    return true;
   }
 
   /** The record of a job that waits for its client; null if there is none. */

@@ -628,6 +628,22 @@ describe('a foreground job of an earlier daemon', () => {
     },
   );
 
+  test('a job that was cancelled before a restart stays cancelled if `down` comes before its client', async () => {
+    const { file, rig, job } = await running();
+    rig.service.cancel(job);
+    await rig.settle();
+    const next = successor(file, rig);
+    next.heal();
+    next.service.restore();
+
+    next.service.cancelAll();
+    await expect.poll(() => next.count('job.attach')).toBe(1);
+    next.attached(job);
+    next.end(job, {}, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
+
+    expect(next.service.record(job)).toMatchObject({ reason: 'cancelled' });
+  });
+
   test.each([
     ['goes on where its command has all of its stdin', 10, 0],
     ['goes on where its command reads no more', 0, 0],
