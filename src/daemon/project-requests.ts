@@ -80,7 +80,7 @@ export class ProjectRequests {
     // now passes on the same files, it gets a mark, which keeps it on this machine until `unmark`.
     run_in_place: async ({ spec, exit_code: code }) => {
       if (code !== null)
-        return { notices: this.#options.marks.onEnded(spec, { hasPassedHere: code === 0 }) };
+        return { notices: this.#options.marks.onEndedHere(spec, { hasPassed: code === 0 }) };
       await this.#options.marks.onBeginsHere(spec);
       return { notices: [] };
     },

@@ -2,6 +2,7 @@
 // ended.
 import { earlyTunnelNotice } from '../../commands/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
+import { waitUpTo } from '../../platform/pause.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-reports.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import { cliCommand, type JobId, MeshError } from '../../util/index.ts';
@@ -23,8 +24,10 @@ import { factsOfJob, type OriginServiceOptions } from './origin-parts.ts';
 import type { OutputBytes } from './origin-streams.ts';
 import { liveRecordOf } from './records/job-records.ts';
 
-/** How long a background submission waits for the answers of nodes. Slower ones are not awaited. */
-const FIRST_ANSWER_MS_MAX = RESERVE_TIMEOUT_MS + 500;
+/** Lets the scheduler give up on a silent node first, so that the client is told the new state. */
+const AFTER_RESERVE_TIMEOUT_MS = 500;
+/** How long a background submission waits for a slot. Slower nodes are not awaited. */
+const RESERVING_WAIT_MS_MAX = RESERVE_TIMEOUT_MS + AFTER_RESERVE_TIMEOUT_MS;
 const LIVE_NOTICES_MAX = 12;
 
 export function recordOfActive(
@@ -124,28 +127,25 @@ export function answerUnfinished(parts: OriginServiceOptions, active: ActiveJob)
  * For a background job: waits while nodes are asked for a slot, so that the client learns whether
  * it got one.
  */
-export async function waitForFirstAnswer(
+export async function waitWhileReserving(
   origin: Origin,
   active: ActiveJob,
-  result: Promise<RunObject>,
+  jobFinished: Promise<RunObject>,
 ): Promise<void> {
   const { client } = active;
-  const isAskingForSlot = (): boolean =>
-    origin.statusOf(active.job, nowMs())?.state === 'reserving';
-  if (client === null || !isAskingForSlot()) return;
+  const isReserving = (): boolean => origin.statusOf(active.job, nowMs())?.state === 'reserving';
+  if (client === null || !isReserving()) return;
 
-  let timer: NodeJS.Timeout | undefined;
-  const answered = new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, FIRST_ANSWER_MS_MAX);
+  // Each change of state sends the client an event.
+  const reservingEnded = new Promise<void>((resolve) => {
     const onEvent = (event: JobEvent | GroupEvent): void => {
       client.onEvent(event);
-      if (!isAskingForSlot()) resolve();
+      if (!isReserving()) resolve();
     };
     active.client = { ...client, onEvent };
   });
 
-  await Promise.race([answered, result]);
-  clearTimeout(timer);
+  await waitUpTo(Promise.race([reservingEnded, jobFinished]), RESERVING_WAIT_MS_MAX);
 }
 
 /** The answer for a client that comes back to a job that has ended or gone to the background. */

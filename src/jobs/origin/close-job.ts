@@ -98,15 +98,15 @@ function learnWhetherToStay(
   if (marks === undefined) return [];
 
   const hasPassed = record.return_code === 0;
-  if (place.node === self()) return marks.onEnded(spec, { hasPassedHere: hasPassed });
+  if (place.node === self()) return marks.onEndedHere(spec, { hasPassed });
 
   const wasTypedWithoutMeshwork = spec.keeps_leftovers === true;
   if (wasTypedWithoutMeshwork && ended.left_running > 0)
     return marks.onLeftRunning(spec, place.name);
 
-  // A failure on another node was reported when its changes had come back. `onEnded` would forget
-  // that failure, so it is called only after a success.
-  return hasPassed ? marks.onEnded(spec, { hasPassedHere: false }) : [];
+  // A failure has gone to `marks.onFailedThere` already, when its changes had come back.
+  if (hasPassed) marks.onPassedThere(spec);
+  return [];
 }
 
 /**

@@ -6,7 +6,7 @@ import type { RunObject } from '../../protocol/control-reports.ts';
 import { runsInBackground } from '../../protocol/job-spec.ts';
 import { errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
 import { type ActiveJob, addResultNotice, newScheduledStage } from './active-job.ts';
-import { answerUnfinished, waitForFirstAnswer } from './client-answers.ts';
+import { answerUnfinished, waitWhileReserving } from './client-answers.ts';
 import { termsOf } from './journal/entry-conversion.ts';
 import type { PartsWithEnds } from './origin-ends.ts';
 import { isUnfinished, type OriginParts } from './origin-parts.ts';
@@ -34,7 +34,7 @@ export async function acceptBackgroundJob(
 
   active.client?.onEvent({ kind: 'accepted', job });
   await examineAndSchedule(parts, active);
-  await waitForFirstAnswer(parts.origin, active, result);
+  await waitWhileReserving(parts.origin, active, result);
   if (isUnfinished(parts, active)) answerUnfinished(parts, active);
 }
 

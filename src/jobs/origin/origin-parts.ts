@@ -61,7 +61,7 @@ export interface OriginServiceOptions extends ThisNode {
   /** Learns which commands must stay on this machine. */
   readonly marks?: Pick<
     CommandMarks,
-    'onFailedThere' | 'onBeginsHere' | 'onEnded' | 'onLeftRunning'
+    'onFailedThere' | 'onBeginsHere' | 'onEndedHere' | 'onPassedThere' | 'onLeftRunning'
   >;
   /** If missing, other nodes get only the variables that a job's spec names. */
   readonly environments?: Pick<EnvironmentFilter, 'forNode'>;

@@ -79,7 +79,7 @@ export type Placing = z.infer<typeof placingSchema>;
  * How a placing ended: true if done, false if the path had changed since the scan, else the
  * system's error code.
  */
-export type Placed = boolean | string;
+export type PlacingResult = boolean | string;
 
 /**
  * A receipt has one character for each placing of a call (sync/endpoint/receipts.ts). Unknown ones

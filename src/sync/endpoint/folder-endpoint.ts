@@ -22,7 +22,7 @@ import type { Chunk } from '../../protocol/sync/manifest.ts';
 import {
   type Hashed,
   type Piece,
-  type Placed,
+  type PlacingResult,
   type Placing,
   type FileToHash,
   type TreeAnswer,
@@ -93,7 +93,7 @@ export interface Endpoint {
     body: Uint8Array,
     areClocksApart: boolean,
     id?: string,
-  ): Promise<readonly Placed[]>;
+  ): Promise<readonly PlacingResult[]>;
 }
 
 export interface FolderEndpointOptions {
@@ -368,7 +368,7 @@ export class FolderEndpoint implements Endpoint {
     body: Uint8Array,
     areClocksApart: boolean,
     id?: string,
-  ): Promise<readonly Placed[]> {
+  ): Promise<readonly PlacingResult[]> {
     return this.receipts.withReceipt(id, placings.length, () =>
       this.#place(placings, body, areClocksApart),
     );
@@ -378,7 +378,7 @@ export class FolderEndpoint implements Endpoint {
     placings: readonly Placing[],
     body: Uint8Array,
     areClocksApart: boolean,
-  ): Promise<readonly Placed[]> {
+  ): Promise<readonly PlacingResult[]> {
     const latestUs = areClocksApart ? Date.now() * 1000 : Number.POSITIVE_INFINITY;
     const isQuiet = this.#options.isQuiet();
     return this.#withFolders(
@@ -397,7 +397,7 @@ export class FolderEndpoint implements Endpoint {
           latestUs,
         });
         const slice = new TimeSlice();
-        const placed: Placed[] = [];
+        const placed: PlacingResult[] = [];
         let used = 0;
         for (const placing of placings) {
           const { content } = placing;

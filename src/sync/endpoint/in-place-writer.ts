@@ -117,7 +117,7 @@ export class InPlaceWriter {
   }
 
   #forget(path: string, { kept }: JournalEntry): void {
-    this.#journal.set(path, null);
+    this.#journal.delete(path);
     if (this.isSettled) this.#journal.clear();
     else this.#journal.flush();
     rmSync(kept, { force: true });

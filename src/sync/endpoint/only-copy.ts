@@ -3,7 +3,7 @@
 // `Endpoint.place` and `Endpoint.clear`.
 import { FOLDER, hasSameContent } from '../rules/round/path-states.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
-import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
+import type { PlacingResult, Placing } from '../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from './call-frame.ts';
 import type { Endpoint } from './folder-endpoint.ts';
 
@@ -62,7 +62,7 @@ export function placeOn(
   endpoint: Endpoint,
   { placings, body, areClocksApart, id, intend }: PlaceCall,
   whyExpendable: WhyExpendable,
-): Promise<readonly Placed[]> {
+): Promise<readonly PlacingResult[]> {
   const refused = new Set(
     placings.filter((one) => one.seen !== undefined && !mayGo(one, whyExpendable)),
   );

@@ -31,7 +31,7 @@ import {
   ignoredRootOfEntry,
   isProductEntry,
 } from '../../protocol/sync/file-entry.ts';
-import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
+import type { PlacingResult, Placing } from '../../protocol/sync/tree-calls.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { KIB, systemCodeOf } from '../../util/index.ts';
 import { bufferOf, isTemporary } from '../files/byte-files.ts';
@@ -118,7 +118,7 @@ export class Placer {
    * @param bytes the content, if it is not staged
    * @throws the system's error if the disk is full
    */
-  place(placing: Placing, bytes: Uint8Array | null): Placed {
+  place(placing: Placing, bytes: Uint8Array | null): PlacingResult {
     for (let unlocks = false; ; unlocks = true) {
       try {
         return this.#place(placing, bytes, unlocks);
@@ -132,7 +132,7 @@ export class Placer {
   }
 
   /** @param unlocks an earlier try has shown that the folder may be read-only */
-  #place(placing: Placing, bytes: Uint8Array | null, unlocks: boolean): Placed {
+  #place(placing: Placing, bytes: Uint8Array | null, unlocks: boolean): PlacingResult {
     const { folders, isQuiet } = this.#options;
     const { path, seen, entry } = placing;
     const stagedLink =
@@ -166,7 +166,7 @@ export class Placer {
     return entry?.kind !== 'folder' || this.#setMode(dest, entry);
   }
 
-  #setMode({ path, stat, seen }: TargetPath, { mode }: FolderEntry): Placed {
+  #setMode({ path, stat, seen }: TargetPath, { mode }: FolderEntry): PlacingResult {
     const { folders, side, memory } = this.#options;
     if (mode === undefined) return true;
     const now = stat?.isDirectory() === true ? stat.mode & FOLDER_MODE_BITS : null;
@@ -221,7 +221,7 @@ export class Placer {
     placing: Placing,
     bytes: Uint8Array | null,
     stagedLink: string | null,
-  ): Placed {
+  ): PlacingResult {
     const { staged, isQuiet } = this.#options;
     const { content } = placing;
     if (placing.appends === true) return this.#rewrite(dest, entry, placing, bytes);
@@ -245,7 +245,7 @@ export class Placer {
     entry: FileEntry,
     placing: Placing,
     bytes: Uint8Array | null,
-  ): Placed {
+  ): PlacingResult {
     const placed = ifThere(() => this.#rewrite(dest, entry, placing, bytes), NOT_IN_PLACE);
     if (placed === null)
       return this.place({ ...placing, entry: { ...entry, isRewritten: undefined } }, bytes);
@@ -256,7 +256,7 @@ export class Placer {
   }
 
   /** In an idle tree nobody can see a half-written file, so it needs no staging. */
-  #writeDirectly(dest: TargetPath, entry: FileEntry, bytes: Uint8Array): Placed {
+  #writeDirectly(dest: TargetPath, entry: FileEntry, bytes: Uint8Array): PlacingResult {
     this.#options.receipts.mark('doubt');
     this.#removeOld(dest, true);
     const fd = openSync(dest.diskPath, CREATE, entry.mode);
@@ -293,7 +293,7 @@ export class Placer {
     entry: FileEntry,
     bytes: Uint8Array | null,
     proof: Pick<HashedFile, 'isOwnContent'>,
-  ): Placed {
+  ): PlacingResult {
     const fd =
       bytes === null ? openSync(ready, constants.O_RDONLY) : openSync(ready, CREATE, 0o600);
     const made = this.#finish(fd, dest, entry, bytes);
@@ -394,7 +394,7 @@ export class Placer {
     entry: FileEntry,
     { content, appends }: Placing,
     bytes: Uint8Array | null,
-  ): Placed {
+  ): PlacingResult {
     const { inPlaceWriter, staged, receipts } = this.#options;
     const fresh = staged(typeof content === 'string' ? content : undefined);
     if (bytes !== null) writeFileWithHoles(fresh, bytes);
@@ -413,7 +413,7 @@ export class Placer {
     return inPlaceWriter.write(dest, { fresh, offset, kept: staged() }, isAsSeen, begin, finish);
   }
 
-  #setAttributes(dest: TargetPath, entry: FileEntry): Placed {
+  #setAttributes(dest: TargetPath, entry: FileEntry): PlacingResult {
     const open = withReadable(dest.diskPath, dest.stat?.mode ?? 0, () =>
       openRegular(dest.diskPath),
     );

@@ -120,7 +120,7 @@ export class ReplacedFiles {
     };
     const files = [...this.#notes.all].flatMap(([path, note]) => {
       const stat = lstatOrNull(unlockAbove(path));
-      if (stat === null) this.#notes.set(path, null);
+      if (stat === null) this.#notes.delete(path);
       return stat === null ? [] : [{ path, note, stat }];
     });
     const open = new Set(
@@ -141,7 +141,7 @@ export class ReplacedFiles {
       if (path !== null && (isChanged || isUnreplaced))
         this.#bringBack(file.path, { ...file.note, path }, isChanged, folders);
       rmSync(bufferOf(file.path), { force: true });
-      this.#notes.set(file.path, null);
+      this.#notes.delete(file.path);
     }
     if (this.isEmpty) this.#notes.clear();
     else this.#notes.flush();
@@ -190,7 +190,7 @@ export class ReplacedFiles {
         put(to);
         return aside;
       } catch (error) {
-        this.#notes.set(aside, null);
+        this.#notes.delete(aside);
         if (!codes.includes(systemCodeOf(error))) throw error;
         return null;
       }

@@ -1,5 +1,5 @@
 import type { Entries, Entry, ExclusionReason } from '../../protocol/sync/file-entry.ts';
-import type { Placed, Placing, TreeCallOf } from '../../protocol/sync/tree-calls.ts';
+import type { PlacingResult, Placing, TreeCallOf } from '../../protocol/sync/tree-calls.ts';
 import { treeRulesSchema } from '../../protocol/sync/tree-rules.ts';
 import { hashOf } from '../files/file-content.ts';
 import { isShallowEqual } from '../scan/snapshot-map.ts';
@@ -45,7 +45,7 @@ export class TreeList {
     return hashOf(Buffer.from(JSON.stringify([this.version, this.calls, ...asked])));
   }
 
-  notePlaced(placings: readonly Placing[], results: readonly Placed[]): void {
+  notePlaced(placings: readonly Placing[], results: readonly PlacingResult[]): void {
     for (const [at, { path, entry }] of placings.entries())
       if (results[at] === true) this.#placed.set(path, entry ?? null);
   }

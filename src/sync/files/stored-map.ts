@@ -66,6 +66,10 @@ export class StoredMap<V> {
     this.#unwritten.push([key, value]);
   }
 
+  delete(key: string): void {
+    this.set(key, null);
+  }
+
   /**
    * @throws the system's error, such as for a full disk. The changes are then written by the next
    *   call

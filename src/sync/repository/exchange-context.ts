@@ -12,7 +12,7 @@ export interface ExchangeContext {
   readonly scanned: ScannedRepository;
   /** All repositories here. */
   readonly repositories: Repositories;
-  /** The repository of this folder there. */
+  /** The same repository in the node's tree. */
   readonly node: NodeRepository;
   readonly agreed: AgreedStates;
   readonly nodeName: string;

@@ -16,7 +16,7 @@ import {
   type Hashed,
   PATHS_PER_CALL_MAX,
   type Piece,
-  type Placed,
+  type PlacingResult,
   type Placing,
   type FileToHash,
   TREE_ANSWERS,
@@ -285,7 +285,7 @@ export class TreeClient implements Endpoint {
     body: Uint8Array,
     areClocksApart: boolean,
     id?: string,
-  ): Promise<readonly Placed[]> {
+  ): Promise<readonly PlacingResult[]> {
     const { list } = this.#cache;
     try {
       const { value } = await this.#call({ op: 'place', placings, areClocksApart, id }, body);

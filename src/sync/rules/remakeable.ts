@@ -2,7 +2,7 @@
 // them again.
 import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { isOnlyNamedLikeDependencies } from './dependency-recipes.ts';
-import { isRemade } from './round/left-there.ts';
+import { isRemadeByTool } from './round/left-there.ts';
 import { pathsWhere } from './round/path-states.ts';
 
 interface TreeScan {
@@ -17,5 +17,5 @@ export function remakeableLeftOut(
 ): string[] {
   const isMadeByTool = (path: string): boolean =>
     prepared.includes(path) || !isOnlyNamedLikeDependencies(path, (file) => entries.has(file));
-  return pathsWhere(excluded, (why, path) => isRemade(why) && isMadeByTool(path));
+  return pathsWhere(excluded, (why, path) => isRemadeByTool(why) && isMadeByTool(path));
 }

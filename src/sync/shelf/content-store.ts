@@ -255,7 +255,7 @@ export class ContentStore {
     const needed = new Map<number, number>();
     for (const [hash, [pack, , size]] of this.#index.all) {
       if (isNeeded(hash)) needed.set(pack, (needed.get(pack) ?? 0) + size);
-      else this.#index.set(hash, null);
+      else this.#index.delete(hash);
     }
     const sparse = [...this.#packBytes].filter(
       ([pack, bytes]) => (needed.get(pack) ?? 0) < bytes * share,
@@ -265,7 +265,7 @@ export class ContentStore {
       for (const [hash, [of]] of Array.from(this.#index.all)) {
         const bytes = of === pack ? this.read(hash) : null;
         if (bytes !== null) this.#add(hash, bytes);
-        else if (of === pack) this.#index.set(hash, null);
+        else if (of === pack) this.#index.delete(hash);
       }
       this.flush(true);
       this.#index.flush();

@@ -78,6 +78,12 @@ export interface ShelfSet {
 
 const SET_FORMAT = withStoredNames<ShelfSet>({ evictionWarning: 'named' });
 
+interface FileUpdates {
+  /** Each replaces the record of its path, or is added. */
+  readonly newRecords: readonly ShelfFile[];
+  readonly markInDoubt?: ReadonlySet<string>;
+}
+
 /**
  * A project's sets of changes: those held back, losers of conflicts, and what rounds replaced or
  * deleted here.
@@ -134,18 +140,14 @@ export class Shelf {
    * Updates a set after `apply` or `undo`: `newRecords` replaces its records by path. New paths are
    * added.
    */
-  updateFiles(
-    id: string,
-    newRecords: readonly ShelfFile[],
-    pathsInDoubt: ReadonlySet<string> = new Set(),
-  ): void {
+  updateFiles(id: string, { newRecords, markInDoubt = new Set() }: FileUpdates): void {
     const set = this.#sets.get(id);
-    if (set === undefined || set.isGone === true || newRecords.length + pathsInDoubt.size === 0)
+    if (set === undefined || set.isGone === true || newRecords.length + markInDoubt.size === 0)
       return;
     const byPath = new Map(newRecords.map((file) => [file.path, file]));
     const known = new Set(set.files.map(({ path }) => path));
     const own = set.files.map((file): ShelfFile =>
-      pathsInDoubt.has(file.path) ? { ...file, isInDoubt: true } : (byPath.get(file.path) ?? file),
+      markInDoubt.has(file.path) ? { ...file, isInDoubt: true } : (byPath.get(file.path) ?? file),
     );
     this.put({ ...set, files: [...own, ...newRecords.filter(({ path }) => !known.has(path))] }, id);
   }
@@ -161,7 +163,7 @@ export class Shelf {
     const files = joinedFiles(earlier, later);
     if (files === null) return;
 
-    this.#sets.set(id, null);
+    this.#sets.delete(id);
     const renames = [...(earlier.renames ?? []), ...(later.renames ?? [])];
     this.put({ ...earlier, atMs: later.atMs, files, renames }, earlierId);
   }

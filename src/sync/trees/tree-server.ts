@@ -8,7 +8,7 @@ import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import type {
-  Placed,
+  PlacingResult,
   TreeAnswer,
   TreeCall,
   TreeCallOf,
@@ -255,7 +255,7 @@ export class TreeServer {
     return withoutBody(await this.endpoint.stage(call.name, call.offset, call.parts, body));
   }
 
-  async #place(call: TreeCallOf<'place'>, body: Uint8Array): Promise<readonly Placed[]> {
+  async #place(call: TreeCallOf<'place'>, body: Uint8Array): Promise<readonly PlacingResult[]> {
     const { placings, areClocksApart, id } = call;
     const secrets = placings
       .filter(({ entry }) => entry?.kind === 'file' && entry.mode === SECRET_MODE)

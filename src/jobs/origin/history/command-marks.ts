@@ -93,20 +93,26 @@ export class CommandMarks {
     failure.isRetriedOnSameFiles = fingerprint === failure.fingerprint;
   }
 
-  /**
-   * Forgets the command's failure.
-   * @returns a notice if the command got a mark
-   */
-  onEnded(spec: JobSpec, { hasPassedHere }: { readonly hasPassedHere: boolean }): string[] {
+  /** @returns a notice if the command got a mark */
+  onEndedHere(spec: JobSpec, { hasPassed }: { readonly hasPassed: boolean }): string[] {
     const id = this.#options.history.idOf(spec);
+    const failure = this.#takeFailure(id);
+    if (failure?.isRetriedOnSameFiles !== true || !hasPassed) return [];
+    return this.#mark(id, `it failed on ${failure.node} and passed here on the same files`);
+  }
+
+  onPassedThere(spec: JobSpec): void {
+    this.#takeFailure(this.#options.history.idOf(spec));
+  }
+
+  /** Forgets the command's last failure on another node, and returns it. */
+  #takeFailure(id: string): Failure | undefined {
     const failure = this.#failures.get(id);
-    if (failure === undefined) return [];
+    if (failure === undefined) return undefined;
 
     this.#failures.delete(id);
     this.#writeFailedList();
-
-    if (!failure.isRetriedOnSameFiles || !hasPassedHere) return [];
-    return this.#mark(id, `it failed on ${failure.node} and passed here on the same files`);
+    return failure;
   }
 
   /**

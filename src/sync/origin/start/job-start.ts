@@ -319,18 +319,26 @@ export class JobStart {
     receiver: Receiver | null,
   ): Result<TreeTerms, PrepareRefusal> {
     const { node, nodeName } = this.job;
-    const { prepare, ...sending } = dependenciesTo(receiver, scanned);
-    if (!prepare.ok) return prepare;
+    const { prepare: stepsOrRefusal, ...sending } = dependenciesTo(receiver, scanned);
+    if (!stepsOrRefusal.ok) return stepsOrRefusal;
 
-    const steps = prepare.value;
-    // An older node learns only from the steps which folders it has to leave alone.
-    this.#installSteps = scanned.waitsForInstall(steps) || this.#isOldExecutor ? steps : [];
-    this.#announceInstall(scanned, steps);
+    const neededSteps = stepsOrRefusal.value;
+    // An older node runs the steps in any case, since it learns only from them which folders it has
+    // to leave alone.
+    const mustRunSteps = scanned.waitsForInstall(neededSteps) || this.#isOldExecutor;
+    this.#installSteps = mustRunSteps ? neededSteps : [];
+    this.#announceInstall(scanned, neededSteps);
 
     const isOtherPlatform = !this.#options.hasThisPlatform(node);
-    const terms = treeTermsOf(this.job, scanned, { grant, isOtherPlatform, sending, steps });
+    const terms = treeTermsOf(this.job, scanned, {
+      grant,
+      isOtherPlatform,
+      sending,
+      steps: neededSteps,
+    });
     const notice = `${nodeName} has another platform, so it does not get what \`[ship] ignored\` names`;
-    this.#notices = terms.scan.isForOtherPlatform === true ? [notice] : [];
+    const withholdsIgnored = terms.scan.isForOtherPlatform === true;
+    this.#notices = withholdsIgnored ? [notice] : [];
     return ok(terms);
   }
 

@@ -4,7 +4,7 @@
 import type { Entries, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { filePathProblem } from '../../../protocol/sync/tree-path.ts';
 import {
-  isRemade,
+  isRemadeByTool,
   type LeftFiles,
   summedUp,
   writtenAndPassedOver,
@@ -135,7 +135,7 @@ async function writtenUnlisted(
   start: JobsStart,
 ): Promise<LeftInTree> {
   const leftOut = [...there.excluded].flatMap(([path, why]) =>
-    isRemade(why) ? [] : [{ path, why }],
+    isRemadeByTool(why) ? [] : [{ path, why }],
   );
   const askable = leftOut.map(({ path }) => path).filter((path) => filePathProblem(path) === null);
   const answers = await tree.countWritten(askable, start.sinceMs);

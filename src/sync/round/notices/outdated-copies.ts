@@ -2,7 +2,7 @@
 // is not deleted, since people leave out large data on purpose once it has arrived. But no command
 // may read an old version without a notice.
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
-import { isRemade, rootAmong } from '../../rules/round/left-there.ts';
+import { isRemadeByTool, rootAmong } from '../../rules/round/left-there.ts';
 import {
   isEquivalent,
   isFileOrLink,
@@ -69,7 +69,7 @@ function sentAndLeftOut(
   const leftOutRootByFile = new Map<string, string>();
   if (states.passedOver.length === 0) return leftOutRootByFile;
   const remadeByTools = new Set(
-    [scans.here, scans.there].flatMap(({ excluded }) => pathsWhere(excluded, isRemade)),
+    [scans.here, scans.there].flatMap(({ excluded }) => pathsWhere(excluded, isRemadeByTool)),
   );
   const isHandedOver = handedOverMatcher(request);
 

@@ -2,7 +2,7 @@
 // goes into the same set, so that the opposite command can bring it back.
 import { closeSync } from 'node:fs';
 import { ifThere, NO_ACCESS } from '../../../platform/if-there.ts';
-import type { Placed } from '../../../protocol/sync/tree-calls.ts';
+import type { PlacingResult } from '../../../protocol/sync/tree-calls.ts';
 import {
   type FileAt,
   filesOf,
@@ -39,7 +39,7 @@ interface StagedContents {
 }
 
 /** The paths that could not be written: with the system's code, or false if they had changed. */
-type Unplaced = ReadonlyMap<string, Exclude<Placed, true>>;
+type Unplaced = ReadonlyMap<string, Exclude<PlacingResult, true>>;
 
 /** Applies or undoes these files of a set. Those that can't be changed stay, and are reported. */
 export async function unshelveFiles(
@@ -156,7 +156,7 @@ async function placeAndRecord(
     here: states.here,
     contentOf: (path) => ({ content: staged.names.get(path) }),
     areClocksApart: false,
-    purpose: { set: setId, resultOf: ({ path }) => ({ shelfFile: newRecords.get(path) }) },
+    purpose: { set: setId, recordsOncePlaced: ({ path }) => ({ shelfFile: newRecords.get(path) }) },
     whyExpendable: whyExpendableByShelf(store, [...newRecords.values()]),
   });
 
@@ -165,7 +165,7 @@ async function placeAndRecord(
     const wasAsWanted = !states.changed.has(path);
     if (wasAsWanted) newRecords.set(path, { ...record, isApplied: !isUndo });
   }
-  store.shelf.updateFiles(setId, [...newRecords.values()]);
+  store.shelf.updateFiles(setId, { newRecords: [...newRecords.values()] });
   return unplaced;
 }
 

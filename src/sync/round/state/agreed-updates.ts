@@ -18,7 +18,7 @@ import { tipsOf } from '../../rules/git-state.ts';
 import { differenceSearch, noteChange } from '../../rules/related-maps.ts';
 import { remakeableLeftOut } from '../../rules/remakeable.ts';
 import { overBudgetThere } from '../../rules/round/carried-products.ts';
-import { isRemade } from '../../rules/round/left-there.ts';
+import { isRemadeByTool } from '../../rules/round/left-there.ts';
 import {
   foldersAboveAll,
   hasSameContent,
@@ -137,7 +137,7 @@ function remakeableIn({ request }: RoundParts, { scans, states }: Situation): st
  */
 function productsOfCleanRun({ request }: RoundParts, { scans: { there } }: Situation): string[] {
   if (request.budget !== null || request.tree === SHARED_TREE) return [];
-  const withLeftOut = foldersAboveAll(pathsWhere(there.excluded, (why) => !isRemade(why)));
+  const withLeftOut = foldersAboveAll(pathsWhere(there.excluded, (why) => !isRemadeByTool(why)));
   return pathsWhere(
     there.entries,
     (entry, path) => ignoredRootOfEntry(entry) === path && !withLeftOut.has(path),
@@ -216,7 +216,10 @@ async function fetchedOutputs(
  */
 function mayHoldOnlyCopies({ request }: RoundParts, { scans, states }: Situation): boolean {
   if (request.tree !== SHARED_TREE) return false;
-  const unlisted = pathsWhere(scans.there.excluded, (why) => !isRemade(why) && why !== 'special');
+  const unlisted = pathsWhere(
+    scans.there.excluded,
+    (why) => !isRemadeByTool(why) && why !== 'special',
+  );
   const isTakenByOut = (): boolean => false;
   const overBudget = overBudgetThere(states, isTakenByOut);
   return unlisted.length > 0 || overBudget.length > 0;

@@ -21,7 +21,7 @@ export interface Provenance {
 }
 
 /** The planned change of one path, and what is to be stored once it has happened. */
-export interface Intent {
+export interface PathIntent {
   readonly path: string;
   /** What the path holds before the change. */
   readonly seen: MaybeEntry;
@@ -37,7 +37,7 @@ export interface Intent {
 
 /** One call that places files. */
 export interface Intention {
-  readonly intents: readonly Intent[];
+  readonly intents: readonly PathIntent[];
   /** The tree from which a round brings these changes into the project. */
   readonly tree?: readonly [node: string, name: string];
   /** The id of the shelf's set from which `undo` or `apply` takes them. */
@@ -46,7 +46,7 @@ export interface Intention {
   readonly hasNoReceipt?: boolean;
 }
 
-const INTENT_FORMAT = withStoredNames<Intent>({ provenance: 'made', shelfFile: 'turns' });
+const INTENT_FORMAT = withStoredNames<PathIntent>({ provenance: 'made', shelfFile: 'turns' });
 const INTENTION_FORMAT = withStoredNames<Intention>({ tree: 'pair' });
 
 /** The open intentions in this file, by the id of their call. */

@@ -4,7 +4,7 @@
 // next round reads the endpoint's receipt (`endpoint/receipts.ts`).
 import { randomUUID } from 'node:crypto';
 import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entry.ts';
-import { type Placed, type Placing, RECEIPT } from '../../../protocol/sync/tree-calls.ts';
+import { type PlacingResult, type Placing, RECEIPT } from '../../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from '../../endpoint/call-frame.ts';
 import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
 import { hasLinesOf, TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
@@ -17,7 +17,7 @@ import {
 } from '../../rules/round/path-states.ts';
 import type { ShelfFile } from '../../shelf/shelf.ts';
 import { readStoredContent } from '../contents/stored-content.ts';
-import type { Intent, Intention } from './intention-log.ts';
+import type { PathIntent, Intention } from './intention-log.ts';
 import type { ProjectStore } from './project-store.ts';
 import type { SyncState } from './sync-state.ts';
 
@@ -27,70 +27,78 @@ type Outcome = 'placed' | 'not placed' | 'unknown';
 type LogOwner = ProjectStore | SyncState;
 
 const placedIf = (isPlaced: boolean): Outcome => (isPlaced ? 'placed' : 'not placed');
+const isSuccess = (result: PlacingResult | undefined): boolean => result === true;
 
 /**
  * The tree or shelf set that a call serves, and what is to be stored about each path once it is
  * placed.
  */
 export interface Purpose extends Omit<Intention, 'intents'> {
-  readonly resultOf?: (placing: Placing) => Pick<Intent, 'agreed' | 'provenance' | 'shelfFile'>;
+  readonly recordsOncePlaced?: (
+    placing: Placing,
+  ) => Pick<PathIntent, 'agreed' | 'provenance' | 'shelfFile'>;
 }
 
 /** One call that places files. `placeOn` takes its `id` and `intend`. */
 export interface IntendedCall {
   readonly id: string;
   readonly intend: (placings: readonly Placing[]) => void;
-  readonly conclude: (placings: readonly Placing[], results: readonly Placed[]) => void;
+  readonly conclude: (placings: readonly Placing[], results: readonly PlacingResult[]) => void;
 }
 
-export function intendedCall(store: ProjectStore, owner: LogOwner, purpose: Purpose): IntendedCall {
+export function intendedCall(
+  store: ProjectStore,
+  logOwner: LogOwner,
+  purpose: Purpose,
+): IntendedCall {
   const id = randomUUID();
-  const { resultOf, ...treeOrSet } = purpose;
-  const intentOf = (placing: Placing): Intent => ({
+  const { recordsOncePlaced, ...whatItServes } = purpose;
+  const intentOf = (placing: Placing): PathIntent => ({
     path: placing.path,
     seen: placing.seen,
     entry: placing.entry,
-    ...resultOf?.(placing),
+    ...recordsOncePlaced?.(placing),
   });
 
   return {
     id,
     intend: (placings) => {
-      owner.intentions.set(id, { ...treeOrSet, intents: placings.map(intentOf) });
-      owner.intentions.flush();
+      logOwner.intentions.set(id, { ...whatItServes, intents: placings.map(intentOf) });
+      logOwner.intentions.flush();
     },
     conclude: (placings, results) => {
       const outcomes = new Map(
-        placings.map(({ path }, at) => [path, placedIf(results[at] === true)]),
+        placings.map(({ path }, index) => [path, placedIf(isSuccess(results[index]))]),
       );
-      conclude(store, owner, id, outcomes);
+      storeOutcomesAndForget(store, logOwner, id, outcomes);
     },
   };
 }
 
-/**
- * Stores what holds after these outcomes, and then forgets the intention. Doing so twice does no
- * harm.
- */
-function conclude(
+/** Doing this twice for one intention does no harm. */
+function storeOutcomesAndForget(
   store: ProjectStore,
-  owner: LogOwner,
+  logOwner: LogOwner,
   id: string,
   outcomes: ReadonlyMap<string, Outcome>,
 ): void {
-  const { intentions } = owner;
+  const { intentions } = logOwner;
   const intention = intentions.get(id) ?? { intents: [] };
-  storeOutcomes(store, syncStateOf(store, owner, intention), intention, outcomes);
+  storeOutcomes(store, syncStateOf(store, logOwner, intention), intention, outcomes);
 
-  intentions.set(id, null);
+  intentions.delete(id);
   if (intentions.all.size === 0) intentions.clear();
   else intentions.flush();
 }
 
 /** The sync state that an intention changes. Those of `undo` and `apply` change none. */
-function syncStateOf(store: ProjectStore, owner: LogOwner, { tree }: Intention): SyncState | null {
-  const isOwnerSyncState = 'agreed' in owner;
-  if (isOwnerSyncState) return owner;
+function syncStateOf(
+  store: ProjectStore,
+  logOwner: LogOwner,
+  { tree }: Intention,
+): SyncState | null {
+  const isSyncState = 'agreed' in logOwner;
+  if (isSyncState) return logOwner;
   return tree === undefined ? null : store.syncState(...tree);
 }
 
@@ -101,7 +109,7 @@ function storeOutcomes(
   outcomes: ReadonlyMap<string, Outcome>,
 ): void {
   const newShelfFiles: ShelfFile[] = [];
-  const pathsInDoubt = new Set<string>();
+  const unknownPaths = new Set<string>();
 
   for (const intent of intents) {
     const { path, entry, provenance, shelfFile } = intent;
@@ -111,20 +119,23 @@ function storeOutcomes(
       if (provenance !== undefined) store.provenance.set(path, provenance);
       if (shelfFile !== undefined) newShelfFiles.push(shelfFile);
     } else if (outcome === 'unknown') {
-      pathsInDoubt.add(path);
-      if (entry !== undefined) syncState?.pathsInDoubt.set(path, true);
-      syncState?.agreed.set(path, null);
+      unknownPaths.add(path);
+      syncState?.agreed.delete(path);
+      // A deletion has written nothing, so what lies at its path now is no remnant of it.
+      const isDeletion = entry === undefined;
+      if (!isDeletion) syncState?.pathsInDoubt.set(path, true);
     }
   }
 
-  if (setId !== undefined) store.shelf.updateFiles(setId, newShelfFiles, pathsInDoubt);
+  if (setId !== undefined)
+    store.shelf.updateFiles(setId, { newRecords: newShelfFiles, markInDoubt: unknownPaths });
   syncState?.pathsInDoubt.flush();
   syncState?.agreed.flush();
   store.provenance.flush();
 }
 
 /** @returns null if the path is to have no agreed entry */
-function agreedOncePlaced({ entry, agreed }: Intent): Entry | null {
+function agreedOncePlaced({ entry, agreed }: PathIntent): Entry | null {
   if (agreed !== undefined) return agreed;
   return entry ?? null;
 }
@@ -159,35 +170,36 @@ interface Evidence {
 /** Concludes the open intentions by the endpoint's receipts, or else by its files. */
 export async function recoverIntentions(
   store: ProjectStore,
-  owner: LogOwner,
+  logOwner: LogOwner,
   evidence: Evidence,
 ): Promise<void> {
-  const openIntentions = [...owner.intentions.all];
+  const openIntentions = [...logOwner.intentions.all];
 
-  for (const [nth, [id, { intents, hasNoReceipt }]] of openIntentions.entries()) {
-    const receipt = hasNoReceipt ? undefined : evidence.receipts?.[nth];
+  for (const [intentionIndex, [id, intention]] of openIntentions.entries()) {
+    const wentToOlderNode = intention.hasNoReceipt === true;
+    const receipt = wentToOlderNode ? undefined : evidence.receipts?.[intentionIndex];
     const outcomes = new Map<string, Outcome>();
-    for (const [at, intent] of intents.entries()) {
-      let outcome = outcomeByReceipt(receipt, at);
+    for (const [pathIndex, intent] of intention.intents.entries()) {
+      let outcome = outcomeByReceipt(receipt, pathIndex);
       if (outcome === 'unknown') outcome = await outcomeByFile(store, evidence, intent);
       outcomes.set(intent.path, outcome);
     }
-    conclude(store, owner, id, outcomes);
+    storeOutcomesAndForget(store, logOwner, id, outcomes);
   }
 }
 
 /** A receipt has one character for each path of its call. It is empty if the call never began. */
-function outcomeByReceipt(receipt: string | undefined, at: number): Outcome {
+function outcomeByReceipt(receipt: string | undefined, pathIndex: number): Outcome {
   if (receipt === undefined) return 'unknown';
-  if (receipt === '' || receipt[at] === RECEIPT.unplaced) return 'not placed';
-  return receipt[at] === RECEIPT.placed ? 'placed' : 'unknown';
+  if (receipt === '' || receipt[pathIndex] === RECEIPT.unplaced) return 'not placed';
+  return receipt[pathIndex] === RECEIPT.placed ? 'placed' : 'unknown';
 }
 
 /** A file was not placed if it is untouched, and it was if it has the new content. */
 async function outcomeByFile(
   store: ProjectStore,
   { endpoint, entries }: Evidence,
-  intent: Intent,
+  intent: PathIntent,
 ): Promise<Outcome> {
   const { path, seen: before, entry: planned } = intent;
   if (isEquivalent(before, planned)) return 'not placed';
@@ -218,7 +230,7 @@ async function outcomeByFile(
 async function outcomeByLines(
   { contents }: ProjectStore,
   endpoint: Endpoint,
-  { path, seen: before, entry: planned }: Intent,
+  { path, seen: before, entry: planned }: PathIntent,
   current: FileEntry,
 ): Promise<Outcome> {
   const oldText = before === undefined ? NO_BYTES : readStoredContent(contents, before);

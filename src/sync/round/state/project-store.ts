@@ -21,7 +21,7 @@ import { PROJECT_FILE } from './store-paths.ts';
 /** How many agreed states of one project stay in memory. */
 const SYNC_STATES_IN_MEMORY_MAX = 16;
 export const SHELF_FILE = 'shelf';
-/** This folder has a folder for each tree, named `NODE.TREE`. */
+/** Holds the sync state of each tree in a folder that is named `NODE.TREE`. */
 const SYNC_STATES_FOLDER = 'agreed';
 
 /**
@@ -103,7 +103,7 @@ export class ProjectStore {
     const shelved = this.shelf.hashes();
     const agreed = this.agreedHashes();
     for (const [path, { hash }] of this.provenance.all)
-      if (!agreed.has(hash)) this.provenance.set(path, null);
+      if (!agreed.has(hash)) this.provenance.delete(path);
     this.provenance.flush();
 
     this.contents.dropLarge((hash) => shelved.has(hash));

@@ -82,7 +82,7 @@ const runningSinceMs = ({ jobs }: Situation): number =>
 function forgetSentBeforeRunningJobs({ sentDuringJobs }: SyncState, situation: Situation): void {
   const jobsSinceMs = runningSinceMs(situation);
   for (const [path, sentMs] of sentDuringJobs.all) {
-    if (sentMs <= jobsSinceMs) sentDuringJobs.set(path, null);
+    if (sentMs <= jobsSinceMs) sentDuringJobs.delete(path);
   }
 }
 

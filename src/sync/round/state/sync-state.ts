@@ -211,6 +211,6 @@ export class SyncState {
 
 export function replaceKeys(map: StoredMap<true>, keys: Iterable<string>): void {
   const wanted = new Set(keys);
-  for (const key of map.all.keys()) if (!wanted.has(key)) map.set(key, null);
+  for (const key of map.all.keys()) if (!wanted.has(key)) map.delete(key);
   for (const key of wanted) map.set(key, true);
 }

@@ -1,6 +1,6 @@
 // What follows the six steps of a pass: its state is stored, its jobs are told what they need to
 // know, and both endpoints clean up.
-import type { Placed, TreeCallOf } from '../../../protocol/sync/tree-calls.ts';
+import type { PlacingResult, TreeCallOf } from '../../../protocol/sync/tree-calls.ts';
 import { textOfBytes } from '../../../util/index.ts';
 import { overBudgetThere } from '../../rules/round/carried-products.ts';
 import { isSame, isSource, pathsWhere } from '../../rules/round/path-states.ts';
@@ -55,7 +55,7 @@ async function concludeEndedJobs(
 
 function whyChangesAreMissing(
   { report }: Round,
-  unplaced: readonly (readonly [path: string, why: Placed])[],
+  unplaced: readonly (readonly [path: string, why: PlacingResult])[],
 ): string | null {
   if (report.whyNoRoom !== null) return `it could not be brought here (${report.whyNoRoom})`;
 

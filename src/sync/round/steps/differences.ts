@@ -137,7 +137,7 @@ function agreeOnEmptyFilesInDoubt(syncState: SyncState, there: ScanThere): void 
 function forgetUnportableBuilds(syncState: SyncState, { there, unportable }: RoundScope): void {
   if (unportable.size === 0) return;
   for (const [path, entry] of there) {
-    if (unportable.has(ignoredRootOfEntry(entry) ?? '')) syncState.agreed.set(path, null);
+    if (unportable.has(ignoredRootOfEntry(entry) ?? '')) syncState.agreed.delete(path);
   }
 }
 
@@ -233,7 +233,7 @@ function recheckChangesAndMend(
     changed.add(path);
     // A version there that is in doubt must be held back, even if it has the outdated agreed
     // content.
-    if (entryThere !== undefined && scope.isInDoubt(path)) syncState.agreed.set(path, null);
+    if (entryThere !== undefined && scope.isInDoubt(path)) syncState.agreed.delete(path);
     // A file that keeps changing here is postponed only if it changed there, too. Otherwise it is
     // sent as it is when read.
     if (hashed.here.unsteady.has(path)) unsteady.add(path);

@@ -130,7 +130,7 @@ export async function clearOtherInstalls(
   if (folders.size === 0) return false;
 
   const agreedInFolders = pathsWhere(syncState.agreed.all, (_, path) => isWithin(path, folders));
-  for (const path of agreedInFolders) syncState.agreed.set(path, null);
+  for (const path of agreedInFolders) syncState.agreed.delete(path);
   syncState.agreed.flush();
   await clearOn(tree, [...folders], () => 'remakeable');
   return true;

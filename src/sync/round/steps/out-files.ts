@@ -3,7 +3,7 @@
 // changes. Whatever they replace is on the shelf first, and none is written through a link here, or
 // in the place of one that has files below it there.
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
-import type { Placed } from '../../../protocol/sync/tree-calls.ts';
+import type { PlacingResult } from '../../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { literalGlob, textOfBytes } from '../../../util/index.ts';
 import { OutputGlobs } from '../../patterns/output-globs.ts';
@@ -33,7 +33,7 @@ import { shelve } from './shelve-versions.ts';
 
 export interface Outputs {
   /** The files that were to come and could not be written here, and why. */
-  readonly unplaced: ReadonlyMap<string, Exclude<Placed, true>>;
+  readonly unplaced: ReadonlyMap<string, Exclude<PlacingResult, true>>;
   /** The globs that match no file. */
   readonly unmatched: readonly string[];
   /** The files that did not come since a folder above them is a link here, each with that link. */

@@ -15,7 +15,7 @@ import { inPlacingOrder } from '../../rules/round/reconcile.ts';
 import type { Report } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
 import type { Situation } from '../situation.ts';
-import type { Intent } from '../state/intention-log.ts';
+import type { PathIntent } from '../state/intention-log.ts';
 import { intendedCall, type Purpose } from '../state/intentions.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import type { Decided } from './decide.ts';
@@ -48,7 +48,8 @@ export async function placeHere(
     whyExpendable: whyExpendableInRound(round, decided),
     purpose: {
       tree: [request.node, request.tree],
-      resultOf: (placing) => toStoreOncePlaced(round, placing, states.there.get(placing.path)),
+      recordsOncePlaced: (placing) =>
+        toStoreOncePlaced(round, placing, states.there.get(placing.path)),
     },
   });
 }
@@ -72,7 +73,7 @@ function toStoreOncePlaced(
   { request, store, syncState, atMs }: Round,
   { path, seen, entry }: Placing,
   entryThere: MaybeEntry,
-): Pick<Intent, 'agreed' | 'provenance'> {
+): Pick<PathIntent, 'agreed' | 'provenance'> {
   const changesOnlyTime = isEquivalent(seen, entry);
   const agreed = (changesOnlyTime ? syncState.agreed.get(path) : entryThere) ?? null;
   if (hasSameContent(seen, entry)) return { agreed };

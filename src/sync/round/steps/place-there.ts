@@ -4,7 +4,11 @@ import { closeSync } from 'node:fs';
 import { readAt } from '../../../platform/descriptors.ts';
 import { isSettled } from '../../../platform/disk-clock.ts';
 import { type FileEntry, isProductEntry } from '../../../protocol/sync/file-entry.ts';
-import { BODY_BYTES_MAX, type Placed, type Placing } from '../../../protocol/sync/tree-calls.ts';
+import {
+  BODY_BYTES_MAX,
+  type PlacingResult,
+  type Placing,
+} from '../../../protocol/sync/tree-calls.ts';
 import { systemCodeOf } from '../../../util/index.ts';
 import { type FileOpener, isUnchanged, type OpenFile } from '../../endpoint/folder-endpoint.ts';
 import { placeOn, type WhyExpendable } from '../../endpoint/only-copy.ts';
@@ -43,7 +47,7 @@ let sharedBody: Buffer | null = null;
 export const CHANGED_MEANWHILE = false;
 
 /** Why each of these paths was not placed: CHANGED_MEANWHILE, or the code of the system's error. */
-export type Unplaced = Map<string, Exclude<Placed, true>>;
+export type Unplaced = Map<string, Exclude<PlacingResult, true>>;
 
 interface SendOptions {
   readonly areClocksApart: boolean;
@@ -326,7 +330,7 @@ export class Sender {
   #recordResults(
     call: IntendedCall,
     placings: readonly Placing[],
-    results: readonly Placed[],
+    results: readonly PlacingResult[],
   ): void {
     for (const [at, placing] of placings.entries()) {
       if (placing.content !== undefined) this.progress.files += 1;

@@ -76,17 +76,25 @@ async function placeThere(
     whyExpendable: whyExpendableInRound(round, decided),
   });
   const result = await sender.send().finally(() => round.report.countAsSent(sender.progress));
-
-  // What could not be withdrawn stays there as the tree's own, and keeps no job from starting.
-  for (const path of toWithdraw.keys()) {
-    if (!result.unplaced.has(path)) continue;
-    result.unplaced.delete(path);
-    round.syncState.agreed.set(path, null);
-  }
-  return result;
+  const notWithdrawn = [...toWithdraw.keys()].filter((path) => result.unplaced.has(path));
+  return leaveAsTreesOwn(round, result, notWithdrawn);
 }
 
-/** Plans the deletion of entries that the tree's scan may have left out. */
+/** Takes these paths out of the agreed state and the failures, so that they keep no job back. */
+function leaveAsTreesOwn(
+  { syncState }: Round,
+  result: SendResult,
+  paths: readonly string[],
+): SendResult {
+  const unplaced = new Map(result.unplaced);
+  for (const path of paths) {
+    syncState.agreed.delete(path);
+    unplaced.delete(path);
+  }
+  return { ...result, unplaced };
+}
+
+/** Plans the deletion of these entries, and lists them as there: the tree's scan may omit them. */
 function withDeletionsThere(
   states: Compared,
   plan: Plan,

@@ -97,7 +97,7 @@ export async function hashRaisedFiles(
   const files = [...plan].flatMap(([path, planned]) => {
     if (planned?.kind !== 'file' || planned.hash !== null) return [];
     const scanned = fileOf(here.get(path));
-    // Where no time was raised, the plan has the very object of the scan.
+    // Raising a time copies the entry. Any other entry of the plan is the scanned object itself.
     const isRaised = scanned !== undefined && scanned !== planned;
     return isRaised ? [{ path, scanned, planned }] : [];
   });

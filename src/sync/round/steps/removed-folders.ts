@@ -7,7 +7,7 @@ import { folderOf, isWithin, shownPath } from '../../../protocol/sync/tree-path.
 import { bytesOfText } from '../../../util/index.ts';
 import { clearOn } from '../../endpoint/only-copy.ts';
 import { lstatOrNull } from '../../files/byte-files.ts';
-import { isRemade } from '../../rules/round/left-there.ts';
+import { isRemadeByTool } from '../../rules/round/left-there.ts';
 import {
   foldersAbove,
   isFileOrLink,
@@ -79,7 +79,7 @@ export async function clearRemovedHere(
     return stat === null || stat.ctimeMs <= firstStartMs(jobs);
   };
   const mayDelete: MayDelete = (path, why) =>
-    isRemade(why) && isWithin(path, namedByRm) && isGoneOrOlderThanJobs(path);
+    isRemadeByTool(why) && isWithin(path, namedByRm) && isGoneOrOlderThanJobs(path);
 
   const { toDelete, toKeep } = findLeftovers(scans.here, plan, mayDelete);
   await clearOn(store.endpoint, toDelete, (path) =>

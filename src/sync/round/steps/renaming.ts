@@ -97,7 +97,7 @@ function recordRenames({ store, syncState }: RoundParts, renames: readonly Renam
   const rekey = <V>(map: StoredMap<V>, valueOf = (moved: Moved<V>): V => moved.value): void => {
     const moves = movedBy(renames, map.all);
     for (const moved of moves) map.set(moved.to, valueOf(moved));
-    for (const { from } of moves) map.set(from, null);
+    for (const { from } of moves) map.delete(from);
     map.flush();
   };
 

@@ -11,7 +11,7 @@ import { lstatOrNull, readIgnoreFile } from '../../files/byte-files.ts';
 import { OWNER_READS_FOLDER } from '../../files/folder-modes.ts';
 import { Patterns } from '../../patterns/ignore-matcher.ts';
 import { heldChanges } from '../../rules/round/held-changes.ts';
-import { isRemade } from '../../rules/round/left-there.ts';
+import { isRemadeByTool } from '../../rules/round/left-there.ts';
 import {
   type EndpointName,
   FOLDER,
@@ -109,7 +109,7 @@ function unsafeMovesHere(
   renames: readonly Rename[],
 ): Moved<unknown>[] {
   const staysWithheld = (move: Moved<ExclusionReason>): boolean =>
-    isRemade(move.value)
+    isRemadeByTool(move.value)
       ? staysIgnored(parts, here, move)
       : staysExcluded(here, parts.request.scan, move);
   const isUnreadableFolder = (entry: Entry): boolean =>
@@ -131,26 +131,34 @@ function unsafeMovesThere(
   situation: Situation,
   renames: readonly Rename[],
 ): Moved<unknown>[] {
-  const { here, there } = situation.scans;
+  const { here: originRules, there } = situation.scans;
   const mayExcludedPathMove = (move: Moved<ExclusionReason>): boolean => {
-    if (!isRemade(move.value)) return staysExcluded(here, request.scan, move);
-    // A Python virtual environment works at one path only, so it is not moved unless a job is
-    // running.
-    const wouldBreak =
-      isVirtualEnv(move.from) &&
-      there.running.length === 0 &&
-      !isRespellingOnFoldingDisk(situation, 'there', move);
-    return leavesOut(here, move.to) && !wouldBreak;
+    const { value: whyExcluded } = move;
+    if (!isRemadeByTool(whyExcluded)) return staysExcluded(originRules, request.scan, move);
+    return leavesOut(originRules, move.to) && !mustStayAtItsPath(situation, move);
   };
-  const becomesSource = ({ from, to, value }: Moved<Entry>): boolean =>
-    ignoredRootOfEntry(value) === from &&
-    !here.entries.has(to) &&
-    here.ignoredRootOf(to, value.kind === 'folder') === null;
 
   return [
     ...movedBy(renames, there.excluded).filter((move) => !mayExcludedPathMove(move)),
-    ...movedBy(renames, situation.states.there).filter(becomesSource),
+    ...movedBy(renames, situation.states.there).filter((move) => becomesSource(originRules, move)),
   ];
+}
+
+/**
+ * A Python virtual environment works at one path only. It moves all the same where the rename may
+ * be needed: by any job that runs in the tree, or for a new spelling.
+ */
+function mustStayAtItsPath(situation: Situation, move: Moved<ExclusionReason>): boolean {
+  const mayNeedRename =
+    situation.scans.there.running.length > 0 || isRespellingOnFoldingDisk(situation, 'there', move);
+  return isVirtualEnv(move.from) && !mayNeedRename;
+}
+
+/** Whether an ignored file or folder of the tree would come home as a new source after the move. */
+function becomesSource(here: ScanHere, { from, to, value: entry }: Moved<Entry>): boolean {
+  const isIgnoredRoot = ignoredRootOfEntry(entry) === from;
+  const isNewHere = !here.entries.has(to);
+  return isIgnoredRoot && isNewHere && here.ignoredRootOf(to, entry.kind === 'folder') === null;
 }
 
 /**

@@ -23,7 +23,7 @@ import {
 /** The reasons of exclusion that prove that a tool makes a path again. */
 type Remade = 'cache' | 'dependency';
 
-export const isRemade = (why: ExclusionReason): why is Remade =>
+export const isRemadeByTool = (why: ExclusionReason): why is Remade =>
   why === 'cache' || why === 'dependency';
 
 export type WhyLeft =
@@ -112,7 +112,7 @@ function reasonFinder(
   return (path, entry) => {
     const excludedRoot = rootAmong(path, rules.excluded) ?? path;
     const why = rules.excluded.get(excludedRoot);
-    if (why !== undefined) return isRemade(why) ? null : { path: excludedRoot, why };
+    if (why !== undefined) return isRemadeByTool(why) ? null : { path: excludedRoot, why };
 
     const build = scope.unportableRootOf(path, entry);
     if (build !== undefined) return { path: build, why: 'unportable' };
