@@ -59,7 +59,10 @@ const suite = (name: string, timeoutMs: number, more: Partial<ProjectConfig>) =>
 
 /** Files share a process and what it has imported: a third less processor time. */
 const SHARED = { isolate: false, exclude: ['**/*.alone.test.ts'] };
-/** Tests that need a process of their own: they replace whole modules (`vi.mock`), measure its memory, or use its screen. */
+/**
+ * Tests that need a process of their own: they replace whole modules (`vi.mock`), measure its memory,
+ * count its timers, or use its screen.
+ */
 const ALONE = { include: ['test/unit/**/*.alone.test.ts'] };
 /** The product has processes of its own there, so these files can share one, too: that saves each 0.4 s. */
 const BUILT = {
