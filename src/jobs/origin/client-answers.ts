@@ -24,7 +24,7 @@ import { factsOfJob, type OriginServiceOptions } from './origin-parts.ts';
 import type { OutputBytes } from './origin-streams.ts';
 import { liveRecordOf } from './records/job-records.ts';
 
-/** Lets the scheduler give up on a silent node first, so that the client is told the new state. */
+/** This margin lets the scheduler give up on a silent node before the client is answered. */
 const AFTER_RESERVE_TIMEOUT_MS = 500;
 /** How long a background submission waits for a slot. Slower nodes are not awaited. */
 const RESERVING_WAIT_MS_MAX = RESERVE_TIMEOUT_MS + AFTER_RESERVE_TIMEOUT_MS;

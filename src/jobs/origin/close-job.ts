@@ -104,7 +104,7 @@ function learnWhetherToStay(
   if (wasTypedWithoutMeshwork && ended.left_running > 0)
     return marks.onLeftRunning(spec, place.name);
 
-  // A failure has gone to `marks.onFailedThere` already, when its changes had come back.
+  // If the job failed there, `marks.onFailedThere` was called when its changes came back.
   if (hasPassed) marks.onPassedThere(spec);
   return [];
 }

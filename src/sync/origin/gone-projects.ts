@@ -128,7 +128,7 @@ export async function reportRemoved(
   thisNode: Pick<ThisNode, 'link' | 'log'>,
 ): Promise<void> {
   for (const workTree of registry.workTrees) {
-    // A disk that hangs is skipped. The next job looks at it again.
+    // A work tree on a disk that hangs is skipped. It is checked again when the next job is sent.
     if (liesOnBlockedDisk(workTree)) continue;
     try {
       const found = await lookFor(workTree);

@@ -79,7 +79,7 @@ export interface ShelfSet {
 const SET_FORMAT = withStoredNames<ShelfSet>({ evictionWarning: 'named' });
 
 interface FileUpdates {
-  /** Each replaces the record of its path, or is added. */
+  /** A new record replaces the set's record of the same path, or is added if there is none. */
   readonly newRecords: readonly ShelfFile[];
   readonly markInDoubt?: ReadonlySet<string>;
 }

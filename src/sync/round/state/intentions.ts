@@ -121,7 +121,7 @@ function storeOutcomes(
     } else if (outcome === 'unknown') {
       unknownPaths.add(path);
       syncState?.agreed.delete(path);
-      // A deletion has written nothing, so what lies at its path now is no remnant of it.
+      // An interrupted deletion leaves no half-written file, so its path is not put in doubt.
       const isDeletion = entry === undefined;
       if (!isDeletion) syncState?.pathsInDoubt.set(path, true);
     }

@@ -174,8 +174,8 @@ export class SyncState {
   }
 
   /**
-   * Forgets all but the history of rounds. What was agreed, pending or in doubt goes, and so does a
-   * pause.
+   * Forgets which files were agreed, pending or in doubt, and ends a pause. The facts about the
+   * last round and about restores from a backup are kept.
    */
   startAnew(): void {
     const { atMs, lastJobs, lastTerms, count, nextCount, isRestored, restoreNotice } = this.facts;

@@ -80,7 +80,7 @@ async function placeThere(
   return leaveAsTreesOwn(round, result, notWithdrawn);
 }
 
-/** Takes these paths out of the agreed state and the failures, so that they keep no job back. */
+/** A file that could not be withdrawn stays in the tree, and does not keep a job from starting. */
 function leaveAsTreesOwn(
   { syncState }: Round,
   result: SendResult,
@@ -94,7 +94,7 @@ function leaveAsTreesOwn(
   return { ...result, unplaced };
 }
 
-/** Plans the deletion of these entries, and lists them as there: the tree's scan may omit them. */
+/** Plans to delete entries in the tree. Its scan may omit them, so they are added to its state. */
 function withDeletionsThere(
   states: Compared,
   plan: Plan,

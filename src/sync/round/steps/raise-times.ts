@@ -97,7 +97,7 @@ export async function hashRaisedFiles(
   const files = [...plan].flatMap(([path, planned]) => {
     if (planned?.kind !== 'file' || planned.hash !== null) return [];
     const scanned = fileOf(here.get(path));
-    // Raising a time copies the entry. Any other entry of the plan is the scanned object itself.
+    // The plan has a copy of a scanned entry only if the file's time was raised.
     const isRaised = scanned !== undefined && scanned !== planned;
     return isRaised ? [{ path, scanned, planned }] : [];
   });
