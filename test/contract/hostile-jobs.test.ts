@@ -17,7 +17,7 @@ import {
 import { ended, jobRecord } from '../fixtures/job-record.ts';
 import { processesWith, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { makeTestIdentity } from '../fixtures/test-certificate.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 
 const MIB = 1024 * 1024;
 const GROWTH_BYTES_MAX = 64 * MIB;
@@ -80,7 +80,7 @@ async function unharmed(): Promise<void> {
   expect((await friend.run('echo well', { on: 'target' })).out).toBe('well\n');
 }
 
-describe.runIf(thorough)("another node's attempt", () => {
+describe("another node's attempt", () => {
   it("another node's attempt is neither attached, detached, acknowledged, resized nor cancelled", async () => {
     const job = await innocent();
     const link = await open();
@@ -149,7 +149,7 @@ describe.runIf(thorough)("another node's attempt", () => {
   });
 });
 
-describe.runIf(thorough)('its own attempts', () => {
+describe('its own attempts', () => {
   it('a member that attaches at impossible offsets or on streams in use is answered, and its slot comes back', async () => {
     const link = await open();
     const job = newJob();
@@ -219,7 +219,7 @@ describe.runIf(thorough)('its own attempts', () => {
   });
 });
 
-describe.runIf(thorough)('questions', () => {
+describe('questions', () => {
   it(`the daemon stays small and answers others under ${FLOOD} questions of each kind, dropped or never read`, async () => {
     const job = await innocent([target, 'friend']);
     await staysSmall(target, GROWTH_BYTES_MAX, async () => {
@@ -298,7 +298,7 @@ async function waitedHere(
   return { record, tookMs: performance.now() - startedMs };
 }
 
-describe.runIf(thorough)('answers', () => {
+describe('answers', () => {
   it('answers about jobs of others, with escape sequences or without a valid date count for nothing', async () => {
     const job = await innocent();
     const link = await open();
@@ -370,7 +370,7 @@ function unlessGone<T>(look: () => T, gone: T): T {
 const bytesOf = (path: string): Buffer => unlessGone(() => readFileSync(path), Buffer.alloc(0));
 const namesIn = (folder: string): string[] => unlessGone(() => readdirSync(folder), []);
 
-describe.runIf(thorough)('the disk', () => {
+describe('the disk', () => {
   it("what others must not see on the disk is the owner's alone, and no file has a name from outside", async () => {
     const ran = await target.cli(
       'run',

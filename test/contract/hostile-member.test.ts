@@ -23,7 +23,7 @@ import { processesWith, until, WAIT_MS_MAX, type TestNode } from '../fixtures/me
 import { CLI } from '../fixtures/nodes.ts';
 import { makeTestIdentity } from '../fixtures/test-certificate.ts';
 import { PLAIN_ATTEMPT } from '../fixtures/plain-spec.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 
 const MIB = 1024 * 1024;
 const GROWTH_BYTES_MAX = 20 * MIB;
@@ -97,7 +97,7 @@ async function endedOverNewLink(job: string): Promise<void> {
 
 describe('what is not a message ends the link, and nothing else', () => {
   const deep = (depth: number): string => '['.repeat(depth) + ']'.repeat(depth);
-  it.runIf(thorough).each<[string, string]>([
+  it.each<[string, string]>([
     ['JSON garbage', '{"t":'],
     ['no object', '42'],
     ['an unknown family', '{"t":"root.shell"}'],
@@ -231,85 +231,82 @@ describe('jobs', () => {
     await unharmed();
   });
 
-  it.runIf(thorough)(
-    "cancel, release, or news of somebody else's job changes nothing of it",
-    async () => {
-      const link = await open();
-      let id = '';
-      const script = 'for i in 1 2 3 4 5 6; do echo $i; sleep 0.2; done; exit 7';
-      const job = await target.submit(script, {
-        on: 'friend',
-        onEvent: (event) => {
-          if (event.kind === 'accepted') id = event.job;
-        },
-      });
-      await until('it runs', WAIT_MS_MAX, () => job.out().includes('1'));
-      const load = {
-        cpu_percent: 0,
-        memory_percent: 0,
-        memory_available_bytes: 0,
-        load_1m: 0,
-        psi_cpu_some_avg10: null,
-        jobs_running: 0,
-        jobs_queued: 0,
-        slots_free: 9,
-        overloaded: false,
-      };
-      const key = { job: id, attempt: 1 };
-      link.send({ t: 'job.started', ...key });
-      link.send({ t: 'job.not_started', ...key, reason: { code: 'other', text: 'x' } });
-      link.send({
-        t: 'job.ended',
-        ...key,
-        outcome: { kind: 'exited', code: 0 },
-        stdout_bytes: 0,
-        stderr_bytes: 0,
-        truncated: false,
-        left_running: 0,
-        changes: null,
-        duration_ms: 1,
-      });
-      link.send({
-        t: 'job.refused',
-        ...key,
-        reasons: [{ code: 'denied', text: 'x' }],
-        full: false,
-        load,
-      });
-      link.send({
-        t: 'job.reserved',
-        ...key,
-        lease: 'a'.repeat(26),
-        instance: 'x',
-        ttl_ms: 1,
-        cwd: '/',
-        load,
-      });
-      link.send({ t: 'job.cancel', ...key });
-      await link.settled();
-      expect(await job.ended).toMatchObject({
-        return_code: 7,
-        out: '1\n2\n3\n4\n5\n6\n',
-        executed_on: 'friend',
-      });
+  it("cancel, release, or news of somebody else's job changes nothing of it", async () => {
+    const link = await open();
+    let id = '';
+    const script = 'for i in 1 2 3 4 5 6; do echo $i; sleep 0.2; done; exit 7';
+    const job = await target.submit(script, {
+      on: 'friend',
+      onEvent: (event) => {
+        if (event.kind === 'accepted') id = event.job;
+      },
+    });
+    await until('it runs', WAIT_MS_MAX, () => job.out().includes('1'));
+    const load = {
+      cpu_percent: 0,
+      memory_percent: 0,
+      memory_available_bytes: 0,
+      load_1m: 0,
+      psi_cpu_some_avg10: null,
+      jobs_running: 0,
+      jobs_queued: 0,
+      slots_free: 9,
+      overloaded: false,
+    };
+    const key = { job: id, attempt: 1 };
+    link.send({ t: 'job.started', ...key });
+    link.send({ t: 'job.not_started', ...key, reason: { code: 'other', text: 'x' } });
+    link.send({
+      t: 'job.ended',
+      ...key,
+      outcome: { kind: 'exited', code: 0 },
+      stdout_bytes: 0,
+      stderr_bytes: 0,
+      truncated: false,
+      left_running: 0,
+      changes: null,
+      duration_ms: 1,
+    });
+    link.send({
+      t: 'job.refused',
+      ...key,
+      reasons: [{ code: 'denied', text: 'x' }],
+      full: false,
+      load,
+    });
+    link.send({
+      t: 'job.reserved',
+      ...key,
+      lease: 'a'.repeat(26),
+      instance: 'x',
+      ttl_ms: 1,
+      cwd: '/',
+      load,
+    });
+    link.send({ t: 'job.cancel', ...key });
+    await link.settled();
+    expect(await job.ended).toMatchObject({
+      return_code: 7,
+      out: '1\n2\n3\n4\n5\n6\n',
+      executed_on: 'friend',
+    });
 
-      // At the executor: another origin's attempt.
-      const there = await friend.submit(script, {
-        on: 'target',
-        onEvent: (event) => {
-          if (event.kind === 'accepted') id = event.job;
-        },
-      });
-      await until('it runs', WAIT_MS_MAX, () => there.out().includes('1'));
-      link.send({ t: 'job.cancel', job: id, attempt: 1 });
-      link.send({ t: 'job.release', job: id, attempt: 1, lease: 'a'.repeat(26) });
-      link.send(start(id, 'a'.repeat(26), line('true')));
-      link.send(reserve(id, line('true')));
-      await link.settled();
-      expect(await there.ended).toMatchObject({ return_code: 7, out: '1\n2\n3\n4\n5\n6\n' });
-      await unharmed();
-    },
-  );
+    // At the executor: another origin's attempt.
+    const there = await friend.submit(script, {
+      on: 'target',
+      onEvent: (event) => {
+        if (event.kind === 'accepted') id = event.job;
+      },
+    });
+    await until('it runs', WAIT_MS_MAX, () => there.out().includes('1'));
+    link.send({ t: 'job.cancel', job: id, attempt: 1 });
+    link.send({ t: 'job.release', job: id, attempt: 1, lease: 'a'.repeat(26) });
+    link.send(start(id, 'a'.repeat(26), line('true')));
+    link.send(reserve(id, line('true')));
+    await link.settled();
+    expect(await there.ended).toMatchObject({ return_code: 7, out: '1\n2\n3\n4\n5\n6\n' });
+    await unharmed();
+  });
 
   it('more data than credit, or credit beyond all bounds, ends the link and its jobs', async () => {
     const greedy = await open();
@@ -353,35 +350,32 @@ describe('jobs', () => {
     await unharmed();
   });
 
-  it.runIf(thorough)(
-    `${FLOOD} reservations leave slots free, and memory and log small`,
-    async () => {
-      const link = await open();
-      const flood = async (count: number): Promise<void> => {
-        // In pieces: a link whose answers pile up unread is closed, and this process shares the
-        // machine with the daemon.
-        for (let i = 0; i < count; i++) {
-          link.send(reserve(newJob(), line(`touch ${marker('flood')}`)));
-          if (i % 1000 === 999) await link.settled();
-        }
-      };
-      const linesBefore = target.log.split('\n').length;
-      await staysSmall(target, GROWTH_BYTES_MAX, () => flood(FLOOD));
-      expect(link.closed).toBe(null);
-      expect(target.log.split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
-      link.end();
-      await until(
-        'its slots are free again',
-        WAIT_MS_MAX,
-        async () => (await friend.run('true', { on: 'target' })).success,
-      );
-      expect(existsSync(marker('flood'))).toBe(false);
-      await unharmed();
-    },
-  );
+  it(`${FLOOD} reservations leave slots free, and memory and log small`, async () => {
+    const link = await open();
+    const flood = async (count: number): Promise<void> => {
+      // In pieces: a link whose answers pile up unread is closed, and this process shares the
+      // machine with the daemon.
+      for (let i = 0; i < count; i++) {
+        link.send(reserve(newJob(), line(`touch ${marker('flood')}`)));
+        if (i % 1000 === 999) await link.settled();
+      }
+    };
+    const linesBefore = target.log.split('\n').length;
+    await staysSmall(target, GROWTH_BYTES_MAX, () => flood(FLOOD));
+    expect(link.closed).toBe(null);
+    expect(target.log.split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
+    link.end();
+    await until(
+      'its slots are free again',
+      WAIT_MS_MAX,
+      async () => (await friend.run('true', { on: 'target' })).success,
+    );
+    expect(existsSync(marker('flood'))).toBe(false);
+    await unharmed();
+  });
 });
 
-describe.runIf(thorough)('a hostile executor', () => {
+describe('a hostile executor', () => {
   const idle = {
     cpu_percent: 0,
     memory_percent: 0,
@@ -514,121 +508,112 @@ describe('membership and trust', () => {
     await unharmed();
   });
 
-  it.runIf(thorough)(
-    'grants and revocations by a member that is no admin count for nothing, however often they come',
-    async () => {
-      const link = await open();
-      const { spki } = own;
-      const base = { mesh, by: own.nodeId, at: Date.now() };
-      const toSelf = {
-        kind: 'grant' as const,
-        ...base,
-        node: own.nodeId,
-        spki: Buffer.from(spki).toString('base64'),
-        roles: ['submit', 'run', 'admin'] as ('submit' | 'run' | 'admin')[],
-      };
-      const statements = [
-        signGrant(own, toSelf).statement,
-        signRevoke(own, { kind: 'revoke', ...base, node: friend.id as Identity['nodeId'] })
-          .statement,
-        signRevoke(own, { kind: 'revoke', ...base, node: target.id as Identity['nodeId'] })
-          .statement,
-        // In the name of the admin, without its key.
-        { ...signGrant(own, toSelf).statement, by: target.id },
-      ];
-      const linesBefore = target.log.split('\n').length;
-      const flood = Array.from({ length: 128 }, (_, index) => ({
-        ...statements[0],
-        at: index,
-        sig: statements[3]?.sig,
-      }));
-      link.send({ t: 'trust.statements', mesh, statements });
-      for (let i = 0; i < 30 && link.closed === null; i++)
-        link.send({
-          t: 'trust.statements',
-          mesh,
-          statements: flood.map((one) => ({ ...one, at: (one.at ?? 0) + i * 1000 })),
-        });
-      for (let i = 0; i < 500; i++)
-        link.send({ t: 'trust.digest', mesh, have: [], exchange: true });
-      for (let i = 0; i < 500; i++)
-        link.send({ t: 'trust.statements', mesh: own.nodeId, statements });
-      await link.settledOrGone();
-      const again = await open();
-      await again.settled();
-      const roles = Object.fromEntries(
-        (await target.status()).nodes.map(({ name, roles: own_ }) => [name, own_.join()]),
-      );
-      expect(roles).toEqual({
-        target: 'submit,run,admin',
-        friend: 'submit,run',
-        hostile: 'submit,run',
+  it('grants and revocations by a member that is no admin count for nothing, however often they come', async () => {
+    const link = await open();
+    const { spki } = own;
+    const base = { mesh, by: own.nodeId, at: Date.now() };
+    const toSelf = {
+      kind: 'grant' as const,
+      ...base,
+      node: own.nodeId,
+      spki: Buffer.from(spki).toString('base64'),
+      roles: ['submit', 'run', 'admin'] as ('submit' | 'run' | 'admin')[],
+    };
+    const statements = [
+      signGrant(own, toSelf).statement,
+      signRevoke(own, { kind: 'revoke', ...base, node: friend.id as Identity['nodeId'] }).statement,
+      signRevoke(own, { kind: 'revoke', ...base, node: target.id as Identity['nodeId'] }).statement,
+      // In the name of the admin, without its key.
+      { ...signGrant(own, toSelf).statement, by: target.id },
+    ];
+    const linesBefore = target.log.split('\n').length;
+    const flood = Array.from({ length: 128 }, (_, index) => ({
+      ...statements[0],
+      at: index,
+      sig: statements[3]?.sig,
+    }));
+    link.send({ t: 'trust.statements', mesh, statements });
+    for (let i = 0; i < 30 && link.closed === null; i++)
+      link.send({
+        t: 'trust.statements',
+        mesh,
+        statements: flood.map((one) => ({ ...one, at: (one.at ?? 0) + i * 1000 })),
       });
-      expect(target.log.split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
-      await unharmed();
-    },
-  );
+    for (let i = 0; i < 500; i++) link.send({ t: 'trust.digest', mesh, have: [], exchange: true });
+    for (let i = 0; i < 500; i++)
+      link.send({ t: 'trust.statements', mesh: own.nodeId, statements });
+    await link.settledOrGone();
+    const again = await open();
+    await again.settled();
+    const roles = Object.fromEntries(
+      (await target.status()).nodes.map(({ name, roles: own_ }) => [name, own_.join()]),
+    );
+    expect(roles).toEqual({
+      target: 'submit,run,admin',
+      friend: 'submit,run',
+      hostile: 'submit,run',
+    });
+    expect(target.log.split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
+    await unharmed();
+  });
 
-  it.runIf(thorough)(
-    'statements and records that are genuine and count for nothing leave the daemon time for others',
-    async () => {
-      const grants = Array.from(
-        { length: 512 },
-        (_, at) =>
-          signGrant(own, {
-            kind: 'grant',
-            mesh,
-            by: own.nodeId,
-            at,
-            node: own.nodeId,
-            spki: Buffer.from(own.spki).toString('base64'),
-            roles: ['admin'],
-          }).statement,
-      );
-      const statements = JSON.stringify({ t: 'trust.statements', mesh, statements: grants });
-      const items = Array.from({ length: 64 }, (_, version) =>
-        signed({ ...ownRecord.record, incarnation: 2 ** 41, version }),
-      );
-      const records = Array.from({ length: sized(120, 40) }, (_, n) =>
-        JSON.stringify({
-          t: 'member.records',
-          items: items.map((item) => ({
-            ...item,
-            record: { ...item.record, version: item.record.version + n },
-          })),
-        }),
-      );
-      const link = await open();
-      // As many at a time as are taken from one node; of records there is no such bound.
-      const statementsTwice = Array.from({ length: sized(10, 4) }, () => [statements, statements]);
-      const answersDuring = async (flood: readonly (readonly string[])[]): Promise<number> => {
-        const over = new AbortController();
-        let answers = 0;
-        const flooded = (async () => {
-          for (const part of flood) {
-            for (const text of part) link.sendText(text);
-            await link.settled();
-          }
-        })().finally(() => over.abort());
-        // Looked at below, once it is over.
-        flooded.catch(() => undefined);
-        for (; !over.signal.aborted; answers++) await target.status();
-        await flooded;
-        return answers;
-      };
-      for (const flood of [statementsTwice, [records]]) {
-        // A daemon that reads all of it in one go answers once or twice, however often; who asks
-        // may be slow himself.
-        let answers = 0;
-        for (let floods = 0; floods < FLOODS_MAX && answers <= ANSWERS_MIN; floods += 1)
-          answers = await answersDuring(flood);
-        expect(answers).toBeGreaterThan(ANSWERS_MIN);
-      }
-      await unharmed();
-    },
-  );
+  it('statements and records that are genuine and count for nothing leave the daemon time for others', async () => {
+    const grants = Array.from(
+      { length: 512 },
+      (_, at) =>
+        signGrant(own, {
+          kind: 'grant',
+          mesh,
+          by: own.nodeId,
+          at,
+          node: own.nodeId,
+          spki: Buffer.from(own.spki).toString('base64'),
+          roles: ['admin'],
+        }).statement,
+    );
+    const statements = JSON.stringify({ t: 'trust.statements', mesh, statements: grants });
+    const items = Array.from({ length: 64 }, (_, version) =>
+      signed({ ...ownRecord.record, incarnation: 2 ** 41, version }),
+    );
+    const records = Array.from({ length: sized(120, 40) }, (_, n) =>
+      JSON.stringify({
+        t: 'member.records',
+        items: items.map((item) => ({
+          ...item,
+          record: { ...item.record, version: item.record.version + n },
+        })),
+      }),
+    );
+    const link = await open();
+    // As many at a time as are taken from one node; of records there is no such bound.
+    const statementsTwice = Array.from({ length: sized(10, 4) }, () => [statements, statements]);
+    const answersDuring = async (flood: readonly (readonly string[])[]): Promise<number> => {
+      const over = new AbortController();
+      let answers = 0;
+      const flooded = (async () => {
+        for (const part of flood) {
+          for (const text of part) link.sendText(text);
+          await link.settled();
+        }
+      })().finally(() => over.abort());
+      // Looked at below, once it is over.
+      flooded.catch(() => undefined);
+      for (; !over.signal.aborted; answers++) await target.status();
+      await flooded;
+      return answers;
+    };
+    for (const flood of [statementsTwice, [records]]) {
+      // A daemon that reads all of it in one go answers once or twice, however often; who asks
+      // may be slow himself.
+      let answers = 0;
+      for (let floods = 0; floods < FLOODS_MAX && answers <= ANSWERS_MIN; floods += 1)
+        answers = await answersDuring(flood);
+      expect(answers).toBeGreaterThan(ANSWERS_MIN);
+    }
+    await unharmed();
+  });
 
-  it.runIf(thorough)('floods of digests and of free slots cost little', async () => {
+  it('floods of digests and of free slots cost little', async () => {
     const link = await open();
     const load = {
       cpu_percent: 0,
@@ -664,19 +649,16 @@ describe('membership and trust', () => {
     await unharmed();
   });
 
-  it.runIf(thorough)(
-    'many short links, each with an invalid message, cost few log lines',
-    async () => {
-      const linesBefore = target.log.split('\n').length;
-      for (let links = 0; links < LINKS; links += 1) {
-        const link = await open();
-        link.sendText('{}');
-        await link.gone();
-      }
-      expect(target.log.split('\n').length - linesBefore).toBeLessThan(LINKS * LINES_PER_LINK_MAX);
-      await unharmed();
-    },
-  );
+  it('many short links, each with an invalid message, cost few log lines', async () => {
+    const linesBefore = target.log.split('\n').length;
+    for (let links = 0; links < LINKS; links += 1) {
+      const link = await open();
+      link.sendText('{}');
+      await link.gone();
+    }
+    expect(target.log.split('\n').length - linesBefore).toBeLessThan(LINKS * LINES_PER_LINK_MAX);
+    await unharmed();
+  });
 });
 
 describe('roles', () => {
@@ -717,42 +699,39 @@ describe('roles', () => {
     expect(existsSync(marker('nosubmit'))).toBe(false);
   });
 
-  it.runIf(thorough)(
-    'a revoked key is out at once, with its jobs, and no replay of its grant brings it back',
-    async () => {
-      const { link, grant, made, admin } = await granted('submit', 'run');
-      const mark = `77${process.pid}02`;
-      const job = newJob();
-      const command = line(`sleep ${mark}`);
-      const lease = await leaseFor(link, job, command);
-      link.send(start(job, lease['lease'], command));
-      await link.next('job.started');
-      const other = await open();
-      const revoke = signRevoke(admin, {
-        kind: 'revoke',
-        mesh,
-        by: admin.nodeId,
-        at: Date.now(),
-        node: made.nodeId,
-      }).statement;
-      other.send({ t: 'trust.statements', mesh, statements: [revoke] });
-      expect(await link.gone()).toMatch(/no longer trusted|1006/);
-      await until('its tree is gone', WAIT_MS_MAX, () => processesWith(mark).length === 0);
-      other.send({ t: 'trust.statements', mesh, statements: [grant] });
-      const renewed = signGrant(admin, { ...grant, at: Date.now() + 1000 }).statement;
-      other.send({ t: 'trust.statements', mesh, statements: [renewed] });
-      await other.settled();
-      await expect(hostile.dial(made)).rejects.toThrow(/403|closed/);
-      const token = decodeToken(await target.invite());
-      if (!token.ok) throw new Error(token.error.message);
-      expect((await pairRaw(hostile.port, made, made, token.value)).reply).toBe(null);
-      expect((await target.status()).nodes.some(({ id }) => id === made.nodeId)).toBe(false);
-      await until('the friend knows too', WAIT_MS_MAX, async () => {
-        return !(await friend.status()).nodes.some(({ id }) => id === made.nodeId);
-      });
-      await unharmed();
-    },
-  );
+  it('a revoked key is out at once, with its jobs, and no replay of its grant brings it back', async () => {
+    const { link, grant, made, admin } = await granted('submit', 'run');
+    const mark = `77${process.pid}02`;
+    const job = newJob();
+    const command = line(`sleep ${mark}`);
+    const lease = await leaseFor(link, job, command);
+    link.send(start(job, lease['lease'], command));
+    await link.next('job.started');
+    const other = await open();
+    const revoke = signRevoke(admin, {
+      kind: 'revoke',
+      mesh,
+      by: admin.nodeId,
+      at: Date.now(),
+      node: made.nodeId,
+    }).statement;
+    other.send({ t: 'trust.statements', mesh, statements: [revoke] });
+    expect(await link.gone()).toMatch(/no longer trusted|1006/);
+    await until('its tree is gone', WAIT_MS_MAX, () => processesWith(mark).length === 0);
+    other.send({ t: 'trust.statements', mesh, statements: [grant] });
+    const renewed = signGrant(admin, { ...grant, at: Date.now() + 1000 }).statement;
+    other.send({ t: 'trust.statements', mesh, statements: [renewed] });
+    await other.settled();
+    await expect(hostile.dial(made)).rejects.toThrow(/403|closed/);
+    const token = decodeToken(await target.invite());
+    if (!token.ok) throw new Error(token.error.message);
+    expect((await pairRaw(hostile.port, made, made, token.value)).reply).toBe(null);
+    expect((await target.status()).nodes.some(({ id }) => id === made.nodeId)).toBe(false);
+    await until('the friend knows too', WAIT_MS_MAX, async () => {
+      return !(await friend.status()).nodes.some(({ id }) => id === made.nodeId);
+    });
+    await unharmed();
+  });
 });
 
 describe('what runs in a job', () => {
@@ -777,7 +756,7 @@ describe('what runs in a job', () => {
     await link.next('job.ended');
   });
 
-  it.runIf(thorough)('what runs in a job may look at the mesh, and steers nothing', async () => {
+  it('what runs in a job may look at the mesh, and steers nothing', async () => {
     const cli = `${process.execPath} ${CLI} --home ${target.home}`;
     const run = async (words: string) =>
       friend.run(`${cli} ${words}`, { on: 'target', cwd: process.cwd() });
@@ -801,16 +780,14 @@ describe('what runs in a job', () => {
 });
 
 describe('crafted names of nodes', () => {
-  it
-    .runIf(thorough)
-    .each([
-      `-oProxyCommand=touch ${marker('name')}`,
-      `b; touch ${marker('name')}`,
-      '../etc/passwd',
-      `$(touch ${marker('name')})`,
-      '\u001B[2Jx',
-      '',
-    ])('%j is no node, and nothing runs', async (name) => {
+  it.each([
+    `-oProxyCommand=touch ${marker('name')}`,
+    `b; touch ${marker('name')}`,
+    '../etc/passwd',
+    `$(touch ${marker('name')})`,
+    '\u001B[2Jx',
+    '',
+  ])('%j is no node, and nothing runs', async (name) => {
     const ran = await target.cli('run', `--on=${name}`, '--', 'touch', marker('name'));
     expect(ran.code).toBe(125);
     expect(ran.stdout).toBe('');

@@ -15,7 +15,7 @@ import {
   type PemPair,
 } from '../fixtures/hostile-peer.ts';
 import { NodeSet, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 import { makeTestIdentity, type TestIdentity } from '../fixtures/test-certificate.ts';
 
 const MIB = 1024 * 1024;
@@ -63,7 +63,7 @@ async function unharmed(): Promise<void> {
 }
 
 describe('who has no place in the mesh is refused before any method', () => {
-  it.runIf(thorough).each<[string, number, () => string]>([
+  it.each<[string, number, () => string]>([
     ['control under an unknown key', 403, () => upgradeText()],
     [
       'bulk under an unknown key',
@@ -100,42 +100,36 @@ describe('who has no place in the mesh is refused before any method', () => {
 });
 
 describe('tokens', () => {
-  it.runIf(thorough)(
-    'tokens work once, for one key, which may repeat itself; nobody else may use them',
-    async () => {
-      const node = await set.start({ name: 'inviter' });
-      const [address = ''] = (await node.row(node))?.addresses ?? [];
-      const at = Number(address.split(':').at(-1));
-      const read = decodeToken(await node.invite());
-      if (!read.ok) throw new Error(read.error.message);
-      const first = await pairRaw(at, stranger, stranger, read.value);
-      expect(first.reply?.['t']).toBe('pair.granted');
-      expect((await pairRaw(at, stranger, stranger, read.value)).reply?.['t']).toBe('pair.granted');
-      const other = await makeTestIdentity();
-      expect((await pairRaw(at, other, other, read.value)).reply).toMatchObject({
-        code: 'token_used',
-      });
-      const roles = (await node.status()).nodes.map(({ roles: own }) => own.join());
-      expect(roles.filter((own) => own.includes('admin')).length).toBe(1);
-      await node.kill();
-    },
-  );
+  it('tokens work once, for one key, which may repeat itself; nobody else may use them', async () => {
+    const node = await set.start({ name: 'inviter' });
+    const [address = ''] = (await node.row(node))?.addresses ?? [];
+    const at = Number(address.split(':').at(-1));
+    const read = decodeToken(await node.invite());
+    if (!read.ok) throw new Error(read.error.message);
+    const first = await pairRaw(at, stranger, stranger, read.value);
+    expect(first.reply?.['t']).toBe('pair.granted');
+    expect((await pairRaw(at, stranger, stranger, read.value)).reply?.['t']).toBe('pair.granted');
+    const other = await makeTestIdentity();
+    expect((await pairRaw(at, other, other, read.value)).reply).toMatchObject({
+      code: 'token_used',
+    });
+    const roles = (await node.status()).nodes.map(({ roles: own }) => own.join());
+    expect(roles.filter((own) => own.includes('admin')).length).toBe(1);
+    await node.kill();
+  });
 
-  it.runIf(thorough)(
-    'five wrong guesses use a token up, so that the sixth is refused although it is right',
-    async () => {
-      const token = await tokenOf();
-      for (let guess = 1; guess <= 5; guess++) {
-        const wrong = { ...token, secret: new Uint8Array(16).fill(guess) };
-        const keys = await makeTestIdentity();
-        expect((await pairRaw(port, keys, keys, wrong)).reply).toMatchObject({ t: 'pair.refused' });
-      }
-      expect((await pairRaw(port, stranger, stranger, token)).reply).toMatchObject({
-        code: 'token_guesses_exhausted',
-      });
-      await unharmed();
-    },
-  );
+  it('five wrong guesses use a token up, so that the sixth is refused although it is right', async () => {
+    const token = await tokenOf();
+    for (let guess = 1; guess <= 5; guess++) {
+      const wrong = { ...token, secret: new Uint8Array(16).fill(guess) };
+      const keys = await makeTestIdentity();
+      expect((await pairRaw(port, keys, keys, wrong)).reply).toMatchObject({ t: 'pair.refused' });
+    }
+    expect((await pairRaw(port, stranger, stranger, token)).reply).toMatchObject({
+      code: 'token_guesses_exhausted',
+    });
+    await unharmed();
+  });
 
   it('tokens are refused when expired, unknown, for another inviter, replayed, or under another id', async () => {
     const short = await tokenOf(1000);
@@ -169,7 +163,7 @@ describe('tokens', () => {
   });
 });
 
-describe.runIf(thorough)('malformed and huge', () => {
+describe('malformed and huge', () => {
   const pairing = { ...UPGRADE, 'Sec-WebSocket-Protocol': 'meshwork.pair.1' };
   /** After the upgrade of a pairing, which an unknown key may have. */
   async function afterUpgrade(bytes: Buffer): Promise<string> {

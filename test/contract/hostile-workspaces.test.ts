@@ -7,7 +7,7 @@ import { HostileChannel, HostileSession } from '../fixtures/hostile-origin.ts';
 import { type HostileLink, newJob, reserve, start, staysSmall } from '../fixtures/hostile-peer.ts';
 import { until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { packOf, sentOf, sha256, type Sent } from '../fixtures/sent-project.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 
 const MIB = 1024 * 1024;
 const GROWTH_BYTES_MAX = 128 * MIB;
@@ -77,23 +77,20 @@ describe('sessions that nobody granted', () => {
     await unharmed();
   });
 
-  it.runIf(thorough)(
-    'a second session of an attempt is refused, and the first goes on',
-    async () => {
-      const session = await leased();
-      const sent = sentOf(FILES);
-      session.open(sent);
-      session.open(sent, { up: session.up + 1001 });
-      expect(await session.next('ws.failed')).toMatchObject({ code: 'busy' });
-      await session.next('ws.base');
-      await session.credit();
-      session.manifest(sent);
-      await session.next('ws.want');
-      session.packs(sent);
-      await session.next('ws.ready');
-      await unharmed();
-    },
-  );
+  it('a second session of an attempt is refused, and the first goes on', async () => {
+    const session = await leased();
+    const sent = sentOf(FILES);
+    session.open(sent);
+    session.open(sent, { up: session.up + 1001 });
+    expect(await session.next('ws.failed')).toMatchObject({ code: 'busy' });
+    await session.next('ws.base');
+    await session.credit();
+    session.manifest(sent);
+    await session.next('ws.want');
+    session.packs(sent);
+    await session.next('ws.ready');
+    await unharmed();
+  });
 
   it('nothing of other origins is fetched or dropped, nor at offsets that are none', async () => {
     const key = { job: newJob(), attempt: 1 };
@@ -129,19 +126,17 @@ describe('sessions that nobody granted', () => {
 });
 
 describe('projects of any name', () => {
-  it
-    .runIf(thorough)
-    .each([
-      '..',
-      '.',
-      'a/b',
-      'a\0b',
-      '\u{1b}[31m',
-      'x'.repeat(255),
-      '\u{e4}'.repeat(255),
-      '.git',
-      '../../../../canary',
-    ])('projects labelled %j stay in their folder', async (label) => {
+  it.each([
+    '..',
+    '.',
+    'a/b',
+    'a\0b',
+    '\u{1b}[31m',
+    'x'.repeat(255),
+    '\u{e4}'.repeat(255),
+    '.git',
+    '../../../../canary',
+  ])('projects labelled %j stay in their folder', async (label) => {
     const session = await leased();
     const project = sha256(label).slice(0, 32);
     expect(await session.whole(FILES, { label, project })).toMatchObject({ t: 'ws.ready' });
@@ -189,15 +184,13 @@ describe('manifests', () => {
   const outside = (): string => join(set.folder, 'outside');
   beforeAll(() => void mkdirSync(outside(), { recursive: true }));
 
-  it
-    .runIf(thorough)
-    .each<Record<string, string | { link: string }>>([
-      { '../escaped': 'x' },
-      { '.git/hooks/pre-commit': 'x' },
-      { '.git/config': '[core]\n\tfsmonitor = ./program\n' },
-      { up: { link: '../..' } },
-      { link: { link: 'sub' }, 'link/x': 'x' },
-    ])('manifests with %j are refused', async (files) => {
+  it.each<Record<string, string | { link: string }>>([
+    { '../escaped': 'x' },
+    { '.git/hooks/pre-commit': 'x' },
+    { '.git/config': '[core]\n\tfsmonitor = ./program\n' },
+    { up: { link: '../..' } },
+    { link: { link: 'sub' }, 'link/x': 'x' },
+  ])('manifests with %j are refused', async (files) => {
     const project = sha256(JSON.stringify(files)).slice(0, 32);
     expect(await (await leased()).whole(files, { project })).toMatchObject({
       t: 'ws.failed',
@@ -222,27 +215,24 @@ describe('manifests', () => {
     expect(readdirSync(outside())).toEqual([]);
   });
 
-  it.runIf(thorough)(
-    'manifests beyond the quota are refused, also if one small object makes all their files',
-    async () => {
-      const { manifest, objects } = sentOf({
-        large: { text: Buffer.alloc(4 * MIB), chunkBytes: 2 * MIB },
-      });
-      const entries = manifest.entries.map((entry) =>
-        entry.kind === 'file'
-          ? {
-              ...entry,
-              size: 4 * MIB * 8000,
-              chunks: Array.from({ length: 8000 }, () => entry.chunks ?? []).flat(),
-            }
-          : entry,
-      );
-      const failed = await (
-        await leased()
-      ).wholeOf({ manifest: { entries }, objects }, { project: 'd'.repeat(32) });
-      expect(failed).toMatchObject({ t: 'ws.failed', code: 'quota' });
-    },
-  );
+  it('manifests beyond the quota are refused, also if one small object makes all their files', async () => {
+    const { manifest, objects } = sentOf({
+      large: { text: Buffer.alloc(4 * MIB), chunkBytes: 2 * MIB },
+    });
+    const entries = manifest.entries.map((entry) =>
+      entry.kind === 'file'
+        ? {
+            ...entry,
+            size: 4 * MIB * 8000,
+            chunks: Array.from({ length: 8000 }, () => entry.chunks ?? []).flat(),
+          }
+        : entry,
+    );
+    const failed = await (
+      await leased()
+    ).wholeOf({ manifest: { entries }, objects }, { project: 'd'.repeat(32) });
+    expect(failed).toMatchObject({ t: 'ws.failed', code: 'quota' });
+  });
 
   it('manifests get ignored folders back as far as their budget goes, each whole or not at all', async () => {
     const command = {
@@ -437,29 +427,26 @@ describe('streams of files', () => {
     await unharmed();
   });
 
-  it.runIf(thorough)(
-    'streams of files beyond their credit end the link or the session alone',
-    async () => {
-      const session = await leased();
-      session.open(sentOf(FILES), { project: 'a'.repeat(32) });
-      // The stream is open then: what comes for one that isn't is dropped.
-      await session.next('ws.base');
-      await session.credit();
-      session.raw(Buffer.alloc(8 * STREAM_CREDIT_BYTES_MAX, 1));
-      // Which comes first, more than the credit or the end of a manifest that is none, is up to how
-      // it is read.
-      const hasFailed = (): boolean => session.said().some(({ t }) => t === 'ws.failed');
-      await until(
-        'the link or the session has ended',
-        WAIT_MS_MAX,
-        () => link.closed !== null || hasFailed(),
-      );
-      await unharmed();
-    },
-  );
+  it('streams of files beyond their credit end the link or the session alone', async () => {
+    const session = await leased();
+    session.open(sentOf(FILES), { project: 'a'.repeat(32) });
+    // The stream is open then: what comes for one that isn't is dropped.
+    await session.next('ws.base');
+    await session.credit();
+    session.raw(Buffer.alloc(8 * STREAM_CREDIT_BYTES_MAX, 1));
+    // Which comes first, more than the credit or the end of a manifest that is none, is up to how
+    // it is read.
+    const hasFailed = (): boolean => session.said().some(({ t }) => t === 'ws.failed');
+    await until(
+      'the link or the session has ended',
+      WAIT_MS_MAX,
+      () => link.closed !== null || hasFailed(),
+    );
+    await unharmed();
+  });
 });
 
-describe.runIf(thorough)('expressions without end', () => {
+describe('expressions without end', () => {
   it('endless expressions in rules, ignore files and outputs keep nobody waiting', async () => {
     const evil = `${'*a'.repeat(40)}b`;
     const files: Record<string, string> = { '.gitignore': `${evil}\n`, ['a'.repeat(250)]: 'x' };
@@ -478,7 +465,7 @@ describe.runIf(thorough)('expressions without end', () => {
   });
 });
 
-describe.runIf(thorough)('very many', () => {
+describe('very many', () => {
   it('very many sessions, projects and packs that are half sent leave the executor small and answering', async () => {
     let rounds = 0;
     await staysSmall(target, GROWTH_BYTES_MAX, async () => {

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { run } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /** What MCP clients may rely on (docs/reference/mcp.md): names, arguments, shapes. */
 const PLACEMENT = [
@@ -85,12 +84,12 @@ describe('the MCP server', () => {
     }
   });
 
-  it.runIf(thorough)('the MCP server has the tools of this release and no others', async () => {
+  it('the MCP server has the tools of this release and no others', async () => {
     const { tools } = await session.client.listTools();
     expect(tools.map(({ name }) => name).sort()).toEqual(Object.keys(ARGUMENTS).sort());
   });
 
-  it.runIf(thorough)('the MCP server describes every tool within what clients show', async () => {
+  it('the MCP server describes every tool within what clients show', async () => {
     for (const tool of (await session.client.listTools()).tools) {
       expect(tool.title, tool.name).toMatch(/\w/);
       expect(tool.description?.length, tool.name).toBeGreaterThan(100);

@@ -2,7 +2,6 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { decodeToken, type InviteToken } from '../../src/protocol/pairing.ts';
 import { pairRaw } from '../fixtures/hostile-peer.ts';
 import { NodeSet, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { makeTestIdentity } from '../fixtures/test-certificate.ts';
 
 const set = new NodeSet();
@@ -43,24 +42,21 @@ describe('a token in hostile hands', () => {
     );
   });
 
-  it.runIf(thorough)(
-    'a token of the mesh that its inviter was in before opens no other mesh',
-    async () => {
-      const [first, second] = await Promise.all([
-        set.start({ name: 'first' }),
-        set.start({ name: 'second' }),
-      ]);
-      const old = await tokenOf(second);
-      await second.join(await first.invite(true));
-      const thief = await makeTestIdentity();
-      expect((await pairRaw(await portOf(second), thief, thief, old)).reply).toMatchObject({
-        t: 'pair.refused',
-      });
-      await until(
-        'it knows both',
-        WAIT_MS_MAX,
-        async () => (await second.status()).nodes.length === 2,
-      );
-    },
-  );
+  it('a token of the mesh that its inviter was in before opens no other mesh', async () => {
+    const [first, second] = await Promise.all([
+      set.start({ name: 'first' }),
+      set.start({ name: 'second' }),
+    ]);
+    const old = await tokenOf(second);
+    await second.join(await first.invite(true));
+    const thief = await makeTestIdentity();
+    expect((await pairRaw(await portOf(second), thief, thief, old)).reply).toMatchObject({
+      t: 'pair.refused',
+    });
+    await until(
+      'it knows both',
+      WAIT_MS_MAX,
+      async () => (await second.status()).nodes.length === 2,
+    );
+  });
 });

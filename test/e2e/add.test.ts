@@ -15,7 +15,7 @@ import { copyPackage } from '../../src/client/program-folder.ts';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, isAlive, startProgram, TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -48,7 +48,7 @@ function machineAndNode(alone: boolean) {
 describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
   const made = machineAndNode(false);
 
-  it.runIf(thorough).each(['-oProxyCommand=touch /tmp/x', 'a b', 'ada@-l', '\u001B[2J'])(
+  it.each(['-oProxyCommand=touch /tmp/x', 'a b', 'ada@-l', '\u001B[2J'])(
     '`add` refuses %j as a host',
     async (host) => {
       const ran = await made.desk.run(['add', '--', host]);
@@ -117,7 +117,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     },
   );
 
-  it.runIf(thorough)('`add` leaves a member of another mesh as it is', async () => {
+  it('`add` leaves a member of another mesh as it is', async () => {
     const { box } = made;
     const other = await TestMesh.start(['tower', 'attic'], { env: { tower: { PATH: box.path } } });
     try {
@@ -149,54 +149,48 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     );
   });
 
-  it.runIf(thorough)(
-    '`add` takes everything back where a step fails, and leaves what was there',
-    async () => {
-      writeTree(made.box.home, {
-        '.local/share/meshwork/config.toml': 'nonsense = 1\n',
-        '.local/bin/meshwork': 'mine',
-      });
-      const ran = await made.desk.run(['add', 'box']);
-      expect(ran.stderr.toString()).toMatch(/nonsense.*box is as it was \[bad_config\]/s);
-      expect(readdirSync(join(made.box.home, '.local/lib'))).toEqual([]);
-      expect(readdirSync(join(made.box.home, '.local/bin'))).toEqual(['meshwork']);
-      expect(existsSync(join(made.box.home, '.local/share/meshwork/config.toml'))).toBe(true);
-      rmSync(join(made.box.home, '.local'), { recursive: true });
-    },
-  );
+  it('`add` takes everything back where a step fails, and leaves what was there', async () => {
+    writeTree(made.box.home, {
+      '.local/share/meshwork/config.toml': 'nonsense = 1\n',
+      '.local/bin/meshwork': 'mine',
+    });
+    const ran = await made.desk.run(['add', 'box']);
+    expect(ran.stderr.toString()).toMatch(/nonsense.*box is as it was \[bad_config\]/s);
+    expect(readdirSync(join(made.box.home, '.local/lib'))).toEqual([]);
+    expect(readdirSync(join(made.box.home, '.local/bin'))).toEqual(['meshwork']);
+    expect(existsSync(join(made.box.home, '.local/share/meshwork/config.toml'))).toBe(true);
+    rmSync(join(made.box.home, '.local'), { recursive: true });
+  });
 
-  it.runIf(thorough)(
-    '`add` makes the machine a node that runs commands, linked at its port, also from another platform',
-    async () => {
-      const installed = join(made.mesh.root, 'installed');
-      copyPackage('.', installed);
-      made.desk.install(join(installed, 'dist/cli.js'));
-      const env = process.platform === 'linux' ? new ImitatedMac().env : {};
-      const added = await made.desk
-        .json(['add', 'box', '--name', 'box'], { env })
-        .finally(() => made.desk.install(null));
-      expect(added).toMatchObject({
-        name: 'box',
-        host: 'box',
-        address: expect.stringMatching(/^127\.0\.0\.1:\d+$/) as string,
-      });
-      expect((await made.desk.run(['run', '--on', 'box', '--', 'exit 7'])).code).toBe(7);
-      // The end of the tunnel that the token went through is none of them.
-      const own = (await made.desk.status()).nodes.find(({ name }) => name === 'desk')?.addresses;
-      const members = join(made.box.home, '.local/share/meshwork/members.json');
-      const kept = (): readonly {
-        readonly addresses: readonly { readonly host: string; readonly port: number }[];
-      }[] =>
-        existsSync(members)
-          ? (JSON.parse(readFileSync(members, 'utf8')) as { peers: ReturnType<typeof kept> }).peers
-          : [];
-      const known = (): string[] =>
-        kept().flatMap(({ addresses }) => addresses.map(({ host, port }) => `${host}:${port}`));
-      await until('only the addresses of desk are kept', () => known().join() === own?.join());
-    },
-  );
+  it('`add` makes the machine a node that runs commands, linked at its port, also from another platform', async () => {
+    const installed = join(made.mesh.root, 'installed');
+    copyPackage('.', installed);
+    made.desk.install(join(installed, 'dist/cli.js'));
+    const env = process.platform === 'linux' ? new ImitatedMac().env : {};
+    const added = await made.desk
+      .json(['add', 'box', '--name', 'box'], { env })
+      .finally(() => made.desk.install(null));
+    expect(added).toMatchObject({
+      name: 'box',
+      host: 'box',
+      address: expect.stringMatching(/^127\.0\.0\.1:\d+$/) as string,
+    });
+    expect((await made.desk.run(['run', '--on', 'box', '--', 'exit 7'])).code).toBe(7);
+    // The end of the tunnel that the token went through is none of them.
+    const own = (await made.desk.status()).nodes.find(({ name }) => name === 'desk')?.addresses;
+    const members = join(made.box.home, '.local/share/meshwork/members.json');
+    const kept = (): readonly {
+      readonly addresses: readonly { readonly host: string; readonly port: number }[];
+    }[] =>
+      existsSync(members)
+        ? (JSON.parse(readFileSync(members, 'utf8')) as { peers: ReturnType<typeof kept> }).peers
+        : [];
+    const known = (): string[] =>
+      kept().flatMap(({ addresses }) => addresses.map(({ host, port }) => `${host}:${port}`));
+    await until('only the addresses of desk are kept', () => known().join() === own?.join());
+  });
 
-  it.runIf(thorough && process.platform === 'linux')(
+  it.runIf(process.platform === 'linux')(
     'a node that `add` has made can give terminals',
     async () => {
       const line = `'${process.execPath}' '${CLI}' --home '${made.desk.home}' run --on box -- tty`;
@@ -205,69 +199,57 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     },
   );
 
-  it.runIf(thorough)(
-    '`add` brings its own build to a machine that is a node already, whose jobs run on',
-    async () => {
-      const { box, desk } = made;
-      const program = join(box.home, '.local/lib/meshwork/dist/cli.js');
-      const build = readFileSync(program);
-      const { node, change } = (await desk.json(['add', 'box', '--name', 'other'])) as Record<
-        string,
-        unknown
-      >;
-      expect(change).toBe('none');
-      appendFileSync(program, '\n// an earlier release\n');
-      const job = desk.start(['run', '--on', 'box', '--', 'echo begun; read line; echo "$line"'], {
-        input: 'pipe',
-      });
-      await until('the job runs', () => job.stdoutSoFar().includes('begun'));
-      expect(await desk.json(['add', 'box', '--name', 'box'])).toMatchObject({
-        node,
-        name: 'box',
-        change: 'updated',
-      });
-      expect(readFileSync(program).equals(build)).toBe(true);
-      job.child.stdin?.end('whole\n');
-      expect((await job.done).stdout.toString()).toBe('begun\nwhole\n');
-    },
-  );
+  it('`add` brings its own build to a machine that is a node already, whose jobs run on', async () => {
+    const { box, desk } = made;
+    const program = join(box.home, '.local/lib/meshwork/dist/cli.js');
+    const build = readFileSync(program);
+    const { node, change } = (await desk.json(['add', 'box', '--name', 'other'])) as Record<
+      string,
+      unknown
+    >;
+    expect(change).toBe('none');
+    appendFileSync(program, '\n// an earlier release\n');
+    const job = desk.start(['run', '--on', 'box', '--', 'echo begun; read line; echo "$line"'], {
+      input: 'pipe',
+    });
+    await until('the job runs', () => job.stdoutSoFar().includes('begun'));
+    expect(await desk.json(['add', 'box', '--name', 'box'])).toMatchObject({
+      node,
+      name: 'box',
+      change: 'updated',
+    });
+    expect(readFileSync(program).equals(build)).toBe(true);
+    job.child.stdin?.end('whole\n');
+    expect((await job.done).stdout.toString()).toBe('begun\nwhole\n');
+  });
 
-  it.runIf(thorough)(
-    '`add` leaves the build of a node in place if the new one cannot run a job with files',
-    async () => {
-      const { box, desk, mesh } = made;
-      const broken = join(mesh.root, 'broken');
-      copyPackage('.', broken);
-      writeTree(broken, { 'dist/workspace-worker.js': "throw new Error('broken');\n" });
-      appendFileSync(join(broken, 'dist/cli.js'), '\n// another build\n');
-      const worker = join(box.home, '.local/lib/meshwork/dist/workspace-worker.js');
-      const before = readFileSync(worker, 'utf8');
-      desk.install(join(broken, 'dist/cli.js'));
-      const ran = await desk.run(['add', 'box']).finally(() => desk.install(null));
-      expect(ran.stderr.toString()).toMatch(
-        /running a small job with the new build at box failed.*box is as it was/s,
-      );
-      expect(readFileSync(worker, 'utf8')).toBe(before);
-      expect(readdirSync(join(box.home, '.local/lib'))).toEqual(['meshwork']);
-    },
-  );
+  it('`add` leaves the build of a node in place if the new one cannot run a job with files', async () => {
+    const { box, desk, mesh } = made;
+    const broken = join(mesh.root, 'broken');
+    copyPackage('.', broken);
+    writeTree(broken, { 'dist/workspace-worker.js': "throw new Error('broken');\n" });
+    appendFileSync(join(broken, 'dist/cli.js'), '\n// another build\n');
+    const worker = join(box.home, '.local/lib/meshwork/dist/workspace-worker.js');
+    const before = readFileSync(worker, 'utf8');
+    desk.install(join(broken, 'dist/cli.js'));
+    const ran = await desk.run(['add', 'box']).finally(() => desk.install(null));
+    expect(ran.stderr.toString()).toMatch(
+      /running a small job with the new build at box failed.*box is as it was/s,
+    );
+    expect(readFileSync(worker, 'utf8')).toBe(before);
+    expect(readdirSync(join(box.home, '.local/lib'))).toEqual(['meshwork']);
+  });
 
-  it.runIf(thorough)(
-    '`add` tells a node which folders it made, so that `uninstall` there removes them',
-    async () => {
-      const { home } = made.box;
-      const ran = await startProgram(join(home, '.local/bin/meshwork'), ['uninstall', '--yes'], {
-        env: { HOME: home },
-      }).done;
-      expect([ran.code, existsSync(join(home, '.local'))], ran.stderr.toString()).toEqual([
-        0,
-        false,
-      ]);
-    },
-  );
+  it('`add` tells a node which folders it made, so that `uninstall` there removes them', async () => {
+    const { home } = made.box;
+    const ran = await startProgram(join(home, '.local/bin/meshwork'), ['uninstall', '--yes'], {
+      env: { HOME: home },
+    }).done;
+    expect([ran.code, existsSync(join(home, '.local'))], ran.stderr.toString()).toEqual([0, false]);
+  });
 });
 
-describe.skipIf(!thorough || lacks('sshd', 'network namespaces'))(
+describe.skipIf(lacks('sshd', 'network namespaces'))(
   'add, where only ssh reaches the machine',
   () => {
     let agent: ChildProcess | null = null;

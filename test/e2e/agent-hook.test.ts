@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { run, TestMesh } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /**
  * Both ways in which Claude Code asks about a Bash call: a tool of the MCP server, and a program.
@@ -32,7 +31,7 @@ const event = (command: string) => ({
   tool_input: JSON.stringify({ command }),
 });
 
-it.runIf(thorough)("a hook of the user's own may ask a tool that no model sees", async () => {
+it("a hook of the user's own may ask a tool that no model sees", async () => {
   const tool = 'claude_hook';
   expect((await session.client.listTools()).tools.map(({ name }) => name)).not.toContain(tool);
   const ask = async (command: string) =>

@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
 
 /** Many a look starts a process. */
@@ -55,14 +54,14 @@ const isListedAs = (state: string): Promise<void> =>
     .toMatch(new RegExp(` ${state} .*echo begun`));
 
 describe('attach', () => {
-  it.runIf(thorough)('`attach` says so if there is no such job', async () => {
+  it('`attach` says so if there is no such job', async () => {
     expect((await mesh.node('sofa').run(['attach'])).stderr.toString()).toContain('no job runs');
     expect((await mesh.node('sofa').run(['attach', 'ZZZZ'])).stderr.toString()).toContain(
       'knows a job ZZZZ',
     );
   });
 
-  it.runIf(thorough).each(['attach', 'cancel', 'wait', 'logs', 'diff', 'apply'])(
+  it.each(['attach', 'cancel', 'wait', 'logs', 'diff', 'apply'])(
     '`attach` says that the id is empty in `%s ""`',
     async (command) => {
       expect((await mesh.node('sofa').run([command, ''])).stderr.toString()).toContain(
@@ -71,75 +70,63 @@ describe('attach', () => {
     },
   );
 
-  it.runIf(thorough)(
-    '`attach` is named at a terminal when a job goes to the background, and `run` when `shell` gets a command',
-    async () => {
-      const tmux = await terminalAt('desk');
-      tmux.enter('./mw shell tower ls; ./mw run --background -- true');
-      await tmux.shows(
-        /shell takes no command.* --on tower .*-- COMMAND.*\n\w{26}\n.*attach.* joins it; .*ports/,
-      );
-    },
-  );
+  it('`attach` is named at a terminal when a job goes to the background, and `run` when `shell` gets a command', async () => {
+    const tmux = await terminalAt('desk');
+    tmux.enter('./mw shell tower ls; ./mw run --background -- true');
+    await tmux.shows(
+      /shell takes no command.* --on tower .*-- COMMAND.*\n\w{26}\n.*attach.* joins it; .*ports/,
+    );
+  });
 
-  it.runIf(thorough)(
-    '`attach` joins an editor from a third node, leaves it, and comes back from its executor',
-    async () => {
-      writeFileSync(join(cwd, 'note.txt'), 'first line\n');
-      const job = await inBackground(['--tty'], `exec ${VIM} note.txt`);
-      await hasWritten(job, 'first line');
-      const sofa = await terminalAt('sofa');
-      sofa.enter('./mw attach');
-      await sofa.shows(/^first line *\n~/);
-      expect(sofa.isFullScreen).toBe(true);
-      sofa.resize(120, 30);
-      await sofa.shows(/(?:\n~ *){28}/);
-      sofa.enter(':s/first/second/');
-      sofa.press('C-p', 'C-q');
-      await sofa.shows(
-        new RegExp(
-          `on tower .*Ctrl-P Ctrl-Q leaves it running\n+meshwork: job ${job} goes on.*\nhere\\$$`,
-        ),
-      );
-      expect(sofa.isFullScreen).toBe(false);
+  it('`attach` joins an editor from a third node, leaves it, and comes back from its executor', async () => {
+    writeFileSync(join(cwd, 'note.txt'), 'first line\n');
+    const job = await inBackground(['--tty'], `exec ${VIM} note.txt`);
+    await hasWritten(job, 'first line');
+    const sofa = await terminalAt('sofa');
+    sofa.enter('./mw attach');
+    await sofa.shows(/^first line *\n~/);
+    expect(sofa.isFullScreen).toBe(true);
+    sofa.resize(120, 30);
+    await sofa.shows(/(?:\n~ *){28}/);
+    sofa.enter(':s/first/second/');
+    sofa.press('C-p', 'C-q');
+    await sofa.shows(
+      new RegExp(
+        `on tower .*Ctrl-P Ctrl-Q leaves it running\n+meshwork: job ${job} goes on.*\nhere\\$$`,
+      ),
+    );
+    expect(sofa.isFullScreen).toBe(false);
 
-      const tower = await terminalAt('tower');
-      tower.enter(`./mw attach ${job}; echo code $?`);
-      await tower.shows(/^second line *\n~/);
-      tower.enter(':cq 4');
-      await tower.shows(/code 4/);
-      expect(readFileSync(join(mesh.node('tower').home, 'audit.log'), 'utf8')).toContain(
-        '"event":"typed"',
-      );
-    },
-  );
+    const tower = await terminalAt('tower');
+    tower.enter(`./mw attach ${job}; echo code $?`);
+    await tower.shows(/^second line *\n~/);
+    tower.enter(':cq 4');
+    await tower.shows(/code 4/);
+    expect(readFileSync(join(mesh.node('tower').home, 'audit.log'), 'utf8')).toContain(
+      '"event":"typed"',
+    );
+  });
 
-  it.runIf(thorough)(
-    '`attach` shows output from now on or from the start, types a piped stdin, and outlasts a restart of the executor',
-    async () => {
-      const job = await inBackground(
-        ['--tty'],
-        'echo early; read a; echo got $a; read b; echo got $b; exit 3',
-      );
-      await hasWritten(job, 'early');
-      const now = mesh.node('sofa').start(['attach', job], { input: 'pipe' });
-      now.child.stdin?.write('one\n');
-      await expect.poll(() => now.stdoutSoFar().toString(), POLL).toContain('got one');
-      await mesh.node('tower').must(['restart']);
-      now.child.stdin?.end('two\n');
-      const ran = await now.done;
-      expect([ran.code, ran.stdout.toString()]).toEqual([
-        3,
-        'one\r\ngot one\r\ntwo\r\ngot two\r\n',
-      ]);
-      await mesh.linked();
-      const all = await mesh.node('desk').run(['attach', '--from-start', job]);
-      expect([all.code, all.stdout.toString()]).toEqual([3, `early\r\n${ran.stdout.toString()}`]);
-      expect((await mesh.node('desk').run(['attach', job])).stderr.toString()).toMatch(
-        /has ended \(exit 3\).*logs/,
-      );
-    },
-  );
+  it('`attach` shows output from now on or from the start, types a piped stdin, and outlasts a restart of the executor', async () => {
+    const job = await inBackground(
+      ['--tty'],
+      'echo early; read a; echo got $a; read b; echo got $b; exit 3',
+    );
+    await hasWritten(job, 'early');
+    const now = mesh.node('sofa').start(['attach', job], { input: 'pipe' });
+    now.child.stdin?.write('one\n');
+    await expect.poll(() => now.stdoutSoFar().toString(), POLL).toContain('got one');
+    await mesh.node('tower').must(['restart']);
+    now.child.stdin?.end('two\n');
+    const ran = await now.done;
+    expect([ran.code, ran.stdout.toString()]).toEqual([3, 'one\r\ngot one\r\ntwo\r\ngot two\r\n']);
+    await mesh.linked();
+    const all = await mesh.node('desk').run(['attach', '--from-start', job]);
+    expect([all.code, all.stdout.toString()]).toEqual([3, `early\r\n${ran.stdout.toString()}`]);
+    expect((await mesh.node('desk').run(['attach', job])).stderr.toString()).toMatch(
+      /has ended \(exit 3\).*logs/,
+    );
+  });
 
   it('`attach` shares a job in the foreground, whose terminal gets its own size again', async () => {
     const desk = await terminalAt('desk');
@@ -160,52 +147,46 @@ describe('attach', () => {
     await desk.shows(/here\$$/);
   });
 
-  it.runIf(thorough)(
-    '`attach` gives no keys to a node that may not run commands there, nor to a job',
-    async () => {
-      const job = await inBackground(['--tty'], 'echo ready; read a; echo got $a', 'desk');
-      await hasWritten(job, 'ready');
-      const keys = { act: 'type', typist: 'a', count: 1, keys: btoa('x\n') } as const;
-      const typed = mesh.node('sofa').ask((api) => api.call('steer', { job, steering: keys }));
-      await expect(typed).rejects.toMatchObject({ code: 'not_permitted' });
-      const sofa = await terminalAt('sofa');
-      sofa.enter(`./mw attach ${job}`);
-      await sofa.shows(/without your keys: desk .*exec\.accept/);
-      const inside = await mesh
-        .node('desk')
-        .run(['run', '--on', 'tower', '--', `./mw attach ${job}`], { cwd });
-      expect(inside.stderr.toString()).toContain('refused inside job');
-      await mesh.node('desk').must(['attach', job], { input: 'mine\n' });
-      await sofa.shows(/got mine\nhere\$$/);
-    },
-  );
+  it('`attach` gives no keys to a node that may not run commands there, nor to a job', async () => {
+    const job = await inBackground(['--tty'], 'echo ready; read a; echo got $a', 'desk');
+    await hasWritten(job, 'ready');
+    const keys = { act: 'type', typist: 'a', count: 1, keys: btoa('x\n') } as const;
+    const typed = mesh.node('sofa').ask((api) => api.call('steer', { job, steering: keys }));
+    await expect(typed).rejects.toMatchObject({ code: 'not_permitted' });
+    const sofa = await terminalAt('sofa');
+    sofa.enter(`./mw attach ${job}`);
+    await sofa.shows(/without your keys: desk .*exec\.accept/);
+    const inside = await mesh
+      .node('desk')
+      .run(['run', '--on', 'tower', '--', `./mw attach ${job}`], { cwd });
+    expect(inside.stderr.toString()).toContain('refused inside job');
+    await mesh.node('desk').must(['attach', job], { input: 'mine\n' });
+    await sofa.shows(/got mine\nhere\$$/);
+  });
 
-  it.runIf(thorough)(
-    '`attach` comes back to a shell that was left, where Ctrl-Z belongs to that shell',
-    async () => {
-      const tmux = await terminalAt('desk');
-      tmux.enter('./mw shell tower');
-      tmux.enter(`PS1='there$ '; kept=yes`);
-      await tmux.shows(/there\$$/);
-      tmux.press('C-p', 'C-q');
-      await tmux.shows(/goes on.*\nhere\$$/);
-      tmux.enter('./mw attach');
-      await tmux.shows(/\(shell\)/);
-      tmux.press('C-u');
-      tmux.enter(`sh -c "echo kept $kept; exec sleep 600"`);
-      await tmux.shows(/kept yes/);
-      tmux.press('C-z');
-      await tmux.shows(/Stopped.*\nthere\$$/);
-      tmux.enter('kill -9 %1; exec true');
-      await tmux.shows(/\nhere\$$/);
-    },
-  );
+  it('`attach` comes back to a shell that was left, where Ctrl-Z belongs to that shell', async () => {
+    const tmux = await terminalAt('desk');
+    tmux.enter('./mw shell tower');
+    tmux.enter(`PS1='there$ '; kept=yes`);
+    await tmux.shows(/there\$$/);
+    tmux.press('C-p', 'C-q');
+    await tmux.shows(/goes on.*\nhere\$$/);
+    tmux.enter('./mw attach');
+    await tmux.shows(/\(shell\)/);
+    tmux.press('C-u');
+    tmux.enter(`sh -c "echo kept $kept; exec sleep 600"`);
+    await tmux.shows(/kept yes/);
+    tmux.press('C-z');
+    await tmux.shows(/Stopped.*\nthere\$$/);
+    tmux.enter('kill -9 %1; exec true');
+    await tmux.shows(/\nhere\$$/);
+  });
 });
 
 describe('Ctrl-Z', () => {
   const COUNT = `'echo $$ > pid; echo begun; until [ -e done ]; do sleep 0.1; done; rm done; exit 5'`;
 
-  it.runIf(thorough).each([
+  it.each([
     ['a terminal', `./mw run --on tower -- ${COUNT}`],
     ['a terminal of a Mac', `./mw run --on sofa -- ${COUNT}`],
     ['pipes', `./mw run --on tower -- ${COUNT} | cat`],
@@ -266,30 +247,24 @@ describe('Ctrl-Z', () => {
     await tmux.shows(/code 130/);
   });
 
-  it.runIf(thorough)(
-    'Ctrl-Z lets `cancel` end a job whose last output waits for its stopped client',
-    async () => {
-      // This is more than the daemon here takes for its client, and little enough to have left the
-      // runner.
-      const line =
-        'echo $MESHWORK_JOB_ID; until [ -e go ]; do sleep 0.1; done; head -c 2600000 /dev/zero; echo; echo written; sleep 600';
-      const client = mesh.node('desk').start(['run', '--on', 'tower', '--', line], { cwd });
-      await expect.poll(() => client.stdoutSoFar().length, POLL).toBeGreaterThan(0);
-      const job = client.stdoutSoFar().toString().trim();
-      client.child.kill('SIGSTOP');
-      try {
-        writeFileSync(join(cwd, 'go'), '');
-        await expect
-          .poll(
-            async () => (await mesh.node('desk').must(['logs', job])).endsWith('written\n'),
-            POLL,
-          )
-          .toBe(true);
-        await mesh.node('desk').must(['cancel', job], { timeoutMs: POLL.timeout });
-      } finally {
-        client.child.kill('SIGCONT');
-      }
-      expect((await client.done).code).toBe(130);
-    },
-  );
+  it('Ctrl-Z lets `cancel` end a job whose last output waits for its stopped client', async () => {
+    // This is more than the daemon here takes for its client, and little enough to have left the
+    // runner.
+    const line =
+      'echo $MESHWORK_JOB_ID; until [ -e go ]; do sleep 0.1; done; head -c 2600000 /dev/zero; echo; echo written; sleep 600';
+    const client = mesh.node('desk').start(['run', '--on', 'tower', '--', line], { cwd });
+    await expect.poll(() => client.stdoutSoFar().length, POLL).toBeGreaterThan(0);
+    const job = client.stdoutSoFar().toString().trim();
+    client.child.kill('SIGSTOP');
+    try {
+      writeFileSync(join(cwd, 'go'), '');
+      await expect
+        .poll(async () => (await mesh.node('desk').must(['logs', job])).endsWith('written\n'), POLL)
+        .toBe(true);
+      await mesh.node('desk').must(['cancel', job], { timeoutMs: POLL.timeout });
+    } finally {
+      client.child.kill('SIGCONT');
+    }
+    expect((await client.done).code).toBe(130);
+  });
 });

@@ -12,7 +12,6 @@ import { COPY_ARGV } from '../../src/commands/rules/own-scripts.ts';
 import type { JobSpec } from '../../src/protocol/job-spec.ts';
 import { TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { lineSpec } from '../fixtures/plain-spec.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let desk: TestNode;
@@ -53,7 +52,7 @@ const openPorts = async () => (await desk.ask((api) => api.call('ports', {}))).p
 const answerAt = (port: number): Promise<string> =>
   text(connect(port, '127.0.0.1')).catch((error: NodeJS.ErrnoException) => error.code ?? '');
 
-describe.runIf(thorough)('the audit log', () => {
+describe('the audit log', () => {
   it('the audit log has the words and whole paths of cp in both directions', async () => {
     const folder = join(cwd, ...Array.from({ length: 4 }, () => 'long'.repeat(40)));
     mkdirSync(folder, { recursive: true });

@@ -10,7 +10,7 @@ import {
   type Running,
   type RunOptions,
 } from '../fixtures/nodes.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 /**
  * Waits for nodes that are gone, and for commands that ignore SIGTERM, are a fifth of the usual.
@@ -65,7 +65,7 @@ async function startTree(what: Tree, flags: readonly string[] = []): Promise<Run
   return running;
 }
 
-describe.runIf(thorough)('a time limit', () => {
+describe('a time limit', () => {
   it('a time limit ends `sleep & wait` with 124, says so, and leaves nothing', async () => {
     const what = tree();
     const ran = await startJob(`${what.words} & wait`, ['--timeout', '2s']).done;
@@ -74,7 +74,7 @@ describe.runIf(thorough)('a time limit', () => {
     await gone(what);
   });
 
-  it.runIf(thorough)('a time limit ends a tree that fled and ignores TERM', async () => {
+  it('a time limit ends a tree that fled and ignores TERM', async () => {
     const what = tree('deaf');
     const running = startJob(what.line, ['--timeout', `${PATIENT_LIMIT_S}s`]);
     await until('the whole tree runs', () => living(what) === 3);
@@ -109,7 +109,7 @@ describe('a signal to the CLI', () => {
     expect({ code: ran.code, signal: ran.signal }).toEqual({ code, signal: null });
   });
 
-  it.runIf(thorough).each(
+  it.each(
     someOf(
       [
         ['SIGINT', 130],
@@ -129,7 +129,7 @@ describe('a signal to the CLI', () => {
     expect([ran.code, ran.stdout.toString()]).toEqual([code, `ready\n${signal}\ncleaned\n`]);
   });
 
-  it.runIf(thorough)('SIGKILL of the CLI ends a tree that ignores TERM', async () => {
+  it('SIGKILL of the CLI ends a tree that ignores TERM', async () => {
     const what = tree('deaf');
     const running = await startTree(what);
     running.child.kill('SIGKILL');
@@ -137,25 +137,22 @@ describe('a signal to the CLI', () => {
     await gone(what);
   });
 
-  it.runIf(thorough)(
-    'a run with --json prints the run object although a signal ends it',
-    async () => {
-      const what = tree();
-      const running = await startTree(what, ['--json']);
-      running.child.kill('SIGINT');
-      const ran = await running.done;
-      expect(ran.code).toBe(130);
-      expect(JSON.parse(ran.stdout.toString())).toMatchObject({
-        reason: 'cancelled',
-        return_code: 130,
-        stdout: 'up\n',
-      });
-      await gone(what);
-    },
-  );
+  it('a run with --json prints the run object although a signal ends it', async () => {
+    const what = tree();
+    const running = await startTree(what, ['--json']);
+    running.child.kill('SIGINT');
+    const ran = await running.done;
+    expect(ran.code).toBe(130);
+    expect(JSON.parse(ran.stdout.toString())).toMatchObject({
+      reason: 'cancelled',
+      return_code: 130,
+      stdout: 'up\n',
+    });
+    await gone(what);
+  });
 });
 
-describe.runIf(thorough)('what a command leaves running', () => {
+describe('what a command leaves running', () => {
   it('what a command leaves running is ended when the command exits, and counted', async () => {
     const what = tree();
     const running = startJob(
@@ -168,7 +165,7 @@ describe.runIf(thorough)('what a command leaves running', () => {
   });
 });
 
-describe.runIf(thorough)('a node that goes', () => {
+describe('a node that goes', () => {
   afterEach(async () => {
     for (const node of mesh.nodes) if (node.pid === null) await node.up();
     await mesh.linked();
@@ -185,36 +182,30 @@ describe.runIf(thorough)('a node that goes', () => {
     expect(ran.stderr.toString()).toMatch(/peer/);
   });
 
-  it.runIf(thorough)(
-    'the origin reports a killed executor, whose next daemon ends a tree that ignores TERM',
-    async () => {
-      const what = tree('deaf');
-      const running = await startTree(what);
-      await mesh.node('peer').crash();
-      expect(living(what)).toBe(3);
-      // The origin waits some seconds for that daemon to be back.
-      const ran = await running.done;
-      await mesh.node('peer').up();
-      await mesh.node('peer').down();
-      await gone(what);
-      expect(ran.code).toBe(125);
-      expect(ran.stderr.toString()).toMatch(/\[(lost|unknown_outcome)\]/);
-      expect(ran.stderr.toString()).toMatch(/may have run|unknown/);
-    },
-  );
+  it('the origin reports a killed executor, whose next daemon ends a tree that ignores TERM', async () => {
+    const what = tree('deaf');
+    const running = await startTree(what);
+    await mesh.node('peer').crash();
+    expect(living(what)).toBe(3);
+    // The origin waits some seconds for that daemon to be back.
+    const ran = await running.done;
+    await mesh.node('peer').up();
+    await mesh.node('peer').down();
+    await gone(what);
+    expect(ran.code).toBe(125);
+    expect(ran.stderr.toString()).toMatch(/\[(lost|unknown_outcome)\]/);
+    expect(ran.stderr.toString()).toMatch(/may have run|unknown/);
+  });
 
-  it.runIf(thorough)(
-    'SIGKILL of the submitting daemon that does not come back ends the CLI, and then the tree',
-    async () => {
-      const what = tree();
-      const running = await startTree(what);
-      await mesh.node('origin').crash();
-      const ran = await running.done;
-      await gone(what);
-      expect(ran.code).toBe(125);
-      expect(ran.stderr.toString()).toMatch(/daemon/);
-    },
-  );
+  it('SIGKILL of the submitting daemon that does not come back ends the CLI, and then the tree', async () => {
+    const what = tree();
+    const running = await startTree(what);
+    await mesh.node('origin').crash();
+    const ran = await running.done;
+    await gone(what);
+    expect(ran.code).toBe(125);
+    expect(ran.stderr.toString()).toMatch(/daemon/);
+  });
 
   it('down at the origin ends its jobs elsewhere', async () => {
     // After a crash of the origin, a job waits some seconds for its client, and would count too.
@@ -230,7 +221,7 @@ describe.runIf(thorough)('a node that goes', () => {
     expect((await running.done).code).toBe(125);
   });
 
-  it.runIf(thorough)('SIGKILL of the runner ends its trees, and the node goes on', async () => {
+  it('SIGKILL of the runner ends its trees, and the node goes on', async () => {
     const what = tree();
     const running = await startTree(what);
     const runner = await until('the runner is seen', () =>

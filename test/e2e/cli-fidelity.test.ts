@@ -14,7 +14,7 @@ import {
   type Ran,
   type RunOptions,
 } from '../fixtures/nodes.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 /**
  * The promise: a command run on a peer gives the bytes, the exit code and the files that it gives
@@ -104,7 +104,7 @@ const LINES: Readonly<Record<string, string>> = {
   'much of both streams': 'for i in $(seq 2000); do echo "out $i"; echo "err $i" >&2; done',
 };
 
-describe.runIf(thorough)('a shell line on a peer is as it is here', () => {
+describe('a shell line on a peer is as it is here', () => {
   it.each(someOf(Object.entries(LINES), 8))(
     'a shell line does on a peer what it does here: %s',
     async (_, line) => {
@@ -154,7 +154,7 @@ const ARGVS: Readonly<Record<string, readonly string[]>> = {
   'unicode and newlines': ['žluť', '🐎', 'a\nb', '\r\n', '\u0001'],
 };
 
-describe.runIf(thorough)('arguments are bytes', () => {
+describe('arguments are bytes', () => {
   const own = () => `"${process.execPath}" "${CLI}" --home "${mesh.node('origin').home}"`;
   const name = String.raw`$'caf\xe9 it\'s.txt'`;
 
@@ -198,7 +198,7 @@ describe.runIf(thorough)('arguments are bytes', () => {
   });
 });
 
-describe.runIf(thorough)('an argv on a peer is seen by no shell', () => {
+describe('an argv on a peer is seen by no shell', () => {
   it.each(someOf(Object.entries(ARGVS), 4))(
     'no shell sees an argv on a peer: %s',
     async (_, words) => {
@@ -227,7 +227,7 @@ describe.runIf(thorough)('an argv on a peer is seen by no shell', () => {
   });
 });
 
-describe.runIf(thorough)('the environment and the directory', () => {
+describe('the environment and the directory', () => {
   const ENV_LINE =
     'for v in LANG LC_ALL LC_TIME TZ TERM CI NODE_ENV; do printf "%s=%s\\n" $v "${!v}"; done; date -d @0 +%H';
   const ENV = {
@@ -283,7 +283,7 @@ describe.runIf(thorough)('the environment and the directory', () => {
   });
 });
 
-describe.runIf(thorough)('stdin', () => {
+describe('stdin', () => {
   const PARTS = 800;
   /** 50 MB of changing bytes, so that a lost, repeated or exchanged part shows. */
   const bulk = (): Buffer => {
@@ -388,7 +388,7 @@ describe.runIf(thorough)('stdin', () => {
   });
 });
 
-describe.runIf(thorough)('much output', () => {
+describe('much output', () => {
   const MB = 1_000_000;
   /** Of Node.js itself some 60 MB, and buffers; 200 MB held in memory would show. */
   const CLI_PEAK_BYTES_MAX = 170 * MB;
@@ -519,7 +519,7 @@ describe.runIf(thorough)('much output', () => {
   });
 });
 
-describe.runIf(thorough)('a long command', () => {
+describe('a long command', () => {
   it('a command of 100 KB runs as it is', async () => {
     const text = 'x'.repeat(100_000);
     const ran = await onPeer([`printf %s '${text}' | wc -c`]);

@@ -13,7 +13,6 @@ import {
   type Ran,
 } from '../fixtures/nodes.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { withoutWaitNote } from '../fixtures/wait-note.ts';
 
 /** Jobs that outlive their client, from three nodes; `map` with its log. */
@@ -49,7 +48,7 @@ const waitFile = (name: string): string =>
   `until [ -e ${join(folder, name)} ]; do sleep 0.05; done`;
 const allow = (name: string): Promise<Ran> => startProgram('touch', [join(folder, name)]).done;
 
-describe.runIf(thorough)('a background job', () => {
+describe('a background job', () => {
   it('a background job prints its id alone, goes on without its client, and is known to every node', async () => {
     const id = await background(
       `echo begun; echo odd >&2; ${waitFile('go-on')}; echo done; exit 7`,
@@ -135,7 +134,7 @@ describe.runIf(thorough)('a background job', () => {
   });
 });
 
-describe.runIf(thorough)('logs', () => {
+describe('logs', () => {
   it('logs from an offset are the tail from that byte, on every node', async () => {
     const id = await background('seq 100000', '--on', 'peer');
     await cli('origin', ['wait', id]);
@@ -216,7 +215,7 @@ describe.runIf(thorough)('logs', () => {
   });
 });
 
-describe.runIf(thorough)('cancel', () => {
+describe('cancel', () => {
   it('`cancel` from a third node returns once no process is left; then the job has ended', async () => {
     const words = sleepWords();
     const id = await background(
@@ -247,7 +246,7 @@ describe.runIf(thorough)('cancel', () => {
   });
 });
 
-describe.runIf(thorough)('run', () => {
+describe('run', () => {
   it('--merge keeps the order of both streams', async () => {
     const line = 'for i in 1 2 3 4 5 6 7 8; do echo out $i; echo err $i >&2; done';
     const ran = await cli('origin', ['run', '--merge', '--on', 'peer', '--', line]);
@@ -259,7 +258,7 @@ describe.runIf(thorough)('run', () => {
   });
 });
 
-describe.runIf(thorough)('restart', () => {
+describe('restart', () => {
   it('`restart` lets jobs run on, keeps the flags, and an attached client sees every byte once', async () => {
     const line = `for i in $(seq 40); do echo $i; sleep 0.05; done; exit 5`;
     const attached = mesh.node('third').start(['run', '--on', 'peer', '--', line], { cwd: folder });
@@ -348,7 +347,7 @@ describe.runIf(thorough)('restart', () => {
   });
 });
 
-describe.runIf(thorough)('a job that waits for a slot', () => {
+describe('a job that waits for a slot', () => {
   it('a job that waits for a slot goes on with its stdin when the daemon of its node is restarted, and again once it runs', async () => {
     const { nodes } = JSON.parse(await must('origin', ['status', '--json'])) as {
       nodes: { cores: number }[];
@@ -391,7 +390,7 @@ describe.runIf(thorough)('a job that waits for a slot', () => {
   });
 });
 
-describe.runIf(thorough)("map's log", () => {
+describe("map's log", () => {
   const log = () => join(folder, 'log');
   const seqs = () =>
     readFileSync(log(), 'utf8')
@@ -432,31 +431,28 @@ describe.runIf(thorough)("map's log", () => {
     rmSync(log());
   });
 
-  it.runIf(thorough)(
-    '--bar goes to stderr, a line now and then where that is no terminal',
-    async () => {
-      const ran = await cli('origin', ['map', '--bar', '--', 'exit {}', ':::', '0', '1']);
-      expect(ran.stdout.toString()).toBe('');
-      expect(ran.stderr.toString()).toMatch(/(^|\n)\[#{24}\] 100% 2\/2, 1 failed, [^\n]*\n$/);
-      expect(ran.stderr.toString()).not.toContain('\u001B');
-      const words = [
-        'map',
-        '--bar',
-        '--',
-        'echo {}; [ {} = 0 ] || sleep 98765',
-        ':::',
-        '0',
-        '1',
-        '2',
-      ];
-      const ended = mesh.node('origin').start(words, { cwd: folder });
-      await until('the first has ended', () => ended.stdoutSoFar().toString() === '0\n');
-      ended.child.kill('SIGINT');
-      const { code, stderr } = await ended.done;
-      expect([code, stderr.toString()]).toEqual([
-        130,
-        expect.stringMatching(/\] 33% 1\/3, [^\n]*\n$/),
-      ]);
-    },
-  );
+  it('--bar goes to stderr, a line now and then where that is no terminal', async () => {
+    const ran = await cli('origin', ['map', '--bar', '--', 'exit {}', ':::', '0', '1']);
+    expect(ran.stdout.toString()).toBe('');
+    expect(ran.stderr.toString()).toMatch(/(^|\n)\[#{24}\] 100% 2\/2, 1 failed, [^\n]*\n$/);
+    expect(ran.stderr.toString()).not.toContain('\u001B');
+    const words = [
+      'map',
+      '--bar',
+      '--',
+      'echo {}; [ {} = 0 ] || sleep 98765',
+      ':::',
+      '0',
+      '1',
+      '2',
+    ];
+    const ended = mesh.node('origin').start(words, { cwd: folder });
+    await until('the first has ended', () => ended.stdoutSoFar().toString() === '0\n');
+    ended.child.kill('SIGINT');
+    const { code, stderr } = await ended.done;
+    expect([code, stderr.toString()]).toEqual([
+      130,
+      expect.stringMatching(/\] 33% 1\/3, [^\n]*\n$/),
+    ]);
+  });
 });

@@ -11,7 +11,6 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { CLI, sleepWords, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
 import { secluded } from '../fixtures/same-line.ts';
 import { drawBytes } from '../fixtures/seed.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let cwd: string;
@@ -32,7 +31,7 @@ async function said(...args: readonly string[]) {
 const here = async (line: string): Promise<string> =>
   (await startProgram('sh', ['-c', line], { cwd }).done).stdout.toString();
 
-it.runIf(thorough)('meshwork alone shows ten commands, and ssh and exec lead to ours', async () => {
+it('meshwork alone shows ten commands, and ssh and exec lead to ours', async () => {
   const { err } = await said();
   expect(err.match(/^ {2}\w+/gm)).toHaveLength(10);
   expect(err).toContain('meshwork --help');
@@ -83,45 +82,42 @@ it('status and jobs show one node, a job waits for none that takes no slot, and 
     expect((await said('kill', job)).out).toContain('cancelled');
 });
 
-it.runIf(thorough)(
-  'cp keeps bytes, modes and links both ways, and keeps what it replaces',
-  async () => {
-    const bytes = drawBytes(3_000_000);
-    await here(`mkdir -p d/empty d/locked back; echo x > d/locked/.x; echo y > 'd/-a \\n*'; ln -s nowhere d/link
+it('cp keeps bytes, modes and links both ways, and keeps what it replaces', async () => {
+  const bytes = drawBytes(3_000_000);
+  await here(`mkdir -p d/empty d/locked back; echo x > d/locked/.x; echo y > 'd/-a \\n*'; ln -s nowhere d/link
     chmod 751 d; chmod 555 d/locked; chmod 600 d/-a*`);
-    onTestFinished(async () => void (await here('chmod -R u+w .')));
-    writeFileSync(join(cwd, 'd/big'), bytes, { mode: 0o755 });
-    const there = `/tmp/cp-${randomBytes(6).toString('hex')}`;
-    onTestFinished(
-      async () =>
-        void (await said(
-          'run',
-          '--on',
-          'tower',
-          '--cwd',
-          '/',
-          `chmod -R u+w ${there}; rm -r ${there}`,
-        )),
-    );
-    expect(await said('cp', '-r', 'd', `tower:${there}`)).toEqual({ code: 0, out: '', err: '' });
-    expect((await said('cp', `tower:${there}`, 'back/d')).code).toBe(0);
-    const list = (folder: string): Promise<string> =>
-      here(`cd ${folder} && find . -printf '%p %y %m %l\\n' | sort`);
-    expect(await list('back/d')).toBe(await list('d'));
-    expect(readFileSync(join(cwd, 'back/d/big')).equals(bytes)).toBe(true);
+  onTestFinished(async () => void (await here('chmod -R u+w .')));
+  writeFileSync(join(cwd, 'd/big'), bytes, { mode: 0o755 });
+  const there = `/tmp/cp-${randomBytes(6).toString('hex')}`;
+  onTestFinished(
+    async () =>
+      void (await said(
+        'run',
+        '--on',
+        'tower',
+        '--cwd',
+        '/',
+        `chmod -R u+w ${there}; rm -r ${there}`,
+      )),
+  );
+  expect(await said('cp', '-r', 'd', `tower:${there}`)).toEqual({ code: 0, out: '', err: '' });
+  expect((await said('cp', `tower:${there}`, 'back/d')).code).toBe(0);
+  const list = (folder: string): Promise<string> =>
+    here(`cd ${folder} && find . -printf '%p %y %m %l\\n' | sort`);
+  expect(await list('back/d')).toBe(await list('d'));
+  expect(readFileSync(join(cwd, 'back/d/big')).equals(bytes)).toBe(true);
 
-    await here('echo mine > back/d/big; echo only > back/d/only');
-    expect((await said('cp', `tower:${there}/.`, 'back/d')).err).toBe(
-      'meshwork: what was at ./back/d/big is kept as ./back/d/big.~1~\n',
-    );
-    expect(await here('cat back/d/big.~1~ back/d/only; ls -A back')).toBe('mine\nonly\nd\n');
-    expect((await said('cp', 'd/-a \\n*', `tower:${there}/big`)).err).toContain(
-      `on tower: what was at ${there}/big is kept as`,
-    );
-    expect((await said('cp', `tower:${there}/big`, `tower:${there}/big.~1~`, 'back')).code).toBe(0);
-    expect(await here('cat back/big; cmp back/big.~1~ d/big && echo same')).toBe('y\nsame\n');
-  },
-);
+  await here('echo mine > back/d/big; echo only > back/d/only');
+  expect((await said('cp', `tower:${there}/.`, 'back/d')).err).toBe(
+    'meshwork: what was at ./back/d/big is kept as ./back/d/big.~1~\n',
+  );
+  expect(await here('cat back/d/big.~1~ back/d/only; ls -A back')).toBe('mine\nonly\nd\n');
+  expect((await said('cp', 'd/-a \\n*', `tower:${there}/big`)).err).toContain(
+    `on tower: what was at ${there}/big is kept as`,
+  );
+  expect((await said('cp', `tower:${there}/big`, `tower:${there}/big.~1~`, 'back')).code).toBe(0);
+  expect(await here('cat back/big; cmp back/big.~1~ d/big && echo same')).toBe('y\nsame\n');
+});
 
 it.each([
   [['tower:no-such', 'kept'], 'on tower: ./no-such: no such file'],

@@ -11,7 +11,7 @@ import {
   TREE_GONE_MS_MAX,
   until,
 } from '../fixtures/nodes.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 /**
  * What the commands print: the JSON shapes of docs/reference/json.md, what a person reads, and
@@ -151,19 +151,15 @@ describe('status', () => {
     expect(ran.stderr.toString()).toBe('');
   });
 
-  it.runIf(thorough)(
-    'the output of `status` is coloured on a terminal, and not where NO_COLOR is set',
-    async () => {
-      const words = `${process.execPath} ${CLI} --home ${mesh.node('origin').home} status`;
-      const onTerminal = (env: Record<string, string>) =>
-        startProgram('script', ['-qec', words, '/dev/null'], { env: { TERM: 'xterm', ...env } })
-          .done;
-      expect((await onTerminal({})).stdout.toString()).toMatch(ESCAPE);
-      const plain = (await onTerminal({ NO_COLOR: '1' })).stdout.toString();
-      expect(plain).toMatch(/origin +alive/);
-      expect(plain).not.toMatch(ESCAPE);
-    },
-  );
+  it('the output of `status` is coloured on a terminal, and not where NO_COLOR is set', async () => {
+    const words = `${process.execPath} ${CLI} --home ${mesh.node('origin').home} status`;
+    const onTerminal = (env: Record<string, string>) =>
+      startProgram('script', ['-qec', words, '/dev/null'], { env: { TERM: 'xterm', ...env } }).done;
+    expect((await onTerminal({})).stdout.toString()).toMatch(ESCAPE);
+    const plain = (await onTerminal({ NO_COLOR: '1' })).stdout.toString();
+    expect(plain).toMatch(/origin +alive/);
+    expect(plain).not.toMatch(ESCAPE);
+  });
 
   it('status --watch prints again every second until it is stopped', async () => {
     const watching = mesh.node('origin').start(['--json', 'status', '--watch']);
@@ -181,55 +177,50 @@ describe('status', () => {
 describe('run --json', () => {
   const CHANGES = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
 
-  it.runIf(thorough)(
-    '`run --json` prints the run object, its keys in the order of docs/reference/json.md',
-    async () => {
-      const ran = await origin([
-        'run',
-        '--json',
-        '--on',
-        'peer',
-        '--',
-        'echo out; echo err >&2; exit 3',
-      ]);
-      expect(ran.code).toBe(3);
-      expect(ran.stderr.toString()).toBe('');
-      const result = JSON.parse(ran.stdout.toString()) as Record<string, unknown>;
-      // On a slow machine even this command lasts long enough for its memory to be measured.
-      expect(Object.keys(result).filter((key) => key !== 'memory_peak_bytes')).toEqual([
-        ...RUN_KEYS,
-      ]);
-      const { nodes } = await mesh.node('origin').status();
-      expect(result).toMatchObject({
-        notices: [],
-        state: 'finished',
-        return_code: 3,
-        executed_on: 'peer',
-        executed_on_id: nodes.find(({ name }) => name === 'peer')?.id,
-        cwd: folder,
-        stdout: 'out\n',
-        stderr: 'err\n',
-        changes: CHANGES,
-        success: false,
-        signal: null,
-        reason: 'exited',
-        os: 'linux',
-        auto_routed: false,
-        attempts: 1,
-        stdout_bytes: 4,
-        stderr_bytes: 4,
-        truncated: false,
-        sync_ms: 0,
-        tools: {},
-      });
-      expect(result['job_id']).toMatch(/^[0-9A-HJKMNP-TV-Z]{26}$/);
-      expect(result['route']).toMatch(/peer.*named/);
-      for (const key of ['queue_ms', 'dispatch_ms', 'duration_ms'])
-        expect(typeOf(result[key])).toBe('number');
-    },
-  );
+  it('`run --json` prints the run object, its keys in the order of docs/reference/json.md', async () => {
+    const ran = await origin([
+      'run',
+      '--json',
+      '--on',
+      'peer',
+      '--',
+      'echo out; echo err >&2; exit 3',
+    ]);
+    expect(ran.code).toBe(3);
+    expect(ran.stderr.toString()).toBe('');
+    const result = JSON.parse(ran.stdout.toString()) as Record<string, unknown>;
+    // On a slow machine even this command lasts long enough for its memory to be measured.
+    expect(Object.keys(result).filter((key) => key !== 'memory_peak_bytes')).toEqual([...RUN_KEYS]);
+    const { nodes } = await mesh.node('origin').status();
+    expect(result).toMatchObject({
+      notices: [],
+      state: 'finished',
+      return_code: 3,
+      executed_on: 'peer',
+      executed_on_id: nodes.find(({ name }) => name === 'peer')?.id,
+      cwd: folder,
+      stdout: 'out\n',
+      stderr: 'err\n',
+      changes: CHANGES,
+      success: false,
+      signal: null,
+      reason: 'exited',
+      os: 'linux',
+      auto_routed: false,
+      attempts: 1,
+      stdout_bytes: 4,
+      stderr_bytes: 4,
+      truncated: false,
+      sync_ms: 0,
+      tools: {},
+    });
+    expect(result['job_id']).toMatch(/^[0-9A-HJKMNP-TV-Z]{26}$/);
+    expect(result['route']).toMatch(/peer.*named/);
+    for (const key of ['queue_ms', 'dispatch_ms', 'duration_ms'])
+      expect(typeOf(result[key])).toBe('number');
+  });
 
-  it.runIf(thorough).each([
+  it.each([
     [
       'a signal',
       'kill -KILL $$',
@@ -276,7 +267,7 @@ describe('run --json', () => {
     });
   });
 
-  it.runIf(thorough)('run --json keeps head and tail of much output and says so', async () => {
+  it('run --json keeps head and tail of much output and says so', async () => {
     const ran = await origin([
       'run',
       '--json',
@@ -297,7 +288,7 @@ describe('run --json', () => {
   });
 });
 
-describe.runIf(thorough)('explain', () => {
+describe('explain', () => {
   it('explain --json gives class, candidates with terms, and every reason against the others', async () => {
     await peerIsAlive();
     const text = await mesh
@@ -343,17 +334,14 @@ describe('help', () => {
   ];
   const COMMANDS = [...NODE_COMMANDS, 'run', 'map', 'jobs', 'logs', 'wait', 'cancel'];
 
-  it.runIf(thorough).each(someOf(COMMANDS, 3))(
-    '%s --help has an example and exits 0',
-    async (command) => {
-      const ran = await run('/nowhere', [command, '--help']);
-      expect(ran.code).toBe(0);
-      expect(ran.stdout.toString()).toMatch(new RegExp(`Examples?:\\n +\\$ .*${command}`));
-      expect(ran.stderr.toString()).toBe('');
-    },
-  );
+  it.each(someOf(COMMANDS, 3))('%s --help has an example and exits 0', async (command) => {
+    const ran = await run('/nowhere', [command, '--help']);
+    expect(ran.code).toBe(0);
+    expect(ran.stdout.toString()).toMatch(new RegExp(`Examples?:\\n +\\$ .*${command}`));
+    expect(ran.stderr.toString()).toBe('');
+  });
 
-  it.runIf(thorough)('--help and --version need no home', async () => {
+  it('--help and --version need no home', async () => {
     const help = await run('/nowhere', ['--help']);
     expect(help.code).toBe(0);
     for (const command of COMMANDS)
@@ -375,7 +363,7 @@ describe('help', () => {
     });
   });
 
-  it.runIf(thorough)('--json may stand before or behind the command', async () => {
+  it('--json may stand before or behind the command', async () => {
     for (const args of [
       ['--json', 'status'],
       ['status', '--json'],
@@ -398,35 +386,29 @@ describe('map', () => {
   ) =>
     origin(['map', ...flags, '--', ...command, ...(args === null ? [] : [':::', ...args])], input);
 
-  it.runIf(thorough)(
-    '`map` prints in the order of the arguments, whatever ends first',
-    async () => {
-      // Each job waits for the next one's file: they end in the reverse order.
-      const command =
-        'until [ {} = 4 ] || [ -e f$(({}+1)) ]; do sleep 0.02; done; echo job {}; touch f{}';
-      const ran = await map([], [command], ['1', '2', '3', '4']);
-      expect(ran.stdout.toString()).toBe('job 1\njob 2\njob 3\njob 4\n');
-      expect(ran.code).toBe(0);
-      await startProgram('bash', ['-c', 'rm -f f?'], { cwd: folder }).done;
-    },
-  );
+  it('`map` prints in the order of the arguments, whatever ends first', async () => {
+    // Each job waits for the next one's file: they end in the reverse order.
+    const command =
+      'until [ {} = 4 ] || [ -e f$(({}+1)) ]; do sleep 0.02; done; echo job {}; touch f{}';
+    const ran = await map([], [command], ['1', '2', '3', '4']);
+    expect(ran.stdout.toString()).toBe('job 1\njob 2\njob 3\njob 4\n');
+    expect(ran.code).toBe(0);
+    await startProgram('bash', ['-c', 'rm -f f?'], { cwd: folder }).done;
+  });
 
-  it.runIf(thorough)(
-    '`map` replaces {} by one quoted word in a line, by the word itself in an argv, and appends it without {}',
-    async () => {
-      const odd = ['a b', "it's", '$(touch x)', '*', '', ';rm', 'ü', '{}', '-n'];
-      const line = await map([], ['printf "[%s]" {} x{}; echo'], odd);
-      expect(line.stdout.toString()).toBe(odd.map((arg) => `[${arg}][x${arg}]\n`).join(''));
-      const argv = await map([], ['printf', '[%s]', '{}', 'x{}'], odd);
-      expect(argv.stdout.toString()).toBe(odd.map((arg) => `[${arg}][x${arg}]`).join(''));
-      const appended = await map([], ['printf', '[%s]'], ['a b', 'c']);
-      expect(appended.stdout.toString()).toBe('[a b][c]');
-      const behind = await map([], ['printf "[%s]"'], ['a b', 'c']);
-      expect(behind.stdout.toString()).toBe('[a b][c]');
-    },
-  );
+  it('`map` replaces {} by one quoted word in a line, by the word itself in an argv, and appends it without {}', async () => {
+    const odd = ['a b', "it's", '$(touch x)', '*', '', ';rm', 'ü', '{}', '-n'];
+    const line = await map([], ['printf "[%s]" {} x{}; echo'], odd);
+    expect(line.stdout.toString()).toBe(odd.map((arg) => `[${arg}][x${arg}]\n`).join(''));
+    const argv = await map([], ['printf', '[%s]', '{}', 'x{}'], odd);
+    expect(argv.stdout.toString()).toBe(odd.map((arg) => `[${arg}][x${arg}]`).join(''));
+    const appended = await map([], ['printf', '[%s]'], ['a b', 'c']);
+    expect(appended.stdout.toString()).toBe('[a b][c]');
+    const behind = await map([], ['printf "[%s]"'], ['a b', 'c']);
+    expect(behind.stdout.toString()).toBe('[a b][c]');
+  });
 
-  it.runIf(thorough)('`map` takes lines of stdin without :::', async () => {
+  it('`map` takes lines of stdin without :::', async () => {
     const ran = await map([], ['echo', 'got'], null, 'one\ntwo words\r\n\nlast');
     expect(ran.stdout.toString()).toBe('got one\ngot two words\ngot last\n');
     expect((await map([], ['echo', 'got'], null, '')).stdout.toString()).toBe('');
@@ -438,7 +420,7 @@ describe('map', () => {
     expect(ran.stderr.toString()).toBe('x\te\ny z\te\n');
   });
 
-  it.runIf(thorough).each([
+  it.each([
     [0, ['0', '0', '0']],
     [2, ['0', '1', '7']],
     [3, ['9', '9', '9']],
@@ -451,7 +433,7 @@ describe('map', () => {
     expect((await map([], ['exit {}'], args)).code).toBe(101);
   });
 
-  it.runIf(thorough)('output of 200 jobs is grouped and in order', async () => {
+  it('output of 200 jobs is grouped and in order', async () => {
     const args = Array.from({ length: 200 }, (_, index) => String(index));
     const ran = await map(
       ['-j', '16'],
@@ -463,7 +445,7 @@ describe('map', () => {
     expect(ran.code).toBe(0);
   });
 
-  it.runIf(thorough)('-j bounds how many run at once', async () => {
+  it('-j bounds how many run at once', async () => {
     const line = 'mkdir r{}; ls -d r* | wc -l; sleep 0.05; rmdir r{}';
     const ran = await map(['-j', '1'], [line], ['1', '2', '3', '4', '5']);
     expect(ran.stdout.toString().split('\n').filter(Boolean).map(Number)).toEqual([1, 1, 1, 1, 1]);
@@ -483,13 +465,13 @@ describe('map', () => {
     ]);
   });
 
-  it.runIf(thorough)('a job that no node can take counts as failed and says why', async () => {
+  it('a job that no node can take counts as failed and says why', async () => {
     const ran = await map(['--need', 'label:no=where'], ['echo {}'], ['a', 'b']);
     expect(ran.code).toBe(2);
     expect(ran.stderr.toString()).toMatch(/a: no node can take.*peer: has no label no/s);
   });
 
-  it.runIf(thorough)('Ctrl-C ends all jobs of a `map`', async () => {
+  it('Ctrl-C ends all jobs of a `map`', async () => {
     const words = sleepWords();
     const running = mesh
       .node('origin')

@@ -14,7 +14,6 @@ import {
   type StatusJson,
   type TestNode,
 } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /**
  * invite, join and leave, as people meet them: one story from five strangers to a mesh and back, in
@@ -70,7 +69,7 @@ async function expectRefused(
   expect(trustOf(name)).toBe(before);
 }
 
-describe.runIf(thorough)('strangers', () => {
+describe('strangers', () => {
   it('strangers see nobody and run nothing elsewhere', async () => {
     const status = await node('second').status();
     expect(status.nodes).toHaveLength(1);
@@ -78,7 +77,7 @@ describe.runIf(thorough)('strangers', () => {
   });
 });
 
-describe.runIf(thorough)('an invitation', () => {
+describe('an invitation', () => {
   it('an invitation is alone on stdout, and --json gives it with its time', async () => {
     const plain = await node('admin').run(['invite']);
     expect(plain.stdout.toString()).toMatch(/^mw1[A-Za-z0-9_-]+\n$/);
@@ -108,14 +107,14 @@ describe.runIf(thorough)('an invitation', () => {
     expect((await node('admin').status()).nodes).toHaveLength(1);
   });
 
-  it.runIf(thorough)('an invitation of an inviter with another key goes nowhere', async () => {
+  it('an invitation of an inviter with another key goes nowhere', async () => {
     const parts = read(await node('admin').token());
     const { local_node: other } = await node('third').status();
     const forged = encodeToken({ ...parts, inviter: other as InviteToken['inviter'] });
     await expectRefused('second', forged, 'node_unreachable', /key|identity|another/);
   });
 
-  it.runIf(thorough)('an invitation of an inviter that is down says so', async () => {
+  it('an invitation of an inviter that is down says so', async () => {
     const token = await node('fourth').token();
     await node('fourth').down();
     await expectRefused('second', token, 'node_unreachable', /127\.0\.0\.1:\d+.*--peer/s);
@@ -151,7 +150,7 @@ describe('join', () => {
     );
   });
 
-  it.runIf(thorough)('a plain newcomer may not invite, and is told who may', async () => {
+  it('a plain newcomer may not invite, and is told who may', async () => {
     const ran = await node('second').run(['--json', 'invite']);
     expect(ran.code).toBe(125);
     expect(JSON.parse(ran.stdout.toString())).toMatchObject({
@@ -163,50 +162,44 @@ describe('join', () => {
     await expectRefused('second', await node('third').token(), 'already_in_mesh', /meshwork leave/);
   });
 
-  it.runIf(thorough)(
-    'a node that joins with --submit-only runs for nobody, and may submit',
-    async () => {
-      const ran = await node('third').run([
-        'join',
-        '--submit-only',
-        await node('admin').token(['--for', '90d']),
-      ]);
-      expect(ran.code).toBe(0);
-      // Both are on its disk: its own decision, and the end of its grant.
-      const { submit_only: submitOnly, statements } = JSON.parse(trustOf('third')) as Roster;
-      const days = statements.map(({ at, expires }) =>
-        expires === undefined ? null : (expires - at) / 86_400_000,
-      );
-      expect([submitOnly, days]).toEqual([true, expect.arrayContaining([null, 90])]);
-      expect(ran.stdout.toString()).toMatch(/nobody may run commands here/);
-      await node('admin').sees('the third', isLinkedTo('third'));
-      const refused = await node('admin').run(['run', '--on', 'third', '--', 'touch ran'], {
-        cwd: folder,
-      });
-      expect(refused.code).toBe(125);
-      expect(refused.stderr.toString()).toMatch(/third: takes no jobs/);
-      expect(existsSync(join(folder, 'ran'))).toBe(false);
-      expect(
-        (await node('third').run(['run', '--on', 'admin', '--', 'exit 6'], { cwd: folder })).code,
-      ).toBe(6);
-      const { nodes } = await node('admin').status();
-      expect(nodes.find(({ name }) => name === 'third')).toMatchObject({ roles: ['submit'] });
-    },
-  );
+  it('a node that joins with --submit-only runs for nobody, and may submit', async () => {
+    const ran = await node('third').run([
+      'join',
+      '--submit-only',
+      await node('admin').token(['--for', '90d']),
+    ]);
+    expect(ran.code).toBe(0);
+    // Both are on its disk: its own decision, and the end of its grant.
+    const { submit_only: submitOnly, statements } = JSON.parse(trustOf('third')) as Roster;
+    const days = statements.map(({ at, expires }) =>
+      expires === undefined ? null : (expires - at) / 86_400_000,
+    );
+    expect([submitOnly, days]).toEqual([true, expect.arrayContaining([null, 90])]);
+    expect(ran.stdout.toString()).toMatch(/nobody may run commands here/);
+    await node('admin').sees('the third', isLinkedTo('third'));
+    const refused = await node('admin').run(['run', '--on', 'third', '--', 'touch ran'], {
+      cwd: folder,
+    });
+    expect(refused.code).toBe(125);
+    expect(refused.stderr.toString()).toMatch(/third: takes no jobs/);
+    expect(existsSync(join(folder, 'ran'))).toBe(false);
+    expect(
+      (await node('third').run(['run', '--on', 'admin', '--', 'exit 6'], { cwd: folder })).code,
+    ).toBe(6);
+    const { nodes } = await node('admin').status();
+    expect(nodes.find(({ name }) => name === 'third')).toMatchObject({ roles: ['submit'] });
+  });
 
-  it.runIf(thorough)(
-    'a node that is invited with --admin may invite, and the warning of a single admin goes',
-    async () => {
-      expect((await node('admin').run(['invite'])).stderr.toString()).toMatch(/the only admin/);
-      expect((await node('admin').status()).notices).toEqual([]);
-      await node('fourth').must(['join', await node('admin').token(['--admin'])]);
-      expect((await node('admin').run(['invite'])).stderr.toString()).not.toMatch(/the only admin/);
-      expect(await node('fourth').token()).toMatch(/^mw1/);
-      await mesh.linked();
-    },
-  );
+  it('a node that is invited with --admin may invite, and the warning of a single admin goes', async () => {
+    expect((await node('admin').run(['invite'])).stderr.toString()).toMatch(/the only admin/);
+    expect((await node('admin').status()).notices).toEqual([]);
+    await node('fourth').must(['join', await node('admin').token(['--admin'])]);
+    expect((await node('admin').run(['invite'])).stderr.toString()).not.toMatch(/the only admin/);
+    expect(await node('fourth').token()).toMatch(/^mw1/);
+    await mesh.linked();
+  });
 
-  it.runIf(thorough)('`join` starts the daemon where none runs', async () => {
+  it('`join` starts the daemon where none runs', async () => {
     const home = join(mesh.root, 'fifth');
     mkdirSync(home, { mode: 0o700 });
     writeFileSync(
@@ -261,43 +254,40 @@ describe('join', () => {
 });
 
 describe('a name', () => {
-  it.runIf(thorough)(
-    'a name given with join is the one that the node bears, also where its daemon ran with another',
-    async () => {
-      const home = join(mesh.root, 'sixth');
-      mkdirSync(home, { mode: 0o700 });
-      writeFileSync(
-        join(home, 'config.toml'),
-        'name = "fourth"\nlisten = "127.0.0.1:0"\nmdns = false\n',
-      );
-      const invited = await run(home, ['invite']);
-      expect(invited.stdout.toString()).toMatch(/^mw1\S+\n$/);
-      expect(invited.stderr.toString()).toMatch(/^started .*name fourth, listen 127\.0\.0\.1:0/);
-      const up = await run(home, ['up', '--name', 'other']);
-      expect([up.code, up.stderr.toString()]).toEqual([
-        125,
-        expect.stringContaining('`meshwork restart --name other --home '),
-      ]);
-      await node('fourth').must(['restart', '--name', 'renamed']);
-      const joined = await run(home, ['join', '--name', 'sixth', await node('fourth').token()]);
-      expect([joined.code, text(joined)]).toEqual([
-        0,
-        expect.not.stringContaining('nodes are called'),
-      ]);
-      expect(text(joined)).toMatch(/^joined the mesh of renamed /);
-      await node('fourth').must(['restart', '--name', 'fourth']);
-      await node('admin').sees('the fourth by its old name', isLinkedTo('fourth'));
-      await node('admin').sees('the sixth by its name', isLinkedTo('sixth'));
-      await run(home, ['down']);
-      expect((await run(home, ['up'])).stdout.toString()).toMatch(/^started: sixth /);
-      expect((await run(home, ['leave', '--purge'])).code).toBe(0);
-      await until('its daemon is gone', () => processesAt(home).length === 0);
-    },
-  );
+  it('a name given with join is the one that the node bears, also where its daemon ran with another', async () => {
+    const home = join(mesh.root, 'sixth');
+    mkdirSync(home, { mode: 0o700 });
+    writeFileSync(
+      join(home, 'config.toml'),
+      'name = "fourth"\nlisten = "127.0.0.1:0"\nmdns = false\n',
+    );
+    const invited = await run(home, ['invite']);
+    expect(invited.stdout.toString()).toMatch(/^mw1\S+\n$/);
+    expect(invited.stderr.toString()).toMatch(/^started .*name fourth, listen 127\.0\.0\.1:0/);
+    const up = await run(home, ['up', '--name', 'other']);
+    expect([up.code, up.stderr.toString()]).toEqual([
+      125,
+      expect.stringContaining('`meshwork restart --name other --home '),
+    ]);
+    await node('fourth').must(['restart', '--name', 'renamed']);
+    const joined = await run(home, ['join', '--name', 'sixth', await node('fourth').token()]);
+    expect([joined.code, text(joined)]).toEqual([
+      0,
+      expect.not.stringContaining('nodes are called'),
+    ]);
+    expect(text(joined)).toMatch(/^joined the mesh of renamed /);
+    await node('fourth').must(['restart', '--name', 'fourth']);
+    await node('admin').sees('the fourth by its old name', isLinkedTo('fourth'));
+    await node('admin').sees('the sixth by its name', isLinkedTo('sixth'));
+    await run(home, ['down']);
+    expect((await run(home, ['up'])).stdout.toString()).toMatch(/^started: sixth /);
+    expect((await run(home, ['leave', '--purge'])).code).toBe(0);
+    await until('its daemon is gone', () => processesAt(home).length === 0);
+  });
 });
 
 describe('a mesh', () => {
-  it.runIf(thorough)('a mesh is kept over a restart of every daemon', async () => {
+  it('a mesh is kept over a restart of every daemon', async () => {
     const alive = ({ nodes }: StatusJson) =>
       nodes.filter(({ state, reachable }) => state === 'alive' && reachable);
     const allFour = () => node('admin').sees('all four', (status) => alive(status).length === 4);
@@ -342,55 +332,48 @@ describe('leave', () => {
     ).toBe(125);
   });
 
-  it.runIf(thorough)(
-    'a node that has left may come back with a new token, under its new key',
-    async () => {
-      await node('second').must(['join', await node('fourth').token()]);
-      await mesh.linked();
+  it('a node that has left may come back with a new token, under its new key', async () => {
+    await node('second').must(['join', await node('fourth').token()]);
+    await mesh.linked();
+    expect(
+      (await node('admin').run(['run', '--on', 'second', '--', 'exit 4'], { cwd: folder })).code,
+    ).toBe(4);
+  });
+
+  it('revoke takes a node out for good: what it runs elsewhere ends, and nobody takes more of it', async () => {
+    const by = await node('third').run(['revoke', 'second']);
+    expect([by.code, by.stderr.toString()]).toEqual([
+      125,
+      expect.stringMatching(/only an admin can revoke.*nothing was/),
+    ]);
+    const words = sleepWords();
+    const runs = ['admin', 'fourth'].map((on) =>
+      node('second').start(['run', '--on', on, '--', words], { cwd: folder }),
+    );
+    const running = (): number => processesNamed(words).filter(({ args }) => args === words).length;
+    await until('both run', () => running() === 2);
+    expect(await node('admin').must(['revoke', 'second'])).toMatch(
+      /^revoked second \([a-z0-9]{8}\)/,
+    );
+    await until('what it ran is gone', () => running() === 0);
+    await node('fourth').down();
+    await node('fourth').up();
+    // Here nobody can know that they ended, before the link is given up.
+    for (const { child, done } of runs) {
+      child.kill('SIGKILL');
+      await done;
+    }
+    for (const on of ['admin', 'fourth']) {
       expect(
-        (await node('admin').run(['run', '--on', 'second', '--', 'exit 4'], { cwd: folder })).code,
-      ).toBe(4);
-    },
-  );
-
-  it.runIf(thorough)(
-    'revoke takes a node out for good: what it runs elsewhere ends, and nobody takes more of it',
-    async () => {
-      const by = await node('third').run(['revoke', 'second']);
-      expect([by.code, by.stderr.toString()]).toEqual([
-        125,
-        expect.stringMatching(/only an admin can revoke.*nothing was/),
-      ]);
-      const words = sleepWords();
-      const runs = ['admin', 'fourth'].map((on) =>
-        node('second').start(['run', '--on', on, '--', words], { cwd: folder }),
+        (await node('second').run(['run', '--on', on, '--', 'true'], { cwd: folder })).code,
+      ).toBe(125);
+      await node(on).sees('it is gone', ({ nodes }) =>
+        nodes.every(({ name }) => name !== 'second'),
       );
-      const running = (): number =>
-        processesNamed(words).filter(({ args }) => args === words).length;
-      await until('both run', () => running() === 2);
-      expect(await node('admin').must(['revoke', 'second'])).toMatch(
-        /^revoked second \([a-z0-9]{8}\)/,
-      );
-      await until('what it ran is gone', () => running() === 0);
-      await node('fourth').down();
-      await node('fourth').up();
-      // Here nobody can know that they ended, before the link is given up.
-      for (const { child, done } of runs) {
-        child.kill('SIGKILL');
-        await done;
-      }
-      for (const on of ['admin', 'fourth']) {
-        expect(
-          (await node('second').run(['run', '--on', on, '--', 'true'], { cwd: folder })).code,
-        ).toBe(125);
-        await node(on).sees('it is gone', ({ nodes }) =>
-          nodes.every(({ name }) => name !== 'second'),
-        );
-      }
-    },
-  );
+    }
+  });
 
-  it.runIf(thorough)('the last admin is told what it means to leave', async () => {
+  it('the last admin is told what it means to leave', async () => {
     // It was just restarted, and tells only the nodes that it is linked to.
     await node('fourth').sees('the admin', isLinkedTo('admin'));
     await node('fourth').must(['leave']);

@@ -13,7 +13,6 @@ import {
   type TestNode,
 } from '../fixtures/nodes.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /** Where commands go in a mesh of real daemons, as told by `run --json` and `explain --json`. */
 let mesh: TestMesh;
@@ -157,39 +156,36 @@ async function spread(
 }
 
 // First of all: what is known of commands that ran would count as well.
-it.runIf(thorough)(
-  'a calm mesh without history is filled evenly: each job belongs where the fewest run',
-  async () => {
-    await setFacts({});
-    const counts: Record<string, number> = Object.fromEntries(NAMES.map((name) => [name, 0]));
-    const running: Running[] = [];
-    try {
-      for (;;) {
-        await node('origin').sees('what runs', ({ nodes }) =>
-          nodes.every(({ name, jobs_running: jobs }) => jobs === counts[name]),
-        );
-        if (running.length === 6) break;
-        // A node that is too busy to answer is no candidate at that moment.
-        const { would_run_on: next } = await until('all are candidates', async () => {
-          const report = await explain(['--', 'make']);
-          return report.candidates.length === NAMES.length ? report : null;
-        });
-        const fewest = counts[next ?? ''] ?? Infinity;
-        expect(fewest).toBe(Math.min(...Object.values(counts)));
-        counts[next ?? ''] = fewest + 1;
-        const words = ['run', '--on', next ?? '', '--', `make && ${sleepWords()}`];
-        running.push(node('origin').start(words, { cwd: folder, timeoutMs: 240_000 }));
-      }
-      expect(counts).toEqual({ origin: 2, calm: 2, busy: 2 });
-    } finally {
-      // What was cancelled tells nothing of a node.
-      for (const { child } of running) child.kill('SIGINT');
-      for (const { done } of running) expect((await done).code).toBe(130);
+it('a calm mesh without history is filled evenly: each job belongs where the fewest run', async () => {
+  await setFacts({});
+  const counts: Record<string, number> = Object.fromEntries(NAMES.map((name) => [name, 0]));
+  const running: Running[] = [];
+  try {
+    for (;;) {
+      await node('origin').sees('what runs', ({ nodes }) =>
+        nodes.every(({ name, jobs_running: jobs }) => jobs === counts[name]),
+      );
+      if (running.length === 6) break;
+      // A node that is too busy to answer is no candidate at that moment.
+      const { would_run_on: next } = await until('all are candidates', async () => {
+        const report = await explain(['--', 'make']);
+        return report.candidates.length === NAMES.length ? report : null;
+      });
+      const fewest = counts[next ?? ''] ?? Infinity;
+      expect(fewest).toBe(Math.min(...Object.values(counts)));
+      counts[next ?? ''] = fewest + 1;
+      const words = ['run', '--on', next ?? '', '--', `make && ${sleepWords()}`];
+      running.push(node('origin').start(words, { cwd: folder, timeoutMs: 240_000 }));
     }
-  },
-);
+    expect(counts).toEqual({ origin: 2, calm: 2, busy: 2 });
+  } finally {
+    // What was cancelled tells nothing of a node.
+    for (const { child } of running) child.kill('SIGINT');
+    for (const { done } of running) expect((await done).code).toBe(130);
+  }
+});
 
-describe.runIf(thorough)('load', () => {
+describe('load', () => {
   it('a node at 95 % processor time is avoided by at least 19 of 20 heavy commands', async () => {
     await setFacts({ busy: { cpu_percent: 95 } });
     // No more at once than the others have slots: beyond that the busy one competes as usual.
@@ -199,15 +195,12 @@ describe.runIf(thorough)('load', () => {
     expect((await explain(['--', 'make'])).candidates.map(({ name }) => name).at(-1)).toBe('busy');
   });
 
-  it.runIf(thorough)(
-    'heavy commands that come one after the other avoid overloaded nodes',
-    async () => {
-      await setFacts({ busy: { cpu_percent: 95 }, origin: { cpu_percent: 95 } });
-      for (let n = 0; n < 5; n++) expectOn('calm', await runJson(['--', 'make']));
-    },
-  );
+  it('heavy commands that come one after the other avoid overloaded nodes', async () => {
+    await setFacts({ busy: { cpu_percent: 95 }, origin: { cpu_percent: 95 } });
+    for (let n = 0; n < 5; n++) expectOn('calm', await runJson(['--', 'make']));
+  });
 
-  it.runIf(thorough)('jobs spread as usual when all nodes are overloaded', async () => {
+  it('jobs spread as usual when all nodes are overloaded', async () => {
     await setFacts({
       origin: { cpu_percent: 95 },
       calm: { cpu_percent: 95 },
@@ -219,7 +212,7 @@ describe.runIf(thorough)('load', () => {
   });
 });
 
-describe.runIf(thorough)('a calm mesh', () => {
+describe('a calm mesh', () => {
   beforeEach(() => setFacts({}));
 
   it.each([
@@ -268,7 +261,7 @@ describe.runIf(thorough)('a calm mesh', () => {
   });
 });
 
-describe.runIf(thorough)('the same platform', () => {
+describe('the same platform', () => {
   it('a node of another system is not chosen; --os any lets it in, and named it may be asked for', async () => {
     await setFacts({
       origin: { cpu_percent: 95 },
@@ -286,27 +279,24 @@ describe.runIf(thorough)('the same platform', () => {
     expect((await runJson(['--os', 'linux', '--', 'make'])).executed_on).not.toBe('calm');
   });
 
-  it.runIf(thorough)(
-    'a node with another major Node.js is not chosen; --os any shows both versions',
-    async () => {
-      const older = { tools: { ...TOOLS, node: '18.20.4' } };
-      await setFacts({ origin: { cpu_percent: 95 }, calm: older, busy: { cpu_percent: 95 } });
-      // `setFacts` waits for the names of tools, and not for their versions.
-      await expect
-        .poll(async () => reasonsAgainst(await explain(['--', 'node --test']), 'calm'))
-        .toContain(`has node 18.20.4 instead of ${TOOLS.node}`);
-      const kept = await runJson(['--', 'node --test']);
-      expect(kept.executed_on).not.toBe('calm');
-      expect(kept.route).toMatch(/calm has node 18/);
-      const relaxed = await runJson(['--os', 'any', '--', 'node --test']);
-      expectOn('calm', relaxed);
-      if (relaxed.executed_on === 'calm') {
-        expect(relaxed.tools).toEqual({ node: { here: TOOLS.node, there: '18.20.4' } });
-      }
-      // A command that does not use Node.js is not concerned.
-      expectOn('calm', await runJson(['--', 'make']));
-    },
-  );
+  it('a node with another major Node.js is not chosen; --os any shows both versions', async () => {
+    const older = { tools: { ...TOOLS, node: '18.20.4' } };
+    await setFacts({ origin: { cpu_percent: 95 }, calm: older, busy: { cpu_percent: 95 } });
+    // `setFacts` waits for the names of tools, and not for their versions.
+    await expect
+      .poll(async () => reasonsAgainst(await explain(['--', 'node --test']), 'calm'))
+      .toContain(`has node 18.20.4 instead of ${TOOLS.node}`);
+    const kept = await runJson(['--', 'node --test']);
+    expect(kept.executed_on).not.toBe('calm');
+    expect(kept.route).toMatch(/calm has node 18/);
+    const relaxed = await runJson(['--os', 'any', '--', 'node --test']);
+    expectOn('calm', relaxed);
+    if (relaxed.executed_on === 'calm') {
+      expect(relaxed.tools).toEqual({ node: { here: TOOLS.node, there: '18.20.4' } });
+    }
+    // A command that does not use Node.js is not concerned.
+    expectOn('calm', await runJson(['--', 'make']));
+  });
 
   it('a tool that a node lacks is a reason against it, and a stated one binds', async () => {
     const bare = { tools: { bash: '5.2.15', sh: '', git: '2.39.5' } };
@@ -340,7 +330,7 @@ describe.runIf(thorough)('the same platform', () => {
  * own.
  */
 
-describe.skipIf(!thorough || lacks('mount namespaces'))('other files at the same path', () => {
+describe.skipIf(lacks('mount namespaces'))('other files at the same path', () => {
   let base = '';
   let checkout = '';
   let plain = '';
@@ -414,30 +404,27 @@ describe.skipIf(!thorough || lacks('mount namespaces'))('other files at the same
     expect((await from(['run', '--on', 'far', '--', 'true'], base)).notices).toEqual([]);
   });
 
-  it.runIf(thorough)(
-    'without a sync, two clean checkouts of one commit are as good as one; a change in either ends that',
-    async () => {
-      expect(await fromFullNode(['run', '--no-sync', '--', 'make'], checkout)).toMatchObject({
-        executed_on: 'far',
-        cwd: checkout,
-      });
-      writeFileSync(join(checkout, 'new.txt'), 'not there');
-      const dirty = await from(['run', '--no-sync', '--', 'make'], checkout);
-      expect(dirty).toMatchObject({ executed_on: 'near' });
-      if (!wasPassedOver(dirty)) expect(dirty.route).toMatch(/for far, /);
-      rmSync(join(checkout, 'new.txt'));
-      expect(await fromFullNode(['run', '--no-sync', '--', 'make'], checkout)).toMatchObject({
-        executed_on: 'far',
-      });
-      expect(
-        (await from(['run', '--no-sync', '--on', 'far', '--', 'touch dirt-there'], checkout))
-          .executed_on,
-      ).toBe('far');
-      expect(await from(['run', '--no-sync', '--', 'make'], checkout)).toMatchObject({
-        executed_on: 'near',
-      });
-    },
-  );
+  it('without a sync, two clean checkouts of one commit are as good as one; a change in either ends that', async () => {
+    expect(await fromFullNode(['run', '--no-sync', '--', 'make'], checkout)).toMatchObject({
+      executed_on: 'far',
+      cwd: checkout,
+    });
+    writeFileSync(join(checkout, 'new.txt'), 'not there');
+    const dirty = await from(['run', '--no-sync', '--', 'make'], checkout);
+    expect(dirty).toMatchObject({ executed_on: 'near' });
+    if (!wasPassedOver(dirty)) expect(dirty.route).toMatch(/for far, /);
+    rmSync(join(checkout, 'new.txt'));
+    expect(await fromFullNode(['run', '--no-sync', '--', 'make'], checkout)).toMatchObject({
+      executed_on: 'far',
+    });
+    expect(
+      (await from(['run', '--no-sync', '--on', 'far', '--', 'touch dirt-there'], checkout))
+        .executed_on,
+    ).toBe('far');
+    expect(await from(['run', '--no-sync', '--', 'make'], checkout)).toMatchObject({
+      executed_on: 'near',
+    });
+  });
 
   it('a directory that is missing there refuses a named node', async () => {
     const gone = join(plain, 'only-here');
@@ -448,7 +435,7 @@ describe.skipIf(!thorough || lacks('mount namespaces'))('other files at the same
   });
 });
 
-describe.runIf(thorough)('the same files', () => {
+describe('the same files', () => {
   it('a directory that is the same one may be left, and the job runs in it', async () => {
     await setFacts({ origin: { cpu_percent: 95 }, busy: { cpu_percent: 95 } });
     const deep = join(folder, 'a b', 'ü');

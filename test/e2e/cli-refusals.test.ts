@@ -25,7 +25,7 @@ import {
   type RunOptions,
 } from '../fixtures/nodes.ts';
 import { PLAIN_JOB } from '../fixtures/plain-spec.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 /** Bad input: a clear error with code and remedy, exit 125, nothing run, nothing lost. */
 let mesh: TestMesh;
@@ -149,7 +149,7 @@ describe('a run that never was', () => {
     }
   });
 
-  it.runIf(thorough)('`run` does not take options of its command for its own', async () => {
+  it('`run` does not take options of its command for its own', async () => {
     const ran = await mesh
       .node('origin')
       .run(['run', '--local', 'printf', '%s|', '--json', '--', '-n'], { cwd: folder });
@@ -158,29 +158,26 @@ describe('a run that never was', () => {
 });
 
 describe('nodes that are not there', () => {
-  it.runIf(thorough)('an unknown name lists the nodes', () =>
+  it('an unknown name lists the nodes', () =>
     expectRefusal(['run', '--on', 'nobody', '--', MARK], {
       code: 'unknown_node',
       message: /no node "nobody".*origin.*peer/s,
-    }),
-  );
+    }));
 
-  it
-    .runIf(thorough)
-    .each(
-      someOf(
-        [
-          '-oProxyCommand=touch ran',
-          'b; rm -rf /',
-          '../etc/passwd',
-          '$(touch ran)',
-          'peer\n',
-          '*',
-          'peer peer',
-        ],
-        2,
-      ),
-    )('a crafted name runs nothing: %j', (name) =>
+  it.each(
+    someOf(
+      [
+        '-oProxyCommand=touch ran',
+        'b; rm -rf /',
+        '../etc/passwd',
+        '$(touch ran)',
+        'peer\n',
+        '*',
+        'peer peer',
+      ],
+      2,
+    ),
+  )('a crafted name runs nothing: %j', (name) =>
     expectRefusal(['run', `--on=${name}`, '--', MARK], {
       code: 'unknown_node',
       message: /there is no node/,
@@ -199,7 +196,7 @@ describe('nodes that are not there', () => {
       message: /--on.*nothing was run/s,
     }));
 
-  it.runIf(thorough)('an id prefix that is too short is explained', async () => {
+  it('an id prefix that is too short is explained', async () => {
     const { local_node: id } = await mesh.node('origin').status();
     await expectRefusal(['run', '--on', id.slice(0, 3), '--', MARK], {
       code: 'unknown_node',
@@ -211,7 +208,7 @@ describe('nodes that are not there', () => {
 });
 
 describe('requirements that nothing meets', () => {
-  it.runIf(thorough).each(
+  it.each(
     someOf(
       [
         [
@@ -247,7 +244,7 @@ describe('requirements that nothing meets', () => {
       message: /peer: has label room=b, room=a is required/,
     }));
 
-  it.runIf(thorough)('`explain` exits with 125 for a requirement that no node meets', async () => {
+  it('`explain` exits with 125 for a requirement that no node meets', async () => {
     const ran = await mesh
       .node('origin')
       .run(['explain', '--need', 'label:room=nowhere', '--', MARK]);
@@ -257,7 +254,7 @@ describe('requirements that nothing meets', () => {
 });
 
 describe('commands that are none', () => {
-  it.runIf(thorough).each(
+  it.each(
     someOf(
       [
         ['nothing', [], /no command/],
@@ -301,7 +298,7 @@ describe('commands that are none', () => {
     expect(readdirSync(folder)).toEqual([]);
   });
 
-  it.runIf(thorough).each(['map', 'explain'])('`%s` refuses a command that is empty', (command) =>
+  it.each(['map', 'explain'])('`%s` refuses a command that is empty', (command) =>
     expectRefusal(
       [command, '--', ' '],
       { code: 'bad_command', message: /empty/ },
@@ -331,7 +328,7 @@ it('a variable before a program that no shell starts is refused', () =>
   }));
 
 describe('options', () => {
-  it.runIf(thorough).each(
+  it.each(
     someOf(
       [
         [['run', '--timeout', 'banana'], /banana.*90s/],
@@ -425,7 +422,7 @@ describe('options', () => {
   });
 });
 
-describe.runIf(thorough)('tokens', () => {
+describe('tokens', () => {
   const REAL = /^mw1/;
 
   it.each(
@@ -457,7 +454,7 @@ describe.runIf(thorough)('tokens', () => {
   });
 });
 
-describe.runIf(thorough)('a home of its own', () => {
+describe('a home of its own', () => {
   const homes: string[] = [];
   const newHome = (): string => {
     const home = mkdtempSync(join(tmpdir(), 'mwt-'));
@@ -553,7 +550,7 @@ describe.runIf(thorough)('a home of its own', () => {
     for (const file of files) expect(readFileSync(file, 'utf8')).toBe('damaged');
   });
 
-  it.runIf(thorough)('a damaged roster is kept as it is', async () => {
+  it('a damaged roster is kept as it is', async () => {
     const home = newHome();
     expect((await run(home, ['up', ...FLAGS])).code).toBe(0);
     await run(home, ['down']);
@@ -591,19 +588,16 @@ describe.runIf(thorough)('a home of its own', () => {
     expect((await run(home, ['status'])).code).toBe(0);
   });
 
-  it.runIf(thorough)(
-    'of two daemons that start at the same moment one runs, and both callers are served',
-    async () => {
-      const home = newHome();
-      const both = await Promise.all([
-        start(home, ['up', ...FLAGS]).done,
-        start(home, ['up', ...FLAGS]).done,
-      ]);
-      expect(both.map(({ code }) => code)).toEqual([0, 0]);
-      const pids = both.map(({ stdout }) => /pid (\d+)/.exec(stdout.toString())?.[1]);
-      expect(pids[0]).toBe(pids[1]);
-    },
-  );
+  it('of two daemons that start at the same moment one runs, and both callers are served', async () => {
+    const home = newHome();
+    const both = await Promise.all([
+      start(home, ['up', ...FLAGS]).done,
+      start(home, ['up', ...FLAGS]).done,
+    ]);
+    expect(both.map(({ code }) => code)).toEqual([0, 0]);
+    const pids = both.map(({ stdout }) => /pid (\d+)/.exec(stdout.toString())?.[1]);
+    expect(pids[0]).toBe(pids[1]);
+  });
 
   it('without a daemon, run, status and explain say how to start one', async () => {
     const home = newHome();

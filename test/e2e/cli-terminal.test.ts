@@ -4,7 +4,6 @@ import { dirname, join } from 'node:path';
 import { spawn } from '@lydell/node-pty';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, until, type Ran, type Running } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /**
  * `run` as a person types it. `bare` is a node for whose platform the package has no
@@ -60,7 +59,7 @@ const shown = (running: Running, text: string): Promise<boolean> =>
 const watched = (line: string): string =>
   `stty -g > before; ${line}; code=$?; stty -g > after; cmp before after && echo "code $code, as before"`;
 
-it.runIf(thorough)('status --watch ends with q, and leaves the terminal as it was', async () => {
+it('status --watch ends with q, and leaves the terminal as it was', async () => {
   const running = atTerminal(watched(meshwork('status', '--watch')));
   await shown(running, 'origin');
   running.child.stdin?.write('q');
@@ -71,7 +70,7 @@ const KINDS = 'for n in 0 1 2; do test -t $n && echo "$n terminal" || echo "$n p
 const PIPES = /0 pipe\r?\n1 pipe\r?\n2 pipe\r?\n/;
 const TERMINALS = /0 terminal\r\n1 terminal\r\n2 terminal\r\n/;
 
-describe.runIf(thorough)('a command that is typed at a terminal', () => {
+describe('a command that is typed at a terminal', () => {
   it.each(['origin', 'peer'])(
     "a typed command has a terminal of the same size on %s, and leaves the user's as it was",
     async (node) => {
@@ -169,7 +168,7 @@ describe.runIf(thorough)('a command that is typed at a terminal', () => {
   });
 });
 
-describe.runIf(thorough)('pipes are what a command gets', () => {
+describe('pipes are what a command gets', () => {
   it.each([
     ['its output is read by another command', 'run', '| cat'],
     ['its output goes to a file', 'run', '> out; cat out'],
@@ -208,26 +207,23 @@ describe.runIf(thorough)('pipes are what a command gets', () => {
   });
 });
 
-it.runIf(thorough)(
-  'run ends with one dim line: where, and how long; plain with NO_COLOR, none with --json',
-  async () => {
-    const ran = await ranAtTerminal(meshwork('run', '--on', 'peer', '--', 'exit 3'));
-    expect(ran.code).toBe(3);
-    const dim = '\u001B[2m';
-    const reset = '\u001B[0m';
-    expect(ran.stdout.toString().replace(dim, '<').replace(reset, '>')).toMatch(
-      /^<exit 3 on peer in \d.*s>\r\n$/,
-    );
-    const plain = await ranAtTerminal(meshwork('run', '--on', 'peer', '--', 'true'), {
-      NO_COLOR: '1',
-    });
-    expect(plain.stdout.toString()).toMatch(/^ran on peer in \d.*s\r\n$/);
-    const json = await ranAtTerminal(meshwork('run', '--json', '--on', 'peer', '--', 'true'));
-    expect(json.stdout.toString()).not.toContain('on peer in');
-  },
-);
+it('run ends with one dim line: where, and how long; plain with NO_COLOR, none with --json', async () => {
+  const ran = await ranAtTerminal(meshwork('run', '--on', 'peer', '--', 'exit 3'));
+  expect(ran.code).toBe(3);
+  const dim = '\u001B[2m';
+  const reset = '\u001B[0m';
+  expect(ran.stdout.toString().replace(dim, '<').replace(reset, '>')).toMatch(
+    /^<exit 3 on peer in \d.*s>\r\n$/,
+  );
+  const plain = await ranAtTerminal(meshwork('run', '--on', 'peer', '--', 'true'), {
+    NO_COLOR: '1',
+  });
+  expect(plain.stdout.toString()).toMatch(/^ran on peer in \d.*s\r\n$/);
+  const json = await ranAtTerminal(meshwork('run', '--json', '--on', 'peer', '--', 'true'));
+  expect(json.stdout.toString()).not.toContain('on peer in');
+});
 
-it.runIf(thorough)('join asks for the token, so that no list of processes has it', async () => {
+it('join asks for the token, so that no list of processes has it', async () => {
   const running = atTerminal(meshwork('join'));
   await shown(running, 'Token, as `meshwork invite` printed it: ');
   running.child.stdin?.write(`${await mesh.node('origin').token()}\n`);

@@ -6,7 +6,6 @@ import { rowOf } from '../../src/web/feed.ts';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { readTree, writeScript, writeTree } from '../fixtures/temporary-folder.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const peer = new ForeignPeer();
 const type = (cwd: string, line: string) => peer.type('desk', cwd, line);
@@ -133,7 +132,7 @@ describe('what a command has changed', () => {
   );
 });
 
-describe.runIf(thorough)('cp', () => {
+describe('cp', () => {
   it("cp takes from the project on that node what the node's home lacks, and sends nothing there", async () => {
     const root = peer.project({ '.meshworkignore': 'build/\n', 'src/main.c': 'old\n' });
     expect((await type(root, 'meshwork cp tower:src/main.c .')).stderr).toContain(

@@ -10,7 +10,6 @@ import {
   type TestNode,
   until,
 } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -78,30 +77,27 @@ it('the CLI has ps, ls and stop, also in the help, the completion and the manual
   }
 });
 
-it.runIf(thorough)(
-  'the CLI suggests nothing that destroys, and keeps the other hints',
-  async () => {
-    const typos = [
-      'revok',
-      'leav',
-      'dwn',
-      'cancl',
-      'stp',
-      'und',
-      'leave --purg',
-      'leave --forc',
-      'workspaces rn',
-    ];
-    for (const typo of typos) {
-      const { code, err } = await said(desk, ...typo.split(' '));
-      expect([typo, code, /Did you mean|\brm\b/.test(err)]).toEqual([typo, 125, false]);
-    }
-    expect((await said(desk, 'stauts')).err).toContain('(Did you mean status?)');
-    expect((await said(desk, 'run', 'false', '--on', 'laptop')).err).toContain(
-      '--on stands behind `false`',
-    );
-  },
-);
+it('the CLI suggests nothing that destroys, and keeps the other hints', async () => {
+  const typos = [
+    'revok',
+    'leav',
+    'dwn',
+    'cancl',
+    'stp',
+    'und',
+    'leave --purg',
+    'leave --forc',
+    'workspaces rn',
+  ];
+  for (const typo of typos) {
+    const { code, err } = await said(desk, ...typo.split(' '));
+    expect([typo, code, /Did you mean|\brm\b/.test(err)]).toEqual([typo, 125, false]);
+  }
+  expect((await said(desk, 'stauts')).err).toContain('(Did you mean status?)');
+  expect((await said(desk, 'run', 'false', '--on', 'laptop')).err).toContain(
+    '--on stands behind `false`',
+  );
+});
 
 describe('logs', () => {
   it('`logs` without an id shows the last job that was submitted here', async () => {
@@ -118,23 +114,20 @@ describe('logs', () => {
     );
   });
 
-  it.runIf(thorough)(
-    '--tail gives the last lines of a long log while its job runs, and follows it',
-    async () => {
-      const line = 'seq 500000; until test -e go; do sleep 0.1; done; echo end';
-      await said(desk, 'run', '--on', 'laptop', '--background', '--', line);
-      await until(
-        'all is written',
-        async () => (await said(desk, 'logs', '--tail', '1')).out === '500000\n',
-      );
-      const many = (await said(desk, 'logs', '--tail', '50000')).out.split('\n');
-      expect([many[0], many.length]).toEqual(['450001', 50_001]);
-      const following = desk.start(['logs', '-f', '--tail', '2']);
-      await until('it follows', () => following.stdoutSoFar().includes('500000'));
-      writeTree(cwd, { go: '' });
-      expect((await following.done).stdout.toString()).toBe('499999\n500000\nend\n');
-    },
-  );
+  it('--tail gives the last lines of a long log while its job runs, and follows it', async () => {
+    const line = 'seq 500000; until test -e go; do sleep 0.1; done; echo end';
+    await said(desk, 'run', '--on', 'laptop', '--background', '--', line);
+    await until(
+      'all is written',
+      async () => (await said(desk, 'logs', '--tail', '1')).out === '500000\n',
+    );
+    const many = (await said(desk, 'logs', '--tail', '50000')).out.split('\n');
+    expect([many[0], many.length]).toEqual(['450001', 50_001]);
+    const following = desk.start(['logs', '-f', '--tail', '2']);
+    await until('it follows', () => following.stdoutSoFar().includes('500000'));
+    writeTree(cwd, { go: '' });
+    expect((await following.done).stdout.toString()).toBe('499999\n500000\nend\n');
+  });
 });
 
 describe('run --on all', () => {
@@ -164,7 +157,7 @@ describe('run --on all', () => {
     );
   });
 
-  it.runIf(thorough)('run --on all names a time limit, and is known to `run` alone', async () => {
+  it('run --on all names a time limit, and is known to `run` alone', async () => {
     const { err } = await said(desk, 'run', '--on', 'all', '--timeout', '0.1s', '--', sleepWords());
     expect(err).toContain('desk (timed out), laptop (timed out), tower (timed out)');
     expect((await said(desk, 'drain', 'all')).err).toContain(
@@ -172,7 +165,7 @@ describe('run --on all', () => {
     );
   });
 
-  it.runIf(thorough)('run --on all ends on all nodes with Ctrl-C', async () => {
+  it('run --on all ends on all nodes with Ctrl-C', async () => {
     const marks = mesh.folder('marks');
     const sleep = sleepWords();
     const running = desk.start(['run', '--on', 'all', '--', `touch ${NODE}; ${sleep}`], {
@@ -184,35 +177,32 @@ describe('run --on all', () => {
     expect(processesNamed(sleep)).toEqual([]);
   });
 
-  it.runIf(thorough)(
-    'run --on all leaves out a drained node, and counts one that is unreachable as failed',
-    async () => {
-      await laptop.must(['drain']);
-      await tower.down();
-      await desk.sees(
-        'that',
-        ({ nodes }) =>
-          nodes.some((node) => 'draining' in node) && nodes.some((node) => !node.reachable),
-      );
-      const { code, err } = await said(desk, 'run', '--on', 'all', '--', 'true');
-      await Promise.all([laptop.must(['undrain']), tower.up()]);
-      expect(err).toMatch(
-        /laptop is left out: it is drained[^]*failed on 1 of 2: tower \(unreachable\)/,
-      );
-      expect(code).toBe(125);
-      await mesh.linked();
-    },
-  );
+  it('run --on all leaves out a drained node, and counts one that is unreachable as failed', async () => {
+    await laptop.must(['drain']);
+    await tower.down();
+    await desk.sees(
+      'that',
+      ({ nodes }) =>
+        nodes.some((node) => 'draining' in node) && nodes.some((node) => !node.reachable),
+    );
+    const { code, err } = await said(desk, 'run', '--on', 'all', '--', 'true');
+    await Promise.all([laptop.must(['undrain']), tower.up()]);
+    expect(err).toMatch(
+      /laptop is left out: it is drained[^]*failed on 1 of 2: tower \(unreachable\)/,
+    );
+    expect(code).toBe(125);
+    await mesh.linked();
+  });
 });
 
-it.runIf(thorough)('explain gives a reason to stay once', async () => {
+it('explain gives a reason to stay once', async () => {
   const { out } = await said(desk, 'explain', '--json', '--', 'gcc -o /opt/meshwork-none/a a.c');
   const { route } = JSON.parse(out) as { route: string };
   expect(route).toContain('stays here because');
   expect(route.split('/opt/meshwork-none')).toHaveLength(2);
 });
 
-it.runIf(thorough)('only servers and watchers take no slot', async () => {
+it('only servers and watchers take no slot', async () => {
   const root = mesh.folder('react');
   writeTree(root, { 'package.json': '{"scripts":{"test":"react-scripts test"}}' });
   const isSlotless = async (line: string, env = {}): Promise<boolean> =>
@@ -238,14 +228,11 @@ it('link at a terminal says what it is for', async () => {
   );
 });
 
-it.runIf(thorough)(
-  'a program that does not exist leaves the terminal in its first column',
-  async () => {
-    const shown = await atTerminal('run --on laptop -- no-such-program x');
-    expect(shown).toContain('exit 127');
-    expect(shown).not.toMatch(/(?<!\r)\n/);
-  },
-);
+it('a program that does not exist leaves the terminal in its first column', async () => {
+  const shown = await atTerminal('run --on laptop -- no-such-program x');
+  expect(shown).toContain('exit 127');
+  expect(shown).not.toMatch(/(?<!\r)\n/);
+});
 
 it('rename lasts, peers see it, and a node that is named all wins', async () => {
   expect((await said(tower, 'rename', 'LAPTOP')).err).toContain(

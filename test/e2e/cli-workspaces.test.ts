@@ -13,7 +13,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { PATIENT_LIMIT_S, TestMesh, startProgram, until, type Ran } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /** A project's files go along and come back, at the command line. */
 let mesh: TestMesh;
@@ -62,57 +61,48 @@ async function object(line: string, ...flags: readonly string[]): Promise<RunObj
 }
 
 describe('a command on another node', () => {
-  it.runIf(thorough)(
-    'a command on another node works on the files as they are now, at their own path',
-    async () => {
-      const ran = await onPeer(
-        'pwd; cat src/a.txt src/b.txt new.txt; git status --short; git log --format=%s',
-      );
-      expect(ran.stderr.toString()).toBe('');
-      const [where, ...lines] = ran.stdout.toString().trimEnd().split('\n');
-      expect(where).toBe(at('.').replace(/\/\.?$/, ''));
-      expect(lines).toEqual(['edited', 'b', 'new', ' M src/a.txt', '?? new.txt', 'first']);
-      expect(ran.code).toBe(0);
-    },
-  );
+  it('a command on another node works on the files as they are now, at their own path', async () => {
+    const ran = await onPeer(
+      'pwd; cat src/a.txt src/b.txt new.txt; git status --short; git log --format=%s',
+    );
+    expect(ran.stderr.toString()).toBe('');
+    const [where, ...lines] = ran.stdout.toString().trimEnd().split('\n');
+    expect(where).toBe(at('.').replace(/\/\.?$/, ''));
+    expect(lines).toEqual(['edited', 'b', 'new', ' M src/a.txt', '?? new.txt', 'first']);
+    expect(ran.code).toBe(0);
+  });
 
-  it.runIf(thorough)(
-    'a command on another node runs in the same folder of the project',
-    async () => {
-      const ran = await mesh
-        .node('origin')
-        .run(['run', '--on', 'peer', '--', 'cat a.txt; basename "$PWD"'], {
-          cwd: at('src'),
-        });
-      expect(ran.stdout.toString()).toBe('edited\nsrc\n');
-    },
-  );
+  it('a command on another node runs in the same folder of the project', async () => {
+    const ran = await mesh
+      .node('origin')
+      .run(['run', '--on', 'peer', '--', 'cat a.txt; basename "$PWD"'], {
+        cwd: at('src'),
+      });
+    expect(ran.stdout.toString()).toBe('edited\nsrc\n');
+  });
 
-  it.runIf(thorough)(
-    'a command on another node brings back what it changes, also where it fails',
-    async () => {
-      chmodSync(at('src/b.txt'), 0o644);
-      symlinkSync('src/b.txt', at('link'));
-      const run = await object(
-        "echo more >> src/a.txt; rm new.txt; chmod +x src/b.txt; printf x > $'odd\\nname'; mkdir -p build; echo o > build/o; exit 3",
-      );
-      expect(run).toMatchObject({ return_code: 3, executed_on: 'peer', reason: 'exited' });
-      expect(text('src/a.txt')).toBe('edited\nmore\n');
-      expect(existsSync(at('new.txt'))).toBe(false);
-      expect(statSync(at('src/b.txt')).mode & 0o111).toBe(0o111);
-      expect(text('odd\nname')).toBe('x');
-      expect(text('build/o')).toBe('o\n');
-      expect([...run.changes.returned].sort()).toEqual([
-        'build/o',
-        'odd\nname',
-        'src/a.txt',
-        'src/b.txt',
-      ]);
-      expect(run.changes).toMatchObject({ deleted: ['new.txt'], conflicts: [], held_back: [] });
-      expect(run.changes.left_there).toEqual([]);
-      expect(run.sync_ms).toBeGreaterThan(0);
-    },
-  );
+  it('a command on another node brings back what it changes, also where it fails', async () => {
+    chmodSync(at('src/b.txt'), 0o644);
+    symlinkSync('src/b.txt', at('link'));
+    const run = await object(
+      "echo more >> src/a.txt; rm new.txt; chmod +x src/b.txt; printf x > $'odd\\nname'; mkdir -p build; echo o > build/o; exit 3",
+    );
+    expect(run).toMatchObject({ return_code: 3, executed_on: 'peer', reason: 'exited' });
+    expect(text('src/a.txt')).toBe('edited\nmore\n');
+    expect(existsSync(at('new.txt'))).toBe(false);
+    expect(statSync(at('src/b.txt')).mode & 0o111).toBe(0o111);
+    expect(text('odd\nname')).toBe('x');
+    expect(text('build/o')).toBe('o\n');
+    expect([...run.changes.returned].sort()).toEqual([
+      'build/o',
+      'odd\nname',
+      'src/a.txt',
+      'src/b.txt',
+    ]);
+    expect(run.changes).toMatchObject({ deleted: ['new.txt'], conflicts: [], held_back: [] });
+    expect(run.changes.left_there).toEqual([]);
+    expect(run.sync_ms).toBeGreaterThan(0);
+  });
 
   it('a command on another node says with --trace where the time went, after all that the command wrote', async () => {
     writeFileSync(at('src/a.txt'), 'traced\n');
@@ -124,83 +114,62 @@ describe('a command on another node', () => {
     expect(text('traced')).toBe('x\n');
   });
 
-  it.runIf(thorough)(
-    'a command on another node brings what git ignores, named by --out or not, but for caches of tools',
-    async () => {
-      const made = await onPeer(
-        'mkdir -p build/deep build/.turbo; echo o | tee build/deep/o build/.turbo/x > build/p',
+  it('a command on another node brings what git ignores, named by --out or not, but for caches of tools', async () => {
+    const made = await onPeer(
+      'mkdir -p build/deep build/.turbo; echo o | tee build/deep/o build/.turbo/x > build/p',
+    );
+    expect(made.stderr.toString()).toBe('');
+    expect([text('build/p'), text('build/deep/o')]).toEqual(['o\n', 'o\n']);
+    expect(existsSync(at('build/.turbo'))).toBe(false);
+    await onPeer('echo again > build/deep/o', '--out', 'build/**');
+    expect(text('build/deep/o')).toBe('again\n');
+  });
+
+  it('a command on another node keeps products for the next one, unless --clean says otherwise', async () => {
+    await onPeer('mkdir -p build; echo kept > build/p');
+    expect((await onPeer('cat build/p')).stdout.toString()).toBe('kept\n');
+    expect((await onPeer('ls build/p 2>/dev/null; true', '--clean')).stdout.toString()).toBe('');
+  });
+
+  it('a command on another node leaves all there with --no-return, and sends nothing with --no-sync', async () => {
+    expect(await object('echo x > src/a.txt', '--no-return')).toMatchObject({
+      changes: { returned: [] },
+    });
+    expect(text('src/a.txt')).toBe('edited\n');
+    const ran = await onPeer('pwd', '--no-sync');
+    expect(ran.stdout.toString()).toBe(`${root}\n`);
+  });
+
+  it('a command on another node leaves out and takes along what it is told to', async () => {
+    write('build/o', 'o\n');
+    const ran = await onPeer('ls; ls src build', '--exclude', 'src/b.txt', '--include', 'build/o');
+    expect(ran.stdout.toString()).toBe('build\nnew.txt\nsrc\nbuild:\no\n\nsrc:\na.txt\n');
+  });
+
+  it('a command on another node keeps what changed here meanwhile, and the other version aside', async () => {
+    const gate = join(mesh.root, `gate-${projects}`);
+    const line = `touch begun; until [ -e ${gate} ]; do sleep 0.05; done; echo theirs > src/a.txt`;
+    const job = cli(['run', '--on', 'peer', '--json', '--', line]);
+    await until('it is running', async () => {
+      const { jobs } = JSON.parse((await cli(['jobs', '--json'])).stdout.toString()) as {
+        jobs: { state: string; cwd: string | null }[];
+      };
+      return jobs.some(
+        (one) => one.state === 'running' && one.cwd?.includes(`project-${projects}`),
       );
-      expect(made.stderr.toString()).toBe('');
-      expect([text('build/p'), text('build/deep/o')]).toEqual(['o\n', 'o\n']);
-      expect(existsSync(at('build/.turbo'))).toBe(false);
-      await onPeer('echo again > build/deep/o', '--out', 'build/**');
-      expect(text('build/deep/o')).toBe('again\n');
-    },
-  );
-
-  it.runIf(thorough)(
-    'a command on another node keeps products for the next one, unless --clean says otherwise',
-    async () => {
-      await onPeer('mkdir -p build; echo kept > build/p');
-      expect((await onPeer('cat build/p')).stdout.toString()).toBe('kept\n');
-      expect((await onPeer('ls build/p 2>/dev/null; true', '--clean')).stdout.toString()).toBe('');
-    },
-  );
-
-  it.runIf(thorough)(
-    'a command on another node leaves all there with --no-return, and sends nothing with --no-sync',
-    async () => {
-      expect(await object('echo x > src/a.txt', '--no-return')).toMatchObject({
-        changes: { returned: [] },
-      });
-      expect(text('src/a.txt')).toBe('edited\n');
-      const ran = await onPeer('pwd', '--no-sync');
-      expect(ran.stdout.toString()).toBe(`${root}\n`);
-    },
-  );
-
-  it.runIf(thorough)(
-    'a command on another node leaves out and takes along what it is told to',
-    async () => {
-      write('build/o', 'o\n');
-      const ran = await onPeer(
-        'ls; ls src build',
-        '--exclude',
-        'src/b.txt',
-        '--include',
-        'build/o',
-      );
-      expect(ran.stdout.toString()).toBe('build\nnew.txt\nsrc\nbuild:\no\n\nsrc:\na.txt\n');
-    },
-  );
-
-  it.runIf(thorough)(
-    'a command on another node keeps what changed here meanwhile, and the other version aside',
-    async () => {
-      const gate = join(mesh.root, `gate-${projects}`);
-      const line = `touch begun; until [ -e ${gate} ]; do sleep 0.05; done; echo theirs > src/a.txt`;
-      const job = cli(['run', '--on', 'peer', '--json', '--', line]);
-      await until('it is running', async () => {
-        const { jobs } = JSON.parse((await cli(['jobs', '--json'])).stdout.toString()) as {
-          jobs: { state: string; cwd: string | null }[];
-        };
-        return jobs.some(
-          (one) => one.state === 'running' && one.cwd?.includes(`project-${projects}`),
-        );
-      });
-      write('src/a.txt', 'mine\n');
-      writeFileSync(gate, '');
-      const run = JSON.parse((await job).stdout.toString()) as RunObject;
-      expect(run).toMatchObject({
-        return_code: 0,
-        changes: { conflicts: ['src/a.txt'], returned: ['begun'] },
-      });
-      expect(text('src/a.txt')).toBe('mine\n');
-      expect(run.notices.join('\n')).toContain('src/a.txt');
-      const aside = join(mesh.node('origin').home, 'conflicts', run.job_id, 'src/a.txt');
-      expect(readFileSync(aside, 'utf8')).toBe('theirs\n');
-    },
-  );
+    });
+    write('src/a.txt', 'mine\n');
+    writeFileSync(gate, '');
+    const run = JSON.parse((await job).stdout.toString()) as RunObject;
+    expect(run).toMatchObject({
+      return_code: 0,
+      changes: { conflicts: ['src/a.txt'], returned: ['begun'] },
+    });
+    expect(text('src/a.txt')).toBe('mine\n');
+    expect(run.notices.join('\n')).toContain('src/a.txt');
+    const aside = join(mesh.node('origin').home, 'conflicts', run.job_id, 'src/a.txt');
+    expect(readFileSync(aside, 'utf8')).toBe('theirs\n');
+  });
 });
 
 describe('apply', () => {
@@ -228,7 +197,7 @@ describe('apply', () => {
     expect(again.stdout.toString()).toContain('here already');
   });
 
-  it.runIf(thorough)('`apply` brings what a command changed before its time was over', async () => {
+  it('`apply` brings what a command changed before its time was over', async () => {
     const ran = await onPeer(
       'echo late > src/b.txt; sleep 97532',
       '--timeout',
@@ -250,22 +219,19 @@ describe('apply', () => {
   });
 });
 
-it.runIf(thorough)(
-  'a folder whose tracked files were all deleted is there, and goes and comes back with its files',
-  async () => {
-    rmSync(at('src/a.txt'));
-    rmSync(at('src/b.txt'));
-    const ran = await onPeer('ls -dF *; git status --short');
-    expect(ran.stdout.toString()).toBe('new.txt\nsrc/\n D src/a.txt\n D src/b.txt\n?? new.txt\n');
-    await onPeer('git checkout -q -- src/a.txt');
-    expect(text('src/a.txt')).toBe('a\n');
-    rmSync(at('src/a.txt'));
-    await onPeer('rmdir src');
-    expect(existsSync(at('src'))).toBe(false);
-  },
-);
+it('a folder whose tracked files were all deleted is there, and goes and comes back with its files', async () => {
+  rmSync(at('src/a.txt'));
+  rmSync(at('src/b.txt'));
+  const ran = await onPeer('ls -dF *; git status --short');
+  expect(ran.stdout.toString()).toBe('new.txt\nsrc/\n D src/a.txt\n D src/b.txt\n?? new.txt\n');
+  await onPeer('git checkout -q -- src/a.txt');
+  expect(text('src/a.txt')).toBe('a\n');
+  rmSync(at('src/a.txt'));
+  await onPeer('rmdir src');
+  expect(existsSync(at('src'))).toBe(false);
+});
 
-describe.runIf(thorough)('secrets', () => {
+describe('secrets', () => {
   it('secrets that nobody decided about keep a command here, until they are sent or left out', async () => {
     write('.env', 'TOKEN=1\n');
     const listed = await cli(['secrets', '--json']);
@@ -315,60 +281,54 @@ describe.runIf(thorough)('secrets', () => {
 });
 
 describe('a folder of secrets', () => {
-  it.runIf(thorough)(
-    'a folder of secrets is decided about with what comes into it later, but for files that are decided about by name',
-    async () => {
-      write('conf/.env', 'TOKEN=1\n');
-      write('conf/own/.env', 'TOKEN=2\n');
-      expect((await cli(['secrets', 'send', 'conf'])).stdout.toString()).toMatch(
-        /^\S+:\n {2}sent +conf\/\n$/,
-      );
-      const skipped = await cli(['secrets', 'skip', './own/'], at('conf'));
-      expect(skipped.stdout.toString()).toMatch(
-        /^\S+:\n {2}sent +conf\/\n {2}not sent +conf\/own\/\n {2}not sent +conf\/own\/\.env\n$/,
-      );
-      write('conf/later/.env', 'TOKEN=3\n');
-      const ran = await onPeer('cat conf/.env conf/later/.env conf/own/.env');
-      expect(ran.stdout.toString()).toBe('TOKEN=1\nTOKEN=3\n');
-      await cli(['secrets', 'send', 'conf/own/.env']);
-      expect((await onPeer('cat conf/own/.env')).stdout.toString()).toBe('TOKEN=2\n');
-      const listed = JSON.parse((await cli(['secrets', '--json'])).stdout.toString());
-      expect(listed.files).toEqual([
-        { path: 'conf/', decision: 'send' },
-        { path: 'conf/own/', decision: 'skip' },
-        { path: 'conf/own/.env', decision: 'send' },
-      ]);
-      await git('add', '-f', 'conf/later/.env');
-      expect((await cli(['secrets', 'skip', 'conf'])).stdout.toString()).toMatch(
-        /not sent +conf\/\n[^]*! tracked, so git's version is sent whatever is decided: conf\/later\/\.env\n$/,
-      );
-    },
-  );
+  it('a folder of secrets is decided about with what comes into it later, but for files that are decided about by name', async () => {
+    write('conf/.env', 'TOKEN=1\n');
+    write('conf/own/.env', 'TOKEN=2\n');
+    expect((await cli(['secrets', 'send', 'conf'])).stdout.toString()).toMatch(
+      /^\S+:\n {2}sent +conf\/\n$/,
+    );
+    const skipped = await cli(['secrets', 'skip', './own/'], at('conf'));
+    expect(skipped.stdout.toString()).toMatch(
+      /^\S+:\n {2}sent +conf\/\n {2}not sent +conf\/own\/\n {2}not sent +conf\/own\/\.env\n$/,
+    );
+    write('conf/later/.env', 'TOKEN=3\n');
+    const ran = await onPeer('cat conf/.env conf/later/.env conf/own/.env');
+    expect(ran.stdout.toString()).toBe('TOKEN=1\nTOKEN=3\n');
+    await cli(['secrets', 'send', 'conf/own/.env']);
+    expect((await onPeer('cat conf/own/.env')).stdout.toString()).toBe('TOKEN=2\n');
+    const listed = JSON.parse((await cli(['secrets', '--json'])).stdout.toString());
+    expect(listed.files).toEqual([
+      { path: 'conf/', decision: 'send' },
+      { path: 'conf/own/', decision: 'skip' },
+      { path: 'conf/own/.env', decision: 'send' },
+    ]);
+    await git('add', '-f', 'conf/later/.env');
+    expect((await cli(['secrets', 'skip', 'conf'])).stdout.toString()).toMatch(
+      /not sent +conf\/\n[^]*! tracked, so git's version is sent whatever is decided: conf\/later\/\.env\n$/,
+    );
+  });
 
-  it.runIf(thorough)(
-    'a decision about secrets is refused for the whole project, a link and dependencies',
-    async () => {
-      write('build/out/x', 'x');
-      write('.gitignore', 'build/\nnode_modules/\n');
-      write('node_modules/x/a.js', 'x');
-      symlinkSync('build', at('linked'));
-      const refusals = [
-        ['send', '.', /is the whole project: name files or folders in it; nothing was changed/],
-        ['skip', 'linked', /linked is a link to a folder: name that folder; nothing was changed/],
-        [
-          'send',
-          'node_modules/x',
-          /node_modules\/x: dependencies.*nothing was changed.*\[ship\] ignored = \["node_modules\/x"\]/,
-        ],
-      ] as const;
-      for (const [decision, name, message] of refusals) {
-        const refused = await cli(['secrets', decision, name]);
-        expect(refused.code).toBe(125);
-        expect(refused.stderr.toString()).toMatch(message);
-      }
-      expect((await cli(['secrets'])).stdout.toString()).toMatch(/no untracked secrets\n$/);
-    },
-  );
+  it('a decision about secrets is refused for the whole project, a link and dependencies', async () => {
+    write('build/out/x', 'x');
+    write('.gitignore', 'build/\nnode_modules/\n');
+    write('node_modules/x/a.js', 'x');
+    symlinkSync('build', at('linked'));
+    const refusals = [
+      ['send', '.', /is the whole project: name files or folders in it; nothing was changed/],
+      ['skip', 'linked', /linked is a link to a folder: name that folder; nothing was changed/],
+      [
+        'send',
+        'node_modules/x',
+        /node_modules\/x: dependencies.*nothing was changed.*\[ship\] ignored = \["node_modules\/x"\]/,
+      ],
+    ] as const;
+    for (const [decision, name, message] of refusals) {
+      const refused = await cli(['secrets', decision, name]);
+      expect(refused.code).toBe(125);
+      expect(refused.stderr.toString()).toMatch(message);
+    }
+    expect((await cli(['secrets'])).stdout.toString()).toMatch(/no untracked secrets\n$/);
+  });
 });
 
 describe('a secret that is tracked', () => {
@@ -410,35 +370,32 @@ it('a command stays with ignored files that are too large to be sent unasked, an
   });
 });
 
-it.runIf(thorough)(
-  'a command that names files outside of its project stays here, or is told so on a node that was named',
-  async () => {
-    writeFileSync(join(root, '../notes'), 'b\na\n');
-    const explained = JSON.parse(
-      (await cli(['explain', '--json', '--', 'make > ../log'])).stdout.toString(),
-    ) as {
-      would_run_on: string;
-      route: string;
-      rejected: { name: string; reasons: unknown[] }[];
-    };
-    const reason = 'it writes ../log, outside the project';
-    expect(explained.would_run_on).toBe('origin');
-    expect(explained.route).toBe(`here: \`make\` is heavy, but stays here because ${reason}`);
-    expect(explained.rejected).toMatchObject([
-      { name: 'peer', reasons: [{ code: 'files', text: reason }] },
-    ]);
-    const kept = await cli(['run', '--', 'sort ../notes > ../sorted && cat ../sorted']);
-    expect(kept.stdout.toString()).toBe('a\nb\n');
-    expect(kept.stderr.toString()).toBe('');
-    const named = await object('ls ../notes; cat src/b.txt');
-    expect(named).toMatchObject({ executed_on: 'peer', return_code: 0 });
-    expect(named.notices).toContain(
-      'it names ../notes, outside the project: on peer that is something else, or missing',
-    );
-  },
-);
+it('a command that names files outside of its project stays here, or is told so on a node that was named', async () => {
+  writeFileSync(join(root, '../notes'), 'b\na\n');
+  const explained = JSON.parse(
+    (await cli(['explain', '--json', '--', 'make > ../log'])).stdout.toString(),
+  ) as {
+    would_run_on: string;
+    route: string;
+    rejected: { name: string; reasons: unknown[] }[];
+  };
+  const reason = 'it writes ../log, outside the project';
+  expect(explained.would_run_on).toBe('origin');
+  expect(explained.route).toBe(`here: \`make\` is heavy, but stays here because ${reason}`);
+  expect(explained.rejected).toMatchObject([
+    { name: 'peer', reasons: [{ code: 'files', text: reason }] },
+  ]);
+  const kept = await cli(['run', '--', 'sort ../notes > ../sorted && cat ../sorted']);
+  expect(kept.stdout.toString()).toBe('a\nb\n');
+  expect(kept.stderr.toString()).toBe('');
+  const named = await object('ls ../notes; cat src/b.txt');
+  expect(named).toMatchObject({ executed_on: 'peer', return_code: 0 });
+  expect(named.notices).toContain(
+    'it names ../notes, outside the project: on peer that is something else, or missing',
+  );
+});
 
-describe.runIf(thorough)('workspaces', () => {
+describe('workspaces', () => {
   it('workspaces are listed and removed where they are kept', async () => {
     await onPeer('true');
     const peer = mesh.node('peer');

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /** Each shell completes a line with the script that `meshwork completion` prints for it. */
 let mesh: TestMesh;
@@ -49,9 +48,7 @@ const LINES: readonly [line: string, found: readonly string[], not: string][] = 
   ['meshwork run ech', ['echo'], 'deep.txt'],
 ];
 
-describe
-  .runIf(thorough)
-  .each(Object.entries(ASK).map(([shell, wordsFor]) => ({ shell, wordsFor })))(
+describe.each(Object.entries(ASK).map(([shell, wordsFor]) => ({ shell, wordsFor })))(
   '$shell',
   ({ shell, wordsFor }) => {
     it.skipIf(lacks(shell)).each(LINES)('the shell completes %j', async (line, found, not) => {
@@ -66,7 +63,7 @@ describe
   },
 );
 
-it.skipIf(!thorough || lacks('zsh'))('zsh completes at a terminal', async () => {
+it.skipIf(lacks('zsh'))('zsh completes at a terminal', async () => {
   const typed = startProgram('script', ['-qec', 'zsh -f -i', '/dev/null'], {
     cwd: folder,
     env,

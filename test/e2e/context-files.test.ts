@@ -2,7 +2,6 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -15,7 +14,7 @@ const ROOM_KIB_MAX = 2048;
 const here = async (root: string, line: string): Promise<string> =>
   (await machines.type('desk', root, line)).stdout;
 
-it.runIf(thorough)('the mode of a folder comes home, is told, and is taken back', async () => {
+it('the mode of a folder comes home, is told, and is taken back', async () => {
   const root = machines.project({ 'storage/key': 'x' });
   const before = statSync(join(root, 'storage')).mode;
   const ran = await machines.run(root, 'chmod 700 storage');
@@ -31,23 +30,20 @@ it.runIf(thorough)('the mode of a folder comes home, is told, and is taken back'
   expect(statSync(join(root, 'storage')).mode).toBe(before);
 });
 
-it.runIf(thorough)(
-  "a change of the mode of the project's own folder stays here, and a named node is said not to carry it",
-  async () => {
-    const root = machines.project({});
-    const rule = expect.stringContaining(
-      "the modes of the project's own folder and of .git do not travel",
-    );
-    expect(await machines.run(root, 'chmod 750 .', ON_TOWER)).toMatchObject({ notices: [rule] });
-    expect(await machines.run(root, 'chmod -R go-rwx .')).toMatchObject({
-      executed_on: 'desk',
-      route: rule,
-    });
-    expect(statSync(root).mode & 0o777).toBe(0o700);
-  },
-);
+it("a change of the mode of the project's own folder stays here, and a named node is said not to carry it", async () => {
+  const root = machines.project({});
+  const rule = expect.stringContaining(
+    "the modes of the project's own folder and of .git do not travel",
+  );
+  expect(await machines.run(root, 'chmod 750 .', ON_TOWER)).toMatchObject({ notices: [rule] });
+  expect(await machines.run(root, 'chmod -R go-rwx .')).toMatchObject({
+    executed_on: 'desk',
+    route: rule,
+  });
+  expect(statSync(root).mode & 0o777).toBe(0o700);
+});
 
-it.runIf(thorough)('holes stay holes, there, here and on the shelf', async () => {
+it('holes stay holes, there, here and on the shelf', async () => {
   const root = machines.project({});
   const write = (text: string, file: string): string =>
     `echo ${text} | dd of=${file} bs=1M seek=20 conv=notrunc status=none`;
@@ -68,49 +64,46 @@ it.runIf(thorough)('holes stay holes, there, here and on the shelf', async () =>
   expect(await here(root, 'cksum a.img')).toBe(sum);
 });
 
-it.runIf(thorough)(
-  'linked work trees stay out and unharmed, and are projects of their own',
-  async () => {
-    const root = machines.project({
-      '.gitignore': 'ignored/\n',
-      '.claude/notes': 'x',
-      'ignored/report': 'x',
-    });
-    const trees = ['.claude/worktrees/one', 'ignored/two', 'three'];
-    const add = trees.map((tree) => `git worktree add -q ${tree}; echo work > ${tree}/draft`);
-    await here(
-      root,
-      `${add.join('\n')}; truncate -s 3G three/large; git init -q other; echo x > other/draft`,
-    );
-    expect(await machines.run(root, 'find . -name draft | sort')).toMatchObject({
-      executed_on: 'tower',
-      stdout: './other/draft\n',
-    });
-    const named = await machines.run(root, 'cd .claude/worktrees/one && sort draft');
-    expect(named).toMatchObject({
-      executed_on: 'desk',
-      stdout: 'work\n',
-      route: expect.stringContaining('.claude/worktrees'),
-    });
-    const removed = await machines.run(
-      root,
-      'git worktree prune; git clean -qfdx; git branch -D one; rm -rf .claude ignored three',
-      ON_TOWER,
-    );
-    expect(removed.notices).toContainEqual(
-      expect.stringContaining('other work trees of the repository are not sent'),
-    );
-    expect(trees.map((tree) => existsSync(join(root, tree, 'draft')))).toEqual([true, true, true]);
-    const within = await machines.run(
-      join(root, '.claude/worktrees/one'),
-      'git status --short --branch | sort',
-      ON_TOWER,
-    );
-    expect(within.stdout).toBe('## one\n?? draft\n');
-  },
-);
+it('linked work trees stay out and unharmed, and are projects of their own', async () => {
+  const root = machines.project({
+    '.gitignore': 'ignored/\n',
+    '.claude/notes': 'x',
+    'ignored/report': 'x',
+  });
+  const trees = ['.claude/worktrees/one', 'ignored/two', 'three'];
+  const add = trees.map((tree) => `git worktree add -q ${tree}; echo work > ${tree}/draft`);
+  await here(
+    root,
+    `${add.join('\n')}; truncate -s 3G three/large; git init -q other; echo x > other/draft`,
+  );
+  expect(await machines.run(root, 'find . -name draft | sort')).toMatchObject({
+    executed_on: 'tower',
+    stdout: './other/draft\n',
+  });
+  const named = await machines.run(root, 'cd .claude/worktrees/one && sort draft');
+  expect(named).toMatchObject({
+    executed_on: 'desk',
+    stdout: 'work\n',
+    route: expect.stringContaining('.claude/worktrees'),
+  });
+  const removed = await machines.run(
+    root,
+    'git worktree prune; git clean -qfdx; git branch -D one; rm -rf .claude ignored three',
+    ON_TOWER,
+  );
+  expect(removed.notices).toContainEqual(
+    expect.stringContaining('other work trees of the repository are not sent'),
+  );
+  expect(trees.map((tree) => existsSync(join(root, tree, 'draft')))).toEqual([true, true, true]);
+  const within = await machines.run(
+    join(root, '.claude/worktrees/one'),
+    'git status --short --branch | sort',
+    ON_TOWER,
+  );
+  expect(within.stdout).toBe('## one\n?? draft\n');
+});
 
-it.runIf(thorough).each(['nothing', 'a folder'])(
+it.each(['nothing', 'a folder'])(
   'the project is shown in the home of another account, where %s lies',
   async (what) => {
     const root = machines.project({
@@ -136,12 +129,9 @@ it.runIf(thorough).each(['nothing', 'a folder'])(
   },
 );
 
-it.runIf(thorough)(
-  'the words of a command lead to the project where a file lies at its place in that home',
-  async () => {
-    const root = machines.project({});
-    writeTree(machines.homes.tower, { [basename(root)]: 'a file' });
-    const ran = await machines.run(root, `cd ~/${basename(root)} && pwd -P && sort README`);
-    expect(ran).toMatchObject({ executed_on: 'tower', stdout: `${root}\nA project.\n` });
-  },
-);
+it('the words of a command lead to the project where a file lies at its place in that home', async () => {
+  const root = machines.project({});
+  writeTree(machines.homes.tower, { [basename(root)]: 'a file' });
+  const ran = await machines.run(root, `cd ~/${basename(root)} && pwd -P && sort README`);
+  expect(ran).toMatchObject({ executed_on: 'tower', stdout: `${root}\nA project.\n` });
+});

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
 import { ForeignPeer, type Machine } from '../fixtures/foreign-peer.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /**
  * What the words of a command write, remove or change outside of its project belongs to the machine
@@ -18,7 +17,7 @@ const FILES = {
 const exists = async (machine: Machine, path: string): Promise<boolean> =>
   (await machines.type(machine, '/', `test -e ${path}`)).code === 0;
 
-it.runIf(thorough).each([
+it.each([
   ['install -D app /usr/local/new/app', '/usr/local/new/app'],
   ['tar czf /opt/backup.tgz app', '/opt/backup.tgz'],
   ['cd /var && echo x > note', '/var/note'],
@@ -34,22 +33,19 @@ it.runIf(thorough).each([
   expect([await exists('desk', path), await exists('tower', path)]).toEqual([true, false]);
 });
 
-it.runIf(thorough)(
-  'meshwork removes the folders of this machine, also where nobody can know their paths before',
-  async () => {
-    const root = machines.project(FILES);
-    for (const machine of ['desk', 'tower'] as const)
-      await machines.type(machine, '/', 'mkdir /opt/old /opt/listed');
-    for (const line of ['rm -rf /opt/old', 'rm -rf "$(cat dir.txt)"'])
-      expect(await machines.run(root, line)).toMatchObject({ executed_on: 'desk', return_code: 0 });
-    expect((await machines.type('desk', '/', 'ls -d /opt/old /opt/listed')).stdout).toBe('');
-    expect((await machines.type('tower', '/', 'ls -d /opt/old /opt/listed')).stdout).toBe(
-      '/opt/listed\n/opt/old\n',
-    );
-  },
-);
+it('meshwork removes the folders of this machine, also where nobody can know their paths before', async () => {
+  const root = machines.project(FILES);
+  for (const machine of ['desk', 'tower'] as const)
+    await machines.type(machine, '/', 'mkdir /opt/old /opt/listed');
+  for (const line of ['rm -rf /opt/old', 'rm -rf "$(cat dir.txt)"'])
+    expect(await machines.run(root, line)).toMatchObject({ executed_on: 'desk', return_code: 0 });
+  expect((await machines.type('desk', '/', 'ls -d /opt/old /opt/listed')).stdout).toBe('');
+  expect((await machines.type('tower', '/', 'ls -d /opt/old /opt/listed')).stdout).toBe(
+    '/opt/listed\n/opt/old\n',
+  );
+});
 
-it.runIf(thorough).each([
+it.each([
   ['', 'cargo build --target-dir /var/target', '/var/target'],
   ['', 'make DESTDIR=/opt/stage', '/opt/stage'],
   ['', 'chgrp staff app', 'the owner or ACL of app'],
@@ -69,30 +65,24 @@ it.runIf(thorough).each([
   expect(stdout).toContain(decisive);
 });
 
-it.runIf(thorough)(
-  'meshwork tells whose files a command changes on a node that was named',
-  async () => {
-    const root = machines.project(FILES);
-    const whose = 'on tower it changes the files of tower, not those of this machine';
-    const copied = await machines.run(root, 'cp -t /srv app', '--on tower');
-    expect(copied.notices).toContain(`it writes /srv, outside the project: ${whose}`);
-    expect([await exists('desk', '/srv/app'), await exists('tower', '/srv/app')]).toEqual([
-      false,
-      true,
-    ]);
-    for (const line of ['make install', 'chgrp "$(id -g)" app'])
-      expect((await machines.run(root, line, '--on tower')).notices.join()).toContain(whose);
-    expect((await machines.run(root, 'touch /srv/own', '--on desk')).notices).toEqual([]);
-  },
-);
+it('meshwork tells whose files a command changes on a node that was named', async () => {
+  const root = machines.project(FILES);
+  const whose = 'on tower it changes the files of tower, not those of this machine';
+  const copied = await machines.run(root, 'cp -t /srv app', '--on tower');
+  expect(copied.notices).toContain(`it writes /srv, outside the project: ${whose}`);
+  expect([await exists('desk', '/srv/app'), await exists('tower', '/srv/app')]).toEqual([
+    false,
+    true,
+  ]);
+  for (const line of ['make install', 'chgrp "$(id -g)" app'])
+    expect((await machines.run(root, line, '--on tower')).notices.join()).toContain(whose);
+  expect((await machines.run(root, 'touch /srv/own', '--on desk')).notices).toEqual([]);
+});
 
-it.runIf(thorough)(
-  'meshwork sends a command away that reads the system and writes only its project and temporary files',
-  async () => {
-    const line =
-      't=$(mktemp -d); for f in *.txt; do cat /etc/timezone > "${f%.txt}.zone"; done; chmod 600 app; rm -r "$t"';
-    const root = machines.project(FILES);
-    expect(await machines.run(root, line)).toMatchObject({ executed_on: 'tower', return_code: 0 });
-    expect((await machines.type('desk', root, 'cat dir.zone')).stdout).toBe('Asia/Tokyo\n');
-  },
-);
+it('meshwork sends a command away that reads the system and writes only its project and temporary files', async () => {
+  const line =
+    't=$(mktemp -d); for f in *.txt; do cat /etc/timezone > "${f%.txt}.zone"; done; chmod 600 app; rm -r "$t"';
+  const root = machines.project(FILES);
+  expect(await machines.run(root, line)).toMatchObject({ executed_on: 'tower', return_code: 0 });
+  expect((await machines.type('desk', root, 'cat dir.zone')).stdout).toBe('Asia/Tokyo\n');
+});

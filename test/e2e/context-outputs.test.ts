@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -17,7 +16,7 @@ const readerFor = async (path: string) => ({
   tower: (await machines.type('tower', '/', `test -e ${path}`)).code,
 });
 
-describe.runIf(thorough)('a place of output outside the project', () => {
+describe('a place of output outside the project', () => {
   /**
    * The machine's own tools would take long, so both get a `tsc` and a `go` that only write where
    * they are told to.
@@ -71,7 +70,7 @@ describe.runIf(thorough)('a place of output outside the project', () => {
   });
 });
 
-describe.runIf(thorough)('a wrapper of the compiler that only this machine has', () => {
+describe('a wrapper of the compiler that only this machine has', () => {
   const env = { CC: 'desk-cache true' };
   const files = { Makefile: 'app:\n\t$(CC) a.c\ntest:\n\ttrue\n' };
   beforeAll(() => writeScript(join(machines.homes.desk, 'bin/desk-cache'), 'exec "$@"'));
@@ -98,7 +97,7 @@ describe.runIf(thorough)('a wrapper of the compiler that only this machine has',
   });
 });
 
-describe.runIf(thorough)('a hook of git that calls meshwork', () => {
+describe('a hook of git that calls meshwork', () => {
   /** Says where it runs, by the zone, and fails if the word BAD is staged. */
   const CHECK = 'cat /etc/timezone; ! git diff --cached | grep BAD';
   const HERE = 'Europe/Berlin';

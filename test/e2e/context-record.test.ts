@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { ForeignPeer, type Routed } from '../fixtures/foreign-peer.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -15,7 +14,7 @@ const routed = async (line: string, root?: string) =>
   JSON.parse((await typed(line, root)).stdout) as Routed;
 const atTower = async (line: string) => machines.type('tower', '/', line);
 
-describe.runIf(thorough)('exported functions', () => {
+describe('exported functions', () => {
   const DEFINED = `g() { echo "<$1>"; }; f() { g "$1" | tr a-z A-Z; }; export -f f g\n`;
 
   it('exported functions are called by a line, by several words, by a batch and by an inner shell', async () => {
@@ -67,7 +66,7 @@ describe.runIf(thorough)('exported functions', () => {
 });
 
 describe('limits', () => {
-  it.runIf(thorough).each(PLACES)(
+  it.each(PLACES)(
     "the caller's limits bind the command with %s, and not its output",
     async (place) => {
       const show =
@@ -80,7 +79,7 @@ describe('limits', () => {
     },
   );
 
-  it.runIf(thorough)("the caller's limits bind a command that runs without a job", async () => {
+  it("the caller's limits bind a command that runs without a job", async () => {
     const line = `ulimit -S -n 200; MESHWORK=off meshwork run --auto -- 'ulimit -n'; exit`;
     expect((await typed(line)).stdout).toBe('200\n');
   });
@@ -93,7 +92,7 @@ describe('limits', () => {
   });
 });
 
-describe.runIf(thorough)('the time zone', () => {
+describe('the time zone', () => {
   const SUMMER = `date -d @1720000000 +%H%Z`;
 
   it('the time zone of a command is that of the caller', async () => {
@@ -119,7 +118,7 @@ describe.runIf(thorough)('the time zone', () => {
   });
 });
 
-it.runIf(thorough).each([...PLACES, '--auto'])(
+it.each([...PLACES, '--auto'])(
   'a make within a recipe of make -j has a job server of its own, %s',
   async (place) => {
     const meet = (own: string, other: string) =>
@@ -135,19 +134,16 @@ it.runIf(thorough).each([...PLACES, '--auto'])(
   },
 );
 
-it.runIf(thorough)(
-  'a terminal type that the node does not know becomes one that it knows',
-  async () => {
-    const root = machines.project({});
-    const termAt = async (flags: string, TERM: string) =>
-      (await machines.run(root, 'echo $TERM', flags, { env: { TERM } })).stdout.trim();
-    expect(await termAt('--on tower', 'xterm-unheard')).toBe('xterm-256color');
-    expect(await termAt('--on tower', 'vt100')).toBe('vt100');
-    expect(await termAt('--local', 'xterm-unheard')).toBe('xterm-unheard');
-  },
-);
+it('a terminal type that the node does not know becomes one that it knows', async () => {
+  const root = machines.project({});
+  const termAt = async (flags: string, TERM: string) =>
+    (await machines.run(root, 'echo $TERM', flags, { env: { TERM } })).stdout.trim();
+  expect(await termAt('--on tower', 'xterm-unheard')).toBe('xterm-256color');
+  expect(await termAt('--on tower', 'vt100')).toBe('vt100');
+  expect(await termAt('--local', 'xterm-unheard')).toBe('xterm-unheard');
+});
 
-describe.runIf(thorough)("git's name and address", () => {
+describe("git's name and address", () => {
   const COMMITS = `cd "$(mktemp -d)"; git init -q; c() { git "$@" commit -q --allow-empty -m x; git log -1 --format='%an %ae'; }
     c; c -c user.name=Flag; GIT_AUTHOR_NAME=Variable c
     (export HOME=$PWD; printf '[user]\\nname=Home\\nemail=h@h' > .gitconfig; c)
@@ -214,16 +210,13 @@ describe('the whole record', () => {
   });
 
   // This comes last, since the fixture enters the desk through the process of its first daemon.
-  it.runIf(thorough)(
-    'what a command inherits stays with a job that waits while its daemon starts again',
-    async () => {
-      const root = machines.project({});
-      const line = `full=$(meshwork run --on tower --cpus 1 --background -- sleep 600)
+  it('what a command inherits stays with a job that waits while its daemon starts again', async () => {
+    const root = machines.project({});
+    const line = `full=$(meshwork run --on tower --cpus 1 --background -- sleep 600)
       until meshwork --json jobs | grep -q '"running"'; do sleep 0.1; done
       job=$(${SET} meshwork run --on tower --cpus 1 --background -- f)
       meshwork --json jobs | grep -c '"queued"'
       meshwork restart >/dev/null; meshwork cancel $full >/dev/null; meshwork wait $job >/dev/null; meshwork logs $job`;
-      expect((await typed(line, root)).stdout).toBe(`1\n${SHOWN}`);
-    },
-  );
+    expect((await typed(line, root)).stdout).toBe(`1\n${SHOWN}`);
+  });
 });

@@ -5,13 +5,12 @@ import { text } from 'node:stream/consumers';
 import { describe, expect, it } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { CLI } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const ONE_SLOT = ['--slots', '1'];
 const peer = new ForeignPeer({ upFlags: { desk: ONE_SLOT, tower: ONE_SLOT } });
 const type = (root: string, line: string) => peer.type('desk', root, line);
 
-describe.runIf(thorough)('jobs without a slot', () => {
+describe('jobs without a slot', () => {
   it('light commands run on a full node, while items of a batch wait', async () => {
     const line = `job=$(meshwork run --on tower --background -- sleep 600)
       until meshwork --json jobs | grep -q '"running"'; do sleep 0.1; done
@@ -24,7 +23,7 @@ describe.runIf(thorough)('jobs without a slot', () => {
   });
 });
 
-describe.runIf(thorough)('the preparation of a project', () => {
+describe('the preparation of a project', () => {
   it('the preparation of a project is left out for a light command, and announced before its first run', async () => {
     const root = peer.project({
       '.meshwork.toml': '[prepare]\nrun = "touch /opt/prepared"\n',
@@ -97,7 +96,7 @@ describe('descriptors that the client shares', () => {
     return spawn('bash', ['-c', `${before} exec "$@"`, 'bash', ...words], { cwd: '/' });
   };
 
-  it.runIf(thorough).each([
+  it.each([
     ['sockets', '', false],
     ['pipes', PIPES, false],
     ['non-blocking sockets', UNBLOCK, true],
@@ -130,7 +129,7 @@ describe('descriptors that the client shares', () => {
     expect([130, 'SIGINT']).toContain(code ?? signal);
   });
 
-  it.runIf(thorough).each([
+  it.each([
     ['yes', '141'],
     ['yes; exit 3', '3'],
   ])(
@@ -145,7 +144,7 @@ describe('descriptors that the client shares', () => {
     },
   );
 
-  it.runIf(thorough).each([
+  it.each([
     ['the writing end of its output', 'exec > >(exec cat) 0>&1;'],
     [
       'a socket of datagrams',
@@ -162,7 +161,7 @@ describe('descriptors that the client shares', () => {
     },
   );
 
-  it.runIf(thorough)('changes come home although the reader has gone', async () => {
+  it('changes come home although the reader has gone', async () => {
     const line = `meshwork run --on tower -- 'touch made; echo done' | true; echo "\${PIPESTATUS[0]}"; ls made`;
     expect(await type(peer.project({}), line)).toEqual({
       code: 0,
@@ -173,7 +172,7 @@ describe('descriptors that the client shares', () => {
 });
 
 // This comes last, since the fixture enters the desk through the process of its first daemon.
-describe.runIf(thorough)('a restart', () => {
+describe('a restart', () => {
   it('a watcher leaves the slot to others, also after a restart', async () => {
     const line = `job=$(meshwork run --local --background -- tail -f README)
       until meshwork logs $job | grep -q project; do sleep 0.1; done

@@ -23,7 +23,6 @@ import {
 } from '../fixtures/nodes.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { ownPort } from '../fixtures/own-port.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 interface Check {
   readonly name: string;
@@ -93,49 +92,38 @@ function homeWith(name: string, profile: string): string {
 
 const like = (pattern: RegExp): string => expect.stringMatching(pattern) as string;
 
-test.runIf(thorough)(
-  'in a mesh of several another admin is advised, which is no fault',
-  async () => {
-    await attic.must(['join', '-'], { input: await desk.token() });
-    await mesh
-      .node('desk')
-      .sees(
-        'the other node',
-        ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2,
-      );
-    const { checks } = read(await desk.run(['--json', 'doctor']));
-    expect(checks.find(({ name }) => name === 'admins')).toMatchObject({
-      ok: true,
-      remedy: like(/^meshwork promote NODE/),
-    });
-    const found = await faults(desk);
-    expect(found).toContainEqual(
-      like(/^attic: clock: is (1 h|59 min .*) ahead of this machine's.* → sudo /),
-    );
-  },
-);
+test('in a mesh of several another admin is advised, which is no fault', async () => {
+  await attic.must(['join', '-'], { input: await desk.token() });
+  await mesh
+    .node('desk')
+    .sees('the other node', ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2);
+  const { checks } = read(await desk.run(['--json', 'doctor']));
+  expect(checks.find(({ name }) => name === 'admins')).toMatchObject({
+    ok: true,
+    remedy: like(/^meshwork promote NODE/),
+  });
+  const found = await faults(desk);
+  expect(found).toContainEqual(
+    like(/^attic: clock: is (1 h|59 min .*) ahead of this machine's.* → sudo /),
+  );
+});
 
-test.runIf(thorough)(
-  'limits that are too low, a wrong address and a clock that differs are named where they are',
-  async () => {
-    const found = await faults(attic);
-    expect(found).toContainEqual(
-      like(
-        /^attic: limits: let the daemon open 400 files, 1024 are needed.* → ulimit -n \d+ && meshwork restart --home /,
-      ),
-    );
-    expect(found).toContainEqual(
-      like(
-        new RegExp(
-          `^attic: peer address: 127.0.0.1:${closedPort}, given by --peer.*nobody listens`,
-        ),
-      ),
-    );
-    expect(found).toContainEqual(like(/^desk: clock: .*behind this machine's/));
-  },
-);
+test('limits that are too low, a wrong address and a clock that differs are named where they are', async () => {
+  const found = await faults(attic);
+  expect(found).toContainEqual(
+    like(
+      /^attic: limits: let the daemon open 400 files, 1024 are needed.* → ulimit -n \d+ && meshwork restart --home /,
+    ),
+  );
+  expect(found).toContainEqual(
+    like(
+      new RegExp(`^attic: peer address: 127.0.0.1:${closedPort}, given by --peer.*nobody listens`),
+    ),
+  );
+  expect(found).toContainEqual(like(/^desk: clock: .*behind this machine's/));
+});
 
-test.runIf(thorough)('a revoked node is told so, and the others are well without it', async () => {
+test('a revoked node is told so, and the others are well without it', async () => {
   await laptop.must(['join', '-'], { input: await desk.token(['--admin']) });
   await desk.must(['revoke', 'attic']);
   const refused = like(
@@ -160,7 +148,7 @@ test.runIf(thorough)('a revoked node is told so, and the others are well without
 });
 
 const NO_GIT = { PATH: '/nowhere' };
-test.runIf(thorough).each([
+test.each([
   [
     'a login shell that fails',
     'exit 3',
@@ -185,87 +173,72 @@ test.runIf(thorough).each([
   ]);
 });
 
-test.runIf(thorough)(
-  'an MCP server that Claude Code cannot start is the one fault that `doctor` finds',
-  async () => {
-    const home = mesh.folder('claude');
-    const settle = (command: string): void =>
-      writeFileSync(
-        join(home, '.claude.json'),
-        JSON.stringify({ mcpServers: { meshwork: { command, args: ['mcp'] } } }),
-      );
-    settle('/nowhere/meshwork');
-    const wrong = like(
-      /^desk: Claude Code: .*there is no program \/nowhere\/meshwork → claude mcp remove meshwork; claude mcp add /,
+test('an MCP server that Claude Code cannot start is the one fault that `doctor` finds', async () => {
+  const home = mesh.folder('claude');
+  const settle = (command: string): void =>
+    writeFileSync(
+      join(home, '.claude.json'),
+      JSON.stringify({ mcpServers: { meshwork: { command, args: ['mcp'] } } }),
     );
-    expect(await faults(desk, { env: { HOME: home } })).toEqual([wrong]);
-    settle(process.execPath);
-    expect(await faults(desk, { env: { HOME: home } })).toEqual([]);
-  },
-);
+  settle('/nowhere/meshwork');
+  const wrong = like(
+    /^desk: Claude Code: .*there is no program \/nowhere\/meshwork → claude mcp remove meshwork; claude mcp add /,
+  );
+  expect(await faults(desk, { env: { HOME: home } })).toEqual([wrong]);
+  settle(process.execPath);
+  expect(await faults(desk, { env: { HOME: home } })).toEqual([]);
+});
 
-test.runIf(thorough)(
-  '`doctor` finds a wrong setting as the one fault, while the daemon goes on with what it had',
-  async () => {
-    const file = join(desk.home, 'config.toml');
-    writeFileSync(file, 'slotts = 4\n');
-    expect(await faults(desk)).toEqual([
-      like(/^desk: settings: .*config\.toml: slotts is not a setting; did you mean slots\?/),
-    ]);
-    rmSync(file);
-  },
-);
+test('`doctor` finds a wrong setting as the one fault, while the daemon goes on with what it had', async () => {
+  const file = join(desk.home, 'config.toml');
+  writeFileSync(file, 'slotts = 4\n');
+  expect(await faults(desk)).toEqual([
+    like(/^desk: settings: .*config\.toml: slotts is not a setting; did you mean slots\?/),
+  ]);
+  rmSync(file);
+});
 
-test.runIf(thorough)(
-  'a daemon from before the program was replaced is the one fault that `doctor` finds',
-  async () => {
-    appendFileSync(installed, '\n// a new release\n');
-    expect(await faults(laptop)).toEqual([
-      like(/^laptop: daemon: runs another build than this program.* → meshwork restart --home /),
-    ]);
-    await laptop.must(['restart']);
-    await mesh
-      .node('laptop')
-      .sees(
-        'the other admin',
-        ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2,
-      );
-    expect(await faults(laptop)).toEqual([]);
-  },
-);
-
-test.runIf(thorough)(
-  '`doctor` finds a peer that is down as the one fault, with what its address answered',
-  async () => {
-    await laptop.down();
-    const gone = like(
-      /^laptop: link: no link, .*nobody listens at 127\.0\.0\.1:\d+ → on laptop: meshwork up$/,
+test('a daemon from before the program was replaced is the one fault that `doctor` finds', async () => {
+  appendFileSync(installed, '\n// a new release\n');
+  expect(await faults(laptop)).toEqual([
+    like(/^laptop: daemon: runs another build than this program.* → meshwork restart --home /),
+  ]);
+  await laptop.must(['restart']);
+  await mesh
+    .node('laptop')
+    .sees(
+      'the other admin',
+      ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2,
     );
-    await until('desk has dialled it', async () =>
-      (await faults(desk)).some((one) => one.includes('nobody listens')),
-    );
-    expect(await faults(desk)).toEqual([gone]);
-    await laptop.up();
-  },
-);
+  expect(await faults(laptop)).toEqual([]);
+});
 
-test.runIf(thorough)(
-  '`doctor` names a missing daemon as the fault, and checks what it can without one',
-  async () => {
-    await attic.down();
-    const log = join(attic.home, 'audit.log');
-    writeFileSync(log, readFileSync(log, 'utf8').replace('joined', 'jOined'));
-    const found = await faults(attic);
-    expect(found).toEqual([
-      like(/: daemon: does not run → meshwork up --home /),
-      like(
-        /: audit log: is not whole: audit\.log, line 1 was changed.* → mkdir -p .*audit\.old && mv .* && meshwork restart --home /,
-      ),
-    ]);
-  },
-);
+test('`doctor` finds a peer that is down as the one fault, with what its address answered', async () => {
+  await laptop.down();
+  const gone = like(
+    /^laptop: link: no link, .*nobody listens at 127\.0\.0\.1:\d+ → on laptop: meshwork up$/,
+  );
+  await until('desk has dialled it', async () =>
+    (await faults(desk)).some((one) => one.includes('nobody listens')),
+  );
+  expect(await faults(desk)).toEqual([gone]);
+  await laptop.up();
+});
 
-test.runIf(thorough)('a start that failed is told until a later one succeeds', async () => {
+test('`doctor` names a missing daemon as the fault, and checks what it can without one', async () => {
+  await attic.down();
+  const log = join(attic.home, 'audit.log');
+  writeFileSync(log, readFileSync(log, 'utf8').replace('joined', 'jOined'));
+  const found = await faults(attic);
+  expect(found).toEqual([
+    like(/: daemon: does not run → meshwork up --home /),
+    like(
+      /: audit log: is not whole: audit\.log, line 1 was changed.* → mkdir -p .*audit\.old && mv .* && meshwork restart --home /,
+    ),
+  ]);
+});
+
+test('a start that failed is told until a later one succeeds', async () => {
   const home = mesh.folder('failed-start');
   const daemonFault = async (): Promise<string | undefined> =>
     read(await run(home, ['--json', 'doctor'])).checks.find(({ name }) => name === 'daemon')?.found;
@@ -279,7 +252,7 @@ test.runIf(thorough)('a start that failed is told until a later one succeeds', a
   expect(await daemonFault()).toBe('does not run');
 });
 
-test.skipIf(!thorough || lacks('mount namespaces'))(
+test.skipIf(lacks('mount namespaces'))(
   'a full disk is named with what is free and what should be',
   async () => {
     const home = mesh.folder('small-disk');

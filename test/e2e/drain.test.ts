@@ -2,7 +2,6 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let folder: string;
@@ -20,7 +19,7 @@ const isDraining = (name: string, at: string, draining: true | undefined) =>
     return row?.reachable === true && row['draining'] === draining;
   });
 
-describe.runIf(thorough)('drain', () => {
+describe('drain', () => {
   it('`drain` of another node is for admins, and refuses names that nobody has', async () => {
     const refused = await node('third').run(['drain', 'desk']);
     expect([refused.code, refused.stderr.toString()]).toEqual([
@@ -89,7 +88,7 @@ describe.runIf(thorough)('drain', () => {
   });
 });
 
-describe.runIf(thorough)('a node that is down, and was not heard of since this one started', () => {
+describe('a node that is down, and was not heard of since this one started', () => {
   it('a node that has been down since this one started is known by its name: it cannot be drained, and can be revoked', async () => {
     for (const name of ['desk', 'third', 'admin']) await node(name).down();
     await node('admin').up();

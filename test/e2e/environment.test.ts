@@ -5,7 +5,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { cleanEnv, type Ran, startProgram, TestMesh } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /** A command sees the variables that it would see without meshwork. */
 let mesh: TestMesh;
@@ -47,28 +46,22 @@ const withoutMeshwork = (ran: Ran): string[] => {
 };
 
 describe('a command that stays here', () => {
-  it.runIf(thorough)(
-    'a command that stays here gets the whole environment of its shell',
-    async () => {
-      const line =
-        'export API_TOKEN=t FOO="a b" TMPDIR=/tmp; f() { echo f; }; export -f f; unset LOGNAME';
-      const local = await after(line, ['env']);
-      const ran = await after(line, meshwork('run', '--local', '--', 'env', '--'));
-      expect(ran.stderr.toString()).toBe('');
-      expect(withoutMeshwork(ran)).toEqual(withoutMeshwork(local));
-    },
-  );
+  it('a command that stays here gets the whole environment of its shell', async () => {
+    const line =
+      'export API_TOKEN=t FOO="a b" TMPDIR=/tmp; f() { echo f; }; export -f f; unset LOGNAME';
+    const local = await after(line, ['env']);
+    const ran = await after(line, meshwork('run', '--local', '--', 'env', '--'));
+    expect(ran.stderr.toString()).toBe('');
+    expect(withoutMeshwork(ran)).toEqual(withoutMeshwork(local));
+  });
 
-  it.runIf(thorough)(
-    'a command that stays here finds the tools that its shell finds, by shell line and by argv',
-    async () => {
-      const line = 'export PATH="$PWD/bin:$PATH" MODE=fast';
-      for (const words of [['own-tool'], ['own-tool', '--']]) {
-        const ran = await after(line, meshwork('run', '--local', '--', ...words));
-        expect(ran.stdout.toString()).toBe('own tool, fast\n');
-      }
-    },
-  );
+  it('a command that stays here finds the tools that its shell finds, by shell line and by argv', async () => {
+    const line = 'export PATH="$PWD/bin:$PATH" MODE=fast';
+    for (const words of [['own-tool'], ['own-tool', '--']]) {
+      const ran = await after(line, meshwork('run', '--local', '--', ...words));
+      expect(ran.stdout.toString()).toBe('own tool, fast\n');
+    }
+  });
 
   it('a command that stays here is where its shell is, also behind a link', async () => {
     symlinkSync(folder, `${folder}-link`);
@@ -87,24 +80,21 @@ describe('a command that stays here', () => {
     expect(ran.stdout.toString()).toBe('inner\n');
   });
 
-  it.runIf(thorough)(
-    "a command that stays here gets the MCP server's environment, and over it the call's",
-    async () => {
-      const env = { GIVEN: 'by the server', SET: 'no' };
-      const session = await McpSession.start(mesh.node('origin').home, folder, env);
-      try {
-        const args = {
-          command: 'echo "$GIVEN|$SET|$HOME"',
-          auto_route: false,
-          env: { SET: 'x y' },
-        };
-        const { document } = await session.call('cluster_bash', args);
-        expect(document['stdout']).toBe(`by the server|x y|${cleanEnv()['HOME']}\n`);
-      } finally {
-        await session.close();
-      }
-    },
-  );
+  it("a command that stays here gets the MCP server's environment, and over it the call's", async () => {
+    const env = { GIVEN: 'by the server', SET: 'no' };
+    const session = await McpSession.start(mesh.node('origin').home, folder, env);
+    try {
+      const args = {
+        command: 'echo "$GIVEN|$SET|$HOME"',
+        auto_route: false,
+        env: { SET: 'x y' },
+      };
+      const { document } = await session.call('cluster_bash', args);
+      expect(document['stdout']).toBe(`by the server|x y|${cleanEnv()['HOME']}\n`);
+    } finally {
+      await session.close();
+    }
+  });
 });
 
 describe('a command that goes to another node', () => {
@@ -113,84 +103,65 @@ describe('a command that goes to another node', () => {
   const documentOf = (ran: Ran) =>
     JSON.parse(ran.stdout.toString()) as { stdout: string; notices: string[]; return_code: number };
 
-  it.runIf(thorough)(
-    'a command that goes to another node finds the tools of its project and the variables of its shell',
-    async () => {
-      const line = 'export PATH="$PWD/bin:$PATH" MODE=fast OWN_BIN="$PWD/bin" CC=/usr/bin/cc';
-      const { stdout, notices } = documentOf(
-        await there(line, 'own-tool; ls "$OWN_BIN"; echo $CC'),
-      );
-      expect(stdout).toBe('own tool, fast\nown-tool\n/usr/bin/cc\n');
-      expect(notices).toEqual([]);
-    },
-  );
+  it('a command that goes to another node finds the tools of its project and the variables of its shell', async () => {
+    const line = 'export PATH="$PWD/bin:$PATH" MODE=fast OWN_BIN="$PWD/bin" CC=/usr/bin/cc';
+    const { stdout, notices } = documentOf(await there(line, 'own-tool; ls "$OWN_BIN"; echo $CC'));
+    expect(stdout).toBe('own tool, fast\nown-tool\n/usr/bin/cc\n');
+    expect(notices).toEqual([]);
+  });
 
-  it.runIf(thorough)(
-    'a command that goes to another node gets variables whose names no shell can assign to, but for secrets',
-    async () => {
-      const sent = ['app.mode=slow', 'log-level=a b', '2FAST=1', 'größe=3'];
-      const run = (...command: string[]): Promise<Ran> =>
-        after('', [
-          'env',
-          ...sent,
-          'api.key=hush',
-          ...meshwork('--json', 'run', '--on', 'peer', '--', ...command),
-        ]);
-      const ofArgv = documentOf(await run('env', '--'));
-      const ofLine = documentOf(await run('env; false api.key'));
-      for (const { stdout } of [ofArgv, ofLine]) {
-        expect(stdout.split('\n')).toEqual(expect.arrayContaining(sent));
-        expect(stdout).not.toContain('hush');
-      }
-      expect(ofArgv.notices).toEqual([]);
-      expect(ofLine.notices).toEqual([
-        expect.stringMatching(/like secrets: api\.key; .*`env a\.b=VALUE`/),
+  it('a command that goes to another node gets variables whose names no shell can assign to, but for secrets', async () => {
+    const sent = ['app.mode=slow', 'log-level=a b', '2FAST=1', 'größe=3'];
+    const run = (...command: string[]): Promise<Ran> =>
+      after('', [
+        'env',
+        ...sent,
+        'api.key=hush',
+        ...meshwork('--json', 'run', '--on', 'peer', '--', ...command),
       ]);
-    },
-  );
+    const ofArgv = documentOf(await run('env', '--'));
+    const ofLine = documentOf(await run('env; false api.key'));
+    for (const { stdout } of [ofArgv, ofLine]) {
+      expect(stdout.split('\n')).toEqual(expect.arrayContaining(sent));
+      expect(stdout).not.toContain('hush');
+    }
+    expect(ofArgv.notices).toEqual([]);
+    expect(ofLine.notices).toEqual([
+      expect.stringMatching(/like secrets: api\.key; .*`env a\.b=VALUE`/),
+    ]);
+  });
 
-  it.runIf(thorough)(
-    "a command that goes to another node gets the user's choices for sudo, a browser and a proxy, and is told of those that it does not get",
-    async () => {
-      const line = `export SUDO_ASKPASS="$PWD/bin/own-tool" SUDO_PROMPT=p SUDO_USER=u BROWSER=none XDG_CONFIG_HOME="$PWD/bin"
+  it("a command that goes to another node gets the user's choices for sudo, a browser and a proxy, and is told of those that it does not get", async () => {
+    const line = `export SUDO_ASKPASS="$PWD/bin/own-tool" SUDO_PROMPT=p SUDO_USER=u BROWSER=none XDG_CONFIG_HOME="$PWD/bin"
       export http_proxy=http://proxy.invalid:3128 no_proxy=localhost,127.0.0.1:3000 ftp_proxy=http://localhost:1`;
-      const command =
-        '"$SUDO_ASKPASS"; echo "$SUDO_PROMPT|$SUDO_USER|$BROWSER|$no_proxy|$ftp_proxy"; false XDG_CONFIG_HOME';
-      expect(documentOf(await there(line, command))).toMatchObject({
-        stdout: 'own tool, \np||none|localhost,127.0.0.1:3000|\n',
-        notices: [
-          expect.stringContaining('each node has its own: XDG_CONFIG_HOME'),
-          expect.stringContaining('a proxy on this machine: ftp_proxy'),
-        ],
-      });
-    },
-  );
+    const command =
+      '"$SUDO_ASKPASS"; echo "$SUDO_PROMPT|$SUDO_USER|$BROWSER|$no_proxy|$ftp_proxy"; false XDG_CONFIG_HOME';
+    expect(documentOf(await there(line, command))).toMatchObject({
+      stdout: 'own tool, \np||none|localhost,127.0.0.1:3000|\n',
+      notices: [
+        expect.stringContaining('each node has its own: XDG_CONFIG_HOME'),
+        expect.stringContaining('a proxy on this machine: ftp_proxy'),
+      ],
+    });
+  });
 
-  it.runIf(thorough)(
-    'a command that goes to another node has the home and the PATH of its own login',
-    async () => {
-      const line = 'export HOME=/tmp TMPDIR=/srv DISPLAY=:9';
-      const { stdout } = documentOf(
-        await there(line, 'echo "$HOME|$TMPDIR|$DISPLAY"; command -v node'),
-      );
-      expect(stdout).toContain(`${cleanEnv()['HOME']}||\n`);
-      expect(stdout).toContain(`/node\n`);
-    },
-  );
+  it('a command that goes to another node has the home and the PATH of its own login', async () => {
+    const line = 'export HOME=/tmp TMPDIR=/srv DISPLAY=:9';
+    const { stdout } = documentOf(
+      await there(line, 'echo "$HOME|$TMPDIR|$DISPLAY"; command -v node'),
+    );
+    expect(stdout).toContain(`${cleanEnv()['HOME']}||\n`);
+    expect(stdout).toContain(`/node\n`);
+  });
 
-  it.runIf(thorough)(
-    'a command that goes to another node is told of places that are here only',
-    async () => {
-      const { stdout, notices } = documentOf(
-        await there('export DATA=/tmp/data', 'echo "[$DATA]"'),
-      );
-      expect(stdout).toBe('[]\n');
-      expect(notices).toEqual([expect.stringContaining('DATA (/tmp/data)')]);
-      expect(
-        documentOf(await there('export DATA=/tmp/data', 'echo "$DATA"', '--env', 'DATA')).stdout,
-      ).toBe('/tmp/data\n');
-    },
-  );
+  it('a command that goes to another node is told of places that are here only', async () => {
+    const { stdout, notices } = documentOf(await there('export DATA=/tmp/data', 'echo "[$DATA]"'));
+    expect(stdout).toBe('[]\n');
+    expect(notices).toEqual([expect.stringContaining('DATA (/tmp/data)')]);
+    expect(
+      documentOf(await there('export DATA=/tmp/data', 'echo "$DATA"', '--env', 'DATA')).stdout,
+    ).toBe('/tmp/data\n');
+  });
 
   it('a command that goes to another node gets a secret once that is let go, and is told of one that it names and does not get', async () => {
     const line = 'export API_TOKEN=hush';
@@ -263,7 +234,7 @@ describe('automatic routing', () => {
     expect(await explained(line, 'make -j8')).toMatchObject({ would_run_on: 'peer' });
   });
 
-  it.skipIf(!thorough || lacks('flock'))(
+  it.skipIf(lacks('flock'))(
     'automatic routing keeps a command here that takes a lock, and says so where a node is named',
     async () => {
       writeFileSync(
@@ -290,24 +261,19 @@ describe('automatic routing', () => {
     },
   );
 
-  it.runIf(thorough)(
-    "automatic routing compares versions of the tools that the caller's PATH finds, and runs those",
-    async () => {
-      const other = join(folder, '..', 'other-node');
-      mkdirSync(other);
-      writeFileSync(join(other, 'node'), '#!/bin/sh\necho v4.9.1\n');
-      chmodSync(join(other, 'node'), 0o755);
-      const line = `export PATH='${other}':"$PATH"`;
-      const command = 'node --test a.test.mjs';
-      expect(await explained('', command)).toMatchObject({ would_run_on: 'peer' });
-      const kept = await explained(line, command);
-      expect(kept.would_run_on).toBe('origin');
-      expect(reasons(kept)).toContain('instead of 4.9.1');
-      expect((await after(line, meshwork('run', '--', command))).stdout.toString()).toBe(
-        'v4.9.1\n',
-      );
-    },
-  );
+  it("automatic routing compares versions of the tools that the caller's PATH finds, and runs those", async () => {
+    const other = join(folder, '..', 'other-node');
+    mkdirSync(other);
+    writeFileSync(join(other, 'node'), '#!/bin/sh\necho v4.9.1\n');
+    chmodSync(join(other, 'node'), 0o755);
+    const line = `export PATH='${other}':"$PATH"`;
+    const command = 'node --test a.test.mjs';
+    expect(await explained('', command)).toMatchObject({ would_run_on: 'peer' });
+    const kept = await explained(line, command);
+    expect(kept.would_run_on).toBe('origin');
+    expect(reasons(kept)).toContain('instead of 4.9.1');
+    expect((await after(line, meshwork('run', '--', command))).stdout.toString()).toBe('v4.9.1\n');
+  });
 
   it('automatic routing takes what the project brings along for no requirement', async () => {
     const chosen = await explained('export PATH="$PWD/bin:$PATH"', 'make; own-tool');

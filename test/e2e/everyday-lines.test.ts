@@ -8,7 +8,7 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { isLacking } from '../fixtures/needs.ts';
 import { TestMesh } from '../fixtures/nodes.ts';
 import { secluded, TypedLine } from '../fixtures/same-line.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 /**
  * Lines that people type every day do the same in a shell, through meshwork, and on a node that has
@@ -115,7 +115,7 @@ until [ app.c -nt target/debug/app ]; do cp next.c app.c; done; mw make; ./targe
   },
 };
 
-describe.runIf(thorough).each(someOf(Object.entries(CASES), 2))(
+describe.each(someOf(Object.entries(CASES), 2))(
   '%s',
   (name, { files, prepare, mayLack, line, stdout }) => {
     it('an everyday line is the same in a shell, through meshwork, and elsewhere', async ({
@@ -141,7 +141,7 @@ describe.runIf(thorough).each(someOf(Object.entries(CASES), 2))(
   },
 );
 
-describe.runIf(thorough)('a build and what looks at it', () => {
+describe('a build and what looks at it', () => {
   const MAKE = {
     '.gitignore': 'out.bin\n',
     'in.txt': 'one\n',

@@ -18,7 +18,6 @@ import {
   until,
 } from '../fixtures/nodes.ts';
 import { secluded } from '../fixtures/same-line.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 let mesh: TestMesh;
@@ -124,7 +123,7 @@ it('a node answers every request to steer a job when the runner dies, and `attac
   expect((await attached.done).code).toBe(125);
 });
 
-describe.runIf(thorough)('exec.deny', () => {
+describe('exec.deny', () => {
   let cwd: string;
   beforeAll(async () => {
     cwd = project({ 'steps.sh': 'cat\n' });
@@ -184,7 +183,7 @@ describe('exec.timeout_max_s', () => {
   });
 });
 
-it.skipIf(!thorough || lacks('root'))(
+it.skipIf(lacks('root'))(
   'a node gives trees to the account of `exec.user` when it is set, changed or removed',
   async () => {
     await harden('');

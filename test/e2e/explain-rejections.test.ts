@@ -1,6 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TestMesh, until, type TestFacts } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /** `explain` names all reasons against a node, those too that only the node itself can tell. */
 const NAMES = ['origin', 'other'] as const;
@@ -38,7 +37,7 @@ async function reasonsAgainstOther(...words: string[]): Promise<readonly Reason[
   });
 }
 
-describe.runIf(thorough)('explain', () => {
+describe('explain', () => {
   it('`explain` tells of a node of another platform what else speaks against it', async () => {
     const reasons = await reasonsAgainstOther('--need', 'tool:no-such-tool', '--', 'make');
     expect(reasons.map(({ text }) => text).toSorted()).toEqual([

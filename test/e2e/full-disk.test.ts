@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 /** A shell line that puts a small disk there. */
 const small = (folder: string, size: string): string =>
@@ -25,7 +25,7 @@ const after = (line: string): string[] => [
 
 const BIG_BYTES = 3_000_000;
 
-describe.runIf(thorough)('a node whose disk is full', () => {
+describe('a node whose disk is full', () => {
   let mesh: TestMesh;
   let project: string;
   /** A project on a small disk, which only the daemon `here` sees. */
@@ -144,7 +144,7 @@ describe.runIf(thorough)('a node whose disk is full', () => {
   });
 });
 
-describe.runIf(thorough)('a submitter whose MESHWORK_HOME is on a full disk', () => {
+describe('a submitter whose MESHWORK_HOME is on a full disk', () => {
   let mesh: TestMesh;
   beforeAll(async () => {
     mesh = await TestMesh.start(['there']);

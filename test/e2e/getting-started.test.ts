@@ -6,7 +6,6 @@ import { PROFILE_FOR_OWN_NODE } from '../fixtures/bare-machine.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { processesAt, startProgram, TREE_GONE_MS_MAX, until } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -70,12 +69,12 @@ async function follow(leftOut: string): Promise<void> {
   expect(said).toMatch(/8 files on (desk and tower|tower and desk): 8 passed/);
 }
 
-it.skipIf(!thorough || lacks('make', 'cc', 'sshd'))(
+it.skipIf(lacks('make', 'cc', 'sshd'))(
   'the guide to getting started works with a machine that ssh reaches',
   () => follow(ON_THIS_MACHINE),
   PAGE_MS_MAX,
 );
-it.skipIf(!thorough || lacks('make', 'cc'))(
+it.skipIf(lacks('make', 'cc'))(
   'the guide to getting started works with a second node on this machine',
   () => follow(BY_SSH),
   PAGE_MS_MAX,

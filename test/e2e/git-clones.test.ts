@@ -10,7 +10,6 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { cleanEnv, TestMesh, until } from '../fixtures/nodes.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'git-clones-'));
 const env = { HOME: home };
@@ -131,16 +130,13 @@ describe('between nodes of this release', () => {
     expect((await run(FETCHED)).stdout).toBe('\nv2\n');
   });
 
-  it.runIf(thorough)(
-    'a clone that was made here gets the HEAD of the one that a command puts in its place',
-    async () => {
-      here(fetchContent('v1'));
-      await run(`rm -rf build; ${fetchContent('v2')}`);
-      expect(here(`${FETCHED}; git tag`)).toBe('\nv2\nv1\nv2\n');
-    },
-  );
+  it('a clone that was made here gets the HEAD of the one that a command puts in its place', async () => {
+    here(fetchContent('v1'));
+    await run(`rm -rf build; ${fetchContent('v2')}`);
+    expect(here(`${FETCHED}; git tag`)).toBe('\nv2\nv1\nv2\n');
+  });
 
-  it.runIf(thorough)('`undo` takes back a commit in a clone of the user', async () => {
+  it('`undo` takes back a commit in a clone of the user', async () => {
     here(CLONE);
     const { job_id: job } = await run('cd ext/lib; echo job > f; git commit -qam job');
     await mesh.node('desk').must(['undo', job], { cwd: project });
@@ -149,46 +145,40 @@ describe('between nodes of this release', () => {
     );
   });
 
-  it.runIf(thorough)(
-    'the commit of a cancelled command comes home with the files of its clone',
-    async () => {
-      here(CLONE);
-      const desk = mesh.node('desk');
-      const line = 'cd ext/lib; echo job > f; git commit -qam job; echo begun; sleep 600';
-      const job = (
-        await desk.must(['run', '--background', '--on', 'n1', '--', line], { cwd: project })
-      ).trim();
-      await until('it has begun', async () =>
-        (await desk.run(['logs', job])).stdout.includes('begun'),
-      );
-      await desk.must(['cancel', job]);
-      await desk.run(['wait', job]);
-      expect(here('cd ext/lib; git log -1 --format=%s; git status --porcelain; cat f')).toBe(
-        'job\njob\n',
-      );
-    },
-  );
+  it('the commit of a cancelled command comes home with the files of its clone', async () => {
+    here(CLONE);
+    const desk = mesh.node('desk');
+    const line = 'cd ext/lib; echo job > f; git commit -qam job; echo begun; sleep 600';
+    const job = (
+      await desk.must(['run', '--background', '--on', 'n1', '--', line], { cwd: project })
+    ).trim();
+    await until('it has begun', async () =>
+      (await desk.run(['logs', job])).stdout.includes('begun'),
+    );
+    await desk.must(['cancel', job]);
+    await desk.run(['wait', job]);
+    expect(here('cd ext/lib; git log -1 --format=%s; git status --porcelain; cat f')).toBe(
+      'job\njob\n',
+    );
+  });
 
-  it.runIf(thorough)('a clone in a folder of dependencies is a repository there, too', async () => {
+  it('a clone in a folder of dependencies is a repository there, too', async () => {
     here(`echo node_modules >> .gitignore; echo {} > package.json; echo {} > package-lock.json`);
     here(fetchContent('v1', 'node_modules/lib'));
     expect((await run('git -C node_modules/lib describe --tags')).stdout).toBe('v1\n');
   });
 
-  it.runIf(thorough)('a clone that a command renames stays one repository', async () => {
+  it('a clone that a command renames stays one repository', async () => {
     here(CLONE);
     await run('mv ext/lib ext/moved');
     expect(here('ls -A ext; git -C ext/moved log -1 --format=%s')).toBe('moved\nv2\n');
     expect((await run('git -C ext/moved log -1 --format=%s')).stdout).toBe('v2\n');
   });
 
-  it.runIf(thorough)(
-    'a clone stays here with its files if they are left out, and nobody is told',
-    async () => {
-      here(`${CLONE}; echo ext > .meshworkignore`);
-      expect((await run('test ! -e ext')).notices).toEqual([]);
-    },
-  );
+  it('a clone stays here with its files if they are left out, and nobody is told', async () => {
+    here(`${CLONE}; echo ext > .meshworkignore`);
+    expect((await run('test ! -e ext')).notices).toEqual([]);
+  });
 
   it.each([
     ['.meshworkignore names it', 'echo ext/lib/.git > .meshworkignore'],
@@ -204,7 +194,7 @@ describe('between nodes of this release', () => {
     }
   });
 
-  it.runIf(thorough)('the clones beyond 64 are named', async () => {
+  it('the clones beyond 64 are named', async () => {
     const { notices } = await run(
       'for n in $(seq 10 74); do git init -q ext/$n; echo $n > ext/$n/f; done',
     );
@@ -213,7 +203,7 @@ describe('between nodes of this release', () => {
   });
 });
 
-describe.runIf(thorough)('with a node of another platform', () => {
+describe('with a node of another platform', () => {
   useMesh(() => ({ facts: { n1: { arch: process.arch === 'arm64' ? 'x64' : 'arm64' } } }));
   it('each side keeps the clone in its own build folder, also when the other deletes that folder', async () => {
     here(`${fetchContent('v1')}; echo here > build/CMakeCache.txt`);
@@ -225,7 +215,7 @@ describe.runIf(thorough)('with a node of another platform', () => {
   });
 });
 
-describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('with an executor of 1.0.0', () => {
+describe.runIf(hasCommit(FOURTH_RELEASE))('with an executor of 1.0.0', () => {
   useMesh(() => ({ builds: { n1: buildAt(FOURTH_RELEASE).cli } }));
   it(
     '`git reset --hard` in an ignored clone resets that clone, and its commit comes home from an executor of 1.0.0',
@@ -233,7 +223,7 @@ describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('with an executor of 1.0.0
   );
 });
 
-describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('with an origin of 1.0.0', () => {
+describe.runIf(hasCommit(FOURTH_RELEASE))('with an origin of 1.0.0', () => {
   useMesh(() => ({ builds: { desk: buildAt(FOURTH_RELEASE).cli } }));
   it("with an origin of 1.0.0, a command's clone stays a repository there, and its files come home", async () => {
     await run(fetchContent('v1'));

@@ -10,7 +10,6 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { cleanEnv, TestMesh } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const recentGit = toolFolder('git-254');
 const realGit =
@@ -98,7 +97,7 @@ it('the stashes and branches of jobs that end at once in three work trees all co
   }
 });
 
-it.runIf(thorough).each(FORMATS)(
+it.each(FORMATS)(
   'a stash made here while a round drops another stays, also after `undo` (%s)',
   async (format) => {
     const project = newProject(format);

@@ -6,7 +6,6 @@ import { loadRoster, saveRoster } from '../../src/mesh/stored-state.ts';
 import { signGrant } from '../../src/mesh/identity/signatures.ts';
 import type { Grant } from '../../src/protocol/trust.ts';
 import { TestMesh, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /**
  * Grants that end or say more than was asked for, as they are after some weeks: no test waits for
@@ -62,7 +61,7 @@ async function afterDays(days: number): Promise<void> {
   for (const each of mesh.nodes) await each.up();
 }
 
-it.runIf(thorough)('grants are renewed while an admin is linked', async () => {
+it('grants are renewed while an admin is linked', async () => {
   await afterDays(60);
   await mesh.linked();
   await node('laptop').sees(
@@ -71,61 +70,52 @@ it.runIf(thorough)('grants are renewed while an admin is linked', async () => {
   );
 });
 
-it.runIf(thorough)(
-  'grants end where no admin was met for so long, and a new token brings the node back with its key',
-  async () => {
-    await afterDays(92);
-    const isGone = ({ nodes }: StatusJson): boolean => nodes.every(({ name }) => name !== 'laptop');
-    await node('admin').sees('no laptop any more', isGone);
-    const { local_node: id, notices } = await node('laptop').status();
-    expect(notices.join()).toMatch(/no member of its mesh any more.*meshwork join/);
-    expect((await node('laptop').run(['run', '--on', 'admin', '--', 'true'])).code).toBe(125);
-    await node('laptop').must(['join'], { input: await node('admin').token() });
-    await mesh.linked();
-    expect((await node('laptop').status()).local_node).toBe(id);
-    expect(await node('laptop').must(['run', '--on', 'admin', '--', 'echo back'])).toBe('back\n');
-  },
-);
+it('grants end where no admin was met for so long, and a new token brings the node back with its key', async () => {
+  await afterDays(92);
+  const isGone = ({ nodes }: StatusJson): boolean => nodes.every(({ name }) => name !== 'laptop');
+  await node('admin').sees('no laptop any more', isGone);
+  const { local_node: id, notices } = await node('laptop').status();
+  expect(notices.join()).toMatch(/no member of its mesh any more.*meshwork join/);
+  expect((await node('laptop').run(['run', '--on', 'admin', '--', 'true'])).code).toBe(125);
+  await node('laptop').must(['join'], { input: await node('admin').token() });
+  await mesh.linked();
+  expect((await node('laptop').status()).local_node).toBe(id);
+  expect(await node('laptop').must(['run', '--on', 'admin', '--', 'echo back'])).toBe('back\n');
+});
 
-it.runIf(thorough)(
-  'a node that joined to submit only takes no jobs, whatever it is granted since',
-  async () => {
-    const { local_node: guest } = await node('guest').status();
-    // The first release kept the decision in the grant alone.
-    await node('guest').down();
-    writeFileSync(
-      trustOf('guest'),
-      readFileSync(trustOf('guest'), 'utf8').replace(/"submit_only": true,/, ''),
-    );
-    await node('guest').up();
-    await node('admin').down();
-    const { identity } = await loadOrCreateIdentity(
-      join(node('admin').home, 'identity'),
-      Date.now(),
-    );
-    const roster = loadRoster(trustOf('admin'));
-    const statements = (roster?.statements ?? []).map(({ statement }) => statement);
-    const own = statements.find(
-      (statement): statement is Grant => statement.kind === 'grant' && statement.node === guest,
-    );
-    if (own === undefined || roster === null) throw new Error('the guest has no grant');
-    const { sig: _, ...grant } = own;
-    const more = signGrant(identity, { ...grant, roles: ['submit', 'run'], at: Date.now() });
-    saveRoster(trustOf('admin'), roster.meshId, [...statements, more.statement], false);
-    await node('admin').up();
+it('a node that joined to submit only takes no jobs, whatever it is granted since', async () => {
+  const { local_node: guest } = await node('guest').status();
+  // The first release kept the decision in the grant alone.
+  await node('guest').down();
+  writeFileSync(
+    trustOf('guest'),
+    readFileSync(trustOf('guest'), 'utf8').replace(/"submit_only": true,/, ''),
+  );
+  await node('guest').up();
+  await node('admin').down();
+  const { identity } = await loadOrCreateIdentity(join(node('admin').home, 'identity'), Date.now());
+  const roster = loadRoster(trustOf('admin'));
+  const statements = (roster?.statements ?? []).map(({ statement }) => statement);
+  const own = statements.find(
+    (statement): statement is Grant => statement.kind === 'grant' && statement.node === guest,
+  );
+  if (own === undefined || roster === null) throw new Error('the guest has no grant');
+  const { sig: _, ...grant } = own;
+  const more = signGrant(identity, { ...grant, roles: ['submit', 'run'], at: Date.now() });
+  saveRoster(trustOf('admin'), roster.meshId, [...statements, more.statement], false);
+  await node('admin').up();
+  await mesh.linked();
+  await node('guest').sees(
+    'its new role',
+    ({ nodes }) => String(nodes.find(({ id }) => id === guest)?.['roles']) === 'submit,run',
+  );
+  for (const restarts of [false, true]) {
+    if (restarts) await node('guest').must(['restart']);
     await mesh.linked();
-    await node('guest').sees(
-      'its new role',
-      ({ nodes }) => String(nodes.find(({ id }) => id === guest)?.['roles']) === 'submit,run',
-    );
-    for (const restarts of [false, true]) {
-      if (restarts) await node('guest').must(['restart']);
-      await mesh.linked();
-      const ran = await node('admin').run(['run', '--on', 'guest', '--', 'true']);
-      expect([ran.code, ran.stderr.toString()]).toEqual([
-        125,
-        expect.stringMatching(/takes no jobs from others.*--submit-only/),
-      ]);
-    }
-  },
-);
+    const ran = await node('admin').run(['run', '--on', 'guest', '--', 'true']);
+    expect([ran.code, ran.stderr.toString()]).toEqual([
+      125,
+      expect.stringMatching(/takes no jobs from others.*--submit-only/),
+    ]);
+  }
+});

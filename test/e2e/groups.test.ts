@@ -5,7 +5,7 @@ import type { GroupEvent, JobRecord, RunObject } from '../../src/client/types.ts
 import { type RunOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { PLAIN_JOB } from '../fixtures/plain-spec.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 
 type Line = RunObject & { readonly arg: string };
 /** A batch forms groups once its first items were short. */
@@ -14,7 +14,7 @@ const COUNT = sized(80, 32);
 const ODD = COUNT / 2;
 const NUMBERS = Array.from({ length: COUNT }, (_, at) => String(at + 1));
 
-describe.runIf(thorough)('short items of a batch go in groups', () => {
+describe('short items of a batch go in groups', () => {
   let mesh: TestMesh;
   let root: string;
   let projects = 0;

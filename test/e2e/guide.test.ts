@@ -15,13 +15,11 @@ import {
 } from '../fixtures/manual-pages.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, TestMesh } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 import { UnlikeMachines } from '../fixtures/unlike-machines.ts';
 
 const PAGE_MS_MAX = 400_000;
 const MACS_PAGE = 'docs/macs-and-builder.md';
-const PAGE_OF_SHORT_RUN = 'docs/files.md';
 /** It begins with an empty machine, and getting-started.test.ts follows it. */
 const FIRST_PAGE = 'docs/getting-started.md';
 
@@ -98,8 +96,7 @@ function expectShownOutput({ command, output }: ShownCommand, printed: string): 
 for (const page of GUIDE) {
   const shown = commandsToType(page);
   if (shown.length === 0) continue;
-  const isWanted = thorough || page === PAGE_OF_SHORT_RUN;
-  it.runIf(isWanted && !lacks(...NEEDS_OF_ALL, ...(FURTHER_NEEDS[page] ?? [])))(
+  it.skipIf(lacks(...NEEDS_OF_ALL, ...(FURTHER_NEEDS[page] ?? [])))(
     `the commands of ${page} succeed, and print what the page shows`,
     async () => {
       const mesh = await startMeshFor(page);

@@ -4,7 +4,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /** What a node learns of how long commands take, and what it does with that, on two real nodes. */
 let mesh: TestMesh;
@@ -37,7 +36,7 @@ afterAll(async () => {
 const explain = async (command: string): Promise<Explained> =>
   (await session.call('explain_route', { command })).document as unknown as Explained;
 
-describe.runIf(thorough)('a heavy command', () => {
+describe('a heavy command', () => {
   it('a heavy command goes to the best node until it is known to be short, and then stays, which explain and route say', async () => {
     const first = await session.call('cluster_bash', { command: 'make quick' });
     expect(first.document).toMatchObject({

@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { CLI, processesAt, startProgram, until } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /** MESHWORK_HOME on a disk of its own that is full, mounted there, or somebody else's. */
 let root: string;
@@ -42,83 +41,71 @@ const isFull = (code: number) =>
     new RegExp(`${home()}[^ ]*: its disk is full: make room there.* → ${code}\n$`, 's'),
   ) as string;
 
-it.runIf(thorough)(
-  "a purge empties a home that is a mount point, and leaves the files that are not the node's",
-  async () => {
-    const within = 'mkdir -m 700 "$H/jobs" && mount -t tmpfs -o mode=700,size=5m tmpfs "$H/jobs"';
-    const steps = [
-      within,
-      'm up',
-      'echo mine > "$H/notes"',
-      'm leave --purge',
-      'cd "$H"; echo $(find . -mindepth 1 | sort); cd /',
-    ];
-    const [, , , purged, left] = await said(...steps, 'umount "$H/jobs"');
-    expect(purged).toMatch(/the folder stays: it is a mount point\n → 0/);
-    expect(left).toBe('./jobs ./notes\n → 0\n');
-  },
-);
+it("a purge empties a home that is a mount point, and leaves the files that are not the node's", async () => {
+  const within = 'mkdir -m 700 "$H/jobs" && mount -t tmpfs -o mode=700,size=5m tmpfs "$H/jobs"';
+  const steps = [
+    within,
+    'm up',
+    'echo mine > "$H/notes"',
+    'm leave --purge',
+    'cd "$H"; echo $(find . -mindepth 1 | sort); cd /',
+  ];
+  const [, , , purged, left] = await said(...steps, 'umount "$H/jobs"');
+  expect(purged).toMatch(/the folder stays: it is a mount point\n → 0/);
+  expect(left).toBe('./jobs ./notes\n → 0\n');
+});
 
-it.runIf(thorough)(
-  'a node whose disk is full goes on, says so, and leaves no key behind',
-  async () => {
-    const steps = [
-      'm up',
-      FILL,
-      'm run --background -- true',
-      'm restart',
-      'm leave',
-      'm status',
-      'm leave --purge',
-    ];
-    const [, , run, restart, leave, status, purged, left] = await said(...steps, 'ls -A "$H"');
-    expect([run, restart, leave]).toEqual([isFull(125), isFull(125), isFull(125)]);
-    expect(restart).toMatch(/was not restarted and goes on/);
-    expect(status).toMatch(/ → 0\n$/);
-    expect([purged, left]).toEqual([expect.stringMatching(/ → 0\n$/), 'fill\n → 0\n']);
-  },
-);
+it('a node whose disk is full goes on, says so, and leaves no key behind', async () => {
+  const steps = [
+    'm up',
+    FILL,
+    'm run --background -- true',
+    'm restart',
+    'm leave',
+    'm status',
+    'm leave --purge',
+  ];
+  const [, , run, restart, leave, status, purged, left] = await said(...steps, 'ls -A "$H"');
+  expect([run, restart, leave]).toEqual([isFull(125), isFull(125), isFull(125)]);
+  expect(restart).toMatch(/was not restarted and goes on/);
+  expect(status).toMatch(/ → 0\n$/);
+  expect([purged, left]).toEqual([expect.stringMatching(/ → 0\n$/), 'fill\n → 0\n']);
+});
 
-it.runIf(thorough)(
-  'a node whose disk is full starts no daemon, and can be removed without one',
-  async () => {
-    const steps = [
-      'm up',
-      'm down',
-      FILL,
-      'm up',
-      'm up --foreground',
-      'm leave --purge',
-      'm leave --purge --force',
-    ];
-    const [, , , up, foreground, refused, purged, left] = await said(...steps, 'ls -A "$H"');
-    expect([up, foreground, refused]).toEqual([isFull(125), isFull(125), isFull(125)]);
-    expect(refused).toMatch(/meshwork leave --purge --force/);
-    expect([purged, left]).toEqual([
-      expect.stringMatching(/no other node could be told.* → 0\n$/s),
-      'fill\n → 0\n',
-    ]);
-  },
-);
+it('a node whose disk is full starts no daemon, and can be removed without one', async () => {
+  const steps = [
+    'm up',
+    'm down',
+    FILL,
+    'm up',
+    'm up --foreground',
+    'm leave --purge',
+    'm leave --purge --force',
+  ];
+  const [, , , up, foreground, refused, purged, left] = await said(...steps, 'ls -A "$H"');
+  expect([up, foreground, refused]).toEqual([isFull(125), isFull(125), isFull(125)]);
+  expect(refused).toMatch(/meshwork leave --purge --force/);
+  expect([purged, left]).toEqual([
+    expect.stringMatching(/no other node could be told.* → 0\n$/s),
+    'fill\n → 0\n',
+  ]);
+});
 
-it.runIf(thorough)(
-  "a file of root's in the home is refused by its name, with a remedy",
-  async () => {
-    const other = 'setpriv --reuid 12345 --regid 12345 --clear-groups';
-    const as = `${other} env HOME="$H" ${process.execPath} ${CLI} --home "$H" up`;
-    const steps = [
-      'm up',
-      'm down',
-      'chown -R 12345 "$H"; chown root "$H/jobs"; chmod 711 "$H/.."',
-      as,
-      'm leave --purge',
-    ];
-    const refused = (await said(...steps))[3];
-    expect(refused).toMatch(
-      new RegExp(`${home()}/jobs: this account may not use it.*chown.* → 125`, 's'),
-    );
-  },
-);
+it("a file of root's in the home is refused by its name, with a remedy", async () => {
+  const other = 'setpriv --reuid 12345 --regid 12345 --clear-groups';
+  const as = `${other} env HOME="$H" ${process.execPath} ${CLI} --home "$H" up`;
+  const steps = [
+    'm up',
+    'm down',
+    'chown -R 12345 "$H"; chown root "$H/jobs"; chmod 711 "$H/.."',
+    as,
+    'm leave --purge',
+  ];
+  const refused = (await said(...steps))[3];
+  expect(refused).toMatch(
+    new RegExp(`${home()}/jobs: this account may not use it.*chown.* → 125`, 's'),
+  );
+});
 
 it('a full disk costs entries of the audit log, which `status`, `doctor` and `audit verify` tell', async () => {
   const steps = [

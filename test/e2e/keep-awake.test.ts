@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, it } from 'vitest';
 import { isAlive, sleepWords, TestMesh, until } from '../fixtures/nodes.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -48,15 +47,12 @@ it('a node stays awake while it runs the job of another, and no longer', async (
   await own.done;
 });
 
-it.runIf(thorough)(
-  'the program that keeps a node awake ends with a daemon that is killed',
-  async () => {
-    const job = mesh.node('asker').start(['run', '--on', 'helper', '--', sleepWords()]);
-    await until('the machine is kept awake', keeper);
-    await mesh.node('helper').crash();
-    await until('nothing keeps it awake', () => keeper() === null);
-    await mesh.node('helper').up();
-    job.child.kill('SIGINT');
-    await job.done;
-  },
-);
+it('the program that keeps a node awake ends with a daemon that is killed', async () => {
+  const job = mesh.node('asker').start(['run', '--on', 'helper', '--', sleepWords()]);
+  await until('the machine is kept awake', keeper);
+  await mesh.node('helper').crash();
+  await until('nothing keeps it awake', () => keeper() === null);
+  await mesh.node('helper').up();
+  job.child.kill('SIGINT');
+  await job.done;
+});

@@ -8,7 +8,6 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { isAlive, until } from '../fixtures/nodes.ts';
 import { LIVE, type PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 type Name = 'here' | 'n1';
 
@@ -45,7 +44,7 @@ async function nextCommand(p: PlayedProject): Promise<string> {
   return stderr;
 }
 
-describe.runIf(thorough)('the daemon here is killed straight after it placed a file', () => {
+describe('the daemon here is killed straight after it placed a file', () => {
   it.each([
     {
       what: 'a new file is edited',
@@ -91,21 +90,18 @@ describe.runIf(thorough)('the daemon here is killed straight after it placed a f
   });
 });
 
-describe.runIf(thorough)(
-  'the peer is killed straight after it placed a line that was appended here',
-  () => {
-    it('an appended line stays once, below one that the job inserts, if the peer is killed straight after placing it', async () => {
-      const p = await mesh.project({ f: 'one\n' });
-      const job = await p.start('n1', LIVE);
-      await diesAt('n1', join(job.folder, 'f'), 'one\nhere\n', () => p.here.only('echo here >> f'));
-      await job.only('sed -i "1a there" f');
-      await mesh.start('n1');
-      const { changes } = await job.end();
-      expect(wordsOf(p.text('f'))).toBe('one there here');
-      expect([...changes.held_back, ...changes.conflicts]).toEqual([]);
-    });
-  },
-);
+describe('the peer is killed straight after it placed a line that was appended here', () => {
+  it('an appended line stays once, below one that the job inserts, if the peer is killed straight after placing it', async () => {
+    const p = await mesh.project({ f: 'one\n' });
+    const job = await p.start('n1', LIVE);
+    await diesAt('n1', join(job.folder, 'f'), 'one\nhere\n', () => p.here.only('echo here >> f'));
+    await job.only('sed -i "1a there" f');
+    await mesh.start('n1');
+    const { changes } = await job.end();
+    expect(wordsOf(p.text('f'))).toBe('one there here');
+    expect([...changes.held_back, ...changes.conflicts]).toEqual([]);
+  });
+});
 
 describe('MESHWORK_HOME is restored from a backup that was made during a live job', () => {
   /** @returns what restores the home of a node whose daemon is down */
@@ -122,35 +118,31 @@ describe('MESHWORK_HOME is restored from a backup that was made during a live jo
     };
   }
 
-  it.runIf(thorough)(
-    'after the home here is restored from a backup, no line doubles, nothing returns, and the differences are named and wait',
-    async () => {
-      const p = await mesh.project({ list: 'one\n', edited: 'old\n' });
-      const job = await p.start('n1', LIVE);
-      await job.round();
-      const restore = backUp('here');
-      await mesh.mend();
-      await job.only('echo there >> list; echo new > edited; echo made > made');
-      await job.round();
-      await job.end();
-      await mesh.node('here').down();
-      await p.here.only('sed -i "1a here" list; echo old > edited; rm made');
-      restore();
-      await mesh.start('here');
-      const said = await nextCommand(p);
-      const texts = (): unknown[] =>
-        ['list', 'edited', 'made'].map((path) => wordsOf(p.text(path)));
-      expect(texts()).toEqual(['one here there', 'old', null]);
-      expect(said).toMatch(/restored from a backup.*edited, list, made/);
-      await p.expectAlike();
-      // The backup knows the job as running, and its daemon first waits for the job's client.
-      await p.cli('wait', job.id);
-      await p.must('apply', /apply (\w+)/.exec(said)?.[1] ?? '');
-      expect(texts()).toEqual(['one there', 'new', 'made']);
-      await p.run('n1', 'echo again > edited');
-      expect(p.text('edited')).toBe('again\n');
-    },
-  );
+  it('after the home here is restored from a backup, no line doubles, nothing returns, and the differences are named and wait', async () => {
+    const p = await mesh.project({ list: 'one\n', edited: 'old\n' });
+    const job = await p.start('n1', LIVE);
+    await job.round();
+    const restore = backUp('here');
+    await mesh.mend();
+    await job.only('echo there >> list; echo new > edited; echo made > made');
+    await job.round();
+    await job.end();
+    await mesh.node('here').down();
+    await p.here.only('sed -i "1a here" list; echo old > edited; rm made');
+    restore();
+    await mesh.start('here');
+    const said = await nextCommand(p);
+    const texts = (): unknown[] => ['list', 'edited', 'made'].map((path) => wordsOf(p.text(path)));
+    expect(texts()).toEqual(['one here there', 'old', null]);
+    expect(said).toMatch(/restored from a backup.*edited, list, made/);
+    await p.expectAlike();
+    // The backup knows the job as running, and its daemon first waits for the job's client.
+    await p.cli('wait', job.id);
+    await p.must('apply', /apply (\w+)/.exec(said)?.[1] ?? '');
+    expect(texts()).toEqual(['one there', 'new', 'made']);
+    await p.run('n1', 'echo again > edited');
+    expect(p.text('edited')).toBe('again\n');
+  });
 
   it("a deleted file does not return after the peer's home is restored from a backup", async () => {
     const p = await mesh.project({ edited: 'old\n' });

@@ -9,7 +9,6 @@ import { lacks } from '../fixtures/needs.ts';
 import { startProgram, TestMesh, until } from '../fixtures/nodes.ts';
 import { sh } from '../fixtures/round-trips.ts';
 import { drawBytes } from '../fixtures/seed.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const LIMIT_BYTES = 8 * MIB;
 let mesh: TestMesh;
@@ -35,7 +34,7 @@ async function run(cwd: string, line: string, ...flags: string[]): Promise<RunOb
 }
 
 describe('other disks', () => {
-  it.skipIf(!thorough || lacks('FUSE', 'bindfs'))(
+  it.skipIf(lacks('FUSE', 'bindfs'))(
     'rounds see what another machine wrote, although lstat is stale',
     async () => {
       const server = mesh.folder('server');
@@ -94,27 +93,24 @@ describe('the limit of the shelf', () => {
     return projects.find((one) => one.root === root) ?? expect.unreachable(`${root} is not listed`);
   }
 
-  it.runIf(thorough)(
-    'the limit of the shelf holds after each round with small files, and `workspaces` shows and frees the room',
-    async () => {
-      const root = project(mesh.folder('small'), 'echo 1 > a');
-      const notices = [];
-      for (let round = 0; round < 5; round++) {
-        notices.push(
-          ...(await run(root, 'for n in 1 2 3 4; do head -c 900000 /dev/urandom > f$n; done'))
-            .notices,
-        );
-        expect((await storeOf(root)).bytes).toBeLessThan(STORE_BYTES_MAX);
-      }
-      expect(notices.join()).toContain('the shelf let go of');
-      const newest = readFileSync(join(root, 'f1'));
-      await mesh.node('a').must(['undo'], { cwd: root });
-      expect(readFileSync(join(root, 'f1')).equals(newest)).toBe(false);
-      expect(await mesh.node('a').must(['workspaces'])).toMatch(/^small-\w+ +[\d.]+ MiB /m);
-      await mesh.node('a').must(['workspaces', 'rm']);
-      expect((await storeOf(root)).bytes).toBeLessThan(MIB / 4);
-    },
-  );
+  it('the limit of the shelf holds after each round with small files, and `workspaces` shows and frees the room', async () => {
+    const root = project(mesh.folder('small'), 'echo 1 > a');
+    const notices = [];
+    for (let round = 0; round < 5; round++) {
+      notices.push(
+        ...(await run(root, 'for n in 1 2 3 4; do head -c 900000 /dev/urandom > f$n; done'))
+          .notices,
+      );
+      expect((await storeOf(root)).bytes).toBeLessThan(STORE_BYTES_MAX);
+    }
+    expect(notices.join()).toContain('the shelf let go of');
+    const newest = readFileSync(join(root, 'f1'));
+    await mesh.node('a').must(['undo'], { cwd: root });
+    expect(readFileSync(join(root, 'f1')).equals(newest)).toBe(false);
+    expect(await mesh.node('a').must(['workspaces'])).toMatch(/^small-\w+ +[\d.]+ MiB /m);
+    await mesh.node('a').must(['workspaces', 'rm']);
+    expect((await storeOf(root)).bytes).toBeLessThan(MIB / 4);
+  });
 
   it('the limit of the shelf holds for one changed byte of a larger file, which can be undone and applied', async () => {
     const root = project(mesh.folder('large'), 'echo 1 > a');

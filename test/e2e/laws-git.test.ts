@@ -10,7 +10,6 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import type { RunObject } from '../../src/client/types.ts';
 import { cleanEnv, isAlive, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const recentGit = toolFolder('git-254');
 const usualGit = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
@@ -98,7 +97,7 @@ async function begin(first: string, then = 'true') {
 const expectAlike = async (): Promise<void> => expect((await run(STATE)).stdout).toBe(here(STATE));
 const COMMITTED = 'git log -1 --format=%s; git status --porcelain; cat b c';
 
-describe.runIf(thorough)('a job that commits and ends during a rebase here', () => {
+describe('a job that commits and ends during a rebase here', () => {
   const ENDS = {
     abort: 'git rebase --abort',
     continue: 'echo both > a; git add a; git rebase --continue',
@@ -143,22 +142,19 @@ describe.runIf(thorough)('a job that commits and ends during a rebase here', () 
   });
 });
 
-it.runIf(thorough)(
-  'a commit on another branch keeps its files while git is locked here',
-  async () => {
-    newProject();
-    const { end } = await begin(COMMIT);
-    here('git checkout -qb other; touch .git/index.lock');
-    // The round before a start is a full one, and is not repeated.
-    const next = await begin('true');
-    here('git symbolic-ref HEAD refs/heads/main; rm .git/index.lock');
-    await end();
-    await next.end();
-    expect(here(COMMITTED)).toBe('job\njob\nnew\n');
-  },
-);
+it('a commit on another branch keeps its files while git is locked here', async () => {
+  newProject();
+  const { end } = await begin(COMMIT);
+  here('git checkout -qb other; touch .git/index.lock');
+  // The round before a start is a full one, and is not repeated.
+  const next = await begin('true');
+  here('git symbolic-ref HEAD refs/heads/main; rm .git/index.lock');
+  await end();
+  await next.end();
+  expect(here(COMMITTED)).toBe('job\njob\nnew\n');
+});
 
-describe.runIf(thorough)('`git gc`', () => {
+describe('`git gc`', () => {
   const GC = `git reflog expire --expire=now HEAD main; ${usualGit} gc -q --prune=now; git gc -q --prune=now; git fsck --no-dangling`;
 
   it('`git gc` has no complaint after a commit came home, and keeps what the shelf needs', async () => {
@@ -186,7 +182,7 @@ describe.runIf(thorough)('`git gc`', () => {
   );
 });
 
-describe.runIf(thorough)('a daemon that is killed while it moves git', () => {
+describe('a daemon that is killed while it moves git', () => {
   /** Kills the daemon and its git, which holds the locks that the real one would. */
   async function killAtUpdate(node: TestNode): Promise<string> {
     const text = (name: string): string =>
@@ -253,7 +249,7 @@ describe.runIf(thorough)('a daemon that is killed while it moves git', () => {
   });
 });
 
-describe.skipIf(!thorough || recentGit === null).each(['here', 'there', 'on both sides'])(
+describe.skipIf(recentGit === null).each(['here', 'there', 'on both sides'])(
   'reftables %s',
   (where) => {
     it('repositories with reftables carry commits, branches, tags, stashes and a cherry-pick under way in both directions', async () => {
@@ -291,7 +287,7 @@ describe.skipIf(!thorough || recentGit === null).each(['here', 'there', 'on both
   },
 );
 
-it.skipIf(!thorough || recentGit === null)(
+it.skipIf(recentGit === null)(
   'with reftables, a branch of another work tree does not move',
   async () => {
     newProject('--ref-format=reftable');

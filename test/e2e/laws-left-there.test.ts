@@ -8,7 +8,6 @@ import { describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import type { PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const mesh = new RoundsMesh(['n1', 'mac']);
 
@@ -100,60 +99,48 @@ describe('what a command wrote and did not bring home', () => {
     expect(leftPaths(await p.play('mac', 'true'))).toEqual([]);
   });
 
-  it.runIf(thorough)(
-    'a file that did not come home is named if it renews a key that an earlier command made, which then is alike again',
-    async () => {
-      const p = await mesh.project({});
-      await p.play('n1', writeKey('first'));
-      await followAdvice(p, await p.play('n1', writeKey('second')), 'server.key');
-      const { stdout, notices } = await p.play('n1', 'cat server.key');
-      expect([stdout, p.text('server.key')]).toEqual([expect.stringContaining('second'), stdout]);
-      expect(notices.join('\n')).not.toContain('changed here');
-    },
-  );
+  it('a file that did not come home is named if it renews a key that an earlier command made, which then is alike again', async () => {
+    const p = await mesh.project({});
+    await p.play('n1', writeKey('first'));
+    await followAdvice(p, await p.play('n1', writeKey('second')), 'server.key');
+    const { stdout, notices } = await p.play('n1', 'cat server.key');
+    expect([stdout, p.text('server.key')]).toEqual([expect.stringContaining('second'), stdout]);
+    expect(notices.join('\n')).not.toContain('changed here');
+  });
 
-  it.runIf(thorough)(
-    'a file that did not come home is named if it lies in a folder that is too large to be searched whole',
-    async () => {
-      const p = await mesh.project({ '.meshworkignore': 'data\nruns\n' });
-      const onNode = async (line: string): Promise<RunObject> => (await p.submit('n1', line)).ended;
-      await onNode('mkdir -p data/old/more data/new runs; cd data/old; seq 21000 | xargs touch');
-      await p.nextStep();
-      expect((await onNode('true')).notices.join('\n')).toContain(
-        'data is left out, and too large to search',
-      );
-      expect(leftPaths(await onNode('echo 12 > data/new/a; echo 1 > runs/a'))).toEqual([
-        'data',
-        'runs',
-      ]);
-    },
-  );
+  it('a file that did not come home is named if it lies in a folder that is too large to be searched whole', async () => {
+    const p = await mesh.project({ '.meshworkignore': 'data\nruns\n' });
+    const onNode = async (line: string): Promise<RunObject> => (await p.submit('n1', line)).ended;
+    await onNode('mkdir -p data/old/more data/new runs; cd data/old; seq 21000 | xargs touch');
+    await p.nextStep();
+    expect((await onNode('true')).notices.join('\n')).toContain(
+      'data is left out, and too large to search',
+    );
+    expect(leftPaths(await onNode('echo 12 > data/new/a; echo 1 > runs/a'))).toEqual([
+      'data',
+      'runs',
+    ]);
+  });
 
-  it.runIf(thorough)(
-    'a file that did not come home is named if a program there still writes to it',
-    async () => {
-      const p = await mesh.project({ '.gitignore': 'state\n' });
-      const job = await p.start('n1');
-      await job.only('echo half > state');
-      const writer = openSync(join(job.folder, 'state'), 'a');
-      const ran = await job.end().finally(() => closeSync(writer));
-      expect([leftPaths(ran), p.text('state')]).toEqual([['state'], null]);
-      expect(ran.notices.join('\n')).toContain('state stays on n1 for now');
-      await p.play('n1', 'true');
-      expect(p.text('state')).toBe('half\n');
-    },
-  );
+  it('a file that did not come home is named if a program there still writes to it', async () => {
+    const p = await mesh.project({ '.gitignore': 'state\n' });
+    const job = await p.start('n1');
+    await job.only('echo half > state');
+    const writer = openSync(join(job.folder, 'state'), 'a');
+    const ran = await job.end().finally(() => closeSync(writer));
+    expect([leftPaths(ran), p.text('state')]).toEqual([['state'], null]);
+    expect(ran.notices.join('\n')).toContain('state stays on n1 for now');
+    await p.play('n1', 'true');
+    expect(p.text('state')).toBe('half\n');
+  });
 
-  it.runIf(thorough)(
-    'a file that did not come home is not advised to come by --out where that would not work',
-    async () => {
-      const p = await mesh.project({});
-      await p.here.only(LINK_OUT);
-      const { stderr } = await p.cli('run', '--on', 'n1', '--', WRITE_RESULT);
-      expect(stderr).toContain('results stays on n1');
-      expect(stderr).not.toContain('--out');
-    },
-  );
+  it('a file that did not come home is not advised to come by --out where that would not work', async () => {
+    const p = await mesh.project({});
+    await p.here.only(LINK_OUT);
+    const { stderr } = await p.cli('run', '--on', 'n1', '--', WRITE_RESULT);
+    expect(stderr).toContain('results stays on n1');
+    expect(stderr).not.toContain('--out');
+  });
 });
 
 describe('--out', () => {
@@ -222,19 +209,16 @@ describe('a link here in the place of a folder there', () => {
     expect(isLink(p, 'results')).toBe(true);
   });
 
-  it.runIf(thorough)(
-    'a link here in the place of a folder there is neither replaced nor written through by `apply`',
-    async () => {
-      const p = await mesh.project({});
-      const { job_id: job } = await p.runCancelled('n1', WRITE_RESULT);
-      await p.here.only(LINK_OUT);
-      expect((await p.cli('apply', job)).code).not.toBe(0);
-      expect([isLink(p, 'results'), existsSync(join(p.root, '../bigdisk/run2'))]).toEqual([
-        true,
-        false,
-      ]);
-    },
-  );
+  it('a link here in the place of a folder there is neither replaced nor written through by `apply`', async () => {
+    const p = await mesh.project({});
+    const { job_id: job } = await p.runCancelled('n1', WRITE_RESULT);
+    await p.here.only(LINK_OUT);
+    expect((await p.cli('apply', job)).code).not.toBe(0);
+    expect([isLink(p, 'results'), existsSync(join(p.root, '../bigdisk/run2'))]).toEqual([
+      true,
+      false,
+    ]);
+  });
 });
 
 describe('a file that was sent before it was left out', () => {
@@ -263,15 +247,12 @@ describe('a file that was sent before it was left out', () => {
     expect(readFileSync(join(p.root, 'data/set'), 'utf8')).toBe('newest\n');
   });
 
-  it.runIf(thorough)(
-    'a file that was sent before it was left out is not called old once --out has brought what a command made of it',
-    async () => {
-      const p = await mesh.project({});
-      await p.here.only('mkdir data; echo old > data/set');
-      await p.play('n1', 'true');
-      await p.here.only('echo data > .meshworkignore');
-      await p.play('n1', 'echo made > data/set', { sync: { outputs: ['data'] } });
-      expect((await p.play('n1', 'true')).notices.join('\n')).not.toMatch(OUTDATED);
-    },
-  );
+  it('a file that was sent before it was left out is not called old once --out has brought what a command made of it', async () => {
+    const p = await mesh.project({});
+    await p.here.only('mkdir data; echo old > data/set');
+    await p.play('n1', 'true');
+    await p.here.only('echo data > .meshworkignore');
+    await p.play('n1', 'echo made > data/set', { sync: { outputs: ['data'] } });
+    expect((await p.play('n1', 'true')).notices.join('\n')).not.toMatch(OUTDATED);
+  });
 });

@@ -5,7 +5,6 @@
 import { describe, expect, it } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { until } from '../fixtures/nodes.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2']);
@@ -23,19 +22,16 @@ describe('a list that is new at its path on both sides', () => {
     expect([(await job.end()).changes.conflicts, p.text('done.txt')]).toEqual([[], EDITED]);
   });
 
-  it.runIf(thorough)(
-    'a list that is new at its path on both sides gets the edits of both sides if both have renamed its folder',
-    async () => {
-      const p = await mesh.project({ 'old/list.txt': LIST, a: 'a\n', b: 'b\n' });
-      const job = await p.start('n1');
-      await job.only('mv old new; sed -i s/2/two/ new/list.txt');
-      await p.here.only('mv old new; sed -i s/6/six/ new/list.txt');
-      expect([(await job.end()).changes.conflicts, p.text('new/list.txt')]).toEqual([
-        [],
-        EDITED.replace('6', 'six'),
-      ]);
-    },
-  );
+  it('a list that is new at its path on both sides gets the edits of both sides if both have renamed its folder', async () => {
+    const p = await mesh.project({ 'old/list.txt': LIST, a: 'a\n', b: 'b\n' });
+    const job = await p.start('n1');
+    await job.only('mv old new; sed -i s/2/two/ new/list.txt');
+    await p.here.only('mv old new; sed -i s/6/six/ new/list.txt');
+    expect([(await job.end()).changes.conflicts, p.text('new/list.txt')]).toEqual([
+      [],
+      EDITED.replace('6', 'six'),
+    ]);
+  });
 
   it('a list that is new at its path on both sides is a conflict if both sides have made it from a text that no round knows', async () => {
     const p = await mesh.project({ a: 'a\n' });
@@ -48,7 +44,7 @@ describe('a list that is new at its path on both sides', () => {
   });
 });
 
-describe.runIf(thorough)('the same line from two nodes', () => {
+describe('the same line from two nodes', () => {
   it('the same line from two nodes counts twice if both append it, and no later round adds a third', async () => {
     const p = await mesh.project({ 'results.txt': 'start\n' });
     const jobs = [await p.start('n1'), await p.start('n2')];
@@ -81,27 +77,24 @@ describe.runIf(thorough)('the same line from two nodes', () => {
   });
 });
 
-describe.runIf(thorough)(
-  'the words of a command tell whether lines that were also written here',
-  () => {
-    it.each([
-      ['count twice in a new file', 'echo ok >> new', 'new', 'ok\nok\n'],
-      ['count once in a file that is written anew', 'seq 7 > list.txt', 'list.txt', `${LIST}7\n`],
-    ])(
-      'the words of a command tell whether lines that were also written here %s',
-      async (_, line, path, expected) => {
-        const p = await mesh.project({ 'list.txt': LIST, '.gitignore': '*.log\n' });
-        const { ended } = await p.submit(
-          'n1',
-          `${line}; echo > wrote.log; until [ -e go ]; do sleep 0.05; done`,
-        );
-        await until('the command has written', () => p.text('wrote.log') !== null);
-        await p.here.only(`${line}; touch go`);
-        expect([(await ended).notices, p.text(path)]).toEqual([[], expected]);
-      },
-    );
-  },
-);
+describe('the words of a command tell whether lines that were also written here', () => {
+  it.each([
+    ['count twice in a new file', 'echo ok >> new', 'new', 'ok\nok\n'],
+    ['count once in a file that is written anew', 'seq 7 > list.txt', 'list.txt', `${LIST}7\n`],
+  ])(
+    'the words of a command tell whether lines that were also written here %s',
+    async (_, line, path, expected) => {
+      const p = await mesh.project({ 'list.txt': LIST, '.gitignore': '*.log\n' });
+      const { ended } = await p.submit(
+        'n1',
+        `${line}; echo > wrote.log; until [ -e go ]; do sleep 0.05; done`,
+      );
+      await until('the command has written', () => p.text('wrote.log') !== null);
+      await p.here.only(`${line}; touch go`);
+      expect([(await ended).notices, p.text(path)]).toEqual([[], expected]);
+    },
+  );
+});
 
 describe.skipIf(lacks('python3'))(
   'Python runs the source as it is now, and not an earlier one of the same size and second',

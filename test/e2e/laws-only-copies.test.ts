@@ -10,7 +10,6 @@ import { type MeshOptions, TestMesh, type TestNode, until } from '../fixtures/no
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { sh } from '../fixtures/round-trips.ts';
 import { drawBytes } from '../fixtures/seed.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const GIT = 'git -c user.name=u -c user.email=u@x';
 const LEAVES_OUT_LOGS = 'echo logs > .meshworkignore';
@@ -274,34 +273,31 @@ describe('a tree on a node of the same kind', () => {
   });
 });
 
-it.runIf(thorough)(
-  'a quota removes trees with builds of another platform, and refuses a command rather than delete results',
-  async () => {
-    const env = { there: { MESHWORK_WORKSPACES_QUOTA_BYTES: '1MiB' } };
-    const nodes = await TwoNodes.forThisTest({
-      env,
-      facts: { there: { os: 'darwin', arch: 'arm64' } },
-    });
-    const projectOf = (kib: number, setUp: string): string => {
-      const root = nodes.project(setUp);
-      writeFileSync(join(root, 'data'), drawBytes(kib * KIB));
-      return root;
-    };
-    const kept = projectOf(350, LEAVES_OUT_LOGS);
-    const spare = projectOf(350, 'echo build > .gitignore');
-    await nodes.run(kept, WRITES_LOG);
-    await nodes.run(
-      spare,
-      'mkdir build; printf "\\177ELF" > build/app; echo app: source > build/app.d',
-    );
-    const large = await nodes.here.run(['run', '--on', 'there', '--', 'true'], {
-      cwd: projectOf(900, 'true'),
-    });
-    expect(large.stderr.toString()).toContain('quota_bytes');
-    expect(nodes.treeOf(spare)).toBeNull();
-    expect((await nodes.listed(kept))?.only_copies).toEqual(['logs']);
-  },
-);
+it('a quota removes trees with builds of another platform, and refuses a command rather than delete results', async () => {
+  const env = { there: { MESHWORK_WORKSPACES_QUOTA_BYTES: '1MiB' } };
+  const nodes = await TwoNodes.forThisTest({
+    env,
+    facts: { there: { os: 'darwin', arch: 'arm64' } },
+  });
+  const projectOf = (kib: number, setUp: string): string => {
+    const root = nodes.project(setUp);
+    writeFileSync(join(root, 'data'), drawBytes(kib * KIB));
+    return root;
+  };
+  const kept = projectOf(350, LEAVES_OUT_LOGS);
+  const spare = projectOf(350, 'echo build > .gitignore');
+  await nodes.run(kept, WRITES_LOG);
+  await nodes.run(
+    spare,
+    'mkdir build; printf "\\177ELF" > build/app; echo app: source > build/app.d',
+  );
+  const large = await nodes.here.run(['run', '--on', 'there', '--', 'true'], {
+    cwd: projectOf(900, 'true'),
+  });
+  expect(large.stderr.toString()).toContain('quota_bytes');
+  expect(nodes.treeOf(spare)).toBeNull();
+  expect((await nodes.listed(kept))?.only_copies).toEqual(['logs']);
+});
 
 it('uninstall and leave --purge refuse on both nodes while results lie in a tree, and --force gives them up', async () => {
   const nodes = await TwoNodes.forThisTest();
@@ -335,76 +331,67 @@ it('leave --purge refuses while the shelf has the only copy of a held change', a
   await nodes.here.must(['leave', '--purge']);
 });
 
-it.runIf(thorough)(
-  'uninstall and leave --purge keep the trees of a node whose identity was moved away, until --force',
-  async () => {
-    const nodes = await TwoNodes.forThisTest();
-    const root = nodes.project(LEAVES_OUT_LOGS);
-    await nodes.run(root, WRITES_LOG);
-    await nodes.there.down();
-    rmSync(join(nodes.there.home, 'identity'), { recursive: true });
-    for (const words of ['uninstall --yes', 'leave --purge'])
-      expect(await refusalOf(nodes.there, words)).toContain('has no key');
-    expect(existsSync(`${nodes.treeOf(root)}/logs/run.txt`)).toBe(true);
-    await nodes.there.must(['leave', '--purge', '--force']);
-    expect(nodes.treeOf(root)).toBeNull();
-  },
-);
+it('uninstall and leave --purge keep the trees of a node whose identity was moved away, until --force', async () => {
+  const nodes = await TwoNodes.forThisTest();
+  const root = nodes.project(LEAVES_OUT_LOGS);
+  await nodes.run(root, WRITES_LOG);
+  await nodes.there.down();
+  rmSync(join(nodes.there.home, 'identity'), { recursive: true });
+  for (const words of ['uninstall --yes', 'leave --purge'])
+    expect(await refusalOf(nodes.there, words)).toContain('has no key');
+  expect(existsSync(`${nodes.treeOf(root)}/logs/run.txt`)).toBe(true);
+  await nodes.there.must(['leave', '--purge', '--force']);
+  expect(nodes.treeOf(root)).toBeNull();
+});
 
-it.runIf(thorough)(
-  'a node keeps the results of an origin that leaves by force, and removes its other trees',
-  async () => {
-    const nodes = await TwoNodes.forThisTest();
-    const kept = nodes.project(LEAVES_OUT_LOGS);
-    const spare = nodes.project();
-    await nodes.run(kept, WRITES_LOG);
-    await nodes.run(spare, 'echo two > source');
-    expect(await nodes.here.must(['leave', '--purge', '--force'])).toContain(
-      'it has the only copy of logs',
-    );
-    expect([nodes.treeOf(kept), nodes.treeOf(spare)]).toEqual([expect.any(String), null]);
-  },
-);
+it('a node keeps the results of an origin that leaves by force, and removes its other trees', async () => {
+  const nodes = await TwoNodes.forThisTest();
+  const kept = nodes.project(LEAVES_OUT_LOGS);
+  const spare = nodes.project();
+  await nodes.run(kept, WRITES_LOG);
+  await nodes.run(spare, 'echo two > source');
+  expect(await nodes.here.must(['leave', '--purge', '--force'])).toContain(
+    'it has the only copy of logs',
+  );
+  expect([nodes.treeOf(kept), nodes.treeOf(spare)]).toEqual([expect.any(String), null]);
+});
 
-describe.runIf(thorough && hasCommit(FOURTH_RELEASE))(
-  'a tree without a record of what was agreed',
-  () => {
-    let release: ReturnType<typeof buildAt>;
-    beforeAll(() => {
-      release = buildAt(FOURTH_RELEASE);
-      return release.remove;
-    });
+describe.runIf(hasCommit(FOURTH_RELEASE))('a tree without a record of what was agreed', () => {
+  let release: ReturnType<typeof buildAt>;
+  beforeAll(() => {
+    release = buildAt(FOURTH_RELEASE);
+    return release.remove;
+  });
 
-    it.each(['here', 'there'])(
-      'a tree without a record of what was agreed stays only for its only copies, if it was made while %s ran 1.0.0',
-      async (old) => {
-        const nodes = await TwoNodes.forThisTest({
-          builds: { [old]: release.cli },
-          facts: { there: { arch: 'arm64' } },
-        });
-        const kept = nodes.project(LEAVES_OUT_LOGS);
-        const edited = nodes.project();
-        const spare = nodes.project('printf "dist\\nbuild\\nnode_modules\\n" > .gitignore');
-        await nodes.run(kept, WRITES_LOG);
-        await nodes.run(edited, 'true');
-        const linked = nodes.project('echo results > .gitignore; ln -s /tmp results');
-        await nodes.run(
-          linked,
-          'mkdir results; head -c 2000000 /dev/urandom > results/large; sleep 0.1',
-        );
-        const builds =
-          'mkdir dist build node_modules; echo 1 | tee dist/a build/a.d node_modules/a; printf "\\177ELF" > build/a';
-        await nodes.run(spare, `${builds}; echo two > source; ${GIT} commit -qam job`);
-        await nodes.there.down();
-        shell(nodes.treeOf(edited), `echo two > source; ${GIT} commit -qam hand`);
-        nodes.there.install(null);
-        await nodes.there.up();
-        expect(await nodes.cleanUp(spare)).toBe('gone');
-        expect(await nodes.cleanUp(kept)).toContain('logs');
-        expect(await nodes.cleanUp(linked)).toEqual(['results']);
-        expect(await nodes.cleanUp(edited)).toEqual(['.git', 'source']);
-        takeBackEdit(nodes.treeOf(edited));
-      },
-    );
-  },
-);
+  it.each(['here', 'there'])(
+    'a tree without a record of what was agreed stays only for its only copies, if it was made while %s ran 1.0.0',
+    async (old) => {
+      const nodes = await TwoNodes.forThisTest({
+        builds: { [old]: release.cli },
+        facts: { there: { arch: 'arm64' } },
+      });
+      const kept = nodes.project(LEAVES_OUT_LOGS);
+      const edited = nodes.project();
+      const spare = nodes.project('printf "dist\\nbuild\\nnode_modules\\n" > .gitignore');
+      await nodes.run(kept, WRITES_LOG);
+      await nodes.run(edited, 'true');
+      const linked = nodes.project('echo results > .gitignore; ln -s /tmp results');
+      await nodes.run(
+        linked,
+        'mkdir results; head -c 2000000 /dev/urandom > results/large; sleep 0.1',
+      );
+      const builds =
+        'mkdir dist build node_modules; echo 1 | tee dist/a build/a.d node_modules/a; printf "\\177ELF" > build/a';
+      await nodes.run(spare, `${builds}; echo two > source; ${GIT} commit -qam job`);
+      await nodes.there.down();
+      shell(nodes.treeOf(edited), `echo two > source; ${GIT} commit -qam hand`);
+      nodes.there.install(null);
+      await nodes.there.up();
+      expect(await nodes.cleanUp(spare)).toBe('gone');
+      expect(await nodes.cleanUp(kept)).toContain('logs');
+      expect(await nodes.cleanUp(linked)).toEqual(['results']);
+      expect(await nodes.cleanUp(edited)).toEqual(['.git', 'source']);
+      takeBackEdit(nodes.treeOf(edited));
+    },
+  );
+});

@@ -6,7 +6,6 @@ import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/nodes.ts';
 import { LIVE, type Place, type PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const mesh = new RoundsMesh(['n1']);
 
@@ -98,7 +97,7 @@ describe('a starting command', () => {
   });
 });
 
-describe.skipIf(!thorough || lacks('python3'))(
+describe.skipIf(lacks('python3'))(
   'a file that is written through a mapping, whose descriptor is closed',
   () => {
     const WRITER = readFileSync(join(import.meta.dirname, '../fixtures/write-mapped.py'), 'utf8');
@@ -173,7 +172,7 @@ describe.skipIf(!thorough || lacks('python3'))(
   },
 );
 
-describe.skipIf(!thorough || lacks('sqlite3'))('a database that was written in place', () => {
+describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => {
   const FILL =
     'create table t(x); insert into t select hex(randomblob(200)) from generate_series(1, 3000)';
   const CHANGE = `sqlite3 store 'delete from t where rowid > 100; vacuum'`;

@@ -16,7 +16,6 @@ import {
   type ProjectFiles,
 } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { STEP_MS_MAX } from '../fixtures/step-shell.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
@@ -24,7 +23,7 @@ const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
 const projectOnOtherDisk = (files: ProjectFiles): Promise<PlayedProject> =>
   mesh.project(files, join(folderOnOtherDisk(), 'project'));
 
-describe.runIf(thorough)('a project on another file system than MESHWORK_HOME', () => {
+describe('a project on another file system than MESHWORK_HOME', () => {
   it('a project on another file system than MESHWORK_HOME gets every kind of change back, and `undo` takes them back', async () => {
     const p = await projectOnOtherDisk({
       '.gitignore': 'out/\n',
@@ -113,16 +112,13 @@ describe('a change arrives as the kind of change that it was', () => {
     return () => PATHS.filter((path) => inodeOf(folder, path) === before.get(path));
   }
 
-  it.runIf(thorough)(
-    'a change made here arrives on every node as the kind of change that it was',
-    async () => {
-      const p = await project();
-      const watched = [watchInodes(p.treeOn('n1')), watchInodes(p.treeOn('n2'))];
-      await p.here.line(LINE);
-      await p.expectAlike();
-      for (const kept of watched) expect(kept()).toEqual(Object.keys(IN_PLACE));
-    },
-  );
+  it('a change made here arrives on every node as the kind of change that it was', async () => {
+    const p = await project();
+    const watched = [watchInodes(p.treeOn('n1')), watchInodes(p.treeOn('n2'))];
+    await p.here.line(LINE);
+    await p.expectAlike();
+    for (const kept of watched) expect(kept()).toEqual(Object.keys(IN_PLACE));
+  });
 
   it("a node's change arrives here and on the next node as the kind that it was, and `undo` has the old contents", async () => {
     const p = await project();
@@ -136,22 +132,19 @@ describe('a change arrives as the kind of change that it was', () => {
     for (const kept of watched) expect(kept()).toEqual(Object.keys(IN_PLACE));
   });
 
-  it.runIf(thorough)(
-    'no change is written through a hard link from outside, or into a program that runs',
-    async () => {
-      const p = await mesh.project({ linked: 'old\n' });
-      await p.here.only('ln linked ../outside; cp "$(command -v sleep)" sleep');
-      await p.run('n1', 'true');
-      const pid = await p.here.only('./sleep 600 > /dev/null 2>&1 & echo $!');
-      onTestFinished(() => void process.kill(Number(pid)));
-      await p.run('n1', 'echo new > linked; echo text > sleep');
-      expect(['linked', '../outside', 'sleep'].map((path) => p.text(path))).toEqual([
-        'new\n',
-        'old\n',
-        'text\n',
-      ]);
-    },
-  );
+  it('no change is written through a hard link from outside, or into a program that runs', async () => {
+    const p = await mesh.project({ linked: 'old\n' });
+    await p.here.only('ln linked ../outside; cp "$(command -v sleep)" sleep');
+    await p.run('n1', 'true');
+    const pid = await p.here.only('./sleep 600 > /dev/null 2>&1 & echo $!');
+    onTestFinished(() => void process.kill(Number(pid)));
+    await p.run('n1', 'echo new > linked; echo text > sleep');
+    expect(['linked', '../outside', 'sleep'].map((path) => p.text(path))).toEqual([
+      'new\n',
+      'old\n',
+      'text\n',
+    ]);
+  });
 
   /**
    * Starts a program in the background.
@@ -166,7 +159,7 @@ describe('a change arrives as the kind of change that it was', () => {
     return (text) => expect.poll(printed).toContain(text);
   }
 
-  it.runIf(thorough)('`node --watch` there sees every save made here', async () => {
+  it('`node --watch` there sees every save made here', async () => {
     const p = await mesh.project({ 'main.js': 'console.log("save 0")\n' });
     const printed = await follow(await p.start('n1'), `${process.execPath} --watch main.js`);
     for (const save of [1, 2, 3]) {
@@ -176,7 +169,7 @@ describe('a change arrives as the kind of change that it was', () => {
     await printed('save 3');
   });
 
-  it.runIf(thorough)('`tail -f` goes on through rounds, in both directions', async () => {
+  it('`tail -f` goes on through rounds, in both directions', async () => {
     const p = await mesh.project({ 'events.jsonl': '0\n' });
     const places = [p.here, await p.start('n1', LIVE)];
     const tails = await Promise.all(places.map((place) => follow(place, 'tail -f events.jsonl')));
@@ -189,7 +182,7 @@ describe('a change arrives as the kind of change that it was', () => {
   });
 });
 
-describe.runIf(thorough)('a write in place that is cut off is taken back', () => {
+describe('a write in place that is cut off is taken back', () => {
   it.each([
     ['run.log', 'here'],
     ['run.log', 'n1'],

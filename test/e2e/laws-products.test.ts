@@ -8,7 +8,6 @@ import { describe, expect, it } from 'vitest';
 import { until } from '../fixtures/nodes.ts';
 import type { NodeName, ProjectFiles } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac', 'apart']);
 
@@ -16,7 +15,7 @@ const LARGE_BYTES = 70_000_000;
 const WRITE_LARGE = `head -c ${LARGE_BYTES} /dev/zero > out/result.dat`;
 const WITH_PROGRAM = 'mkdir out; printf "$MAGIC" > out/program';
 
-describe.runIf(thorough)('a folder that holds a program', () => {
+describe('a folder that holds a program', () => {
   it('a folder that holds a program gets the results of all items of a map over two nodes', async () => {
     const p = await mesh.project({ '.gitignore': 'build\n' });
     await p.here.only('mkdir build; cp /bin/echo build/sim');
@@ -70,7 +69,7 @@ describe.runIf(thorough)('a folder that holds a program', () => {
   });
 });
 
-describe.runIf(thorough)("a tool's record", () => {
+describe("a tool's record", () => {
   /** Like `tsc --incremental`, it builds only if its record is not of this source. */
   const buildWith = (record: string): string =>
     `mkdir -p dist ${dirname(record)}; cmp -s a.ts ${record} || { cp a.ts dist/a.js; cp a.ts ${record}; }; cat dist/a.js`;
@@ -143,7 +142,7 @@ describe.runIf(thorough)("a tool's record", () => {
   });
 });
 
-describe.runIf(thorough)('dependencies', () => {
+describe('dependencies', () => {
   it("dependencies have pnpm's state with the real path of each side", async () => {
     const p = await mesh.project({ '.gitignore': 'node_modules\n', 'node_modules/a/index.js': '' });
     const state = 'node_modules/.pnpm-workspace-state-v1.json';
@@ -172,7 +171,7 @@ describe.runIf(thorough)('dependencies', () => {
   });
 });
 
-describe.runIf(thorough)('what stays on a node', () => {
+describe('what stays on a node', () => {
   it('what stays on a node keeps its tree from being removed as spare, until it is gone', async () => {
     const p = await mesh.project({ '.gitignore': 'runs\n', '.meshworkignore': 'runs\n' });
     const removeSpare = () =>

@@ -8,7 +8,6 @@ import { describe, expect, it } from 'vitest';
 import { caselessDisk, lacksCaselessDisk } from '../fixtures/caseless-disk.ts';
 import { textAt } from '../fixtures/folder-state.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const mesh = new RoundsMesh(['n1']);
 
@@ -23,23 +22,20 @@ const WRITE_MODEL = 'mkdir exp/runs; echo weights > exp/runs/model';
 const DOWNLOAD = 'mkdir api/.cache; echo download > api/.cache/download.bin';
 
 describe('what no round sees in a folder that goes', () => {
-  it.runIf(thorough)(
-    'what no round sees in a folder that goes stays there after a checkout here, and is named',
-    async () => {
-      const p = await mesh.project(EXPERIMENT);
-      await p.here.only(
-        'git checkout -qb without; git rm -qr exp; git commit -qm gone; git checkout -q main',
-      );
-      await p.play('n1', WRITE_MODEL);
-      await p.here.only('git checkout -q without');
-      const { stdout, notices } = await p.play('n1', 'ls exp; cat exp/runs/model');
-      expect([stdout, notices.join()]).toEqual([
-        'runs\nweights\n',
-        expect.stringContaining('still there: exp/runs'),
-      ]);
-      expect(await p.here.only('ls')).toBe('a\nb\n');
-    },
-  );
+  it('what no round sees in a folder that goes stays there after a checkout here, and is named', async () => {
+    const p = await mesh.project(EXPERIMENT);
+    await p.here.only(
+      'git checkout -qb without; git rm -qr exp; git commit -qm gone; git checkout -q main',
+    );
+    await p.play('n1', WRITE_MODEL);
+    await p.here.only('git checkout -q without');
+    const { stdout, notices } = await p.play('n1', 'ls exp; cat exp/runs/model');
+    expect([stdout, notices.join()]).toEqual([
+      'runs\nweights\n',
+      expect.stringContaining('still there: exp/runs'),
+    ]);
+    expect(await p.here.only('ls')).toBe('a\nb\n');
+  });
 
   it('what no round sees in a folder that goes keeps a command from starting while a file has to take the place of its folder', async () => {
     const p = await mesh.project(EXPERIMENT);
@@ -52,22 +48,19 @@ describe('what no round sees in a folder that goes', () => {
     expect((await p.play('n1', 'cat exp runs/model')).stdout).toBe('file\nweights\n');
   });
 
-  it.runIf(thorough)(
-    'what no round sees in a folder that goes stays here after `git rm` there, and is named, unless it was made from the files that went',
-    async () => {
-      const p = await mesh.project(API);
-      await p.here.only(
-        'mkdir api/.tox api/__pycache__; echo report > api/.tox/report; echo code > api/__pycache__/main.pyc',
-      );
-      const { notices } = await p.play('n1', 'git rm -qr api');
-      expect(notices.join()).toContain('still here: api/.tox');
-      expect(await p.here.only('find api -type f')).toBe('api/.tox/report\n');
-    },
-  );
+  it('what no round sees in a folder that goes stays here after `git rm` there, and is named, unless it was made from the files that went', async () => {
+    const p = await mesh.project(API);
+    await p.here.only(
+      'mkdir api/.tox api/__pycache__; echo report > api/.tox/report; echo code > api/__pycache__/main.pyc',
+    );
+    const { notices } = await p.play('n1', 'git rm -qr api');
+    expect(notices.join()).toContain('still here: api/.tox');
+    expect(await p.here.only('find api -type f')).toBe('api/.tox/report\n');
+  });
 });
 
 describe('a renamed folder', () => {
-  it.runIf(thorough)('a renamed folder takes along what .meshworkignore keeps there', async () => {
+  it('a renamed folder takes along what .meshworkignore keeps there', async () => {
     const p = await mesh.project(EXPERIMENT);
     await p.play('n1', WRITE_MODEL);
     await p.here.only('git mv exp exp1');
@@ -103,19 +96,16 @@ describe('a renamed folder', () => {
     ).toBe('a\napi\nb\ndownload\nSECRET=1\n');
   });
 
-  it.runIf(thorough)(
-    'a renamed folder stays the directory of a command there, whose files come home by the new name',
-    async () => {
-      const p = await mesh.project({ 'app/main.js': 'one\n' });
-      const job = await p.start('n1');
-      await job.shell.inside('cd app; echo early > early');
-      await p.here.only('mv app web');
-      await job.round();
-      expect(await job.only('cat main.js; echo late > late')).toBe('one\n');
-      expect((await job.end()).changes.returned).toEqual(['web/early', 'web/late']);
-      expect(await p.here.only('ls -d app 2>&- || ls web')).toBe('early\nlate\nmain.js\n');
-    },
-  );
+  it('a renamed folder stays the directory of a command there, whose files come home by the new name', async () => {
+    const p = await mesh.project({ 'app/main.js': 'one\n' });
+    const job = await p.start('n1');
+    await job.shell.inside('cd app; echo early > early');
+    await p.here.only('mv app web');
+    await job.round();
+    expect(await job.only('cat main.js; echo late > late')).toBe('one\n');
+    expect((await job.end()).changes.returned).toEqual(['web/early', 'web/late']);
+    expect(await p.here.only('ls -d app 2>&- || ls web')).toBe('early\nlate\nmain.js\n');
+  });
 
   it('a renamed folder takes back a secret by `undo` even if the job has edited every source in it', async () => {
     const p = await mesh.project({ ...API, '.gitignore': '*.log\n' });
@@ -173,54 +163,45 @@ describe.skipIf(lacksCaselessDisk())(
       expect((await p.play('n1', LIST)).stdout).toBe('./api/lib/util.py ./api/main.py\n');
     });
 
-    it.runIf(thorough)(
-      'a folder that is renamed by case alone gets its new spelling by `apply` after its job was cancelled',
-      async () => {
-        const p = await mesh.project(FILES, join(await caselessDisk(), 'project'));
-        await p.here.only('echo SECRET=1 > api/.env');
-        const { job_id: job } = await p.runCancelled('n1', RESPELL);
-        await p.must('apply', job);
-        expect(await p.here.only(LIST)).toBe('./API/.env ./API/Lib/util.py ./API/Main.py\n');
-      },
-    );
-
-    it.runIf(thorough)(
-      'a folder that is renamed by case alone is named and loses no file if the new spelling would send what is left out',
-      async () => {
-        const p = await mesh.project(
-          { ...FILES, '.meshworkignore': '/api/private\n' },
-          join(await caselessDisk(), 'project'),
-        );
-        await p.here.only('echo mine > api/private');
-        const { notices } = await p.play('n1', 'mv api API; echo x > API/.envrc');
-        expect(notices.join()).toContain('api keeps its old spelling here');
-        expect((await p.play('n1', LIST)).stdout).toBe('./api/lib/util.py ./api/main.py\n');
-        expect(await p.here.only(LIST)).toBe('./api/lib/util.py ./api/main.py ./api/private\n');
-      },
-    );
-  },
-);
-
-it.runIf(thorough)(
-  'a renamed file is the same file on the other side, in both directions',
-  async () => {
-    const p = await mesh.project({ a: 'a\n', b: 'b\n' });
-    await p.run('n1', 'true');
-    // A new file may get the inode of a deleted one, but not its time of birth.
-    const inodes = (here: string, there: string): string[] =>
-      [join(p.root, here), join(p.treeOn('n1'), there)].map(
-        (path) => `${statSync(path).ino} ${statSync(path).birthtimeMs}`,
-      );
-    const before = inodes('a', 'b');
-    await p.here.line('mv b d');
-    expect((await p.run('n1', 'mkdir sub; mv a sub/c')).changes).toMatchObject({
-      returned: ['sub/c'],
-      deleted: ['a'],
+    it('a folder that is renamed by case alone gets its new spelling by `apply` after its job was cancelled', async () => {
+      const p = await mesh.project(FILES, join(await caselessDisk(), 'project'));
+      await p.here.only('echo SECRET=1 > api/.env');
+      const { job_id: job } = await p.runCancelled('n1', RESPELL);
+      await p.must('apply', job);
+      expect(await p.here.only(LIST)).toBe('./API/.env ./API/Lib/util.py ./API/Main.py\n');
     });
-    expect(inodes('sub/c', 'd')).toEqual(before);
-    await p.expectOneFolder();
+
+    it('a folder that is renamed by case alone is named and loses no file if the new spelling would send what is left out', async () => {
+      const p = await mesh.project(
+        { ...FILES, '.meshworkignore': '/api/private\n' },
+        join(await caselessDisk(), 'project'),
+      );
+      await p.here.only('echo mine > api/private');
+      const { notices } = await p.play('n1', 'mv api API; echo x > API/.envrc');
+      expect(notices.join()).toContain('api keeps its old spelling here');
+      expect((await p.play('n1', LIST)).stdout).toBe('./api/lib/util.py ./api/main.py\n');
+      expect(await p.here.only(LIST)).toBe('./api/lib/util.py ./api/main.py ./api/private\n');
+    });
   },
 );
+
+it('a renamed file is the same file on the other side, in both directions', async () => {
+  const p = await mesh.project({ a: 'a\n', b: 'b\n' });
+  await p.run('n1', 'true');
+  // A new file may get the inode of a deleted one, but not its time of birth.
+  const inodes = (here: string, there: string): string[] =>
+    [join(p.root, here), join(p.treeOn('n1'), there)].map(
+      (path) => `${statSync(path).ino} ${statSync(path).birthtimeMs}`,
+    );
+  const before = inodes('a', 'b');
+  await p.here.line('mv b d');
+  expect((await p.run('n1', 'mkdir sub; mv a sub/c')).changes).toMatchObject({
+    returned: ['sub/c'],
+    deleted: ['a'],
+  });
+  expect(inodes('sub/c', 'd')).toEqual(before);
+  await p.expectOneFolder();
+});
 
 it('`apply` and `undo` work from a project that was renamed during the job', async () => {
   const p = await mesh.project({ a: 'a\n' });
@@ -244,19 +225,16 @@ it('`apply` and `undo` work from a project that was renamed during the job', asy
   expect(existsSync(p.root)).toBe(false);
 });
 
-it.runIf(thorough)(
-  '`undo` undoes a new source beside a file that was edited since, and says nothing of that file',
-  async () => {
-    const project = await mesh.project({ 'a.txt': 'start\n' });
-    const job = await project.start('n1');
-    await job.only('echo new > b.txt');
-    await job.end();
-    await project.here.only('echo mine > a.txt');
-    const undone = await mesh.node('here').run(['undo', '--json'], { cwd: project.root });
-    expect(JSON.parse(String(undone.stdout))).toMatchObject({
-      notices: [],
-      changes: { deleted: ['b.txt'] },
-    });
-    expect(project.text('a.txt')).toBe('mine\n');
-  },
-);
+it('`undo` undoes a new source beside a file that was edited since, and says nothing of that file', async () => {
+  const project = await mesh.project({ 'a.txt': 'start\n' });
+  const job = await project.start('n1');
+  await job.only('echo new > b.txt');
+  await job.end();
+  await project.here.only('echo mine > a.txt');
+  const undone = await mesh.node('here').run(['undo', '--json'], { cwd: project.root });
+  expect(JSON.parse(String(undone.stdout))).toMatchObject({
+    notices: [],
+    changes: { deleted: ['b.txt'] },
+  });
+  expect(project.text('a.txt')).toBe('mine\n');
+});

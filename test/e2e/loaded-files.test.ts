@@ -14,7 +14,6 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, run } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
@@ -114,7 +113,7 @@ vm.Script = class extends vm.Script {
     expect(help()).toContain('WHICHEVER');
   });
 
-  it.runIf(thorough).each([
+  it.each([
     ['damaged', (bytes: Buffer) => bytes.fill(1, 5000, 6000)],
     ['empty', () => ''],
   ])('the cache of compiled code is made anew if it is %s', (_, spoil) => {
@@ -123,20 +122,17 @@ vm.Script = class extends vm.Script {
     expect([start(), start()]).toEqual(['none', 'taken']);
   });
 
-  it.runIf(thorough)(
-    'the cache of compiled code is not used if other accounts may write to its folder, or if that is a link',
-    () => {
-      const { folder, start } = filled();
-      chmodSync(folder, 0o770);
-      expect(start()).toBe('none');
-      chmodSync(folder, 0o700);
-      renameSync(folder, `${folder}-real`);
-      symlinkSync(`${folder}-real`, folder);
-      expect(start()).toBe('none');
-    },
-  );
+  it('the cache of compiled code is not used if other accounts may write to its folder, or if that is a link', () => {
+    const { folder, start } = filled();
+    chmodSync(folder, 0o770);
+    expect(start()).toBe('none');
+    chmodSync(folder, 0o700);
+    renameSync(folder, `${folder}-real`);
+    symlinkSync(`${folder}-real`, folder);
+    expect(start()).toBe('none');
+  });
 
-  it.skipIf(!thorough || lacks('root'))(
+  it.skipIf(lacks('root'))(
     'the cache of compiled code is not used if its folder belongs to another account',
     () => {
       const { folder, start } = filled();

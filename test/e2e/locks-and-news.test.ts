@@ -13,7 +13,6 @@ import {
   type TestNode,
   until,
 } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 let mesh: TestMesh;
@@ -48,52 +47,44 @@ const details = async (): Promise<string[]> =>
   (await desk.ask((api) => api.call('jobs', { all: false }))).jobs.map(({ detail }) => detail);
 
 describe('a lock', () => {
-  it.runIf(thorough)(
-    'a lock keeps a shim and a tool waiting here, over a restart of the daemon, until its job is cancelled',
-    async () => {
-      const words = ['run', '--local', '--background', '--lock', 'db', '--', 'sleep 600'];
-      const holder = (await desk.must(words, { cwd: project })).trim();
-      await desk.must(['restart']);
-      const line = `eval "$('${process.execPath}' '${CLI}' shims bash)"; uname -m; uname -s`;
-      const env = { MESHWORK_HOME: desk.home };
-      const shim = startProgram('bash', ['-c', line], { cwd: join(project, 'sub'), env });
-      const tool = mcp.call('cluster_bash', { command: 'echo mine', lock: 'db', wait_s: 100 });
-      const waits = `desk has given the lock db to job ${holder}`;
-      await until(
-        'both wait',
-        async () => (await details()).filter((text) => text.includes(waits)).length === 2,
-      );
-      await until('the call without a lock has run', () => shim.stdoutSoFar().length > 0);
-      expect(shim.stdoutSoFar().toString()).toBe(execFileSync('uname', ['-m']).toString());
-      await mesh.linked();
-      expect(
-        await desk.must(['run', '--lock', 'db', '--', 'echo ${MESHWORK_HOME##*/}'], {
-          cwd: project,
-        }),
-      ).toBe('tower\n');
-      await desk.must(['cancel', holder]);
-      expect((await shim.done).stdout.toString()).toContain(
-        execFileSync('uname', ['-s']).toString(),
-      );
-      expect((await tool).document).toMatchObject({ stdout: 'mine\n', executed_on: 'desk' });
-    },
-  );
+  it('a lock keeps a shim and a tool waiting here, over a restart of the daemon, until its job is cancelled', async () => {
+    const words = ['run', '--local', '--background', '--lock', 'db', '--', 'sleep 600'];
+    const holder = (await desk.must(words, { cwd: project })).trim();
+    await desk.must(['restart']);
+    const line = `eval "$('${process.execPath}' '${CLI}' shims bash)"; uname -m; uname -s`;
+    const env = { MESHWORK_HOME: desk.home };
+    const shim = startProgram('bash', ['-c', line], { cwd: join(project, 'sub'), env });
+    const tool = mcp.call('cluster_bash', { command: 'echo mine', lock: 'db', wait_s: 100 });
+    const waits = `desk has given the lock db to job ${holder}`;
+    await until(
+      'both wait',
+      async () => (await details()).filter((text) => text.includes(waits)).length === 2,
+    );
+    await until('the call without a lock has run', () => shim.stdoutSoFar().length > 0);
+    expect(shim.stdoutSoFar().toString()).toBe(execFileSync('uname', ['-m']).toString());
+    await mesh.linked();
+    expect(
+      await desk.must(['run', '--lock', 'db', '--', 'echo ${MESHWORK_HOME##*/}'], {
+        cwd: project,
+      }),
+    ).toBe('tower\n');
+    await desk.must(['cancel', holder]);
+    expect((await shim.done).stdout.toString()).toContain(execFileSync('uname', ['-s']).toString());
+    expect((await tool).document).toMatchObject({ stdout: 'mine\n', executed_on: 'desk' });
+  });
 
-  it.runIf(thorough)(
-    'a lock keeps the page from offering to run its job again, which would be without the lock',
-    async () => {
-      const againOf = async (...options: string[]) => {
-        const { job_id: job } = (await desk.json(['run', ...options, '--', 'true'], {
-          cwd: project,
-        })) as RunObject;
-        return (await desk.ask((api) => api.call('job', { job }))).again;
-      };
-      expect([await againOf(), await againOf('--lock', 'db')]).toEqual([
-        expect.anything(),
-        undefined,
-      ]);
-    },
-  );
+  it('a lock keeps the page from offering to run its job again, which would be without the lock', async () => {
+    const againOf = async (...options: string[]) => {
+      const { job_id: job } = (await desk.json(['run', ...options, '--', 'true'], {
+        cwd: project,
+      })) as RunObject;
+      return (await desk.ask((api) => api.call('job', { job }))).again;
+    };
+    expect([await againOf(), await againOf('--lock', 'db')]).toEqual([
+      expect.anything(),
+      undefined,
+    ]);
+  });
 
   it('a lock with a bad name or pattern is refused before anything runs', async () => {
     const named = await desk.run(['run', '--lock', 'a b', '--', 'true'], { cwd: project });
@@ -185,25 +176,22 @@ job_output has the whole output, the notices and the changed files.\n`;
     expect(await woken).toEqual(SILENT);
   });
 
-  it.runIf(thorough)(
-    'the end of a job lets `claude -p` go on once a whole batch has ended, and no server is waited for',
-    async () => {
-      const server = await leave('npm run dev');
-      const { line, open } = gate('batch');
-      await mcp.call('parallel_execute', { commands: [line, `${line}; exit 4`], background: true });
-      const stop = hook('Stop', 'sdk-cli');
-      open();
-      const said = expect.stringMatching(
-        /^2 jobs have ended, 1 of them failed\.\nJob .* with exit code 4\.\n/,
-      );
-      expect(await stop).toEqual({ code: 2, said });
-      expect([
-        await hook('Stop', 'sdk-cli'),
-        await hook('PostToolUse', 'cli', server.text),
-      ]).toEqual([SILENT, SILENT]);
-      await mcp.call('job_cancel', { job_id: server.document['job_id'] });
-    },
-  );
+  it('the end of a job lets `claude -p` go on once a whole batch has ended, and no server is waited for', async () => {
+    const server = await leave('npm run dev');
+    const { line, open } = gate('batch');
+    await mcp.call('parallel_execute', { commands: [line, `${line}; exit 4`], background: true });
+    const stop = hook('Stop', 'sdk-cli');
+    open();
+    const said = expect.stringMatching(
+      /^2 jobs have ended, 1 of them failed\.\nJob .* with exit code 4\.\n/,
+    );
+    expect(await stop).toEqual({ code: 2, said });
+    expect([await hook('Stop', 'sdk-cli'), await hook('PostToolUse', 'cli', server.text)]).toEqual([
+      SILENT,
+      SILENT,
+    ]);
+    await mcp.call('job_cancel', { job_id: server.document['job_id'] });
+  });
 });
 
 it('the tree of a removed work tree goes without a further job, unless it holds the only copy of something', async () => {

@@ -6,7 +6,7 @@ import { seededRandom } from '../../src/util/random.ts';
 import { MIB } from '../../src/util/units.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { drawSeed } from '../fixtures/seed.ts';
-import { sized, someOf, thorough } from '../fixtures/soak.ts';
+import { sized, someOf } from '../fixtures/soak.ts';
 import { MACHINES, platformOf, ranOn, RUST, UnlikeMachines } from '../fixtures/unlike-machines.ts';
 
 interface Kind {
@@ -93,7 +93,7 @@ const SMALL_BUDGET = { MESHWORK_SYNC_IGNORED_BYTES_MAX: String(16 * MIB) };
 const LARGE_BYTES = 20 * MIB;
 const CLONE = 'rm -f "$0"; mkdir "$0"; echo clone > "$0/main.c"';
 
-describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
+describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
   'an agent with two Macs and a Linux builder',
   () => {
     let machines: UnlikeMachines;

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Check } from '../../src/protocol/doctor.ts';
 import { processesAt, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const THINGS = ['files', 'exit code', 'stdin', 'terminal', 'cancel'];
 const MAC = { os: 'darwin', arch: 'arm64' };
@@ -40,7 +39,7 @@ const left = (): unknown[] => [
   ...processesAt(mesh.folder('tmp')),
 ];
 
-test.runIf(thorough)('doctor --try tries five things on a node, and leaves nothing', async () => {
+test('doctor --try tries five things on a node, and leaves nothing', async () => {
   expect(await tried('builder')).toMatchObject(
     THINGS.map((name) => ({ name, ok: true, remedy: null })),
   );

@@ -18,7 +18,6 @@ import {
 } from '../fixtures/nodes.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 import { ranOn, UnlikeMachines } from '../fixtures/unlike-machines.ts';
 
@@ -50,7 +49,7 @@ function blockable(mac: ImitatedMac, library: string): Record<string, string> {
   };
 }
 
-describe.skipIf(!thorough || lacks('cc'))(
+describe.skipIf(lacks('cc'))(
   'an agent with two Macs and a Linux builder, where macOS is unlike Linux (needs cc)',
   () => {
     let machines: UnlikeMachines;

@@ -4,7 +4,6 @@ import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -38,37 +37,31 @@ describe('the folders around the files of meshwork', () => {
     },
   );
 
-  it.runIf(thorough)(
-    'the folders around the files of meshwork stay if they were there before, also if empty, or if the agent has put files into them',
-    async () => {
-      await must(
-        'mkdir -p .claude/skills .local/share; meshwork setup claude --yes; meshwork setup codex --yes',
-      );
-      await must(
-        'touch .codex/history; meshwork setup claude --remove --yes; meshwork uninstall --yes',
-      );
-      const stay = [
-        '.claude',
-        '.claude/skills',
-        '.codex',
-        '.codex/history',
-        '.local',
-        '.local/share',
-        '.profile',
-      ];
-      expect(pathsIn(home)).toEqual(stay);
-    },
-  );
+  it('the folders around the files of meshwork stay if they were there before, also if empty, or if the agent has put files into them', async () => {
+    await must(
+      'mkdir -p .claude/skills .local/share; meshwork setup claude --yes; meshwork setup codex --yes',
+    );
+    await must(
+      'touch .codex/history; meshwork setup claude --remove --yes; meshwork uninstall --yes',
+    );
+    const stay = [
+      '.claude',
+      '.claude/skills',
+      '.codex',
+      '.codex/history',
+      '.local',
+      '.local/share',
+      '.profile',
+    ];
+    expect(pathsIn(home)).toEqual(stay);
+  });
 
-  it.runIf(thorough)(
-    'the folders around the files of meshwork go with `uninstall` if a node has made them for its home, wherever that is',
-    async () => {
-      await must(
-        'export MESHWORK_HOME=$HOME/nodes/a/b; meshwork up --listen 127.0.0.1:0 --no-mdns; meshwork uninstall --yes',
-      );
-      expect(pathsIn(home)).toEqual(['.profile']);
-    },
-  );
+  it('the folders around the files of meshwork go with `uninstall` if a node has made them for its home, wherever that is', async () => {
+    await must(
+      'export MESHWORK_HOME=$HOME/nodes/a/b; meshwork up --listen 127.0.0.1:0 --no-mdns; meshwork uninstall --yes',
+    );
+    expect(pathsIn(home)).toEqual(['.profile']);
+  });
 });
 
 describe.skipIf(lacks('mount namespaces'))(
@@ -108,14 +101,9 @@ describe.skipIf(lacks('mount namespaces'))(
       expect(await leftAfterUninstall('true', () => undefined)).toEqual([]);
     });
 
-    it.runIf(thorough)(
-      'the folders that show projects at their paths on a builder go where links stand in for views, unless its user has put a folder into one',
-      async () => {
-        const left = await leftAfterUninstall(NO_VIEWS, (disk) =>
-          mkdirSync(join(disk, 'src/mine')),
-        );
-        expect(left).toEqual(['src', 'src/mine']);
-      },
-    );
+    it('the folders that show projects at their paths on a builder go where links stand in for views, unless its user has put a folder into one', async () => {
+      const left = await leftAfterUninstall(NO_VIEWS, (disk) => mkdirSync(join(disk, 'src/mine')));
+      expect(left).toEqual(['src', 'src/mine']);
+    });
   },
 );

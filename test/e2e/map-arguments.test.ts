@@ -4,7 +4,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TestMesh } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { HOSTILE_ARGUMENTS, PLACES, PLACES_OF_BASH } from '../fixtures/shell-places.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let folders = 0;
@@ -27,23 +26,18 @@ async function map(words: readonly string[], input: string | Uint8Array = '') {
 const latin1 = (text: string): string => Buffer.from(text).toString('latin1');
 
 describe('an argument is text', () => {
-  it.runIf(thorough)(
-    'an argument of `map` is text at every place of a shell line, whatever its bytes',
-    async () => {
-      const places = [...PLACES, ...PLACES_OF_BASH];
-      const args = [...HOSTILE_ARGUMENTS.map(latin1), "not\xff'UTF-8\xe9"];
-      const input = Buffer.from(args.map((arg) => `${arg}\0`).join(''), 'latin1');
-      const { stdout, ...rest } = await map(
-        ['-0', '--', places.map(([line]) => line).join('\n')],
-        input,
-      );
-      expect(rest).toEqual({ code: 0, stderr: '', made: [] });
-      const shown = args.flatMap((arg) =>
-        places.map(([, text]) => text.replaceAll('@', () => arg)),
-      );
-      expect(stdout.split('\0').slice(0, -1)).toEqual(shown);
-    },
-  );
+  it('an argument of `map` is text at every place of a shell line, whatever its bytes', async () => {
+    const places = [...PLACES, ...PLACES_OF_BASH];
+    const args = [...HOSTILE_ARGUMENTS.map(latin1), "not\xff'UTF-8\xe9"];
+    const input = Buffer.from(args.map((arg) => `${arg}\0`).join(''), 'latin1');
+    const { stdout, ...rest } = await map(
+      ['-0', '--', places.map(([line]) => line).join('\n')],
+      input,
+    );
+    expect(rest).toEqual({ code: 0, stderr: '', made: [] });
+    const shown = args.flatMap((arg) => places.map(([, text]) => text.replaceAll('@', () => arg)));
+    expect(stdout.split('\0').slice(0, -1)).toEqual(shown);
+  });
 
   it.each([
     ['echo $(({} + 1))', 'a[$(touch pwned)]', 'no whole number'],
@@ -74,7 +68,7 @@ describe('an argument is text', () => {
   });
 });
 
-describe.runIf(thorough)('lines of stdin', () => {
+describe('lines of stdin', () => {
   const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
   it.each([
     ['blank lines', '\na\n \t\n\r\nü b\n\n'],
@@ -123,22 +117,19 @@ describe("GNU parallel's replacement strings", () => {
     },
   );
 
-  it.runIf(thorough)(
-    "GNU parallel's replacement strings give jobs that run at once different slots, and such a batch can be resumed",
-    async () => {
-      const joblog = `${mesh.folder('log')}/joblog`;
-      const locks = mesh.folder('locks');
-      const line = `mkdir ${locks}/{%} && echo {%} > part{#} && rmdir ${locks}/{%} && cat part{#}`;
-      const words = ['-j', '2', '--joblog', joblog, '--resume-failed', '--', line];
-      const { code, stdout, made } = await map(words, 'x\n'.repeat(12));
-      expect([code, made.length, new Set(stdout.trim().split('\n'))]).toEqual([
-        0,
-        12,
-        new Set(['1', '2']),
-      ]);
-      expect(await map(words, 'x\n'.repeat(12))).toMatchObject({ code: 0, made: [] });
-    },
-  );
+  it("GNU parallel's replacement strings give jobs that run at once different slots, and such a batch can be resumed", async () => {
+    const joblog = `${mesh.folder('log')}/joblog`;
+    const locks = mesh.folder('locks');
+    const line = `mkdir ${locks}/{%} && echo {%} > part{#} && rmdir ${locks}/{%} && cat part{#}`;
+    const words = ['-j', '2', '--joblog', joblog, '--resume-failed', '--', line];
+    const { code, stdout, made } = await map(words, 'x\n'.repeat(12));
+    expect([code, made.length, new Set(stdout.trim().split('\n'))]).toEqual([
+      0,
+      12,
+      new Set(['1', '2']),
+    ]);
+    expect(await map(words, 'x\n'.repeat(12))).toMatchObject({ code: 0, made: [] });
+  });
 
   it("GNU parallel's replacement strings stay text within ${…}, and so do the others, with a notice", async () => {
     const { stdout, stderr } = await map(['--', 'set -- x y; echo ${#} {1} a{2}', ':::', 'b', 'c']);

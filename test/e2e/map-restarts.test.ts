@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { CLI, isAlive, startProgram, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let count = 0;
@@ -39,7 +39,7 @@ const STOPS: Readonly<Record<string, () => Promise<unknown>>> = {
   down: () => peer().down(),
 };
 
-it.runIf(thorough).each(someOf(Object.keys(STOPS), 1))(
+it.each(someOf(Object.keys(STOPS), 1))(
   'items that come while their node is away after a %s wait for it',
   async (how) => {
     const running = desk().start(['map', '--on', 'peer', '--', 'echo {}'], {
@@ -60,54 +60,48 @@ it.runIf(thorough).each(someOf(Object.keys(STOPS), 1))(
   },
 );
 
-it.runIf(thorough)(
-  'a restart in the middle of a batch costs no item, and runs none twice',
-  async () => {
-    const cwd = project();
-    const log = join(mesh.folder('restart'), 'log');
-    const input = numbers(1, 40).join('\n');
-    const running = desk().start(['map', '--on', 'peer', '--', `echo {} >> ${log}; : > {}.made`], {
-      cwd,
-      input,
-    });
-    await until('it is under way', () => linesOf(log).length >= 8);
-    await STOPS['restart']?.();
-    await peer().up();
-    const { code, stderr } = await running.done;
-    expect(code, stderr.toString()).toBe(0);
-    expect(linesOf(log).sort()).toEqual(numbers(1, 40).sort());
-    expect(readdirSync(cwd).filter((name) => name.endsWith('.made'))).toHaveLength(40);
-  },
-);
+it('a restart in the middle of a batch costs no item, and runs none twice', async () => {
+  const cwd = project();
+  const log = join(mesh.folder('restart'), 'log');
+  const input = numbers(1, 40).join('\n');
+  const running = desk().start(['map', '--on', 'peer', '--', `echo {} >> ${log}; : > {}.made`], {
+    cwd,
+    input,
+  });
+  await until('it is under way', () => linesOf(log).length >= 8);
+  await STOPS['restart']?.();
+  await peer().up();
+  const { code, stderr } = await running.done;
+  expect(code, stderr.toString()).toBe(0);
+  expect(linesOf(log).sort()).toEqual(numbers(1, 40).sort());
+  expect(readdirSync(cwd).filter((name) => name.endsWith('.made'))).toHaveLength(40);
+});
 
-it.runIf(thorough)(
-  'items that have ended before `down` come home whole, also to an origin that is slow',
-  async () => {
-    const cwd = project();
-    const folder = mesh.folder('down');
-    const line = `echo {} >> ${folder}/log; until [ -e ${folder}/gate ]; do sleep 0.05; done; echo {}; : > {}.made`;
-    const running = desk().start(['map', '--on', 'peer', '--', line, ':::', '1', '2'], { cwd });
-    await until('both run', () => linesOf(`${folder}/log`).length === 2);
-    const ends = (): number =>
-      linesOf(join(peer().home, 'audit.log')).filter((one) => one.includes('"end"')).length;
-    const endsBefore = ends();
-    const origin = desk().pid ?? Number.NaN;
-    process.kill(origin, 'SIGSTOP');
-    let down: Promise<string>;
-    try {
-      writeFileSync(`${folder}/gate`, '');
-      await until('both have ended', () => ends() === endsBefore + 2);
-      down = peer().down();
-      await until('the runner is gone', () => !existsSync(join(peer().home, 'runner.sock')));
-    } finally {
-      process.kill(origin, 'SIGCONT');
-    }
-    await down;
-    const { code, stdout, stderr } = await running.done;
-    expect([code, stdout.toString()], stderr.toString()).toEqual([0, '1\n2\n']);
-    expect(readdirSync(cwd).filter((name) => name.endsWith('.made'))).toEqual(['1.made', '2.made']);
-  },
-);
+it('items that have ended before `down` come home whole, also to an origin that is slow', async () => {
+  const cwd = project();
+  const folder = mesh.folder('down');
+  const line = `echo {} >> ${folder}/log; until [ -e ${folder}/gate ]; do sleep 0.05; done; echo {}; : > {}.made`;
+  const running = desk().start(['map', '--on', 'peer', '--', line, ':::', '1', '2'], { cwd });
+  await until('both run', () => linesOf(`${folder}/log`).length === 2);
+  const ends = (): number =>
+    linesOf(join(peer().home, 'audit.log')).filter((one) => one.includes('"end"')).length;
+  const endsBefore = ends();
+  const origin = desk().pid ?? Number.NaN;
+  process.kill(origin, 'SIGSTOP');
+  let down: Promise<string>;
+  try {
+    writeFileSync(`${folder}/gate`, '');
+    await until('both have ended', () => ends() === endsBefore + 2);
+    down = peer().down();
+    await until('the runner is gone', () => !existsSync(join(peer().home, 'runner.sock')));
+  } finally {
+    process.kill(origin, 'SIGCONT');
+  }
+  await down;
+  const { code, stdout, stderr } = await running.done;
+  expect([code, stdout.toString()], stderr.toString()).toEqual([0, '1\n2\n']);
+  expect(readdirSync(cwd).filter((name) => name.endsWith('.made'))).toEqual(['1.made', '2.made']);
+});
 
 it.each(
   someOf(
@@ -133,30 +127,27 @@ it.each(
   expect(linesOf(join(cwd, 'made'))).toEqual(['again']);
 });
 
-it.runIf(thorough)(
-  'with a full spool, later items that hold all slots let the first one run',
-  async () => {
-    const cwd = project();
-    const bytes = 20_000_000;
-    const line = `[ {} = 1 ] || { sleep 1; head -c ${bytes} /dev/zero; }; echo {}`;
-    const words = ['map', '--on', 'peer', '--', line, ':::', '1', '2', '3'];
-    // From this run the history knows that the later items take longest, so they are started first.
-    await desk().must(words, { cwd });
-    const withoutDisk = [
-      '-c',
-      'ulimit -f 0; exec "$@"',
-      'sh',
-      process.execPath,
-      CLI,
-      '--home',
-      desk().home,
-      ...words,
-    ];
-    const { code, stdout } = await startProgram('sh', withoutDisk, { cwd }).done;
-    expect([code, stdout.length, stdout.toString().replaceAll('\0', '')]).toEqual([
-      0,
-      2 * bytes + 6,
-      '1\n2\n3\n',
-    ]);
-  },
-);
+it('with a full spool, later items that hold all slots let the first one run', async () => {
+  const cwd = project();
+  const bytes = 20_000_000;
+  const line = `[ {} = 1 ] || { sleep 1; head -c ${bytes} /dev/zero; }; echo {}`;
+  const words = ['map', '--on', 'peer', '--', line, ':::', '1', '2', '3'];
+  // From this run the history knows that the later items take longest, so they are started first.
+  await desk().must(words, { cwd });
+  const withoutDisk = [
+    '-c',
+    'ulimit -f 0; exec "$@"',
+    'sh',
+    process.execPath,
+    CLI,
+    '--home',
+    desk().home,
+    ...words,
+  ];
+  const { code, stdout } = await startProgram('sh', withoutDisk, { cwd }).done;
+  expect([code, stdout.length, stdout.toString().replaceAll('\0', '')]).toEqual([
+    0,
+    2 * bytes + 6,
+    '1\n2\n3\n',
+  ]);
+});

@@ -10,7 +10,7 @@ import {
   TREE_GONE_MS_MAX,
   until,
 } from '../fixtures/nodes.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 /** What the clients of the market differ in, played as they were seen to behave. */
 let mesh: TestMesh;
@@ -29,7 +29,7 @@ const hello = async (name: string, capabilities: Record<string, unknown> = {}): 
   return raw;
 };
 
-describe.runIf(thorough)('how long a call waits', () => {
+describe('how long a call waits', () => {
   it.each(
     someOf(
       [
@@ -47,7 +47,7 @@ describe.runIf(thorough)('how long a call waits', () => {
   });
 });
 
-describe.runIf(thorough)('the text of a result', () => {
+describe('the text of a result', () => {
   it('the text of a result is the whole document for clients from before structured content, and short for all others', async () => {
     const texts = ['2025-03-26', '2025-06-18'].map(async (version) => {
       const raw = new RawMcp(mesh.node('origin').home, folder);
@@ -102,7 +102,7 @@ describe("a client's project, without CLAUDE_PROJECT_DIR", () => {
     await raw.end();
   });
 
-  it.runIf(thorough).each([
+  it.each([
     ['names no roots', {}],
     ['does not answer', { roots: {} }],
   ])(
@@ -116,7 +116,7 @@ describe("a client's project, without CLAUDE_PROJECT_DIR", () => {
   );
 });
 
-describe.runIf(thorough)('a call that its client gives up', () => {
+describe('a call that its client gives up', () => {
   const living = (words: string): number =>
     processesNamed(words).filter(({ args }) => args === words).length;
 

@@ -9,7 +9,7 @@ import {
   TREE_GONE_MS_MAX,
   until,
 } from '../fixtures/nodes.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 /** However a call ends, nothing of its tree stays; however the daemon ends, the server goes on. */
 let mesh: TestMesh;
@@ -40,7 +40,7 @@ const onPeer = (line: string) => ({
   arguments: { command: line, node_id: 'peer', wait_s: CALL_S },
 });
 
-describe.runIf(thorough)('the end of a call', () => {
+describe('the end of a call', () => {
   it('the cancellation of a call ends the remote tree, and the server goes on', async () => {
     const session = await McpSession.start(mesh.node('origin').home, folder);
     const { line, words } = tree();
@@ -57,32 +57,29 @@ describe.runIf(thorough)('the end of a call', () => {
     await session.close();
   });
 
-  it.runIf(thorough)(
-    'the cancellation of a batch ends all of it, and starts no more of it',
-    async () => {
-      const session = await McpSession.start(mesh.node('origin').home, folder);
-      const { words } = tree();
-      const controller = new AbortController();
-      const commands = Array.from({ length: 100 }, () => words);
-      const call = session.call(
-        'parallel_execute',
-        { commands, wait_s: CALL_S },
-        { signal: controller.signal },
-      );
-      const refused = expect(call).rejects.toThrow();
-      await until('some run', () => living(words) > 1);
-      controller.abort();
-      await refused;
-      await gone(words);
-      await until('none waits', async () => {
-        const status = await session.call('cluster_status', {});
-        const nodes = status.document['nodes'] as { jobs_queued: number; jobs_running: number }[];
-        return nodes.every(({ jobs_queued, jobs_running }) => jobs_queued + jobs_running === 0);
-      });
-      expect(living(words)).toBe(0);
-      await session.close();
-    },
-  );
+  it('the cancellation of a batch ends all of it, and starts no more of it', async () => {
+    const session = await McpSession.start(mesh.node('origin').home, folder);
+    const { words } = tree();
+    const controller = new AbortController();
+    const commands = Array.from({ length: 100 }, () => words);
+    const call = session.call(
+      'parallel_execute',
+      { commands, wait_s: CALL_S },
+      { signal: controller.signal },
+    );
+    const refused = expect(call).rejects.toThrow();
+    await until('some run', () => living(words) > 1);
+    controller.abort();
+    await refused;
+    await gone(words);
+    await until('none waits', async () => {
+      const status = await session.call('cluster_status', {});
+      const nodes = status.document['nodes'] as { jobs_queued: number; jobs_running: number }[];
+      return nodes.every(({ jobs_queued, jobs_running }) => jobs_queued + jobs_running === 0);
+    });
+    expect(living(words)).toBe(0);
+    await session.close();
+  });
 
   it.each(someOf(['SIGTERM', 'SIGINT', 'SIGKILL', 'a closed stdin'] as const, 1))(
     'the end of the MCP server by %s ends the remote tree',
@@ -104,7 +101,7 @@ describe.runIf(thorough)('the end of a call', () => {
   );
 });
 
-describe.runIf(thorough)('the end of the daemon', () => {
+describe('the end of the daemon', () => {
   it('the MCP server starts a crashed daemon again if nobody else does, and the call goes on', async () => {
     const mine = await TestMesh.start(['alone']);
     const alone = mine.node('alone');
@@ -131,27 +128,24 @@ describe.runIf(thorough)('the end of the daemon', () => {
     await mine.stop();
   });
 
-  it.runIf(thorough)(
-    '`down` cancels the calls under way, and the next call starts a daemon',
-    async () => {
-      const mine = await TestMesh.start(['alone']);
-      const alone = mine.node('alone');
-      const cwd = mine.folder('project');
-      const session = await McpSession.start(alone.home, cwd, {
-        MESHWORK_MDNS: 'false',
-        MESHWORK_LISTEN: '127.0.0.1:0',
-        MESHWORK_FACTS_FILE: alone.factsPath,
-      });
-      const { words } = tree();
-      const call = session.call('cluster_bash', { command: words, wait_s: CALL_S });
-      await until('it runs', () => living(words) === 1);
-      await alone.down();
-      expect(await call).toMatchObject({ isError: true, document: { success: false } });
-      await gone(words);
-      const after = await session.call('cluster_bash', { command: 'echo again' });
-      expect(after).toMatchObject({ isError: false, document: { stdout: 'again\n' } });
-      await session.close();
-      await mine.stop();
-    },
-  );
+  it('`down` cancels the calls under way, and the next call starts a daemon', async () => {
+    const mine = await TestMesh.start(['alone']);
+    const alone = mine.node('alone');
+    const cwd = mine.folder('project');
+    const session = await McpSession.start(alone.home, cwd, {
+      MESHWORK_MDNS: 'false',
+      MESHWORK_LISTEN: '127.0.0.1:0',
+      MESHWORK_FACTS_FILE: alone.factsPath,
+    });
+    const { words } = tree();
+    const call = session.call('cluster_bash', { command: words, wait_s: CALL_S });
+    await until('it runs', () => living(words) === 1);
+    await alone.down();
+    expect(await call).toMatchObject({ isError: true, document: { success: false } });
+    await gone(words);
+    const after = await session.call('cluster_bash', { command: 'echo again' });
+    expect(after).toMatchObject({ isError: false, document: { stdout: 'again\n' } });
+    await session.close();
+    await mine.stop();
+  });
 });

@@ -5,7 +5,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { isLacking } from '../fixtures/needs.ts';
 import { CLI, run, startProgram } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /**
  * A second, independent client: MCP Inspector's command line. It is no dependency: npm fetches it
@@ -77,7 +76,7 @@ const call = (name: string, ...args: string[]): Promise<Inspected> =>
     ...args.flatMap((arg) => ['--tool-arg', arg]),
   );
 
-describe.runIf(thorough)('MCP Inspector', () => {
+describe('MCP Inspector', () => {
   it('MCP Inspector lists and calls every tool', async (context) => {
     if (missing !== null) return context.skip(missing);
     const { tools } = await inspect('--method', 'tools/list');

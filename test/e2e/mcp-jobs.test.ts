@@ -9,7 +9,6 @@ import {
   TREE_GONE_MS_MAX,
   until,
 } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /** Jobs that outlive their call, over the official client library, on two real nodes. */
 const RESULT_CHARS_MAX = 45_000;
@@ -72,7 +71,7 @@ async function follow(job_id: unknown, from: { stream: string; offset: unknown }
   throw new Error('job_output came to no end in 100 calls');
 }
 
-describe.runIf(thorough)('a call that waits no longer', () => {
+describe('a call that waits no longer', () => {
   it('a call that waits no longer returns what there is and the id; job_output follows to the exit code, without gap or repeat', async () => {
     const job = held('echo é >&2; seq 1 2000', 'seq 2001 20000; exit 7');
     const { document, isError, text } = await onPeer(job.line, { wait_s: 2 });
@@ -165,7 +164,7 @@ describe.runIf(thorough)('a call that waits no longer', () => {
   });
 });
 
-describe.runIf(thorough)('a job in the background', () => {
+describe('a job in the background', () => {
   it('a job in the background goes on when its client is gone, and another client, at another node, finds and reads it', async () => {
     const first = await McpSession.start(mesh.node('origin').home, folder);
     const job = held('echo up', 'echo end >&2; exit 5');
@@ -203,36 +202,33 @@ describe.runIf(thorough)('a job in the background', () => {
     expect(document).toMatchObject({ reason: 'refused', error: { code: 'no_capable_node' } });
   });
 
-  it.runIf(thorough)(
-    'a job in the background goes on when the server that handed it out is killed, while the job of a call that waits is ended',
-    async () => {
-      const raw = new RawMcp(mesh.node('origin').home, folder);
-      await raw.initialize();
-      const handedOut = held('echo up', 'exit 3');
-      const waitedFor = held('echo up', 'true');
-      const call = (command: string, args: Record<string, unknown>): number =>
-        raw.send('tools/call', {
-          name: 'offload_to',
-          arguments: { command, node_id: 'peer', ...args },
-        });
-      const id = call(handedOut.line, { wait_s: 1 });
-      call(waitedFor.line, { wait_s: CALL_S });
-      const answer = await raw.answer(id);
-      const { job_id } = (answer.result?.['structuredContent'] ?? {}) as Record<string, unknown>;
-      await until('both run', () => living(handedOut.words) + living(waitedFor.words) === 2);
-      raw.running.child.kill('SIGKILL');
-      await raw.running.done;
-      await gone(waitedFor.words);
-      expect(living(handedOut.words)).toBe(1);
-      handedOut.release();
-      expect((await follow(job_id, { stream: 'stdout', offset: 0 })).document).toMatchObject({
-        return_code: 3,
+  it('a job in the background goes on when the server that handed it out is killed, while the job of a call that waits is ended', async () => {
+    const raw = new RawMcp(mesh.node('origin').home, folder);
+    await raw.initialize();
+    const handedOut = held('echo up', 'exit 3');
+    const waitedFor = held('echo up', 'true');
+    const call = (command: string, args: Record<string, unknown>): number =>
+      raw.send('tools/call', {
+        name: 'offload_to',
+        arguments: { command, node_id: 'peer', ...args },
       });
-    },
-  );
+    const id = call(handedOut.line, { wait_s: 1 });
+    call(waitedFor.line, { wait_s: CALL_S });
+    const answer = await raw.answer(id);
+    const { job_id } = (answer.result?.['structuredContent'] ?? {}) as Record<string, unknown>;
+    await until('both run', () => living(handedOut.words) + living(waitedFor.words) === 2);
+    raw.running.child.kill('SIGKILL');
+    await raw.running.done;
+    await gone(waitedFor.words);
+    expect(living(handedOut.words)).toBe(1);
+    handedOut.release();
+    expect((await follow(job_id, { stream: 'stdout', offset: 0 })).document).toMatchObject({
+      return_code: 3,
+    });
+  });
 });
 
-describe.runIf(thorough)('job_output', () => {
+describe('job_output', () => {
   it('job_output refuses what it cannot read, with the reason and what to do', async () => {
     const { document } = await session.call('cluster_bash', { command: 'printf 12345' });
     const job_id = document['job_id'];
@@ -260,26 +256,23 @@ describe.runIf(thorough)('job_output', () => {
     expect(end).toMatchObject({ output: '', next_offset: 5, at_end: true });
   });
 
-  it.runIf(thorough)(
-    'job_output reads a long output in pieces that fit, from the offset that the result named',
-    async () => {
-      const { document } = await session.call('cluster_bash', {
-        command: 'seq 1 30000 | sed s/$/é/',
-      });
-      const notice =
-        (document['notices'] as string[]).find((line) => line.startsWith('stdout')) ?? '';
-      const offset = Number(/offset (\d+) reads on/.exec(notice)?.[1]);
-      const whole = Array.from({ length: 30_000 }, (_, at) => `${at + 1}é\n`).join('');
-      const rest = await follow(document['job_id'], { stream: 'stdout', offset });
-      expect(rest.text).toBe(Buffer.from(whole).subarray(offset).toString());
-      expect(
-        String(document['stdout']).startsWith(Buffer.from(whole).subarray(0, offset).toString()),
-      ).toBe(true);
-    },
-  );
+  it('job_output reads a long output in pieces that fit, from the offset that the result named', async () => {
+    const { document } = await session.call('cluster_bash', {
+      command: 'seq 1 30000 | sed s/$/é/',
+    });
+    const notice =
+      (document['notices'] as string[]).find((line) => line.startsWith('stdout')) ?? '';
+    const offset = Number(/offset (\d+) reads on/.exec(notice)?.[1]);
+    const whole = Array.from({ length: 30_000 }, (_, at) => `${at + 1}é\n`).join('');
+    const rest = await follow(document['job_id'], { stream: 'stdout', offset });
+    expect(rest.text).toBe(Buffer.from(whole).subarray(offset).toString());
+    expect(
+      String(document['stdout']).startsWith(Buffer.from(whole).subarray(0, offset).toString()),
+    ).toBe(true);
+  });
 });
 
-describe.runIf(thorough)('parallel_execute', () => {
+describe('parallel_execute', () => {
   it('parallel_execute returns what is done and the ids of what goes on', async () => {
     const job = held('echo up', 'exit 9');
     const commands = ['echo quick', job.line, 'exit 4'];
@@ -298,19 +291,16 @@ describe.runIf(thorough)('parallel_execute', () => {
     expect(end.document).toMatchObject({ return_code: 9 });
   });
 
-  it.runIf(thorough)(
-    'parallel_execute gives every command its id where it waits for none',
-    async () => {
-      const commands = Array.from({ length: 30 }, (_, at) => `exit ${at % 2}`);
-      const { document } = await session.call('parallel_execute', { commands, background: true });
-      const results = document['results'] as Record<string, unknown>[];
-      expect(document['unfinished']).toBe(30);
-      for (const [at, { job_id }] of results.entries()) {
-        const { document: end } = await follow(job_id, { stream: 'merged', offset: 0 });
-        expect(end['return_code']).toBe(at % 2);
-      }
-    },
-  );
+  it('parallel_execute gives every command its id where it waits for none', async () => {
+    const commands = Array.from({ length: 30 }, (_, at) => `exit ${at % 2}`);
+    const { document } = await session.call('parallel_execute', { commands, background: true });
+    const results = document['results'] as Record<string, unknown>[];
+    expect(document['unfinished']).toBe(30);
+    for (const [at, { job_id }] of results.entries()) {
+      const { document: end } = await follow(job_id, { stream: 'merged', offset: 0 });
+      expect(end['return_code']).toBe(at % 2);
+    }
+  });
 
   it('parallel_execute ends the others at the first failure where it is told to', async () => {
     const [up, begun] = ['up', 'begun'].map((name) => join(folder, name));
@@ -337,38 +327,33 @@ describe.runIf(thorough)('parallel_execute', () => {
 });
 
 describe('progress', () => {
-  it.runIf(thorough)(
-    'progress says where a command runs and what it wrote last, and why one waits',
-    async () => {
-      const busy = held('true', 'true');
-      const { nodes } = await mesh.node('peer').status();
-      const slots = Number(nodes.find(({ name }) => name === 'peer')?.['slots']);
-      await Promise.all(
-        Array.from({ length: slots }, () => onPeer(busy.line, { background: true })),
-      );
-      await until('every slot is taken', () => living(busy.words) === slots);
-      const told: string[] = [];
-      const job = held('echo working', 'true');
-      const call = session.call(
-        'offload_to',
-        { command: job.line, node_id: 'peer', wait_s: CALL_S },
-        { onprogress: ({ message }) => told.push(message ?? '') },
-      );
-      await until('it says why it waits', () =>
-        told.some((message) => /slot|full|queue/.test(message)),
-      );
-      busy.release();
-      await until('it says what it does', () =>
-        told.some((message) => /on peer.*working/.test(message)),
-      );
-      job.release();
-      expect((await call).document).toMatchObject({ return_code: 0 });
-      expect(told.every((message) => message.length <= 200)).toBe(true);
-    },
-  );
+  it('progress says where a command runs and what it wrote last, and why one waits', async () => {
+    const busy = held('true', 'true');
+    const { nodes } = await mesh.node('peer').status();
+    const slots = Number(nodes.find(({ name }) => name === 'peer')?.['slots']);
+    await Promise.all(Array.from({ length: slots }, () => onPeer(busy.line, { background: true })));
+    await until('every slot is taken', () => living(busy.words) === slots);
+    const told: string[] = [];
+    const job = held('echo working', 'true');
+    const call = session.call(
+      'offload_to',
+      { command: job.line, node_id: 'peer', wait_s: CALL_S },
+      { onprogress: ({ message }) => told.push(message ?? '') },
+    );
+    await until('it says why it waits', () =>
+      told.some((message) => /slot|full|queue/.test(message)),
+    );
+    busy.release();
+    await until('it says what it does', () =>
+      told.some((message) => /on peer.*working/.test(message)),
+    );
+    job.release();
+    expect((await call).document).toMatchObject({ return_code: 0 });
+    expect(told.every((message) => message.length <= 200)).toBe(true);
+  });
 });
 
-describe.runIf(thorough)('a restart of the daemon', () => {
+describe('a restart of the daemon', () => {
   it('a restart of the daemon in the middle of a call is not noticed', async () => {
     const origin = mesh.node('origin');
     const job = held('echo half', 'echo whole; exit 6');

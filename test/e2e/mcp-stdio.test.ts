@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
 import { CLI, processesAt, run, startProgram, until } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /** The bare protocol, and a server that finds no daemon. */
 let root: string;
@@ -30,72 +29,66 @@ afterEach(async () => {
 });
 
 describe('stdio', () => {
-  it.runIf(thorough)(
-    'the MCP server tells a client of revision 2026-07-28 to fall back, and serves one that asks without a handshake',
-    async () => {
-      const raw = new RawMcp(home, project);
-      const meta = {
-        'io.modelcontextprotocol/protocolVersion': '2026-07-28',
-        'io.modelcontextprotocol/clientCapabilities': {},
-      };
-      expect((await raw.answer(raw.send('server/discover', { _meta: meta }))).error?.code).toBe(
-        -32_601,
-      );
-      const call = { name: 'cluster_bash', arguments: { command: 'echo served' }, _meta: meta };
-      const { result } = await raw.answer(raw.send('tools/call', call));
-      expect(result?.['structuredContent']).toMatchObject({ stdout: 'served\n' });
-      expect((await raw.initialize()).result).toMatchObject({ serverInfo: { name: 'meshwork' } });
-      await raw.end();
-    },
-  );
+  it('the MCP server tells a client of revision 2026-07-28 to fall back, and serves one that asks without a handshake', async () => {
+    const raw = new RawMcp(home, project);
+    const meta = {
+      'io.modelcontextprotocol/protocolVersion': '2026-07-28',
+      'io.modelcontextprotocol/clientCapabilities': {},
+    };
+    expect((await raw.answer(raw.send('server/discover', { _meta: meta }))).error?.code).toBe(
+      -32_601,
+    );
+    const call = { name: 'cluster_bash', arguments: { command: 'echo served' }, _meta: meta };
+    const { result } = await raw.answer(raw.send('tools/call', call));
+    expect(result?.['structuredContent']).toMatchObject({ stdout: 'served\n' });
+    expect((await raw.initialize()).result).toMatchObject({ serverInfo: { name: 'meshwork' } });
+    await raw.end();
+  });
 
-  it.runIf(thorough)(
-    'the MCP server carries JSON-RPC and nothing else, whatever comes in',
-    async () => {
-      const raw = new RawMcp(home, project);
-      const unknown = raw.send('server/discover');
-      raw.line('this is not JSON');
-      raw.line('{"jsonrpc":"1.0"}');
-      raw.line('[]');
-      raw.line('');
-      const hello = await raw.initialize();
-      expect(hello.result).toMatchObject({
-        serverInfo: { name: 'meshwork' },
-        capabilities: { tools: {} },
-      });
-      expect((await raw.answer(unknown)).error?.code).toBe(-32_601);
-      const answers = [
-        raw.send('tools/call', {
-          name: 'cluster_bash',
-          arguments: { command: 'echo hello; printf "\\033[2J{}\\n" >&2' },
-        }),
-        raw.send('tools/call', { name: 'cluster_bash', arguments: 'ls' }),
-        raw.send('tools/call', { name: 'cluster_bash', arguments: { command: {} } }),
-        raw.send('tools/call', { name: 7 }),
-        raw.send('tools/call', { name: 'no_such_tool', arguments: {} }),
-        raw.send('tools/call', {}),
-        raw.send('prompts/list'),
-        raw.send('ping'),
-      ];
-      const [ran, ...others] = await Promise.all(answers.map((id) => raw.answer(id)));
-      expect(ran?.result).toMatchObject({
-        isError: false,
-        structuredContent: { stdout: 'hello\n' },
-      });
-      expect(others[1]?.result).toMatchObject({
-        isError: true,
-        structuredContent: { error: { code: 'bad_argument' } },
-      });
-      for (const at of [0, 2, 3, 4, 5]) expect(others[at]?.error?.message).toMatch(/./);
-      expect(others[6]?.result).toEqual({});
-      raw.running.child.stdin?.end();
-      const { code } = await raw.running.done;
-      expect(code).toBe(0);
-      expect(
-        raw.messages().every((message) => message.id !== undefined || message.method !== undefined),
-      ).toBe(true);
-    },
-  );
+  it('the MCP server carries JSON-RPC and nothing else, whatever comes in', async () => {
+    const raw = new RawMcp(home, project);
+    const unknown = raw.send('server/discover');
+    raw.line('this is not JSON');
+    raw.line('{"jsonrpc":"1.0"}');
+    raw.line('[]');
+    raw.line('');
+    const hello = await raw.initialize();
+    expect(hello.result).toMatchObject({
+      serverInfo: { name: 'meshwork' },
+      capabilities: { tools: {} },
+    });
+    expect((await raw.answer(unknown)).error?.code).toBe(-32_601);
+    const answers = [
+      raw.send('tools/call', {
+        name: 'cluster_bash',
+        arguments: { command: 'echo hello; printf "\\033[2J{}\\n" >&2' },
+      }),
+      raw.send('tools/call', { name: 'cluster_bash', arguments: 'ls' }),
+      raw.send('tools/call', { name: 'cluster_bash', arguments: { command: {} } }),
+      raw.send('tools/call', { name: 7 }),
+      raw.send('tools/call', { name: 'no_such_tool', arguments: {} }),
+      raw.send('tools/call', {}),
+      raw.send('prompts/list'),
+      raw.send('ping'),
+    ];
+    const [ran, ...others] = await Promise.all(answers.map((id) => raw.answer(id)));
+    expect(ran?.result).toMatchObject({
+      isError: false,
+      structuredContent: { stdout: 'hello\n' },
+    });
+    expect(others[1]?.result).toMatchObject({
+      isError: true,
+      structuredContent: { error: { code: 'bad_argument' } },
+    });
+    for (const at of [0, 2, 3, 4, 5]) expect(others[at]?.error?.message).toMatch(/./);
+    expect(others[6]?.result).toEqual({});
+    raw.running.child.stdin?.end();
+    const { code } = await raw.running.done;
+    expect(code).toBe(0);
+    expect(
+      raw.messages().every((message) => message.id !== undefined || message.method !== undefined),
+    ).toBe(true);
+  });
 
   it('the MCP server answers what was asked before stdin ended', async () => {
     const raw = new RawMcp(home, project);
@@ -112,7 +105,7 @@ describe('stdio', () => {
   });
 });
 
-describe.runIf(thorough)('a server that finds no daemon', () => {
+describe('a server that finds no daemon', () => {
   it('a server that finds no daemon starts one, and lists its tools meanwhile', async () => {
     const session = await McpSession.start(home, project);
     expect((await session.call('cluster_bash', { command: 'echo up' })).document['stdout']).toBe(
@@ -122,31 +115,28 @@ describe.runIf(thorough)('a server that finds no daemon', () => {
     expect((await run(home, ['status'])).code).toBe(0);
   });
 
-  it.runIf(thorough)(
-    'a server that finds no daemon says why none starts, in every call, and works once that is mended',
-    async () => {
-      writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\nslotz = 4\n');
-      const session = await McpSession.start(home, project);
-      for (const name of ['cluster_bash', 'cluster_status'] as const) {
-        const { document, isError } = await session.call(
-          name,
-          name === 'cluster_bash' ? { command: 'ls' } : {},
-        );
-        expect(isError).toBe(true);
-        expect(document).toMatchObject({
-          error: { code: 'bad_config', message: expect.stringContaining('slots') },
-        });
-      }
-      writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\n');
-      expect((await session.call('cluster_bash', { command: 'echo up' })).document['stdout']).toBe(
-        'up\n',
+  it('a server that finds no daemon says why none starts, in every call, and works once that is mended', async () => {
+    writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\nslotz = 4\n');
+    const session = await McpSession.start(home, project);
+    for (const name of ['cluster_bash', 'cluster_status'] as const) {
+      const { document, isError } = await session.call(
+        name,
+        name === 'cluster_bash' ? { command: 'ls' } : {},
       );
-      await session.close();
-    },
-  );
+      expect(isError).toBe(true);
+      expect(document).toMatchObject({
+        error: { code: 'bad_config', message: expect.stringContaining('slots') },
+      });
+    }
+    writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\n');
+    expect((await session.call('cluster_bash', { command: 'echo up' })).document['stdout']).toBe(
+      'up\n',
+    );
+    await session.close();
+  });
 });
 
-describe.runIf(thorough)('a server that was started without the MESHWORK_HOME of its user', () => {
+describe('a server that was started without the MESHWORK_HOME of its user', () => {
   it('a server that was started without the MESHWORK_HOME of its user begins no second node beside the one that runs, and says how to name that', async () => {
     const userHome = join(root, 'user');
     mkdirSync(userHome);
@@ -171,7 +161,7 @@ describe.runIf(thorough)('a server that was started without the MESHWORK_HOME of
   });
 });
 
-describe.runIf(thorough)('the project, and the settings', () => {
+describe('the project, and the settings', () => {
   it('the project is CLAUDE_PROJECT_DIR where that is set, and the roots of the settings add to it', async () => {
     const other = join(root, 'other');
     const rooted = join(root, 'rooted');
@@ -187,7 +177,7 @@ describe.runIf(thorough)('the project, and the settings', () => {
     await session.close();
   });
 
-  it.runIf(thorough)('a call of a tool has the time limit of the settings', async () => {
+  it('a call of a tool has the time limit of the settings', async () => {
     writeFileSync(
       join(home, 'config.toml'),
       'mdns = false\nlisten = "127.0.0.1:0"\n[mcp]\ntimeout_s = 1\n',

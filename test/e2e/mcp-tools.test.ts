@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { PATIENT_LIMIT_S, TestMesh, until } from '../fixtures/nodes.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 
 /**
  * The tools over the official client library, on two real nodes. Every result is checked against
@@ -40,22 +40,19 @@ const bash = (command: string, args: Record<string, unknown> = {}) =>
   session.call('cluster_bash', { command, ...args });
 
 describe('cluster_bash', () => {
-  it.runIf(thorough)(
-    'cluster_bash runs a shell line here or there, with its own exit code and both outputs',
-    async () => {
-      const { document, isError } = await bash(
-        'cd / && pwd && echo "a b" | tr a-z A-Z; echo no >&2; exit 7',
-      );
-      expect(isError).toBe(false);
-      expect(document).toMatchObject({
-        return_code: 7,
-        stdout: '/\nA B\n',
-        stderr: 'no\n',
-        success: false,
-        cwd: folder,
-      });
-    },
-  );
+  it('cluster_bash runs a shell line here or there, with its own exit code and both outputs', async () => {
+    const { document, isError } = await bash(
+      'cd / && pwd && echo "a b" | tr a-z A-Z; echo no >&2; exit 7',
+    );
+    expect(isError).toBe(false);
+    expect(document).toMatchObject({
+      return_code: 7,
+      stdout: '/\nA B\n',
+      stderr: 'no\n',
+      success: false,
+      cwd: folder,
+    });
+  });
 
   it('cluster_bash keeps nothing between calls', async () => {
     await bash('cd / && export KEPT=1');
@@ -66,32 +63,29 @@ describe('cluster_bash', () => {
     expect((await bash('cat')).document).toMatchObject({ return_code: 0, stdout: '' });
   });
 
-  it.runIf(thorough)(
-    'cluster_bash stays here with auto_route false, whatever the load',
-    async () => {
-      mesh.node('origin').setFacts({ cpu_percent: 95 });
-      await mesh
-        .node('origin')
-        .sees('its own load', ({ nodes }) => nodes.some((node) => node.status === 'overloaded'));
-      const away = await until('the peer answers in time', async () => {
-        const { document } = await session.call('explain_route', { command: HEAVY });
-        if (document['would_run_on'] !== 'peer') return null;
-        const ran = await bash(HEAVY);
-        return wasPassedOver(ran.document) ? null : ran;
-      });
-      expect(away.document).toMatchObject({
-        executed_on: 'peer',
-        auto_routed: true,
-        return_code: 0,
-      });
-      const here = await bash(HEAVY, { auto_route: false });
-      expect(here.document).toMatchObject({ executed_on: 'origin', auto_routed: false });
-      mesh.node('origin').setFacts({});
-      await mesh
-        .node('origin')
-        .sees('its load gone', ({ nodes }) => nodes.every((node) => node.status === 'healthy'));
-    },
-  );
+  it('cluster_bash stays here with auto_route false, whatever the load', async () => {
+    mesh.node('origin').setFacts({ cpu_percent: 95 });
+    await mesh
+      .node('origin')
+      .sees('its own load', ({ nodes }) => nodes.some((node) => node.status === 'overloaded'));
+    const away = await until('the peer answers in time', async () => {
+      const { document } = await session.call('explain_route', { command: HEAVY });
+      if (document['would_run_on'] !== 'peer') return null;
+      const ran = await bash(HEAVY);
+      return wasPassedOver(ran.document) ? null : ran;
+    });
+    expect(away.document).toMatchObject({
+      executed_on: 'peer',
+      auto_routed: true,
+      return_code: 0,
+    });
+    const here = await bash(HEAVY, { auto_route: false });
+    expect(here.document).toMatchObject({ executed_on: 'origin', auto_routed: false });
+    mesh.node('origin').setFacts({});
+    await mesh
+      .node('origin')
+      .sees('its load gone', ({ nodes }) => nodes.every((node) => node.status === 'healthy'));
+  });
 
   it("cluster_bash gives the server's environment here, and over it what is named", async () => {
     const line = 'echo "$LANG|$GIVEN|$SET|$SECRET"';
@@ -103,7 +97,7 @@ describe('cluster_bash', () => {
     );
   });
 
-  it.runIf(thorough)('cluster_bash ends a command after timeout_s, with its tree', async () => {
+  it('cluster_bash ends a command after timeout_s, with its tree', async () => {
     const { document, isError } = await bash('echo before; sleep 600 & wait', {
       timeout_s: PATIENT_LIMIT_S,
     });
@@ -204,7 +198,7 @@ describe('cluster_bash', () => {
   });
 });
 
-describe.runIf(thorough)('offload_to', () => {
+describe('offload_to', () => {
   it('offload_to runs on the node that is named, by its name or the start of its id', async () => {
     const named = await session.call('offload_to', { command: 'pwd', node_id: 'PEER' });
     expect(named.document).toMatchObject({
@@ -231,59 +225,53 @@ describe.runIf(thorough)('offload_to', () => {
 });
 
 describe('parallel_execute', () => {
-  it.runIf(thorough)(
-    'parallel_execute gives results in order; one bad command spoils only its own entry',
-    async () => {
-      const commands = ['sleep 0.3; echo first', 'echo second', 'exit 4', '', 'echo "$SET"'];
-      const { document, isError } = await session.call('parallel_execute', {
-        commands,
-        env: { SET: 'set' },
-      });
-      expect(isError).toBe(false);
-      expect(document).toMatchObject({ succeeded: 3, failed: 2 });
-      const results = document['results'] as Record<string, unknown>[];
-      expect(results.map((entry) => entry['command'])).toEqual(commands);
-      expect(results.map((entry) => entry['stdout'])).toEqual([
-        'first\n',
-        'second\n',
-        '',
-        '',
-        'set\n',
-      ]);
-      expect(results.map((entry) => entry['return_code'])).toEqual([0, 0, 4, null, 0]);
-      expect(results[3]).toMatchObject({ error: { code: 'bad_command' } });
-    },
-  );
+  it('parallel_execute gives results in order; one bad command spoils only its own entry', async () => {
+    const commands = ['sleep 0.3; echo first', 'echo second', 'exit 4', '', 'echo "$SET"'];
+    const { document, isError } = await session.call('parallel_execute', {
+      commands,
+      env: { SET: 'set' },
+    });
+    expect(isError).toBe(false);
+    expect(document).toMatchObject({ succeeded: 3, failed: 2 });
+    const results = document['results'] as Record<string, unknown>[];
+    expect(results.map((entry) => entry['command'])).toEqual(commands);
+    expect(results.map((entry) => entry['stdout'])).toEqual([
+      'first\n',
+      'second\n',
+      '',
+      '',
+      'set\n',
+    ]);
+    expect(results.map((entry) => entry['return_code'])).toEqual([0, 0, 4, null, 0]);
+    expect(results[3]).toMatchObject({ error: { code: 'bad_command' } });
+  });
 
-  it.runIf(thorough)(
-    'parallel_execute runs more commands in one call than a result can show',
-    async () => {
-      const commandCount = sized(1000, 240);
-      const failed = [59, 119, 179, 239];
-      const commands = Array.from({ length: commandCount }, (_, at) =>
-        failed.includes(at) ? `echo bad ${at} >&2; exit 1` : `echo ${at}`,
-      );
-      const { document, text, isError } = await session.call('parallel_execute', {
-        commands,
-        wait_s: 110,
-      });
-      expect(isError).toBe(false);
-      expect(document).toMatchObject({
-        succeeded: commandCount - failed.length,
-        failed: failed.length,
-      });
-      expect(text.length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
-      const results = document['results'] as Record<string, unknown>[];
-      const failures = results.filter((entry) => entry['return_code'] === 1);
-      expect(failures.map((entry) => entry['stderr'])).toEqual(failed.map((at) => `bad ${at}\n`));
-      const path =
-        / in (\S+) on this machine/.exec((document['notices'] as string[]).join())?.[1] ?? '';
-      const lines = readFileSync(path, 'utf8').trimEnd().split('\n');
-      expect(lines.map((line) => (JSON.parse(line) as { command: string }).command)).toEqual(
-        commands,
-      );
-    },
-  );
+  it('parallel_execute runs more commands in one call than a result can show', async () => {
+    const commandCount = sized(1000, 240);
+    const failed = [59, 119, 179, 239];
+    const commands = Array.from({ length: commandCount }, (_, at) =>
+      failed.includes(at) ? `echo bad ${at} >&2; exit 1` : `echo ${at}`,
+    );
+    const { document, text, isError } = await session.call('parallel_execute', {
+      commands,
+      wait_s: 110,
+    });
+    expect(isError).toBe(false);
+    expect(document).toMatchObject({
+      succeeded: commandCount - failed.length,
+      failed: failed.length,
+    });
+    expect(text.length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
+    const results = document['results'] as Record<string, unknown>[];
+    const failures = results.filter((entry) => entry['return_code'] === 1);
+    expect(failures.map((entry) => entry['stderr'])).toEqual(failed.map((at) => `bad ${at}\n`));
+    const path =
+      / in (\S+) on this machine/.exec((document['notices'] as string[]).join())?.[1] ?? '';
+    const lines = readFileSync(path, 'utf8').trimEnd().split('\n');
+    expect(lines.map((line) => (JSON.parse(line) as { command: string }).command)).toEqual(
+      commands,
+    );
+  });
 
   it('parallel_execute refuses a whole call that makes no sense', async () => {
     for (const args of [
@@ -303,7 +291,7 @@ describe('parallel_execute', () => {
   });
 });
 
-describe.runIf(thorough)("a project's files", () => {
+describe("a project's files", () => {
   it("a project's files go along, and come back with what outputs names", async () => {
     const project = join(folder, 'shipped');
     mkdirSync(project);

@@ -2,7 +2,6 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { run, TestMesh, until, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /**
  * What people meet while they keep a mesh: daemons that start anew, machines that are gone, joins
@@ -16,29 +15,26 @@ beforeAll(async () => {
 });
 afterAll(() => mesh.stop());
 
-it.runIf(thorough)(
-  'status --watch waits for a daemon that restarts, says so, and goes on',
-  async () => {
-    const watching = node('desk').start(['--json', 'status', '--watch']);
-    // Whole ones: behind the last line's end is nothing yet.
-    const pids = (): number[] =>
-      watching
-        .stdoutSoFar()
-        .toString()
-        .split('\n')
-        .slice(0, -1)
-        .map((line) => (JSON.parse(line) as StatusJson).daemon_pid);
-    const [first] = await until('a first look', () => (pids().length > 0 ? pids() : null));
-    await node('desk').must(['restart']);
-    await until('a look at the next daemon', () => pids().some((pid) => pid !== first));
-    watching.child.kill('SIGINT');
-    expect((await watching.done).stderr.toString()).toMatch(
-      /^meshwork: the daemon has ended; waiting for the next one.*\n$/,
-    );
-  },
-);
+it('status --watch waits for a daemon that restarts, says so, and goes on', async () => {
+  const watching = node('desk').start(['--json', 'status', '--watch']);
+  // Whole ones: behind the last line's end is nothing yet.
+  const pids = (): number[] =>
+    watching
+      .stdoutSoFar()
+      .toString()
+      .split('\n')
+      .slice(0, -1)
+      .map((line) => (JSON.parse(line) as StatusJson).daemon_pid);
+  const [first] = await until('a first look', () => (pids().length > 0 ? pids() : null));
+  await node('desk').must(['restart']);
+  await until('a look at the next daemon', () => pids().some((pid) => pid !== first));
+  watching.child.kill('SIGINT');
+  expect((await watching.done).stderr.toString()).toMatch(
+    /^meshwork: the daemon has ended; waiting for the next one.*\n$/,
+  );
+});
 
-it.runIf(thorough)('a revoked node says that it was revoked, and what to do', async () => {
+it('a revoked node says that it was revoked, and what to do', async () => {
   await node('desk').must(['revoke', 'laptop']);
   const { notices } = await node('laptop').sees('that it was revoked', (status) =>
     status.notices.some((notice) => notice.includes('was revoked')),
@@ -59,7 +55,7 @@ it.runIf(thorough)('a revoked node says that it was revoked, and what to do', as
   await mesh.linked();
 });
 
-it.runIf(thorough)('a daemon that was started for a join that fails ends again', async () => {
+it('a daemon that was started for a join that fails ends again', async () => {
   const home = mesh.folder('new');
   writeFileSync(join(home, 'config.toml'), 'listen = "127.0.0.1:0"\nmdns = false\n');
   const joined = await run(home, ['join'], { input: 'mw1nonsense\n' });

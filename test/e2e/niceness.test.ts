@@ -5,7 +5,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { CLI, cleanEnv, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 const OWN = getPriority();
@@ -67,7 +66,7 @@ describe("a job has its caller's niceness", () => {
   });
 });
 
-describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('a node of 1.0.0', () => {
+describe.runIf(hasCommit(FOURTH_RELEASE))('a node of 1.0.0', () => {
   useMesh(() => buildAt(FOURTH_RELEASE).cli);
 
   it('a node of 1.0.0 runs the job of a nice caller with its own niceness, and the caller is told', async () => {

@@ -2,7 +2,6 @@ import { readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const UP = ['up', '--listen', '127.0.0.1:0', '--no-mdns'];
 
@@ -20,7 +19,7 @@ async function nameAtNextStart(): Promise<string | undefined> {
   return /^started: (\S+)/.exec(await node.must(UP))?.[1];
 }
 
-it.runIf(thorough)('`up --name` holds at the next `up`', async () => {
+it('`up --name` holds at the next `up`', async () => {
   expect(await nameAtNextStart()).toBe('first');
 });
 
@@ -31,7 +30,7 @@ it('`up --name` holds also for a node that `rename` has named before', async () 
   expect(await nameAtNextStart()).toBe('third');
 });
 
-it.runIf(thorough)('`restart --name` holds for a node that `rename` has named before', async () => {
+it('`restart --name` holds for a node that `rename` has named before', async () => {
   await node.must(['restart', '--name', 'fourth']);
   expect(await nameAtNextStart()).toBe('fourth');
 });

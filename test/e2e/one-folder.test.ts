@@ -7,7 +7,7 @@ import { diskClockMovedOn } from '../fixtures/disk-clock.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { cleanEnv, type Ran, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
 import { TestSlurm } from '../fixtures/slurm.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 /**
  * One line after the other, each in a local shell or on the other node; the project looks the same
@@ -191,7 +191,7 @@ const CASES: readonly (readonly [string, Readonly<Record<string, string>>, reado
   ],
 ];
 
-describe.runIf(thorough).each(['a machine', ...(lacks('root', 'Slurm') ? [] : ['a cluster'])])(
+describe.each(['a machine', ...(lacks('root', 'Slurm') ? [] : ['a cluster'])])(
   'a project is one folder here and on %s',
   (place) => {
     let mesh: TestMesh;

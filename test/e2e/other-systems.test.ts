@@ -8,7 +8,6 @@ import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 
 const BUSYBOX = '/usr/bin/busybox';
@@ -44,7 +43,7 @@ function launchers(root: string): Record<string, string[]> {
   };
 }
 
-describe.skipIf(!thorough || lacks('busybox'))('a node with the programs of another Linux', () => {
+describe.skipIf(lacks('busybox'))('a node with the programs of another Linux', () => {
   let mesh: TestMesh;
   let project: TypedLine;
   beforeAll(async () => {
@@ -85,7 +84,7 @@ describe.skipIf(!thorough || lacks('busybox'))('a node with the programs of anot
 
 const SHELLS = ['bash', 'zsh', 'fish'].filter((shell) => toolFolder(shell) !== null);
 
-it.runIf(thorough).each(SHELLS)(
+it.each(SHELLS)(
   "the shims of %s warn on a Mac that they lose the loader's variables",
   async (shell) => {
     const lines = `'${process.execPath}' '${CLI}' --home '${folderOfRun('home-')}' shims ${shell}`;

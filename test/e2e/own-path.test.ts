@@ -2,7 +2,7 @@ import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 /**
  * The peer sees neither this machine's projects nor its home: an empty file system lies over them
@@ -33,7 +33,7 @@ const WITHOUT_VIEWS = [
   'sh',
 ];
 
-describe.runIf(thorough)('a command on another node', () => {
+describe('a command on another node', () => {
   let mesh: TestMesh;
   let project: string;
 
@@ -171,37 +171,28 @@ describe('a command on a node that can make no namespaces', () => {
       'make -s -C "$PROJECT/sub" TOP=$PROJECT',
       'make -s -C sub TOP="$PWD"',
     ];
-    it.runIf(thorough).each(someOf(lines, 2))(
-      'a command works on a node without namespaces: %s',
-      async (line) => {
-        const ran = await run(['run', '--on', node, '--', line.replaceAll('$PROJECT', project)]);
-        expect([ran.code, ran.stdout.toString(), ran.stderr.toString()]).toEqual([
-          0,
-          'hello\n',
-          expect.anything(),
-        ]);
-      },
-    );
+    it.each(someOf(lines, 2))('a command works on a node without namespaces: %s', async (line) => {
+      const ran = await run(['run', '--on', node, '--', line.replaceAll('$PROJECT', project)]);
+      expect([ran.code, ran.stdout.toString(), ran.stderr.toString()]).toEqual([
+        0,
+        'hello\n',
+        expect.anything(),
+      ]);
+    });
 
-    it.runIf(thorough)(
-      'a command on a node without namespaces has a folder beside the project that --sync adds',
-      async () => {
-        writeFileSync(join(mesh.folder('dep'), 'name.txt'), 'dep\n');
-        const line = `cat ../dep/name.txt ${join(project, '../dep/name.txt')} in.txt`;
-        const ran = await run(['run', '--on', node, '--sync', '../dep', '--', line]);
-        expect([ran.code, ran.stdout.toString()]).toEqual([0, 'dep\ndep\nhello\n']);
-      },
-    );
+    it('a command on a node without namespaces has a folder beside the project that --sync adds', async () => {
+      writeFileSync(join(mesh.folder('dep'), 'name.txt'), 'dep\n');
+      const line = `cat ../dep/name.txt ${join(project, '../dep/name.txt')} in.txt`;
+      const ran = await run(['run', '--on', node, '--sync', '../dep', '--', line]);
+      expect([ran.code, ran.stdout.toString()]).toEqual([0, 'dep\ndep\nhello\n']);
+    });
 
-    it.runIf(thorough)(
-      'a command on a node without namespaces brings back what the command writes at an absolute path of the project',
-      async () => {
-        expect(
-          (await run(['run', '--on', node, '--', `echo ${node} > ${project}/out.txt`])).code,
-        ).toBe(0);
-        expect(readFileSync(join(project, 'out.txt'), 'utf8')).toBe(`${node}\n`);
-      },
-    );
+    it('a command on a node without namespaces brings back what the command writes at an absolute path of the project', async () => {
+      expect(
+        (await run(['run', '--on', node, '--', `echo ${node} > ${project}/out.txt`])).code,
+      ).toBe(0);
+      expect(readFileSync(join(project, 'out.txt'), 'utf8')).toBe(`${node}\n`);
+    });
   });
 
   it('a command on a node without namespaces is refused with a build tree that would work on what lies at the path of the project', async () => {
@@ -221,18 +212,15 @@ describe('a command on a node that can make no namespaces', () => {
     expect(beside.stderr.toString()).toContain(`build/CMakeCache.txt works at ${project} only`);
   });
 
-  it.runIf(thorough)(
-    'a command on a node without namespaces stays here under automatic routing where it needs the project at its own path',
-    async () => {
-      mesh.node('here').setFacts({ cpu_percent: 99 });
-      const explained = async (line: string): Promise<string> =>
-        (await run(['explain', '--', line])).stdout.toString();
-      expect(await explained(`make -C ${project}/sub`)).toContain(
-        `has the project at another path, and the command names ${project}`,
-      );
-      expect(await explained('cmake --build build')).toContain(
-        `has the project at another path, and build/CMakeCache.txt was made for ${project}`,
-      );
-    },
-  );
+  it('a command on a node without namespaces stays here under automatic routing where it needs the project at its own path', async () => {
+    mesh.node('here').setFacts({ cpu_percent: 99 });
+    const explained = async (line: string): Promise<string> =>
+      (await run(['explain', '--', line])).stdout.toString();
+    expect(await explained(`make -C ${project}/sub`)).toContain(
+      `has the project at another path, and the command names ${project}`,
+    );
+    expect(await explained('cmake --build build')).toContain(
+      `has the project at another path, and build/CMakeCache.txt was made for ${project}`,
+    );
+  });
 });

@@ -7,7 +7,6 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { Tmux } from '../fixtures/tmux.ts';
 
 const POLL = { timeout: 60_000, interval: 100 };
@@ -48,7 +47,7 @@ async function openShell(flags = ''): Promise<Tmux> {
 
 // Only Linux shows what a process waits for.
 describe.runIf(process.platform === 'linux')('keys', () => {
-  it.runIf(thorough).each(['desk', 'tower'])(
+  it.each(['desk', 'tower'])(
     "a line typed ahead of a job on %s is run by the user's shell",
     async (node) => {
       rmSync(join(cwd, 'gate'), { force: true });
@@ -62,17 +61,14 @@ describe.runIf(process.platform === 'linux')('keys', () => {
     },
   );
 
-  it.runIf(thorough)(
-    'typed keys are asked about at each possible prompt, and the output keeps its order meanwhile',
-    async () => {
-      const tmux = await terminal();
-      tmux.enter(
-        `./mw run --on tower -- 'for i in $(seq 60); do printf $i,; sleep 0.002; done; echo'; echo code $?`,
-      );
-      await tmux.shows(/code 0/);
-      expect(tmux.screen).toContain(Array.from({ length: 60 }, (_, at) => `${at + 1},`).join(''));
-    },
-  );
+  it('typed keys are asked about at each possible prompt, and the output keeps its order meanwhile', async () => {
+    const tmux = await terminal();
+    tmux.enter(
+      `./mw run --on tower -- 'for i in $(seq 60); do printf $i,; sleep 0.002; done; echo'; echo code $?`,
+    );
+    await tmux.shows(/code 0/);
+    expect(tmux.screen).toContain(Array.from({ length: 60 }, (_, at) => `${at + 1},`).join(''));
+  });
 
   it('typed keys reach a command that asks late, and its password is not shown', async () => {
     rmSync(join(cwd, 'gate'), { force: true });
@@ -114,28 +110,25 @@ it("a job's terminal has the settings of the user's", async () => {
 });
 
 describe('a shell', () => {
-  it.runIf(thorough)(
-    'a shell says that it is recorded, outlasts its window, is named by the next one, and is what `attach` takes',
-    async () => {
-      const first = await openShell();
-      expect(first.screen).toMatch(/meshwork: opening a shell on tower; .*recorded.*--no-record/);
-      first.closeWindow();
-      await expect.poll(shells, POLL).toMatchObject([{ background: true, state: 'running' }]);
-      const server = (
-        await mesh.node('desk').must(['run', '--background', '--', 'sleep 600'], { cwd })
-      ).trim();
+  it('a shell says that it is recorded, outlasts its window, is named by the next one, and is what `attach` takes', async () => {
+    const first = await openShell();
+    expect(first.screen).toMatch(/meshwork: opening a shell on tower; .*recorded.*--no-record/);
+    first.closeWindow();
+    await expect.poll(shells, POLL).toMatchObject([{ background: true, state: 'running' }]);
+    const server = (
+      await mesh.node('desk').must(['run', '--background', '--', 'sleep 600'], { cwd })
+    ).trim();
 
-      const second = await openShell();
-      expect(second.screen).toMatch(/an earlier shell of yours still runs on tower: .*attach \w+/);
-      second.enter('exit');
-      await second.shows(/\nhere\$$/);
-      second.enter('./mw attach');
-      await second.shows(/\(shell\)/);
-      second.enter('echo kept $kept; exit');
-      await second.shows(/kept 42[^]*\nhere\$$/);
-      await mesh.node('desk').must(['cancel', server]);
-    },
-  );
+    const second = await openShell();
+    expect(second.screen).toMatch(/an earlier shell of yours still runs on tower: .*attach \w+/);
+    second.enter('exit');
+    await second.shows(/\nhere\$$/);
+    second.enter('./mw attach');
+    await second.shows(/\(shell\)/);
+    second.enter('echo kept $kept; exit');
+    await second.shows(/kept 42[^]*\nhere\$$/);
+    await mesh.node('desk').must(['cancel', server]);
+  });
 
   it('a shell with --no-record leaves its output on no disk and gives it to no reader, but can be attached to', async () => {
     const tmux = await openShell('--no-record --need tool:sh');

@@ -18,7 +18,6 @@ import { CLI, TestMesh } from '../fixtures/nodes.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { mockedAccount, type ServiceAccount } from '../fixtures/service-managers.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 const FILE = `meshwork-${VERSION}.tgz`;
@@ -108,7 +107,7 @@ class User {
   }
 }
 
-describe.runIf(thorough).each(['pnpm', 'pnpm-11', 'pnpm-12'])('installed by %s', (name) => {
+describe.each(['pnpm', 'pnpm-11', 'pnpm-12'])('installed by %s', (name) => {
   // pnpm 11 does not run on Node.js 20.
   const tools = [toolFolder(name), ...(name === 'pnpm-11' ? [toolFolder('node-24')] : [])];
   const found = tools.filter((folder) => folder !== null);
@@ -159,7 +158,7 @@ describe.runIf(thorough).each(['pnpm', 'pnpm-11', 'pnpm-12'])('installed by %s',
   );
 });
 
-it.runIf(thorough && NEWEST_PNPM !== null && hasCommit(FOURTH_RELEASE))(
+it.runIf(NEWEST_PNPM !== null && hasCommit(FOURTH_RELEASE))(
   'a node of 1.0.0, which writes into the store of pnpm, goes back',
   async () => {
     const user = new User(await mockedAccount(), ['pnpm/bin', NEWEST_PNPM ?? '']);

@@ -20,7 +20,6 @@ import {
   type RunOptions,
 } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /**
  * Two ways to install meshwork, each with nothing of the checkout: the file that `npm pack` makes,
@@ -106,7 +105,7 @@ describe.each([
   beforeAll(install, 2 * INSTALL_MS_MAX);
   afterAll(() => meshwork(['down']).done);
 
-  it.runIf(thorough)('the installed package is both meshwork and mw', async () => {
+  it('the installed package is both meshwork and mw', async () => {
     const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
     for (const name of ['meshwork', 'mw']) {
       expect((await startIn(bin, name, ['--version']).done).stdout.toString()).toContain(
@@ -115,34 +114,31 @@ describe.each([
     }
   });
 
-  it.runIf(thorough)(
-    'the installed package starts a daemon, runs a command and speaks MCP',
-    async () => {
-      const up = await meshwork(['up', '--listen', '127.0.0.1:0', '--no-mdns']).done;
-      expect(up.stderr.toString()).toBe('');
-      expect(up.stdout.toString()).toMatch(/^started: /);
-      const ran = await meshwork(['run', '--', 'echo "from $PWD"; exit 3']).done;
-      expect({ code: ran.code, stdout: ran.stdout.toString() }).toEqual({
-        code: 3,
-        stdout: `from ${folder}\n`,
-      });
-      const mcp = meshwork(['mcp'], { input: 'pipe' });
-      const clientInfo = { name: 'test', version: '1' };
-      const params = { protocolVersion: '2025-06-18', capabilities: {}, clientInfo };
-      mcp.child.stdin?.write(
-        `${JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'initialize', params })}\n`,
-      );
-      await until('it answers', () => mcp.stdoutSoFar().includes('\n'));
-      mcp.child.stdin?.end();
-      const [answer = ''] = (await mcp.done).stdout.toString().split('\n');
-      expect(JSON.parse(answer)).toMatchObject({
-        id: 1,
-        result: { serverInfo: { name: 'meshwork' } },
-      });
-    },
-  );
+  it('the installed package starts a daemon, runs a command and speaks MCP', async () => {
+    const up = await meshwork(['up', '--listen', '127.0.0.1:0', '--no-mdns']).done;
+    expect(up.stderr.toString()).toBe('');
+    expect(up.stdout.toString()).toMatch(/^started: /);
+    const ran = await meshwork(['run', '--', 'echo "from $PWD"; exit 3']).done;
+    expect({ code: ran.code, stdout: ran.stdout.toString() }).toEqual({
+      code: 3,
+      stdout: `from ${folder}\n`,
+    });
+    const mcp = meshwork(['mcp'], { input: 'pipe' });
+    const clientInfo = { name: 'test', version: '1' };
+    const params = { protocolVersion: '2025-06-18', capabilities: {}, clientInfo };
+    mcp.child.stdin?.write(
+      `${JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'initialize', params })}\n`,
+    );
+    await until('it answers', () => mcp.stdoutSoFar().includes('\n'));
+    mcp.child.stdin?.end();
+    const [answer = ''] = (await mcp.done).stdout.toString().split('\n');
+    expect(JSON.parse(answer)).toMatchObject({
+      id: 1,
+      result: { serverInfo: { name: 'meshwork' } },
+    });
+  });
 
-  it.runIf(thorough && install === installPacked)(
+  it.runIf(install === installPacked)(
     'the installed package also installs, runs and goes without a network or a cache',
     async () => {
       const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };

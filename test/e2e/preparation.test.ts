@@ -11,7 +11,6 @@ import {
   until,
   type StatusJson,
 } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /**
  * Dependencies that are not sent are made there, by the project's package manager, as often as it
@@ -76,7 +75,7 @@ async function onPeer(root: string, line: string, ...flags: readonly string[]): 
 const prepared = (answer: Answer): readonly string[] =>
   answer.notices.filter((notice) => notice.includes('prepared'));
 
-describe.runIf(thorough)('node_modules', () => {
+describe('node_modules', () => {
   it('node_modules appears by preparation, survives, and is made again for another lockfile and by --clean', async () => {
     const root = npmProject('npm');
     const words = 'node -p "require(\'word-a\')" && ls -a node_modules';
@@ -108,25 +107,22 @@ describe.runIf(thorough)('node_modules', () => {
     expect(prepared(clean)).toHaveLength(1);
   });
 
-  it.runIf(thorough)(
-    'node_modules is not made where this side has none, nor before a command that makes it',
-    async () => {
-      const root = npmProject('npm-itself');
-      const itself = await onPeer(root, 'npm ci && ls node_modules');
-      expect(itself).toMatchObject({ return_code: 0, stdout: expect.stringContaining('word-a') });
-      expect(prepared(itself)).toEqual([]);
-      rmSync(join(root, 'node_modules'), { recursive: true });
-      const without = await onPeer(root, 'ls', '--clean');
-      expect(without).toMatchObject({
-        return_code: 0,
-        stdout: expect.not.stringContaining('node_modules'),
-      });
-      expect(prepared(without)).toEqual([]);
-    },
-  );
+  it('node_modules is not made where this side has none, nor before a command that makes it', async () => {
+    const root = npmProject('npm-itself');
+    const itself = await onPeer(root, 'npm ci && ls node_modules');
+    expect(itself).toMatchObject({ return_code: 0, stdout: expect.stringContaining('word-a') });
+    expect(prepared(itself)).toEqual([]);
+    rmSync(join(root, 'node_modules'), { recursive: true });
+    const without = await onPeer(root, 'ls', '--clean');
+    expect(without).toMatchObject({
+      return_code: 0,
+      stdout: expect.not.stringContaining('node_modules'),
+    });
+    expect(prepared(without)).toEqual([]);
+  });
 });
 
-describe.runIf(thorough)('a new work tree', () => {
+describe('a new work tree', () => {
   it('a new work tree gets the dependencies that another one has there, and its tree goes when it is gone here', async () => {
     const root = npmProject('main-tree');
     const git = (...words: readonly string[]): string =>
@@ -161,7 +157,7 @@ describe.runIf(thorough)('a new work tree', () => {
 
 /** Not what rustup puts on the PATH: that looks for its toolchains in the user's home. */
 const rust = spawnSync('rustc', ['--print', 'sysroot'], { encoding: 'utf8' }).stdout?.trim() ?? '';
-describe.skipIf(!thorough || isLacking('Rust', rust === '' ? 'install the package cargo' : null))(
+describe.skipIf(isLacking('Rust', rust === '' ? 'install the package cargo' : null))(
   'a new work tree of a Rust project',
   () => {
     it('a new work tree of a Rust project gets what another one has built there, and builds from its own sources', async () => {
@@ -204,7 +200,7 @@ describe.skipIf(!thorough || isLacking('Rust', rust === '' ? 'install the packag
   },
 );
 
-describe.runIf(thorough)('what cannot be prepared', () => {
+describe('what cannot be prepared', () => {
   it('what cannot be prepared is refused, with the output of what failed; nothing of the command has run', async () => {
     const root = npmProject('broken');
     put(root, { 'package.json': { name: 'whole', dependencies: { 'word-b': 'file:./b' } } });
@@ -215,48 +211,45 @@ describe.runIf(thorough)('what cannot be prepared', () => {
     expect(existsSync(join(root, 'ran'))).toBe(false);
   });
 
-  it.runIf(thorough)(
-    'what cannot be prepared is left to another node where the package manager is missing: here, at last',
-    async () => {
-      const root = npmProject('no-npm');
-      const peerTools = (status: StatusJson): string =>
-        JSON.stringify(status.nodes.find(({ name }) => name === 'peer')?.['capabilities']);
-      mesh.node('peer').setFacts({ tools: { make: '4', git: '2' } });
-      try {
-        await mesh
+  it('what cannot be prepared is left to another node where the package manager is missing: here, at last', async () => {
+    const root = npmProject('no-npm');
+    const peerTools = (status: StatusJson): string =>
+      JSON.stringify(status.nodes.find(({ name }) => name === 'peer')?.['capabilities']);
+    mesh.node('peer').setFacts({ tools: { make: '4', git: '2' } });
+    try {
+      await mesh
+        .node('origin')
+        .sees('the peer has no npm', (status) => !peerTools(status).includes('tool:npm'));
+      const named = await onPeer(root, 'ls node_modules');
+      expect(named.error).toMatchObject({
+        code: 'needs_prepare',
+        message: expect.stringContaining('needs npm'),
+      });
+      mesh.node('origin').setFacts({ cpu_percent: 99 });
+      await mesh
+        .node('origin')
+        .sees('it is overloaded', (status) => JSON.stringify(status).includes('"overloaded"'));
+      // One that is too busy to answer is passed over.
+      const answer = await until('the peer has answered', async () => {
+        const ran = await mesh
           .node('origin')
-          .sees('the peer has no npm', (status) => !peerTools(status).includes('tool:npm'));
-        const named = await onPeer(root, 'ls node_modules');
-        expect(named.error).toMatchObject({
-          code: 'needs_prepare',
-          message: expect.stringContaining('needs npm'),
-        });
-        mesh.node('origin').setFacts({ cpu_percent: 99 });
-        await mesh
-          .node('origin')
-          .sees('it is overloaded', (status) => JSON.stringify(status).includes('"overloaded"'));
-        // One that is too busy to answer is passed over.
-        const answer = await until('the peer has answered', async () => {
-          const ran = await mesh
-            .node('origin')
-            .run(['run', '--json', '--', 'ls node_modules'], { cwd: root });
-          const end = JSON.parse(ran.stdout.toString()) as Answer;
-          return end.route.includes('for peer, ') ? end : null;
-        });
-        expect(answer).toMatchObject({
-          executed_on: 'origin',
-          stdout: 'word-a\n',
-          route: expect.stringMatching(/for peer, `npm ci` needs npm, which this node has not$/),
-        });
-      } finally {
-        mesh.node('peer').setFacts({});
-        mesh.node('origin').setFacts({});
-        await mesh
-          .node('origin')
-          .sees('the peer has npm again', (status) => peerTools(status).includes('tool:npm'));
-      }
-    },
-  );
+          .run(['run', '--json', '--', 'ls node_modules'], { cwd: root });
+        const end = JSON.parse(ran.stdout.toString()) as Answer;
+        return end.route.includes('for peer, ') ? end : null;
+      });
+      expect(answer).toMatchObject({
+        executed_on: 'origin',
+        stdout: 'word-a\n',
+        route: expect.stringMatching(/for peer, `npm ci` needs npm, which this node has not$/),
+      });
+    } finally {
+      mesh.node('peer').setFacts({});
+      mesh.node('origin').setFacts({});
+      await mesh
+        .node('origin')
+        .sees('the peer has npm again', (status) => peerTools(status).includes('tool:npm'));
+    }
+  });
 
   it('what cannot be prepared is refused where no lockfile tells how, until .meshwork.toml does', async () => {
     const root = npmProject('no-lock');
@@ -283,7 +276,7 @@ describe.runIf(thorough)('what cannot be prepared', () => {
   });
 });
 
-describe.runIf(thorough)('while it is prepared', () => {
+describe('while it is prepared', () => {
   const slow = (name: string, line: string): { readonly root: string; readonly trace: string } => {
     const root = npmProject(name);
     const trace = join(mesh.folder(`${name}-trace`), 'pids');
@@ -297,19 +290,16 @@ describe.runIf(thorough)('while it is prepared', () => {
     existsSync(trace) ? readFileSync(trace, 'utf8').split('\n').slice(0, -1) : [];
   const isGone = (pid: string): boolean => !existsSync(`/proc/${pid}`);
 
-  it.runIf(thorough)(
-    'the time limit of the command does not run during a preparation',
-    async () => {
-      const { root } = slow('limit', `sleep ${PATIENT_LIMIT_S + 1}`);
-      const answer = await onPeer(
-        root,
-        'test -d node_modules; echo done',
-        '--timeout',
-        `${PATIENT_LIMIT_S}s`,
-      );
-      expect(answer).toMatchObject({ return_code: 0, stdout: 'done\n' });
-    },
-  );
+  it('the time limit of the command does not run during a preparation', async () => {
+    const { root } = slow('limit', `sleep ${PATIENT_LIMIT_S + 1}`);
+    const answer = await onPeer(
+      root,
+      'test -d node_modules; echo done',
+      '--timeout',
+      `${PATIENT_LIMIT_S}s`,
+    );
+    expect(answer).toMatchObject({ return_code: 0, stdout: 'done\n' });
+  });
 
   it('a preparation is announced, and ends with all it started on Ctrl-C; the next job prepares again', async () => {
     const { root, trace } = slow(
@@ -331,25 +321,22 @@ describe.runIf(thorough)('while it is prepared', () => {
     expect(pids(trace)).toHaveLength(2);
   });
 
-  it.runIf(thorough)(
-    'if a daemon dies during a preparation, the next one ends what it began, and prepares again',
-    async () => {
-      const { root, trace } = slow('crash', 'x');
-      // The first one hangs, and takes no notice of TERM.
-      const line = `trap '' TERM; echo $$ >> ${trace}; [ $(wc -l < ${trace}) -gt 1 ] || while :; do sleep 1; done`;
-      put(root, { '.meshwork.toml': `[prepare]\nrun = '''${line}'''\n` });
-      const running = mesh
-        .node('origin')
-        .start(['run', '--on', 'peer', '--', 'test -d node_modules; echo done'], { cwd: root });
-      const [pid = ''] = await until('it is being prepared', () =>
-        pids(trace).length > 0 ? pids(trace) : null,
-      );
-      await mesh.node('peer').crash();
-      await mesh.node('peer').up();
-      expect(await running.done).toMatchObject({ code: 0, stdout: Buffer.from('done\n') });
-      // A link that takes the place of another just then has it prepared once more.
-      expect(pids(trace).length).toBeGreaterThanOrEqual(2);
-      await until('the first one is gone', () => isGone(pid), TREE_GONE_MS_MAX);
-    },
-  );
+  it('if a daemon dies during a preparation, the next one ends what it began, and prepares again', async () => {
+    const { root, trace } = slow('crash', 'x');
+    // The first one hangs, and takes no notice of TERM.
+    const line = `trap '' TERM; echo $$ >> ${trace}; [ $(wc -l < ${trace}) -gt 1 ] || while :; do sleep 1; done`;
+    put(root, { '.meshwork.toml': `[prepare]\nrun = '''${line}'''\n` });
+    const running = mesh
+      .node('origin')
+      .start(['run', '--on', 'peer', '--', 'test -d node_modules; echo done'], { cwd: root });
+    const [pid = ''] = await until('it is being prepared', () =>
+      pids(trace).length > 0 ? pids(trace) : null,
+    );
+    await mesh.node('peer').crash();
+    await mesh.node('peer').up();
+    expect(await running.done).toMatchObject({ code: 0, stdout: Buffer.from('done\n') });
+    // A link that takes the place of another just then has it prepared once more.
+    expect(pids(trace).length).toBeGreaterThanOrEqual(2);
+    await until('the first one is gone', () => isGone(pid), TREE_GONE_MS_MAX);
+  });
 });

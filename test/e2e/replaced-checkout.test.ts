@@ -6,7 +6,6 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { type Ran, TestMesh, until } from '../fixtures/nodes.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /**
  * The node has an empty disk where this machine has its projects, and a home of its own on that
@@ -105,7 +104,7 @@ it("a job finds the project below ~ after the node's own checkout there was clon
   }
 });
 
-it.runIf(thorough).each(['builder', 'ordinary'])(
+it.each(['builder', 'ordinary'])(
   'a job that runs on %s while its checkout is cloned gets the tree back',
   async (node) => {
     const project = newProject();
@@ -124,7 +123,7 @@ it.runIf(thorough).each(['builder', 'ordinary'])(
   },
 );
 
-it.runIf(thorough).each([
+it.each([
   [
     'builder',
     (path: string) =>

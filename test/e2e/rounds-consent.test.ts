@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /**
  * What came from a node never decides what is sent, where git pushes to, or what tools here obey.
@@ -25,7 +24,7 @@ async function there(p: PlayedProject, line: string) {
 const privateThere = async (p: PlayedProject): Promise<string> =>
   (await there(p, 'grep -rl PRIVATE . || :')).stdout;
 
-describe.runIf(thorough)('an entry of the index from a node', () => {
+describe('an entry of the index from a node', () => {
   it('an entry of the index from a node does not beat a decision, and neither does one of the user', async () => {
     const p = await mesh.project({ ...FILES, '.gitignore': '.env\n' });
     await p.here.only('echo A=PRIVATE > .env');
@@ -74,7 +73,7 @@ describe.runIf(thorough)('an entry of the index from a node', () => {
   });
 });
 
-describe.runIf(thorough)('a looser rule from a node waits until the user applies it', () => {
+describe('a looser rule from a node waits until the user applies it', () => {
   const LEFT_OUT =
     "echo '*.csv' > .meshworkignore; mkdir private; echo PRIVATE > private/patients.csv";
   const IGNORED = "echo '*.key' >> .gitignore; echo PRIVATE > tests/a.key";
@@ -119,7 +118,7 @@ describe.runIf(thorough)('a looser rule from a node waits until the user applies
   });
 });
 
-describe.runIf(thorough)('settings of git from a node', () => {
+describe('settings of git from a node', () => {
   const SETTINGS = "git config --local --get-regexp '^(remote|branch|submodule)'";
   const REMOTES = `git remote add origin https://me:pw@example.invalid/x; git remote add public https://example.invalid/p
     git config branch.main.remote origin; git config submodule.s.url https://me:pw@example.invalid/s`;
@@ -153,7 +152,7 @@ describe.runIf(thorough)('settings of git from a node', () => {
   });
 });
 
-describe.runIf(thorough)('files that steer tools', () => {
+describe('files that steer tools', () => {
   const WAITING = [
     'AGENTS.override.md',
     '.agents/skills/a/SKILL.md',

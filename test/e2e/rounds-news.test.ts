@@ -8,7 +8,6 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { CLI, startProgram, until } from '../fixtures/nodes.ts';
 import { type DrivenJob, LIVE, type PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
 
 const mesh = new RoundsMesh(['n1']);
@@ -38,107 +37,92 @@ async function conflict(
   await until('the version from here has won', () => job.text(path) === `here ${mark}\n`);
 }
 
-it.runIf(thorough)(
-  'meshwork lets the tree of a server follow a change of branch, with the untracked file that it wrote',
-  async () => {
-    const project = await withBranch();
-    const server = await project.start('n1');
-    await server.only('echo 1 > server.pid');
-    await project.here.only('git checkout -q next; echo edit > b.txt');
-    await until(
-      'the branch and the edit are there',
-      () => `${server.text('a.txt')}${server.text('b.txt')}` === 'next\nedit\n',
+it('meshwork lets the tree of a server follow a change of branch, with the untracked file that it wrote', async () => {
+  const project = await withBranch();
+  const server = await project.start('n1');
+  await server.only('echo 1 > server.pid');
+  await project.here.only('git checkout -q next; echo edit > b.txt');
+  await until(
+    'the branch and the edit are there',
+    () => `${server.text('a.txt')}${server.text('b.txt')}` === 'next\nedit\n',
+  );
+  await until('git has followed', () => server.text('.git/HEAD') === 'ref: refs/heads/next\n');
+  expect((await server.end()).changes).toMatchObject({ returned: ['server.pid'], held_back: [] });
+});
+
+it('meshwork says at once in logs -f and job_output why a tree does not follow, and when it does again', async () => {
+  const project = await withBranch();
+  const server = await project.start('n1');
+  const logs = project.startCli(['logs', '-f', server.id]);
+  let said = '';
+  logs.child.stderr?.on('data', (bytes: Buffer) => (said += String(bytes)));
+  await server.only('echo changed > b.txt');
+  await project.here.only('git checkout -q next');
+  const why = /no files go to or from n1 for now: .* different branches, and b\.txt changed there/;
+  await until('logs -f says why', () => why.test(said));
+  const mcp = await McpSession.start(mesh.node('here').home, project.root);
+  onTestFinished(() => mcp.close());
+  expect(JSON.stringify(await mcp.call('job_output', { job_id: server.id, wait_s: 0 }))).toMatch(
+    why,
+  );
+  await project.here.only('git checkout -q main');
+  await until('logs -f says that it is over', () => said.includes('files go to and from n1 again'));
+  expect((await server.end()).changes.returned).toEqual(['b.txt']);
+  expect(String((await logs.done).stderr).match(/for now/g)).toHaveLength(1);
+});
+
+it('meshwork tells each conflict of a running job, and follows its advice and undo while that job and a server run', async () => {
+  const project = await mesh.project({
+    [CSS]: 'start\n',
+    [`docs/${CSS}`]: 'start\n',
+    'a.txt': 'start\n',
+  });
+  const server = await project.start('n1', LIVE);
+  await server.only('echo server > a.txt');
+  await until("the server's file is here", () => project.text('a.txt') === 'server\n');
+  const shell = await project.start('n1', LIVE);
+  for (const mark of ['1', '2']) await conflict(project, shell, CSS, mark);
+  const [advice] = (await until('both conflicts are told', async () => {
+    const { notices } = await mesh.node('here').ask((api) => api.call('job', { job: shell.id }));
+    const told = notices.flatMap(
+      (notice) => /`meshwork (apply .*?)(?: --home .*)?`/.exec(notice)?.[1] ?? [],
     );
-    await until('git has followed', () => server.text('.git/HEAD') === 'ref: refs/heads/next\n');
-    expect((await server.end()).changes).toMatchObject({ returned: ['server.pid'], held_back: [] });
-  },
-);
+    return told.length === 2 && told;
+  })) as string[];
+  expect(advice).toBe(`apply ${shell.id} '${CSS}'`);
 
-it.runIf(thorough)(
-  'meshwork says at once in logs -f and job_output why a tree does not follow, and when it does again',
-  async () => {
-    const project = await withBranch();
-    const server = await project.start('n1');
-    const logs = project.startCli(['logs', '-f', server.id]);
-    let said = '';
-    logs.child.stderr?.on('data', (bytes: Buffer) => (said += String(bytes)));
-    await server.only('echo changed > b.txt');
-    await project.here.only('git checkout -q next');
-    const why =
-      /no files go to or from n1 for now: .* different branches, and b\.txt changed there/;
-    await until('logs -f says why', () => why.test(said));
-    const mcp = await McpSession.start(mesh.node('here').home, project.root);
-    onTestFinished(() => mcp.close());
-    expect(JSON.stringify(await mcp.call('job_output', { job_id: server.id, wait_s: 0 }))).toMatch(
-      why,
-    );
-    await project.here.only('git checkout -q main');
-    await until('logs -f says that it is over', () =>
-      said.includes('files go to and from n1 again'),
-    );
-    expect((await server.end()).changes.returned).toEqual(['b.txt']);
-    expect(String((await logs.done).stderr).match(/for now/g)).toHaveLength(1);
-  },
-);
+  const namesake = await mesh
+    .node('here')
+    .run(['apply', shell.id, CSS], { cwd: join(project.root, 'docs') });
+  expect([namesake.code, project.text(CSS)]).toEqual([125, 'here 2\n']);
+  const applied = await mesh
+    .node('here')
+    .run(['apply', shell.id, CSS], { cwd: join(project.root, 'src') });
+  expect([applied.code, project.text(CSS)]).toEqual([0, 'there 2\n']);
+  await until('the applied version is there', () => shell.text(CSS) === 'there 2\n');
+  await project.must('undo');
+  await until('the undone version is there', () => shell.text(CSS) === 'here 2\n');
+  expect([project.text(CSS), project.text('a.txt')]).toEqual(['here 2\n', 'server\n']);
+  expect((await project.diffOf(shell.id)).map(({ patch }) => patch).join('')).toMatch(
+    /\+there 1[^]*\+there 2/,
+  );
+});
 
-it.runIf(thorough)(
-  'meshwork tells each conflict of a running job, and follows its advice and undo while that job and a server run',
-  async () => {
-    const project = await mesh.project({
-      [CSS]: 'start\n',
-      [`docs/${CSS}`]: 'start\n',
-      'a.txt': 'start\n',
-    });
-    const server = await project.start('n1', LIVE);
-    await server.only('echo server > a.txt');
-    await until("the server's file is here", () => project.text('a.txt') === 'server\n');
-    const shell = await project.start('n1', LIVE);
-    for (const mark of ['1', '2']) await conflict(project, shell, CSS, mark);
-    const [advice] = (await until('both conflicts are told', async () => {
-      const { notices } = await mesh.node('here').ask((api) => api.call('job', { job: shell.id }));
-      const told = notices.flatMap(
-        (notice) => /`meshwork (apply .*?)(?: --home .*)?`/.exec(notice)?.[1] ?? [],
-      );
-      return told.length === 2 && told;
-    })) as string[];
-    expect(advice).toBe(`apply ${shell.id} '${CSS}'`);
+it('meshwork keeps both versions if a job changes a file while it is undone here', async () => {
+  const project = await mesh.project({ 'a.txt': 'start\n' });
+  const job = await project.start('n1', LIVE);
+  await job.only('echo first > a.txt');
+  await until('it is here', () => project.text('a.txt') === 'first\n');
+  await job.shell.inside('exec 7<>a.txt; echo second >&7');
+  await project.must('undo', job.id);
+  await job.shell.inside('exec 7>&-');
+  expect((await job.end()).changes.conflicts).toEqual(['a.txt']);
+  expect(project.text('a.txt')).toBe('start\n');
+  await project.must('apply', job.id, 'a.txt');
+  expect(project.text('a.txt')).toBe('second\n');
+});
 
-    const namesake = await mesh
-      .node('here')
-      .run(['apply', shell.id, CSS], { cwd: join(project.root, 'docs') });
-    expect([namesake.code, project.text(CSS)]).toEqual([125, 'here 2\n']);
-    const applied = await mesh
-      .node('here')
-      .run(['apply', shell.id, CSS], { cwd: join(project.root, 'src') });
-    expect([applied.code, project.text(CSS)]).toEqual([0, 'there 2\n']);
-    await until('the applied version is there', () => shell.text(CSS) === 'there 2\n');
-    await project.must('undo');
-    await until('the undone version is there', () => shell.text(CSS) === 'here 2\n');
-    expect([project.text(CSS), project.text('a.txt')]).toEqual(['here 2\n', 'server\n']);
-    expect((await project.diffOf(shell.id)).map(({ patch }) => patch).join('')).toMatch(
-      /\+there 1[^]*\+there 2/,
-    );
-  },
-);
-
-it.runIf(thorough)(
-  'meshwork keeps both versions if a job changes a file while it is undone here',
-  async () => {
-    const project = await mesh.project({ 'a.txt': 'start\n' });
-    const job = await project.start('n1', LIVE);
-    await job.only('echo first > a.txt');
-    await until('it is here', () => project.text('a.txt') === 'first\n');
-    await job.shell.inside('exec 7<>a.txt; echo second >&7');
-    await project.must('undo', job.id);
-    await job.shell.inside('exec 7>&-');
-    expect((await job.end()).changes.conflicts).toEqual(['a.txt']);
-    expect(project.text('a.txt')).toBe('start\n');
-    await project.must('apply', job.id, 'a.txt');
-    expect(project.text('a.txt')).toBe('second\n');
-  },
-);
-
-it.runIf(thorough)('meshwork prints a notice in a shell at once, but not over vim', async () => {
+it('meshwork prints a notice in a shell at once, but not over vim', async () => {
   const project = await mesh.project({
     'a.txt': 'start\n',
     'b.txt': 'start\n',

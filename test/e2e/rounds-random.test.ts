@@ -13,7 +13,7 @@ import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import type { Verdict } from '../fixtures/sequence-judge.ts';
 import { removeAllTrees } from '../fixtures/sequence-trees.ts';
 import { BUILT } from '../fixtures/small-projects.ts';
-import { seedsOf, sized, thorough } from '../fixtures/soak.ts';
+import { seedsOf, sized } from '../fixtures/soak.ts';
 
 type Kind = Profile | 'accounts';
 
@@ -45,9 +45,7 @@ async function play(seed: number, kind: Kind): Promise<Verdict> {
   return new Overlapping(mesh, project, draw).play(STEPS);
 }
 
-it
-  .runIf(thorough)
-  .each(SEEDS.map((seed) => [seed, KINDS[seed % KINDS.length] ?? 'mixed'] as const))(
+it.each(SEEDS.map((seed) => [seed, KINDS[seed % KINDS.length] ?? 'mixed'] as const))(
   'MESHWORK_SEED=%i, %s: no content is lost, no product is stale or foreign, and every difference has a name',
   async (seed, kind) => {
     // What is registered first runs last: after the project has been checked and closed.

@@ -26,7 +26,7 @@ import {
   Sqlite,
   VERSIONED,
 } from '../fixtures/small-projects.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
 
@@ -53,7 +53,7 @@ function jobToApply(p: PlayedProject): string {
   return p.jobsToApply[0] ?? '';
 }
 
-describe.runIf(thorough)('`make` here builds the new version', () => {
+describe('`make` here builds the new version', () => {
   async function expectNewVersion(p: PlayedProject): Promise<void> {
     expect(await p.here.only('make -s; cat app')).toBe('2\nmain\n');
   }
@@ -127,7 +127,7 @@ describe.runIf(thorough)('`make` here builds the new version', () => {
   });
 });
 
-describe.runIf(thorough)('commands at the same time', () => {
+describe('commands at the same time', () => {
   it('commands at the same time leave what one folder does if a long and a short one share a tree', async () => {
     const p = await mesh.project(LETTERS);
     const pairs = [
@@ -223,63 +223,51 @@ describe.runIf(thorough)('commands at the same time', () => {
 });
 
 describe('times, links and folders', () => {
-  it.runIf(thorough)(
-    'a round keeps old times that `touch` and `cp -p` gave here while a command ran',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      const job = await p.start('n1');
-      await job.line('echo 2 > a');
-      await p.here.line('echo old > $KEEP; touch -d @1557014400 b $KEEP; cp -p $KEEP c');
-      await job.end();
-      const times = 'stat -c %Y b c';
-      expect([await p.here.only(times), (await p.run('n2', times)).stdout]).toEqual([
-        '1557014400\n1557014400\n',
-        '1557014400\n1557014400\n',
-      ]);
-    },
-  );
+  it('a round keeps old times that `touch` and `cp -p` gave here while a command ran', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line('echo 2 > a');
+    await p.here.line('echo old > $KEEP; touch -d @1557014400 b $KEEP; cp -p $KEEP c');
+    await job.end();
+    const times = 'stat -c %Y b c';
+    expect([await p.here.only(times), (await p.run('n2', times)).stdout]).toEqual([
+      '1557014400\n1557014400\n',
+      '1557014400\n1557014400\n',
+    ]);
+  });
 
-  it.runIf(thorough)(
-    'a round follows a folder that becomes a link and a folder again, with new modes',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      await p.here.line('mkdir -p d/e; echo 1 > d/e/f; chmod 750 d/e/f');
-      await p.run('n1', 'mv d x; ln -s x d');
-      expect(
-        (await p.run('n2', 'cat d/e/f; rm d; mkdir d; mv x/e d; chmod 700 d/e/f; rmdir x')).stdout,
-      ).toBe('1\n');
-      const { stdout, alone } = await p.run('n1', 'find d x | sort; stat -c %a d/e/f');
-      expect(stdout).toBe(alone.stdout);
-      await p.expectOneFolder();
-    },
-  );
+  it('a round follows a folder that becomes a link and a folder again, with new modes', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line('mkdir -p d/e; echo 1 > d/e/f; chmod 750 d/e/f');
+    await p.run('n1', 'mv d x; ln -s x d');
+    expect(
+      (await p.run('n2', 'cat d/e/f; rm d; mkdir d; mv x/e d; chmod 700 d/e/f; rmdir x')).stdout,
+    ).toBe('1\n');
+    const { stdout, alone } = await p.run('n1', 'find d x | sort; stat -c %a d/e/f');
+    expect(stdout).toBe(alone.stdout);
+    await p.expectOneFolder();
+  });
 
-  it.runIf(thorough)(
-    'a round keeps a file made here in a folder that a command replaces by a file, and shelves that file',
-    async () => {
-      const p = await mesh.project({ ...LETTERS, 'd/f': '1\n' });
-      const job = await p.start('n1');
-      await job.only('rm -r d; echo theirs > d');
-      await p.here.only('echo mine > d/g');
-      expect((await job.end()).changes.conflicts).toEqual(['d']);
-      expect(p.text('d/g')).toBe('mine\n');
-      expect(await p.must('diff', job.id)).toContain('+theirs');
-      await p.expectAlike();
-    },
-  );
+  it('a round keeps a file made here in a folder that a command replaces by a file, and shelves that file', async () => {
+    const p = await mesh.project({ ...LETTERS, 'd/f': '1\n' });
+    const job = await p.start('n1');
+    await job.only('rm -r d; echo theirs > d');
+    await p.here.only('echo mine > d/g');
+    expect((await job.end()).changes.conflicts).toEqual(['d']);
+    expect(p.text('d/g')).toBe('mine\n');
+    expect(await p.must('diff', job.id)).toContain('+theirs');
+    await p.expectAlike();
+  });
 
-  it.runIf(thorough)(
-    'a round keeps a secret whose folder a command deletes, and does not bring the folder back there',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      await p.here.line('mkdir d; echo x > d/x');
-      await p.here.only('echo S=1 > d/.env');
-      expect((await p.run('n1', 'ls -A d')).stdout).toBe('x\n');
-      await p.run('n1', 'rm -r d');
-      const { stdout, alone } = await p.run('n1', 'ls');
-      expect([p.text('d/.env'), p.text('d/x'), stdout]).toEqual(['S=1\n', null, alone.stdout]);
-    },
-  );
+  it('a round keeps a secret whose folder a command deletes, and does not bring the folder back there', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line('mkdir d; echo x > d/x');
+    await p.here.only('echo S=1 > d/.env');
+    expect((await p.run('n1', 'ls -A d')).stdout).toBe('x\n');
+    await p.run('n1', 'rm -r d');
+    const { stdout, alone } = await p.run('n1', 'ls');
+    expect([p.text('d/.env'), p.text('d/x'), stdout]).toEqual(['S=1\n', null, alone.stdout]);
+  });
 
   it('a round deletes on no side what a command, and later the user, lists in .meshworkignore', async () => {
     const p = await mesh.project(LETTERS);
@@ -291,7 +279,7 @@ describe('times, links and folders', () => {
   });
 });
 
-describe.runIf(thorough)('while a command runs', () => {
+describe('while a command runs', () => {
   it('a live command gets an edit made here, and what it writes comes home', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1', LIVE);
@@ -329,67 +317,55 @@ describe.runIf(thorough)('while a command runs', () => {
 });
 
 describe('files that are open for writing', () => {
-  it.runIf(thorough)(
-    'a half-written product waits for its end, and a log comes as it grows',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      const job = await p.start('n1', LIVE);
-      await job.hold('build/x', 'half');
-      await job.hold('run.log', 'one\n');
-      await job.round();
-      expect([p.text('build/x'), p.text('run.log')]).toEqual([null, 'one\n']);
-      await job.hold('run.log', 'two\n');
-      await job.end();
-      expect([p.text('build/x'), p.text('run.log')]).toEqual(['half', 'one\ntwo\n']);
-      await p.expectOneFolder();
-    },
-  );
+  it('a half-written product waits for its end, and a log comes as it grows', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1', LIVE);
+    await job.hold('build/x', 'half');
+    await job.hold('run.log', 'one\n');
+    await job.round();
+    expect([p.text('build/x'), p.text('run.log')]).toEqual([null, 'one\n']);
+    await job.hold('run.log', 'two\n');
+    await job.end();
+    expect([p.text('build/x'), p.text('run.log')]).toEqual(['half', 'one\ntwo\n']);
+    await p.expectOneFolder();
+  });
 
-  it.runIf(thorough)(
-    'a file that is closed only after the last job has ended still comes home',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      const job = await p.start('n1');
-      await job.line('mkdir build');
-      // What a job leaves running is ended with it, so the writer is this process.
-      const descriptor = openSync(join(job.folder, 'build/x'), 'a');
-      writeSync(descriptor, 'half');
-      await job.end();
-      writeSync(descriptor, ' and more');
-      closeSync(descriptor);
-      await p.inFolder(p.one, "printf 'half and more' > build/x");
-      await p.expectOneFolder();
-    },
-  );
+  it('a file that is closed only after the last job has ended still comes home', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line('mkdir build');
+    // What a job leaves running is ended with it, so the writer is this process.
+    const descriptor = openSync(join(job.folder, 'build/x'), 'a');
+    writeSync(descriptor, 'half');
+    await job.end();
+    writeSync(descriptor, ' and more');
+    closeSync(descriptor);
+    await p.inFolder(p.one, "printf 'half and more' > build/x");
+    await p.expectOneFolder();
+  });
 
-  it.runIf(thorough)(
-    'a source that a live job has emptied by opening it comes home once it is closed',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      await p.here.line('echo uncommitted >> a');
-      const job = await p.start('n1', LIVE);
-      await job.hold('a', '');
-      await job.line(': > a');
-      await job.round();
-      expect(p.text('a')).toBe('1\nuncommitted\n');
-      await job.hold('a', 'new\n');
-      await job.close('a');
-      await job.end();
-      await p.expectOneFolder();
-    },
-  );
+  it('a source that a live job has emptied by opening it comes home once it is closed', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line('echo uncommitted >> a');
+    const job = await p.start('n1', LIVE);
+    await job.hold('a', '');
+    await job.line(': > a');
+    await job.round();
+    expect(p.text('a')).toBe('1\nuncommitted\n');
+    await job.hold('a', 'new\n');
+    await job.close('a');
+    await job.end();
+    await p.expectOneFolder();
+  });
 
-  it.runIf(thorough)(
-    'an ignored file that a program here keeps open is there for a command',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      await p.run('n1', 'true');
-      await p.here.hold('build/db', 'x');
-      expect((await p.run('n1', 'cat build/db')).stdout).toBe('x');
-    },
-  );
+  it('an ignored file that a program here keeps open is there for a command', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.run('n1', 'true');
+    await p.here.hold('build/db', 'x');
+    expect((await p.run('n1', 'cat build/db')).stdout).toBe('x');
+  });
 
-  it.runIf(thorough)('a file that is open there is not replaced under its writer', async () => {
+  it('a file that is open there is not replaced under its writer', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1');
     await job.hold('a', '');
@@ -401,23 +377,20 @@ describe('files that are open for writing', () => {
     await p.expectOneFolder();
   });
 
-  it.runIf(thorough)(
-    'a database that a live job keeps open loses whole against the one here, and `apply` brings it whole',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      await (await Sqlite.open(p.here)).close();
-      const job = await p.start('n1', LIVE);
-      const there = await (await Sqlite.open(job)).add(3);
-      await (await (await Sqlite.open(p.here)).add(300)).close();
-      await job.round();
-      expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([300, 3]);
-      await there.kill();
-      await job.end();
-      expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([300, 300]);
-      await p.must('apply', job.id, 'dev.db');
-      expect(await rowsAt(p, p.here)).toBe(3);
-    },
-  );
+  it('a database that a live job keeps open loses whole against the one here, and `apply` brings it whole', async () => {
+    const p = await mesh.project(LETTERS);
+    await (await Sqlite.open(p.here)).close();
+    const job = await p.start('n1', LIVE);
+    const there = await (await Sqlite.open(job)).add(3);
+    await (await (await Sqlite.open(p.here)).add(300)).close();
+    await job.round();
+    expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([300, 3]);
+    await there.kill();
+    await job.end();
+    expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([300, 300]);
+    await p.must('apply', job.id, 'dev.db');
+    expect(await rowsAt(p, p.here)).toBe(3);
+  });
 
   it('a database that a server here keeps open goes there with its -wal, and is not replaced under the server', async () => {
     const p = await mesh.project(LETTERS);
@@ -434,75 +407,63 @@ describe('files that are open for writing', () => {
     expect(await rowsAt(p, p.here)).toBe(205);
   });
 
-  it.runIf(thorough)(
-    'the -journal of a transaction that died there does not roll back what was written here',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      await (await (await Sqlite.open(p.here, 'delete')).add(50)).close();
-      const job = await p.start('n1');
-      const there = await Sqlite.open(job, 'delete');
-      await (await there.run('pragma cache_size=1; begin; update t set x = x || x || x')).kill();
-      await (await (await Sqlite.open(p.here, 'delete')).add(300)).close();
-      expect(job.text('dev.db-journal')).not.toBeNull();
-      await job.end();
-      expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([350, 350]);
-    },
-  );
+  it('the -journal of a transaction that died there does not roll back what was written here', async () => {
+    const p = await mesh.project(LETTERS);
+    await (await (await Sqlite.open(p.here, 'delete')).add(50)).close();
+    const job = await p.start('n1');
+    const there = await Sqlite.open(job, 'delete');
+    await (await there.run('pragma cache_size=1; begin; update t set x = x || x || x')).kill();
+    await (await (await Sqlite.open(p.here, 'delete')).add(300)).close();
+    expect(job.text('dev.db-journal')).not.toBeNull();
+    await job.end();
+    expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([350, 350]);
+  });
 });
 
 describe('the shelf', () => {
-  it.runIf(thorough)(
-    'the shelf holds a file that makes programs run things until `apply`, and the rest comes at once',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      const { job_id: id, changes } = await p.run(
-        'n1',
-        'mkdir .vscode; echo run > .vscode/tasks.json; echo 2 > a',
-      );
-      expect([p.text('.vscode/tasks.json'), p.text('a')]).toEqual([null, '2\n']);
-      expect(changes.held_back).toContain('.vscode/tasks.json');
-      await p.must('apply', id);
-      await p.expectOneFolder();
-    },
-  );
+  it('the shelf holds a file that makes programs run things until `apply`, and the rest comes at once', async () => {
+    const p = await mesh.project(LETTERS);
+    const { job_id: id, changes } = await p.run(
+      'n1',
+      'mkdir .vscode; echo run > .vscode/tasks.json; echo 2 > a',
+    );
+    expect([p.text('.vscode/tasks.json'), p.text('a')]).toEqual([null, '2\n']);
+    expect(changes.held_back).toContain('.vscode/tasks.json');
+    await p.must('apply', id);
+    await p.expectOneFolder();
+  });
 
-  it.runIf(thorough)(
-    'the shelf holds the edit, the commit and the stash of a cancelled job, whose log comes home',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      const job = await p.start('n1');
-      await job.line(
-        'echo half > a; git commit -qam half; echo s > b; git stash -q; echo x > x; echo one > run.log',
-      );
-      await job.round();
-      expect((await job.cancel()).changes.held_back).toEqual(expect.arrayContaining(['a', 'x']));
-      expect([p.text('a'), job.text('a'), p.text('x'), p.text('run.log')]).toEqual([
-        '1\n',
-        '1\n',
-        null,
-        'one\n',
-      ]);
-      expect([await p.log(), await p.here.only('git stash list')]).toEqual([['start'], '']);
-      await p.expectAlike();
-      await p.must('apply', job.id);
-      await p.expectOneFolder();
-    },
-  );
+  it('the shelf holds the edit, the commit and the stash of a cancelled job, whose log comes home', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line(
+      'echo half > a; git commit -qam half; echo s > b; git stash -q; echo x > x; echo one > run.log',
+    );
+    await job.round();
+    expect((await job.cancel()).changes.held_back).toEqual(expect.arrayContaining(['a', 'x']));
+    expect([p.text('a'), job.text('a'), p.text('x'), p.text('run.log')]).toEqual([
+      '1\n',
+      '1\n',
+      null,
+      'one\n',
+    ]);
+    expect([await p.log(), await p.here.only('git stash list')]).toEqual([['start'], '']);
+    await p.expectAlike();
+    await p.must('apply', job.id);
+    await p.expectOneFolder();
+  });
 
-  it.runIf(thorough)(
-    'the shelf holds nothing of a cancelled job that shared its tree with another one, or was live',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      const cancelled = await p.start('n1');
-      const other = await p.start('n1');
-      await cancelled.line('echo 2 > a');
-      await other.line('echo 2 > b');
-      expect((await cancelled.cancel()).notices).not.toEqual([]);
-      await other.end();
-      await p.runCancelled('n1', 'echo 2 > c', LIVE);
-      await p.expectOneFolder();
-    },
-  );
+  it('the shelf holds nothing of a cancelled job that shared its tree with another one, or was live', async () => {
+    const p = await mesh.project(LETTERS);
+    const cancelled = await p.start('n1');
+    const other = await p.start('n1');
+    await cancelled.line('echo 2 > a');
+    await other.line('echo 2 > b');
+    expect((await cancelled.cancel()).notices).not.toEqual([]);
+    await other.end();
+    await p.runCancelled('n1', 'echo 2 > c', LIVE);
+    await p.expectOneFolder();
+  });
 
   it('the shelf overwrites and deletes nothing newer when a cancelled job is applied after the next one', async () => {
     const p = await mesh.project(LETTERS);
@@ -515,108 +476,93 @@ describe('the shelf', () => {
     ]);
   });
 
-  it.runIf(thorough)(
-    'the shelf has `make` build again what cancelled jobs built from sources that wait, and again after `apply`',
-    async () => {
-      const p = await mesh.project(BUILT);
-      const { job_id: id } = await p.runCancelled('n1', 'echo half >> src/a.txt; make -s');
-      expect(p.text('build/app')).toContain('half');
-      await expectFreshBuilds(p, 'here');
-      await p.runCancelled('n1', 'echo new > src/n.txt; make -s');
-      await expectFreshBuilds(p, 'here');
-      await p.cli('apply', id);
-      await expectFreshBuilds(p, 'here');
-      expect(p.text('build/app')).toContain('half');
-    },
-  );
+  it('the shelf has `make` build again what cancelled jobs built from sources that wait, and again after `apply`', async () => {
+    const p = await mesh.project(BUILT);
+    const { job_id: id } = await p.runCancelled('n1', 'echo half >> src/a.txt; make -s');
+    expect(p.text('build/app')).toContain('half');
+    await expectFreshBuilds(p, 'here');
+    await p.runCancelled('n1', 'echo new > src/n.txt; make -s');
+    await expectFreshBuilds(p, 'here');
+    await p.cli('apply', id);
+    await expectFreshBuilds(p, 'here');
+    expect(p.text('build/app')).toContain('half');
+  });
 
-  it.runIf(thorough)(
-    'the shelf holds the deletion of most sources, but not of what a command moves or names',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      const job = await p.start('n1');
-      await job.line('rm a b c old.txt lines.txt; echo 2 > results.txt');
-      expect((await job.end()).changes.held_back.toSorted()).toEqual([
-        'a',
-        'b',
-        'c',
-        'lines.txt',
-        'old.txt',
-      ]);
-      expect([p.text('a'), job.text('a'), p.text('results.txt')]).toEqual(['1\n', '1\n', '2\n']);
-      await p.must('apply', job.id);
-      await p.expectOneFolder();
-      await p.here.line('mkdir d; for i in 1 2 3 4 5 6 7; do echo d$i > d/$i; done');
-      await p.run('n1', 'mv d e');
-      await p.run('n1', 'rm -rf e');
-      await p.expectOneFolder();
-    },
-  );
+  it('the shelf holds the deletion of most sources, but not of what a command moves or names', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line('rm a b c old.txt lines.txt; echo 2 > results.txt');
+    expect((await job.end()).changes.held_back.toSorted()).toEqual([
+      'a',
+      'b',
+      'c',
+      'lines.txt',
+      'old.txt',
+    ]);
+    expect([p.text('a'), job.text('a'), p.text('results.txt')]).toEqual(['1\n', '1\n', '2\n']);
+    await p.must('apply', job.id);
+    await p.expectOneFolder();
+    await p.here.line('mkdir d; for i in 1 2 3 4 5 6 7; do echo d$i > d/$i; done');
+    await p.run('n1', 'mv d e');
+    await p.run('n1', 'rm -rf e');
+    await p.expectOneFolder();
+  });
 
-  it.runIf(thorough)(
-    'the shelf holds the deletions of a live job once they add up to most sources, and `undo` brings back the first ones',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      const job = await p.start('n1', LIVE);
-      for (const names of [
-        ['a', 'b'],
-        ['c', 'old.txt'],
-      ]) {
-        await job.only(`rm ${names.join(' ')}`);
-        await until(`${names} are gone here`, () => names.every((name) => p.text(name) === null));
-      }
-      await job.only('rm lines.txt');
-      await job.round();
-      await job.only('rm results.txt');
-      await job.end();
-      expect([p.text('lines.txt'), p.text('results.txt')]).toEqual([LETTERS['lines.txt'], '0\n']);
-      await p.must('undo', job.id);
-      expect(contentsOf(p.root)).toEqual(contentsOf(p.one));
-    },
-  );
+  it('the shelf holds the deletions of a live job once they add up to most sources, and `undo` brings back the first ones', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1', LIVE);
+    for (const names of [
+      ['a', 'b'],
+      ['c', 'old.txt'],
+    ]) {
+      await job.only(`rm ${names.join(' ')}`);
+      await until(`${names} are gone here`, () => names.every((name) => p.text(name) === null));
+    }
+    await job.only('rm lines.txt');
+    await job.round();
+    await job.only('rm results.txt');
+    await job.end();
+    expect([p.text('lines.txt'), p.text('results.txt')]).toEqual([LETTERS['lines.txt'], '0\n']);
+    await p.must('undo', job.id);
+    expect(contentsOf(p.root)).toEqual(contentsOf(p.one));
+  });
 
-  it.runIf(thorough)(
-    'the shelf lets `undo` bring back overwritten work and keep a later edit, and `apply` do it again, past `git gc`',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      await p.here.line("sed -i 's/^5$/mine/' lines.txt; echo new > u");
-      const line = 'git checkout -q lines.txt; rm u; echo 2 > a; echo x > x; git commit -qam there';
-      const { job_id: id } = await p.run('n1', line);
-      await p.here.line("sed -i 's/^1$/later/' lines.txt; git gc -q --prune=now");
-      await p.must('undo', id);
-      expect(sortedLines(p.text('lines.txt'))).toEqual(expect.arrayContaining(['later', 'mine']));
-      expect([p.text('u'), p.text('a'), p.text('x'), await p.log()]).toEqual([
-        'new\n',
-        '1\n',
-        null,
-        ['start'],
-      ]);
-      await p.expectAlike();
-      await p.here.line('git gc -q --prune=now');
-      await p.must('apply', id);
-      await p.expectOneFolder();
-    },
-  );
+  it('the shelf lets `undo` bring back overwritten work and keep a later edit, and `apply` do it again, past `git gc`', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line("sed -i 's/^5$/mine/' lines.txt; echo new > u");
+    const line = 'git checkout -q lines.txt; rm u; echo 2 > a; echo x > x; git commit -qam there';
+    const { job_id: id } = await p.run('n1', line);
+    await p.here.line("sed -i 's/^1$/later/' lines.txt; git gc -q --prune=now");
+    await p.must('undo', id);
+    expect(sortedLines(p.text('lines.txt'))).toEqual(expect.arrayContaining(['later', 'mine']));
+    expect([p.text('u'), p.text('a'), p.text('x'), await p.log()]).toEqual([
+      'new\n',
+      '1\n',
+      null,
+      ['start'],
+    ]);
+    await p.expectAlike();
+    await p.here.line('git gc -q --prune=now');
+    await p.must('apply', id);
+    await p.expectOneFolder();
+  });
 
-  it.runIf(thorough)(
-    'the shelf gives the loser of a conflict only if `apply` names its path, and `undo` turns that back',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      const job = await p.start('n1');
-      await job.line('echo theirs > a');
-      await p.here.line('echo mine > a');
-      expect((await job.end()).notices.join('\n')).toMatch(/\ba\b/);
-      await p.cli('apply', job.id);
-      expect(p.text('a')).toBe('mine\n');
-      await p.must('apply', job.id, 'a');
-      expect(p.text('a')).toBe('theirs\n');
-      await p.must('undo', job.id);
-      expect(p.text('a')).toBe('mine\n');
-    },
-  );
+  it('the shelf gives the loser of a conflict only if `apply` names its path, and `undo` turns that back', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line('echo theirs > a');
+    await p.here.line('echo mine > a');
+    expect((await job.end()).notices.join('\n')).toMatch(/\ba\b/);
+    await p.cli('apply', job.id);
+    expect(p.text('a')).toBe('mine\n');
+    await p.must('apply', job.id, 'a');
+    expect(p.text('a')).toBe('theirs\n');
+    await p.must('undo', job.id);
+    expect(p.text('a')).toBe('mine\n');
+  });
 });
 
-describe.runIf(thorough)('a tree that changes without a job', () => {
+describe('a tree that changes without a job', () => {
   it('a tree that changes without a job is made whole again after a cleaner deleted its files, and nothing is deleted here', async () => {
     const p = await mesh.project(LETTERS);
     await p.here.line('echo precious > untracked; echo edit >> a');
@@ -675,7 +621,7 @@ describe.runIf(thorough)('a tree that changes without a job', () => {
   });
 });
 
-describe.runIf(thorough)('faults', () => {
+describe('faults', () => {
   it('nothing is deleted there while the folder here is missing, or an empty one is in its place', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1');
@@ -776,7 +722,7 @@ describe.runIf(thorough)('faults', () => {
   });
 });
 
-describe.runIf(thorough)('commits and stashes', () => {
+describe('commits and stashes', () => {
   it('two commits, one after the other, are both in the branch', async () => {
     const p = await mesh.project(LETTERS);
     for (const file of ['a', 'b'])
@@ -880,20 +826,17 @@ describe.runIf(thorough)('commits and stashes', () => {
 });
 
 describe('branches and work trees', () => {
-  it.runIf(thorough)(
-    '`git checkout -` goes back to the branch that was left on the other side',
-    async () => {
-      const p = await mesh.project(LETTERS);
-      await p.run('n1', 'git checkout -q -b side; echo 2 > a; git commit -qam two');
-      await p.here.line('git checkout -q -');
-      const { stdout, alone } = await p.run(
-        'n1',
-        'git checkout -q -; git branch --show-current; git checkout -q --detach; git status',
-      );
-      expect(stdout).toBe(alone.stdout);
-      await p.expectOneFolder();
-    },
-  );
+  it('`git checkout -` goes back to the branch that was left on the other side', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.run('n1', 'git checkout -q -b side; echo 2 > a; git commit -qam two');
+    await p.here.line('git checkout -q -');
+    const { stdout, alone } = await p.run(
+      'n1',
+      'git checkout -q -; git branch --show-current; git checkout -q --detach; git status',
+    );
+    expect(stdout).toBe(alone.stdout);
+    await p.expectOneFolder();
+  });
 
   it('a commit on main goes to main, and the rest waits, if the user has gone to another branch', async () => {
     const p = await mesh.project(LETTERS);
@@ -912,31 +855,28 @@ describe('branches and work trees', () => {
     expect(await p.here.only('git status -s; cat a')).toBe(' M a\nA  x\n2\n3\n');
   });
 
-  it.runIf(thorough)(
-    "a formatter's changes wait if the user has gone to another commit, but not for a new branch",
-    async () => {
-      const p = await mesh.project(LETTERS);
-      await p.here.only(
-        'git checkout -qb other; sed -i s/^1$/other/ lines.txt; git rm -q c; git commit -qam o; git checkout -q main',
-      );
-      const job = await p.start('n1');
-      await job.only('sed -i s/^9$/fmt/ lines.txt; echo fmt > c');
-      await p.here.only('git checkout -q other');
-      await mesh.roundsPass();
-      await job.end();
-      expect(await p.here.only('git status -sb; git checkout -q main')).toBe('## other\n');
-      await p.must('apply', job.id);
-      expect(p.text('c')).toBe('fmt\n');
-      const next = await p.start('n1');
-      await next.only('echo fmt > b');
-      await p.here.only('git checkout -qb new');
-      await next.end();
-      expect(p.text('b')).toBe('fmt\n');
-    },
-  );
+  it("a formatter's changes wait if the user has gone to another commit, but not for a new branch", async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.only(
+      'git checkout -qb other; sed -i s/^1$/other/ lines.txt; git rm -q c; git commit -qam o; git checkout -q main',
+    );
+    const job = await p.start('n1');
+    await job.only('sed -i s/^9$/fmt/ lines.txt; echo fmt > c');
+    await p.here.only('git checkout -q other');
+    await mesh.roundsPass();
+    await job.end();
+    expect(await p.here.only('git status -sb; git checkout -q main')).toBe('## other\n');
+    await p.must('apply', job.id);
+    expect(p.text('c')).toBe('fmt\n');
+    const next = await p.start('n1');
+    await next.only('echo fmt > b');
+    await p.here.only('git checkout -qb new');
+    await next.end();
+    expect(p.text('b')).toBe('fmt\n');
+  });
 });
 
-describe.runIf(thorough)('git at work', () => {
+describe('git at work', () => {
   const CLASH =
     'git checkout -qb side; echo side > a; git commit -qam side; git checkout -q main; echo main | tee a > b; git commit -qam main';
 
@@ -997,7 +937,7 @@ describe.runIf(thorough)('git at work', () => {
   });
 });
 
-describe.runIf(thorough)('build folders', () => {
+describe('build folders', () => {
   it('build folders stay with their platform, also if one is deleted, while reports and logs travel', async () => {
     const p = await mesh.project(BUILT);
     await p.here.line('make -s');

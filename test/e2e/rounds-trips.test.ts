@@ -5,7 +5,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { gitEnvironment, gitRunner } from '../fixtures/git-repositories.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { type Counted, RelayAbandoned, VirtualLink } from '../fixtures/virtual-link.ts';
 
 const LINKS_MAX = 3;
@@ -104,7 +103,7 @@ async function fewestTrips(enough: number, count: () => Promise<Counted>): Promi
   }
 }
 
-describe.skipIf(!thorough || lacks('make'))('round trips', () => {
+describe.skipIf(lacks('make'))('round trips', () => {
   beforeAll(startLink);
   afterAll(() => link.stop());
 

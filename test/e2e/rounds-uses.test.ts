@@ -15,7 +15,7 @@ import { ownPort } from '../fixtures/own-port.ts';
 import type { PlayedProject, ProjectFiles } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { LETTERS, rowsAt, Sqlite } from '../fixtures/small-projects.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 import { quoted } from '../fixtures/step-shell.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac', 'apart']);
@@ -36,7 +36,7 @@ build/%.o: %.c
 };
 const NEW_VERSION = "echo 'int version = 2;' > version.c";
 
-describe.runIf(thorough)('builds', () => {
+describe('builds', () => {
   it('builds are not replaced by those of a node that began before an edit and ends last', async () => {
     const p = await mesh.project(C);
     const slow = await p.start('n1');
@@ -105,7 +105,7 @@ describe.runIf(thorough)('builds', () => {
   });
 });
 
-describe.runIf(thorough)('commands that overlap', () => {
+describe('commands that overlap', () => {
   it('`apply` of a command that timed out overwrites and deletes nothing that the next one wrote', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1', { timeout_ms: PATIENT_LIMIT_S * 1000 });
@@ -202,7 +202,7 @@ describe.runIf(thorough)('commands that overlap', () => {
   });
 });
 
-describe.runIf(thorough)('a node that shows the project by a link', () => {
+describe('a node that shows the project by a link', () => {
   it('a node that shows the project by a link keeps the edits and commits that somebody made in its tree for `apply`', async () => {
     const p = await mesh.project(LETTERS);
     await p.run('apart', 'true');
@@ -217,7 +217,7 @@ describe.runIf(thorough)('a node that shows the project by a link', () => {
   });
 });
 
-describe.runIf(thorough)('hard links', () => {
+describe('hard links', () => {
   it('hard links that were made here are one file there, or the command does not run there', async () => {
     const p = await mesh.project(LETTERS);
     await p.here.line('ln a twin');
@@ -235,7 +235,7 @@ describe.runIf(thorough)('hard links', () => {
   });
 });
 
-describe.runIf(thorough)('a disk here that ignores case', () => {
+describe('a disk here that ignores case', () => {
   const BOOT = { 'boot.c': 'c\n', 'boot.S': 'source\n', '.gitignore': '*.log\n' };
   const isSkipped = lacksCaselessDisk();
 
@@ -265,7 +265,7 @@ describe.runIf(thorough)('a disk here that ignores case', () => {
   );
 });
 
-describe.runIf(thorough)('`undo`', () => {
+describe('`undo`', () => {
   const TEN_LINES = Array.from({ length: 10 }, (_, at) => `line  ${at}\n`).join('');
   const SOURCES: ProjectFiles = {
     ...LETTERS,
@@ -320,7 +320,7 @@ describe.runIf(thorough)('`undo`', () => {
   });
 });
 
-describe.runIf(thorough)('`diff`', () => {
+describe('`diff`', () => {
   it('`diff` shows the last job that changed sources, without its products, as a patch that git takes back', async () => {
     const p = await mesh.project(LETTERS);
     const { job_id: earlier } = await p.run('n1', 'echo earlier > c');
@@ -335,7 +335,7 @@ describe.runIf(thorough)('`diff`', () => {
   });
 });
 
-describe.runIf(thorough)('commands that keep running', () => {
+describe('commands that keep running', () => {
   it('`tail -f` here follows a log that is written there', async () => {
     const p = await mesh.project({ ...LETTERS, 'run.log': 'old\n' });
     const tail = startProgram('tail', ['-f', 'run.log'], { cwd: p.root });
@@ -387,7 +387,7 @@ describe.runIf(thorough)('commands that keep running', () => {
   });
 });
 
-describe.runIf(thorough)('private trees', () => {
+describe('private trees', () => {
   it('--clean sees no ignored files, brings its changes home, and leaves the shared tree as it is', async () => {
     const p = await mesh.project(LETTERS);
     const other = await p.start('n1');
@@ -451,7 +451,7 @@ describe.runIf(thorough)('private trees', () => {
   );
 });
 
-describe.runIf(thorough)('what a command on a node cannot do to this machine', () => {
+describe('what a command on a node cannot do to this machine', () => {
   const write = (paths: readonly string[]): string =>
     `for f in ${paths.join(' ')}; do mkdir -p "$(dirname $f)"; echo '# there' > $f; done`;
   const UNLESS_NAMED = [

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { run, TestMesh, until, type Ran, type RunOptions } from '../fixtures/nodes.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 
 /** `run --auto`, as a coding agent's hook calls it. */
 const SLOTS = 2;
@@ -33,20 +33,17 @@ const told = ({ code, stdout, stderr }: Ran) => ({
 });
 
 describe('what is not heavy', () => {
-  it.runIf(thorough)(
-    'a command of `run --auto` that is not heavy runs as a child of the caller, with its streams, directory and exit code',
-    async () => {
-      const ran = await auto('echo "$PPID $MESHWORK_JOB_ID"; pwd; cat; exit 7', {
-        input: 'typed',
-        env: { X: '1' },
-      });
-      expect(told(ran)).toEqual({
-        code: 7,
-        out: expect.stringMatching(/^\d+ \n.*\/app\ntyped$/),
-        said: '',
-      });
-    },
-  );
+  it('a command of `run --auto` that is not heavy runs as a child of the caller, with its streams, directory and exit code', async () => {
+    const ran = await auto('echo "$PPID $MESHWORK_JOB_ID"; pwd; cat; exit 7', {
+      input: 'typed',
+      env: { X: '1' },
+    });
+    expect(told(ran)).toEqual({
+      code: 7,
+      out: expect.stringMatching(/^\d+ \n.*\/app\ntyped$/),
+      said: '',
+    });
+  });
 
   it('a command of `run --auto` that is not heavy ends as its signal says', async () => {
     expect((await auto('kill -TERM $$')).code).toBe(143);
@@ -54,55 +51,47 @@ describe('what is not heavy', () => {
 });
 
 describe('a heavy command', () => {
-  it.runIf(thorough)(
-    'a heavy command is a job, and adds nothing to its output in a pipe',
-    async () => {
-      const ran = told(await auto('make', { input: 'given' }));
-      expect(ran).toMatchObject({
-        code: 0,
-        out: expect.stringMatching(/^made in job \w{26}\ngiven$/),
-      });
-      expect(ran.said).toBe('');
-      const failed = told(await auto('make', { cwd: project('failing', 'all:\n\t@exit 3\n') }));
-      expect(failed).toMatchObject({
-        code: 2,
-        said: expect.stringMatching(/^make: .*Error 3\n(?:meshwork: this failed on tower.*\n)?$/),
-      });
-    },
-  );
+  it('a heavy command is a job, and adds nothing to its output in a pipe', async () => {
+    const ran = told(await auto('make', { input: 'given' }));
+    expect(ran).toMatchObject({
+      code: 0,
+      out: expect.stringMatching(/^made in job \w{26}\ngiven$/),
+    });
+    expect(ran.said).toBe('');
+    const failed = told(await auto('make', { cwd: project('failing', 'all:\n\t@exit 3\n') }));
+    expect(failed).toMatchObject({
+      code: 2,
+      said: expect.stringMatching(/^make: .*Error 3\n(?:meshwork: this failed on tower.*\n)?$/),
+    });
+  });
 
-  it.runIf(thorough)(
-    'a heavy command tells a pipe of conflicts and held changes in one line, which says where to read all',
-    async () => {
-      const gate = mesh.folder('gate');
-      const cwd = project('clash', 'all:\n\t@echo there > a.txt; echo x > .envrc; perl gate.pl\n');
-      // A script of sh that wrote outside the project would keep the command here.
-      writeFileSync(
-        join(cwd, 'gate.pl'),
-        `open F, '>${gate}/began'; select undef, undef, undef, 0.05 until -e '${gate}/go';`,
-      );
-      writeFileSync(join(cwd, 'a.txt'), 'first\n');
-      const desk = mesh.node('desk');
-      desk.setFacts({ cpu_percent: 99 });
-      const explained = async () =>
-        (await desk.run(['explain', '--', 'make'], { cwd })).stdout.toString();
-      await until('the other node is the best', async () =>
-        (await explained()).includes('> tower'),
-      );
-      const running = auto('make', { cwd });
-      await until('the command has written', () => existsSync(join(gate, 'began')));
-      desk.setFacts({});
-      writeFileSync(join(cwd, 'a.txt'), 'here\n');
-      writeFileSync(join(gate, 'go'), '');
-      const { said } = told(await running);
-      const line =
-        /^meshwork: 1 conflict and 1 change held back \(a\.txt, \.envrc\): `meshwork wait (\w+)` says more\n$/;
-      expect(said).toMatch(line);
-      expect(told(await desk.run(['wait', line.exec(said)?.[1] ?? ''])).said).toMatch(
-        /^(?=[^]*a\.txt)(?=[^]*\.envrc)/,
-      );
-    },
-  );
+  it('a heavy command tells a pipe of conflicts and held changes in one line, which says where to read all', async () => {
+    const gate = mesh.folder('gate');
+    const cwd = project('clash', 'all:\n\t@echo there > a.txt; echo x > .envrc; perl gate.pl\n');
+    // A script of sh that wrote outside the project would keep the command here.
+    writeFileSync(
+      join(cwd, 'gate.pl'),
+      `open F, '>${gate}/began'; select undef, undef, undef, 0.05 until -e '${gate}/go';`,
+    );
+    writeFileSync(join(cwd, 'a.txt'), 'first\n');
+    const desk = mesh.node('desk');
+    desk.setFacts({ cpu_percent: 99 });
+    const explained = async () =>
+      (await desk.run(['explain', '--', 'make'], { cwd })).stdout.toString();
+    await until('the other node is the best', async () => (await explained()).includes('> tower'));
+    const running = auto('make', { cwd });
+    await until('the command has written', () => existsSync(join(gate, 'began')));
+    desk.setFacts({});
+    writeFileSync(join(cwd, 'a.txt'), 'here\n');
+    writeFileSync(join(gate, 'go'), '');
+    const { said } = told(await running);
+    const line =
+      /^meshwork: 1 conflict and 1 change held back \(a\.txt, \.envrc\): `meshwork wait (\w+)` says more\n$/;
+    expect(said).toMatch(line);
+    expect(told(await desk.run(['wait', line.exec(said)?.[1] ?? ''])).said).toMatch(
+      /^(?=[^]*a\.txt)(?=[^]*\.envrc)/,
+    );
+  });
 
   it('a heavy command passes the queue where MESHWORK=off says so', async () => {
     expect(told(await auto('make', { env: { MESHWORK: 'off' } }))).toEqual({
@@ -128,32 +117,29 @@ describe('a heavy command', () => {
     );
   });
 
-  it.runIf(thorough)(
-    'a heavy command waits its turn: of twelve sessions at once, no node runs more than it has slots',
-    async () => {
-      const seen = mesh.folder('seen');
-      mkdirSync(seen, { recursive: true });
-      // Each leaves how many there were on its node when it began, itself included.
-      const line = `f=${seen}/$$(basename "$$MESHWORK_HOME"); mkdir -p $$f; echo $$$$ > $$f/$$$$.on; ls $$f | grep -c on > ${seen}/count.$$$$; sleep ${sized(10, 0.3)}; rm $$f/$$$$.on`;
-      const suite = project('suite', `test:\n\t@${line}\n`);
-      const all = await Promise.all(
-        Array.from({ length: 12 }, (_, at) =>
-          auto('make test', { cwd: suite, env: { CLAUDE_CODE_SESSION_ID: `session-${at}` } }),
-        ),
-      );
-      expect(
-        all.map(({ code, stderr }) => [code, stderr.toString()]).filter(([code]) => code !== 0),
-      ).toEqual([]);
-      const counts = readdirSync(seen)
-        .filter((name) => name.startsWith('count.'))
-        .map((name) => Number(readFileSync(join(seen, name), 'utf8')));
-      expect(counts).toHaveLength(12);
-      expect(Math.max(...counts)).toBeLessThanOrEqual(SLOTS);
-    },
-  );
+  it('a heavy command waits its turn: of twelve sessions at once, no node runs more than it has slots', async () => {
+    const seen = mesh.folder('seen');
+    mkdirSync(seen, { recursive: true });
+    // Each leaves how many there were on its node when it began, itself included.
+    const line = `f=${seen}/$$(basename "$$MESHWORK_HOME"); mkdir -p $$f; echo $$$$ > $$f/$$$$.on; ls $$f | grep -c on > ${seen}/count.$$$$; sleep ${sized(10, 0.3)}; rm $$f/$$$$.on`;
+    const suite = project('suite', `test:\n\t@${line}\n`);
+    const all = await Promise.all(
+      Array.from({ length: 12 }, (_, at) =>
+        auto('make test', { cwd: suite, env: { CLAUDE_CODE_SESSION_ID: `session-${at}` } }),
+      ),
+    );
+    expect(
+      all.map(({ code, stderr }) => [code, stderr.toString()]).filter(([code]) => code !== 0),
+    ).toEqual([]);
+    const counts = readdirSync(seen)
+      .filter((name) => name.startsWith('count.'))
+      .map((name) => Number(readFileSync(join(seen, name), 'utf8')));
+    expect(counts).toHaveLength(12);
+    expect(Math.max(...counts)).toBeLessThanOrEqual(SLOTS);
+  });
 });
 
-describe.runIf(thorough)('a command whose earlier runs took much memory', () => {
+describe('a command whose earlier runs took much memory', () => {
   /** Takes 300 MiB for as long as the file `hold` is there, at least until that was noticed. */
   const HUNGRY = `const held = Buffer.alloc(300 << 20, 1); const { existsSync, writeFileSync } = require('node:fs');
 writeFileSync('began.' + process.pid, ''); const startMs = Date.now();

@@ -2,7 +2,6 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /** What `run` keeps of the output of a command, and how it explains a refusal or a wait. */
 const LOG_BYTES_MAX = 2 * 1024 * 1024;
@@ -42,7 +41,7 @@ const atTerminal = (...args: readonly string[]) => {
   });
 };
 
-it.runIf(thorough)('what still writes when the command has ended is not cut off', async () => {
+it('what still writes when the command has ended is not cut off', async () => {
   const ran = await run(
     'run',
     '--on',
@@ -54,7 +53,7 @@ it.runIf(thorough)('what still writes when the command has ended is not cut off'
   expect([ran.code, ran.stdout.toString()]).toEqual([0, lines]);
 });
 
-it.runIf(thorough)('the bound of a log holds for a command in the foreground, too', async () => {
+it('the bound of a log holds for a command in the foreground, too', async () => {
   const ran = await run('run', '--on', 'there', '--', 'head -c 20000000 /dev/zero');
   expect([ran.code, ran.stdout.byteLength]).toEqual([0, 20_000_000]);
   const jobs = join(mesh.node('there').home, 'jobs');
@@ -68,7 +67,7 @@ it.runIf(thorough)('the bound of a log holds for a command in the foreground, to
   await until('the log is within its bound', () => bytes() < LOG_BYTES_MAX + 256 * 1024);
 });
 
-it.runIf(thorough)('a variable that a node does not take is a reason against it', async () => {
+it('a variable that a node does not take is a reason against it', async () => {
   const taken = await run('run', '--on', 'there', '--env', 'MODE=fast', '--', 'echo "$MODE"');
   expect([taken.code, taken.stdout.toString()]).toEqual([0, 'fast\n']);
   const ran = await run('run', '--on', 'there', '--env', 'FOO=1', '--', 'true');
@@ -78,7 +77,7 @@ it.runIf(thorough)('a variable that a node does not take is a reason against it'
   ]);
 });
 
-it.runIf(thorough)('a folder in no project is told as such, with what to do', async () => {
+it('a folder in no project is told as such, with what to do', async () => {
   const ran = await mesh.node('here').run(['run', '--on', 'there', '--', 'true'], { cwd: folder });
   expect([ran.code, ran.stderr.toString()]).toEqual([
     125,
@@ -86,29 +85,26 @@ it.runIf(thorough)('a folder in no project is told as such, with what to do', as
   ]);
 });
 
-it.runIf(thorough)('explain has one estimate in seconds, and calls a score a score', async () => {
+it('explain has one estimate in seconds, and calls a score a score', async () => {
   const text = (await run('explain', '--', 'make')).stdout.toString();
   expect(text).toMatch(/^takes +about [\d.]+ (s|min) here/m);
   expect(text).toMatch(/ done in about [\d.]+/);
 });
 
-it.runIf(thorough)(
-  'a terminal shows why a command waits, and the bytes of the command as they are',
-  async () => {
-    const { nodes } = JSON.parse((await run('status', '--json')).stdout.toString()) as {
-      nodes: { cores: number }[];
-    };
-    const all = ['run', '--local', '--cpus', String(nodes[0]?.cores), '--'];
-    const first = mesh
-      .node('here')
-      .start([...all, 'echo up; read line'], { cwd: '/', input: 'pipe' });
-    await until('it runs', () => first.stdoutSoFar().toString() === 'up\n');
-    const waiting = atTerminal(...all, String.raw`stty -onlcr; printf "abc\ndef"`);
-    await until('the terminal says why', () =>
-      /queue|waits|cpus/.test(waiting.stdoutSoFar().toString()),
-    );
-    first.child.stdin?.end('\n');
-    await first.done;
-    expect((await waiting.done).stdout.toString()).toContain('abc\ndef');
-  },
-);
+it('a terminal shows why a command waits, and the bytes of the command as they are', async () => {
+  const { nodes } = JSON.parse((await run('status', '--json')).stdout.toString()) as {
+    nodes: { cores: number }[];
+  };
+  const all = ['run', '--local', '--cpus', String(nodes[0]?.cores), '--'];
+  const first = mesh
+    .node('here')
+    .start([...all, 'echo up; read line'], { cwd: '/', input: 'pipe' });
+  await until('it runs', () => first.stdoutSoFar().toString() === 'up\n');
+  const waiting = atTerminal(...all, String.raw`stty -onlcr; printf "abc\ndef"`);
+  await until('the terminal says why', () =>
+    /queue|waits|cpus/.test(waiting.stdoutSoFar().toString()),
+  );
+  first.child.stdin?.end('\n');
+  await first.done;
+  expect((await waiting.done).stdout.toString()).toContain('abc\ndef');
+});

@@ -7,7 +7,6 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { CLI, cleanEnv, startProgram, TestMesh } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 import { Tmux } from '../fixtures/tmux.ts';
 
@@ -82,18 +81,13 @@ describe.each(['--tty', '--no-tty'])('the line that says where a command ran wit
     [String.raw`printf "one\ntwo\n\e[2A"`, ['one', 'two']],
   ];
 
-  it.runIf(thorough || flag === '--tty')(
-    'the line that says where a command ran follows any end of its output on the next row',
-    async () => {
-      const line = ENDINGS.map(([command]) => `mw run --on tower ${flag} -- '${command}'`).join(
-        '\n',
-      );
-      expect(await rowsOf(line)).toEqual(ENDINGS.flatMap(([, rows]) => [...rows, RAN]));
-    },
-  );
+  it('the line that says where a command ran follows any end of its output on the next row', async () => {
+    const line = ENDINGS.map(([command]) => `mw run --on tower ${flag} -- '${command}'`).join('\n');
+    expect(await rowsOf(line)).toEqual(ENDINGS.flatMap(([, rows]) => [...rows, RAN]));
+  });
 });
 
-describe.runIf(thorough)('a line of progress', () => {
+describe('a line of progress', () => {
   it('a line of progress stands below the unfinished line of a command whose changes come back', async () => {
     const lock = join(project, '.git/index.lock');
     const command = `echo 1 > r.txt; git add r.txt; printf "RESULT 42"; ./pass-gate`;
@@ -131,7 +125,7 @@ describe.runIf(thorough)('a line of progress', () => {
   );
 });
 
-describe.runIf(thorough)("meshwork's lines begin on a row of their own", () => {
+describe("meshwork's lines begin on a row of their own", () => {
   it("meshwork's lines begin on a row of their own after output that a pipe has brought to the terminal, and leave no empty row if it has not", async () => {
     const run = `mw run --on tower -- 'printf abc; ./pass-gate'`;
     const tmux = await begin(`${run} | cat; ${run} | cat >/dev/null`);

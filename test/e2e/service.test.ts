@@ -21,7 +21,6 @@ import { barePath } from '../fixtures/bare-machine.ts';
 import { isLacking } from '../fixtures/needs.ts';
 import { CLI, until, type StatusJson } from '../fixtures/nodes.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /**
  * A node that starts with its machine, from `service install` to `leave --purge`: each test goes on
@@ -77,14 +76,11 @@ function accountFor(open: () => Promise<ServiceAccount | null>) {
 }
 
 describe.each([
-  { manager: 'a stand-in for systemd', open: mockedAccount, isSkipped: isReal && !thorough },
+  { manager: 'a stand-in for systemd', open: mockedAccount, isSkipped: false },
   { manager: 'a real systemd', open: realAccount, isSkipped: !isReal },
 ])('with $manager', ({ open, isSkipped }) => {
   if (isSkipped) {
-    it.skip(
-      isReal ? 'the short run tries only the real systemd' : 'these tests need a systemd that runs',
-      () => undefined,
-    );
+    it.skip('these tests need a systemd that runs', () => undefined);
     return;
   }
   const { mw, run, path } = accountFor(open);
@@ -135,94 +131,79 @@ describe.each([
     expect(await json('service', 'install')).toMatchObject({ changed: false, daemon_pid: before });
   });
 
-  it.runIf(thorough)(
-    'the service restarts with other flags, and comes back when the daemon is killed; the job survives both',
-    async () => {
-      const before = await pid();
-      await must('restart', '--slots', '2');
-      const restarted = await pid();
-      expect(restarted).not.toBe(before);
-      expect(await slots()).toBe(2);
-      await run('kill', '-KILL', String(restarted));
-      await until(
-        'another daemon runs',
-        async () => ![restarted, null].includes((await pid()) as number | null),
-      );
-      await until('it answers', async () => (await mw('status')).code === 0);
-      writeFileSync(path('gate'), '');
-      expect((await mw('wait', service.job)).code).toBe(7);
-      expect(await slots()).toBe(2);
-    },
-  );
+  it('the service restarts with other flags, and comes back when the daemon is killed; the job survives both', async () => {
+    const before = await pid();
+    await must('restart', '--slots', '2');
+    const restarted = await pid();
+    expect(restarted).not.toBe(before);
+    expect(await slots()).toBe(2);
+    await run('kill', '-KILL', String(restarted));
+    await until(
+      'another daemon runs',
+      async () => ![restarted, null].includes((await pid()) as number | null),
+    );
+    await until('it answers', async () => (await mw('status')).code === 0);
+    writeFileSync(path('gate'), '');
+    expect((await mw('wait', service.job)).code).toBe(7);
+    expect(await slots()).toBe(2);
+  });
 
-  it.runIf(thorough)(
-    'the service keeps a new name, whether it is given while the daemon runs or is down',
-    async () => {
-      await must('rename', 'first');
-      await must('down');
-      expect(await must('up')).toContain('started: first');
-      await must('down');
-      await must('rename', 'second');
-      expect(readFileSync(service.file, 'utf8')).toContain('second');
-      expect(await must('up')).toContain('started: second');
-    },
-  );
+  it('the service keeps a new name, whether it is given while the daemon runs or is down', async () => {
+    await must('rename', 'first');
+    await must('down');
+    expect(await must('up')).toContain('started: first');
+    await must('down');
+    await must('rename', 'second');
+    expect(readFileSync(service.file, 'utf8')).toContain('second');
+    expect(await must('up')).toContain('started: second');
+  });
 
-  it.runIf(thorough)(
-    'the service follows an upgrade that puts the program elsewhere, as version managers do',
-    async () => {
-      const elsewhere = path('v2/dist');
-      cpSync(dirname(CLI), elsewhere, { recursive: true });
-      cpSync(join(dirname(CLI), '../package.json'), path('v2/package.json'));
-      symlinkSync(resolve('node_modules'), path('v2/node_modules'));
-      expect(await json('service')).toMatchObject({ runs_this_program: true });
-      const ran = await run(
-        process.execPath,
-        join(elsewhere, 'cli.js'),
-        '--home',
-        path('node'),
-        'restart',
-      );
-      expect(ran.code).toBe(0);
-      expect(readFileSync(service.file, 'utf8')).toContain(elsewhere);
-      expect(await json('service')).toMatchObject({ runs_this_program: false });
-      await must('down');
-      rmSync(path('v2'), { recursive: true });
-      await must('up');
-      expect(await json('service')).toMatchObject({ runs_this_program: true, running: true });
-    },
-  );
+  it('the service follows an upgrade that puts the program elsewhere, as version managers do', async () => {
+    const elsewhere = path('v2/dist');
+    cpSync(dirname(CLI), elsewhere, { recursive: true });
+    cpSync(join(dirname(CLI), '../package.json'), path('v2/package.json'));
+    symlinkSync(resolve('node_modules'), path('v2/node_modules'));
+    expect(await json('service')).toMatchObject({ runs_this_program: true });
+    const ran = await run(
+      process.execPath,
+      join(elsewhere, 'cli.js'),
+      '--home',
+      path('node'),
+      'restart',
+    );
+    expect(ran.code).toBe(0);
+    expect(readFileSync(service.file, 'utf8')).toContain(elsewhere);
+    expect(await json('service')).toMatchObject({ runs_this_program: false });
+    await must('down');
+    rmSync(path('v2'), { recursive: true });
+    await must('up');
+    expect(await json('service')).toMatchObject({ runs_this_program: true, running: true });
+  });
 
-  it.runIf(thorough)(
-    'the service stays down after `down`, which says when it starts again, and `up` starts it',
-    async () => {
-      expect(await must('down')).toMatch(/starts it again at the next (boot|login)/);
-      expect(await json('service')).toMatchObject({
-        enabled: true,
-        running: false,
-        daemon_pid: null,
-      });
-      const up = await json('up');
-      expect(up).toMatchObject({ started: true, daemon_pid: await pid() });
-    },
-  );
+  it('the service stays down after `down`, which says when it starts again, and `up` starts it', async () => {
+    expect(await must('down')).toMatch(/starts it again at the next (boot|login)/);
+    expect(await json('service')).toMatchObject({
+      enabled: true,
+      running: false,
+      daemon_pid: null,
+    });
+    const up = await json('up');
+    expect(up).toMatchObject({ started: true, daemon_pid: await pid() });
+  });
 
-  it.runIf(thorough)(
-    'the service says why it cannot start, and does not keep the flags that were to blame',
-    async () => {
-      await must('down');
-      const server = createServer();
-      await new Promise<void>((ready) => server.listen(0, '127.0.0.1', ready));
-      const { port } = server.address() as { readonly port: number };
-      expect(await refused('up', '--listen', `127.0.0.1:${port}`)).toContain('[port_in_use]');
-      expect(await json('service')).toMatchObject({ running: false });
-      await must('up');
-      expect(JSON.stringify((await json('status'))['nodes'])).not.toContain(String(port));
-      server.close();
-    },
-  );
+  it('the service says why it cannot start, and does not keep the flags that were to blame', async () => {
+    await must('down');
+    const server = createServer();
+    await new Promise<void>((ready) => server.listen(0, '127.0.0.1', ready));
+    const { port } = server.address() as { readonly port: number };
+    expect(await refused('up', '--listen', `127.0.0.1:${port}`)).toContain('[port_in_use]');
+    expect(await json('service')).toMatchObject({ running: false });
+    await must('up');
+    expect(JSON.stringify((await json('status'))['nodes'])).not.toContain(String(port));
+    server.close();
+  });
 
-  it.runIf(thorough)('the service keeps a unit that somebody changed, until --force', async () => {
+  it('the service keeps a unit that somebody changed, until --force', async () => {
     appendFileSync(service.file, '# mine\n');
     expect(await refused('service', 'install')).toMatch(/was changed by hand.*--force/);
     expect(await refused('restart', '--slots', '4')).toContain('was changed by hand');
@@ -233,33 +214,27 @@ describe.each([
     expect(readFileSync(service.file, 'utf8')).not.toContain('# mine');
   });
 
-  it.runIf(thorough)(
-    'the service leaves the daemon running when it is uninstalled, and nothing else',
-    async () => {
-      const before = await pid();
-      const { daemon_pid: after } = await json('service', 'uninstall');
-      expect(after).not.toBe(before);
-      expect(await json('status')).toMatchObject({ daemon_pid: after });
-      expect(await slots()).toBe(2);
-      expect(existsSync(service.file)).toBe(false);
-      expect(await json('service')).toMatchObject({ installed: false });
-      expect(await json('service', 'uninstall')).toMatchObject({ removed: false });
-    },
-  );
+  it('the service leaves the daemon running when it is uninstalled, and nothing else', async () => {
+    const before = await pid();
+    const { daemon_pid: after } = await json('service', 'uninstall');
+    expect(after).not.toBe(before);
+    expect(await json('status')).toMatchObject({ daemon_pid: after });
+    expect(await slots()).toBe(2);
+    expect(existsSync(service.file)).toBe(false);
+    expect(await json('service')).toMatchObject({ installed: false });
+    expect(await json('service', 'uninstall')).toMatchObject({ removed: false });
+  });
 
-  it.runIf(thorough)(
-    'the service goes with the node, and changes by hand are kept in a copy',
-    async () => {
-      await must('service', 'install');
-      appendFileSync(service.file, '# mine\n');
-      const [, copy = ''] = /its text is kept in (.+)/.exec(await must('leave', '--purge')) ?? [];
-      expect(readFileSync(copy, 'utf8')).toContain('# mine');
-      expect([existsSync(service.file), existsSync(path('node'))]).toEqual([false, false]);
-    },
-  );
+  it('the service goes with the node, and changes by hand are kept in a copy', async () => {
+    await must('service', 'install');
+    appendFileSync(service.file, '# mine\n');
+    const [, copy = ''] = /its text is kept in (.+)/.exec(await must('leave', '--purge')) ?? [];
+    expect(readFileSync(copy, 'utf8')).toContain('# mine');
+    expect([existsSync(service.file), existsSync(path('node'))]).toEqual([false, false]);
+  });
 });
 
-describe.runIf(thorough)('where the service manager or its folder cannot be reached', () => {
+describe('where the service manager or its folder cannot be reached', () => {
   const { mw, alone, locked, unstartable, path } = accountFor(mockedAccount);
 
   it('without a service manager, no service is installed, and a line for cron says what to do instead', async () => {

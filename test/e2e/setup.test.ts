@@ -12,7 +12,6 @@ import { join, resolve } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { CLI, type Ran, run, startProgram } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { readTree, temporaryFolders, writeTree } from '../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -37,7 +36,7 @@ const said = ({ code, stdout, stderr }: Ran): string =>
   `${code}: ${stdout.toString()}${stderr.toString()}`;
 
 describe.each(['claude', 'codex'])('setup %s', (agent) => {
-  it.runIf(thorough)('`setup` is refused for a node that the agent would not reach', async () => {
+  it('`setup` is refused for a node that the agent would not reach', async () => {
     const before = readTree(home);
     const { MESHWORK_HOME: _, ...others } = env;
     const ran = await run(join(home, 'node'), ['setup', agent, '--yes'], { env: others });
@@ -53,34 +52,31 @@ describe.each(['claude', 'codex'])('setup %s', (agent) => {
     expect(readTree(home)).toEqual(before);
   });
 
-  it.runIf(thorough)(
-    '`setup --yes` changes the settings and tries the hook, and all can be taken out again',
-    async () => {
-      const before = readTree(home);
-      expect(said(await setup(agent, '--yes'))).toMatch(
-        /^0: [^]* is set up, and a test shows that it works/,
-      );
-      expect(said(await setup(agent))).toMatch(/^0: .* is set up already/);
-      const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
-      const { checks } = JSON.parse(stdout.toString()) as {
-        checks: { name: string; found: string }[];
-      };
-      const name = agent === 'claude' ? 'Claude Code' : 'Codex';
-      expect(checks.filter((check) => check.name === name).map(({ found }) => found)).toEqual([
-        agent === 'claude'
-          ? 'has its heavy commands wait for a slot'
-          : 'Codex runs a new hook only once you trust it: type `/hooks` there',
-      ]);
-      // Neither of them started a node.
-      expect(existsSync(join(home, 'node/identity'))).toBe(false);
-      expect(said(await setup(agent, '--remove', '--yes'))).toMatch(
-        /^0: [^]*no longer has anything of meshwork/,
-      );
-      expect(readTree(home)).toEqual(before);
-      expect(existsSync(join(home, '.claude/skills'))).toBe(false);
-      expect(said(await setup(agent, '--remove'))).toMatch(/^0: .* had nothing of setup/);
-    },
-  );
+  it('`setup --yes` changes the settings and tries the hook, and all can be taken out again', async () => {
+    const before = readTree(home);
+    expect(said(await setup(agent, '--yes'))).toMatch(
+      /^0: [^]* is set up, and a test shows that it works/,
+    );
+    expect(said(await setup(agent))).toMatch(/^0: .* is set up already/);
+    const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
+    const { checks } = JSON.parse(stdout.toString()) as {
+      checks: { name: string; found: string }[];
+    };
+    const name = agent === 'claude' ? 'Claude Code' : 'Codex';
+    expect(checks.filter((check) => check.name === name).map(({ found }) => found)).toEqual([
+      agent === 'claude'
+        ? 'has its heavy commands wait for a slot'
+        : 'Codex runs a new hook only once you trust it: type `/hooks` there',
+    ]);
+    // Neither of them started a node.
+    expect(existsSync(join(home, 'node/identity'))).toBe(false);
+    expect(said(await setup(agent, '--remove', '--yes'))).toMatch(
+      /^0: [^]*no longer has anything of meshwork/,
+    );
+    expect(readTree(home)).toEqual(before);
+    expect(existsSync(join(home, '.claude/skills'))).toBe(false);
+    expect(said(await setup(agent, '--remove'))).toMatch(/^0: .* had nothing of setup/);
+  });
 });
 
 it.each([
@@ -136,7 +132,7 @@ it('doctor says whether the shims come first', async () => {
   });
 });
 
-it.runIf(thorough)('the plugin is linked by a path that an upgrade keeps', async () => {
+it('the plugin is linked by a path that an upgrade keeps', async () => {
   const modules = join(home, 'lib/node_modules');
   mkdirSync(modules, { recursive: true });
   symlinkSync(resolve('.'), join(modules, 'meshwork'));
@@ -163,7 +159,7 @@ it('the link of an earlier release needs no new setup, and its one hook runs whe
   );
 });
 
-it.runIf(thorough)('doctor says so when the package of the plugin is gone', async () => {
+it('doctor says so when the package of the plugin is gone', async () => {
   mkdirSync(join(home, '.claude/skills'), { recursive: true });
   symlinkSync('/gone/meshwork/integrations/claude', join(home, '.claude/skills/meshwork'));
   const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
@@ -173,7 +169,7 @@ it.runIf(thorough)('doctor says so when the package of the plugin is gone', asyn
   expect(said(await setup('claude', '--yes'))).toMatch(/^0/);
 });
 
-it.runIf(thorough)('Claude Code gets a status line on demand, and keeps its own', async () => {
+it('Claude Code gets a status line on demand, and keeps its own', async () => {
   const settings = join(home, '.claude/settings.json');
   writeTree(home, { '.claude/settings.json': '{ "model":  "x" }\n' });
   expect(said(await setup('claude', '--yes', '--status-line'))).toMatch(/^0/);
@@ -195,7 +191,7 @@ describe('bad input', () => {
     );
   });
 
-  it.runIf(thorough)('bad input in settings keeps setup from changing any file', async () => {
+  it('bad input in settings keeps setup from changing any file', async () => {
     writeTree(home, { '.codex/config.toml': 'model = \n' });
     const before = readTree(home);
     expect(said(await setup('codex', '--yes'))).toMatch(/^125: .*config\.toml is no TOML: line 1/);
@@ -247,7 +243,7 @@ describe('bad input', () => {
     );
   });
 
-  it.runIf(thorough)('hooks that are switched off are named', async () => {
+  it('hooks that are switched off are named', async () => {
     writeTree(home, { '.claude/settings.json': '{ "disableAllHooks": true }' });
     expect(said(await setup('claude', '--yes'))).toMatch(
       /^0: [^]*! disableAllHooks in .* switches its hooks off/,

@@ -12,7 +12,7 @@ import {
   SECOND_RELEASE,
   THIRD_RELEASE,
 } from '../fixtures/other-builds.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 import { readTree, temporaryFolders, writeTree } from '../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
@@ -73,7 +73,7 @@ it.each(REMOVALS)(
   },
 );
 
-it.runIf(thorough).each([
+it.each([
   ['config.toml', { 'config.toml': 'baseURL = "/"\n', 'state.json': '{}' }],
   ['secrets.json', { 'secrets.json': '{"token":1}' }],
   ['audit.log.1', { 'audit.log.1': 'of another program' }],
@@ -126,7 +126,7 @@ it("neither a new key nor a purge takes the user's files from `identity` or from
 
 const RELEASES = [RELEASED, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE];
 
-it.runIf(thorough).each(['this version', ...someOf(RELEASES.filter(hasCommit), 1)])(
+it.each(['this version', ...someOf(RELEASES.filter(hasCommit), 1)])(
   'the homes that %s wrote are removed whole, at the origin and at the executor',
   async (release) => {
     const cli = RELEASES.includes(release) ? buildAt(release).cli : CLI;

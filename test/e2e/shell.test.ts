@@ -6,13 +6,12 @@ import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
 
 const peer = new ForeignPeer({ upFlags: { tower: ['--slots', '1'] } });
 
-it.runIf(thorough).each([
+it.each([
   [80, 120],
   [120, 80],
 ])(
@@ -56,29 +55,26 @@ it.runIf(thorough).each([
   },
 );
 
-it.runIf(thorough)(
-  '`shell` reads commands from stdin, with the shell of this user if the node has it, and outside a project in the home',
-  async () => {
-    const input = 'echo $0 $PWD; exit 3\n';
-    const root = peer.project({});
-    const inProject = await peer.type('desk', root, 'SHELL=/elsewhere/bash meshwork shell tower', {
-      input,
-    });
-    expect(inProject).toMatchObject({
-      code: 3,
-      stdout: expect.stringContaining(`/bash ${root}\n`),
-      stderr: '',
-    });
-    const outside = await peer.type('desk', '/usr', 'SHELL=/bin/nosuchsh meshwork shell tower', {
-      input,
-    });
-    expect(outside).toEqual({
-      code: 3,
-      stdout: `${userInfo().shell} ${peer.homes.tower}\n`,
-      stderr: '',
-    });
-  },
-);
+it('`shell` reads commands from stdin, with the shell of this user if the node has it, and outside a project in the home', async () => {
+  const input = 'echo $0 $PWD; exit 3\n';
+  const root = peer.project({});
+  const inProject = await peer.type('desk', root, 'SHELL=/elsewhere/bash meshwork shell tower', {
+    input,
+  });
+  expect(inProject).toMatchObject({
+    code: 3,
+    stdout: expect.stringContaining(`/bash ${root}\n`),
+    stderr: '',
+  });
+  const outside = await peer.type('desk', '/usr', 'SHELL=/bin/nosuchsh meshwork shell tower', {
+    input,
+  });
+  expect(outside).toEqual({
+    code: 3,
+    stdout: `${userInfo().shell} ${peer.homes.tower}\n`,
+    stderr: '',
+  });
+});
 
 it('`shell` waits for no preparation, and says so', async () => {
   const root = peer.project({ '.meshwork.toml': '[prepare]\nrun = "touch prepared"\n' });
@@ -91,7 +87,7 @@ it('`shell` waits for no preparation, and says so', async () => {
   expect(existsSync(join(root, 'prepared'))).toBe(false);
 });
 
-it.runIf(thorough)('`shell` opens, and 20 `ls` finish, while all slots are taken', async () => {
+it('`shell` opens, and 20 `ls` finish, while all slots are taken', async () => {
   const root = peer.project({});
   const script = `job=$(meshwork run --background --on tower -- 'echo begun; sleep 600')
     until meshwork logs $job | grep -q begun; do sleep 0.1; done

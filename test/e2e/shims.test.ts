@@ -11,7 +11,6 @@ import {
   until,
 } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /**
  * `meshwork shims` in real shells. `desk` has no slots, so whatever becomes a job runs on `tower`.
@@ -93,7 +92,7 @@ async function typed(line: string, options: RunOptions = {}, shell: Shell = 'bas
 const jobCount = async (): Promise<number> =>
   (await mesh.node('desk').must(['--json', 'jobs', '--all'])).match(/"job_id"/g)?.length ?? 0;
 
-describe.runIf(thorough).concurrent.each(SHELLS)('in %s', (shell) => {
+describe.concurrent.each(SHELLS)('in %s', (shell) => {
   it.skipIf(!has(shell))(
     'heavy commands run on the other node, with their input and exit code',
     async () => {
@@ -124,7 +123,7 @@ describe.runIf(thorough).concurrent.each(SHELLS)('in %s', (shell) => {
 });
 
 describe('a heavy command', () => {
-  it.runIf(thorough).each([
+  it.each([
     ['cd sub && make 2>&1 | tail -5', 'sub on tower\n'],
     ['npm -s run build && npm -s test', 'build on tower\ntest on tower\n'],
     ['! make fails && for i in 1 2; do make; done', 'fails on tower\nall on tower\nall on tower\n'],
@@ -133,15 +132,13 @@ describe('a heavy command', () => {
     expect(await typed(line)).toMatchObject({ code: 0, out: expect.stringContaining(out) });
   });
 
-  it.runIf(thorough)('a heavy command behind a shim leaves its files here', async () => {
+  it('a heavy command behind a shim leaves its files here', async () => {
     expect((await typed('make test > log.txt')).code).toBe(0);
     for (const name of ['log.txt', 'made.txt'])
       expect(readFileSync(join(project, name), 'utf8')).toBe('test on tower\n');
   });
 
-  it
-    .runIf(thorough)
-    .each(['make nested', "meshwork run --auto -- 'make nested'", 'meshwork run -- make starts'])(
+  it.each(['make nested', "meshwork run --auto -- 'make nested'", 'meshwork run -- make starts'])(
     'a heavy command behind a shim is one job in `%s`',
     async (line) => {
       const before = await jobCount();
@@ -183,24 +180,18 @@ describe('a heavy command', () => {
     },
   );
 
-  it.runIf(thorough)(
-    'a heavy command behind a shim keeps the order of its two outputs where they are one',
-    async () => {
-      expect((await typed('make mixes 2>&1 | cat')).out).toBe(
-        `${'out\nerror\n'.repeat(4)}mixes on tower\n`,
-      );
-    },
-  );
+  it('a heavy command behind a shim keeps the order of its two outputs where they are one', async () => {
+    expect((await typed('make mixes 2>&1 | cat')).out).toBe(
+      `${'out\nerror\n'.repeat(4)}mixes on tower\n`,
+    );
+  });
 
-  it.runIf(thorough)(
-    'a heavy command behind a shim does not succeed if its reader has gone, and its files come home',
-    async () => {
-      const line =
-        '{ until [ -e ../gone ]; do sleep 0.05; done; make marks; } | { exec <&-; touch ../gone; }';
-      expect((await typed(`${line}; echo "\${PIPESTATUS[0]}"`)).out).toBe('141\n');
-      expect(readFileSync(join(project, 'mark.txt'), 'utf8')).toBe('marks on tower\n');
-    },
-  );
+  it('a heavy command behind a shim does not succeed if its reader has gone, and its files come home', async () => {
+    const line =
+      '{ until [ -e ../gone ]; do sleep 0.05; done; make marks; } | { exec <&-; touch ../gone; }';
+    expect((await typed(`${line}; echo "\${PIPESTATUS[0]}"`)).out).toBe('141\n');
+    expect(readFileSync(join(project, 'mark.txt'), 'utf8')).toBe('marks on tower\n');
+  });
 
   it('a heavy command behind a shim fails at its next write once its reader has gone', async () => {
     const { out } = await typed('make endless | head -1; echo "${PIPESTATUS[0]}"');
@@ -215,7 +206,7 @@ describe('a heavy command', () => {
     expect(out).toBe('0\nlasts on tower\nended\n');
   });
 
-  it.runIf(thorough).each(SHELLS.filter(has))(
+  it.each(SHELLS.filter(has))(
     'a heavy command behind a shim ends by Ctrl-C in %s, and so does its loop',
     async (shell) => {
       const loop =
@@ -242,9 +233,7 @@ describe('a heavy command', () => {
 describe('the real program runs at once', () => {
   const IN_PLACE = { code: 0, out: 'all in place\n', said: '' };
 
-  it
-    .runIf(thorough)
-    .each(['MESHWORK', 'SANDBOX_RUNTIME', 'CODEX_SANDBOX', 'CODEX_SANDBOX_NETWORK_DISABLED'])(
+  it.each(['MESHWORK', 'SANDBOX_RUNTIME', 'CODEX_SANDBOX', 'CODEX_SANDBOX_NETWORK_DISABLED'])(
     'a shim runs the real program at once with %s',
     async (name) => {
       expect(await typed('make', { env: { [name]: 'off' } })).toEqual(IN_PLACE);
@@ -288,28 +277,22 @@ describe('the real program runs at once', () => {
     expect(ran).toEqual(IN_PLACE);
   });
 
-  it.runIf(thorough)(
-    'a shim runs the real program at once for light calls, which find the program that the PATH has now',
-    async () => {
-      const own = mesh.folder('own');
-      for (const name of ['npm', 'cargo', 'python3', 'make'])
-        writeFileSync(join(own, name), '#!/bin/sh\necho "$PPID"\n', { mode: 0o755 });
-      const calls =
-        'npm ls; npm install; cargo metadata; python3 -m json.tool; make -n; make --version; echo $$';
-      const { out } = await typed(`PATH=${own}:$PATH; ${startLine('bash')}; ${calls}`);
-      expect(out).toMatch(/^(\d+\n)\1{6}$/);
-    },
-  );
+  it('a shim runs the real program at once for light calls, which find the program that the PATH has now', async () => {
+    const own = mesh.folder('own');
+    for (const name of ['npm', 'cargo', 'python3', 'make'])
+      writeFileSync(join(own, name), '#!/bin/sh\necho "$PPID"\n', { mode: 0o755 });
+    const calls =
+      'npm ls; npm install; cargo metadata; python3 -m json.tool; make -n; make --version; echo $$';
+    const { out } = await typed(`PATH=${own}:$PATH; ${startLine('bash')}; ${calls}`);
+    expect(out).toMatch(/^(\d+\n)\1{6}$/);
+  });
 });
 
-it.runIf(thorough)(
-  'the shim of node leaves the shims to agents and scripts that node starts',
-  async () => {
-    expect((await typed('node -p process.env.PATH')).out).toMatch(/^[^:]*meshwork-shims-/);
-  },
-);
+it('the shim of node leaves the shims to agents and scripts that node starts', async () => {
+  expect((await typed('node -p process.env.PATH')).out).toMatch(/^[^:]*meshwork-shims-/);
+});
 
-describe.skipIf(!thorough || process.platform !== 'linux')(
+describe.skipIf(process.platform !== 'linux')(
   "the real program gets the caller's environment",
   () => {
     const ODD = { 'a.b': '1', 'INPUT_MY-NAME': 'two\nlines' };
@@ -346,7 +329,7 @@ describe.skipIf(!thorough || process.platform !== 'linux')(
   },
 );
 
-describe.runIf(thorough)('the line for a start file', () => {
+describe('the line for a start file', () => {
   it.skipIf(!has('dash'))(
     'the line for a start file puts the shims first in dash, too',
     async () => {
@@ -363,17 +346,14 @@ describe.runIf(thorough)('the line for a start file', () => {
   });
 });
 
-it.runIf(thorough)(
-  'a shim runs the program of a folder that was put before the shims, and as a job once the line is repeated',
-  async () => {
-    const { out } = await typed(
-      `PATH=$PWD/.venv/bin:$PATH; pytest -q; ${startLine('bash')}; pytest -q`,
-    );
-    expect(out).toBe('-q in place\n-q on tower\n');
-  },
-);
+it('a shim runs the program of a folder that was put before the shims, and as a job once the line is repeated', async () => {
+  const { out } = await typed(
+    `PATH=$PWD/.venv/bin:$PATH; pytest -q; ${startLine('bash')}; pytest -q`,
+  );
+  expect(out).toBe('-q in place\n-q on tower\n');
+});
 
-describe.runIf(thorough).each(SHELLS)('in %s', (shell) => {
+describe.each(SHELLS)('in %s', (shell) => {
   const hasVenv = spawnSync('python3', ['-c', 'import venv']).status === 0;
 
   it.skipIf(!has(shell) || !hasVenv)(
@@ -397,7 +377,7 @@ describe.runIf(thorough).each(SHELLS)('in %s', (shell) => {
   );
 });
 
-describe.runIf(thorough)('a wrapper that leads back to a shim', () => {
+describe('a wrapper that leads back to a shim', () => {
   const next =
     'IFS=:; for at in $PATH; do [ -x $at/node ] && [ $at/node != $0 ] && exec $at/node "$@"; done';
   const made = 'wrapped\nall in place\n';

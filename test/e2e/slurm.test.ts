@@ -23,7 +23,7 @@ import {
 import { TypedLine } from '../fixtures/same-line.ts';
 import { TestSlurm } from '../fixtures/slurm.ts';
 import { drawBytes } from '../fixtures/seed.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 const ON = ['--on', 'hpc'];
 const FILES = { 'a.txt': 'one\n', 'sub/b.txt': 'two\n' };
@@ -93,7 +93,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     expect(hpc?.capabilities).toContain('gpu');
   });
 
-  it.runIf(thorough).each(
+  it.each(
     someOf(
       [
         `mw 'echo out; echo err >&2; printf "no end"; exit 3'`,
@@ -108,23 +108,20 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     expect(await project.play(line, ON)).toEqual(await project.play(line, null));
   });
 
-  it.runIf(thorough)(
-    'a Slurm node passes bytes on, and tells signals from exit codes',
-    async () => {
-      const input = drawBytes(300_000);
-      expect((await there('cat', [], { input }).done).stdout.equals(input)).toBe(true);
-      expect(await record('kill -SEGV $$')).toMatchObject({
-        reason: 'signaled',
-        signal: 'SIGSEGV',
-        stderr: '',
-      });
-      expect(await record('exit 139')).toMatchObject({
-        reason: 'exited',
-        return_code: 139,
-        stderr: '',
-      });
-    },
-  );
+  it('a Slurm node passes bytes on, and tells signals from exit codes', async () => {
+    const input = drawBytes(300_000);
+    expect((await there('cat', [], { input }).done).stdout.equals(input)).toBe(true);
+    expect(await record('kill -SEGV $$')).toMatchObject({
+      reason: 'signaled',
+      signal: 'SIGSEGV',
+      stderr: '',
+    });
+    expect(await record('exit 139')).toMatchObject({
+      reason: 'exited',
+      return_code: 139,
+      stderr: '',
+    });
+  });
 
   it('a Slurm node begins a line of its own for what Slurm says of the end', async () => {
     const line = `trap 'printf unfinished >&2; exit 3' TERM; scancel $SLURM_JOB_ID; sleep 600 & wait`;
@@ -171,7 +168,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     });
   });
 
-  it.runIf(thorough)('a Slurm node takes no commands if srun rejects an option', async () => {
+  it('a Slurm node takes no commands if srun rejects an option', async () => {
     const env = { typo: { ...slurm.nodeEnv, MESHWORK_EXEC_LAUNCHER_OPTIONS: '--acount=lab' } };
     const typo = new TestNode(mesh.folder('typo'), 'typo', { env });
     await typo.begin();
@@ -199,7 +196,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     expect(await desk().must(['run', ...ON, '--', 'make'], { cwd: root })).toBe('prepared\n');
   });
 
-  it.runIf(thorough)('a Slurm node serves the MCP tools', async () => {
+  it('a Slurm node serves the MCP tools', async () => {
     const mcp = await McpSession.start(desk().home, project.root);
     const call = async (name: string, args: object) =>
       (await mcp.call(name, { cwd: project.root, ...args })).text;
@@ -248,148 +245,128 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     await emptied();
   });
 
-  it.runIf(thorough)(
-    'a Slurm node says why commands wait, keeps to the slots, and runs each once although the daemon restarts',
-    async () => {
-      const filler = await fill();
-      const marks = join(mesh.folder('marks'), 'ran');
-      const submit = async (line: string, ...flags: string[]) =>
-        String((await record(line, ['--background', ...flags]))['job_id']);
-      const timed = await submit(`echo timed >> ${marks}; sleep 600`, '--timeout', '2s');
-      const unwanted = await submit(`echo unwanted >> ${marks}`);
-      await told('hpc: 2 jobs wait in Slurm');
-      const submitted = submit(`echo last >> ${marks}`);
-      await until('a third waits at home', async () =>
-        (await jobs()).some(({ state }) => state === 'queued'),
+  it('a Slurm node says why commands wait, keeps to the slots, and runs each once although the daemon restarts', async () => {
+    const filler = await fill();
+    const marks = join(mesh.folder('marks'), 'ran');
+    const submit = async (line: string, ...flags: string[]) =>
+      String((await record(line, ['--background', ...flags]))['job_id']);
+    const timed = await submit(`echo timed >> ${marks}; sleep 600`, '--timeout', '2s');
+    const unwanted = await submit(`echo unwanted >> ${marks}`);
+    await told('hpc: 2 jobs wait in Slurm');
+    const submitted = submit(`echo last >> ${marks}`);
+    await until('a third waits at home', async () =>
+      (await jobs()).some(({ state }) => state === 'queued'),
+    );
+    expect(JSON.stringify((await json(['explain', ...ON, '--', 'make']))['notices'])).toContain(
+      'wait in Slurm',
+    );
+    expect(await desk().must(['jobs'])).toMatch(/waits in Slurm: (Resources|Priority)/);
+    expect((await queue()).split('\n').sort()).toEqual([timed, unwanted, 'wrap']);
+    await desk().must(['cancel', unwanted]);
+    const last = await submitted;
+    await until('the next takes its slot', async () => (await queue()).includes(last));
+    await mesh.node('hpc').crash();
+    await mesh.node('hpc').up();
+    await mesh.linked();
+    // The job that tries views waits, too.
+    await hasOwnPaths(false);
+    await slurm.ask('scancel', filler);
+    await hasOwnPaths(true);
+    await until('all have ended', async () =>
+      (await jobs()).every(({ state }) => state === 'finished'),
+    );
+    const all = await jobs();
+    const reasons = [timed, unwanted, last].map((id) => all.find(({ job }) => job === id)?.reason);
+    expect(reasons).toEqual(['timeout', 'cancelled', 'exited']);
+    expect(readFileSync(marks, 'utf8').split('\n').sort()).toEqual(['', 'last', 'timed']);
+    await emptied();
+    await desk().sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
+  });
+
+  it('a Slurm node keeps a command and its output through a restart, and leads no port of srun here', async () => {
+    const go = join(mesh.folder('marks'), 'go');
+    const running = there(
+      `echo before; until [ -e ${go} ]; do sleep 0.1; done; sleep 2; echo after`,
+    );
+    await until('it runs', () => running.stdoutSoFar().length > 0);
+    await mesh.node('hpc').must(['restart']);
+    writeFileSync(go, '');
+    const { code, stdout, stderr } = await running.done;
+    expect([code, stdout.toString()]).toEqual([0, 'before\nafter\n']);
+    expect(stderr.toString()).not.toContain('localhost');
+    await desk().sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
+  });
+
+  it('a Slurm node shows the project at its own path, and has other paths where the cluster allows no namespace', async () => {
+    const where = async () => (await there('pwd -P').done).stdout.toString().trim();
+    await hasOwnPaths(true);
+    expect(await where()).toBe(project.root);
+    slurm.allowNamespaces(false);
+    try {
+      const { code, stderr } = await there('touch made').done;
+      expect([code, stderr.toString()]).toEqual([125, expect.stringContaining('Nothing was run')]);
+      await mesh.node('hpc').must(['restart']);
+      await until('doctor says why', async () =>
+        /other paths .unshare/.test((await mesh.node('hpc').run(['doctor'])).stdout.toString()),
       );
-      expect(JSON.stringify((await json(['explain', ...ON, '--', 'make']))['notices'])).toContain(
-        'wait in Slurm',
-      );
-      expect(await desk().must(['jobs'])).toMatch(/waits in Slurm: (Resources|Priority)/);
-      expect((await queue()).split('\n').sort()).toEqual([timed, unwanted, 'wrap']);
-      await desk().must(['cancel', unwanted]);
-      const last = await submitted;
-      await until('the next takes its slot', async () => (await queue()).includes(last));
-      await mesh.node('hpc').crash();
-      await mesh.node('hpc').up();
-      await mesh.linked();
-      // The job that tries views waits, too.
       await hasOwnPaths(false);
-      await slurm.ask('scancel', filler);
-      await hasOwnPaths(true);
-      await until('all have ended', async () =>
-        (await jobs()).every(({ state }) => state === 'finished'),
-      );
-      const all = await jobs();
-      const reasons = [timed, unwanted, last].map(
-        (id) => all.find(({ job }) => job === id)?.reason,
-      );
-      expect(reasons).toEqual(['timeout', 'cancelled', 'exited']);
-      expect(readFileSync(marks, 'utf8').split('\n').sort()).toEqual(['', 'last', 'timed']);
-      await emptied();
-      await desk().sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
-    },
-  );
+      expect(await where()).toContain(mesh.node('hpc').home);
+    } finally {
+      slurm.allowNamespaces(true);
+    }
+  });
 
-  it.runIf(thorough)(
-    'a Slurm node keeps a command and its output through a restart, and leads no port of srun here',
-    async () => {
-      const go = join(mesh.folder('marks'), 'go');
-      const running = there(
-        `echo before; until [ -e ${go} ]; do sleep 0.1; done; sleep 2; echo after`,
+  it('a Slurm node runs nothing in a folder that the cluster does not see, and refuses with a home there', async () => {
+    const cwd = join(slurm.unshared, 'work');
+    mkdirSync(cwd);
+    const ran = await mesh.node('hpc').run(['run', '--local', '--', 'touch made'], { cwd });
+    expect([ran.code, ran.stderr.toString()]).toEqual([
+      125,
+      expect.stringContaining(`must see ${cwd}`),
+    ]);
+    expect(existsSync(join(cwd, 'made'))).toBe(false);
+    const apart = new TestNode(slurm.unshared, 'apart', { env: { apart: slurm.nodeEnv } });
+    await apart.begin();
+    try {
+      await apart.sees('the fault', ({ notices }) =>
+        notices.join().includes(`mv ${apart.home} SHARED`),
       );
-      await until('it runs', () => running.stdoutSoFar().length > 0);
-      await mesh.node('hpc').must(['restart']);
-      writeFileSync(go, '');
-      const { code, stdout, stderr } = await running.done;
-      expect([code, stdout.toString()]).toEqual([0, 'before\nafter\n']);
-      expect(stderr.toString()).not.toContain('localhost');
-      await desk().sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
-    },
-  );
-
-  it.runIf(thorough)(
-    'a Slurm node shows the project at its own path, and has other paths where the cluster allows no namespace',
-    async () => {
-      const where = async () => (await there('pwd -P').done).stdout.toString().trim();
-      await hasOwnPaths(true);
-      expect(await where()).toBe(project.root);
-      slurm.allowNamespaces(false);
-      try {
-        const { code, stderr } = await there('touch made').done;
-        expect([code, stderr.toString()]).toEqual([
-          125,
-          expect.stringContaining('Nothing was run'),
-        ]);
-        await mesh.node('hpc').must(['restart']);
-        await until('doctor says why', async () =>
-          /other paths .unshare/.test((await mesh.node('hpc').run(['doctor'])).stdout.toString()),
-        );
-        await hasOwnPaths(false);
-        expect(await where()).toContain(mesh.node('hpc').home);
-      } finally {
-        slurm.allowNamespaces(true);
-      }
-    },
-  );
-
-  it.runIf(thorough)(
-    'a Slurm node runs nothing in a folder that the cluster does not see, and refuses with a home there',
-    async () => {
-      const cwd = join(slurm.unshared, 'work');
-      mkdirSync(cwd);
-      const ran = await mesh.node('hpc').run(['run', '--local', '--', 'touch made'], { cwd });
-      expect([ran.code, ran.stderr.toString()]).toEqual([
-        125,
-        expect.stringContaining(`must see ${cwd}`),
-      ]);
-      expect(existsSync(join(cwd, 'made'))).toBe(false);
-      const apart = new TestNode(slurm.unshared, 'apart', { env: { apart: slurm.nodeEnv } });
-      await apart.begin();
-      try {
-        await apart.sees('the fault', ({ notices }) =>
-          notices.join().includes(`mv ${apart.home} SHARED`),
-        );
-        expect((await apart.run(['run', '--local', '--', 'true'])).stderr.toString()).toContain(
-          'do not see',
-        );
-        expect((await apart.run(['doctor'])).stdout.toString()).toContain('do not see');
-        await apart.down();
-        const moved = join(mesh.folder('shared'), 'meshwork');
-        renameSync(apart.home, moved);
-        symlinkSync(moved, apart.home);
-        await apart.up();
-        expect((await apart.run(['doctor'])).stdout.toString()).toContain('Slurm offers 4 CPUs');
-        await apart.sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
-        expect(await apart.must(['run', '--local', '--', 'echo $SLURMD_NODENAME'])).toBe('c1\n');
-      } finally {
-        await apart.end();
-      }
-    },
-  );
-
-  it.runIf(thorough)(
-    'a Slurm node refuses while the controller does not answer, and waits while its queue is full',
-    async () => {
-      await slurm.stopController();
-      await mesh.node('hpc').must(['restart']);
-      await mesh.linked();
-      await told('hpc: Slurm');
-      expect(JSON.stringify(await record('true'))).toContain('takes no commands now, since Slurm');
-      // With this limit, Slurm has room for no job.
-      await slurm.startController('MaxJobCount=1');
-      await desk().sees(
-        'Slurm again',
-        ({ notices }) => !notices.some((notice) => notice.includes('hpc: Slurm')),
+      expect((await apart.run(['run', '--local', '--', 'true'])).stderr.toString()).toContain(
+        'do not see',
       );
-      const { job_id: job } = await record('true', ['--background']);
-      await told('in Slurm: its queue is full');
-      await desk().must(['cancel', String(job)]);
-      await until('it has ended', async () =>
-        (await jobs()).every(({ state }) => state === 'finished'),
-      );
-    },
-  );
+      expect((await apart.run(['doctor'])).stdout.toString()).toContain('do not see');
+      await apart.down();
+      const moved = join(mesh.folder('shared'), 'meshwork');
+      renameSync(apart.home, moved);
+      symlinkSync(moved, apart.home);
+      await apart.up();
+      expect((await apart.run(['doctor'])).stdout.toString()).toContain('Slurm offers 4 CPUs');
+      await apart.sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
+      expect(await apart.must(['run', '--local', '--', 'echo $SLURMD_NODENAME'])).toBe('c1\n');
+    } finally {
+      await apart.end();
+    }
+  });
+
+  it('a Slurm node refuses while the controller does not answer, and waits while its queue is full', async () => {
+    await slurm.stopController();
+    await mesh.node('hpc').must(['restart']);
+    await mesh.linked();
+    await told('hpc: Slurm');
+    expect(JSON.stringify(await record('true'))).toContain('takes no commands now, since Slurm');
+    // With this limit, Slurm has room for no job.
+    await slurm.startController('MaxJobCount=1');
+    await desk().sees(
+      'Slurm again',
+      ({ notices }) => !notices.some((notice) => notice.includes('hpc: Slurm')),
+    );
+    const { job_id: job } = await record('true', ['--background']);
+    await told('in Slurm: its queue is full');
+    await desk().must(['cancel', String(job)]);
+    await until('it has ended', async () =>
+      (await jobs()).every(({ state }) => state === 'finished'),
+    );
+  });
 });
 
 describe('another launcher', () => {
@@ -404,7 +381,7 @@ describe('another launcher', () => {
   });
   afterAll(async () => mesh.stop());
 
-  it.runIf(thorough)('a node with another launcher runs the command behind its words', async () => {
+  it('a node with another launcher runs the command behind its words', async () => {
     const ran = await mesh
       .node('grid')
       .run(['run', '--local', '--', 'echo $JOB_ID; cat; exit 5'], { input: 'in' });
@@ -429,7 +406,7 @@ describe('another launcher', () => {
     ]);
   });
 
-  it.runIf(thorough).each(
+  it.each(
     someOf(
       [
         ['launcher_options = ["--partition=short"]', 'without exec.launcher'],

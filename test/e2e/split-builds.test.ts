@@ -3,7 +3,6 @@
  * another platform.
  */
 import { describe, expect, it } from 'vitest';
-import { thorough } from '../fixtures/soak.ts';
 import { nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from '../fixtures/split-mesh.ts';
 
 const mesh = new SplitMesh({ factsThere: { arch: process.arch === 'arm64' ? 'x64' : 'arm64' } });
@@ -36,38 +35,32 @@ describe('a split suite whose build does not travel', { timeout: SPLIT_MS_MAX },
     );
   });
 
-  it.runIf(thorough)(
-    'a split suite whose build does not travel fails no test because another node has no build',
-    async () => {
-      const { split } = await builtProject().compare(BUILD_AND_TEST, ANY_PLATFORM);
-      expect(split).toMatchObject({
-        code: 0,
-        executed_on: 'here',
-        tests: { passed: 2, failed: 0 },
-      });
-      expect(split.notices.join()).toContain(
-        'ran here again, since there had failed tests, and lacks ../build',
-      );
-    },
-  );
+  it('a split suite whose build does not travel fails no test because another node has no build', async () => {
+    const { split } = await builtProject().compare(BUILD_AND_TEST, ANY_PLATFORM);
+    expect(split).toMatchObject({
+      code: 0,
+      executed_on: 'here',
+      tests: { passed: 2, failed: 0 },
+    });
+    expect(split.notices.join()).toContain(
+      'ran here again, since there had failed tests, and lacks ../build',
+    );
+  });
 
-  it.runIf(thorough)(
-    'a split suite whose build does not travel uses a node with a build of its own if .meshworkignore says that the tests do without',
-    async () => {
-      const project = builtProject();
-      const passing = "require('node:test')('passes', () => {});";
-      expect((await project.start(['--on', 'there', '--', './build.sh']).done).code).toBe(0);
-      project.write({
-        '.meshworkignore': 'build\n',
-        'test/a.test.js': passing,
-        'test/b.test.js': passing,
-      });
-      const split = await project.split(BUILD_AND_TEST, ANY_PLATFORM);
-      expect([split.code, split.executed_on, nodesOf(split)]).toEqual([
-        0,
-        'here, there',
-        ['here', 'there'],
-      ]);
-    },
-  );
+  it('a split suite whose build does not travel uses a node with a build of its own if .meshworkignore says that the tests do without', async () => {
+    const project = builtProject();
+    const passing = "require('node:test')('passes', () => {});";
+    expect((await project.start(['--on', 'there', '--', './build.sh']).done).code).toBe(0);
+    project.write({
+      '.meshworkignore': 'build\n',
+      'test/a.test.js': passing,
+      'test/b.test.js': passing,
+    });
+    const split = await project.split(BUILD_AND_TEST, ANY_PLATFORM);
+    expect([split.code, split.executed_on, nodesOf(split)]).toEqual([
+      0,
+      'here, there',
+      ['here', 'there'],
+    ]);
+  });
 });

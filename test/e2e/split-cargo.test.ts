@@ -2,7 +2,6 @@
 import { describe, expect, it } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { thorough } from '../fixtures/soak.ts';
 import {
   type Files,
   nodesOf,
@@ -77,7 +76,7 @@ describe.skipIf(CARGO_FOLDER === null || lacks('gcc'))(
       expect(alone.stderr.toString()).not.toContain('Compiling');
     });
 
-    describe.runIf(thorough)('also', () => {
+    describe('also', () => {
       it("a split run of cargo test keeps a workspace's features, folders and variables, and runs doctests and programs without a harness", async () => {
         const check = `fn main() {
         assert!(base::HAS_EXTRA && std::path::Path::new("tests/own.rs").exists());

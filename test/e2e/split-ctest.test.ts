@@ -4,7 +4,6 @@ import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
 import { MIB } from '../../src/util/units.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from '../fixtures/split-mesh.ts';
 
 const mesh = new SplitMesh();
@@ -51,30 +50,25 @@ describe.skipIf(lacks('ctest'))('a suite of ctest', { timeout: SPLIT_MS_MAX }, (
     ]);
   });
 
-  it.runIf(thorough)(
-    'a split run of ctest runs connected tests on one node, also after a plain job has left its logs there',
-    async () => {
-      const project = projectOf(
-        hooked('first'),
-        hooked('setup', 'FIXTURES_SETUP F'),
-        hooked('both', 'FIXTURES_REQUIRED F DEPENDS first'),
-        ...['x', 'y', 'z'].map((name) => hooked(name)),
-      );
-      expect((await project.start(['--on', 'there', '--', 'cd checks && ctest']).done).code).toBe(
-        0,
-      );
-      project.forgetWhatRan();
-      const { split } = await project.compare('cd checks && ctest');
-      expect(split).toMatchObject({
-        tests: { passed: 6 },
-        changes: { conflicts: [], left_there: [] },
-      });
-      const tied = project.ran
-        .filter((line) => /^(?:first|setup|both) /.test(line))
-        .map((line) => line.split(' ')[1]);
-      expect([nodesOf(split), tied.length, new Set(tied).size]).toEqual([['here', 'there'], 3, 1]);
-    },
-  );
+  it('a split run of ctest runs connected tests on one node, also after a plain job has left its logs there', async () => {
+    const project = projectOf(
+      hooked('first'),
+      hooked('setup', 'FIXTURES_SETUP F'),
+      hooked('both', 'FIXTURES_REQUIRED F DEPENDS first'),
+      ...['x', 'y', 'z'].map((name) => hooked(name)),
+    );
+    expect((await project.start(['--on', 'there', '--', 'cd checks && ctest']).done).code).toBe(0);
+    project.forgetWhatRan();
+    const { split } = await project.compare('cd checks && ctest');
+    expect(split).toMatchObject({
+      tests: { passed: 6 },
+      changes: { conflicts: [], left_there: [] },
+    });
+    const tied = project.ran
+      .filter((line) => /^(?:first|setup|both) /.test(line))
+      .map((line) => line.split(' ')[1]);
+    expect([nodesOf(split), tied.length, new Set(tied).size]).toEqual([['here', 'there'], 3, 1]);
+  });
 
   it('a split run of ctest says nothing of logs that the other node has from an earlier job', async () => {
     const project = projectOf(...['a', 'b', 'c', 'd'].map((name) => hooked(name)));
@@ -89,37 +83,31 @@ describe.skipIf(lacks('ctest'))('a suite of ctest', { timeout: SPLIT_MS_MAX }, (
     });
   });
 
-  it.runIf(thorough)(
-    'the logs of ctest do not travel with a large project that is sent while its tests are listed',
-    async () => {
-      const project = projectOf(...['a', 'b', 'c', 'd'].map((name) => hooked(name)));
-      project.write({ 'large.txt': 'x'.repeat(3 * MIB) });
-      expect((await project.plain('ctest --test-dir checks')).code).toBe(0);
-      const logsBefore = logsThere();
-      const split = await project.split('ctest --test-dir checks');
-      expect(split).toMatchObject({
-        executed_on: 'here, there',
-        notices: [],
-        changes: { conflicts: [], left_there: [] },
-      });
-      expect(logsThere()).toEqual(logsBefore);
-    },
-  );
+  it('the logs of ctest do not travel with a large project that is sent while its tests are listed', async () => {
+    const project = projectOf(...['a', 'b', 'c', 'd'].map((name) => hooked(name)));
+    project.write({ 'large.txt': 'x'.repeat(3 * MIB) });
+    expect((await project.plain('ctest --test-dir checks')).code).toBe(0);
+    const logsBefore = logsThere();
+    const split = await project.split('ctest --test-dir checks');
+    expect(split).toMatchObject({
+      executed_on: 'here, there',
+      notices: [],
+      changes: { conflicts: [], left_there: [] },
+    });
+    expect(logsThere()).toEqual(logsBefore);
+  });
 
-  it.runIf(thorough)(
-    'a split run of ctest fails for tests that skip themselves elsewhere, crash or have no program',
-    async () => {
-      const needsKey = '[ -n "$SHOP_API_KEY" ] || exit 7; exit 1';
-      const project = projectOf(
-        ...['a', 'b', 'c', 'd'].map((name) => test(name, needsKey, 'SKIP_RETURN_CODE 7')),
-        test('crash', 'kill -9 $$'),
-        'add_test(missing ./nope)\n',
-      );
-      const { split } = await project.compare('ctest --test-dir checks', {
-        env: { SHOP_API_KEY: 'secret' },
-      });
-      expect(split.tests).toMatchObject({ passed: 0, failed: 6, skipped: 0 });
-      expect(split.notices).toContainEqual(expect.stringContaining('ran here again'));
-    },
-  );
+  it('a split run of ctest fails for tests that skip themselves elsewhere, crash or have no program', async () => {
+    const needsKey = '[ -n "$SHOP_API_KEY" ] || exit 7; exit 1';
+    const project = projectOf(
+      ...['a', 'b', 'c', 'd'].map((name) => test(name, needsKey, 'SKIP_RETURN_CODE 7')),
+      test('crash', 'kill -9 $$'),
+      'add_test(missing ./nope)\n',
+    );
+    const { split } = await project.compare('ctest --test-dir checks', {
+      env: { SHOP_API_KEY: 'secret' },
+    });
+    expect(split.tests).toMatchObject({ passed: 0, failed: 6, skipped: 0 });
+    expect(split.notices).toContainEqual(expect.stringContaining('ran here again'));
+  });
 });

@@ -1,7 +1,6 @@
 /** `run --split` with the runner that a project describes under `[split]`. */
 import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from '../fixtures/split-mesh.ts';
 
 const mesh = new SplitMesh();
@@ -70,98 +69,80 @@ describe("a project's own runner", { timeout: SPLIT_MS_MAX }, () => {
     expect([alone.code, alone.stdout.toString()]).toEqual([2, '../hook b\nboom\n']);
   });
 
-  it.runIf(thorough)(
-    "a project's own runner runs whole if a unit is in no report, and if the list is empty",
-    async () => {
-      const project = ownProject('junit = "report.xml"');
-      const { split } = await project.compare('./test.sh', { env: { FORGET: 'c' } });
-      expect(split.notices).toContainEqual(
-        expect.stringMatching(/^the suite runs whole: .* has no result for c/),
-      );
-      project.write({ units: '' });
-      const empty = await project.compare('./test.sh', { env: FAIL });
-      expect(empty.split.notices).toEqual([
-        LISTING,
-        'the suite runs whole: its runner lists no unit',
-      ]);
-    },
-  );
+  it("a project's own runner runs whole if a unit is in no report, and if the list is empty", async () => {
+    const project = ownProject('junit = "report.xml"');
+    const { split } = await project.compare('./test.sh', { env: { FORGET: 'c' } });
+    expect(split.notices).toContainEqual(
+      expect.stringMatching(/^the suite runs whole: .* has no result for c/),
+    );
+    project.write({ units: '' });
+    const empty = await project.compare('./test.sh', { env: FAIL });
+    expect(empty.split.notices).toEqual([
+      LISTING,
+      'the suite runs whole: its runner lists no unit',
+    ]);
+  });
 
-  it.runIf(thorough)(
-    "a project's own runner merges the reports that a pattern names, and sends the other files that fit it",
-    async () => {
-      const project = ownProject('junit = "*.xml"', 'test -f pom.xml && ./test.sh {}');
-      project.write({ 'pom.xml': '<project/>', 'old.xml': '<testcase name="t" file="c"/>' });
-      const { split } = await project.compare('./test.sh', {
-        env: FAIL,
-        differing: /^report\.xml$/,
-      });
-      expect(split).toMatchObject({ notices: [LISTING], tests: { passed: 3, failed: 1 } });
-      expect(split.changes).toMatchObject({ conflicts: [], left_there: [] });
-      expect([nodesOf(split), readJunit(project.text('report.xml')).length]).toEqual([
-        ['here', 'there'],
-        4,
-      ]);
-    },
-  );
+  it("a project's own runner merges the reports that a pattern names, and sends the other files that fit it", async () => {
+    const project = ownProject('junit = "*.xml"', 'test -f pom.xml && ./test.sh {}');
+    project.write({ 'pom.xml': '<project/>', 'old.xml': '<testcase name="t" file="c"/>' });
+    const { split } = await project.compare('./test.sh', {
+      env: FAIL,
+      differing: /^report\.xml$/,
+    });
+    expect(split).toMatchObject({ notices: [LISTING], tests: { passed: 3, failed: 1 } });
+    expect(split.changes).toMatchObject({ conflicts: [], left_there: [] });
+    expect([nodesOf(split), readJunit(project.text('report.xml')).length]).toEqual([
+      ['here', 'there'],
+      4,
+    ]);
+  });
 
-  it.runIf(thorough)(
-    "a project's own runner replaces another command only if `command` names it",
-    async () => {
-      const makefile = { Makefile: 'check:\n\t./test.sh\n' };
-      const unnamed = ownProject('junit = "report.xml"');
-      unnamed.write(makefile);
-      const { split } = await unnamed.compare('make check');
-      expect(split.notices).toEqual([expect.stringMatching(/^the suite runs whole: .*`command`/)]);
-      const named = ownProject('junit = "report.xml"\ncommand = "make check"');
-      named.write(makefile);
-      expect(nodesOf(await named.split('make check'))).toEqual(['here', 'there']);
-    },
-  );
+  it("a project's own runner replaces another command only if `command` names it", async () => {
+    const makefile = { Makefile: 'check:\n\t./test.sh\n' };
+    const unnamed = ownProject('junit = "report.xml"');
+    unnamed.write(makefile);
+    const { split } = await unnamed.compare('make check');
+    expect(split.notices).toEqual([expect.stringMatching(/^the suite runs whole: .*`command`/)]);
+    const named = ownProject('junit = "report.xml"\ncommand = "make check"');
+    named.write(makefile);
+    expect(nodesOf(await named.split('make check'))).toEqual(['here', 'there']);
+  });
 
-  it.runIf(thorough)(
-    "a project's own runner is caught by its name in a script, whose other commands still run",
-    async () => {
-      const project = ownProject('junit = "report.xml"', 'own-tests {}');
-      const bin = mesh.project({ 'own-tests': SCRIPT }).root;
-      const command = 'own-tests && own-tests e && echo linted >lint.txt';
-      const { split } = await project.compare(command, {
-        env: { PATH: `${bin}:${mesh.path}` },
-        differing: /^report/,
-      });
-      expect([split.tests.passed, unitsThatRan(project)]).toEqual([4, ['a', 'b', 'c', 'd', 'e']]);
-      expect(project.text('lint.txt')).toBe('linted\n');
-    },
-  );
+  it("a project's own runner is caught by its name in a script, whose other commands still run", async () => {
+    const project = ownProject('junit = "report.xml"', 'own-tests {}');
+    const bin = mesh.project({ 'own-tests': SCRIPT }).root;
+    const command = 'own-tests && own-tests e && echo linted >lint.txt';
+    const { split } = await project.compare(command, {
+      env: { PATH: `${bin}:${mesh.path}` },
+      differing: /^report/,
+    });
+    expect([split.tests.passed, unitsThatRan(project)]).toEqual([4, ['a', 'b', 'c', 'd', 'e']]);
+    expect(project.text('lint.txt')).toBe('linted\n');
+  });
 
-  it.runIf(thorough)(
-    "a project's own runner is caught in node_modules behind `npm test`, which still runs its other commands",
-    async () => {
-      const project = ownProject(
-        'junit = "report.xml"\n[ship]\nignored = ["node_modules"]',
-        'npx own-tests {}',
-      );
-      const scripts = { pretest: 'own-tests e', test: 'own-tests && echo linted >lint.txt' };
-      project.write({
-        '.gitignore': 'node_modules\n',
-        'package.json': JSON.stringify({ scripts }),
-        'node_modules/.bin/own-tests': `#!/usr/bin/env node
+  it("a project's own runner is caught in node_modules behind `npm test`, which still runs its other commands", async () => {
+    const project = ownProject(
+      'junit = "report.xml"\n[ship]\nignored = ["node_modules"]',
+      'npx own-tests {}',
+    );
+    const scripts = { pretest: 'own-tests e', test: 'own-tests && echo linted >lint.txt' };
+    project.write({
+      '.gitignore': 'node_modules\n',
+      'package.json': JSON.stringify({ scripts }),
+      'node_modules/.bin/own-tests': `#!/usr/bin/env node
         const ran = require('node:child_process').spawnSync('./test.sh', process.argv.slice(2), { stdio: 'inherit' });
         process.exitCode = ran.status;\n`,
-      });
-      const { split } = await project.compare('npm test', { differing: /^report/ });
-      expect([split.tests.passed, unitsThatRan(project)]).toEqual([4, ['a', 'b', 'c', 'd', 'e']]);
-      expect([nodesOf(split), project.text('lint.txt')]).toEqual([['here', 'there'], 'linted\n']);
-    },
-  );
+    });
+    const { split } = await project.compare('npm test', { differing: /^report/ });
+    expect([split.tests.passed, unitsThatRan(project)]).toEqual([4, ['a', 'b', 'c', 'd', 'e']]);
+    expect([nodesOf(split), project.text('lint.txt')]).toEqual([['here', 'there'], 'linted\n']);
+  });
 
-  it.runIf(thorough)(
-    "a project's own runner runs only on nodes that have the tools of its `run` line",
-    async () => {
-      const project = ownProject('junit = "report.xml"', 'only-here && ./test.sh {}');
-      const bin = mesh.project({ 'only-here': '#!/bin/sh\n' }).root;
-      const split = await project.split('./test.sh', { env: { PATH: `${bin}:${mesh.path}` } });
-      expect([split.code, project.ran]).toEqual([0, ['a here', 'b here', 'c here', 'd here']]);
-    },
-  );
+  it("a project's own runner runs only on nodes that have the tools of its `run` line", async () => {
+    const project = ownProject('junit = "report.xml"', 'only-here && ./test.sh {}');
+    const bin = mesh.project({ 'only-here': '#!/bin/sh\n' }).root;
+    const split = await project.split('./test.sh', { env: { PATH: `${bin}:${mesh.path}` } });
+    expect([split.code, project.ran]).toEqual([0, ['a here', 'b here', 'c here', 'd here']]);
+  });
 });

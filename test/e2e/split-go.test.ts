@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { thorough } from '../fixtures/soak.ts';
 import {
   type Files,
   nodesOf,
@@ -64,145 +63,136 @@ const SUBTESTS = `func TestCart(t *testing.T) {
   t.Run("adds (tax) twice", func(t *testing.T) { t.Log("fine") })
 }`;
 
-describe.skipIf(!thorough || GO_FOLDER === null)(
-  'a split run of go test',
-  { timeout: SPLIT_MS_MAX },
-  () => {
-    it('a split run of go test fails as the plain run does behind make, with its output, the message and a line that runs the subtest', async () => {
-      const project = projectWith('', {
-        'b/cart_test.go': `${HEADER}${SUBTESTS}`,
-        'untested/p.go': 'package p\n',
-        Makefile: `test:\n\t@${GO_TEST} ./...\n`,
-      });
-      const { split, plainOutput } = await project.compare('make test 2>/dev/null', {
-        env: { FAIL: '1' },
-      });
-      expect(nodesOf(split)).toEqual(['here', 'there']);
-      expect(project.ran.map((line) => line.split(' ')[0])).toEqual(['a', 'b']);
-      expect(split.tests).toMatchObject({ passed: 3, failed: 2, skipped: 0 });
-      expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
-      const [failure] = split.tests.failures;
-      expect(failure).toMatchObject({
-        name: 'TestCart/adds_(tax)',
-        message: expect.stringContaining('got 119'),
-      });
-      expect(failure?.message).not.toContain('=== RUN');
-      const alone = await project.plain(`${failure?.rerun} -v`, { FAIL: '1' });
-      expect(alone.code).toBe(1);
-      expect(alone.stdout.toString().match(/(?<==== RUN +)\S+/g)).toEqual([
-        'TestCart',
-        'TestCart/adds_(tax)',
-      ]);
+describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_MS_MAX }, () => {
+  it('a split run of go test fails as the plain run does behind make, with its output, the message and a line that runs the subtest', async () => {
+    const project = projectWith('', {
+      'b/cart_test.go': `${HEADER}${SUBTESTS}`,
+      'untested/p.go': 'package p\n',
+      Makefile: `test:\n\t@${GO_TEST} ./...\n`,
     });
-
-    it('a split run of go test passes with -v although output lacks a newline, and heeds -run and -count', async () => {
-      const { split, plainOutput } = await projectWith(SUBTESTS).compare(
-        `${GO_TEST} -v -count 2 ./... -run Cart`,
-      );
-      expect([split.code, nodesOf(split)]).toEqual([0, ['here', 'there']]);
-      expect(split.tests).toMatchObject({ passed: 12, failed: 0 });
-      expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
+    const { split, plainOutput } = await project.compare('make test 2>/dev/null', {
+      env: { FAIL: '1' },
     });
-
-    it('a split run of go test keeps the packages together if the settings of go have -p=1', async () => {
-      const project = projectWith('', { goenv: 'GOFLAGS=-p=1\n' });
-      const split = await project.split(`GOENV=$PWD/goenv ${GO_TEST} ./...`);
-      expect([split.code, split.parts?.length, split.tests.passed]).toEqual([0, 1, 2]);
-      expect(split.notices).toContainEqual(expect.stringContaining("its packages can't run apart"));
+    expect(nodesOf(split)).toEqual(['here', 'there']);
+    expect(project.ran.map((line) => line.split(' ')[0])).toEqual(['a', 'b']);
+    expect(split.tests).toMatchObject({ passed: 3, failed: 2, skipped: 0 });
+    expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
+    const [failure] = split.tests.failures;
+    expect(failure).toMatchObject({
+      name: 'TestCart/adds_(tax)',
+      message: expect.stringContaining('got 119'),
     });
+    expect(failure?.message).not.toContain('=== RUN');
+    const alone = await project.plain(`${failure?.rerun} -v`, { FAIL: '1' });
+    expect(alone.code).toBe(1);
+    expect(alone.stdout.toString().match(/(?<==== RUN +)\S+/g)).toEqual([
+      'TestCart',
+      'TestCart/adds_(tax)',
+    ]);
+  });
 
-    it.each([
-      [
-        'a test skips itself',
-        'func TestShop(t *testing.T) { if key == "" { t.Skip() }; t.Error("refused") }',
-      ],
-      [
-        'TestMain runs nothing',
-        'func TestMain(m *testing.M) { if key != "" { m.Run(); os.Exit(1) } }',
-      ],
-    ])(
-      'a split run of go test fails if %s on a node that is not sent a secret',
-      async (_, test) => {
-        const library = 'package p\nimport "os"\nvar key = os.Getenv("SHOP_API_KEY")\n';
-        const project = projectWith(test, inBoth('p.go', library));
-        const split = await project.split(`${GO_TEST} ./...`, { env: { SHOP_API_KEY: 'k' } });
-        expect(split.code).toBe(1);
-        expect(split.tests).toMatchObject({ passed: 2, failed: 2, skipped: 0 });
-        expect(split.notices).toContainEqual(
-          expect.stringContaining('ran here again, since there skipped tests'),
-        );
-      },
+  it('a split run of go test passes with -v although output lacks a newline, and heeds -run and -count', async () => {
+    const { split, plainOutput } = await projectWith(SUBTESTS).compare(
+      `${GO_TEST} -v -count 2 ./... -run Cart`,
     );
+    expect([split.code, nodesOf(split)]).toEqual([0, ['here', 'there']]);
+    expect(split.tests).toMatchObject({ passed: 12, failed: 0 });
+    expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
+  });
 
-    it('a split run of go test runs packages here whose tests name a secret, since they may return early elsewhere', async () => {
-      const project = projectWith(
-        'func TestShop(t *testing.T) { if os.Getenv("SHOP_API_KEY") != "" { t.Fail() } }',
-      );
-      const split = await project.split(`${GO_TEST} ./...`, { env: { SHOP_API_KEY: 'k' } });
-      expect([split.code, split.tests.failed, project.ran]).toEqual([1, 2, ['a here', 'b here']]);
-    });
+  it('a split run of go test keeps the packages together if the settings of go have -p=1', async () => {
+    const project = projectWith('', { goenv: 'GOFLAGS=-p=1\n' });
+    const split = await project.split(`GOENV=$PWD/goenv ${GO_TEST} ./...`);
+    expect([split.code, split.parts?.length, split.tests.passed]).toEqual([0, 1, 2]);
+    expect(split.notices).toContainEqual(expect.stringContaining("its packages can't run apart"));
+  });
 
-    it('a split run of go test runs a test here that another node does not compile, and merges only the events and coverage that count', async () => {
-      const project = projectWith('', {
-        ...inBoth('p.go', 'package p\nfunc F() int { return 1 }\n'),
-        ...inBoth(
-          'native_test.go',
-          `//go:build native\n\n${HEADER}func TestNative(t *testing.T) { F(); t.Fail() }`,
-        ),
-        // This go stands for one that has a C compiler on only one of the nodes.
-        'bin/go': `#!/bin/sh\ncase $MESHWORK_HOME in */there) ;; *) export GOFLAGS=-tags=native ;; esac\nexec ${GO_FOLDER}/go "$@"\n`,
-      });
-      const command = `${GO_TEST} -json -coverprofile c.out ./...`;
-      const split = await project.split(command, {
-        env: { PATH: `${project.root}/bin:${mesh.path}` },
-      });
-      expect(split.tests).toMatchObject({ passed: 2, failed: 2 });
-      expect(split.notices).toContainEqual(
-        expect.stringContaining('since there found other tests'),
-      );
-      const events = split.stdout.trim().split('\n');
-      const ends = events.map((line) => JSON.parse(line) as { Action: string; Test?: string });
-      expect(
-        ends.filter(({ Test, Action }) => Test === 'TestWorks' && Action === 'pass'),
-      ).toHaveLength(2);
-      expect(split.stderr).toBe('');
-      const [mode, ...blocks] = project.text('c.out').trim().split('\n');
-      expect([mode, ...blocks.toSorted()]).toEqual([
-        'mode: set',
-        expect.stringMatching(/^example\.invalid\/m\/a\/p\.go:\S+ 1 1$/),
-        expect.stringMatching(/^example\.invalid\/m\/b\/p\.go:\S+ 1 1$/),
-      ]);
-    });
+  it.each([
+    [
+      'a test skips itself',
+      'func TestShop(t *testing.T) { if key == "" { t.Skip() }; t.Error("refused") }',
+    ],
+    [
+      'TestMain runs nothing',
+      'func TestMain(m *testing.M) { if key != "" { m.Run(); os.Exit(1) } }',
+    ],
+  ])('a split run of go test fails if %s on a node that is not sent a secret', async (_, test) => {
+    const library = 'package p\nimport "os"\nvar key = os.Getenv("SHOP_API_KEY")\n';
+    const project = projectWith(test, inBoth('p.go', library));
+    const split = await project.split(`${GO_TEST} ./...`, { env: { SHOP_API_KEY: 'k' } });
+    expect(split.code).toBe(1);
+    expect(split.tests).toMatchObject({ passed: 2, failed: 2, skipped: 0 });
+    expect(split.notices).toContainEqual(
+      expect.stringContaining('ran here again, since there skipped tests'),
+    );
+  });
 
-    it('a split run of go test counts a package that does not build and a test that crashes as failures', async () => {
-      const project = projectWith('', {
-        'a/broken_test.go': `${HEADER}func TestBroken(t *testing.T) { missing() }`,
-        'b/z_test.go': `${HEADER}func TestDies(t *testing.T) { p, _ := os.FindProcess(os.Getpid()); p.Kill(); select {} }`,
-      });
-      const { split } = await project.compare(`${GO_TEST} ./...`);
-      expect(
-        split.tests.failures.toSorted((one, other) => one.file.localeCompare(other.file)),
-      ).toMatchObject([
-        { name: 'example.invalid/m/a', message: expect.stringContaining('undefined: missing') },
-        { name: 'TestDies', message: expect.stringContaining('killed') },
-      ]);
-    });
+  it('a split run of go test runs packages here whose tests name a secret, since they may return early elsewhere', async () => {
+    const project = projectWith(
+      'func TestShop(t *testing.T) { if os.Getenv("SHOP_API_KEY") != "" { t.Fail() } }',
+    );
+    const split = await project.split(`${GO_TEST} ./...`, { env: { SHOP_API_KEY: 'k' } });
+    expect([split.code, split.tests.failed, project.ran]).toEqual([1, 2, ['a here', 'b here']]);
+  });
 
-    it('a split run of go test does not count what -failfast has kept from running as failed', async () => {
-      const failing = `${HEADER}func TestFirst(t *testing.T) { t.Error("no") }`;
-      const { split } = await projectWith('', inBoth('a_test.go', failing)).compare(
-        `${GO_TEST} -failfast ./...`,
-      );
-      expect(new Set(split.tests.failures.map(({ name }) => name))).toEqual(new Set(['TestFirst']));
-      expect([split.tests.passed, nodesOf(split)]).toEqual([0, ['here', 'there']]);
+  it('a split run of go test runs a test here that another node does not compile, and merges only the events and coverage that count', async () => {
+    const project = projectWith('', {
+      ...inBoth('p.go', 'package p\nfunc F() int { return 1 }\n'),
+      ...inBoth(
+        'native_test.go',
+        `//go:build native\n\n${HEADER}func TestNative(t *testing.T) { F(); t.Fail() }`,
+      ),
+      // This go stands for one that has a C compiler on only one of the nodes.
+      'bin/go': `#!/bin/sh\ncase $MESHWORK_HOME in */there) ;; *) export GOFLAGS=-tags=native ;; esac\nexec ${GO_FOLDER}/go "$@"\n`,
     });
+    const command = `${GO_TEST} -json -coverprofile c.out ./...`;
+    const split = await project.split(command, {
+      env: { PATH: `${project.root}/bin:${mesh.path}` },
+    });
+    expect(split.tests).toMatchObject({ passed: 2, failed: 2 });
+    expect(split.notices).toContainEqual(expect.stringContaining('since there found other tests'));
+    const events = split.stdout.trim().split('\n');
+    const ends = events.map((line) => JSON.parse(line) as { Action: string; Test?: string });
+    expect(
+      ends.filter(({ Test, Action }) => Test === 'TestWorks' && Action === 'pass'),
+    ).toHaveLength(2);
+    expect(split.stderr).toBe('');
+    const [mode, ...blocks] = project.text('c.out').trim().split('\n');
+    expect([mode, ...blocks.toSorted()]).toEqual([
+      'mode: set',
+      expect.stringMatching(/^example\.invalid\/m\/a\/p\.go:\S+ 1 1$/),
+      expect.stringMatching(/^example\.invalid\/m\/b\/p\.go:\S+ 1 1$/),
+    ]);
+  });
 
-    it('a split run of go test counts the tests of the one package in the folder of -C, and passes other commands of go on', async () => {
-      const { split, plainOutput } = await projectWith(SUBTESTS).compare(
-        'go help test | wc -l; go -C a test -vet=off',
-      );
-      expect([split.code, split.tests.passed]).toEqual([0, 4]);
-      expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
+  it('a split run of go test counts a package that does not build and a test that crashes as failures', async () => {
+    const project = projectWith('', {
+      'a/broken_test.go': `${HEADER}func TestBroken(t *testing.T) { missing() }`,
+      'b/z_test.go': `${HEADER}func TestDies(t *testing.T) { p, _ := os.FindProcess(os.Getpid()); p.Kill(); select {} }`,
     });
-  },
-);
+    const { split } = await project.compare(`${GO_TEST} ./...`);
+    expect(
+      split.tests.failures.toSorted((one, other) => one.file.localeCompare(other.file)),
+    ).toMatchObject([
+      { name: 'example.invalid/m/a', message: expect.stringContaining('undefined: missing') },
+      { name: 'TestDies', message: expect.stringContaining('killed') },
+    ]);
+  });
+
+  it('a split run of go test does not count what -failfast has kept from running as failed', async () => {
+    const failing = `${HEADER}func TestFirst(t *testing.T) { t.Error("no") }`;
+    const { split } = await projectWith('', inBoth('a_test.go', failing)).compare(
+      `${GO_TEST} -failfast ./...`,
+    );
+    expect(new Set(split.tests.failures.map(({ name }) => name))).toEqual(new Set(['TestFirst']));
+    expect([split.tests.passed, nodesOf(split)]).toEqual([0, ['here', 'there']]);
+  });
+
+  it('a split run of go test counts the tests of the one package in the folder of -C, and passes other commands of go on', async () => {
+    const { split, plainOutput } = await projectWith(SUBTESTS).compare(
+      'go help test | wc -l; go -C a test -vet=off',
+    );
+    expect([split.code, split.tests.passed]).toEqual([0, 4]);
+    expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
+  });
+});

@@ -3,7 +3,6 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { isLacking } from '../fixtures/needs.ts';
-import { thorough } from '../fixtures/soak.ts';
 import {
   type Files,
   nodesOf,
@@ -17,8 +16,11 @@ const scriptIn = (folder: string): string =>
   join(process.env['TEST_TOOLS'] ?? '', folder, 'node_modules/jest/bin/jest.js');
 const NEWEST = scriptIn('jest');
 const OLDEST = scriptIn('jest-29');
-const isInstalled = existsSync(NEWEST) && (!thorough || existsSync(OLDEST));
-const lacksJest = isLacking('jest', isInstalled ? null : 'run scripts/test, which installs it');
+const isInstalled = existsSync(NEWEST) && existsSync(OLDEST);
+const lacksJest = isLacking(
+  'jest',
+  isInstalled ? null : 'run `scripts/test --all`, which fetches it',
+);
 
 const mesh = new SplitMesh();
 const BOTH = ['here', 'there'];
@@ -78,7 +80,7 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     );
   });
 
-  it.runIf(thorough).each([
+  it.each([
     ['the newest jest', NEWEST, 'babel'],
     ['the oldest jest', OLDEST, 'babel'],
     ['V8', NEWEST, 'v8'],
@@ -109,83 +111,71 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     },
   );
 
-  it.runIf(thorough)(
-    'a split run of jest fails if a reporter sets the exit code although all tests pass',
-    async () => {
-      const reporter =
-        'module.exports = class { onRunComplete(_, all) { process.exitCode = all.numPassedTests + 5; } };';
-      const project = jestProject(
-        { ...TWO_FILES, 'reporter.js': reporter },
-        "reporters: ['./reporter.js']",
-      );
-      const { split } = await project.compare('./jest');
-      expect(split).toMatchObject({ code: 7, tests: { passed: 2, failed: 1 } });
-      expect(nodesOf(split)).toEqual(BOTH);
-    },
-  );
+  it('a split run of jest fails if a reporter sets the exit code although all tests pass', async () => {
+    const reporter =
+      'module.exports = class { onRunComplete(_, all) { process.exitCode = all.numPassedTests + 5; } };';
+    const project = jestProject(
+      { ...TWO_FILES, 'reporter.js': reporter },
+      "reporters: ['./reporter.js']",
+    );
+    const { split } = await project.compare('./jest');
+    expect(split).toMatchObject({ code: 7, tests: { passed: 2, failed: 1 } });
+    expect(nodesOf(split)).toEqual(BOTH);
+  });
 
-  it.runIf(thorough)(
-    'a split run of jest brings the snapshots of -u home, for modules and a file that two projects run',
-    async () => {
-      const snapshot = (name: string): string =>
-        `test('${name}', () => expect(import.meta.url.at(-9)).toMatchSnapshot());`;
-      const files = {
-        'package.json': '{ "type": "module" }',
-        'jest.config.js': `const project = (displayName, name) => ({ displayName, transform: {}, testMatch: ['**/' + name] });
+  it('a split run of jest brings the snapshots of -u home, for modules and a file that two projects run', async () => {
+    const snapshot = (name: string): string =>
+      `test('${name}', () => expect(import.meta.url.at(-9)).toMatchSnapshot());`;
+    const files = {
+      'package.json': '{ "type": "module" }',
+      'jest.config.js': `const project = (displayName, name) => ({ displayName, transform: {}, testMatch: ['**/' + name] });
         // jest crashes if two projects both remove one obsolete snapshot.
         const one = { ...project('one', 'a.test.js'), modulePathIgnorePatterns: ['gone.test'] };
         export default { watchman: false, maxWorkers: 1, projects: [project('all', '*.test.js'), one] };`,
-        'a.test.js': snapshot('a'),
-        'b.test.js': snapshot('b'),
-        '__snapshots__/gone.test.js.snap': '',
-      };
-      const project = jestProject(files);
-      const { split } = await project.compare('NODE_OPTIONS=--experimental-vm-modules ./jest -u');
-      expect(split).toMatchObject({ code: 0, tests: { passed: 3, failed: 0 } });
-      expect(noticesOf(split)).toEqual([]);
-      expect(nodesOf(split)).toEqual(BOTH);
-      expect(project.text('__snapshots__/b.test.js.snap')).toContain('"b"');
-    },
-  );
+      'a.test.js': snapshot('a'),
+      'b.test.js': snapshot('b'),
+      '__snapshots__/gone.test.js.snap': '',
+    };
+    const project = jestProject(files);
+    const { split } = await project.compare('NODE_OPTIONS=--experimental-vm-modules ./jest -u');
+    expect(split).toMatchObject({ code: 0, tests: { passed: 3, failed: 0 } });
+    expect(noticesOf(split)).toEqual([]);
+    expect(nodesOf(split)).toEqual(BOTH);
+    expect(project.text('__snapshots__/b.test.js.snap')).toContain('"b"');
+  });
 
-  it.runIf(thorough)(
-    'a split run of jest runs a test here that skips itself without a secret, but not one that -t skips',
-    async () => {
-      const paying =
-        "(require('./shop.js').key ? test : test.skip)('pays', () => { throw new Error('declined'); });";
-      const shop = { 'shop.js': 'exports.key = process.env.SHOP_API_KEY;' };
-      const project = jestProject({
-        ...shop,
-        'a.test.js': testOf('a') + paying,
-        'b.test.js': testOf('b') + paying,
-      });
-      const env = { SHOP_API_KEY: 'sk-test-123456' };
-      const { split } = await project.compare('./jest', { env });
-      expect(split).toMatchObject({ code: 1, tests: { passed: 2, failed: 2, skipped: 0 } });
+  it('a split run of jest runs a test here that skips itself without a secret, but not one that -t skips', async () => {
+    const paying =
+      "(require('./shop.js').key ? test : test.skip)('pays', () => { throw new Error('declined'); });";
+    const shop = { 'shop.js': 'exports.key = process.env.SHOP_API_KEY;' };
+    const project = jestProject({
+      ...shop,
+      'a.test.js': testOf('a') + paying,
+      'b.test.js': testOf('b') + paying,
+    });
+    const env = { SHOP_API_KEY: 'sk-test-123456' };
+    const { split } = await project.compare('./jest', { env });
+    expect(split).toMatchObject({ code: 1, tests: { passed: 2, failed: 2, skipped: 0 } });
 
-      project.forgetWhatRan();
-      const filtered = await project.split('./jest -t works', { env });
-      expect(filtered).toMatchObject({ code: 0, tests: { passed: 2, skipped: 2 } });
-      expect(project.ran.map((line) => line.split(' ')[1]).toSorted()).toEqual(BOTH);
-    },
-  );
+    project.forgetWhatRan();
+    const filtered = await project.split('./jest -t works', { env });
+    expect(filtered).toMatchObject({ code: 0, tests: { passed: 2, skipped: 2 } });
+    expect(project.ran.map((line) => line.split(' ')[1]).toSorted()).toEqual(BOTH);
+  });
 
-  it.runIf(thorough)(
-    'a split run of jest counts no failure for the files that --bail keeps from running',
-    async () => {
-      const failing = ['a', 'b', 'c', 'd'].map((name) => [
-        `${name}.test.js`,
-        testOf(name, "throw new Error('boom');"),
-      ]);
-      const split = await jestProject(Object.fromEntries(failing) as Files).split('./jest --bail');
-      expect(split).toMatchObject({ code: 1 });
-      expect(noticesOf(split)).toEqual([]);
-      expect(new Set(split.tests.failures.map(({ name }) => name))).toEqual(new Set(['works']));
-      expect(split.tests.failed).toBeLessThan(4);
-    },
-  );
+  it('a split run of jest counts no failure for the files that --bail keeps from running', async () => {
+    const failing = ['a', 'b', 'c', 'd'].map((name) => [
+      `${name}.test.js`,
+      testOf(name, "throw new Error('boom');"),
+    ]);
+    const split = await jestProject(Object.fromEntries(failing) as Files).split('./jest --bail');
+    expect(split).toMatchObject({ code: 1 });
+    expect(noticesOf(split)).toEqual([]);
+    expect(new Set(split.tests.failures.map(({ name }) => name))).toEqual(new Set(['works']));
+    expect(split.tests.failed).toBeLessThan(4);
+  });
 
-  it.runIf(thorough)('a split run of jest names the files that cannot be loaded', async () => {
+  it('a split run of jest names the files that cannot be loaded', async () => {
     const project = jestProject({
       'a.test.js': "require('./missing');",
       'b.test.js': '// no test',
@@ -197,50 +187,40 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     ]);
   });
 
-  it.runIf(thorough)(
-    'a split run of jest passes if --onlyChanged or --passWithNoTests finds no test',
-    async () => {
-      const project = jestProject(TWO_FILES);
-      await project.plain(
-        'git add -A && git -c user.name=a -c user.email=a@example.com commit -qm first',
-      );
-      for (const command of ['./jest --onlyChanged', './jest --passWithNoTests nothing'])
-        expect(await project.split(command)).toMatchObject({
-          code: 0,
-          tests: { passed: 0, failed: 0 },
-        });
-    },
-  );
+  it('a split run of jest passes if --onlyChanged or --passWithNoTests finds no test', async () => {
+    const project = jestProject(TWO_FILES);
+    await project.plain(
+      'git add -A && git -c user.name=a -c user.email=a@example.com commit -qm first',
+    );
+    for (const command of ['./jest --onlyChanged', './jest --passWithNoTests nothing'])
+      expect(await project.split(command)).toMatchObject({
+        code: 0,
+        tests: { passed: 0, failed: 0 },
+      });
+  });
 
-  it.runIf(thorough)(
-    'a split run of jest runs whole, with counts, if a sequencer of the project orders the files',
-    async () => {
-      const sequencer =
-        'module.exports = class { sort(tests) { return tests; } cacheResults() {} };';
-      const project = jestProject(
-        { ...TWO_FILES, 'order.js': sequencer },
-        "testSequencer: './order.js'",
-      );
-      const split = await project.split('./jest');
-      expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
-      expect(noticesOf(split)).toEqual([expect.stringContaining('testSequencer')]);
-      expect(project.ran).toEqual(['a here', 'b here']);
-    },
-  );
+  it('a split run of jest runs whole, with counts, if a sequencer of the project orders the files', async () => {
+    const sequencer = 'module.exports = class { sort(tests) { return tests; } cacheResults() {} };';
+    const project = jestProject(
+      { ...TWO_FILES, 'order.js': sequencer },
+      "testSequencer: './order.js'",
+    );
+    const split = await project.split('./jest');
+    expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
+    expect(noticesOf(split)).toEqual([expect.stringContaining('testSequencer')]);
+    expect(project.ran).toEqual(['a here', 'b here']);
+  });
 
-  it.runIf(thorough)(
-    'a split run of jest passes if a test fails only because each part runs globalSetup',
-    async () => {
-      const setup =
-        "module.exports = ({ reporters }) => { process.env.IS_PART = reporters ? 'yes' : ''; };";
-      const files = {
-        ...TWO_FILES,
-        'setup.js': setup,
-        'a.test.js': testOf('a', "expect(process.env.IS_PART).toBe('');"),
-      };
-      const split = await jestProject(files, "globalSetup: './setup.js'").split('./jest');
-      expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
-      expect(noticesOf(split)).toEqual([expect.stringContaining('globalSetup')]);
-    },
-  );
+  it('a split run of jest passes if a test fails only because each part runs globalSetup', async () => {
+    const setup =
+      "module.exports = ({ reporters }) => { process.env.IS_PART = reporters ? 'yes' : ''; };";
+    const files = {
+      ...TWO_FILES,
+      'setup.js': setup,
+      'a.test.js': testOf('a', "expect(process.env.IS_PART).toBe('');"),
+    };
+    const split = await jestProject(files, "globalSetup: './setup.js'").split('./jest');
+    expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
+    expect(noticesOf(split)).toEqual([expect.stringContaining('globalSetup')]);
+  });
 });

@@ -3,15 +3,14 @@ import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
 import { installInto } from '../fixtures/installed-tool.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { type Files, SPLIT_MS_MAX, SplitMesh } from '../fixtures/split-mesh.ts';
 import { splitOver } from '../fixtures/split-outcome.ts';
 
 const BOTH = ['here', 'there'];
 const newest = toolFolder('mocha');
-const oldest = thorough ? toolFolder('mocha-10') : null;
-const c8 = thorough ? toolFolder('c8') : null;
-const nyc = thorough ? toolFolder('nyc') : null;
+const oldest = toolFolder('mocha-10');
+const c8 = toolFolder('c8');
+const nyc = toolFolder('nyc');
 
 const meshWith = (...folders: readonly (string | null)[]): SplitMesh =>
   new SplitMesh({
@@ -81,70 +80,58 @@ function testEachVersion(mesh: SplitMesh): void {
     ]);
   });
 
-  it.runIf(thorough)(
-    'a split run of mocha lets `.only` and --grep silence the tests of other parts',
-    async () => {
-      const only = filesOf(
-        ['d', 'e'],
-        (name) => `it.only('${name}', () => {}); it.only('no', () => assert.fail());`,
-      );
-      const { split } = await mesh
-        .project({ ...FAILING, ...only })
-        .compare('mocha --grep no --invert');
-      expect([split.tests.passed, split.tests.failed, splitOver(split)]).toEqual([2, 0, BOTH]);
-    },
-  );
+  it('a split run of mocha lets `.only` and --grep silence the tests of other parts', async () => {
+    const only = filesOf(
+      ['d', 'e'],
+      (name) => `it.only('${name}', () => {}); it.only('no', () => assert.fail());`,
+    );
+    const { split } = await mesh
+      .project({ ...FAILING, ...only })
+      .compare('mocha --grep no --invert');
+    expect([split.tests.passed, split.tests.failed, splitOver(split)]).toEqual([2, 0, BOTH]);
+  });
 
-  it.runIf(thorough)(
-    'a split run of mocha is split under --parallel, with one report of xunit',
-    async () => {
-      const project = mesh.project({
-        ...PASSING,
-        'test/d.js': testFile("it('d', () => assert.fail());"),
-      });
-      const command = 'mocha --parallel --jobs 2 -R xunit -O output=out/all.xml';
-      const { split } = await project.compare(command, { differing: /all\.xml/ });
-      expect([split.tests.passed, split.tests.failed, splitOver(split)]).toEqual([3, 1, BOTH]);
-      expect(readJunit(project.text('out/all.xml'))).toHaveLength(4);
-    },
-  );
+  it('a split run of mocha is split under --parallel, with one report of xunit', async () => {
+    const project = mesh.project({
+      ...PASSING,
+      'test/d.js': testFile("it('d', () => assert.fail());"),
+    });
+    const command = 'mocha --parallel --jobs 2 -R xunit -O output=out/all.xml';
+    const { split } = await project.compare(command, { differing: /all\.xml/ });
+    expect([split.tests.passed, split.tests.failed, splitOver(split)]).toEqual([3, 1, BOTH]);
+    expect(readJunit(project.text('out/all.xml'))).toHaveLength(4);
+  });
 }
 
 describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, () => {
   const mesh = meshWith(newest, c8, nyc);
   testEachVersion(mesh);
 
-  it.runIf(thorough)('a split run of mocha keeps the command that follows it', async () => {
+  it('a split run of mocha keeps the command that follows it', async () => {
     const project = mesh.project(PASSING);
     const { split } = await project.compare('mocha && echo done >linted && exit 4');
     expect([split.code, splitOver(split), project.text('linted')]).toEqual([4, BOTH, 'done\n']);
   });
 
-  it.runIf(thorough)(
-    'a split run of mocha does not count the tests that --bail kept from running as failures',
-    async () => {
-      const { split } = await mesh.project(FAILING).compare('mocha --bail');
-      expect(splitOver(split)).toEqual(BOTH);
-      expect(split.tests.failures.map(({ name }) => name).join()).toMatch(/^[abc]1(?:,[abc]1)?$/);
-    },
-  );
+  it('a split run of mocha does not count the tests that --bail kept from running as failures', async () => {
+    const { split } = await mesh.project(FAILING).compare('mocha --bail');
+    expect(splitOver(split)).toEqual(BOTH);
+    expect(split.tests.failures.map(({ name }) => name).join()).toMatch(/^[abc]1(?:,[abc]1)?$/);
+  });
 
-  it.runIf(thorough)(
-    'a split run of mocha names a hook that fails, and says how to run it',
-    async () => {
-      const body =
-        "describe('shop', () => { before(() => assert.fail('closed')); it('sells', () => {}); });";
-      const project = mesh.project({ ...PASSING, 'test/d.js': testFile(body) });
-      const { split } = await project.compare('mocha');
-      expect(split.tests).toMatchObject({
-        passed: 3,
-        failures: [{ message: expect.stringContaining('closed') }],
-      });
-      expect((await project.plain(split.tests.failures[0]?.rerun ?? '')).code).toBe(1);
-    },
-  );
+  it('a split run of mocha names a hook that fails, and says how to run it', async () => {
+    const body =
+      "describe('shop', () => { before(() => assert.fail('closed')); it('sells', () => {}); });";
+    const project = mesh.project({ ...PASSING, 'test/d.js': testFile(body) });
+    const { split } = await project.compare('mocha');
+    expect(split.tests).toMatchObject({
+      passed: 3,
+      failures: [{ message: expect.stringContaining('closed') }],
+    });
+    expect((await project.plain(split.tests.failures[0]?.rerun ?? '')).code).toBe(1);
+  });
 
-  it.runIf(thorough).each([
+  it.each([
     [
       'a root hook fails',
       { 'test/z.js': testFile('before(() => assert.fail());') },
@@ -169,7 +156,7 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
     expect(split.notices).toEqual([expect.stringContaining(why)]);
   });
 
-  it.runIf(thorough).each([
+  it.each([
     ['skips itself', "it('pays', function () { if (!key) this.skip(); assert.fail(); });"],
     ['is not defined', "it('t', () => {}); if (key) it('pays', () => assert.fail());"],
   ])(
@@ -188,7 +175,7 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
     },
   );
 
-  it.runIf(thorough && c8 !== null && nyc !== null).each([
+  it.runIf(c8 !== null && nyc !== null).each([
     ['c8', 'c8', null],
     ["the project's nyc", 'npx nyc', nyc],
   ])('a split run of mocha has its whole coverage under %s', async (_, tool, dependency) => {
@@ -203,7 +190,7 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
     expect(splitOver(split)).toEqual(BOTH);
   });
 
-  it.runIf(thorough && nyc !== null)(
+  it.runIf(nyc !== null)(
     'a split run of mocha has its whole coverage under a nyc that only this machine has',
     async () => {
       const split = await mesh.project(COVERING).split(`nyc ${ALL_COVERED}`);
@@ -217,10 +204,6 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
   );
 });
 
-describe.runIf(thorough && oldest !== null)(
-  'a suite of mocha 10',
-  { timeout: SPLIT_MS_MAX },
-  () => {
-    testEachVersion(meshWith(oldest));
-  },
-);
+describe.runIf(oldest !== null)('a suite of mocha 10', { timeout: SPLIT_MS_MAX }, () => {
+  testEachVersion(meshWith(oldest));
+});

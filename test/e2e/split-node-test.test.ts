@@ -10,13 +10,12 @@ import { readJunit } from '../../src/client/split/junit.ts';
 import { bareHome } from '../fixtures/bare-machine.ts';
 import { installInto } from '../fixtures/installed-tool.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { type Files, SPLIT_MS_MAX, SplitMesh, type SplitRan } from '../fixtures/split-mesh.ts';
 import { splitOver } from '../fixtures/split-outcome.ts';
 
 const BOTH = ['here', 'there'];
-const tsx = thorough ? toolFolder('tsx') : null;
-const newest = thorough ? toolFolder('node-24') : null;
+const tsx = toolFolder('tsx');
+const newest = toolFolder('node-24');
 
 const testFile = (
   body: string,
@@ -86,110 +85,95 @@ function testEachVersion(mesh: SplitMesh): void {
     expect(countLinesOf(alone.stdout.toString()).join()).toMatch(/pass 0,. fail 2/);
   });
 
-  it.runIf(thorough)(
-    'a split run of `node --test` passes under --test-force-exit and a filter, and writes the report that is asked for',
-    async () => {
-      const lingering =
-        "test('a lingers', () => { setInterval(() => {}, 1000); }); test('no', () => assert.fail());";
-      const project = mesh.project({ ...PASSING, 'test/d.test.js': testFile(lingering) });
-      const forced = await project.compare(
-        "node --test --test-force-exit --test-name-pattern '^[abc]'",
-      );
-      expect(forced.split).toMatchObject({ code: 0, notices: [], tests: { passed: 4, failed: 0 } });
-      expect(splitOver(forced.split)).toEqual(BOTH);
-      const command =
-        'node --test --test-reporter=junit --test-reporter-destination=all.xml test/[abc].test.js';
-      const { split } = await project.compare(command, { differing: /all\.xml/ });
-      expect(splitOver(split)).toEqual(BOTH);
-      expect(readJunit(project.text('all.xml')).map(({ name }) => name)).toEqual(['a', 'b', 'c']);
-    },
-  );
+  it('a split run of `node --test` passes under --test-force-exit and a filter, and writes the report that is asked for', async () => {
+    const lingering =
+      "test('a lingers', () => { setInterval(() => {}, 1000); }); test('no', () => assert.fail());";
+    const project = mesh.project({ ...PASSING, 'test/d.test.js': testFile(lingering) });
+    const forced = await project.compare(
+      "node --test --test-force-exit --test-name-pattern '^[abc]'",
+    );
+    expect(forced.split).toMatchObject({ code: 0, notices: [], tests: { passed: 4, failed: 0 } });
+    expect(splitOver(forced.split)).toEqual(BOTH);
+    const command =
+      'node --test --test-reporter=junit --test-reporter-destination=all.xml test/[abc].test.js';
+    const { split } = await project.compare(command, { differing: /all\.xml/ });
+    expect(splitOver(split)).toEqual(BOTH);
+    expect(readJunit(project.text('all.xml')).map(({ name }) => name)).toEqual(['a', 'b', 'c']);
+  });
 
-  it.runIf(thorough)(
-    "a split run of `node --test` names hooks that fail, and a file that can't be loaded",
-    async () => {
-      const project = mesh.project({
-        'a.test.js': testFile(
-          "describe('outer', () => describe('inner', () => { after(() => assert.fail('late')); test('t', () => {}); }));",
-        ),
-        'b.test.js': testFile(
-          "describe('s', () => { before(() => assert.fail('early')); test('u', () => {}); });",
-        ),
-        'c.test.js': "require('missing');",
-      });
-      const { split } = await project.compare('node --test');
-      expect(splitOver(split)).toEqual(BOTH);
-      const messages = Object.fromEntries(
-        split.tests.failures.map(({ name, message }) => [name, message]),
-      );
-      expect(messages).toEqual({
-        inner: expect.stringContaining('late'),
-        u: expect.stringContaining('early'),
-        'c.test.js': expect.stringContaining("Cannot find module 'missing'"),
-      });
-    },
-  );
+  it("a split run of `node --test` names hooks that fail, and a file that can't be loaded", async () => {
+    const project = mesh.project({
+      'a.test.js': testFile(
+        "describe('outer', () => describe('inner', () => { after(() => assert.fail('late')); test('t', () => {}); }));",
+      ),
+      'b.test.js': testFile(
+        "describe('s', () => { before(() => assert.fail('early')); test('u', () => {}); });",
+      ),
+      'c.test.js': "require('missing');",
+    });
+    const { split } = await project.compare('node --test');
+    expect(splitOver(split)).toEqual(BOTH);
+    const messages = Object.fromEntries(
+      split.tests.failures.map(({ name, message }) => [name, message]),
+    );
+    expect(messages).toEqual({
+      inner: expect.stringContaining('late'),
+      u: expect.stringContaining('early'),
+      'c.test.js': expect.stringContaining("Cannot find module 'missing'"),
+    });
+  });
 
-  it.runIf(thorough)(
-    'a split run of `node --test` lets a reporter from .npmrc see all tests, and set the exit code',
-    async () => {
-      const reporter = `module.exports = async function* (events) {
+  it('a split run of `node --test` lets a reporter from .npmrc see all tests, and set the exit code', async () => {
+    const reporter = `module.exports = async function* (events) {
   let passed = 0;
   for await (const { type } of events) if (type === 'test:pass') passed += 1;
   require('node:fs').writeFileSync('passed.txt', String(passed));
   if (passed === 3) process.exitCode = 7;
 };`;
-      const project = mesh.project({
-        ...PASSING,
-        'strict.cjs': reporter,
-        'package.json': JSON.stringify({ scripts: { test: 'node --test' } }),
-        '.npmrc': 'node-options=--test-reporter=./strict.cjs',
-      });
-      const { split } = await project.compare('npm test');
-      expect([split.code, splitOver(split), failedNames(split)]).toEqual([7, BOTH, ['a reporter']]);
-    },
-  );
+    const project = mesh.project({
+      ...PASSING,
+      'strict.cjs': reporter,
+      'package.json': JSON.stringify({ scripts: { test: 'node --test' } }),
+      '.npmrc': 'node-options=--test-reporter=./strict.cjs',
+    });
+    const { split } = await project.compare('npm test');
+    expect([split.code, splitOver(split), failedNames(split)]).toEqual([7, BOTH, ['a reporter']]);
+  });
 
-  it.runIf(thorough)(
-    'a split run of `node --test` reports the coverage of all parts together',
-    async () => {
-      const { split, plainOutput } = await mesh
-        .project(COVERING)
-        .compare('node --test --experimental-test-coverage');
-      expect(splitOver(split)).toEqual(BOTH);
-      const tableOf = (output: string) => output.slice(output.indexOf('start of coverage report'));
-      expect(tableOf(split.stdout)).toBe(tableOf(plainOutput));
-      expect(split.stdout).toMatch(/lib\.js +\| 100\.00 \| +100\.00 \| +100\.00/);
-    },
-  );
+  it('a split run of `node --test` reports the coverage of all parts together', async () => {
+    const { split, plainOutput } = await mesh
+      .project(COVERING)
+      .compare('node --test --experimental-test-coverage');
+    expect(splitOver(split)).toEqual(BOTH);
+    const tableOf = (output: string) => output.slice(output.indexOf('start of coverage report'));
+    expect(tableOf(split.stdout)).toBe(tableOf(plainOutput));
+    expect(split.stdout).toMatch(/lib\.js +\| 100\.00 \| +100\.00 \| +100\.00/);
+  });
 
-  it.runIf(thorough)(
-    'a split run of `node --test` breaks no process of Node.js that is no runner',
-    async () => {
-      const project = mesh.project({
-        'tool.js': 'console.log(process.argv.length);',
-        'worker.js': "new (require('node:worker_threads').Worker)('./tool.js');",
-      });
-      const lines = [
-        'node tool --test',
-        'node -p 1 /',
-        'echo 1 | node -',
-        'node worker.js',
-        'flag=$(node --help | grep -o -m 1 -e "--[a-z-]*permission")',
-        'node $flag --allow-fs-read="$PWD/tool.js" "$PWD/tool.js"',
-      ];
-      const { split, plainOutput } = await project.compare(lines.join(' && '));
-      expect([split.code, split.tests]).toEqual([0, undefined]);
-      expect(plainOutput).toContain(split.stdout);
-    },
-  );
+  it('a split run of `node --test` breaks no process of Node.js that is no runner', async () => {
+    const project = mesh.project({
+      'tool.js': 'console.log(process.argv.length);',
+      'worker.js': "new (require('node:worker_threads').Worker)('./tool.js');",
+    });
+    const lines = [
+      'node tool --test',
+      'node -p 1 /',
+      'echo 1 | node -',
+      'node worker.js',
+      'flag=$(node --help | grep -o -m 1 -e "--[a-z-]*permission")',
+      'node $flag --allow-fs-read="$PWD/tool.js" "$PWD/tool.js"',
+    ];
+    const { split, plainOutput } = await project.compare(lines.join(' && '));
+    expect([split.code, split.tests]).toEqual([0, undefined]);
+    expect(plainOutput).toContain(split.stdout);
+  });
 }
 
 describe('a suite of `node --test`', { timeout: SPLIT_MS_MAX }, () => {
   const mesh = new SplitMesh({ path: tsx === null ? [] : [tsx] });
   testEachVersion(mesh);
 
-  it.runIf(thorough).each([
+  it.each([
     ['a test', "test('pays', (t) => (key ? assert.fail('declined') : t.skip()));"],
     [
       'a suite',
@@ -211,26 +195,20 @@ describe('a suite of `node --test`', { timeout: SPLIT_MS_MAX }, () => {
     },
   );
 
-  it.runIf(thorough)(
-    'a suite of `node --test` runs whole under --test-shard, and is counted all the same',
-    async () => {
-      const { split } = await mesh.project(PASSING).compare('node --test --test-shard=1/2');
-      const why = expect.stringContaining("--test-shard can't hold for parts");
-      expect(split).toMatchObject({ notices: [why], tests: { passed: 2 } });
-    },
-  );
+  it('a suite of `node --test` runs whole under --test-shard, and is counted all the same', async () => {
+    const { split } = await mesh.project(PASSING).compare('node --test --test-shard=1/2');
+    const why = expect.stringContaining("--test-shard can't hold for parts");
+    expect(split).toMatchObject({ notices: [why], tests: { passed: 2 } });
+  });
 
-  it.runIf(thorough && tsx !== null)(
-    "a suite of `node --test` is split behind the project's tsx",
-    async () => {
-      const project = mesh.project({ ...IN_TYPESCRIPT, 'package.json': '{}' });
-      installInto(project.root, tsx ?? '');
-      const { split } = await project.compare('npx tsx --test *.test.ts');
-      expect([split.tests.passed, splitOver(split)]).toEqual([2, BOTH]);
-    },
-  );
+  it.runIf(tsx !== null)("a suite of `node --test` is split behind the project's tsx", async () => {
+    const project = mesh.project({ ...IN_TYPESCRIPT, 'package.json': '{}' });
+    installInto(project.root, tsx ?? '');
+    const { split } = await project.compare('npx tsx --test *.test.ts');
+    expect([split.tests.passed, splitOver(split)]).toEqual([2, BOTH]);
+  });
 
-  it.runIf(thorough && tsx !== null)(
+  it.runIf(tsx !== null)(
     'a suite of `node --test` is counted behind a tsx that only this machine has',
     async () => {
       const { split } = await mesh.project(IN_TYPESCRIPT).compare('tsx --test *.test.ts');
@@ -242,7 +220,7 @@ describe('a suite of `node --test`', { timeout: SPLIT_MS_MAX }, () => {
   );
 });
 
-describe.runIf(thorough && newest !== null)(
+describe.runIf(newest !== null)(
   'a suite of the newest `node --test`',
   { timeout: SPLIT_MS_MAX },
   () => {

@@ -6,7 +6,6 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { isLacking } from '../fixtures/needs.ts';
-import { thorough } from '../fixtures/soak.ts';
 import {
   type Files,
   nodesOf,
@@ -68,7 +67,7 @@ function playwrightProject(files: Files, settings = '', installed = NEWEST): Spl
 const noticesOf = ({ notices }: SplitRan): string[] =>
   notices.filter((one) => !one.includes('outside the project'));
 
-describe.runIf(thorough && !lacksPlaywright)(
+describe.runIf(!lacksPlaywright)(
   'a split run of Playwright Test',
   { timeout: SPLIT_MS_MAX },
   () => {

@@ -14,7 +14,6 @@ import {
   SplitMesh,
   type SplitRan,
 } from '../fixtures/split-mesh.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const NEWEST = toolFolder('pytest-9');
 const WITH_SYRUPY = toolFolder('pytest-8');
@@ -64,35 +63,32 @@ const summariesIn = (output: string): string[] =>
   [...output.matchAll(/^=* ?(\d+ \w+.*) in [\d.]+s/gm)].map(([, counts = '']) => counts);
 
 /** What has to hold for the oldest and the newest pytest alike. */
-function testAnyVersion(mesh: SplitMesh, isInShortRun: boolean): void {
-  it.runIf(thorough || isInShortRun)(
-    'a split run of pytest fails as the plain run does, and leaves the same reports',
-    async () => {
-      const project = mesh.project(SUITE);
-      const env = { FAIL: '1' };
-      const { split, plainOutput } = await project.compare('pytest tests --junitxml=all.xml', {
-        env,
-        differing: /xml$/,
-      });
-      expectSplit(split, {
-        passed: 3,
-        failed: 1,
-        skipped: 2,
-        failures: [expect.objectContaining({ name: FAILING })],
-      });
-      expect(summariesIn(split.stdout)).toEqual(summariesIn(plainOutput));
-      expect(split.stdout).toContain('boom <&>');
-      expect(project.ran.map((line) => line.split(' ')[0])).toEqual(['a', 'b']);
-      expect(readJunit(project.text('all.xml'))).toHaveLength(6);
-      expect(
-        Object.keys(JSON.parse(project.text('.pytest_cache/v/cache/lastfailed')) as object),
-      ).toEqual([`tests/test_it's.py::${FAILING}`]);
-      const again = await project.plain(split.tests.failures[0]?.rerun ?? '', env);
-      expect(summariesIn(again.stdout.toString())).toEqual(['1 failed']);
-    },
-  );
+function testAnyVersion(mesh: SplitMesh): void {
+  it('a split run of pytest fails as the plain run does, and leaves the same reports', async () => {
+    const project = mesh.project(SUITE);
+    const env = { FAIL: '1' };
+    const { split, plainOutput } = await project.compare('pytest tests --junitxml=all.xml', {
+      env,
+      differing: /xml$/,
+    });
+    expectSplit(split, {
+      passed: 3,
+      failed: 1,
+      skipped: 2,
+      failures: [expect.objectContaining({ name: FAILING })],
+    });
+    expect(summariesIn(split.stdout)).toEqual(summariesIn(plainOutput));
+    expect(split.stdout).toContain('boom <&>');
+    expect(project.ran.map((line) => line.split(' ')[0])).toEqual(['a', 'b']);
+    expect(readJunit(project.text('all.xml'))).toHaveLength(6);
+    expect(
+      Object.keys(JSON.parse(project.text('.pytest_cache/v/cache/lastfailed')) as object),
+    ).toEqual([`tests/test_it's.py::${FAILING}`]);
+    const again = await project.plain(split.tests.failures[0]?.rerun ?? '', env);
+    expect(summariesIn(again.stdout.toString())).toEqual(['1 failed']);
+  });
 
-  it.runIf(thorough).each([
+  it.each([
     ['reached', '', { passed: 2, failed: 0 }],
     ['missed', 'def three():\n    return 3\n', { passed: 2, failed: 1 }],
   ])(
@@ -107,55 +103,46 @@ function testAnyVersion(mesh: SplitMesh, isInShortRun: boolean): void {
     },
   );
 
-  it.runIf(thorough)(
-    'a split run of pytest leaves the data of all parts to the `coverage report` that follows `coverage run`',
-    async () => {
-      const command =
-        'python3 -m coverage run -m pytest && python3 -m coverage report --fail-under=100 >report.txt';
-      const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });
-      expectSplit(split, { passed: 2, failed: 0 });
-    },
-  );
+  it('a split run of pytest leaves the data of all parts to the `coverage report` that follows `coverage run`', async () => {
+    const command =
+      'python3 -m coverage run -m pytest && python3 -m coverage report --fail-under=100 >report.txt';
+    const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });
+    expectSplit(split, { passed: 2, failed: 0 });
+  });
 
-  it.runIf(thorough)(
-    'a split run of pytest counts the tests of a suite that runs whole, and adds nothing to its coverage',
-    async () => {
-      const command =
-        'python3 -m coverage run -m pytest test_one.py && python3 -m coverage report >report.txt';
-      const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });
-      expect([split.code, split.tests.passed, nodesOf(split)]).toEqual([0, 1, ['here']]);
-    },
-  );
+  it('a split run of pytest counts the tests of a suite that runs whole, and adds nothing to its coverage', async () => {
+    const command =
+      'python3 -m coverage run -m pytest test_one.py && python3 -m coverage report >report.txt';
+    const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });
+    expect([split.code, split.tests.passed, nodesOf(split)]).toEqual([0, 1, ['here']]);
+  });
 
-  it.runIf(thorough)(
-    'a split run of pytest takes its settings from the file that -c names',
-    async () => {
-      const project = mesh.project({
-        'ci/pytest.ini': '[pytest]\npython_files = check_*.py\naddopts = --junitxml=all.xml\n',
-        'tests/check_a.py': testOf('a'),
-        'tests/check_b.py': 'def test_b(): assert False\n',
-        'tests/test_not.py': 'def test_not(): assert False\n',
-      });
-      const { split } = await project.compare('pytest -c ci/pytest.ini tests', {
-        differing: /xml$/,
-      });
-      expectSplit(split, { passed: 1, failed: 1 });
-      expect(readJunit(project.text('all.xml'))).toHaveLength(2);
-      const again = await project.plain(split.tests.failures[0]?.rerun ?? '');
-      expect(summariesIn(again.stdout.toString())).toEqual(['1 failed']);
-    },
-  );
+  it('a split run of pytest takes its settings from the file that -c names', async () => {
+    const project = mesh.project({
+      'ci/pytest.ini': '[pytest]\npython_files = check_*.py\naddopts = --junitxml=all.xml\n',
+      'tests/check_a.py': testOf('a'),
+      'tests/check_b.py': 'def test_b(): assert False\n',
+      'tests/test_not.py': 'def test_not(): assert False\n',
+    });
+    const { split } = await project.compare('pytest -c ci/pytest.ini tests', {
+      differing: /xml$/,
+    });
+    expectSplit(split, { passed: 1, failed: 1 });
+    expect(readJunit(project.text('all.xml'))).toHaveLength(2);
+    const again = await project.plain(split.tests.failures[0]?.rerun ?? '');
+    expect(summariesIn(again.stdout.toString())).toEqual(['1 failed']);
+  });
 }
 
 describe.skipIf(lacks('pytest-cov'))(
   'a split run of the oldest pytest',
   { timeout: SPLIT_MS_MAX },
   () => {
-    testAnyVersion(new SplitMesh({ path: ['/usr/bin'] }), true);
+    testAnyVersion(new SplitMesh({ path: ['/usr/bin'] }));
   },
 );
 
-describe.skipIf(!thorough || NEWEST === null)(
+describe.skipIf(NEWEST === null)(
   'a split run of the newest pytest',
   { timeout: SPLIT_MS_MAX },
   () => {
@@ -165,7 +152,7 @@ describe.skipIf(!thorough || NEWEST === null)(
         : execFileSync(`${NEWEST}/python`, ['-V'], { encoding: 'utf8' }).replaceAll(/[^\d.]/g, '');
     const tools = { python: version, python3: version };
     const mesh = new SplitMesh({ path: [NEWEST ?? [], UV ?? []].flat(), tools });
-    testAnyVersion(mesh, false);
+    testAnyVersion(mesh);
 
     it('a split run of pytest heeds pytest.toml in a parent folder and PYTEST_ADDOPTS, behind make', async () => {
       const project = mesh.project({
@@ -313,32 +300,28 @@ def prune(request):
   },
 );
 
-describe.skipIf(!thorough || WITH_SYRUPY === null)(
-  'a split run with syrupy',
-  { timeout: SPLIT_MS_MAX },
-  () => {
-    const mesh = new SplitMesh({ path: [WITH_SYRUPY ?? []].flat() });
-    const test = 'def test_it(snapshot): assert snapshot == 1';
-    const snapshotOf = (value: number): string =>
-      `# serializer version: 1\n# name: test_it\n  ${value}\n# ---\n`;
-    const projectWith = (value: number) =>
-      mesh.project({
-        'test_a.py': test,
-        'test_b.py': test,
-        '__snapshots__/test_a.ambr': snapshotOf(value),
-        '__snapshots__/test_b.ambr': snapshotOf(value),
-      });
-
-    it("a split run with syrupy passes although each part takes the other's snapshots for unused", async () => {
-      const { split } = await projectWith(1).compare('pytest');
-      expect([split.code, split.tests.passed]).toEqual([0, 2]);
+describe.skipIf(WITH_SYRUPY === null)('a split run with syrupy', { timeout: SPLIT_MS_MAX }, () => {
+  const mesh = new SplitMesh({ path: [WITH_SYRUPY ?? []].flat() });
+  const test = 'def test_it(snapshot): assert snapshot == 1';
+  const snapshotOf = (value: number): string =>
+    `# serializer version: 1\n# name: test_it\n  ${value}\n# ---\n`;
+  const projectWith = (value: number) =>
+    mesh.project({
+      'test_a.py': test,
+      'test_b.py': test,
+      '__snapshots__/test_a.ambr': snapshotOf(value),
+      '__snapshots__/test_b.ambr': snapshotOf(value),
     });
 
-    it('a split run with syrupy updates the snapshots of all files, and deletes none', async () => {
-      const project = projectWith(0);
-      const { split } = await project.compare('pytest --snapshot-update');
-      expectWhole(split, 'changes __snapshots__/', { passed: 2 });
-      expect(project.text('__snapshots__/test_b.ambr')).toBe(snapshotOf(1));
-    });
-  },
-);
+  it("a split run with syrupy passes although each part takes the other's snapshots for unused", async () => {
+    const { split } = await projectWith(1).compare('pytest');
+    expect([split.code, split.tests.passed]).toEqual([0, 2]);
+  });
+
+  it('a split run with syrupy updates the snapshots of all files, and deletes none', async () => {
+    const project = projectWith(0);
+    const { split } = await project.compare('pytest --snapshot-update');
+    expectWhole(split, 'changes __snapshots__/', { passed: 2 });
+    expect(project.text('__snapshots__/test_b.ambr')).toBe(snapshotOf(1));
+  });
+});

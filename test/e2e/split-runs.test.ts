@@ -9,7 +9,6 @@ import { homeAt } from '../../src/settings/home-paths.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { until } from '../fixtures/nodes.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
-import { thorough } from '../fixtures/soak.ts';
 import {
   type Files,
   nodesOf,
@@ -80,7 +79,7 @@ describe('the command of a split run', { timeout: SPLIT_MS_MAX }, () => {
     expect(readJunit(project.text('out/all.xml'))).toHaveLength(2);
   });
 
-  it.runIf(thorough).each([
+  it.each([
     ['a script that replaces NODE_OPTIONS', 'npm run other', ''],
     ['node-options in .npmrc', 'npm test', 'node-options=--no-warnings'],
     ['make and a pipe', 'make check | cat', ''],
@@ -92,28 +91,22 @@ describe('the command of a split run', { timeout: SPLIT_MS_MAX }, () => {
     expect([split.code, split.tests.passed, nodesOf(split)]).toEqual([0, 2, ['here', 'there']]);
   });
 
-  it.runIf(thorough)(
-    'the command of a split run fails with its own exit code if a step after the passing tests fails',
-    async () => {
-      const { split } = await nodeProject({}).compare('node --test && exit 4');
-      expect(split).toMatchObject({ code: 4, success: false, tests: { passed: 2, failed: 0 } });
-    },
-  );
+  it('the command of a split run fails with its own exit code if a step after the passing tests fails', async () => {
+    const { split } = await nodeProject({}).compare('node --test && exit 4');
+    expect(split).toMatchObject({ code: 4, success: false, tests: { passed: 2, failed: 0 } });
+  });
 
-  it.runIf(thorough)(
-    'the command of a split run has a runner that one of its tests starts left alone',
-    async () => {
-      const inner = `const { NODE_TEST_CONTEXT, ...env } = process.env;
+  it('the command of a split run has a runner that one of its tests starts left alone', async () => {
+    const inner = `const { NODE_TEST_CONTEXT, ...env } = process.env;
 require('node:test')('outer', () => void require('node:child_process').execSync('node --test inner.js', { env }));`;
-      const project = nodeProject(
-        {},
-        { 'c.test.js': inner, 'inner.js': "require('node:test')('inner', () => {});" },
-      );
-      expect((await project.split('node --test')).route).toMatch(
-        /^3 files on here and there: 3 passed, 0 failed/,
-      );
-    },
-  );
+    const project = nodeProject(
+      {},
+      { 'c.test.js': inner, 'inner.js': "require('node:test')('inner', () => {});" },
+    );
+    expect((await project.split('node --test')).route).toMatch(
+      /^3 files on here and there: 3 passed, 0 failed/,
+    );
+  });
 
   it('the command of a split run has simply run if it starts no runner, and one line says so', async () => {
     const { code, stdout, stderr } = await mesh
@@ -123,19 +116,16 @@ require('node:test')('outer', () => void require('node:child_process').execSync(
     expect(stderr.toString()).toMatch(/^meshwork: the suite runs whole: no runner .*\n$/);
   });
 
-  it.runIf(thorough)(
-    'the command of a split run runs on the node that was named if it names no runner, and is refused for no node',
-    async () => {
-      const project = mesh.project({});
-      expect(await project.split('./hook all', { options: ['--on', 'there'] })).toMatchObject({
-        executed_on: 'there',
-      });
-      expect(await project.split('./hook all', { options: ['--os', 'windows'] })).toMatchObject({
-        reason: 'refused',
-      });
-      expect(project.ran).toEqual(['all there']);
-    },
-  );
+  it('the command of a split run runs on the node that was named if it names no runner, and is refused for no node', async () => {
+    const project = mesh.project({});
+    expect(await project.split('./hook all', { options: ['--on', 'there'] })).toMatchObject({
+      executed_on: 'there',
+    });
+    expect(await project.split('./hook all', { options: ['--os', 'windows'] })).toMatchObject({
+      reason: 'refused',
+    });
+    expect(project.ran).toEqual(['all there']);
+  });
 });
 
 describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
@@ -187,42 +177,36 @@ describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
     expect(split.notices.join()).toMatch(/units? ran here again, since there skipped tests/);
   });
 
-  it.runIf(thorough)(
-    'the verdict of a split run names only the node that ran the suite if it holds a lock, or is known to be short',
-    async () => {
-      const project = ownProject();
-      const locked = await project.split('./test.sh', { options: ['--lock', 'db'] });
-      expect([locked.executed_on, locked.notices.join()]).toEqual([
-        'here',
-        expect.stringContaining('holds a lock'),
-      ]);
-      const short = await project.split('./test.sh');
-      expect([short.parts?.length, short.notices.join()]).toEqual([
-        1,
-        expect.stringContaining('too short'),
-      ]);
-      expect(short.route).toMatch(/^4 units on t?here: 4 passed/);
-    },
-  );
+  it('the verdict of a split run names only the node that ran the suite if it holds a lock, or is known to be short', async () => {
+    const project = ownProject();
+    const locked = await project.split('./test.sh', { options: ['--lock', 'db'] });
+    expect([locked.executed_on, locked.notices.join()]).toEqual([
+      'here',
+      expect.stringContaining('holds a lock'),
+    ]);
+    const short = await project.split('./test.sh');
+    expect([short.parts?.length, short.notices.join()]).toEqual([
+      1,
+      expect.stringContaining('too short'),
+    ]);
+    expect(short.route).toMatch(/^4 units on t?here: 4 passed/);
+  });
 
-  it.runIf(thorough)(
-    'the verdict of a split run counts the units of a node that dies, which run elsewhere',
-    async () => {
-      const project = ownProject();
-      project.hold();
-      const running = project.split('./test.sh');
-      await project.untilRunsThere();
-      await mesh.node('there').crash();
-      const run = await running.finally(async () => {
-        project.release();
-        await mesh.node('there').up();
-        await mesh.started.linked();
-      });
-      expect(run).toMatchObject({ code: 0, executed_on: 'here', tests: { passed: 4, failed: 0 } });
-      expect(run.notices.join()).toMatch(/there dropped out, so its \d+ \w+ ran elsewhere/);
-      expect(unitsIn(project.ran.filter((line) => line.endsWith(' here')))).toEqual(UNITS);
-    },
-  );
+  it('the verdict of a split run counts the units of a node that dies, which run elsewhere', async () => {
+    const project = ownProject();
+    project.hold();
+    const running = project.split('./test.sh');
+    await project.untilRunsThere();
+    await mesh.node('there').crash();
+    const run = await running.finally(async () => {
+      project.release();
+      await mesh.node('there').up();
+      await mesh.started.linked();
+    });
+    expect(run).toMatchObject({ code: 0, executed_on: 'here', tests: { passed: 4, failed: 0 } });
+    expect(run.notices.join()).toMatch(/there dropped out, so its \d+ \w+ ran elsewhere/);
+    expect(unitsIn(project.ran.filter((line) => line.endsWith(' here')))).toEqual(UNITS);
+  });
 
   it('the verdict of a split run reaches cluster_bash, and job_output if the call has not waited', async () => {
     const { root } = ownProject();
@@ -251,7 +235,7 @@ describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
   });
 });
 
-describe.runIf(thorough)('a split run that is cut short', { timeout: SPLIT_MS_MAX }, () => {
+describe('a split run that is cut short', { timeout: SPLIT_MS_MAX }, () => {
   const runsThere = async (): Promise<boolean> =>
     (await mesh.node('there').ask((api) => api.call('jobs', { all: false }))).jobs.some(
       ({ state }) => state === 'running',

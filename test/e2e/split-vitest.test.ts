@@ -5,7 +5,6 @@ import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { isLacking } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { thorough } from '../fixtures/soak.ts';
 import {
   type Files,
   nodesOf,
@@ -17,7 +16,7 @@ import {
 const TOOLS = process.env['TEST_TOOLS'] ?? '';
 const OWN_VITEST = resolve('node_modules/vitest/vitest.mjs');
 const COVERAGE_FROM_VITEST = '../../@vitest/coverage-v8/dist/index.js';
-const NEWEST_NODE = thorough ? toolFolder('node-24') : null;
+const NEWEST_NODE = toolFolder('node-24');
 const PNPM = toolFolder('pnpm');
 const BOTH = ['here', 'there'];
 const FAILING = `says "no" & 'never' (1)`;
@@ -113,157 +112,133 @@ describe('a split suite of vitest', LONG, () => {
     await expectFailureToBeNamed(projectOf(SUITE));
   });
 
-  it.runIf(thorough)(
-    'a split suite of vitest merges coverage, judges its thresholds on the whole, and brings snapshots home',
-    async () => {
-      await expectCoverageToBeMerged(projectOf(HALVES));
-      const uncovered = projectOf({
-        ...HALVES,
-        'lib.js': `${HALVES['lib.js']}export function three() {}\n`,
-      });
-      const split = await uncovered.split('npm test -- --coverage -u');
-      expect(split).toMatchObject({
-        code: 1,
-        tests: { passed: 2, failures: [{ name: 'coverage' }] },
-      });
-    },
-  );
+  it('a split suite of vitest merges coverage, judges its thresholds on the whole, and brings snapshots home', async () => {
+    await expectCoverageToBeMerged(projectOf(HALVES));
+    const uncovered = projectOf({
+      ...HALVES,
+      'lib.js': `${HALVES['lib.js']}export function three() {}\n`,
+    });
+    const split = await uncovered.split('npm test -- --coverage -u');
+    expect(split).toMatchObject({
+      code: 1,
+      tests: { passed: 2, failures: [{ name: 'coverage' }] },
+    });
+  });
 
-  it.runIf(thorough)(
-    'a split suite of vitest feeds the reporters of the config file once, and ends with the exit code that one sets',
-    async () => {
-      const project = projectOf({
-        ...SUITE,
-        'strict.js': `export default class {
+  it('a split suite of vitest feeds the reporters of the config file once, and ends with the exit code that one sets', async () => {
+    const project = projectOf({
+      ...SUITE,
+      'strict.js': `export default class {
   onTestRunEnd(modules) { console.log('saw', modules.length); process.exitCode = 7; }
 }`,
-        'vitest.config.js': configOf({
-          reporters: ['./strict.js', ['junit', { outputFile: 'out/junit.xml' }], 'json'],
-          outputFile: { json: 'out/all.json' },
-        }),
-      });
-      const { split } = await project.compare('npm test', { differing: /^out\// });
-      expect(split).toMatchObject({
-        code: 7,
-        tests: { passed: 5, failures: [{ name: 'reporters' }] },
-      });
-      expect([nodesOf(split), split.stdout?.match(/saw \d+/g)]).toEqual([BOTH, ['saw 3']]);
-      expect(project.text('out/junit.xml').match(/<testcase /g)).toHaveLength(6);
-      expect(JSON.parse(project.text('out/all.json'))).toMatchObject({
-        numPassedTests: 5,
-        numTodoTests: 1,
-      });
-    },
-  );
+      'vitest.config.js': configOf({
+        reporters: ['./strict.js', ['junit', { outputFile: 'out/junit.xml' }], 'json'],
+        outputFile: { json: 'out/all.json' },
+      }),
+    });
+    const { split } = await project.compare('npm test', { differing: /^out\// });
+    expect(split).toMatchObject({
+      code: 7,
+      tests: { passed: 5, failures: [{ name: 'reporters' }] },
+    });
+    expect([nodesOf(split), split.stdout?.match(/saw \d+/g)]).toEqual([BOTH, ['saw 3']]);
+    expect(project.text('out/junit.xml').match(/<testcase /g)).toHaveLength(6);
+    expect(JSON.parse(project.text('out/all.json'))).toMatchObject({
+      numPassedTests: 5,
+      numTodoTests: 1,
+    });
+  });
 
-  it.runIf(thorough)(
-    'a split suite of vitest runs a file here again whose test skipped itself elsewhere, and replays only that run',
-    async () => {
-      // The files do not name the variable, so only their reports show that they need it.
-      const test =
-        "import { key } from './key.js';\ntest.skipIf(!key)('pays', () => { throw new Error('declined'); });";
-      const project = projectOf({
-        'key.js': 'export const key = process.env.SHOP_API_KEY;',
-        'a.test.js': test,
-        'b.test.js': test,
-        'c.test.js': `test('works', () => {});`,
-        'd.test.js': `test('works', () => {});`,
-      });
-      const { split } = await project.compare('npm test', {
-        env: { SHOP_API_KEY: 'sk-0123456789abcdef' },
-      });
-      expect(split.tests).toMatchObject({ passed: 2, failed: 2, skipped: 0 });
-      expect(split.notices).toContainEqual(
-        expect.stringContaining('ran here again, since there skipped tests'),
-      );
-      expect(split.stdout?.match(/Tests .*/g)).toEqual(['Tests  2 failed | 2 passed (4)']);
-    },
-  );
+  it('a split suite of vitest runs a file here again whose test skipped itself elsewhere, and replays only that run', async () => {
+    // The files do not name the variable, so only their reports show that they need it.
+    const test =
+      "import { key } from './key.js';\ntest.skipIf(!key)('pays', () => { throw new Error('declined'); });";
+    const project = projectOf({
+      'key.js': 'export const key = process.env.SHOP_API_KEY;',
+      'a.test.js': test,
+      'b.test.js': test,
+      'c.test.js': `test('works', () => {});`,
+      'd.test.js': `test('works', () => {});`,
+    });
+    const { split } = await project.compare('npm test', {
+      env: { SHOP_API_KEY: 'sk-0123456789abcdef' },
+    });
+    expect(split.tests).toMatchObject({ passed: 2, failed: 2, skipped: 0 });
+    expect(split.notices).toContainEqual(
+      expect.stringContaining('ran here again, since there skipped tests'),
+    );
+    expect(split.stdout?.match(/Tests .*/g)).toEqual(['Tests  2 failed | 2 passed (4)']);
+  });
 
-  it.runIf(thorough)(
-    'a split suite of vitest runs no file again for the tests that -t skips',
-    async () => {
-      const other = "test('other', () => {});";
-      const project = projectOf({
-        'a.test.js': noting('a') + other,
-        'b.test.js': noting('b') + other,
-      });
-      const split = await project.split('npx vitest -t works');
-      expect(split).toMatchObject({ code: 0, notices: [], tests: { passed: 2, skipped: 2 } });
-      expect([nodesOf(split), namesThatRan(project)]).toEqual([BOTH, ['a', 'b']]);
-    },
-  );
+  it('a split suite of vitest runs no file again for the tests that -t skips', async () => {
+    const other = "test('other', () => {});";
+    const project = projectOf({
+      'a.test.js': noting('a') + other,
+      'b.test.js': noting('b') + other,
+    });
+    const split = await project.split('npx vitest -t works');
+    expect(split).toMatchObject({ code: 0, notices: [], tests: { passed: 2, skipped: 2 } });
+    expect([nodesOf(split), namesThatRan(project)]).toEqual([BOTH, ['a', 'b']]);
+  });
 
-  it.runIf(thorough)(
-    'a split suite of vitest counts no file as failed that --bail kept from running',
-    async () => {
-      const test = "test('fails', () => { throw new Error('boom'); });\ntest('next', () => {});";
-      const project = projectOf(
-        Object.fromEntries(['a', 'b', 'c', 'd', 'e', 'f'].map((at) => [`${at}.test.js`, test])),
-      );
-      const split = await project.split('npx vitest run --bail 1 --maxWorkers 1');
-      expect(split).toMatchObject({ code: 1, notices: [], tests: { passed: 0, failed: 2 } });
-      expect(split.tests.failures.map(({ name }) => name)).toEqual(['fails', 'fails']);
-    },
-  );
+  it('a split suite of vitest counts no file as failed that --bail kept from running', async () => {
+    const test = "test('fails', () => { throw new Error('boom'); });\ntest('next', () => {});";
+    const project = projectOf(
+      Object.fromEntries(['a', 'b', 'c', 'd', 'e', 'f'].map((at) => [`${at}.test.js`, test])),
+    );
+    const split = await project.split('npx vitest run --bail 1 --maxWorkers 1');
+    expect(split).toMatchObject({ code: 1, notices: [], tests: { passed: 0, failed: 2 } });
+    expect(split.tests.failures.map(({ name }) => name)).toEqual(['fails', 'fails']);
+  });
 
-  it.runIf(thorough)(
-    'a split suite of vitest passes with --changed if nothing has changed',
-    async () => {
-      const project = projectOf(SUITE);
-      await project.plain(
-        'git add -A && git -c user.name=t -c user.email=t@example.invalid commit -qm all',
-      );
-      const { split } = await project.compare('npx vitest run --changed');
-      expect(split).toMatchObject({ code: 0, tests: { passed: 0, failed: 0 } });
-      expect(split.notices).toEqual(['the suite runs whole: its runner lists no file']);
-    },
-  );
+  it('a split suite of vitest passes with --changed if nothing has changed', async () => {
+    const project = projectOf(SUITE);
+    await project.plain(
+      'git add -A && git -c user.name=t -c user.email=t@example.invalid commit -qm all',
+    );
+    const { split } = await project.compare('npx vitest run --changed');
+    expect(split).toMatchObject({ code: 0, tests: { passed: 0, failed: 0 } });
+    expect(split.notices).toEqual(['the suite runs whole: its runner lists no file']);
+  });
 
-  it.runIf(thorough)(
-    'a split suite of vitest runs a file in each of its projects, and names the project of a failure',
-    async () => {
-      const inProject = (name: string) => ({
-        test: { name, globals: true, env: { PROJECT: name } },
-      });
-      const project = projectOf({
-        'vitest.config.js': configOf({ projects: [inProject('old'), inProject('new')] }),
-        'one/index.test.js': "test('t', () => expect(process.env.PROJECT).toBe('new'));",
-        'two/index.test.js': "import './missing.js';",
-        'three/index.test.js':
-          "describe('s', () => { afterAll(() => { throw new Error('late'); }); test('t', () => {}); });",
-      });
-      const split = await project.split('npm test');
-      expect([split.code, nodesOf(split)]).toEqual([1, BOTH]);
-      expect(split.tests).toMatchObject({ passed: 3, failed: 5 });
-      expect(split.tests.failures.map(({ rerun }) => rerun)).toEqual(
-        expect.arrayContaining([
-          "npx vitest run one/index.test.js --project=old -t '^t$'",
-          'npx vitest run two/index.test.js --project=new',
-          "npx vitest run three/index.test.js --project=new -t '^s '",
-        ]),
-      );
-    },
-  );
+  it('a split suite of vitest runs a file in each of its projects, and names the project of a failure', async () => {
+    const inProject = (name: string) => ({
+      test: { name, globals: true, env: { PROJECT: name } },
+    });
+    const project = projectOf({
+      'vitest.config.js': configOf({ projects: [inProject('old'), inProject('new')] }),
+      'one/index.test.js': "test('t', () => expect(process.env.PROJECT).toBe('new'));",
+      'two/index.test.js': "import './missing.js';",
+      'three/index.test.js':
+        "describe('s', () => { afterAll(() => { throw new Error('late'); }); test('t', () => {}); });",
+    });
+    const split = await project.split('npm test');
+    expect([split.code, nodesOf(split)]).toEqual([1, BOTH]);
+    expect(split.tests).toMatchObject({ passed: 3, failed: 5 });
+    expect(split.tests.failures.map(({ rerun }) => rerun)).toEqual(
+      expect.arrayContaining([
+        "npx vitest run one/index.test.js --project=old -t '^t$'",
+        'npx vitest run two/index.test.js --project=new',
+        "npx vitest run three/index.test.js --project=new -t '^s '",
+      ]),
+    );
+  });
 
-  it.runIf(thorough)(
-    'a split suite of vitest runs whole if a test throws after its end, and keeps files together that may not overlap',
-    async () => {
-      const late =
-        "test('t', async () => { Promise.reject(new Error('late')); await new Promise(setImmediate); });";
-      const project = projectOf({ 'a.test.js': late, 'b.test.js': noting('b') });
-      const split = await project.split('npm test');
-      expect(split).toMatchObject({ code: 1, tests: { passed: 2 } });
-      expect(split.notices).toEqual([expect.stringContaining('although none of its tests failed')]);
-      const serial = await project.split(
-        'npm test -- --no-file-parallelism --dangerouslyIgnoreUnhandledErrors',
-      );
-      expect(serial).toMatchObject({ code: 0, tests: { passed: 2 } });
-      expect(serial.notices).toEqual([expect.stringContaining("its files can't run apart")]);
-    },
-  );
+  it('a split suite of vitest runs whole if a test throws after its end, and keeps files together that may not overlap', async () => {
+    const late =
+      "test('t', async () => { Promise.reject(new Error('late')); await new Promise(setImmediate); });";
+    const project = projectOf({ 'a.test.js': late, 'b.test.js': noting('b') });
+    const split = await project.split('npm test');
+    expect(split).toMatchObject({ code: 1, tests: { passed: 2 } });
+    expect(split.notices).toEqual([expect.stringContaining('although none of its tests failed')]);
+    const serial = await project.split(
+      'npm test -- --no-file-parallelism --dangerouslyIgnoreUnhandledErrors',
+    );
+    expect(serial).toMatchObject({ code: 0, tests: { passed: 2 } });
+    expect(serial.notices).toEqual([expect.stringContaining("its files can't run apart")]);
+  });
 
-  it.runIf(thorough && PNPM !== null).each(['npm test --workspaces', 'pnpm -r test'])(
+  it.runIf(PNPM !== null).each(['npm test --workspaces', 'pnpm -r test'])(
     'a split suite of vitest sums up the suites of a monorepo behind `%s` in one last line',
     async (command) => {
       const packageOf = (name: string): Files => ({
@@ -291,7 +266,7 @@ describe('a split suite of vitest', LONG, () => {
   );
 });
 
-describe.runIf(thorough && !lacksVitest(2))('a split suite of vitest 2', LONG, () => {
+describe.runIf(!lacksVitest(2))('a split suite of vitest 2', LONG, () => {
   const vitest = installedVitest(2);
 
   it('a split suite of vitest 2 names a failure with a line that runs it alone', () =>

@@ -12,7 +12,6 @@ import { lacks } from '../fixtures/needs.ts';
 import { CLI, processesAt, until } from '../fixtures/nodes.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const MAKEFILE = `all: ${UNITS.map((unit) => `out/${unit}.o`).join(' ')}
 out/%.o: %.c
@@ -77,7 +76,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     expect((await list()).jobs).toHaveLength(before.jobs.length + 1);
   });
 
-  it.runIf(thorough && !lacks('clang'))(
+  it.skipIf(lacks('clang'))(
     "a spread build makes the same objects with the user's CC=clang",
     async () => {
       const project = mesh.project(filesWith());
@@ -88,7 +87,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     },
   );
 
-  it.runIf(thorough && !lacks('ccache')).each([
+  it.skipIf(lacks('ccache')).each([
     ['before the compiler', 'make -j2 CC="ccache gcc"'],
     ['under the name of the compiler', 'PATH="$PWD/links:$PATH" make -j2 CC=gcc'],
   ])('a spread build fills the cache that a plain build reads, with ccache %s', async (_, line) => {
@@ -99,7 +98,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     expect(await project.plain(`${line} && ccache --print-stats`)).toMatch(/^cache_miss\s3$/m);
   });
 
-  it.runIf(thorough && !lacks('cmake', 'ninja', 'meson')).each([
+  it.skipIf(lacks('cmake', 'ninja', 'meson')).each([
     ['CMake for ninja', 'cmake -G Ninja -B build', 'cmake --build build'],
     ['CMake for make', 'mkdir build && (cd build && cmake ..)', 'cmake --build build'],
     ['Meson', 'CC=gcc meson setup build', 'meson compile -C build'],
@@ -117,7 +116,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     },
   );
 
-  it.runIf(thorough && !lacks('cmake', 'ninja', 'meson')).each([
+  it.skipIf(lacks('cmake', 'ninja', 'meson')).each([
     ['CMake', 'cmake -G Ninja -B build', 'cmake -B build && ninja -C build'],
     ['Meson', 'CC=$(command -v gcc) meson setup build', 'ninja -C build'],
   ])(
@@ -132,20 +131,17 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     },
   );
 
-  it.runIf(thorough)('a spread build gives the line for a make whose CC is a path', async () => {
+  it('a spread build gives the line for a make whose CC is a path', async () => {
     const project = mesh.project(filesWith());
     const { notices } = await project.split(`make -j2 CC=${mesh.path}/gcc`);
     expect(await project.spread(`${commandIn(notices)} -B`)).toMatchObject(ON_BOTH);
   });
 
-  it.runIf(thorough)(
-    'a spread build leaves a plain make serial, and gives the -j to type',
-    async () => {
-      expect(await mesh.project(filesWith()).split('make')).toMatchObject(onlyHere(/`make -j2`/));
-    },
-  );
+  it('a spread build leaves a plain make serial, and gives the -j to type', async () => {
+    expect(await mesh.project(filesWith()).split('make')).toMatchObject(onlyHere(/`make -j2`/));
+  });
 
-  it.runIf(thorough)('a spread build compiles here what depends on this machine', async () => {
+  it('a spread build compiles here what depends on this machine', async () => {
     const run = await mesh.project(filesWith()).split('make -j2 CFLAGS=-march=native');
     expect(run).toMatchObject(onlyHere(/^3 files had to compile here, because of -march=native$/));
   });
@@ -176,7 +172,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     },
   );
 
-  it.runIf(thorough).each([
+  it.each([
     ['-Werror', '-Wall -Werror', ''],
     ['a pragma', '', '#pragma GCC diagnostic error "-Wmisleading-indentation"'],
   ])(
@@ -190,20 +186,17 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     },
   );
 
-  it.runIf(thorough)(
-    'a spread build leaves out a node with another version of the compiler, as doctor says',
-    async () => {
-      await expectOfDoctor().toMatchObject([{ found: expect.stringMatching(/^can compile/) }]);
-      mesh.mark('other-version');
-      const run = await mesh.project(filesWith()).splitUntilAnswered('make -j2');
-      expect(run).toMatchObject(onlyHere(/^there was left out.*another version of cc: "cc 4.2.1"/));
-      await expectOfDoctor().toMatchObject([
-        { node: 'there', ok: true, found: expect.stringMatching(/^can't compile.*4\.2\.1/) },
-      ]);
-    },
-  );
+  it('a spread build leaves out a node with another version of the compiler, as doctor says', async () => {
+    await expectOfDoctor().toMatchObject([{ found: expect.stringMatching(/^can compile/) }]);
+    mesh.mark('other-version');
+    const run = await mesh.project(filesWith()).splitUntilAnswered('make -j2');
+    expect(run).toMatchObject(onlyHere(/^there was left out.*another version of cc: "cc 4.2.1"/));
+    await expectOfDoctor().toMatchObject([
+      { node: 'there', ok: true, found: expect.stringMatching(/^can't compile.*4\.2\.1/) },
+    ]);
+  });
 
-  it.runIf(thorough).each([
+  it.each([
     ['here', 'distcc'],
     ['there', 'distccd'],
   ])(
@@ -220,126 +213,105 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     },
   );
 
-  it.runIf(thorough)(
-    'a spread build does without a node whose compiler does not start',
-    async () => {
-      mesh.mark('broken-there');
-      const run = await mesh.project(filesWith()).spread('make -j2');
-      expect(run).toMatchObject(onlyHere(/^there dropped out.*no such library/));
-    },
-  );
+  it('a spread build does without a node whose compiler does not start', async () => {
+    mesh.mark('broken-there');
+    const run = await mesh.project(filesWith()).spread('make -j2');
+    expect(run).toMatchObject(onlyHere(/^there dropped out.*no such library/));
+  });
 
-  it.runIf(thorough)(
-    'a spread build leaves no process and no file on the other node after Ctrl-C',
-    async () => {
-      const project = mesh.project(filesWith());
-      mesh.mark('spreads');
-      mesh.mark('held-there');
-      const running = project.start('--split', '--', 'make', '-j2');
-      const folderThere = await mesh.untilCompilesThere();
-      running.child.kill('SIGINT');
-      expect((await running.done).code).toBe(130);
-      await until('the files there are gone', () => !existsSync(folderThere));
-      await until(
-        'no process is left',
-        () => [folderThere, project.root].flatMap(processesAt).length === 0,
-      );
-    },
-  );
+  it('a spread build leaves no process and no file on the other node after Ctrl-C', async () => {
+    const project = mesh.project(filesWith());
+    mesh.mark('spreads');
+    mesh.mark('held-there');
+    const running = project.start('--split', '--', 'make', '-j2');
+    const folderThere = await mesh.untilCompilesThere();
+    running.child.kill('SIGINT');
+    expect((await running.done).code).toBe(130);
+    await until('the files there are gone', () => !existsSync(folderThere));
+    await until(
+      'no process is left',
+      () => [folderThere, project.root].flatMap(processesAt).length === 0,
+    );
+  });
 
-  it.runIf(thorough)(
-    'a spread build goes on while the other node is full, and uses it once it is free',
-    async () => {
-      const project = mesh.project(filesWith());
-      const holding = 'touch held; until [ -e out/unit3.o ]; do sleep 0.1; done';
-      const holder = mesh
-        .node('there')
-        .must(['run', '--local', '--cpus', '1', '--', holding], project.options);
-      await until('the slot is held', () => existsSync(join(project.root, 'held')));
-      await mesh.untilJobsRun(1);
-      const run = await project.split(
-        `make -j2 && touch ${mesh.path}/../marks/spreads && make -B -j2`,
-      );
-      await holder;
-      expect(run).toMatchObject(ON_BOTH);
-    },
-  );
+  it('a spread build goes on while the other node is full, and uses it once it is free', async () => {
+    const project = mesh.project(filesWith());
+    const holding = 'touch held; until [ -e out/unit3.o ]; do sleep 0.1; done';
+    const holder = mesh
+      .node('there')
+      .must(['run', '--local', '--cpus', '1', '--', holding], project.options);
+    await until('the slot is held', () => existsSync(join(project.root, 'held')));
+    await mesh.untilJobsRun(1);
+    const run = await project.split(
+      `make -j2 && touch ${mesh.path}/../marks/spreads && make -B -j2`,
+    );
+    await holder;
+    expect(run).toMatchObject(ON_BOTH);
+  });
 
-  it.runIf(thorough)(
-    'a spread build gives its slot to a job that waits, while it goes on building',
-    async () => {
-      const project = mesh.project(filesWith());
-      const building = project.spread('until [ -e enough ]; do make -B -j3; done');
-      await mesh.untilCompilesThere();
-      const withSlot = ['--local', '--cpus', '1'];
-      await mesh.node('there').must(['run', ...withSlot, '--', 'touch', 'enough'], project.options);
-      expect(await building).toMatchObject(ON_BOTH);
-    },
-  );
+  it('a spread build gives its slot to a job that waits, while it goes on building', async () => {
+    const project = mesh.project(filesWith());
+    const building = project.spread('until [ -e enough ]; do make -B -j3; done');
+    await mesh.untilCompilesThere();
+    const withSlot = ['--local', '--cpus', '1'];
+    await mesh.node('there').must(['run', ...withSlot, '--', 'touch', 'enough'], project.options);
+    expect(await building).toMatchObject(ON_BOTH);
+  });
 
-  it.runIf(thorough)(
-    'a spread build is followed by the split tests of the same command, also through MCP',
-    async () => {
-      const test = "require('node:test')('passes', () => {});";
-      const project = mesh.project({ ...filesWith(), 'a.test.js': test });
-      const mcp = await McpSession.start(mesh.node('here').home, project.root, project.options.env);
-      onTestFinished(() => mcp.close());
-      mesh.mark('spreads');
-      const asked = {
-        command: 'make -j2 && node --test',
-        split: true,
-        cwd: project.root,
-        wait_s: 200,
-      };
-      expect((await mcp.call('cluster_bash', asked)).document).toMatchObject({
-        return_code: 0,
-        tests: { passed: 1 },
-        compiled: [{ node: 'here' }, { node: 'there' }],
-      });
-    },
-  );
+  it('a spread build is followed by the split tests of the same command, also through MCP', async () => {
+    const test = "require('node:test')('passes', () => {});";
+    const project = mesh.project({ ...filesWith(), 'a.test.js': test });
+    const mcp = await McpSession.start(mesh.node('here').home, project.root, project.options.env);
+    onTestFinished(() => mcp.close());
+    mesh.mark('spreads');
+    const asked = {
+      command: 'make -j2 && node --test',
+      split: true,
+      cwd: project.root,
+      wait_s: 200,
+    };
+    expect((await mcp.call('cluster_bash', asked)).document).toMatchObject({
+      return_code: 0,
+      tests: { passed: 1 },
+      compiled: [{ node: 'here' }, { node: 'there' }],
+    });
+  });
 
-  it.runIf(thorough)(
-    'a spread build is offered after a long parallel build, and made under [split] auto',
-    async () => {
-      const project = mesh.project(filesWith());
-      const offer = (line: string) => {
-        const spec = lineSpec(line, { cwd: project.root, target: { kind: 'bash' }, sync: SHIPPED });
-        return mesh.node('here').ask((api) => api.call('split_offer', { spec, took_ms: 31_000 }));
-      };
-      expect((await offer('make -j2')).hint).toContain('2 nodes could share this build');
-      expect((await offer('make')).hint).toBeNull();
-      const history = commandHistory(homeAt(mesh.node('here').home), project.root, 'make -j2');
-      await history.write({ alone_ms: 40_000, costs_ms: [], was_hinted: true });
-      await project.plain(String.raw`printf '[split]\nauto = true\n' >.meshwork.toml`);
-      mesh.mark('spreads');
-      const { stderr } = await project.start('--auto', '--shim', '--', 'make', '-j2').done;
-      expect(stderr.toString()).toContain('3 files compiled on here and there');
-    },
-  );
+  it('a spread build is offered after a long parallel build, and made under [split] auto', async () => {
+    const project = mesh.project(filesWith());
+    const offer = (line: string) => {
+      const spec = lineSpec(line, { cwd: project.root, target: { kind: 'bash' }, sync: SHIPPED });
+      return mesh.node('here').ask((api) => api.call('split_offer', { spec, took_ms: 31_000 }));
+    };
+    expect((await offer('make -j2')).hint).toContain('2 nodes could share this build');
+    expect((await offer('make')).hint).toBeNull();
+    const history = commandHistory(homeAt(mesh.node('here').home), project.root, 'make -j2');
+    await history.write({ alone_ms: 40_000, costs_ms: [], was_hinted: true });
+    await project.plain(String.raw`printf '[split]\nauto = true\n' >.meshwork.toml`);
+    mesh.mark('spreads');
+    const { stderr } = await project.start('--auto', '--shim', '--', 'make', '-j2').done;
+    expect(stderr.toString()).toContain('3 files compiled on here and there');
+  });
 
-  it.runIf(thorough)(
-    'a spread build makes the objects of a plain build although a node is killed',
-    async () => {
-      const project = mesh.project(filesWith());
-      await project.plain('make');
-      const plain = project.takeObjects();
-      mesh.mark('held-there');
-      const building = project.spread('make -j2');
-      await mesh.untilCompilesThere();
-      await mesh.node('there').crash();
-      const run = await building.finally(async () => {
-        mesh.unmark('held-there');
-        await mesh.node('there').up();
-        await mesh.started.linked();
-      });
-      expect(run).toMatchObject(onlyHere(/^there dropped out/));
-      expect(project.takeObjects()).toEqual(plain);
-    },
-  );
+  it('a spread build makes the objects of a plain build although a node is killed', async () => {
+    const project = mesh.project(filesWith());
+    await project.plain('make');
+    const plain = project.takeObjects();
+    mesh.mark('held-there');
+    const building = project.spread('make -j2');
+    await mesh.untilCompilesThere();
+    await mesh.node('there').crash();
+    const run = await building.finally(async () => {
+      mesh.unmark('held-there');
+      await mesh.node('there').up();
+      await mesh.started.linked();
+    });
+    expect(run).toMatchObject(onlyHere(/^there dropped out/));
+    expect(project.takeObjects()).toEqual(plain);
+  });
 });
 
-describe.runIf(thorough && hasTools && hasCommit(FOURTH_RELEASE))('a node of 1.0.0', () => {
+describe.runIf(hasTools && hasCommit(FOURTH_RELEASE))('a node of 1.0.0', () => {
   const mesh = new BuildMesh(() => buildAt(FOURTH_RELEASE).cli);
 
   it('a node of 1.0.0 compiles for a spread build', { timeout: BUILD_MS_MAX }, async () => {

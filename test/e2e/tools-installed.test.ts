@@ -6,7 +6,6 @@ import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { cleanEnv, TestMesh } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -90,7 +89,7 @@ function installed(
   return root;
 }
 
-describe.runIf(thorough)('node_modules', () => {
+describe('node_modules', () => {
   it('node_modules goes as it is, follows patches and removals here, and brings home what a generator writes', async () => {
     const root = installed('npm', 'npm install', {
       '.npmrc': '//registry.invalid/:_authToken=${NPM_TOKEN}\naudit=false\noffline=true\n',
@@ -239,7 +238,7 @@ describe.runIf(thorough)('node_modules', () => {
   );
 });
 
-describe.skipIf(!thorough || python === null)('a virtual environment', () => {
+describe.skipIf(python === null)('a virtual environment', () => {
   const SITE = 'echo .venv/lib/*/site-packages';
 
   it('a virtual environment goes with what was installed by hand, unless Python imports from another folder', async () => {

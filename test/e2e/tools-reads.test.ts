@@ -7,7 +7,7 @@ import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath, MACHINE_TOOLS, PROFILE_FOR_OWN_NODE } from '../fixtures/bare-machine.ts';
 import { cleanEnv, TestMesh, until } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../fixtures/temporary-folder.ts';
 
 type Files = Readonly<Record<string, string>>;
@@ -85,7 +85,7 @@ const CRATE = {
 };
 const FLAGS = { '.cargo/config.toml': '[build]\nrustflags = ["--cfg", "flag"]\n' };
 
-it.skipIf(!thorough || cargo === null)(
+it.skipIf(cargo === null)(
   'routing keeps cargo with the rustflags above its project, also behind make',
   async () => {
     const cwd = project({
@@ -101,7 +101,7 @@ it.skipIf(!thorough || cargo === null)(
   },
 );
 
-it.skipIf(!thorough || cargo === null)(
+it.skipIf(cargo === null)(
   "routing lets cargo go only to a node with the user's rustflags",
   async () => {
     const cwd = project(CRATE);
@@ -121,7 +121,7 @@ it.skipIf(!thorough || cargo === null)(
   },
 );
 
-it.skipIf(!thorough || go === null)(
+it.skipIf(go === null)(
   'routing keeps go with what `go env -w` has set, and with a go.work above',
   async () => {
     const cwd = project({ 'app/go.mod': 'module a\n' });
@@ -141,21 +141,18 @@ it.skipIf(!thorough || go === null)(
   },
 );
 
-it.runIf(thorough)(
-  'routing lets npm go only to a node with the settings that may change its result',
-  async () => {
-    const scripts = { pretest: 'echo pre > ran', test: 'cat ran || echo alone' };
-    const cwd = project({ 'app/package.json': JSON.stringify({ scripts }) });
-    writeTree(homes.here, { '.npmrc': 'ignore-scripts=true\nfund=false\n' });
-    expect(await run(cwd, 'npm test')).toMatchObject(
-      ranOn('here', '\nalone', '~/.npmrc (ignore-scripts)'),
-    );
-    writeTree(homes.peer, {
-      '.npmrc': 'ignore-scripts = true\n//registry.invalid/:_authToken=a\n',
-    });
-    expect(await run(cwd, 'npm test')).toMatchObject(ranOn('peer', '\nalone'));
-  },
-);
+it('routing lets npm go only to a node with the settings that may change its result', async () => {
+  const scripts = { pretest: 'echo pre > ran', test: 'cat ran || echo alone' };
+  const cwd = project({ 'app/package.json': JSON.stringify({ scripts }) });
+  writeTree(homes.here, { '.npmrc': 'ignore-scripts=true\nfund=false\n' });
+  expect(await run(cwd, 'npm test')).toMatchObject(
+    ranOn('here', '\nalone', '~/.npmrc (ignore-scripts)'),
+  );
+  writeTree(homes.peer, {
+    '.npmrc': 'ignore-scripts = true\n//registry.invalid/:_authToken=a\n',
+  });
+  expect(await run(cwd, 'npm test')).toMatchObject(ranOn('peer', '\nalone'));
+});
 
 it.each(
   someOf(
@@ -184,26 +181,22 @@ it.each(
   expect(explained.stdout.toString()).toContain(reason);
 });
 
-it.skipIf(!thorough || mvn === null)(
-  'routing keeps Maven with a snapshot that is installed here',
-  async () => {
-    const named =
-      '<groupId>org.x</groupId><artifactId>up</artifactId><version>1-SNAPSHOT</version>';
-    const pom = (inner: string): string =>
-      `<project><modelVersion>4.0.0</modelVersion>${inner}</project>`;
-    const installed = '.m2/repository/org/x/up/1-SNAPSHOT/up-1-SNAPSHOT.pom';
-    writeTree(homes.here, { [installed]: pom(`${named}<packaging>pom</packaging>`) });
-    const cwd = project({
-      'app/pom.xml': pom(`<parent>${named}</parent><artifactId>a</artifactId>`),
-    });
-    const reason = 'mvn needs org.x:up:1-SNAPSHOT as it is installed in';
-    expect(await run(cwd, 'mvn -o -B validate')).toMatchObject(
-      ranOn('here', 'BUILD SUCCESS', reason),
-    );
-  },
-);
+it.skipIf(mvn === null)('routing keeps Maven with a snapshot that is installed here', async () => {
+  const named = '<groupId>org.x</groupId><artifactId>up</artifactId><version>1-SNAPSHOT</version>';
+  const pom = (inner: string): string =>
+    `<project><modelVersion>4.0.0</modelVersion>${inner}</project>`;
+  const installed = '.m2/repository/org/x/up/1-SNAPSHOT/up-1-SNAPSHOT.pom';
+  writeTree(homes.here, { [installed]: pom(`${named}<packaging>pom</packaging>`) });
+  const cwd = project({
+    'app/pom.xml': pom(`<parent>${named}</parent><artifactId>a</artifactId>`),
+  });
+  const reason = 'mvn needs org.x:up:1-SNAPSHOT as it is installed in';
+  expect(await run(cwd, 'mvn -o -B validate')).toMatchObject(
+    ranOn('here', 'BUILD SUCCESS', reason),
+  );
+});
 
-it.skipIf(!thorough || lfs === null)(
+it.skipIf(lfs === null)(
   'routing keeps a checkout of git-lfs here, and loses no file to a node that tries one',
   async () => {
     const old = 'git checkout HEAD~1 -- a.bin';
@@ -230,19 +223,16 @@ it.skipIf(!thorough || lfs === null)(
   },
 );
 
-it.runIf(thorough)(
-  'routing keeps a command with a git dependency by ssh where the agent is',
-  async () => {
-    const manifest = {
-      scripts: { test: 'echo ok' },
-      dependencies: { x: 'git+ssh://git@example.test/x.git' },
-    };
-    const cwd = project({ 'app/package.json': JSON.stringify(manifest) });
-    const agent = { SSH_AUTH_SOCK: join(homes.here, 'agent') };
-    expect(await run(cwd, 'npm test', [], agent)).toMatchObject(ranOn('here', 'ok', 'ssh agent'));
-    expect((await run(cwd, 'npm test', ON_PEER, agent)).notices).toEqual(noticeWith('ssh agent'));
-  },
-);
+it('routing keeps a command with a git dependency by ssh where the agent is', async () => {
+  const manifest = {
+    scripts: { test: 'echo ok' },
+    dependencies: { x: 'git+ssh://git@example.test/x.git' },
+  };
+  const cwd = project({ 'app/package.json': JSON.stringify(manifest) });
+  const agent = { SSH_AUTH_SOCK: join(homes.here, 'agent') };
+  expect(await run(cwd, 'npm test', [], agent)).toMatchObject(ranOn('here', 'ok', 'ssh agent'));
+  expect((await run(cwd, 'npm test', ON_PEER, agent)).notices).toEqual(noticeWith('ssh agent'));
+});
 
 /**
  * Plays a version that a manager has installed: a program that tells its version and its home.
@@ -322,16 +312,13 @@ const MANAGED = [
   ['rustc', '.rustup/toolchains/beta-x86_64-unknown-linux-gnu/bin', '1.998.0', 'rustc', {}],
 ] as const;
 
-it.runIf(thorough)(
-  'the versions of pyenv, mise, asdf and rustup are chosen as those of nvm are',
-  async () => {
-    for (const [tool, path, version] of MANAGED) install('peer', `${path}/${tool}`, version);
-    for (const [tool, , version, family, files] of MANAGED) {
-      await whenOffered(`${family}@${version}`);
-      const env = { PATH: `${install('here', `${version}/${tool}`, version)}:${PATH}` };
-      expect(await run(project(files), `${tool} -V`, [], env)).toMatchObject(
-        ranOn('peer', `v${version} of peer`),
-      );
-    }
-  },
-);
+it('the versions of pyenv, mise, asdf and rustup are chosen as those of nvm are', async () => {
+  for (const [tool, path, version] of MANAGED) install('peer', `${path}/${tool}`, version);
+  for (const [tool, , version, family, files] of MANAGED) {
+    await whenOffered(`${family}@${version}`);
+    const env = { PATH: `${install('here', `${version}/${tool}`, version)}:${PATH}` };
+    expect(await run(project(files), `${tool} -V`, [], env)).toMatchObject(
+      ranOn('peer', `v${version} of peer`),
+    );
+  }
+});

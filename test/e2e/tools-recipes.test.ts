@@ -6,7 +6,6 @@ import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { REGISTRY_TOKEN, startRegistry, writeWheel } from '../fixtures/package-registry.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -103,80 +102,71 @@ const ofNode = (manifest: object, settings = ''): Env => ({
 });
 
 describe('npm', () => {
-  it.runIf(thorough)(
-    'the recipe for npm installs again with a patch that was edited and applied here, and not before',
-    async () => {
-      const scripts = { postinstall: 'cp patches/dep.patch node_modules/dep/index.js' };
-      const files = {
-        ...ofNode({ dependencies: { dep: '1' }, scripts }),
-        'patches/dep.patch': 'module.exports = 1',
-      };
-      const root = await project('patched', files, 'npm install');
-      expect(await run(root, printing('dep'))).toMatchObject(there('1\n'));
-      writeTree(root, { 'patches/dep.patch': 'module.exports = 2' });
-      expect(await run(root, printing('dep'))).toMatchObject({ ...there('1\n'), notices: [] });
-      await here(root, 'npm ci');
-      expect(await run(root, printing('dep'))).toMatchObject(there('2\n'));
-    },
-  );
+  it('the recipe for npm installs again with a patch that was edited and applied here, and not before', async () => {
+    const scripts = { postinstall: 'cp patches/dep.patch node_modules/dep/index.js' };
+    const files = {
+      ...ofNode({ dependencies: { dep: '1' }, scripts }),
+      'patches/dep.patch': 'module.exports = 1',
+    };
+    const root = await project('patched', files, 'npm install');
+    expect(await run(root, printing('dep'))).toMatchObject(there('1\n'));
+    writeTree(root, { 'patches/dep.patch': 'module.exports = 2' });
+    expect(await run(root, printing('dep'))).toMatchObject({ ...there('1\n'), notices: [] });
+    await here(root, 'npm ci');
+    expect(await run(root, printing('dep'))).toMatchObject(there('2\n'));
+  });
 
-  it.runIf(thorough)(
-    'the recipe for npm keeps commands here that would miss what was generated here, and installs only once for that',
-    async () => {
-      const log = join(scratch, 'installs');
-      const scripts = { postinstall: `echo "$HOME" >> ${log}` };
-      const root = await project(
-        'generated',
-        ofNode({ dependencies: { dep: '1' }, scripts }),
-        'npm install',
-      );
-      const generate =
-        'mkdir -p node_modules/.client && echo "module.exports = 7" > node_modules/.client/index.js';
-      await here(root, generate);
-      const difference = 'node_modules/.client is generated here and missing there';
-      const stays = {
-        executed_on: 'origin',
-        stdout: '7\n',
-        route: expect.stringContaining(difference),
-      };
-      expect(await run(root, printing('.client'))).toMatchObject(stays);
-      expect(
-        await mesh.node('origin').must(['explain', ...ANYWHERE, '--', 'perl -e 0'], { cwd: root }),
-      ).toContain(difference);
-      expect(await run(root, printing('.client'))).toMatchObject(stays);
+  it('the recipe for npm keeps commands here that would miss what was generated here, and installs only once for that', async () => {
+    const log = join(scratch, 'installs');
+    const scripts = { postinstall: `echo "$HOME" >> ${log}` };
+    const root = await project(
+      'generated',
+      ofNode({ dependencies: { dep: '1' }, scripts }),
+      'npm install',
+    );
+    const generate =
+      'mkdir -p node_modules/.client && echo "module.exports = 7" > node_modules/.client/index.js';
+    await here(root, generate);
+    const difference = 'node_modules/.client is generated here and missing there';
+    const stays = {
+      executed_on: 'origin',
+      stdout: '7\n',
+      route: expect.stringContaining(difference),
+    };
+    expect(await run(root, printing('.client'))).toMatchObject(stays);
+    expect(
+      await mesh.node('origin').must(['explain', ...ANYWHERE, '--', 'perl -e 0'], { cwd: root }),
+    ).toContain(difference);
+    expect(await run(root, printing('.client'))).toMatchObject(stays);
 
-      const named = await run(root, generate, ON_PEER);
-      expect(told(named)).toContain(difference);
-      expect(told(named)).toContain(
-        'the command changed dependencies on peer (node_modules/.client)',
-      );
-      expect(await run(root, printing('.client'))).toMatchObject({ ...there('7\n'), notices: [] });
-      expect(readFileSync(log, 'utf8').match(/peer/g)).toHaveLength(1);
-    },
-  );
+    const named = await run(root, generate, ON_PEER);
+    expect(told(named)).toContain(difference);
+    expect(told(named)).toContain(
+      'the command changed dependencies on peer (node_modules/.client)',
+    );
+    expect(await run(root, printing('.client'))).toMatchObject({ ...there('7\n'), notices: [] });
+    expect(readFileSync(log, 'utf8').match(/peer/g)).toHaveLength(1);
+  });
 
-  it.runIf(thorough)(
-    'the recipe for npm says how versions and links differ, and takes packages of one platform for no difference',
-    async () => {
-      const manifest = { dependencies: { dep: '*' }, optionalDependencies: { 'for-aix': '1' } };
-      const files = {
-        ...ofNode(manifest),
-        'own/package.json': '{"name":"dep","version":"2.0.0"}',
-        'own/index.js': '',
-      };
-      const root = await project('versions', files, 'npm install --os aix');
-      expect(existsSync(join(root, 'node_modules/spare'))).toBe(true);
-      expect(await run(root, printing('dep'))).toMatchObject(there('dep-2.0.0\n'));
-      await here(root, 'npm install --no-save dep@1');
-      const notice = /dep is 1\.0\.0 here and 2\.0\.0 there.*from the lockfile.*--local/;
-      expect(told(await run(root, 'perl -e 0', ON_PEER))).toMatch(notice);
-      expect(told(await run(root, 'perl -e 0', ON_PEER))).toBe('');
-      expect(told(await run(root, 'perl -e "exit 1"', ON_PEER))).toMatch(notice);
-      await here(root, 'rm -r node_modules/dep && ln -s ../own node_modules/dep');
-      const route = expect.stringContaining('dep is a link to ./own here and 2.0.0 there');
-      expect(await run(root, 'perl -e 0')).toMatchObject({ executed_on: 'origin', route });
-    },
-  );
+  it('the recipe for npm says how versions and links differ, and takes packages of one platform for no difference', async () => {
+    const manifest = { dependencies: { dep: '*' }, optionalDependencies: { 'for-aix': '1' } };
+    const files = {
+      ...ofNode(manifest),
+      'own/package.json': '{"name":"dep","version":"2.0.0"}',
+      'own/index.js': '',
+    };
+    const root = await project('versions', files, 'npm install --os aix');
+    expect(existsSync(join(root, 'node_modules/spare'))).toBe(true);
+    expect(await run(root, printing('dep'))).toMatchObject(there('dep-2.0.0\n'));
+    await here(root, 'npm install --no-save dep@1');
+    const notice = /dep is 1\.0\.0 here and 2\.0\.0 there.*from the lockfile.*--local/;
+    expect(told(await run(root, 'perl -e 0', ON_PEER))).toMatch(notice);
+    expect(told(await run(root, 'perl -e 0', ON_PEER))).toBe('');
+    expect(told(await run(root, 'perl -e "exit 1"', ON_PEER))).toMatch(notice);
+    await here(root, 'rm -r node_modules/dep && ln -s ../own node_modules/dep');
+    const route = expect.stringContaining('dep is a link to ./own here and 2.0.0 there');
+    expect(await run(root, 'perl -e 0')).toMatchObject({ executed_on: 'origin', route });
+  });
 
   it('the recipe for npm brings nothing home that an install writes over sources, and the command finds these as they are here', async () => {
     const manifest = {
@@ -201,30 +191,27 @@ describe('npm', () => {
     expect(readFileSync(join(root, 'node_modules/own.js'), 'utf8')).toBe('theirs\n');
   });
 
-  it.runIf(thorough)(
-    'the recipe for npm names the variable that a failed install did not get, and works with it',
-    async () => {
-      const settings = `${registry.url.slice('http:'.length)}:_authToken=\${DEPLOY_KEY}\n`;
-      const env = { DEPLOY_KEY: REGISTRY_TOKEN, ANOTHER_SECRET: 'not for npm' };
-      const root = await project(
-        'token',
-        ofNode({ dependencies: { 'private-dep': '1' } }, settings),
-        'npm install',
-        env,
-      );
-      const { error } = await run(root, 'perl -e 0', ON_PEER, env);
-      expect(error?.message).toMatch(
-        /DEPLOY_KEY was not sent: `meshwork secrets send DEPLOY_KEY.*`--env DEPLOY_KEY`.*E401/s,
-      );
-      await mesh.node('origin').must(['secrets', 'send', 'DEPLOY_KEY'], { cwd: root, env });
-      expect(await run(root, printing('private-dep'), ON_PEER, env)).toMatchObject(
-        there('private-dep-1.0.0\n'),
-      );
-    },
-  );
+  it('the recipe for npm names the variable that a failed install did not get, and works with it', async () => {
+    const settings = `${registry.url.slice('http:'.length)}:_authToken=\${DEPLOY_KEY}\n`;
+    const env = { DEPLOY_KEY: REGISTRY_TOKEN, ANOTHER_SECRET: 'not for npm' };
+    const root = await project(
+      'token',
+      ofNode({ dependencies: { 'private-dep': '1' } }, settings),
+      'npm install',
+      env,
+    );
+    const { error } = await run(root, 'perl -e 0', ON_PEER, env);
+    expect(error?.message).toMatch(
+      /DEPLOY_KEY was not sent: `meshwork secrets send DEPLOY_KEY.*`--env DEPLOY_KEY`.*E401/s,
+    );
+    await mesh.node('origin').must(['secrets', 'send', 'DEPLOY_KEY'], { cwd: root, env });
+    expect(await run(root, printing('private-dep'), ON_PEER, env)).toMatchObject(
+      there('private-dep-1.0.0\n'),
+    );
+  });
 });
 
-describe.skipIf(!thorough || npm12 === null)('install scripts', () => {
+describe.skipIf(npm12 === null)('install scripts', () => {
   const dependencies = { native: '1', unasked: '1' };
   const builtOn = async (root: string, node: string, env: Env = {}): Promise<string> => {
     const answer = await run(root, 'ls node_modules/*/built.txt own.txt', ['--on', node], env);
@@ -260,7 +247,7 @@ describe.skipIf(!thorough || npm12 === null)('install scripts', () => {
   });
 });
 
-describe.skipIf(!thorough || pnpm === null)('pnpm', () => {
+describe.skipIf(pnpm === null)('pnpm', () => {
   it('an install by pnpm has the scripts that ran here, and the new files of a file: package', async () => {
     const files = {
       ...ofNode({ dependencies: { native: '1', own: 'file:./own' } }),
@@ -313,15 +300,12 @@ find-links = ["wheels"]
     },
   );
 
-  it.runIf(thorough)(
-    'a prepared environment of Python has the versions here of requirements that are not pinned',
-    async () => {
-      withWheels('pip', ['loose 1', 'loose 2']);
-      const env = { PIP_NO_INDEX: '1', PIP_FIND_LINKS: 'wheels' };
-      const install = 'python3 -m venv .venv && .venv/bin/pip install loose==1';
-      const root = await project('pip', { 'requirements.txt': 'loose\n' }, install, env);
-      const line = '.venv/bin/python -c "import loose; print(loose.version)"';
-      expect(await run(root, line, ANYWHERE, env)).toMatchObject(there('1\n'));
-    },
-  );
+  it('a prepared environment of Python has the versions here of requirements that are not pinned', async () => {
+    withWheels('pip', ['loose 1', 'loose 2']);
+    const env = { PIP_NO_INDEX: '1', PIP_FIND_LINKS: 'wheels' };
+    const install = 'python3 -m venv .venv && .venv/bin/pip install loose==1';
+    const root = await project('pip', { 'requirements.txt': 'loose\n' }, install, env);
+    const line = '.venv/bin/python -c "import loose; print(loose.version)"';
+    expect(await run(root, line, ANYWHERE, env)).toMatchObject(there('1\n'));
+  });
 });

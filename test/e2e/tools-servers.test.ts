@@ -12,7 +12,7 @@ import { type DockerStandIn, startDocker } from '../fixtures/docker-stand-in.ts'
 import { CLI, isAlive, TestMesh, until } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 import { readTree, writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 type Files = Readonly<Record<string, string>>;
@@ -107,7 +107,7 @@ async function said(cwd: string, line: string, flags?: readonly string[]): Promi
 
 const textOf = (root: string, name: string): string => readFileSync(join(root, name), 'latin1');
 
-describe.skipIf(!thorough || sccache === null)('sccache', () => {
+describe.skipIf(sccache === null)('sccache', () => {
   const sources = (word: string): Files => ({
     'a.c': `const char *word = "${word}";\n`,
     Makefile: 'a.o: a.c\n\tsccache gcc -c a.c -o a.o\n',
@@ -157,21 +157,18 @@ describe.skipIf(!thorough || sccache === null)('sccache', () => {
   });
 });
 
-it.runIf(thorough)(
-  'a node keeps other tools from servers outside, unless the submitter says otherwise',
-  async () => {
-    const root = project({
-      Makefile:
-        'all:\n\t@bazel build //:a; bazel --version; echo $$NX_DAEMON $$TURBO_DAEMON $$GRADLE_OPTS\n',
-    });
-    const flags = ['--on', 'peer', '--env', 'NX_DAEMON=true', '--env', 'GRADLE_OPTS=-Xmx1g'];
-    const expected = `^--output_user_root=${mesh.node('peer').home}/\\S+ build //:a\n--version\ntrue false -Xmx1g -Dorg.gradle.daemon.registry.base=/`;
-    expect(await said(root, 'make', flags)).toMatch(new RegExp(expected));
-    expect(await said(root, 'command -v nerdctl || :')).toBe('');
-  },
-);
+it('a node keeps other tools from servers outside, unless the submitter says otherwise', async () => {
+  const root = project({
+    Makefile:
+      'all:\n\t@bazel build //:a; bazel --version; echo $$NX_DAEMON $$TURBO_DAEMON $$GRADLE_OPTS\n',
+  });
+  const flags = ['--on', 'peer', '--env', 'NX_DAEMON=true', '--env', 'GRADLE_OPTS=-Xmx1g'];
+  const expected = `^--output_user_root=${mesh.node('peer').home}/\\S+ build //:a\n--version\ntrue false -Xmx1g -Dorg.gradle.daemon.registry.base=/`;
+  expect(await said(root, 'make', flags)).toMatch(new RegExp(expected));
+  expect(await said(root, 'command -v nerdctl || :')).toBe('');
+});
 
-it.runIf(thorough).each(
+it.each(
   someOf(
     [
       ['2.5.4', 'false\n'],
@@ -189,15 +186,12 @@ it.runIf(thorough).each(
   },
 );
 
-it.runIf(thorough)(
-  "a node gives no notice of a view's variables to a command that is submitted in it",
-  async () => {
-    const ran = await run(project({}), `node ${CLI} run --on here -- true`);
-    expect([ran.return_code, ran.stderr]).toEqual([0, expect.not.stringContaining('variables')]);
-  },
-);
+it("a node gives no notice of a view's variables to a command that is submitted in it", async () => {
+  const ran = await run(project({}), `node ${CLI} run --on here -- true`);
+  expect([ran.return_code, ran.stderr]).toEqual([0, expect.not.stringContaining('variables')]);
+});
 
-describe.runIf(thorough)('a container', () => {
+describe('a container', () => {
   const COPY = 'alpine cp /src/in.txt /src/out.txt';
   const compose = (volume: string): string =>
     JSON.stringify({
@@ -261,7 +255,7 @@ describe.runIf(thorough)('a container', () => {
   });
 });
 
-describe.runIf(thorough)('a program that needs other accounts', () => {
+describe('a program that needs other accounts', () => {
   const COPY = 'cp "$PWD/in.txt" out.txt';
   const MAKEFILE = `ENGINE ?= env\nall: a\na:\n\t@$(ENGINE) cp in.txt out.txt; pwd\nother:\n\tsudo true\n`;
 
@@ -302,29 +296,26 @@ describe.runIf(thorough)('a program that needs other accounts', () => {
   });
 });
 
-it.runIf(thorough)(
-  'meshwork ends a server with the node, but keeps it for a command that outlives the daemon',
-  async () => {
-    const root = project({});
-    // Like a real client, this waits for its server. One that is not yet a server when the command
-    // ends would be ended.
-    const start = `setsid -f sh -c 'echo $$; exec >/dev/null; while sleep 1; do :; done' A-server.jar 2>/dev/null | head -n 1`;
-    const first = Number(await said(root, start));
-    expect(isAlive(first)).toBe(true);
-    await mesh.node('peer').down();
-    await until('the server has ended', () => !isAlive(first));
-    await mesh.node('peer').up();
-    await mesh.linked();
+it('meshwork ends a server with the node, but keeps it for a command that outlives the daemon', async () => {
+  const root = project({});
+  // Like a real client, this waits for its server. One that is not yet a server when the command
+  // ends would be ended.
+  const start = `setsid -f sh -c 'echo $$; exec >/dev/null; while sleep 1; do :; done' A-server.jar 2>/dev/null | head -n 1`;
+  const first = Number(await said(root, start));
+  expect(isAlive(first)).toBe(true);
+  await mesh.node('peer').down();
+  await until('the server has ended', () => !isAlive(first));
+  await mesh.node('peer').up();
+  await mesh.linked();
 
-    const server = Number(await said(root, start));
-    const go = join(home, 'go');
-    const line = `echo begun; until [ -e ${go} ]; do sleep 0.1; done; kill -0 ${server}`;
-    const running = mesh.node('here').start(['run', '--on', 'peer', '--', line], { cwd: root });
-    await until('the command has begun', () => running.stdoutSoFar().length > 0);
-    await mesh.node('peer').must(['restart']);
-    writeTree(home, { go: '' });
-    const { code, stderr } = await running.done;
-    expect(code, stderr.toString()).toBe(0);
-    await until('the server of the old view has ended', () => !isAlive(server));
-  },
-);
+  const server = Number(await said(root, start));
+  const go = join(home, 'go');
+  const line = `echo begun; until [ -e ${go} ]; do sleep 0.1; done; kill -0 ${server}`;
+  const running = mesh.node('here').start(['run', '--on', 'peer', '--', line], { cwd: root });
+  await until('the command has begun', () => running.stdoutSoFar().length > 0);
+  await mesh.node('peer').must(['restart']);
+  writeTree(home, { go: '' });
+  const { code, stderr } = await running.done;
+  expect(code, stderr.toString()).toBe(0);
+  await until('the server of the old view has ended', () => !isAlive(server));
+});

@@ -23,7 +23,7 @@ import {
   type TestNode,
   until,
 } from '../fixtures/nodes.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -141,7 +141,7 @@ describe('the server', () => {
     await expect.poll(() => existsSync(dirname(file))).toBe(false);
   });
 
-  it.skipIf(!thorough || lacks('firefox-esr'))(
+  it.skipIf(lacks('firefox-esr'))(
     'the server of the page lets Firefox reload the page to which that file has led it',
     async () => {
       const told = join(mesh.root, 'firefox.args');
@@ -213,170 +213,147 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     onTestFinished(() => page.keyboard.press('Escape'));
   }
 
-  it.runIf(thorough)(
-    'the page shows each machine with its load and jobs, and what waits behind what',
-    async () => {
-      await reads(card('desk')).toMatch(
-        /^desk idle this machine · .* Processor 1 % Memory 10 % Slots 0 of 4$/,
-      );
-      await begin('tower', 'sleep 601');
-      await begin('tower', 'sleep 602');
-      await reads(card('tower')).toMatch(
-        /^tower busy: all slots taken .* Slots 1 of 1 ▸ sleep 601 \d+ s$/,
-      );
-      await expect
-        .poll(() => card('tower').locator('path').first().getAttribute('d'))
-        .toMatch(/^M\d+ 100V98H/);
-      await reads(part('Queue')).toMatch(
-        /sleep 602 has waited .*tower has no free slot.* behind ▸ sleep 601 on tower/,
-      );
-      await reads(page.locator('.summary')).toBe(
-        '3 machines · 1 running · 1 waiting · busy: tower',
-      );
-      await show('sleep 601');
-      await press('Cancel');
-      await reads(job()).toMatch(/^– sleep 601 Close cancelled/);
-      await reads(part('Queue')).toBe('Queue Nothing waits.');
-    },
-  );
+  it('the page shows each machine with its load and jobs, and what waits behind what', async () => {
+    await reads(card('desk')).toMatch(
+      /^desk idle this machine · .* Processor 1 % Memory 10 % Slots 0 of 4$/,
+    );
+    await begin('tower', 'sleep 601');
+    await begin('tower', 'sleep 602');
+    await reads(card('tower')).toMatch(
+      /^tower busy: all slots taken .* Slots 1 of 1 ▸ sleep 601 \d+ s$/,
+    );
+    await expect
+      .poll(() => card('tower').locator('path').first().getAttribute('d'))
+      .toMatch(/^M\d+ 100V98H/);
+    await reads(part('Queue')).toMatch(
+      /sleep 602 has waited .*tower has no free slot.* behind ▸ sleep 601 on tower/,
+    );
+    await reads(page.locator('.summary')).toBe('3 machines · 1 running · 1 waiting · busy: tower');
+    await show('sleep 601');
+    await press('Cancel');
+    await reads(job()).toMatch(/^– sleep 601 Close cancelled/);
+    await reads(part('Queue')).toBe('Queue Nothing waits.');
+  });
 
-  it.runIf(thorough)(
-    'the page shows output as it comes, in its colours, and runs a job again',
-    async () => {
-      const gate = join(mesh.root, 'gate');
-      const first = await begin(
-        'laptop',
-        `printf '\\033[32mgreen\\033[0m 1%%\\rat 100%% \\033[31mred\\n'; until [ -e ${gate} ]; do sleep 0.1; done; echo last; exit 3`,
-      );
-      await show('printf');
-      const output = job().getByLabel('Output');
-      await reads(output).toBe('at 100% red ');
-      expect(await output.getByText('red').getAttribute('style')).toContain('187, 0, 0');
-      writeFileSync(gate, '');
-      await reads(output).toBe('at 100% red last ');
-      await reads(job()).toMatch(
-        /failed: exit 3.* Project \S+shop Asked by a terminal.* at desk.* Machine laptop Why there .*named.* Where its time went .*running/,
-      );
-      await press('Run again…');
-      await reads(job().locator('.question')).toMatch(
-        /exit 3 This runs in the background, in \S+shop .* on laptop\./,
-      );
-      const seenOther = (route: Route) =>
-        route.continue({ postData: { ...route.request().postDataJSON(), seen: '' } });
-      await page.route('**/api/act', seenOther, { times: 1 });
-      await press('Run it');
-      await reads(job()).toContain('is not what this page shows');
-      await press('Run again…');
-      await press('Run it');
-      await reads(job()).toMatch(
-        new RegExp(`failed: exit 3.* Asked by this page.* Machine laptop .* Job (?!${first})`),
-      );
-      await reads(page.locator('.failures')).toMatch(
-        /^1 job failed in the last hour Dismiss ✕ printf.* exit 3 on laptop/,
-      );
-    },
-  );
+  it('the page shows output as it comes, in its colours, and runs a job again', async () => {
+    const gate = join(mesh.root, 'gate');
+    const first = await begin(
+      'laptop',
+      `printf '\\033[32mgreen\\033[0m 1%%\\rat 100%% \\033[31mred\\n'; until [ -e ${gate} ]; do sleep 0.1; done; echo last; exit 3`,
+    );
+    await show('printf');
+    const output = job().getByLabel('Output');
+    await reads(output).toBe('at 100% red ');
+    expect(await output.getByText('red').getAttribute('style')).toContain('187, 0, 0');
+    writeFileSync(gate, '');
+    await reads(output).toBe('at 100% red last ');
+    await reads(job()).toMatch(
+      /failed: exit 3.* Project \S+shop Asked by a terminal.* at desk.* Machine laptop Why there .*named.* Where its time went .*running/,
+    );
+    await press('Run again…');
+    await reads(job().locator('.question')).toMatch(
+      /exit 3 This runs in the background, in \S+shop .* on laptop\./,
+    );
+    const seenOther = (route: Route) =>
+      route.continue({ postData: { ...route.request().postDataJSON(), seen: '' } });
+    await page.route('**/api/act', seenOther, { times: 1 });
+    await press('Run it');
+    await reads(job()).toContain('is not what this page shows');
+    await press('Run again…');
+    await press('Run it');
+    await reads(job()).toMatch(
+      new RegExp(`failed: exit 3.* Asked by this page.* Machine laptop .* Job (?!${first})`),
+    );
+    await reads(page.locator('.failures')).toMatch(
+      /^1 job failed in the last hour Dismiss ✕ printf.* exit 3 on laptop/,
+    );
+  });
 
-  it.runIf(thorough)(
-    'the page does not offer to run a job again whose options or input it does not know',
-    async () => {
-      await run('laptop', 'echo own variable', '--env', 'DRY=1');
-      await desk.run(['run', '--on', 'laptop', '--', 'cat # fed'], { cwd, input: 'x' });
+  it('the page does not offer to run a job again whose options or input it does not know', async () => {
+    await run('laptop', 'echo own variable', '--env', 'DRY=1');
+    await desk.run(['run', '--on', 'laptop', '--', 'cat # fed'], { cwd, input: 'x' });
+    const { jobs } = await desk.ask((api) => api.call('jobs', { all: false }));
+    expect(jobs.slice(0, 3).map(({ again }) => again?.node)).toEqual([
+      undefined,
+      undefined,
+      'laptop',
+    ]);
+  });
+
+  it('the page still knows that a job had input after its daemon and its client were killed', async () => {
+    const line = 'cat; sleep 603';
+    const fed = desk.start(['run', '--on', 'laptop', '--', line], { cwd, input: 'fed' });
+    await until('it has read', () => fed.stdoutSoFar().includes('fed'));
+    await desk.crash();
+    fed.child.kill('SIGKILL');
+    await desk.up();
+    await mesh.linked();
+    const { jobs: left } = await desk.ask((api) => api.call('jobs', { all: false }));
+    await desk.run(['cancel', left.find(({ command }) => command === line)?.job ?? '']);
+    const record = await until('its end', async () => {
       const { jobs } = await desk.ask((api) => api.call('jobs', { all: false }));
-      expect(jobs.slice(0, 3).map(({ again }) => again?.node)).toEqual([
-        undefined,
-        undefined,
-        'laptop',
-      ]);
-    },
-  );
+      return jobs.find(({ command, state }) => command === line && state === 'finished');
+    });
+    expect(record.again).toBeUndefined();
+  });
 
-  it.runIf(thorough)(
-    'the page still knows that a job had input after its daemon and its client were killed',
-    async () => {
-      const line = 'cat; sleep 603';
-      const fed = desk.start(['run', '--on', 'laptop', '--', line], { cwd, input: 'fed' });
-      await until('it has read', () => fed.stdoutSoFar().includes('fed'));
-      await desk.crash();
-      fed.child.kill('SIGKILL');
-      await desk.up();
-      await mesh.linked();
-      const { jobs: left } = await desk.ask((api) => api.call('jobs', { all: false }));
-      await desk.run(['cancel', left.find(({ command }) => command === line)?.job ?? '']);
-      const record = await until('its end', async () => {
-        const { jobs } = await desk.ask((api) => api.call('jobs', { all: false }));
-        return jobs.find(({ command, state }) => command === line && state === 'finished');
+  it('the page shows what a job changed and what is held back, and applies and undoes that', async () => {
+    const read = (name: string) =>
+      existsSync(join(cwd, name)) && readFileSync(join(cwd, name), 'utf8');
+    await run('laptop', 'echo second >> a.txt; echo A=1 > .envrc');
+    await show('echo second');
+    await reads(job()).toContain('a.txt came home @@ -1 +1,2 @@ first +second');
+    await reads(job()).toContain('.envrc held back @@ -0,0 +1 @@ +A=1');
+    await press('Apply');
+    await reads(job()).toContain('Applied: .envrc');
+    expect(read('.envrc')).toBe('A=1\n');
+    // The second click of a double click on Apply may land on Undo.
+    await job()
+      .getByRole('button', { name: 'Undo' })
+      .evaluate((button) => {
+        const { MouseEvent } = button.ownerDocument.defaultView;
+        button.dispatchEvent(new MouseEvent('click', { detail: 2 }));
       });
-      expect(record.again).toBeUndefined();
-    },
-  );
+    await reads(job()).toContain('Applied: .envrc');
+    await press('Undo');
+    await reads(job()).toContain('a.txt taken back');
+    expect([read('a.txt'), read('.envrc')]).toEqual(['first\n', false]);
+  });
 
-  it.runIf(thorough)(
-    'the page shows what a job changed and what is held back, and applies and undoes that',
-    async () => {
-      const read = (name: string) =>
-        existsSync(join(cwd, name)) && readFileSync(join(cwd, name), 'utf8');
-      await run('laptop', 'echo second >> a.txt; echo A=1 > .envrc');
-      await show('echo second');
-      await reads(job()).toContain('a.txt came home @@ -1 +1,2 @@ first +second');
-      await reads(job()).toContain('.envrc held back @@ -0,0 +1 @@ +A=1');
-      await press('Apply');
-      await reads(job()).toContain('Applied: .envrc');
-      expect(read('.envrc')).toBe('A=1\n');
-      // The second click of a double click on Apply may land on Undo.
-      await job()
-        .getByRole('button', { name: 'Undo' })
-        .evaluate((button) => {
-          const { MouseEvent } = button.ownerDocument.defaultView;
-          button.dispatchEvent(new MouseEvent('click', { detail: 2 }));
-        });
-      await reads(job()).toContain('Applied: .envrc');
-      await press('Undo');
-      await reads(job()).toContain('a.txt taken back');
-      expect([read('a.txt'), read('.envrc')]).toEqual(['first\n', false]);
-    },
-  );
+  it('the page keeps a light command of an agent here when it is run again', async () => {
+    const mcp = await McpSession.start(desk.home, cwd);
+    await mcp.call('cluster_bash', { command: 'echo light' }).finally(() => mcp.close());
+    await show('echo light');
+    const why = () => job().locator('dt:text("Why there") + dd').innerText();
+    const first = await why();
+    await press('Run again…');
+    await press('Run it');
+    await reads(job()).toMatch(/succeeded.* Asked by this page/);
+    expect(await why()).toBe(first);
+  });
 
-  it.runIf(thorough)(
-    'the page keeps a light command of an agent here when it is run again',
-    async () => {
-      const mcp = await McpSession.start(desk.home, cwd);
-      await mcp.call('cluster_bash', { command: 'echo light' }).finally(() => mcp.close());
-      await show('echo light');
-      const why = () => job().locator('dt:text("Why there") + dd').innerText();
-      const first = await why();
-      await press('Run again…');
-      await press('Run it');
-      await reads(job()).toMatch(/succeeded.* Asked by this page/);
-      expect(await why()).toBe(first);
-    },
-  );
-
-  it.runIf(thorough)(
-    'the page gives the focus back after a job, goes back and forward, and says what is wrong with an id',
-    async () => {
-      const focused = () => reads(page.locator(':focus'));
-      await page.getByRole('group', { name: /^List of jobs/ }).press('ArrowDown');
-      for (const close of [() => page.keyboard.press('Escape'), () => page.goBack()]) {
-        await page.keyboard.press('Enter');
-        await reads(job()).toMatch(/^✓ echo light/);
-        await close();
-        await expect.poll(() => job().count()).toBe(0);
-        await focused().toMatch(/^✓ echo light/);
-      }
-      await page.goForward();
+  it('the page gives the focus back after a job, goes back and forward, and says what is wrong with an id', async () => {
+    const focused = () => reads(page.locator(':focus'));
+    await page.getByRole('group', { name: /^List of jobs/ }).press('ArrowDown');
+    for (const close of [() => page.keyboard.press('Escape'), () => page.goBack()]) {
+      await page.keyboard.press('Enter');
       await reads(job()).toMatch(/^✓ echo light/);
-      await page.evaluate(`location.hash = '#job=ab'`);
-      await reads(job()).toMatch(/^Job ab Close "ab" is no job id/);
-      await page.keyboard.press('Escape');
-      await page.getByRole('group', { name: /^Time line/ }).press('ArrowDown');
-      expect(await page.locator('.bar:focus').count()).toBe(1);
-      await page.keyboard.press('Tab');
-      expect(await page.locator('.time-line :focus').count()).toBe(0);
-    },
-  );
+      await close();
+      await expect.poll(() => job().count()).toBe(0);
+      await focused().toMatch(/^✓ echo light/);
+    }
+    await page.goForward();
+    await reads(job()).toMatch(/^✓ echo light/);
+    await page.evaluate(`location.hash = '#job=ab'`);
+    await reads(job()).toMatch(/^Job ab Close "ab" is no job id/);
+    await page.keyboard.press('Escape');
+    await page.getByRole('group', { name: /^Time line/ }).press('ArrowDown');
+    expect(await page.locator('.bar:focus').count()).toBe(1);
+    await page.keyboard.press('Tab');
+    expect(await page.locator('.time-line :focus').count()).toBe(0);
+  });
 
-  it.runIf(thorough)('the page shows a conflict with its difference', async () => {
+  it('the page shows a conflict with its difference', async () => {
     const gate = join(mesh.root, 'gate-conflict');
     const line = 'echo theirs > a.txt';
     const id = await begin(
@@ -408,31 +385,24 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect(readFileSync(join(cwd, 'a.txt'), 'utf8')).toBe('lost\n');
   });
 
-  it.runIf(thorough)(
-    'the page has only real failures in its banner, until they succeed or are dismissed',
-    async () => {
-      const banner = page.locator('.failures');
-      const mended = 'test -e mended';
-      await banner.getByRole('button', { name: 'Dismiss' }).click();
-      await run('laptop', mended);
-      await Promise.all([
-        run('laptp', 'true'),
-        run('laptop', 'mkae'),
-        run('laptop', 'kill -INT $$'),
-      ]);
-      await run('laptop', 'exit 9');
-      await reads(banner).toMatch(/^2 jobs failed .* ✕ exit 9 .* ✕ test -e mended [^✕]*$/);
-      writeFileSync(join(cwd, 'mended'), '');
-      await run('laptop', mended);
-      await reads(banner).toMatch(/^1 job failed .* ✕ exit 9 [^✕]*$/);
-      await banner.getByRole('button', { name: 'Dismiss' }).click();
-      await page.reload();
-      await reads(part('Jobs')).toContain('exit 9');
-      expect(await banner.count()).toBe(0);
-    },
-  );
+  it('the page has only real failures in its banner, until they succeed or are dismissed', async () => {
+    const banner = page.locator('.failures');
+    const mended = 'test -e mended';
+    await banner.getByRole('button', { name: 'Dismiss' }).click();
+    await run('laptop', mended);
+    await Promise.all([run('laptp', 'true'), run('laptop', 'mkae'), run('laptop', 'kill -INT $$')]);
+    await run('laptop', 'exit 9');
+    await reads(banner).toMatch(/^2 jobs failed .* ✕ exit 9 .* ✕ test -e mended [^✕]*$/);
+    writeFileSync(join(cwd, 'mended'), '');
+    await run('laptop', mended);
+    await reads(banner).toMatch(/^1 job failed .* ✕ exit 9 [^✕]*$/);
+    await banner.getByRole('button', { name: 'Dismiss' }).click();
+    await page.reload();
+    await reads(part('Jobs')).toContain('exit 9');
+    expect(await banner.count()).toBe(0);
+  });
 
-  it.runIf(thorough)('the page lists no job of doctor, and takes no shell for work', async () => {
+  it('the page lists no job of doctor, and takes no shell for work', async () => {
     await desk.run(['doctor', '--try']);
     const shell = desk.start(['shell', 'laptop'], { cwd, input: 'pipe' });
     onTestFinished(async () => void (shell.child.stdin?.end(), await shell.done));
@@ -456,74 +426,63 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await reads(job()).toMatch(/succeeded.* active: \S+shop\/env .* Asked by this page/);
   });
 
-  it.runIf(thorough)(
-    'the page has a lane for each machine, on which a batch is a few bars and its failure stands out',
-    async () => {
-      const items = Array.from({ length: 100 }, (_, at) => String(at));
-      await desk.run(['map', '--on', 'laptop', '--', 'test {} != 77', ':::', ...items], { cwd });
-      const lane = page.getByRole('group', { name: 'Jobs of laptop' });
-      for (let times = 0; times < 4; times++)
-        await page.getByRole('button', { name: 'Zoom out' }).click();
-      await expect
-        .poll(() =>
-          lane
-            .getByRole('link', { name: 'test 77 != 77: exit 1' })
-            .or(lane.getByRole('button', { name: /\d\d jobs.* failed/ }))
-            .count(),
-        )
-        .toBeGreaterThan(0);
-      expect(await lane.locator('.bar').count()).toBeLessThan(40);
-      const line = page.getByRole('group', { name: /^Time line/ });
-      const ticks = () => line.locator('.tick:not(:empty)').allInnerTexts();
-      const before = await ticks();
-      await line.hover({ position: { x: 300, y: 10 } });
-      await page.mouse.down();
-      await page.mouse.move(900, ((await line.boundingBox())?.y ?? 0) + 10, { steps: 3 });
-      await page.mouse.up();
-      await expect.poll(async () => (await ticks()).includes(before.at(-1) ?? '')).toBe(false);
-      await page.getByRole('button', { name: 'Back to now' }).click();
-      await lane.getByRole('link', { name: 'test 77 != 77: exit 1' }).press('Enter');
-      await reads(job()).toContain('Asked by a batch (map)');
-      await page.keyboard.press('Escape');
-    },
-  );
+  it('the page has a lane for each machine, on which a batch is a few bars and its failure stands out', async () => {
+    const items = Array.from({ length: 100 }, (_, at) => String(at));
+    await desk.run(['map', '--on', 'laptop', '--', 'test {} != 77', ':::', ...items], { cwd });
+    const lane = page.getByRole('group', { name: 'Jobs of laptop' });
+    for (let times = 0; times < 4; times++)
+      await page.getByRole('button', { name: 'Zoom out' }).click();
+    await expect
+      .poll(() =>
+        lane
+          .getByRole('link', { name: 'test 77 != 77: exit 1' })
+          .or(lane.getByRole('button', { name: /\d\d jobs.* failed/ }))
+          .count(),
+      )
+      .toBeGreaterThan(0);
+    expect(await lane.locator('.bar').count()).toBeLessThan(40);
+    const line = page.getByRole('group', { name: /^Time line/ });
+    const ticks = () => line.locator('.tick:not(:empty)').allInnerTexts();
+    const before = await ticks();
+    await line.hover({ position: { x: 300, y: 10 } });
+    await page.mouse.down();
+    await page.mouse.move(900, ((await line.boundingBox())?.y ?? 0) + 10, { steps: 3 });
+    await page.mouse.up();
+    await expect.poll(async () => (await ticks()).includes(before.at(-1) ?? '')).toBe(false);
+    await page.getByRole('button', { name: 'Back to now' }).click();
+    await lane.getByRole('link', { name: 'test 77 != 77: exit 1' }).press('Enter');
+    await reads(job()).toContain('Asked by a batch (map)');
+    await page.keyboard.press('Escape');
+  });
 
-  it.runIf(thorough)(
-    "the page finds an agent's job on another node, and adds up the work done elsewhere",
-    async () => {
-      const mcp = await McpSession.start(mesh.node('laptop').home, cwd);
-      await mcp
-        .call('offload_to', { command: 'echo from an agent', node_id: 'tower' })
-        .finally(() => mcp.close());
-      await page.getByRole('searchbox').fill('AGENT tower');
-      await reads(part('Jobs')).toMatch(/^Jobs 1 job ✓ echo from an agent exit 0 tower shop/);
-      await show('from an agent');
-      await reads(job()).toContain('Asked by an agent (an MCP client) at laptop');
-      await page.keyboard.press('Escape');
-      await page.getByRole('searchbox').fill('');
-      await reads(part('What it brings')).toMatch(
-        /\d (?:s|min) of work were done on other machines.* shop .* 1\d\d jobs/,
-      );
-    },
-  );
+  it("the page finds an agent's job on another node, and adds up the work done elsewhere", async () => {
+    const mcp = await McpSession.start(mesh.node('laptop').home, cwd);
+    await mcp
+      .call('offload_to', { command: 'echo from an agent', node_id: 'tower' })
+      .finally(() => mcp.close());
+    await page.getByRole('searchbox').fill('AGENT tower');
+    await reads(part('Jobs')).toMatch(/^Jobs 1 job ✓ echo from an agent exit 0 tower shop/);
+    await show('from an agent');
+    await reads(job()).toContain('Asked by an agent (an MCP client) at laptop');
+    await page.keyboard.press('Escape');
+    await page.getByRole('searchbox').fill('');
+    await reads(part('What it brings')).toMatch(
+      /\d (?:s|min) of work were done on other machines.* shop .* 1\d\d jobs/,
+    );
+  });
 
-  it.runIf(thorough)(
-    'the page shows a drained machine, an unreachable one, and what doctor advises',
-    async () => {
-      await desk.must(['drain', 'laptop']);
-      await reads(card('laptop')).toContain('drained');
-      await desk.must(['undrain', 'laptop']);
-      await mesh.node('tower').crash();
-      await reads(card('tower')).toMatch(/^tower unreachable since \d\d:\d\d/);
-      await reads(part('Health')).toMatch(/✕ tower, .* Copy/);
-      await part('Health').getByRole('button', { name: 'Copy' }).first().click();
-      await expect
-        .poll(() => page.evaluate('navigator.clipboard.readText()'))
-        .toContain('meshwork');
-      await mesh.node('tower').up();
-      await mesh.linked();
-    },
-  );
+  it('the page shows a drained machine, an unreachable one, and what doctor advises', async () => {
+    await desk.must(['drain', 'laptop']);
+    await reads(card('laptop')).toContain('drained');
+    await desk.must(['undrain', 'laptop']);
+    await mesh.node('tower').crash();
+    await reads(card('tower')).toMatch(/^tower unreachable since \d\d:\d\d/);
+    await reads(part('Health')).toMatch(/✕ tower, .* Copy/);
+    await part('Health').getByRole('button', { name: 'Copy' }).first().click();
+    await expect.poll(() => page.evaluate('navigator.clipboard.readText()')).toContain('meshwork');
+    await mesh.node('tower').up();
+    await mesh.linked();
+  });
 
   it('the page shows markup and escape sequences in commands, output and names of files as text', async () => {
     await run(
@@ -539,44 +498,42 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect(await page.locator('img').count()).toBe(0);
   });
 
-  it.runIf(thorough)(
-    'the page says that the daemon is gone, comes back by itself, and has only the rows in sight of 5,000 jobs',
-    async () => {
-      const { local_node: self, mesh_id: id } = await desk.status();
-      await desk.down();
-      await reads(page.getByRole('alert')).toContain('The daemon does not answer');
-      const lines = Array.from({ length: 5000 }, (_, at) => {
-        const atMs = Date.now() - 3_600_000 - at * 2000;
-        const ended = {
-          state: 'finished',
-          reason: 'exited',
-          return_code: 0,
-          finished_ms: atMs + 900,
-          duration_ms: 900,
-        };
-        const names = {
-          origin_id: self,
-          executed_on_id: self,
-          executed_on: at === 4999 ? `${MARKUP}\x1b[2J` : 'desk',
-          mesh: id,
-        };
-        const record = {
-          ...ended,
-          ...names,
-          job: makeJobId(atMs, randomBytes(16)),
-          command: `make old${at}`,
-          submitted_ms: atMs,
-        };
-        return encodeEntry({ e: 'finished', record: jobRecord(record as Partial<JobRecord>) });
-      });
-      appendFileSync(join(desk.home, 'jobs/origin.journal'), Buffer.concat(lines));
-      await desk.up();
-      await reads(page.getByRole('alert')).toBe('');
-      await page.context().close();
-      await mesh.linked();
-      page = await open(mesh.node('laptop'));
-      await reads(part('Jobs').getByRole('status')).toMatch(/^5,1\d\d jobs$/);
-      await page.evaluate(`(async () => {
+  it('the page says that the daemon is gone, comes back by itself, and has only the rows in sight of 5,000 jobs', async () => {
+    const { local_node: self, mesh_id: id } = await desk.status();
+    await desk.down();
+    await reads(page.getByRole('alert')).toContain('The daemon does not answer');
+    const lines = Array.from({ length: 5000 }, (_, at) => {
+      const atMs = Date.now() - 3_600_000 - at * 2000;
+      const ended = {
+        state: 'finished',
+        reason: 'exited',
+        return_code: 0,
+        finished_ms: atMs + 900,
+        duration_ms: 900,
+      };
+      const names = {
+        origin_id: self,
+        executed_on_id: self,
+        executed_on: at === 4999 ? `${MARKUP}\x1b[2J` : 'desk',
+        mesh: id,
+      };
+      const record = {
+        ...ended,
+        ...names,
+        job: makeJobId(atMs, randomBytes(16)),
+        command: `make old${at}`,
+        submitted_ms: atMs,
+      };
+      return encodeEntry({ e: 'finished', record: jobRecord(record as Partial<JobRecord>) });
+    });
+    appendFileSync(join(desk.home, 'jobs/origin.journal'), Buffer.concat(lines));
+    await desk.up();
+    await reads(page.getByRole('alert')).toBe('');
+    await page.context().close();
+    await mesh.linked();
+    page = await open(mesh.node('laptop'));
+    await reads(part('Jobs').getByRole('status')).toMatch(/^5,1\d\d jobs$/);
+    await page.evaluate(`(async () => {
       const list = document.querySelector('.job-list');
       list.scrollIntoView();
       for (let frame = 1; frame <= ${FRAMES}; frame++) {
@@ -584,52 +541,43 @@ describe.skipIf(lacks('chromium'))('the page', () => {
         await new Promise(requestAnimationFrame);
       }
     })()`);
-      await reads(part('Jobs').getByRole('link').last()).toContain(
-        `make old4999 exit 0 ${MARKUP}\\u001b[2J`,
-      );
-      expect([
-        await part('Jobs').getByRole('link').count(),
-        await page.locator('img').count(),
-      ]).toEqual([18, 0]);
-      await page.getByRole('group', { name: /^List of jobs/ }).press('Home');
-      await page.keyboard.press('End');
-      await reads(page.locator(':focus')).toContain('make old4999');
-      await page.keyboard.press('PageUp');
-      await reads(page.locator(':focus')).toContain('make old4989');
-    },
-  );
+    await reads(part('Jobs').getByRole('link').last()).toContain(
+      `make old4999 exit 0 ${MARKUP}\\u001b[2J`,
+    );
+    expect([
+      await part('Jobs').getByRole('link').count(),
+      await page.locator('img').count(),
+    ]).toEqual([18, 0]);
+    await page.getByRole('group', { name: /^List of jobs/ }).press('Home');
+    await page.keyboard.press('End');
+    await reads(page.locator(':focus')).toContain('make old4999');
+    await page.keyboard.press('PageUp');
+    await reads(page.locator(':focus')).toContain('make old4989');
+  });
 
-  it.runIf(thorough)(
-    'the page fits a phone, lives through a reload, and gives another browser nothing',
-    async () => {
-      const project = mesh.folder('customer-portal-frontend-v2');
-      writeTree(project, { '.meshwork.toml': '' });
-      await desk.run(['run', '--on', 'laptop', '--', 'true'], { cwd: project });
-      await page.setViewportSize({ width: 390, height: 844 });
-      await page.reload();
-      await reads(card('laptop')).toContain('this machine');
-      await reads(part('What it brings')).toContain('customer-portal');
-      expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
-      const other = await browser.newPage();
-      expect((await other.goto(page.url()))?.status()).toBe(403);
-      await reads(other.locator('body')).toMatch(
-        /^An address of `meshwork ui` lets one browser in/,
-      );
-    },
-  );
+  it('the page fits a phone, lives through a reload, and gives another browser nothing', async () => {
+    const project = mesh.folder('customer-portal-frontend-v2');
+    writeTree(project, { '.meshwork.toml': '' });
+    await desk.run(['run', '--on', 'laptop', '--', 'true'], { cwd: project });
+    await page.setViewportSize({ width: 390, height: 844 });
+    await page.reload();
+    await reads(card('laptop')).toContain('this machine');
+    await reads(part('What it brings')).toContain('customer-portal');
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
+    const other = await browser.newPage();
+    expect((await other.goto(page.url()))?.status()).toBe(403);
+    await reads(other.locator('body')).toMatch(/^An address of `meshwork ui` lets one browser in/);
+  });
 
-  it.runIf(thorough)(
-    'the page shows a mesh of one how to add a machine, with a token that works',
-    async () => {
-      const tower = mesh.node('tower');
-      await page.context().close();
-      await mesh.node('laptop').must(['leave']);
-      await tower.must(['leave']);
-      page = await open(tower);
-      await reads(card('Add a machine')).toContain('meshwork add user@host');
-      await page.getByRole('button', { name: 'Invite' }).click();
-      await mesh.node('laptop').must(['join', await page.getByText(/^mw1/).innerText()]);
-      await reads(card('laptop')).toMatch(/^laptop idle/);
-    },
-  );
+  it('the page shows a mesh of one how to add a machine, with a token that works', async () => {
+    const tower = mesh.node('tower');
+    await page.context().close();
+    await mesh.node('laptop').must(['leave']);
+    await tower.must(['leave']);
+    page = await open(tower);
+    await reads(card('Add a machine')).toContain('meshwork add user@host');
+    await page.getByRole('button', { name: 'Invite' }).click();
+    await mesh.node('laptop').must(['join', await page.getByText(/^mw1/).innerText()]);
+    await reads(card('laptop')).toMatch(/^laptop idle/);
+  });
 });

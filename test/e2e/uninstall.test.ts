@@ -14,7 +14,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { copyPackage } from '../../src/client/program-folder.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { CLI, processesAt, startProgram, until } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -208,31 +207,25 @@ describe('meshwork uninstall', () => {
     expect(await must('desk', 'meshwork down')).toBe('no daemon is running');
   });
 
-  it.runIf(thorough)(
-    'meshwork uninstall blames no git that Ctrl-C has ended during its search',
-    async () => {
-      const { code, text } = await uninstallUntilGit(
-        'for-each-ref --format=%(refname) refs/meshwork/',
-      );
-      expect([code, text]).toEqual([130, 'meshwork: interrupted; nothing was changed\n']);
-    },
-  );
+  it('meshwork uninstall blames no git that Ctrl-C has ended during its search', async () => {
+    const { code, text } = await uninstallUntilGit(
+      'for-each-ref --format=%(refname) refs/meshwork/',
+    );
+    expect([code, text]).toEqual([130, 'meshwork: interrupted; nothing was changed\n']);
+  });
 
-  it.runIf(thorough)(
-    'meshwork uninstall says after a late Ctrl-C what other nodes removed, and does not deny it next time',
-    async () => {
-      await must('desk', 'git -C app update-ref refs/meshwork/shelf HEAD');
-      const { code, text } = await uninstallUntilGit('update-ref --no-deref -d');
-      expect([code, text]).toEqual([
-        130,
-        expect.stringContaining('`meshwork uninstall` removes the rest'),
-      ]);
-      expect(text).toContain('removed from tower');
-      const again = await must('desk', 'meshwork uninstall --dry-run');
-      expect(again).toContain('this node is no member of its mesh any more');
-      expect(again).not.toMatch(/cannot be reached|membership|only admin/);
-    },
-  );
+  it('meshwork uninstall says after a late Ctrl-C what other nodes removed, and does not deny it next time', async () => {
+    await must('desk', 'git -C app update-ref refs/meshwork/shelf HEAD');
+    const { code, text } = await uninstallUntilGit('update-ref --no-deref -d');
+    expect([code, text]).toEqual([
+      130,
+      expect.stringContaining('`meshwork uninstall` removes the rest'),
+    ]);
+    expect(text).toContain('removed from tower');
+    const again = await must('desk', 'meshwork uninstall --dry-run');
+    expect(again).toContain('this node is no member of its mesh any more');
+    expect(again).not.toMatch(/cannot be reached|membership|only admin/);
+  });
 
   it('meshwork uninstall leaves the disk as it was before, here and on the other node, and ends with the line for npm', async () => {
     const line = `npm uninstall -g --prefix ${root}/desk/.local meshwork`;

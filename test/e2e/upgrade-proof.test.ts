@@ -15,7 +15,6 @@ import { buildHashOf, copyPackage } from '../../src/client/program-folder.ts';
 import { VERSION } from '../../src/util/index.ts';
 import { CLI, TestMesh, until } from '../fixtures/nodes.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 let folder: string;
@@ -79,7 +78,7 @@ async function expectGoingBack(brokenFile: string): Promise<void> {
   await expectThatTowerRunsProjects();
 }
 
-describe.runIf(thorough)('upgrade of a node of this release', () => {
+describe('upgrade of a node of this release', () => {
   withTowerOf(() => CLI);
 
   it.each([/^workspace-worker-.*\.cjs$/, /^mdns-worker\.js$/, /^shims\.json$/])(
@@ -127,7 +126,7 @@ describe.runIf(thorough)('upgrade of a node of this release', () => {
   }
 });
 
-describe.runIf(thorough && hasCommit(FOURTH_RELEASE))(
+describe.runIf(hasCommit(FOURTH_RELEASE))(
   'upgrade of a node of 1.0.0, whose installer knows no proof',
   () => {
     withTowerOf(() => buildAt(FOURTH_RELEASE).cli);

@@ -21,7 +21,7 @@ import { type NodeId, VERSION } from '../../src/util/index.ts';
 import { CLI, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 import { mockedAccount, realAccount } from '../fixtures/service-managers.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 const OLD = '0.9.0';
 /**
@@ -135,30 +135,27 @@ describe('upgrade', () => {
     expect(auditOf(mesh.node('laptop').home)).toEqual(['refused: it is no admin']);
   });
 
-  it.runIf(thorough)(
-    'an upgrade changes nothing if the package is damaged, or if a second transfer begins',
-    async () => {
-      const node = (await mesh.node('tower').status()).local_node as NodeId;
-      const send = async (step: UpgradeStep) =>
-        desk.ask((api) => api.call('upgrade', { node, step }));
-      const first = randomUUID();
-      const second = randomUUID();
-      const before = buildHashOf(packageOf('tower'));
-      for (const id of [first, second])
-        await send({ step: 'offer', id, version: VERSION, build: sha256Of('') });
-      expect((await send({ step: 'part', id: first, bytes: 'AAAA' })).message).toContain(
-        'another upgrade began',
-      );
-      expect((await send({ step: 'part', id: second, bytes: 'AAAA' })).outcome).toBe('pending');
-      expect((await send({ step: 'install', id: second, sha256: sha256Of('') })).message).toContain(
-        'damaged',
-      );
-      expect([buildHashOf(packageOf('tower')), readdirSync(join(folder, 'tower'))]).toEqual([
-        before,
-        ['meshwork'],
-      ]);
-    },
-  );
+  it('an upgrade changes nothing if the package is damaged, or if a second transfer begins', async () => {
+    const node = (await mesh.node('tower').status()).local_node as NodeId;
+    const send = async (step: UpgradeStep) =>
+      desk.ask((api) => api.call('upgrade', { node, step }));
+    const first = randomUUID();
+    const second = randomUUID();
+    const before = buildHashOf(packageOf('tower'));
+    for (const id of [first, second])
+      await send({ step: 'offer', id, version: VERSION, build: sha256Of('') });
+    expect((await send({ step: 'part', id: first, bytes: 'AAAA' })).message).toContain(
+      'another upgrade began',
+    );
+    expect((await send({ step: 'part', id: second, bytes: 'AAAA' })).outcome).toBe('pending');
+    expect((await send({ step: 'install', id: second, sha256: sha256Of('') })).message).toContain(
+      'damaged',
+    );
+    expect([buildHashOf(packageOf('tower')), readdirSync(join(folder, 'tower'))]).toEqual([
+      before,
+      ['meshwork'],
+    ]);
+  });
 
   it.each(
     someOf(
@@ -218,7 +215,7 @@ describe('upgrade', () => {
     });
   });
 
-  it.runIf(thorough).each(
+  it.each(
     someOf(
       [
         ['[upgrade]\naccept = "none"', 'upgrade.accept is "none"'],
@@ -238,38 +235,35 @@ describe('upgrade', () => {
     expect(auditOf(laptop.home).at(-1)).toContain(why);
   });
 
-  it.runIf(thorough)(
-    'an upgrade is mended by the line in the docs after a crash between its two renames',
-    async () => {
-      const laptop = mesh.node('laptop');
-      const cli = join(packageOf('laptop'), 'dist/cli.js');
-      for (const name of ['fault', 'config.toml']) rmSync(join(laptop.home, name), { force: true });
-      await laptop.down();
-      await laptop.up();
-      await mesh.linked();
-      const whole = readFileSync(cli, 'utf8');
-      writeFileSync(cli, whole.replace('\n', `\n${CUT}\n`));
-      expect(await upgrade(desk, 'laptop')).toEqual({
-        code: 1,
-        laptop: expect.stringContaining('SIGKILL'),
-      });
-      await laptop.crash();
-      expect(existsSync(packageOf('laptop'))).toBe(false);
+  it('an upgrade is mended by the line in the docs after a crash between its two renames', async () => {
+    const laptop = mesh.node('laptop');
+    const cli = join(packageOf('laptop'), 'dist/cli.js');
+    for (const name of ['fault', 'config.toml']) rmSync(join(laptop.home, name), { force: true });
+    await laptop.down();
+    await laptop.up();
+    await mesh.linked();
+    const whole = readFileSync(cli, 'utf8');
+    writeFileSync(cli, whole.replace('\n', `\n${CUT}\n`));
+    expect(await upgrade(desk, 'laptop')).toEqual({
+      code: 1,
+      laptop: expect.stringContaining('SIGKILL'),
+    });
+    await laptop.crash();
+    expect(existsSync(packageOf('laptop'))).toBe(false);
 
-      const [line = 'false'] = /^mv [^&]*/m.exec(readFileSync('docs/upgrading.md', 'utf8')) ?? [];
-      execSync(line, { cwd: dirname(packageOf('laptop')) });
-      writeFileSync(cli, whole);
-      await laptop.up();
-      await mesh.linked();
-      expect(await upgrade(desk, 'laptop')).toEqual({
-        code: 0,
-        laptop: expect.stringMatching(/^upgraded/),
-      });
-      expect(readdirSync(join(folder, 'laptop'))).toEqual(['meshwork']);
-    },
-  );
+    const [line = 'false'] = /^mv [^&]*/m.exec(readFileSync('docs/upgrading.md', 'utf8')) ?? [];
+    execSync(line, { cwd: dirname(packageOf('laptop')) });
+    writeFileSync(cli, whole);
+    await laptop.up();
+    await mesh.linked();
+    expect(await upgrade(desk, 'laptop')).toEqual({
+      code: 0,
+      laptop: expect.stringMatching(/^upgraded/),
+    });
+    expect(readdirSync(join(folder, 'laptop'))).toEqual(['meshwork']);
+  });
 
-  it.runIf(thorough).for(
+  it.for(
     someOf(
       [
         ['a stand-in for systemd', mockedAccount, 'process.exit(1)'],

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { CLI, isAlive, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -72,30 +71,25 @@ it('a failure says where it ran; once it has passed here on the same files, it s
   );
 });
 
-it.runIf(thorough)(
-  "a failed command names the withheld variables that the output or the project mentions, and never an agent's key",
-  async () => {
-    const files = {
-      'app.js': 'process.env.DB_PASSWORD + process.env.ANTHROPIC_API_KEY + NO_OTHER_TOKEN',
-    };
-    const cwd = project('secrets', 'printf "no API_%s\\n" TOKEN; false', files);
-    const names = ['ANTHROPIC_API_KEY', 'API_TOKEN', 'DB_PASSWORD', 'OTHER_TOKEN'];
-    const env = {
-      ...Object.fromEntries(names.map((name) => [name, 'hush'])),
-      ELSEWHERE: '/tmp/elsewhere',
-    };
-    // A command that passes is told, too, but only once.
-    expect(
-      await typed(cwd, 'meshwork run --on tower -- true; meshwork run --on tower -- true', env),
-    ).toMatch(
-      /^meshwork: variables not sent, since they are named like secrets: DB_PASSWORD; .*\n$/,
-    );
-    expect(await typed(cwd, 'meshwork run --on tower -- make check', env)).toBe(
-      'no API_TOKEN\nmeshwork: variables not sent, since they are named like secrets: API_TOKEN, DB_PASSWORD; `meshwork secrets send API_TOKEN DB_PASSWORD` lets them go along with this project, `--env NAME` with one command, and `secrets skip` ends this notice\n',
-    );
-    expect(await typed(cwd, 'meshwork secrets', env)).not.toContain('ANTHROPIC');
-  },
-);
+it("a failed command names the withheld variables that the output or the project mentions, and never an agent's key", async () => {
+  const files = {
+    'app.js': 'process.env.DB_PASSWORD + process.env.ANTHROPIC_API_KEY + NO_OTHER_TOKEN',
+  };
+  const cwd = project('secrets', 'printf "no API_%s\\n" TOKEN; false', files);
+  const names = ['ANTHROPIC_API_KEY', 'API_TOKEN', 'DB_PASSWORD', 'OTHER_TOKEN'];
+  const env = {
+    ...Object.fromEntries(names.map((name) => [name, 'hush'])),
+    ELSEWHERE: '/tmp/elsewhere',
+  };
+  // A command that passes is told, too, but only once.
+  expect(
+    await typed(cwd, 'meshwork run --on tower -- true; meshwork run --on tower -- true', env),
+  ).toMatch(/^meshwork: variables not sent, since they are named like secrets: DB_PASSWORD; .*\n$/);
+  expect(await typed(cwd, 'meshwork run --on tower -- make check', env)).toBe(
+    'no API_TOKEN\nmeshwork: variables not sent, since they are named like secrets: API_TOKEN, DB_PASSWORD; `meshwork secrets send API_TOKEN DB_PASSWORD` lets them go along with this project, `--env NAME` with one command, and `secrets skip` ends this notice\n',
+  );
+  expect(await typed(cwd, 'meshwork secrets', env)).not.toContain('ANTHROPIC');
+});
 
 it('a server that a command leaves on another node is ended; the next run is here, and there it goes on', async () => {
   // It writes to the command's output all the time, so a closed pipe would end it.
@@ -118,7 +112,7 @@ it('a server that a command leaves on another node is ended; the next run is her
   await until('the server has ended', () => !isAlive(pid));
 });
 
-it.runIf(thorough)('a command that waits for a slot says so in one line', async () => {
+it('a command that waits for a slot says so in one line', async () => {
   // An undecided secret keeps the commands here, where there is one slot.
   const cwd = project('queue', 'touch began; until [ -e go ]; do sleep 0.05; done', {
     '.env': 'A=1',

@@ -17,7 +17,6 @@ import type { AuditReport } from '../../src/protocol/sync/audit.ts';
 import { differencesIn } from '../fixtures/audit.ts';
 import type { PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const mesh = new RoundsMesh(['n1', 'mac']);
 
@@ -200,16 +199,13 @@ it('the check says when there is no tree, no such node or no project', async () 
   ]);
 });
 
-it.runIf(thorough)(
-  'a node that is switched off is named as not checked, which is no success',
-  async () => {
-    const project = await mesh.project({});
-    await project.run('n1', 'true');
-    await mesh.node('n1').crash();
-    const { code, stdout } = await project.cli('workspaces', 'check');
-    expect([code, stdout]).toEqual([125, expect.stringMatching(/^! n1 was not checked: /)]);
-    expect(JSON.parse((await project.cli('workspaces', 'check', '--json')).stdout)).toMatchObject({
-      ok: false,
-    });
-  },
-);
+it('a node that is switched off is named as not checked, which is no success', async () => {
+  const project = await mesh.project({});
+  await project.run('n1', 'true');
+  await mesh.node('n1').crash();
+  const { code, stdout } = await project.cli('workspaces', 'check');
+  expect([code, stdout]).toEqual([125, expect.stringMatching(/^! n1 was not checked: /)]);
+  expect(JSON.parse((await project.cli('workspaces', 'check', '--json')).stdout)).toMatchObject({
+    ok: false,
+  });
+});

@@ -8,7 +8,6 @@ import {
   type TestNode,
 } from '../fixtures/mesh-nodes.ts';
 import { NEW_SESSION } from '../fixtures/new-session.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const FREEZE_MS = 8_000;
 const EXIT_MESHWORK = 125;
@@ -57,7 +56,7 @@ beforeAll(async () => {
 });
 afterAll(() => set.close());
 
-describe.runIf(thorough)('a node that dies', () => {
+describe('a node that dies', () => {
   it('a node that dies is suspect, then dead, gets no job meanwhile, and is back soon after its start', async () => {
     const a = node(0);
     const b = node(1);
@@ -84,7 +83,7 @@ describe.runIf(thorough)('a node that dies', () => {
   });
 });
 
-describe.runIf(thorough)('a member that was silent since this node started', () => {
+describe('a member that was silent since this node started', () => {
   it('a member that was silent since this node started is told as unreachable, not as unknown, and runs what it is given once it is back', async () => {
     const a = node(0);
     const b = node(1);
@@ -103,7 +102,7 @@ describe.runIf(thorough)('a member that was silent since this node started', () 
   });
 });
 
-describe.runIf(thorough)('a node that froze', () => {
+describe('a node that froze', () => {
   it('a node that froze accuses nobody when it wakes, and is alive again for the others', async () => {
     const a = node(0);
     const c = node(2);
@@ -133,7 +132,7 @@ describe.runIf(thorough)('a node that froze', () => {
   });
 });
 
-describe.runIf(thorough)('what runs when something dies', () => {
+describe('what runs when something dies', () => {
   it("a run exits with 125 if the executor's daemon dies, and the next daemon ends the command", async () => {
     const a = node(0);
     const b = node(1);
@@ -151,26 +150,23 @@ describe.runIf(thorough)('what runs when something dies', () => {
     await endedOnceBack(b, mark);
   });
 
-  it.runIf(thorough)(
-    "the result is unknown, and claims nothing, if the executor's daemon dies",
-    async () => {
-      const a = node(0);
-      const b = node(1);
-      const { mark, command } = tree();
-      const job = await a.submit(command, { on: 'b' });
-      await runs(mark, job.out);
-      await b.kill();
-      const end = await job.ended;
-      expect(end).toMatchObject({
-        reason: 'unknown',
-        return_code: null,
-        success: false,
-        attempts: 1,
-      });
-      expect(end.error?.code).toBe('unknown_outcome');
-      await endedOnceBack(b, mark);
-    },
-  );
+  it("the result is unknown, and claims nothing, if the executor's daemon dies", async () => {
+    const a = node(0);
+    const b = node(1);
+    const { mark, command } = tree();
+    const job = await a.submit(command, { on: 'b' });
+    await runs(mark, job.out);
+    await b.kill();
+    const end = await job.ended;
+    expect(end).toMatchObject({
+      reason: 'unknown',
+      return_code: null,
+      success: false,
+      attempts: 1,
+    });
+    expect(end.error?.code).toBe('unknown_outcome');
+    await endedOnceBack(b, mark);
+  });
 
   it("the executor ends the tree after a while if the origin's daemon and client die", async () => {
     const a = node(0);
@@ -209,7 +205,7 @@ describe.runIf(thorough)('what runs when something dies', () => {
     expect(b.runnerPid()).not.toBe(runner);
   });
 
-  it.runIf(thorough)('the tree of a job goes if the CLI dies, on a peer and here', async () => {
+  it('the tree of a job goes if the CLI dies, on a peer and here', async () => {
     const a = node(0);
     for (const where of ['a', 'b']) {
       const { mark, command } = tree();

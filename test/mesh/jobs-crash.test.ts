@@ -15,7 +15,7 @@ import {
   WAIT_MS_MAX,
   type TestNode,
 } from '../fixtures/mesh-nodes.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 const END_MS_MAX = 60_000;
 
@@ -55,7 +55,7 @@ async function backUp(victim: TestNode): Promise<void> {
   await fullMesh(nodes, END_MS_MAX);
 }
 
-describe.runIf(thorough)("the origin's daemon is killed during a background job", () => {
+describe("the origin's daemon is killed during a background job", () => {
   it.each(someOf(['a', 'b'], 1))(
     "a background job on %s outlives its origin's daemon, and the next one tells status, output and exit code",
     async (where) => {
@@ -98,7 +98,7 @@ describe.runIf(thorough)("the origin's daemon is killed during a background job"
   });
 });
 
-describe.runIf(thorough)("the executor's daemon is killed", () => {
+describe("the executor's daemon is killed", () => {
   it("a background job outlives its executor's daemon, and its end and output are there after the restart", async () => {
     const a = node(0);
     const b = node(1);
@@ -136,25 +136,22 @@ describe.runIf(thorough)("the executor's daemon is killed", () => {
 });
 
 describe("the executor's daemon and runner are killed", () => {
-  it.runIf(thorough)(
-    "if the executor's daemon and runner are killed, the outcome is unknown, and nothing is left once they are back",
-    async () => {
-      const a = node(0);
-      const b = node(1);
-      const command = new GatedCommand(set.folder);
-      const job = await background(a, jobSpec(command.line(0), 'b'));
-      await command.started();
-      await killWithRunner(b);
-      expect(await finished(a, job, END_MS_MAX)).toMatchObject({
-        reason: 'unknown',
-        return_code: null,
-      });
-      await backUp(b);
-      await command.gone(WAIT_MS_MAX);
-      expect(command.runs).toBe(1);
-      await until('its slot is free', END_MS_MAX, async () => (await b.row(b))?.jobs_running === 0);
-    },
-  );
+  it("if the executor's daemon and runner are killed, the outcome is unknown, and nothing is left once they are back", async () => {
+    const a = node(0);
+    const b = node(1);
+    const command = new GatedCommand(set.folder);
+    const job = await background(a, jobSpec(command.line(0), 'b'));
+    await command.started();
+    await killWithRunner(b);
+    expect(await finished(a, job, END_MS_MAX)).toMatchObject({
+      reason: 'unknown',
+      return_code: null,
+    });
+    await backUp(b);
+    await command.gone(WAIT_MS_MAX);
+    expect(command.runs).toBe(1);
+    await until('its slot is free', END_MS_MAX, async () => (await b.row(b))?.jobs_running === 0);
+  });
 
   it("a job with --retry 1 runs once more elsewhere if its executor's daemon and runner are killed", async () => {
     const a = node(0);

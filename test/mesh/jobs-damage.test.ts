@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { seededRandom } from '../../src/util/random.ts';
 import { background, finished, jobSpec, readLog } from '../fixtures/job-rig.ts';
 import { fullMesh, NodeSet, type TestNode } from '../fixtures/mesh-nodes.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 
 const END_MS_MAX = 60_000;
 const SEEDS = Array.from({ length: sized(20, 1) }, (_, i) => i + 1);
@@ -37,7 +37,7 @@ const DAMAGES: Readonly<Record<string, (bytes: Buffer, random: () => number) => 
   },
 };
 
-describe.runIf(thorough).each(JOURNALS)('%s damaged while the daemon is down', (name) => {
+describe.each(JOURNALS)('%s damaged while the daemon is down', (name) => {
   it.each(Object.keys(DAMAGES).flatMap((how) => SEEDS.map((seed) => [how, seed] as const)))(
     'a daemon with a damaged file (%s, seed %i) starts, says so, tells what is whole and takes jobs',
     async (how, seed) => {

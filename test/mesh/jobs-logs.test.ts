@@ -17,7 +17,6 @@ import {
   WAIT_MS_MAX,
   type TestNode,
 } from '../fixtures/mesh-nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const END_MS_MAX = 60_000;
 const LINES = 200_000;
@@ -37,7 +36,7 @@ const three = (): readonly [TestNode, TestNode, TestNode] => {
   return [a, b, c];
 };
 
-describe.runIf(thorough)('output of a job that ran on b for a', () => {
+describe('output of a job that ran on b for a', () => {
   it("each of three nodes reads the tail of a job's output from an offset, during and after the run", async () => {
     const [a] = three();
     const gate = join(set.folder, 'logs-gate');
@@ -101,7 +100,7 @@ describe.runIf(thorough)('output of a job that ran on b for a', () => {
   });
 });
 
-describe.runIf(thorough)('cancel from a third node', () => {
+describe('cancel from a third node', () => {
   it('a cancel from a third node ends the tree; a second one says how it ended', async () => {
     const [a, , c] = three();
     const command = new GatedCommand(set.folder);
@@ -129,7 +128,7 @@ describe.runIf(thorough)('cancel from a third node', () => {
   });
 });
 
-describe.runIf(thorough)('ids', () => {
+describe('ids', () => {
   it('unknown ids are told apart from ambiguous beginnings', async () => {
     const [a, , c] = three();
     const jobs = await Promise.all([0, 1].map(() => background(a, jobSpec('true', 'b'))));

@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { MIB } from '../../src/util/units.ts';
 import { jobSpec } from '../fixtures/job-rig.ts';
 import { TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 
 const KEPT_JOBS = 100;
@@ -39,7 +39,7 @@ async function liveHeapBytes({ pid }: TestNode, probeFolder: string): Promise<nu
   return Number(readFileSync(file, 'utf8'));
 }
 
-it.runIf(thorough)(
+it(
   'the heap of an origin stays flat once it keeps as many jobs as jobs.keep_max allows',
   { timeout: TEST_MS_MAX },
   async () => {

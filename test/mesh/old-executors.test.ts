@@ -22,7 +22,7 @@ import {
 } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
 import { drawBytes } from '../fixtures/seed.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let desk: TestNode;
@@ -107,7 +107,7 @@ async function update(node: TestNode): Promise<void> {
 /** One adapter serves both releases, so they take turns. Under --soak, each test runs with both. */
 const RELEASES = someOf([RELEASED, SECOND_RELEASE].filter(hasCommit), 1);
 
-describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) => {
+describe.each(RELEASES)('an executor of release %s', (release) => {
   beforeAll(() => startMesh({ old: buildAt(release).cli }));
   beforeEach(newProject);
   afterAll(() => mesh.stop());
@@ -350,7 +350,7 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
   });
 });
 
-describe.runIf(thorough).each(RELEASES)('an origin that is updated from release %s', (release) => {
+describe.each(RELEASES)('an origin that is updated from release %s', (release) => {
   const startOldMesh = (): Promise<void> =>
     startMesh({ desk: buildAt(release).cli, old: buildAt(release).cli });
 
@@ -453,7 +453,7 @@ describe.runIf(thorough).each(RELEASES)('an origin that is updated from release 
   });
 });
 
-it.runIf(thorough && hasCommit(SECOND_RELEASE))(
+it.runIf(hasCommit(SECOND_RELEASE))(
   'an origin brings a commit through a spare mirror that is older than its job',
   async () => {
     const { cli } = buildAt(SECOND_RELEASE);
@@ -482,7 +482,7 @@ it.runIf(thorough && hasCommit(SECOND_RELEASE))(
   },
 );
 
-it.runIf(thorough).each(RELEASES)(
+it.each(RELEASES)(
   'an origin keeps the changes of a job whose executor goes back to release %s',
   async (release) => {
     await startMesh({});

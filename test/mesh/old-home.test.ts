@@ -19,12 +19,9 @@ import {
   SECOND_RELEASE,
   THIRD_RELEASE,
 } from '../fixtures/other-builds.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
-const EARLIER_RELEASES = [RELEASED, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE].filter(
-  hasCommit,
-);
-const RELEASES = thorough ? EARLIER_RELEASES : EARLIER_RELEASES.slice(-1);
+const RELEASES = [RELEASED, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE].filter(hasCommit);
 
 /**
  * What users of the released version have and cannot make again is there after an update in place:
@@ -182,16 +179,13 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
     expect(readFileSync(join(desk.home, 'config.toml'), 'utf8')).toContain('[exec]');
   });
 
-  it.runIf(thorough)(
-    'jobs that ran during the update end as they would have, here and on the other node',
-    async () => {
-      writeFileSync(gate('updated'), '');
-      expect((await desk.run(['wait', jobs.here])).code).toBe(6);
-      expect(await desk.must(['logs', jobs.here])).toBe('begun\nover\n');
-      expect((await desk.run(['wait', jobs.there])).code).toBe(0);
-      expect(read('made.txt')).toBe('made\n');
-    },
-  );
+  it('jobs that ran during the update end as they would have, here and on the other node', async () => {
+    writeFileSync(gate('updated'), '');
+    expect((await desk.run(['wait', jobs.here])).code).toBe(6);
+    expect(await desk.must(['logs', jobs.here])).toBe('begun\nover\n');
+    expect((await desk.run(['wait', jobs.there])).code).toBe(0);
+    expect(read('made.txt')).toBe('made\n');
+  });
 
   it('changes that wait on a node of the released version are applied', async () => {
     expect(await apply(desk, jobs.held)).toMatchObject({ returned: ['.envrc'], held_back: [] });
@@ -210,29 +204,23 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
     );
   });
 
-  it.runIf(thorough)(
-    'changes that an updated node keeps for another one are applied there',
-    async () => {
-      expect(await apply(tower, jobs.ofTower)).toMatchObject({
-        returned: ['.mcp.json'],
-        held_back: [],
-      });
-      expect(read('.mcp.json')).toBe('{}\n');
-    },
-  );
+  it('changes that an updated node keeps for another one are applied there', async () => {
+    expect(await apply(tower, jobs.ofTower)).toMatchObject({
+      returned: ['.mcp.json'],
+      held_back: [],
+    });
+    expect(read('.mcp.json')).toBe('{}\n');
+  });
 
-  it.runIf(thorough)(
-    'changes that wait are applied once the other node is updated, too, and the project goes on there',
-    async () => {
-      await update(tower);
-      expect(await apply(desk, jobs.cancelledToo)).toMatchObject({ returned: ['later.txt'] });
-      expect(read('later.txt')).toBe('later\n');
-      expect(await runOn('tower', 'cat later.txt mine.txt')).toMatchObject({
-        stdout: 'later\nmine\n',
-        return_code: 0,
-      });
-    },
-  );
+  it('changes that wait are applied once the other node is updated, too, and the project goes on there', async () => {
+    await update(tower);
+    expect(await apply(desk, jobs.cancelledToo)).toMatchObject({ returned: ['later.txt'] });
+    expect(read('later.txt')).toBe('later\n');
+    expect(await runOn('tower', 'cat later.txt mine.txt')).toMatchObject({
+      stdout: 'later\nmine\n',
+      return_code: 0,
+    });
+  });
 });
 
 describe.each(someOf([SECOND_RELEASE, THIRD_RELEASE].filter(hasCommit), 1))(

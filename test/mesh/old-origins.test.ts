@@ -17,7 +17,7 @@ import type { RunObject } from '../../src/client/types.ts';
 import { TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
 import { drawBytes } from '../fixtures/seed.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 const MIB = 1024 * 1024;
 /** One adapter serves both releases, so they take turns. Under --soak, each test runs with both. */
@@ -141,44 +141,38 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     });
   });
 
-  it.runIf(thorough)(
-    'a source of an old origin keeps its time, and gets a later one if only its content changes',
-    async () => {
-      const project = new Project(mesh, 'times');
-      const seconds = 1_600_000_000.1235;
-      const writeWithOldTime = (text: string): void => {
-        project.write('a.txt', text);
-        utimesSync(join(project.root, 'a.txt'), seconds, seconds);
-      };
-      const timeThere = async (): Promise<number> =>
-        Number((await project.run(`node -p 'fs.statSync("a.txt").mtimeMs'`)).stdout);
+  it('a source of an old origin keeps its time, and gets a later one if only its content changes', async () => {
+    const project = new Project(mesh, 'times');
+    const seconds = 1_600_000_000.1235;
+    const writeWithOldTime = (text: string): void => {
+      project.write('a.txt', text);
+      utimesSync(join(project.root, 'a.txt'), seconds, seconds);
+    };
+    const timeThere = async (): Promise<number> =>
+      Number((await project.run(`node -p 'fs.statSync("a.txt").mtimeMs'`)).stdout);
 
-      writeWithOldTime('first\n');
-      expect(Math.floor(await timeThere())).toBe(1_600_000_000_123);
-      writeWithOldTime('edited\n');
-      expect(await timeThere()).toBeGreaterThan(1_600_000_001_000);
-    },
-  );
+    writeWithOldTime('first\n');
+    expect(Math.floor(await timeThere())).toBe(1_600_000_000_123);
+    writeWithOldTime('edited\n');
+    expect(await timeThere()).toBeGreaterThan(1_600_000_001_000);
+  });
 
-  it.runIf(thorough)(
-    'an origin of an earlier release has its repository there, and gets a commit by `apply`',
-    async () => {
-      const project = new Project(mesh, 'git');
-      const looked = await project.run(
-        'git diff-index --quiet HEAD && git status --short && git log --format=%s',
-      );
-      expect(looked).toMatchObject({ stdout: 'first\n', changes: { returned: [], held_back: [] } });
-      const { job_id: job } = await project.run(
-        `echo new > a.txt; git ${AS_SOMEBODY} commit -qam second`,
-      );
-      await mesh.node('desk').must(['apply', job]);
-      const look = 'git fsck 2>&1; git status --short; git log --format=%s';
-      expect([project.shell(look), (await project.run(look)).stdout]).toEqual([
-        'second\nfirst\n',
-        'second\nfirst\n',
-      ]);
-    },
-  );
+  it('an origin of an earlier release has its repository there, and gets a commit by `apply`', async () => {
+    const project = new Project(mesh, 'git');
+    const looked = await project.run(
+      'git diff-index --quiet HEAD && git status --short && git log --format=%s',
+    );
+    expect(looked).toMatchObject({ stdout: 'first\n', changes: { returned: [], held_back: [] } });
+    const { job_id: job } = await project.run(
+      `echo new > a.txt; git ${AS_SOMEBODY} commit -qam second`,
+    );
+    await mesh.node('desk').must(['apply', job]);
+    const look = 'git fsck 2>&1; git status --short; git log --format=%s';
+    expect([project.shell(look), (await project.run(look)).stdout]).toEqual([
+      'second\nfirst\n',
+      'second\nfirst\n',
+    ]);
+  });
 
   it.runIf(bringsProducts)(
     'an origin of an earlier release has its submodules and stashes there, and a folder that `--sync` names',
@@ -206,25 +200,22 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     },
   );
 
-  it.runIf(thorough)(
-    'an origin of an earlier release sends and gets more files than one batch holds, also those that a command locks',
-    async () => {
-      const files = Array.from(
-        { length: 4200 },
-        (_, at) => [`many/${at % 7}/${at}`, drawBytes(3000)] as const,
-      );
-      const project = new Project(mesh, 'many', { '.gitignore': '' });
-      for (const [path, content] of files) project.write(path, content);
-      const sum = (folder: string): string =>
-        `find ${folder} -type f | LC_ALL=C sort | xargs cat | cksum`;
-      const { stdout } = await project.run(
-        `${sum('many')}; cp -r many copy; chmod 0 a.txt; chmod 555 copy/0`,
-      );
-      expect([project.shell(sum('many')), project.shell(sum('copy'))]).toEqual([stdout, stdout]);
-      project.shell('rm -r copy; chmod 644 a.txt');
-      expect((await project.run('ls; cat a.txt')).stdout).toBe(project.shell('ls; cat a.txt'));
-    },
-  );
+  it('an origin of an earlier release sends and gets more files than one batch holds, also those that a command locks', async () => {
+    const files = Array.from(
+      { length: 4200 },
+      (_, at) => [`many/${at % 7}/${at}`, drawBytes(3000)] as const,
+    );
+    const project = new Project(mesh, 'many', { '.gitignore': '' });
+    for (const [path, content] of files) project.write(path, content);
+    const sum = (folder: string): string =>
+      `find ${folder} -type f | LC_ALL=C sort | xargs cat | cksum`;
+    const { stdout } = await project.run(
+      `${sum('many')}; cp -r many copy; chmod 0 a.txt; chmod 555 copy/0`,
+    );
+    expect([project.shell(sum('many')), project.shell(sum('copy'))]).toEqual([stdout, stdout]);
+    project.shell('rm -r copy; chmod 644 a.txt');
+    expect((await project.run('ls; cat a.txt')).stdout).toBe(project.shell('ls; cat a.txt'));
+  });
 
   it('an origin of an earlier release gets products as its release does, and outputs', async () => {
     const project = new Project(mesh, 'products');
@@ -248,35 +239,28 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect(changes).toMatchObject({ returned: [], deleted: ['c.txt'] });
   });
 
-  it.runIf(thorough)(
-    'an origin of an earlier release runs with `--clean` and `--no-return`',
-    async () => {
-      const project = new Project(mesh, 'private');
-      await project.run('mkdir build; touch build/x');
-      await project.run('test ! -e build && echo clean > a.txt', ['--clean']);
-      await project.run('grep clean a.txt && echo lost > a.txt && touch stray', ['--no-return']);
-      expect((await project.run('test ! -e stray && cat a.txt', ['--no-return'])).stdout).toBe(
-        'clean\n',
-      );
-      expect([project.read('a.txt'), project.has('stray')]).toEqual(['clean\n', false]);
-    },
-  );
+  it('an origin of an earlier release runs with `--clean` and `--no-return`', async () => {
+    const project = new Project(mesh, 'private');
+    await project.run('mkdir build; touch build/x');
+    await project.run('test ! -e build && echo clean > a.txt', ['--clean']);
+    await project.run('grep clean a.txt && echo lost > a.txt && touch stray', ['--no-return']);
+    expect((await project.run('test ! -e stray && cat a.txt', ['--no-return'])).stdout).toBe(
+      'clean\n',
+    );
+    expect([project.read('a.txt'), project.has('stray')]).toEqual(['clean\n', false]);
+  });
 
-  it.runIf(thorough)(
-    'an origin of an earlier release has dependencies prepared once, and sees the project at its own path',
-    async () => {
-      const settings =
-        '[prepare]\nrun = "mkdir -p node_modules && echo made >> node_modules/runs"\n';
-      const project = new Project(mesh, 'prepared', {
-        '.gitignore': 'node_modules\n',
-        '.meshwork.toml': settings,
-      });
-      project.write('node_modules/own', '');
-      await project.run('true');
-      const { stdout } = await project.run(`cat ${project.root}/a.txt node_modules/runs`);
-      expect([stdout, project.has('node_modules/runs')]).toEqual(['a\nmade\n', false]);
-    },
-  );
+  it('an origin of an earlier release has dependencies prepared once, and sees the project at its own path', async () => {
+    const settings = '[prepare]\nrun = "mkdir -p node_modules && echo made >> node_modules/runs"\n';
+    const project = new Project(mesh, 'prepared', {
+      '.gitignore': 'node_modules\n',
+      '.meshwork.toml': settings,
+    });
+    project.write('node_modules/own', '');
+    await project.run('true');
+    const { stdout } = await project.run(`cat ${project.root}/a.txt node_modules/runs`);
+    expect([stdout, project.has('node_modules/runs')]).toEqual(['a\nmade\n', false]);
+  });
 
   it('an origin of an earlier release runs several jobs in one tree, and loses no version of a file that both sides change', async () => {
     const project = new Project(mesh, 'several');
@@ -312,48 +296,36 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     },
   );
 
-  it.runIf(thorough)(
-    'an origin of an earlier release gets the changes of a cancelled job by `apply` alone, also after a restart there',
-    async () => {
-      const project = new Project(mesh, 'held');
-      const job = await project.cancelled('echo half > half; rm b.txt');
-      expect((await project.run('test ! -e half && cat b.txt')).stdout).toBe('b\n');
-      await mesh.node('tower').must(['restart']);
-      await mesh.linked();
-      await mesh.node('desk').must(['apply', job]);
-      expect([project.read('half'), project.has('b.txt')]).toEqual(['half\n', false]);
-    },
-  );
+  it('an origin of an earlier release gets the changes of a cancelled job by `apply` alone, also after a restart there', async () => {
+    const project = new Project(mesh, 'held');
+    const job = await project.cancelled('echo half > half; rm b.txt');
+    expect((await project.run('test ! -e half && cat b.txt')).stdout).toBe('b\n');
+    await mesh.node('tower').must(['restart']);
+    await mesh.linked();
+    await mesh.node('desk').must(['apply', job]);
+    expect([project.read('half'), project.has('b.txt')]).toEqual(['half\n', false]);
+  });
 
-  it.runIf(thorough)(
-    'an origin of an earlier release gets the changes of a job during which the executor was restarted',
-    async () => {
-      const project = new Project(mesh, 'restart');
-      const job = await project.begin('echo before > before', 'echo after > a.txt');
-      await mesh.node('tower').must(['restart']);
-      await mesh.linked();
-      await job.end();
-      expect(['before', 'a.txt'].map(project.read)).toEqual(['before\n', 'after\n']);
-    },
-  );
+  it('an origin of an earlier release gets the changes of a job during which the executor was restarted', async () => {
+    const project = new Project(mesh, 'restart');
+    const job = await project.begin('echo before > before', 'echo after > a.txt');
+    await mesh.node('tower').must(['restart']);
+    await mesh.linked();
+    await job.end();
+    expect(['before', 'a.txt'].map(project.read)).toEqual(['before\n', 'after\n']);
+  });
 
-  it.runIf(thorough)(
-    'an origin of an earlier release goes on in the same tree after its own upgrade, and nothing old comes back',
-    async () => {
-      const project = new Project(mesh, 'upgraded');
-      await project.run('echo job > a.txt; echo made > made');
-      const job = await project.cancelled('echo half > half');
-      await upgrade(mesh, 'desk');
-      project.write('a.txt', 'edited\n');
-      for (const path of ['made', 'b.txt']) rmSync(join(project.root, path));
-      const list = 'ls; cat a.txt; git status --short; git log --format=%s';
-      const before = project.shell(list);
-      expect([(await project.run(list)).stdout, project.shell(list)], job).toEqual([
-        before,
-        before,
-      ]);
-    },
-  );
+  it('an origin of an earlier release goes on in the same tree after its own upgrade, and nothing old comes back', async () => {
+    const project = new Project(mesh, 'upgraded');
+    await project.run('echo job > a.txt; echo made > made');
+    const job = await project.cancelled('echo half > half');
+    await upgrade(mesh, 'desk');
+    project.write('a.txt', 'edited\n');
+    for (const path of ['made', 'b.txt']) rmSync(join(project.root, path));
+    const list = 'ls; cat a.txt; git status --short; git log --format=%s';
+    const before = project.shell(list);
+    expect([(await project.run(list)).stdout, project.shell(list)], job).toEqual([before, before]);
+  });
 });
 
 describe.each(RELEASES)('an executor of the release %s that is upgraded', (release) => {

@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { NodeSet, type RunEnd } from '../fixtures/mesh-nodes.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 
 const ORIGINS = sized(20, 4);
 const JOBS_PER_ORIGIN = sized(50, 12);
@@ -33,23 +33,18 @@ function concurrencyMax(spans: readonly (readonly [startNs: bigint, endNs: bigin
   return max;
 }
 
-describe.runIf(thorough)('placement over real daemons', () => {
-  it.runIf(thorough)(
-    'twelve jobs at once go in equal shares to three nodes of four slots',
-    async () => {
-      set = new NodeSet();
-      const [a] = await set.mesh(['a', 'b', 'c'], { flags: ['--slots', '4'] });
-      if (a === undefined) throw new Error('no node');
-      const folder = join(set.folder, 'up');
-      mkdirSync(folder);
-      // Each goes on once all of them run, however long it takes to start them.
-      const line = 'touch $$; until [ $(ls | wc -l) -ge 12 ]; do sleep 0.05; done';
-      const ends = await Promise.all(
-        Array.from({ length: 12 }, () => a.run(line, { cwd: folder })),
-      );
-      expect(countBy(ends.map(({ executed_on: on }) => on ?? '?'))).toEqual({ a: 4, b: 4, c: 4 });
-    },
-  );
+describe('placement over real daemons', () => {
+  it('twelve jobs at once go in equal shares to three nodes of four slots', async () => {
+    set = new NodeSet();
+    const [a] = await set.mesh(['a', 'b', 'c'], { flags: ['--slots', '4'] });
+    if (a === undefined) throw new Error('no node');
+    const folder = join(set.folder, 'up');
+    mkdirSync(folder);
+    // Each goes on once all of them run, however long it takes to start them.
+    const line = 'touch $$; until [ $(ls | wc -l) -ge 12 ]; do sleep 0.05; done';
+    const ends = await Promise.all(Array.from({ length: 12 }, () => a.run(line, { cwd: folder })));
+    expect(countBy(ends.map(({ executed_on: on }) => on ?? '?'))).toEqual({ a: 4, b: 4, c: 4 });
+  });
 
   it(`with ${ORIGINS} origins × ${JOBS_PER_ORIGIN} jobs at once, no node exceeds its slots, and each job runs once`, async () => {
     set = new NodeSet();

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { JobSpec } from '../../src/client/types.ts';
 import { jobSpec } from '../fixtures/job-rig.ts';
 import { fullMesh, NodeSet, until, type TestNode } from '../fixtures/mesh-nodes.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 const END_MS_MAX = 60_000;
 const LINES = 300_000;
@@ -56,19 +56,16 @@ async function restart(which: TestNode): Promise<void> {
   expect(which.pid).not.toBe(before);
 }
 
-it.runIf(thorough)(
-  'a node knows on its disk where the others are, also those that only ever dialled it',
-  async () => {
-    const path = join(node('a').home, 'members.json');
-    const others = [node('b').id, node('c').id];
-    await until('a has written down where they are', END_MS_MAX, () => {
-      const text = existsSync(path) ? readFileSync(path, 'utf8') : '';
-      return others.every((id) => text.includes(id));
-    });
-  },
-);
+it('a node knows on its disk where the others are, also those that only ever dialled it', async () => {
+  const path = join(node('a').home, 'members.json');
+  const others = [node('b').id, node('c').id];
+  await until('a has written down where they are', END_MS_MAX, () => {
+    const text = existsSync(path) ? readFileSync(path, 'utf8') : '';
+    return others.every((id) => text.includes(id));
+  });
+});
 
-describe.runIf(thorough)('a foreground job', () => {
+describe('a foreground job', () => {
   it.each(
     someOf(
       [
@@ -98,7 +95,7 @@ describe.runIf(thorough)('a foreground job', () => {
   );
 });
 
-describe.runIf(thorough)('a job in the background', () => {
+describe('a job in the background', () => {
   it('a job in the background goes on while both daemons are restarted, and can be followed from everywhere', async () => {
     const command = gated();
     const { handle } = await submit(node('a'), jobSpec(command.line, 'b', { durable: true }));

@@ -11,7 +11,6 @@ import {
   TestMesh,
   until,
 } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let folder: string;
@@ -80,26 +79,23 @@ describe('a node whose runner does not answer', () => {
     expect((await run('--on', 'there', '--', 'exit 4')).code).toBe(4);
   });
 
-  it.runIf(thorough)(
-    'a node whose runner does not answer goes on with its jobs at a restart of its daemon, and ends them at its end',
-    async () => {
-      const { mark, done, child } = await begun();
-      stop(runnerOfThere());
-      await mesh.node('there').must(['restart']);
-      await mesh.linked();
-      expect(processesWith(mark)).not.toEqual([]);
-      expect(child.exitCode).toBe(null);
-      stop(runnerOfThere());
-      await mesh.node('there').down();
-      expect((await done).code).toBe(125);
-      expect(processesWith(mark)).toEqual([]);
-      await mesh.node('there').up();
-      await mesh.linked();
-    },
-  );
+  it('a node whose runner does not answer goes on with its jobs at a restart of its daemon, and ends them at its end', async () => {
+    const { mark, done, child } = await begun();
+    stop(runnerOfThere());
+    await mesh.node('there').must(['restart']);
+    await mesh.linked();
+    expect(processesWith(mark)).not.toEqual([]);
+    expect(child.exitCode).toBe(null);
+    stop(runnerOfThere());
+    await mesh.node('there').down();
+    expect((await done).code).toBe(125);
+    expect(processesWith(mark)).toEqual([]);
+    await mesh.node('there').up();
+    await mesh.linked();
+  });
 });
 
-describe.runIf(thorough)('a node whose daemon stands still', () => {
+describe('a node whose daemon stands still', () => {
   it('a node whose daemon stands still holds nobody longer than the time limit of a command', async () => {
     const { done } = await begun('--timeout', `${PATIENT_LIMIT_S}s`);
     stop((await mesh.node('there').status()).daemon_pid);

@@ -5,14 +5,13 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { CLI, processesAt, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, THIRD_RELEASE } from '../fixtures/other-builds.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 /**
  * The third release has rounds, but no counts, receipts, renames or writes in place. One project
  * lives through all four pairings of it with this build. Each node changes its build while a live
  * job runs, forwards and back.
  */
-describe.runIf(thorough && hasCommit(THIRD_RELEASE))('nodes and homes of the third release', () => {
+describe.runIf(hasCommit(THIRD_RELEASE))('nodes and homes of the third release', () => {
   let released: string;
   let mesh: TestMesh;
   let desk: TestNode;

@@ -3,9 +3,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { cleanEnv, CLI, run, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, UNRELEASED } from '../fixtures/other-builds.ts';
-import { thorough } from '../fixtures/soak.ts';
 
-describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version', () => {
+describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
   const released = buildAt(RELEASED);
   let mesh: TestMesh;
 
@@ -161,38 +160,35 @@ describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version'
   });
 });
 
-describe.runIf(thorough && hasCommit(UNRELEASED))(
-  'a build that speaks no version that this one knows',
-  () => {
-    const unreleased = buildAt(UNRELEASED);
-    let mesh: TestMesh;
+describe.runIf(hasCommit(UNRELEASED))('a build that speaks no version that this one knows', () => {
+  const unreleased = buildAt(UNRELEASED);
+  let mesh: TestMesh;
 
-    beforeAll(async () => {
-      mesh = await TestMesh.start(['fresh', 'stray'], {
-        builds: { stray: unreleased.cli },
-        pair: false,
-      });
+  beforeAll(async () => {
+    mesh = await TestMesh.start(['fresh', 'stray'], {
+      builds: { stray: unreleased.cli },
+      pair: false,
     });
-    afterAll(async () => {
-      await mesh.stop();
-      unreleased.remove();
-    });
+  });
+  afterAll(async () => {
+    await mesh.stop();
+    unreleased.remove();
+  });
 
-    it('a build that speaks no version that this one knows is told as such by `run` and `status`, with what to do', async () => {
-      const fresh = mesh.node('fresh');
-      await mesh.node('stray').must(['join', await fresh.token()]);
-      await fresh.sees('the other node', ({ nodes }) =>
-        nodes.some(({ name, reachable }) => name === 'stray' && reachable),
-      );
-      const ran = await fresh.run(['--json', 'run', '--on', 'stray', '--', 'true']);
-      expect(ran.code).toBe(125);
-      expect(JSON.parse(ran.stdout.toString())).toMatchObject({
-        error: { code: 'protocol_mismatch' },
-      });
-      const { notices } = await fresh.status();
-      expect(notices.join()).toMatch(
-        /stray .*it is the older one: install the newest meshwork there/,
-      );
+  it('a build that speaks no version that this one knows is told as such by `run` and `status`, with what to do', async () => {
+    const fresh = mesh.node('fresh');
+    await mesh.node('stray').must(['join', await fresh.token()]);
+    await fresh.sees('the other node', ({ nodes }) =>
+      nodes.some(({ name, reachable }) => name === 'stray' && reachable),
+    );
+    const ran = await fresh.run(['--json', 'run', '--on', 'stray', '--', 'true']);
+    expect(ran.code).toBe(125);
+    expect(JSON.parse(ran.stdout.toString())).toMatchObject({
+      error: { code: 'protocol_mismatch' },
     });
-  },
-);
+    const { notices } = await fresh.status();
+    expect(notices.join()).toMatch(
+      /stray .*it is the older one: install the newest meshwork there/,
+    );
+  });
+});

@@ -12,7 +12,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { NodeSet, type RunOptions, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { SHIPPED } from '../fixtures/plain-spec.ts';
-import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -90,23 +89,20 @@ async function expectSameAnswers(root: string): Promise<void> {
   });
 }
 
-it.runIf(thorough)(
-  'a clean work tree is clean there, an edited one is edited the same way',
-  async () => {
-    const root = repository(FILES);
-    await expectSameAnswers(root);
-    writeTree(root, { 'a.c': 'edited\n', 'new/c.c': 'c\n', 'src/two\nlines': 'l\n' });
-    rmSync(join(root, 'gone.c'));
-    renameSync(join(root, 'src/b.c'), join(root, 'src/renamed.c'));
-    chmodSync(join(root, 'run.sh'), 0o755);
-    symlinkSync('a.c', join(root, 'link'));
-    writeFileSync(Buffer.from(`${root}/caf\xe9.c`, 'latin1'), 'e\n');
-    git(root, 'add', 'new');
-    await expectSameAnswers(root);
-  },
-);
+it('a clean work tree is clean there, an edited one is edited the same way', async () => {
+  const root = repository(FILES);
+  await expectSameAnswers(root);
+  writeTree(root, { 'a.c': 'edited\n', 'new/c.c': 'c\n', 'src/two\nlines': 'l\n' });
+  rmSync(join(root, 'gone.c'));
+  renameSync(join(root, 'src/b.c'), join(root, 'src/renamed.c'));
+  chmodSync(join(root, 'run.sh'), 0o755);
+  symlinkSync('a.c', join(root, 'link'));
+  writeFileSync(Buffer.from(`${root}/caf\xe9.c`, 'latin1'), 'e\n');
+  git(root, 'add', 'new');
+  await expectSameAnswers(root);
+});
 
-it.runIf(thorough)('git says the same of a linked work tree there as here', async () => {
+it('git says the same of a linked work tree there as here', async () => {
   const main = repository(FILES);
   const root = join(set.folder, 'linked');
   git(main, 'worktree', 'add', '-q', '-b', 'other', root);
@@ -115,49 +111,43 @@ it.runIf(thorough)('git says the same of a linked work tree there as here', asyn
   await expectSameAnswers(root);
 });
 
-it.runIf(thorough)(
-  'submodules and nested repositories travel, and what a job changes in them comes back',
-  async () => {
-    const inner = repository({ 'inner.c': 'i\n' });
-    const root = repository(FILES);
-    git(root, 'submodule', 'add', '-q', inner, 'libs/inner');
-    git(root, 'commit', '-q', '-m', 'libs');
-    renameSync(repository({ 'own.c': 'o\n', '.gitignore': '*.tmp\n' }), join(root, 'nested'));
-    await expectSameAnswers(root);
-    const line =
-      'echo x >> libs/inner/inner.c; echo x >> nested/own.c; echo x > nested/x.tmp; echo x > nested/x.o; echo x > x.o';
-    const end = await node('a').run(line, onB(root));
-    const all = ['libs/inner/inner.c', 'nested/own.c', 'nested/x.o', 'nested/x.tmp', 'x.o'];
-    expect(end.changes.returned.toSorted()).toEqual(all);
-    expect(end.changes.left_there).toEqual([]);
-    expect(readFileSync(join(root, 'libs/inner/inner.c'), 'utf8')).toBe('i\nx\n');
-  },
-);
+it('submodules and nested repositories travel, and what a job changes in them comes back', async () => {
+  const inner = repository({ 'inner.c': 'i\n' });
+  const root = repository(FILES);
+  git(root, 'submodule', 'add', '-q', inner, 'libs/inner');
+  git(root, 'commit', '-q', '-m', 'libs');
+  renameSync(repository({ 'own.c': 'o\n', '.gitignore': '*.tmp\n' }), join(root, 'nested'));
+  await expectSameAnswers(root);
+  const line =
+    'echo x >> libs/inner/inner.c; echo x >> nested/own.c; echo x > nested/x.tmp; echo x > nested/x.o; echo x > x.o';
+  const end = await node('a').run(line, onB(root));
+  const all = ['libs/inner/inner.c', 'nested/own.c', 'nested/x.o', 'nested/x.tmp', 'x.o'];
+  expect(end.changes.returned.toSorted()).toEqual(all);
+  expect(end.changes.left_there).toEqual([]);
+  expect(readFileSync(join(root, 'libs/inner/inner.c'), 'utf8')).toBe('i\nx\n');
+});
 
-it.runIf(thorough)(
-  'a submodule deleted by a job keeps its repository, also after `apply`',
-  async () => {
-    const inner = repository({ 'inner.c': 'i\n' });
-    const root = repository(FILES);
-    git(root, 'submodule', 'add', '-q', inner, 'libs/inner');
-    git(root, 'commit', '-q', '-m', 'libs');
-    git(join(root, 'libs/inner'), 'commit', '-q', '--allow-empty', '-m', 'unpushed');
-    const end = await node('a').run('rm -rf libs/inner', onB(root));
-    // Nothing of `.git` travels as a file, so its deletion does not wait either.
-    expect(end.changes).toMatchObject({
-      deleted: ['libs/inner/inner.c'],
-      held_back: [],
-      conflicts: [],
-    });
-    await (await node('a').api()).call('apply', { job: end.job_id });
-    expect(git(root, 'status', '--porcelain')).toBe(' D libs/inner\n');
-    git(root, 'submodule', 'update', '--init');
-    expect(git(join(root, 'libs/inner'), 'log', '--format=%s', 'main')).toBe('unpushed\nfirst\n');
-    await expectSameAnswers(root);
-  },
-);
+it('a submodule deleted by a job keeps its repository, also after `apply`', async () => {
+  const inner = repository({ 'inner.c': 'i\n' });
+  const root = repository(FILES);
+  git(root, 'submodule', 'add', '-q', inner, 'libs/inner');
+  git(root, 'commit', '-q', '-m', 'libs');
+  git(join(root, 'libs/inner'), 'commit', '-q', '--allow-empty', '-m', 'unpushed');
+  const end = await node('a').run('rm -rf libs/inner', onB(root));
+  // Nothing of `.git` travels as a file, so its deletion does not wait either.
+  expect(end.changes).toMatchObject({
+    deleted: ['libs/inner/inner.c'],
+    held_back: [],
+    conflicts: [],
+  });
+  await (await node('a').api()).call('apply', { job: end.job_id });
+  expect(git(root, 'status', '--porcelain')).toBe(' D libs/inner\n');
+  git(root, 'submodule', 'update', '--init');
+  expect(git(join(root, 'libs/inner'), 'log', '--format=%s', 'main')).toBe('unpushed\nfirst\n');
+  await expectSameAnswers(root);
+});
 
-it.runIf(thorough)('a sparse checkout is no mass deletion', async () => {
+it('a sparse checkout is no mass deletion', async () => {
   const root = repository({
     ...FILES,
     'big/one.c': '1\n',
@@ -170,17 +160,14 @@ it.runIf(thorough)('a sparse checkout is no mass deletion', async () => {
   expect(end.changes).toMatchObject({ returned: ['src/b.c'], deleted: [], held_back: [] });
 });
 
-it.runIf(thorough)(
-  'a commit that a job makes comes home through git, without `apply`',
-  async () => {
-    const root = repository(FILES);
-    const commit = `echo x >> a.c; git -c user.name=t -c user.email=t@example.org commit -qam there`;
-    const end = await node('a').run(commit, onB(root));
-    expect(end.changes).toMatchObject({ returned: ['.git', 'a.c'], held_back: [] });
-    expect([git(root, 'log', '--format=%s'), git(root, 'status', '--porcelain')]).toEqual([
-      'there\nfirst\n',
-      '',
-    ]);
-    await expectSameAnswers(root);
-  },
-);
+it('a commit that a job makes comes home through git, without `apply`', async () => {
+  const root = repository(FILES);
+  const commit = `echo x >> a.c; git -c user.name=t -c user.email=t@example.org commit -qam there`;
+  const end = await node('a').run(commit, onB(root));
+  expect(end.changes).toMatchObject({ returned: ['.git', 'a.c'], held_back: [] });
+  expect([git(root, 'log', '--format=%s'), git(root, 'status', '--porcelain')]).toEqual([
+    'there\nfirst\n',
+    '',
+  ]);
+  await expectSameAnswers(root);
+});

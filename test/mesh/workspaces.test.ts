@@ -26,7 +26,7 @@ import { wasPassedOver } from '../fixtures/passed-over.ts';
 import { SHIPPED } from '../fixtures/plain-spec.ts';
 import { filesBelow } from '../fixtures/temporary-folder.ts';
 import { drawBytes } from '../fixtures/seed.ts';
-import { someOf, thorough } from '../fixtures/soak.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 const END_MS_MAX = 60_000;
 /** Large files on a slow disk. */
@@ -101,7 +101,7 @@ function gate() {
   };
 }
 
-describe.runIf(thorough)('a project goes along', () => {
+describe('a project goes along', () => {
   it('a project goes along as it is, uncommitted edits included, and what changed comes back', async () => {
     const root = project({
       'a.txt': 'one\n',
@@ -158,7 +158,7 @@ describe.runIf(thorough)('a project goes along', () => {
   });
 });
 
-describe.runIf(thorough)('changes', () => {
+describe('changes', () => {
   it('changes of what tools trust wait for apply', async () => {
     const root = project({ 'a.txt': 'one\n' });
     write(root, { '.gitignore': 'GEMINI.md\n' });
@@ -201,28 +201,25 @@ describe.runIf(thorough)('changes', () => {
   });
 });
 
-describe.runIf(thorough)('daemons that are restarted while a job runs', () => {
-  it.runIf(thorough)(
-    'the changes of a job come back after both daemons were restarted',
-    async () => {
-      const root = project({ 'a.txt': 'one\n' });
-      const held = gate();
-      const job = await node('a').submit(`echo later > a.txt; ${held.wait}`, {
-        ...onB(root),
-        durable: true,
-      });
-      const { job_id: id } = await job.ended;
-      await held.reached();
-      await Promise.all([node('a').kill(), node('b').kill()]);
-      await Promise.all([node('a').up(), node('b').up()]);
-      await fullMesh(nodes);
-      held.open();
-      const record = await finished(node('a'), id, END_MS_MAX);
-      expect(record).toMatchObject({ state: 'finished', reason: 'exited', return_code: 0 });
-      expect(record.changes).toMatchObject({ returned: ['a.txt'] });
-      expect(read(root, 'a.txt')).toBe('later\n');
-    },
-  );
+describe('daemons that are restarted while a job runs', () => {
+  it('the changes of a job come back after both daemons were restarted', async () => {
+    const root = project({ 'a.txt': 'one\n' });
+    const held = gate();
+    const job = await node('a').submit(`echo later > a.txt; ${held.wait}`, {
+      ...onB(root),
+      durable: true,
+    });
+    const { job_id: id } = await job.ended;
+    await held.reached();
+    await Promise.all([node('a').kill(), node('b').kill()]);
+    await Promise.all([node('a').up(), node('b').up()]);
+    await fullMesh(nodes);
+    held.open();
+    const record = await finished(node('a'), id, END_MS_MAX);
+    expect(record).toMatchObject({ state: 'finished', reason: 'exited', return_code: 0 });
+    expect(record.changes).toMatchObject({ returned: ['a.txt'] });
+    expect(read(root, 'a.txt')).toBe('later\n');
+  });
 
   it("the changes of a job come back although its executor's daemon is away at its end", async () => {
     const root = project({ 'a.txt': 'one\n' });
@@ -247,7 +244,7 @@ describe.runIf(thorough)('daemons that are restarted while a job runs', () => {
   });
 });
 
-describe.runIf(thorough)('a daemon that is killed while changes come back', () => {
+describe('a daemon that is killed while changes come back', () => {
   it.each(someOf(['a', 'b'], 1))(
     'changes come back whole although the daemon of %s is killed meanwhile',
     async (killed) => {
@@ -277,7 +274,7 @@ describe.runIf(thorough)('a daemon that is killed while changes come back', () =
   );
 });
 
-describe.runIf(thorough)('automatic routing', () => {
+describe('automatic routing', () => {
   const automatic = (cwd: string): RunOptions => ({ target: { kind: 'bash' }, cwd, sync: SHIPPED });
   /** Longer than a node that was passed over has to have been heard of again to be asked. */
   const ASKED_AGAIN_MS = 500;
@@ -346,7 +343,7 @@ describe.runIf(thorough)('automatic routing', () => {
   });
 });
 
-describe.runIf(thorough)('a daemon that is killed while files are sent', () => {
+describe('a daemon that is killed while files are sent', () => {
   /** @returns whether it was killed in the middle of the transfer */
   async function isKilledBetween(killed: string): Promise<boolean> {
     const root = project({ 'a.txt': 'one\n' });

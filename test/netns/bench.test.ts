@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, it, onTestFinished } from 'vitest';
 import { remedyFor } from '../fixtures/machine-needs.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const WAIT = { timeout: 600_000 };
 const canRun =
@@ -31,7 +30,7 @@ function bench(words: string, env: Record<string, string> = {}) {
   return { run, folder, leftovers };
 }
 
-it.runIf(thorough && canRun).each([
+it.runIf(canRun).each([
   ['--only nothing', {}, 'there is no part nothing: give headline, streams'],
   [
     '--only builds',
@@ -44,18 +43,15 @@ it.runIf(thorough && canRun).each([
   expect(stderr).toMatch(message);
 });
 
-it.runIf(thorough && canRun)(
-  'the benchmark prints a row with its ratio, and leaves nothing',
-  async () => {
-    const { run, leftovers } = bench('--only small-project --link lan --scale 0.01');
-    const { exitCode, stdout, stderr } = await run;
-    expect(exitCode, stderr).toBe(0);
-    expect(stdout).toMatch(/^\| LAN .* \| [\d.]+ × \|/m);
-    expect(await leftovers()).toEqual([]);
-  },
-);
+it.runIf(canRun)('the benchmark prints a row with its ratio, and leaves nothing', async () => {
+  const { run, leftovers } = bench('--only small-project --link lan --scale 0.01');
+  const { exitCode, stdout, stderr } = await run;
+  expect(exitCode, stderr).toBe(0);
+  expect(stdout).toMatch(/^\| LAN .* \| [\d.]+ × \|/m);
+  expect(await leftovers()).toEqual([]);
+});
 
-it.runIf(thorough && canRun)('the benchmark leaves nothing after Ctrl-C', async () => {
+it.runIf(canRun)('the benchmark leaves nothing after Ctrl-C', async () => {
   const { run, folder, leftovers } = bench('--only small-project --link far');
   const hasBegun = (): boolean =>
     readdirSync(folder).some((bed) => existsSync(join(folder, bed, 'theirs')));

@@ -7,7 +7,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { lasted } from '../fixtures/lan-pair.ts';
 import { until } from '../fixtures/nodes.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 import { writeTree, writeScript } from '../fixtures/temporary-folder.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
 import { CHROMIUM, startBrowser } from '../fixtures/browser.ts';
@@ -92,7 +92,7 @@ function newProject(): string {
   return root;
 }
 
-it.runIf(thorough && !lacks('chromium'))(
+it.skipIf(lacks('chromium'))(
   "vim, Vite, its page in a browser and files go on after sleep, while a script's command ends and says why",
   async () => {
     const tower = peer.node('tower');

@@ -9,7 +9,6 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest
 import { isLacking } from '../fixtures/needs.ts';
 import { createLan, type Lan, type LanHost } from '../fixtures/netns.ts';
 import { lacksAvahi, startAvahi } from '../fixtures/avahi.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const PORT = 47_470;
 const FORGED_NAMES = 5000;
@@ -147,135 +146,120 @@ describe('discovery between network namespaces', () => {
     await until(async () => expect(await resolved()).toEqual(expected.slice(0, 2)));
   });
 
-  it.runIf(thorough)(
-    'two nodes with two interfaces each announce on each its own address alone',
-    async () => {
-      lan = createLan(2);
-      const a = lan.host(0);
-      const b = lan.host(1);
-      for (const host of [a, b]) {
-        // Stands for a container bridge: up, with an address that every machine has, and no other
-        // node on it.
-        await lan.execOk(host, [
-          'ip',
-          'link',
-          'add',
-          'docker0',
-          'type',
-          'veth',
-          'peer',
-          'name',
-          'docker0-end',
-        ]);
-        await lan.execOk(host, ['ip', 'addr', 'add', '172.17.0.1/16', 'dev', 'docker0']);
-        for (const end of ['docker0', 'docker0-end'])
-          await lan.execOk(host, ['ip', 'link', 'set', end, 'up']);
-        const names = await lan.execOk(host, [
-          process.execPath,
-          '-p',
-          'Object.keys(os.networkInterfaces())',
-        ]);
-        expect(names).toContain("'docker0'");
-      }
-      const probe = new Probe(a);
-      const other = new Probe(b);
-      await until(() => expect(probe.hints).toEqual([hintOf(b)]));
-      await until(() => expect(other.hints).toEqual([hintOf(a)]));
-      // A second round of answers brings no other address either.
+  it('two nodes with two interfaces each announce on each its own address alone', async () => {
+    lan = createLan(2);
+    const a = lan.host(0);
+    const b = lan.host(1);
+    for (const host of [a, b]) {
+      // Stands for a container bridge: up, with an address that every machine has, and no other
+      // node on it.
+      await lan.execOk(host, [
+        'ip',
+        'link',
+        'add',
+        'docker0',
+        'type',
+        'veth',
+        'peer',
+        'name',
+        'docker0-end',
+      ]);
+      await lan.execOk(host, ['ip', 'addr', 'add', '172.17.0.1/16', 'dev', 'docker0']);
+      for (const end of ['docker0', 'docker0-end'])
+        await lan.execOk(host, ['ip', 'link', 'set', end, 'up']);
+      const names = await lan.execOk(host, [
+        process.execPath,
+        '-p',
+        'Object.keys(os.networkInterfaces())',
+      ]);
+      expect(names).toContain("'docker0'");
+    }
+    const probe = new Probe(a);
+    const other = new Probe(b);
+    await until(() => expect(probe.hints).toEqual([hintOf(b)]));
+    await until(() => expect(other.hints).toEqual([hintOf(a)]));
+    // A second round of answers brings no other address either.
+    await until(() =>
+      expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(4),
+    );
+    expect(probe.hints).toEqual([hintOf(b)]);
+  });
+
+  it('a node with a literal address announces that one; with loopback nothing, and still finds others', async () => {
+    lan = createLan(3);
+    const a = lan.host(0);
+    const b = lan.host(1);
+    const c = lan.host(2);
+    await lan.execOk(a, ['ip', 'addr', 'add', '10.77.0.200/24', 'dev', 'eth0']);
+    const literal = new Probe(a, '10.77.0.200');
+    const loopback = new Probe(b, '127.0.0.1');
+    const plain = new Probe(c);
+    await until(() => expect(loopback.hints).toEqual([`a 10.77.0.200:${PORT}`, hintOf(c)]));
+    await until(() => expect(plain.hints).toEqual([`a 10.77.0.200:${PORT}`]));
+    await until(() => expect(literal.hints).toEqual([hintOf(c)]));
+    await until(() => expect(loopback.state?.kind).toBe('running'));
+  });
+
+  it('discovery says that another program holds port 5353, lives on and recovers', async () => {
+    lan = createLan(2);
+    const a = lan.host(0);
+    const b = lan.host(1);
+    const holder = lan.spawn(a, [
+      process.execPath,
+      '-e',
+      `require('node:dgram').createSocket('udp4').bind(5353, '0.0.0.0', () => console.log('bound'))`,
+    ]);
+    await new Promise((resolve) => holder.stdout?.once('data', resolve));
+    const probe = new Probe(a);
+    const other = new Probe(b);
+    await until(() =>
+      expect(probe.state?.message).toMatch(/eth0: UDP port 5353 is held by another program/),
+    );
+    expect(probe.isAlive).toBe(true);
+    await lan.kill(holder);
+    await until(() => expect(probe.state?.kind).toBe('running'));
+    await until(() => expect(probe.hints).toEqual([hintOf(b)]));
+    await until(() => expect(other.hints).toEqual([hintOf(a)]));
+  });
+
+  it('discovery gives no hints while a switch drops multicast, and gives them again afterwards', async () => {
+    lan = createLan(2);
+    lan.setMulticast(false);
+    const probes = lan.hosts.map((host) => new Probe(host));
+    for (const probe of probes) {
       await until(() =>
         expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(4),
       );
-      expect(probe.hints).toEqual([hintOf(b)]);
-    },
-  );
-
-  it.runIf(thorough)(
-    'a node with a literal address announces that one; with loopback nothing, and still finds others',
-    async () => {
-      lan = createLan(3);
-      const a = lan.host(0);
-      const b = lan.host(1);
-      const c = lan.host(2);
-      await lan.execOk(a, ['ip', 'addr', 'add', '10.77.0.200/24', 'dev', 'eth0']);
-      const literal = new Probe(a, '10.77.0.200');
-      const loopback = new Probe(b, '127.0.0.1');
-      const plain = new Probe(c);
-      await until(() => expect(loopback.hints).toEqual([`a 10.77.0.200:${PORT}`, hintOf(c)]));
-      await until(() => expect(plain.hints).toEqual([`a 10.77.0.200:${PORT}`]));
-      await until(() => expect(literal.hints).toEqual([hintOf(c)]));
-      await until(() => expect(loopback.state?.kind).toBe('running'));
-    },
-  );
-
-  it.runIf(thorough)(
-    'discovery says that another program holds port 5353, lives on and recovers',
-    async () => {
-      lan = createLan(2);
-      const a = lan.host(0);
-      const b = lan.host(1);
-      const holder = lan.spawn(a, [
-        process.execPath,
-        '-e',
-        `require('node:dgram').createSocket('udp4').bind(5353, '0.0.0.0', () => console.log('bound'))`,
-      ]);
-      await new Promise((resolve) => holder.stdout?.once('data', resolve));
-      const probe = new Probe(a);
-      const other = new Probe(b);
-      await until(() =>
-        expect(probe.state?.message).toMatch(/eth0: UDP port 5353 is held by another program/),
-      );
-      expect(probe.isAlive).toBe(true);
-      await lan.kill(holder);
-      await until(() => expect(probe.state?.kind).toBe('running'));
-      await until(() => expect(probe.hints).toEqual([hintOf(b)]));
-      await until(() => expect(other.hints).toEqual([hintOf(a)]));
-    },
-  );
-
-  it.runIf(thorough)(
-    'discovery gives no hints while a switch drops multicast, and gives them again afterwards',
-    async () => {
-      lan = createLan(2);
-      lan.setMulticast(false);
-      const probes = lan.hosts.map((host) => new Probe(host));
-      for (const probe of probes) {
-        await until(() =>
-          expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(4),
-        );
-        expect(probe.hints).toEqual([]);
-        expect(probe.isAlive).toBe(true);
-      }
-      lan.setMulticast(true);
-      await until(() => expect(probes[0]?.hints).toEqual([hintOf(lan.host(1))]));
-      await until(() => expect(probes[1]?.hints).toEqual([hintOf(lan.host(0))]));
-    },
-  );
-
-  it.runIf(thorough)(
-    'discovery reports a firewall that drops multicast and a machine with no network, and recovers',
-    async (context) => {
-      lan = createLan(2);
-      const a = lan.host(0);
-      const b = lan.host(1);
-      lan.setCable(b, false);
-      const unplugged = new Probe(b);
-      await until(() => expect(unplugged.state?.message).toMatch(/no network interface/));
-      lan.setCable(b, true);
-      await until(() => expect(unplugged.state?.kind).toBe('running'));
-
-      context.skip(isLacking('a firewall', lan.blockMulticastAt(a)));
-      const probe = new Probe(a);
-      await until(() =>
-        expect(probe.state?.message).toMatch(/eth0: (cannot send multicast|multicast seems)/),
-      );
       expect(probe.hints).toEqual([]);
-      lan.unblockMulticastAt(a);
-      await until(() => expect(probe.state?.kind).toBe('running'));
-      await until(() => expect(probe.hints).toEqual([hintOf(b)]));
-    },
-  );
+      expect(probe.isAlive).toBe(true);
+    }
+    lan.setMulticast(true);
+    await until(() => expect(probes[0]?.hints).toEqual([hintOf(lan.host(1))]));
+    await until(() => expect(probes[1]?.hints).toEqual([hintOf(lan.host(0))]));
+  });
 
-  it.runIf(thorough)('a changed address is announced and noticed', async () => {
+  it('discovery reports a firewall that drops multicast and a machine with no network, and recovers', async (context) => {
+    lan = createLan(2);
+    const a = lan.host(0);
+    const b = lan.host(1);
+    lan.setCable(b, false);
+    const unplugged = new Probe(b);
+    await until(() => expect(unplugged.state?.message).toMatch(/no network interface/));
+    lan.setCable(b, true);
+    await until(() => expect(unplugged.state?.kind).toBe('running'));
+
+    context.skip(isLacking('a firewall', lan.blockMulticastAt(a)));
+    const probe = new Probe(a);
+    await until(() =>
+      expect(probe.state?.message).toMatch(/eth0: (cannot send multicast|multicast seems)/),
+    );
+    expect(probe.hints).toEqual([]);
+    lan.unblockMulticastAt(a);
+    await until(() => expect(probe.state?.kind).toBe('running'));
+    await until(() => expect(probe.hints).toEqual([hintOf(b)]));
+  });
+
+  it('a changed address is announced and noticed', async () => {
     lan = createLan(2);
     const a = lan.host(0);
     const b = lan.host(1);
@@ -288,36 +272,33 @@ describe('discovery between network namespaces', () => {
     await until(() => expect(probe.latestHost).toBe(moved.address));
   });
 
-  it.runIf(thorough)(
-    `under ${FORGED_NAMES} forged names the event loop stays responsive, hints stay few, and true nodes are found`,
-    async () => {
-      lan = createLan(3);
-      const a = lan.host(0);
-      const b = lan.host(1);
-      const c = lan.host(2);
-      const probe = new Probe(a);
-      await until(() => expect(probe.state?.kind).toBe('running'));
-      probe.clear();
-      await lan.execOk(b, [
-        process.execPath,
-        'test/fixtures/mdns-flood.mjs',
-        b.address,
-        String(FORGED_NAMES),
-      ]);
-      const late = new Probe(c);
-      await until(() => expect(probe.hints).toContain(hintOf(c)));
-      await until(() => expect(late.hints).toContain(hintOf(a)));
-      await until(() =>
-        expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(3),
-      );
-      expect(Math.max(...probe.events.map((event) => event.busyMs ?? 0))).toBeLessThan(BUSY_MS_MAX);
-      expect(probe.hints.length).toBeLessThanOrEqual(20);
-      await until(() =>
-        expect(probe.events.some((event) => event.message?.includes('dropped'))).toBe(true),
-      );
-      expect(probe.isAlive).toBe(true);
-    },
-  );
+  it(`under ${FORGED_NAMES} forged names the event loop stays responsive, hints stay few, and true nodes are found`, async () => {
+    lan = createLan(3);
+    const a = lan.host(0);
+    const b = lan.host(1);
+    const c = lan.host(2);
+    const probe = new Probe(a);
+    await until(() => expect(probe.state?.kind).toBe('running'));
+    probe.clear();
+    await lan.execOk(b, [
+      process.execPath,
+      'test/fixtures/mdns-flood.mjs',
+      b.address,
+      String(FORGED_NAMES),
+    ]);
+    const late = new Probe(c);
+    await until(() => expect(probe.hints).toContain(hintOf(c)));
+    await until(() => expect(late.hints).toContain(hintOf(a)));
+    await until(() =>
+      expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(3),
+    );
+    expect(Math.max(...probe.events.map((event) => event.busyMs ?? 0))).toBeLessThan(BUSY_MS_MAX);
+    expect(probe.hints.length).toBeLessThanOrEqual(20);
+    await until(() =>
+      expect(probe.events.some((event) => event.message?.includes('dropped'))).toBe(true),
+    );
+    expect(probe.isAlive).toBe(true);
+  });
 
   it('malformed and odd packets do no harm', async () => {
     lan = createLan(3);

@@ -12,7 +12,7 @@ import {
 } from '../fixtures/job-rig.ts';
 import { LanPair, lasted } from '../fixtures/lan-pair.ts';
 import { residentBytes, until } from '../fixtures/mesh-nodes.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 
 const MIB = 2 ** 20;
 const CUT_MS = 5_000;
@@ -47,7 +47,7 @@ function watchMemory(): { readonly grown: () => number; readonly stop: () => voi
   };
 }
 
-describe.runIf(thorough)('the link is cut for 5 s in the middle of much output', () => {
+describe('the link is cut for 5 s in the middle of much output', () => {
   it.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))(
     'much output arrives whole over a link that is cut for 5 s, the job runs once, and the daemons stay small (%i)',
     async (round) => {
@@ -89,7 +89,7 @@ describe.runIf(thorough)('the link is cut for 5 s in the middle of much output',
   );
 });
 
-describe.runIf(thorough)('the link is cut for so long that each holds the other dead', () => {
+describe('the link is cut for so long that each holds the other dead', () => {
   it('jobs that end during a long cut or after it keep their results and logs', async () => {
     const { a, b, nodes } = pair;
     const [shown, kept, after] = [1, 2, 3].map(() => new GatedCommand(set.folder));

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { until } from '../fixtures/nodes.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const AWAY = /tower is unreachable; if it stays so, its foreground commands end in (\d+) s/;
 
@@ -58,23 +57,20 @@ describe('a link that is cut for ten seconds', () => {
     expect([code, readFileSync(join(root, 'got'), 'utf8')]).toEqual([7, 'typed meanwhile\n']);
   });
 
-  it.runIf(thorough)(
-    'a link that is cut for ten seconds is not what `down` looks like: that node is stopped, and the command in the last line brings its changes',
-    async () => {
-      const root = peer.project({});
-      const job = await begin(root, 'echo half > made; echo begun; sleep 600');
-      await peer.node('tower').down();
-      expect((await job.done).code).toBe(125);
-      expect((await peer.type('desk', root, 'meshwork status')).stdout).toMatch(/tower +stopped /);
-      await peer.node('tower').up();
-      await peer.linked();
-      await peer.type('desk', root, commandsIn(lastLineOf(job.errors())).join('\n'));
-      expect(readFileSync(join(root, 'made'), 'utf8')).toBe('half\n');
-    },
-  );
+  it('a link that is cut for ten seconds is not what `down` looks like: that node is stopped, and the command in the last line brings its changes', async () => {
+    const root = peer.project({});
+    const job = await begin(root, 'echo half > made; echo begun; sleep 600');
+    await peer.node('tower').down();
+    expect((await job.done).code).toBe(125);
+    expect((await peer.type('desk', root, 'meshwork status')).stdout).toMatch(/tower +stopped /);
+    await peer.node('tower').up();
+    await peer.linked();
+    await peer.type('desk', root, commandsIn(lastLineOf(job.errors())).join('\n'));
+    expect(readFileSync(join(root, 'made'), 'utf8')).toBe('half\n');
+  });
 });
 
-describe.runIf(thorough)('a link that is cut for good', () => {
+describe('a link that is cut for good', () => {
   const { peer, begin, cut } = machines({ MESHWORK_JOBS_RECONNECT_S: '20' });
 
   it('a link that is cut for good ends with the one command that helps, and the late result is told once', async () => {

@@ -4,7 +4,6 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { lacksAvahi, startAvahi } from '../fixtures/avahi.ts';
 import { fullMesh, NodeSet, processesWith, until, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { createLan, type Lan, type LanHost } from '../fixtures/netns.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const PORT = 47_470;
 /**
@@ -77,7 +76,7 @@ afterEach(async () => {
   await lan.close();
 });
 
-describe.runIf(thorough)('three machines on one LAN', () => {
+describe('three machines on one LAN', () => {
   it('three machines without addresses see each other nearby, link once paired, and find each other again', async (context) => {
     lan = createLan(4);
     set = new NodeSet();
@@ -124,7 +123,7 @@ describe.runIf(thorough)('three machines on one LAN', () => {
     });
   });
 
-  it.runIf(thorough)('without multicast one --peer makes the same full mesh', async () => {
+  it('without multicast one --peer makes the same full mesh', async () => {
     lan = createLan(3);
     set = new NodeSet();
     lan.setMulticast(false);
@@ -150,37 +149,34 @@ describe.runIf(thorough)('three machines on one LAN', () => {
     expect((await b.run('true', { on: 'c' })).reason).toBe('exited');
   });
 
-  it.runIf(thorough)(
-    'a daemon lives on and says so if port 5353 is taken, and --peer works',
-    async () => {
-      lan = createLan(2);
-      set = new NodeSet();
-      const hostA = lan.host(0);
-      const hostB = lan.host(1);
-      const taker = lan.spawn(hostA, [
-        process.execPath,
-        '-e',
-        `require('dgram').createSocket('udp4').bind(5353, '0.0.0.0', () => console.log('taken'))`,
-      ]);
-      await new Promise((resolve) => taker.stdout?.once('data', resolve));
-      const a = await set.start({
-        name: 'a',
-        host: hostA,
-        flags: ['--peer', `${hostB.address}:${PORT}`],
-      });
-      await until('the notice', END_MS_MAX, async () => {
-        const { notices } = await a.status();
-        return notices.some((notice) => /mDNS does not work here .*5353/.test(notice));
-      });
-      const b = await set.start({ name: 'b', host: hostB });
-      await a.join(await b.invite(), []);
-      await fullMesh([a, b]);
-      await forgetAddresses([a, b]);
-      await fullMesh([a, b]);
-    },
-  );
+  it('a daemon lives on and says so if port 5353 is taken, and --peer works', async () => {
+    lan = createLan(2);
+    set = new NodeSet();
+    const hostA = lan.host(0);
+    const hostB = lan.host(1);
+    const taker = lan.spawn(hostA, [
+      process.execPath,
+      '-e',
+      `require('dgram').createSocket('udp4').bind(5353, '0.0.0.0', () => console.log('taken'))`,
+    ]);
+    await new Promise((resolve) => taker.stdout?.once('data', resolve));
+    const a = await set.start({
+      name: 'a',
+      host: hostA,
+      flags: ['--peer', `${hostB.address}:${PORT}`],
+    });
+    await until('the notice', END_MS_MAX, async () => {
+      const { notices } = await a.status();
+      return notices.some((notice) => /mDNS does not work here .*5353/.test(notice));
+    });
+    const b = await set.start({ name: 'b', host: hostB });
+    await a.join(await b.invite(), []);
+    await fullMesh([a, b]);
+    await forgetAddresses([a, b]);
+    await fullMesh([a, b]);
+  });
 
-  it.runIf(thorough)('a literal --listen is the only address advertised', async () => {
+  it('a literal --listen is the only address advertised', async () => {
     lan = createLan(2);
     set = new NodeSet();
     const hostA = lan.host(0);
@@ -206,76 +202,70 @@ describe.runIf(thorough)('three machines on one LAN', () => {
 });
 
 describe('a LAN that breaks and heals', () => {
-  it.runIf(thorough)(
-    'each side of a partition holds the other dead, and afterwards the views agree',
-    async () => {
-      lan = createLan(3);
-      set = new NodeSet();
-      const nodes = await startNodes(lan.hosts);
-      const [a, b, c] = three(nodes);
-      await pairAll(nodes);
-      const mark = `9871${String(process.pid).padStart(7, '0')}`;
-      const job = await a.submit(`setsid sleep ${mark} & sleep ${mark}`, { on: 'c' });
-      await until('the job runs', END_MS_MAX, () => processesWith(`sleep\0${mark}`).length === 2);
-      lan.partition([lan.host(2)]);
-      const cut = performance.now();
-      await until('each side holds the other dead', END_MS_MAX, async () => {
-        const states = await Promise.all([
-          stateOf(a, c),
-          stateOf(b, c),
-          stateOf(c, a),
-          stateOf(c, b),
-        ]);
-        return states.every((state) => state === 'dead');
-      });
-      await until(
-        'those of one side hold each other alive',
-        END_MS_MAX,
-        async () => (await stateOf(a, b)) === 'alive',
+  it('each side of a partition holds the other dead, and afterwards the views agree', async () => {
+    lan = createLan(3);
+    set = new NodeSet();
+    const nodes = await startNodes(lan.hosts);
+    const [a, b, c] = three(nodes);
+    await pairAll(nodes);
+    const mark = `9871${String(process.pid).padStart(7, '0')}`;
+    const job = await a.submit(`setsid sleep ${mark} & sleep ${mark}`, { on: 'c' });
+    await until('the job runs', END_MS_MAX, () => processesWith(`sleep\0${mark}`).length === 2);
+    lan.partition([lan.host(2)]);
+    const cut = performance.now();
+    await until('each side holds the other dead', END_MS_MAX, async () => {
+      const states = await Promise.all([
+        stateOf(a, c),
+        stateOf(b, c),
+        stateOf(c, a),
+        stateOf(c, b),
+      ]);
+      return states.every((state) => state === 'dead');
+    });
+    await until(
+      'those of one side hold each other alive',
+      END_MS_MAX,
+      async () => (await stateOf(a, b)) === 'alive',
+    );
+    expect(await job.ended).toMatchObject({ reason: 'unknown', attempts: 1 });
+    await until('its tree is gone there', END_MS_MAX, () => processesWith(mark).length === 0);
+    await until(
+      'the partition lasted',
+      PARTITION_MS,
+      () => performance.now() - cut >= PARTITION_MS,
+    );
+    lan.heal();
+    await fullMesh(nodes);
+    await until('the views agree', END_MS_MAX, async () => {
+      const views = await Promise.all(nodes.map((node) => node.status()));
+      const shapes = views.map(({ mesh_id: mesh, nodes: rows }) =>
+        [
+          mesh,
+          ...rows
+            .map((row) => JSON.stringify([row.id, row.state, row.roles, row.addresses]))
+            .sort(),
+        ].join('\n'),
       );
-      expect(await job.ended).toMatchObject({ reason: 'unknown', attempts: 1 });
-      await until('its tree is gone there', END_MS_MAX, () => processesWith(mark).length === 0);
-      await until(
-        'the partition lasted',
-        PARTITION_MS,
-        () => performance.now() - cut >= PARTITION_MS,
-      );
-      lan.heal();
-      await fullMesh(nodes);
-      await until('the views agree', END_MS_MAX, async () => {
-        const views = await Promise.all(nodes.map((node) => node.status()));
-        const shapes = views.map(({ mesh_id: mesh, nodes: rows }) =>
-          [
-            mesh,
-            ...rows
-              .map((row) => JSON.stringify([row.id, row.state, row.roles, row.addresses]))
-              .sort(),
-          ].join('\n'),
-        );
-        return new Set(shapes).size === 1;
-      });
-    },
-  );
+      return new Set(shapes).size === 1;
+    });
+  });
 
-  it.runIf(thorough)(
-    'after a node gets another address, the links stand again, and everyone tells the new one',
-    async () => {
-      lan = createLan(3);
-      set = new NodeSet();
-      const nodes = await startNodes(lan.hosts);
-      const [a, b, c] = three(nodes);
-      await pairAll(nodes);
-      const moved = lan.setAddress(lan.host(2), '10.77.0.99');
-      await until('a and b know the new address', END_MS_MAX, async () => {
-        const rows = await Promise.all([a.row(c), b.row(c)]);
-        return rows.every(
-          (row) => row?.addresses.join() === `${moved.address}:${PORT}` && row.reachable,
-        );
-      });
-      await fullMesh(nodes);
-      expect((await a.run('true', { on: 'c' })).reason).toBe('exited');
-    },
-  );
+  it('after a node gets another address, the links stand again, and everyone tells the new one', async () => {
+    lan = createLan(3);
+    set = new NodeSet();
+    const nodes = await startNodes(lan.hosts);
+    const [a, b, c] = three(nodes);
+    await pairAll(nodes);
+    const moved = lan.setAddress(lan.host(2), '10.77.0.99');
+    await until('a and b know the new address', END_MS_MAX, async () => {
+      const rows = await Promise.all([a.row(c), b.row(c)]);
+      return rows.every(
+        (row) => row?.addresses.join() === `${moved.address}:${PORT}` && row.reachable,
+      );
+    });
+    await fullMesh(nodes);
+    expect((await a.run('true', { on: 'c' })).reason).toBe('exited');
+  });
 
   it('a node with a pulled cable is suspect by silence, dead 4 s later, and back when it is plugged in again', async () => {
     lan = createLan(3);

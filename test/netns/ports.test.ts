@@ -19,7 +19,7 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { type RunOptions, until } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
-import { sized, thorough } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 
 const POSTGRES = existsSync('/usr/lib/postgresql')
@@ -39,7 +39,7 @@ const DOWNLOADS = sized(100, 5);
 const STALLED_MB = 30;
 const LOAD_MS_MAX = 150_000;
 
-describe.runIf(thorough)('ports', () => {
+describe('ports', () => {
   const peer = new ForeignPeer({ hasLan: true });
   let shared: string | undefined;
   const root = (): string =>

@@ -12,7 +12,6 @@ import { until } from '../fixtures/mesh-nodes.ts';
 import type { LanHost } from '../fixtures/netns.ts';
 import { SHIPPED } from '../fixtures/plain-spec.ts';
 import { drawSeed } from '../fixtures/seed.ts';
-import { thorough } from '../fixtures/soak.ts';
 
 const MIB = 2 ** 20;
 const END_MS_MAX = 150_000;
@@ -157,7 +156,7 @@ async function cutTenTimes({
   return crossed;
 }
 
-describe.runIf(thorough)('cut at ten random points', () => {
+describe('cut at ten random points', () => {
   it('despite ten cuts of the link, a project on its way there arrives whole, little of it is sent twice, and the command runs once', async () => {
     const random = seededRandom(seed);
     const root = join(set.folder, 'project');
