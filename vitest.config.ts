@@ -1,10 +1,10 @@
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type ProjectConfig, type TestSpecification } from 'vitest/node';
 import { noteSkipped, remedyFor } from './test/fixtures/machine-needs.ts';
 
 /** What takes longest begins first, since it would run on alone: tests of real machines, then of real daemons. */
-const FIRST = ['netns', 'e2e/cli-ending', 'e2e', 'mesh', 'contract'];
+const FIRST = ['netns', 'e2e/cli-ending', 'e2e', 'mesh', 'contract', 'smoke'];
 const rank = ({ moduleId }: TestSpecification): number => {
   const found = FIRST.findIndex((name) => moduleId.includes(`/test/${name}`));
   return found === -1 ? FIRST.length : found;
@@ -14,15 +14,29 @@ class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     return (await super.sort(files)).toSorted((a, b) => rank(a) - rank(b));
   }
+
+  /** Deals the files out like cards, by suite and size, so that all shares take about as long. */
+  override async shard(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const { index, count } = this.ctx.config.shard ?? { index: 1, count: 1 };
+    // Every machine must find the same order, so the durations that vitest remembers don't count.
+    const bytesOf = ({ moduleId }: TestSpecification): number => statSync(moduleId).size;
+    return files
+      .toSorted((a, b) => rank(a) - rank(b) || bytesOf(b) - bytesOf(a) || (a.moduleId < b.moduleId ? -1 : 1))
+      .filter((_, at) => at % count === index - 1);
+  }
 }
 
-const RUN_FOLDER = 'test/fixtures/run-folder.ts';
+const IS_SHORT_RUN = process.env['TEST_SHORT'] === '1';
+/** The short run would skip every test of these files, so it does not load them. */
+const LONG = IS_SHORT_RUN ? ['**/*.long.test.ts', '**/*.long.alone.test.ts'] : [];
+
 const EACH_FILE = ['test/fixtures/worker-title.ts', 'test/fixtures/seed-properties.ts'];
 
 /** Test files, by what all their tests need. Where the machine lacks that, they are left out, and scripts/test says so. */
 const NEEDS = JSON.parse(readFileSync(new URL('test/needs.json', import.meta.url), 'utf8')) as Record<string, string[]>;
-const SKIPPED = Object.entries(NEEDS).flatMap(([need, files]) => {
-  const remedy = remedyFor(need);
+const SKIPPED = Object.entries(NEEDS).flatMap(([need, listed]) => {
+  const files = IS_SHORT_RUN ? listed.filter((file) => file.startsWith('test/unit/')) : listed;
+  const remedy = files.length === 0 ? null : remedyFor(need);
   if (remedy === null) return [];
   noteSkipped(need, remedy, files);
   return files;
@@ -46,14 +60,13 @@ const suite = (name: string, timeoutMs: number, more: Partial<ProjectConfig>) =>
   test: {
     name,
     include: [`test/${name}/**/*.test.ts`],
-    globalSetup: [RUN_FOLDER],
     setupFiles: EACH_FILE,
     testTimeout: timeoutMs,
     hookTimeout: timeoutMs,
     // One second, as it is usual, is short on a busy machine.
     expect: { poll: { timeout: 60_000 } },
     ...more,
-    exclude: [...SKIPPED, ...(more.exclude ?? [])],
+    exclude: [...SKIPPED, ...LONG, ...(more.exclude ?? [])],
   },
 });
 
@@ -67,7 +80,7 @@ const ALONE = { include: ['test/unit/**/*.alone.test.ts'] };
 /** The product has processes of its own there, so these files can share one, too: that saves each 0.4 s. */
 const BUILT = {
   isolate: false,
-  globalSetup: [RUN_FOLDER, 'test/fixtures/build-once.ts'],
+  globalSetup: ['test/fixtures/build-once.ts'],
   setupFiles: [...EACH_FILE, 'test/fixtures/audit-after-each.ts'],
 };
 
@@ -78,13 +91,14 @@ const BUILT_MS_MAX = 600_000;
 export default defineConfig({
   test: {
     reporters: ['default'],
-    globalSetup: ['test/fixtures/choose-seed.ts'],
+    globalSetup: ['scripts/test-run/test-surroundings.mjs'],
     sequence: { sequencer: LongestFirst },
     projects: [
       suite('unit', IN_PROCESS_MS_MAX, SHARED),
       suite('alone', IN_PROCESS_MS_MAX, ALONE),
       suite('simulation', IN_PROCESS_MS_MAX, SHARED),
       suite('architecture', IN_PROCESS_MS_MAX, SHARED),
+      suite('smoke', BUILT_MS_MAX, BUILT),
       suite('contract', BUILT_MS_MAX, BUILT),
       suite('mesh', BUILT_MS_MAX, BUILT),
       suite('netns', BUILT_MS_MAX, BUILT),

@@ -1,7 +1,9 @@
 // The demo's two projects: a program in C that counts primes, and tests in JavaScript that need a
 // package. In one project, all tests would go to the node that has the build's object files.
-import { access, constants, cp, mkdir, readFile, writeFile } from 'node:fs/promises';
-import { delimiter, dirname, join } from 'node:path';
+import { spawnSync } from 'node:child_process';
+import { cp, mkdir, readFile, stat, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { CHECKOUT } from './loopback-mesh.mjs';
 
 const PROGRAM = 'primes';
@@ -9,6 +11,7 @@ const PROGRAM = 'primes';
 const PACKAGE = 'smol-toml';
 /** Twice the slots of all nodes, so that each node gets some. */
 const TEST_FILES = 12;
+const EDIT_AGAIN_MS = 100;
 
 /** @param greeting what an edit changes */
 const mainC = (greeting) => `#include <stdio.h>
@@ -50,22 +53,33 @@ import { exceptionsIn } from '../goldbach.js';
 test('each even number of part ${part} is a sum of two primes', () => assert.deepEqual(exceptionsIn(${part}), []));
 `;
 
-async function hasTool(name) {
-  for (const folder of (process.env.PATH ?? '').split(delimiter)) {
-    try {
-      await access(join(folder, name), constants.X_OK);
-      return true;
-    } catch (error) {
-      if (!['ENOENT', 'EACCES', 'ENOTDIR'].includes(error.code)) throw error;
-    }
-  }
-  return false;
+/**
+ * The tools are tried, since a Mac without Apple's developer tools has stubs of their names, and a
+ * compiler may lack the headers of the C library.
+ */
+function canBuildC() {
+  const input = '#include <stdio.h>\nint main(void) { return 0; }\n';
+  const compiles = spawnSync('cc', ['-x', 'c', '-fsyntax-only', '-'], { input }).status === 0;
+  return compiles && spawnSync('make', ['-f', '-'], { input: 'all: ;\n' }).status === 0;
 }
 
 async function writeProject(cwd, files) {
   for (const [path, text] of Object.entries(files)) {
     await mkdir(dirname(join(cwd, path)), { recursive: true });
     await writeFile(join(cwd, path), text);
+  }
+}
+
+/**
+ * Apple's make compares whole seconds, so it misses an edit within the second of the last build.
+ * This writes a source until its time lies in a later second than that of the product.
+ */
+async function writeLaterThan(product, source, text) {
+  const secondOf = async (path) => Math.floor((await stat(path)).mtimeMs / 1000);
+  for (;;) {
+    await writeFile(source, text);
+    if ((await secondOf(source)) > (await secondOf(product))) return;
+    await delay(EDIT_AGAIN_MS);
   }
 }
 
@@ -103,7 +117,7 @@ export async function testsProject(folder) {
  *   nothing is built
  */
 export async function buildJob(folder, tests) {
-  if (!(await hasTool('cc')) || !(await hasTool('make'))) {
+  if (!canBuildC()) {
     const command = `npm test -- ${tests.files[0]}`;
     return {
       title: 'one test (no C compiler found)',
@@ -128,7 +142,8 @@ export async function buildJob(folder, tests) {
     command: 'make',
     cwd,
     outputs: [PROGRAM],
-    edit: () => writeFile(join(cwd, 'main.c'), mainC('after an edit here')),
+    edit: () =>
+      writeLaterThan(join(cwd, PROGRAM), join(cwd, 'main.c'), mainC('after an edit here')),
     product: `./${PROGRAM}`,
   };
 }

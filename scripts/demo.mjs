@@ -4,14 +4,20 @@ import { join } from 'node:path';
 import { LoopbackMesh, leaveCleanly, processesOf } from './loopback-mesh.mjs';
 import { McpSession } from './demo-mcp.mjs';
 import { buildJob, testsProject } from './demo-project.mjs';
+import { PlainSurroundings } from './plain-surroundings.mjs';
 
 /** Facts instead of measurements: three nodes on one machine would all measure the same load. */
 const NODES = {
-  desk: { cpu_percent: 95, load_1m: 7.5, memory_percent: 60 },
-  laptop: { cpu_percent: 30, load_1m: 0.6, memory_percent: 40 },
-  tower: { cpu_percent: 4, load_1m: 0.1, memory_percent: 20 },
+  desk: { cores: 4, cpu_percent: 95, load_1m: 7.5, memory_percent: 60 },
+  laptop: { cores: 4, cpu_percent: 30, load_1m: 0.6, memory_percent: 40 },
+  tower: { cores: 4, cpu_percent: 4, load_1m: 0.1, memory_percent: 20 },
 };
 const LEAST_LOADED = 'tower';
+/**
+ * A node that does not answer for so long is passed over, which happens on a machine with too much
+ * to do. This is RESERVE_TIMEOUT_MS of src/jobs/rules/scheduling/answer-times.ts.
+ */
+const PASSED_OVER_AFTER_MS = 2000;
 /** Whatever this machine's cores: else the freest node could take all tests. */
 const SLOTS = 2;
 
@@ -57,14 +63,15 @@ async function runBuild(mcp, job) {
     console.log(
       `ran on ${build.executed_on} (${build.route}), exit 0, ${seconds(build.duration_ms)}, ${synced}`,
     );
-    check(
-      build.executed_on === LEAST_LOADED,
-      `the build ran on ${build.executed_on}, not on ${LEAST_LOADED}`,
-    );
     return build;
   };
   heading(`cluster_bash: ${job.title}; its files go along, the program comes back`);
   const built = await make(job.title);
+  if (built.executed_on !== LEAST_LOADED) {
+    const text = `the build ran on ${built.executed_on}, not on ${LEAST_LOADED}`;
+    check(built.queue_ms >= PASSED_OVER_AFTER_MS, text);
+    console.log(`(${text}, which did not answer in time on this busy machine)`);
+  }
   if (job.product === null) return;
   console.log(`came back: ${built.changes.returned.join(', ')}; left there: ${leftThere(built)}`);
   heading('cluster_bash: the same after an edit here, with what is there from the first time');
@@ -168,6 +175,7 @@ async function cleanUp(mesh, mcp) {
   heading('Cleaning up');
   await mcp.close();
   const problems = await mesh.remove();
+  surroundings.remove();
   for (const { run } of ran) {
     // Every process of a job carries the job's id in its environment.
     const left = await processesOf(run.job_id);
@@ -179,7 +187,10 @@ async function cleanUp(mesh, mcp) {
   return problems;
 }
 
-const mesh = new LoopbackMesh('mw-demo-');
+const surroundings = new PlainSurroundings();
+surroundings.keepPathAtLogin();
+surroundings.enter();
+const mesh = new LoopbackMesh('demo-');
 const mcp = new McpSession();
 let cleaning = null;
 const cleanOnce = () => (cleaning ??= cleanUp(mesh, mcp));

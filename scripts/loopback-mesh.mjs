@@ -141,7 +141,8 @@ export class LoopbackMesh {
     mkdirSync(home, { mode: 0o700, recursive: true });
     if (config !== '') writeFileSync(join(home, 'config.toml'), config);
     this.homes.set(name, home);
-    const env = { ...this.environmentOf(name), ...environment };
+    // A laptop that is not plugged in would take no jobs of other nodes.
+    const env = { ...this.environmentOf(name), MESHWORK_SHARE_ON_BATTERY: 'true', ...environment };
     if (facts !== null) {
       env.MESHWORK_FACTS_FILE = join(this.folder, `${name}.facts.json`);
       writeFileSync(env.MESHWORK_FACTS_FILE, JSON.stringify(facts));
@@ -250,6 +251,17 @@ export class LoopbackMesh {
   }
 }
 
+/** Kills the processes that `processesOf` finds, and waits until they are gone. */
+export async function endProcessesOf(text) {
+  const deadline = performance.now() + PROCESSES_GONE_TIMEOUT_MS;
+  for (;;) {
+    const left = await processesOf(text);
+    if (left.length === 0 || performance.now() > deadline) return;
+    for (const { pid } of left) signal(pid, 'SIGKILL');
+    await delay(POLL_MS);
+  }
+}
+
 /** @param pid negative for a process group */
 export function signal(pid, name) {
   try {
@@ -290,7 +302,7 @@ export async function processesOf(text) {
         : [];
     } catch (error) {
       // Ended while we looked, or another user's: then it is none of ours.
-      if (['ENOENT', 'ESRCH', 'EACCES', 'EPERM'].includes(error.code)) return [];
+      if (['ENOENT', 'ESRCH', 'EACCES', 'EPERM', 'ENAMETOOLONG'].includes(error.code)) return [];
       throw error;
     }
   });

@@ -15,8 +15,6 @@ it('no test can ask whether it runs under --soak, so none runs only there', () =
   expect(filesWith(/(?:runIf|skipIf|slice)\([^)]*\bsized\(/)).toEqual([]);
 });
 
-it('the seed of the run is the only random number that has no seed', () => {
-  expect(filesWith(/Math\.random|\brandomInt\(|seed(?: =|:) Date\.now/i)).toEqual([
-    'fixtures/choose-seed.ts',
-  ]);
+it('no test draws a random number that does not derive from the seed of the run', () => {
+  expect(filesWith(/Math\.random|\brandomInt\(|seed(?: =|:) Date\.now/i)).toEqual([]);
 });

@@ -9,6 +9,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { LAUNCH_FILES } from '../../src/protocol/launch-files.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import {
@@ -124,8 +125,20 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   });
 
   it('a Slurm node begins a line of its own for what Slurm says of the end', async () => {
-    const line = `trap 'printf unfinished >&2; exit 3' TERM; scancel $SLURM_JOB_ID; sleep 600 & wait`;
-    expect((await record(line))['stderr']).toMatch(/unfinished\nmeshwork: Slurm says: /);
+    const saidBySrun = `${mesh.node('hpc').home}/launches/*/${LAUNCH_FILES.said}`;
+    const line = `scontrol notify $SLURM_JOB_ID farewell
+      until grep -q farewell ${saidBySrun}; do sleep 0.1; done; printf unfinished >&2; exit 3`;
+    expect((await record(line))['stderr']).toMatch(/unfinished\nmeshwork: Slurm says: .*farewell/);
+  });
+
+  it('a Slurm node tells what Slurm says of a job that `scancel` has ended', async () => {
+    // After `scancel`, srun kills the job at once. So the command has no time for a trap, and a
+    // process that it forked just then would keep the cluster's machine busy.
+    const running = there('echo $SLURM_JOB_ID; exec sleep 600');
+    const id = await until('it runs', () => /^(\d+)\n/.exec(String(running.stdoutSoFar()))?.[1]);
+    await slurm.ask('scancel', id);
+    expect(String((await running.done).stderr)).toMatch(/^meshwork: Slurm says: /m);
+    await emptied();
   });
 
   it('a Slurm node gives a terminal, which can be attached to', async () => {

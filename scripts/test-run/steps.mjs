@@ -1,0 +1,126 @@
+// Runs the steps of a test run as processes, and counts what has passed and failed.
+import { spawn } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { join, relative } from 'node:path';
+
+/** How many of the test files that took longest are listed after a long run. */
+const SLOWEST_SHOWN = 20;
+/** With more files at once, the ports and the process table of one machine get crowded. */
+const WORKERS_MAX = 8;
+
+/**
+ * How many test files run at once.
+ * @param perCore above 1 for tests that often wait, as those of real daemons do
+ */
+export const workersFor = (perCore) =>
+  Math.min(WORKERS_MAX, Math.ceil(availableParallelism() * perCore));
+
+function printSlowest(files) {
+  const timed = files.map(({ name, startTime, endTime }) => ({
+    name: relative('.', name),
+    seconds: (endTime - startTime) / 1000,
+  }));
+  const slowest = timed.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN);
+  console.log('The test files that took longest:');
+  for (const { name, seconds } of slowest)
+    console.log(`${seconds.toFixed(0).padStart(5)} s  ${name}`);
+}
+
+export class Steps {
+  passed = 0;
+  failed = 0;
+  /** The titles of the steps that have failed. */
+  failures = [];
+  #folder;
+  #environment;
+  #children = new Set();
+  #isStopped = false;
+
+  /**
+   * @param folder takes the reports of vitest
+   * @param environment what each step has, unless it names another one
+   */
+  constructor(folder, environment) {
+    this.#folder = folder;
+    this.#environment = environment;
+  }
+
+  /**
+   * Runs a program that counts as one test. Its output is shown at its end, so that several can run
+   * at once.
+   * @returns whether it ended well
+   */
+  async check(title, words, { env = this.#environment, isLive = false } = {}) {
+    const isGood = await this.#run(title, words, env, isLive);
+    if (isGood) this.passed += 1;
+    else this.#noteFailure(title, 1);
+    return isGood;
+  }
+
+  /**
+   * Runs vitest.
+   * @param words what it is to run; all suites if there are none
+   */
+  async test(title, words, { node = process.execPath, env = {}, workers, showsSlowest = false }) {
+    const report = join(this.#folder, `${title.replaceAll(' ', '-')}.json`);
+    const vitest = [
+      node,
+      'node_modules/vitest/vitest.mjs',
+      'run',
+      '--passWithNoTests',
+      '--reporter=dot',
+      '--reporter=json',
+      `--outputFile.json=${report}`,
+      `--maxWorkers=${workers}`,
+    ];
+    const environment = { ...this.#environment, MESHWORK_TEST_BUILT: '1', NO_COLOR: '1', ...env };
+    const isGood = await this.#run(title, [...vitest, ...words], environment, true);
+    if (!existsSync(report)) {
+      this.#noteFailure(`${title} left no report`, 1);
+      return;
+    }
+
+    const { numPassedTests, numFailedTests, testResults } = JSON.parse(
+      readFileSync(report, 'utf8'),
+    );
+    if (showsSlowest) printSlowest(testResults);
+    this.passed += numPassedTests;
+    // Vitest can fail outside of any test: in a setup, or by an error that nobody handled.
+    if (!isGood) this.#noteFailure(title, Math.max(numFailedTests, 1));
+  }
+
+  /** Ends the steps that run, and starts no more. */
+  stop() {
+    this.#isStopped = true;
+    for (const child of this.#children) child.kill('SIGTERM');
+  }
+
+  #noteFailure(title, count) {
+    this.failed += count;
+    this.failures.push(title);
+  }
+
+  async #run(title, [program, ...words], env, isLive) {
+    if (this.#isStopped) return false;
+    const heading = `\n== ${title}`;
+    if (isLive) console.log(heading);
+    const startedMs = performance.now();
+
+    const child = spawn(program, words, { env, stdio: ['ignore', 'pipe', 'pipe'] });
+    this.#children.add(child);
+    const output = [];
+    const take = (chunk) => (isLive ? process.stdout.write(chunk) : output.push(chunk));
+    child.stdout.on('data', take);
+    child.stderr.on('data', take);
+    child.on('error', (error) => take(Buffer.from(`${error.message}\n`)));
+    const code = await new Promise((resolve) => child.on('close', resolve));
+    this.#children.delete(child);
+
+    const said = Buffer.concat(output).toString().trimEnd();
+    if (said !== '') console.log(`${heading}\n${said}`);
+    const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
+    console.log(`== ${title}: ${code === 0 ? 'ok' : 'FAILED'} (${seconds} s)`);
+    return code === 0;
+  }
+}
