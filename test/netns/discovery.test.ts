@@ -20,8 +20,7 @@ const program = join(folder, 'discovery-probe.mjs');
 const idOf = (host: LanHost): string => String.fromCharCode(97 + host.index).repeat(52);
 /** Some questions, at growing intervals: any of them may be lost. */
 const END_MS_MAX = 120_000;
-const until = async (check: () => void | Promise<void>): Promise<void> =>
-  vi.waitFor(check, { timeout: END_MS_MAX, interval: 50 });
+const POLL = { timeout: END_MS_MAX, interval: 50 };
 
 interface Event {
   readonly t: string;
@@ -114,8 +113,8 @@ describe('discovery between network namespaces', () => {
     const probes = nodes.map((host) => new Probe(host));
     for (const [index, probe] of probes.entries()) {
       const others = nodes.filter((host) => host.index !== index).map(hintOf);
-      await until(() => expect(probe.hints).toEqual(others));
-      await until(() => expect(probe.state?.kind).toBe('running'));
+      await vi.waitFor(() => expect(probe.hints).toEqual(others), POLL);
+      await vi.waitFor(() => expect(probe.state?.kind).toBe('running'), POLL);
     }
 
     context.skip(lacksAvahi());
@@ -132,18 +131,19 @@ describe('discovery between network namespaces', () => {
     const expected = nodes.map(
       (host) => `${idOf(host)} ${idOf(host)}.local ${host.address} ${PORT}`,
     );
-    await until(async () => expect(await resolved()).toEqual(expected));
+    await vi.waitFor(async () => expect(await resolved()).toEqual(expected), POLL);
     expect(text).toContain(`"id=${idOf(lan.host(0))}"`);
     expect(text).toContain(`"port=${PORT}"`);
     expect(text).toContain('"version=0.1.0"');
 
     const gone = probes[2];
     gone?.child.stdin?.end();
-    await until(() => expect(gone?.isAlive).toBe(false));
-    await until(() =>
-      expect(probes[0]?.events).toContainEqual({ t: 'gone', claimedId: idOf(lan.host(2)) }),
+    await vi.waitFor(() => expect(gone?.isAlive).toBe(false), POLL);
+    await vi.waitFor(
+      () => expect(probes[0]?.events).toContainEqual({ t: 'gone', claimedId: idOf(lan.host(2)) }),
+      POLL,
     );
-    await until(async () => expect(await resolved()).toEqual(expected.slice(0, 2)));
+    await vi.waitFor(async () => expect(await resolved()).toEqual(expected.slice(0, 2)), POLL);
   });
 
   it('two nodes with two interfaces each announce on each its own address alone', async () => {
@@ -176,11 +176,12 @@ describe('discovery between network namespaces', () => {
     }
     const probe = new Probe(a);
     const other = new Probe(b);
-    await until(() => expect(probe.hints).toEqual([hintOf(b)]));
-    await until(() => expect(other.hints).toEqual([hintOf(a)]));
+    await vi.waitFor(() => expect(probe.hints).toEqual([hintOf(b)]), POLL);
+    await vi.waitFor(() => expect(other.hints).toEqual([hintOf(a)]), POLL);
     // A second round of answers brings no other address either.
-    await until(() =>
-      expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(4),
+    await vi.waitFor(
+      () => expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(4),
+      POLL,
     );
     expect(probe.hints).toEqual([hintOf(b)]);
   });
@@ -194,10 +195,13 @@ describe('discovery between network namespaces', () => {
     const literal = new Probe(a, '10.77.0.200');
     const loopback = new Probe(b, '127.0.0.1');
     const plain = new Probe(c);
-    await until(() => expect(loopback.hints).toEqual([`a 10.77.0.200:${PORT}`, hintOf(c)]));
-    await until(() => expect(plain.hints).toEqual([`a 10.77.0.200:${PORT}`]));
-    await until(() => expect(literal.hints).toEqual([hintOf(c)]));
-    await until(() => expect(loopback.state?.kind).toBe('running'));
+    await vi.waitFor(
+      () => expect(loopback.hints).toEqual([`a 10.77.0.200:${PORT}`, hintOf(c)]),
+      POLL,
+    );
+    await vi.waitFor(() => expect(plain.hints).toEqual([`a 10.77.0.200:${PORT}`]), POLL);
+    await vi.waitFor(() => expect(literal.hints).toEqual([hintOf(c)]), POLL);
+    await vi.waitFor(() => expect(loopback.state?.kind).toBe('running'), POLL);
   });
 
   it('discovery says that another program holds port 5353, lives on and recovers', async () => {
@@ -212,14 +216,15 @@ describe('discovery between network namespaces', () => {
     await new Promise((resolve) => holder.stdout?.once('data', resolve));
     const probe = new Probe(a);
     const other = new Probe(b);
-    await until(() =>
-      expect(probe.state?.message).toMatch(/eth0: UDP port 5353 is held by another program/),
+    await vi.waitFor(
+      () => expect(probe.state?.message).toMatch(/eth0: UDP port 5353 is held by another program/),
+      POLL,
     );
     expect(probe.isAlive).toBe(true);
     await lan.kill(holder);
-    await until(() => expect(probe.state?.kind).toBe('running'));
-    await until(() => expect(probe.hints).toEqual([hintOf(b)]));
-    await until(() => expect(other.hints).toEqual([hintOf(a)]));
+    await vi.waitFor(() => expect(probe.state?.kind).toBe('running'), POLL);
+    await vi.waitFor(() => expect(probe.hints).toEqual([hintOf(b)]), POLL);
+    await vi.waitFor(() => expect(other.hints).toEqual([hintOf(a)]), POLL);
   });
 
   it('discovery gives no hints while a switch drops multicast, and gives them again afterwards', async () => {
@@ -227,15 +232,17 @@ describe('discovery between network namespaces', () => {
     lan.setMulticast(false);
     const probes = lan.hosts.map((host) => new Probe(host));
     for (const probe of probes) {
-      await until(() =>
-        expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(4),
+      await vi.waitFor(
+        () =>
+          expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(4),
+        POLL,
       );
       expect(probe.hints).toEqual([]);
       expect(probe.isAlive).toBe(true);
     }
     lan.setMulticast(true);
-    await until(() => expect(probes[0]?.hints).toEqual([hintOf(lan.host(1))]));
-    await until(() => expect(probes[1]?.hints).toEqual([hintOf(lan.host(0))]));
+    await vi.waitFor(() => expect(probes[0]?.hints).toEqual([hintOf(lan.host(1))]), POLL);
+    await vi.waitFor(() => expect(probes[1]?.hints).toEqual([hintOf(lan.host(0))]), POLL);
   });
 
   it('discovery reports a firewall that drops multicast and a machine with no network, and recovers', async (context) => {
@@ -244,19 +251,20 @@ describe('discovery between network namespaces', () => {
     const b = lan.host(1);
     lan.setCable(b, false);
     const unplugged = new Probe(b);
-    await until(() => expect(unplugged.state?.message).toMatch(/no network interface/));
+    await vi.waitFor(() => expect(unplugged.state?.message).toMatch(/no network interface/), POLL);
     lan.setCable(b, true);
-    await until(() => expect(unplugged.state?.kind).toBe('running'));
+    await vi.waitFor(() => expect(unplugged.state?.kind).toBe('running'), POLL);
 
     context.skip(isLacking('a firewall', lan.blockMulticastAt(a)));
     const probe = new Probe(a);
-    await until(() =>
-      expect(probe.state?.message).toMatch(/eth0: (cannot send multicast|multicast seems)/),
+    await vi.waitFor(
+      () => expect(probe.state?.message).toMatch(/eth0: (cannot send multicast|multicast seems)/),
+      POLL,
     );
     expect(probe.hints).toEqual([]);
     lan.unblockMulticastAt(a);
-    await until(() => expect(probe.state?.kind).toBe('running'));
-    await until(() => expect(probe.hints).toEqual([hintOf(b)]));
+    await vi.waitFor(() => expect(probe.state?.kind).toBe('running'), POLL);
+    await vi.waitFor(() => expect(probe.hints).toEqual([hintOf(b)]), POLL);
   });
 
   it('a changed address is announced and noticed', async () => {
@@ -265,11 +273,11 @@ describe('discovery between network namespaces', () => {
     const b = lan.host(1);
     const probe = new Probe(a);
     const other = new Probe(b);
-    await until(() => expect(probe.hints).toEqual([hintOf(b)]));
+    await vi.waitFor(() => expect(probe.hints).toEqual([hintOf(b)]), POLL);
     const moved = lan.setAddress(b, '10.77.0.99');
     other.child.stdin?.write('refresh\n');
     // What came from the old address may still be on its way.
-    await until(() => expect(probe.latestHost).toBe(moved.address));
+    await vi.waitFor(() => expect(probe.latestHost).toBe(moved.address), POLL);
   });
 
   it(`under ${FORGED_NAMES} forged names the event loop stays responsive, hints stay few, and true nodes are found`, async () => {
@@ -278,7 +286,7 @@ describe('discovery between network namespaces', () => {
     const b = lan.host(1);
     const c = lan.host(2);
     const probe = new Probe(a);
-    await until(() => expect(probe.state?.kind).toBe('running'));
+    await vi.waitFor(() => expect(probe.state?.kind).toBe('running'), POLL);
     probe.clear();
     await lan.execOk(b, [
       process.execPath,
@@ -287,15 +295,17 @@ describe('discovery between network namespaces', () => {
       String(FORGED_NAMES),
     ]);
     const late = new Probe(c);
-    await until(() => expect(probe.hints).toContain(hintOf(c)));
-    await until(() => expect(late.hints).toContain(hintOf(a)));
-    await until(() =>
-      expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(3),
+    await vi.waitFor(() => expect(probe.hints).toContain(hintOf(c)), POLL);
+    await vi.waitFor(() => expect(late.hints).toContain(hintOf(a)), POLL);
+    await vi.waitFor(
+      () => expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(3),
+      POLL,
     );
     expect(Math.max(...probe.events.map((event) => event.busyMs ?? 0))).toBeLessThan(BUSY_MS_MAX);
     expect(probe.hints.length).toBeLessThanOrEqual(20);
-    await until(() =>
-      expect(probe.events.some((event) => event.message?.includes('dropped'))).toBe(true),
+    await vi.waitFor(
+      () => expect(probe.events.some((event) => event.message?.includes('dropped'))).toBe(true),
+      POLL,
     );
     expect(probe.isAlive).toBe(true);
   });
@@ -306,7 +316,7 @@ describe('discovery between network namespaces', () => {
     const b = lan.host(1);
     const c = lan.host(2);
     const probe = new Probe(a);
-    await until(() => expect(probe.state?.kind).toBe('running'));
+    await vi.waitFor(() => expect(probe.state?.kind).toBe('running'), POLL);
     for (const seed of ['1', '2', '3']) {
       await lan.execOk(b, [
         process.execPath,
@@ -317,8 +327,8 @@ describe('discovery between network namespaces', () => {
       ]);
     }
     const late = new Probe(c);
-    await until(() => expect(probe.hints).toContain(hintOf(c)));
-    await until(() => expect(late.hints).toContain(hintOf(a)));
+    await vi.waitFor(() => expect(probe.hints).toContain(hintOf(c)), POLL);
+    await vi.waitFor(() => expect(late.hints).toContain(hintOf(a)), POLL);
     const states = probe.events.filter((event) => event.t === 'state').map((event) => event.kind);
     expect(states.slice(states.indexOf('running'))).toEqual(['running']);
   });
@@ -328,7 +338,7 @@ describe('discovery between network namespaces', () => {
     const host = lan.host(0);
     const first = new Probe(host);
     const second = new Probe(host, null, { nodeId: 'n'.repeat(52), port: PORT + 1 });
-    await until(() => expect(first.hints).toEqual([`n ${host.address}:${PORT + 1}`]));
-    await until(() => expect(second.hints).toEqual([hintOf(host)]));
+    await vi.waitFor(() => expect(first.hints).toEqual([`n ${host.address}:${PORT + 1}`]), POLL);
+    await vi.waitFor(() => expect(second.hints).toEqual([hintOf(host)]), POLL);
   });
 });

@@ -132,7 +132,7 @@ function newTable(self: NodeId, dial: Dial) {
 }
 
 const never: Dial = () => new Promise(() => undefined);
-const until = (what: () => void) => vi.waitFor(what, { timeout: 60_000, interval: 5 });
+const POLL = { timeout: 60_000, interval: 5 };
 const settled = () =>
   new Promise((resolve) => setImmediate(() => setImmediate(() => setImmediate(resolve))));
 
@@ -164,7 +164,7 @@ describe('the link table', () => {
       expect([byB.atDialler.closedWith, byB.atListener.closedWith]).not.toContain(null);
       expect([a.table.peers.length, b.table.peers.length]).toEqual([1, 1]);
       expect(a.table.get(B)?.send({ hello: 1 })).toBe(true);
-      await until(() => expect(b.events.at(-1)).toBe('a said {"hello":1}'));
+      await vi.waitFor(() => expect(b.events.at(-1)).toBe('a said {"hello":1}'), POLL);
       for (const { events } of [a, b]) {
         const ups = events.filter((event) => event.startsWith('up')).length;
         expect(events.filter((event) => event.startsWith('down'))).toHaveLength(ups - 1);
@@ -185,11 +185,11 @@ describe('the link table', () => {
     });
     table.want(A, [AT_B]);
     table.want(B, [AT_B]);
-    await until(() => expect(table.get(B)).not.toBeNull());
+    await vi.waitFor(() => expect(table.get(B)).not.toBeNull(), POLL);
     expect(events).toEqual(['refused by b', 'up b 1']);
     expect(dials).toEqual(['10.9.9.2 b', '10.9.9.2 b']);
     links[0]?.close('the cable');
-    await until(() => expect(links).toHaveLength(2));
+    await vi.waitFor(() => expect(links).toHaveLength(2), POLL);
     expect(events.slice(2)).toEqual(['down b: the cable', 'up b 1']);
     table.unwant(B);
     links[1]?.close('gone');
@@ -210,7 +210,7 @@ describe('the link table', () => {
       });
     });
     table.want(B, [AT_B, AT_B_TOO]);
-    await until(() => expect(events).toEqual(['up b 1']));
+    await vi.waitFor(() => expect(events).toEqual(['up b 1']), POLL);
     answerLate();
     await settled();
     expect(dials).toHaveLength(2);
@@ -242,9 +242,9 @@ describe('the link table', () => {
     });
     const addresses = Array.from({ length: 16 }, (_, at) => ({ host: `10.9.9.${at}`, port: 2 }));
     for (const node of [B, C]) table.want(node, addresses);
-    await until(() => expect(waiting).toBe(32));
+    await vi.waitFor(() => expect(waiting).toBe(32), POLL);
     answer();
-    await until(() => expect(listening()[1]).toBe(listening()[0]));
+    await vi.waitFor(() => expect(listening()[1]).toBe(listening()[0]), POLL);
     expect(dials.length).toBeGreaterThanOrEqual(32);
     expect(listening()[0]).toBeGreaterThanOrEqual(34);
     expect(anys).not.toHaveBeenCalled();
@@ -260,11 +260,11 @@ describe('the link table', () => {
       Promise.resolve(err(failures[address.host === AT_B.host ? 0 : 1] ?? REFUSED)),
     );
     table.want(B, [AT_B, AT_B_TOO]);
-    await until(() => expect(dials.length).toBeGreaterThanOrEqual(2));
+    await vi.waitFor(() => expect(dials.length).toBeGreaterThanOrEqual(2), POLL);
     expect(events).toEqual([]);
     failures = [REFUSED, REFUSED];
     table.dialAllNow();
-    await until(() => expect(events).toContain('refused by b'));
+    await vi.waitFor(() => expect(events).toContain('refused by b'), POLL);
     table.stop('test');
   });
 
@@ -285,7 +285,7 @@ describe('the link table', () => {
       return Promise.resolve(err(failures.get(`${address.host}:${address.port}`) ?? REFUSED));
     });
     const rounds = (count: number) =>
-      until(() => expect(tried.length).toBeGreaterThanOrEqual(3 * count));
+      vi.waitFor(() => expect(tried.length).toBeGreaterThanOrEqual(3 * count), POLL);
     const link = pairOfLinks(B, A).atListener;
     table.accept(link);
     table.want(B, [before, now, elsewhere]);
@@ -294,7 +294,7 @@ describe('the link table', () => {
     expect(events.filter((event) => event.startsWith('refused'))).toEqual([]);
     failures = known(other, REFUSED, silent);
     table.dialAllNow();
-    await until(() => expect(events).toContain('refused by b'));
+    await vi.waitFor(() => expect(events).toContain('refused by b'), POLL);
     table.stop('test');
   });
 
@@ -305,14 +305,14 @@ describe('the link table', () => {
     );
     table.wantStatic(AT_B);
     table.wantStatic(AT_B);
-    await until(() => expect(events).toEqual(['up b 1']));
+    await vi.waitFor(() => expect(events).toEqual(['up b 1']), POLL);
     expect(table.addressesOf(B)).toEqual([AT_B]);
     table.close(B, 'again');
-    await until(() => expect(dials).toEqual(['10.9.9.2 any', '10.9.9.2 b']));
+    await vi.waitFor(() => expect(dials).toEqual(['10.9.9.2 any', '10.9.9.2 b']), POLL);
     // It is no member any more: whoever answers there next may be one.
     table.unwant(B);
     table.close(B, 'no longer trusted');
-    await until(() => expect(table.get(C)).not.toBeNull());
+    await vi.waitFor(() => expect(table.get(C)).not.toBeNull(), POLL);
     expect(dials).toEqual(['10.9.9.2 any', '10.9.9.2 b', '10.9.9.2 any']);
     table.stop('test');
   });
@@ -321,7 +321,7 @@ describe('the link table', () => {
     const self = pairOfLinks(A, A).atDialler;
     const { table, events, dials } = newTable(A, () => Promise.resolve(ok(self)));
     table.wantStatic(AT_B);
-    await until(() => expect(self.closedWith).toBe('this is the same node'));
+    await vi.waitFor(() => expect(self.closedWith).toBe('this is the same node'), POLL);
     table.dialAllNow();
     await settled();
     expect([events, dials.length]).toEqual([[], 1]);
@@ -356,8 +356,10 @@ describe('the link table', () => {
     const link = pairOfLinks(B, A).atListener;
     table.accept(link);
     link.bulk(new Uint8Array([9, 0, 0, 0, 1]));
-    await until(() =>
-      expect(events.at(-1)).toMatch(/^down b: protocol violation: an unknown stream frame kind/),
+    await vi.waitFor(
+      () =>
+        expect(events.at(-1)).toMatch(/^down b: protocol violation: an unknown stream frame kind/),
+      POLL,
     );
     expect(last()?.send({})).toBe(false);
     table.stop('test');

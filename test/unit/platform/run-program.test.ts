@@ -5,6 +5,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { runProgram } from '../../../src/platform/run-program.ts';
 import { system } from '../../../src/platform/system/this-system.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
+import { until } from '../../fixtures/until.ts';
 
 const folder = temporaryFolders();
 afterEach(() => void vi.useRealTimers());
@@ -46,7 +47,10 @@ describe('runProgram', () => {
     const pidFile = join(folder(), 'pid');
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     const ending = sh(`sleep 98 & echo $! > ${pidFile}; wait`);
-    await turnsUntil(() => existsSync(pidFile) && readFileSync(pidFile, 'utf8').endsWith('\n'));
+    await until(
+      'it has started',
+      () => existsSync(pidFile) && readFileSync(pidFile, 'utf8').endsWith('\n'),
+    );
     vi.advanceTimersByTime(60_000);
     expect((await ending).kind).toBe('timeout');
     vi.useRealTimers();
@@ -60,11 +64,12 @@ describe('runProgram', () => {
     const deaf = `sh -c 'trap "" TERM; echo $$ > ${pidFile}; while :; do sleep 1; done' & ${tidy}; wait`;
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     const ending = sh(deaf);
-    await turnsUntil(
+    await until(
+      'both have started',
       () => existsSync(lock) && existsSync(pidFile) && readFileSync(pidFile, 'utf8').endsWith('\n'),
     );
     vi.advanceTimersByTime(60_000);
-    await turnsUntil(() => !existsSync(lock));
+    await until('the lock is gone', () => !existsSync(lock));
     vi.advanceTimersByTime(10_000);
     expect((await ending).kind).toBe('timeout');
     vi.useRealTimers();
@@ -133,15 +138,6 @@ const hasEnded = (pidFile: string): boolean => {
   if (!existsSync(pidFile)) return false;
   return /\) Z /.test(readFileSync(`/proc/${readFileSync(pidFile, 'utf8').trim()}/stat`, 'utf8'));
 };
-
-/** With the clock of a test that stands still. */
-async function turnsUntil(condition: () => boolean): Promise<void> {
-  const untilMs = performance.now() + 60_000;
-  while (!condition()) {
-    if (performance.now() > untilMs) throw new Error('not within 60 s');
-    await new Promise((resolve) => setImmediate(resolve));
-  }
-}
 
 async function expectGone(pidFile: string): Promise<void> {
   expect(existsSync(pidFile)).toBe(true);

@@ -59,8 +59,7 @@ function run(workerUrl: URL, onlyHost: string | null = null, pingMs = PATIENT_MS
 
 const messageOf = (state: DiscoveryState | undefined): string =>
   state?.kind === 'failed' ? state.message : '';
-const until = async (check: () => void): Promise<void> =>
-  vi.waitFor(check, { timeout: 60_000, interval: 10 });
+const POLL = { timeout: 60_000, interval: 10 };
 
 describe('Discovery', () => {
   afterEach(async () => {
@@ -74,7 +73,7 @@ describe('Discovery', () => {
         `answer(); say({ t: 'running' }); say({ t: 'running' }); say(${JSON.stringify(hint)});`,
       ),
     );
-    await until(() => expect(hints).toHaveLength(1));
+    await vi.waitFor(() => expect(hints).toHaveLength(1), POLL);
     expect(hints[0]).toEqual({
       host: '10.0.0.2',
       port: 47_470,
@@ -91,7 +90,7 @@ describe('Discovery', () => {
       threadOf(`answer(); console.log(JSON.stringify(workerData));`),
       '0.0.0.0',
     );
-    await until(() => expect(logged.join('')).toContain('onlyHost'));
+    await vi.waitFor(() => expect(logged.join('')).toContain('onlyHost'), POLL);
     expect(logged.join('').replaceAll('\\', '')).toContain(
       `{"nodeId":"${OWN}","name":"desk","port":47470,"productVersion":"0.1.0","onlyHost":null}`,
     );
@@ -101,8 +100,9 @@ describe('Discovery', () => {
     const { logged } = run(
       threadOf(`answer(); console.log('name conflict'); console.error('to stderr');`),
     );
-    await until(() =>
-      expect(logged.join(' ')).toMatch(/name conflict.*to stderr|to stderr.*name conflict/s),
+    await vi.waitFor(
+      () => expect(logged.join(' ')).toMatch(/name conflict.*to stderr|to stderr.*name conflict/s),
+      POLL,
     );
   });
 
@@ -129,8 +129,9 @@ describe('Discovery', () => {
     'Discovery says so when the thread %s, and starts it again',
     async (_what, code, reason, pingMs) => {
       const { states } = run(threadOf(code), null, pingMs);
-      await until(() =>
-        expect(states.map(messageOf)).toContainEqual(expect.stringMatching(reason)),
+      await vi.waitFor(
+        () => expect(states.map(messageOf)).toContainEqual(expect.stringMatching(reason)),
+        POLL,
       );
     },
   );
@@ -143,22 +144,23 @@ describe('Discovery', () => {
         if (fs.existsSync(${marker})) say({ t: 'running' });
         else { fs.writeFileSync(${marker}, ''); throw new Error('once'); }`),
     );
-    await until(() =>
-      expect(states.map((state) => state.kind)).toEqual(['starting', 'failed', 'running']),
+    await vi.waitFor(
+      () => expect(states.map((state) => state.kind)).toEqual(['starting', 'failed', 'running']),
+      POLL,
     );
     rmSync(folder, { recursive: true });
   });
 
   it('Discovery reports a missing thread file as a state', async () => {
     const { states } = run(new URL('file:///nowhere/mdns-worker.js'));
-    await until(() => expect(messageOf(states.at(-1))).toContain('nowhere'));
+    await vi.waitFor(() => expect(messageOf(states.at(-1))).toContain('nowhere'), POLL);
   });
 
   it('Discovery keeps a failure that the thread reports, without restarting it', async () => {
     const { states } = run(
       threadOf(`answer(); say({ t: 'failed', message: 'eth0: port 5353 is held' });`),
     );
-    await until(() => expect(messageOf(states.at(-1))).toBe('eth0: port 5353 is held'));
+    await vi.waitFor(() => expect(messageOf(states.at(-1))).toBe('eth0: port 5353 is held'), POLL);
     expect(states).toHaveLength(2);
   });
 });

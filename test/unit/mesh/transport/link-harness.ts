@@ -92,21 +92,6 @@ export function trustEachOther(a: TestPeer, b: TestPeer): void {
   b.trust.set(a.identity.nodeId, 'trusted');
 }
 
-/** Waits for a condition, with a deadline: never for a time. */
-export async function until<T>(
-  what: string,
-  check: () => T | undefined | null | false,
-  timeoutMs = 30_000,
-): Promise<T> {
-  const endMs = performance.now() + timeoutMs;
-  for (;;) {
-    const value = check();
-    if (value !== undefined && value !== null && value !== false) return value;
-    if (performance.now() > endMs) throw new Error(`not within ${timeoutMs} ms: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}
-
 /** A plain TLS client, for saying what no node would say. */
 export async function connectTls(
   port: number,

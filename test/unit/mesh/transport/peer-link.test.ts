@@ -10,14 +10,8 @@ import { STREAM_WINDOW_BYTES, StreamMux } from '../../../../src/protocol/stream-
 import { drawBytes } from '../../../fixtures/seed.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { makeTestIdentity, type TestIdentity } from '../../../fixtures/test-certificate.ts';
-import {
-  Cleanup,
-  OTHER_MESH,
-  startPeer,
-  type TestPeer,
-  trustEachOther,
-  until,
-} from './link-harness.ts';
+import { Cleanup, OTHER_MESH, startPeer, type TestPeer, trustEachOther } from './link-harness.ts';
+import { until } from '../../../fixtures/until.ts';
 
 let ids: readonly [TestIdentity, TestIdentity, TestIdentity];
 const cleanup = new Cleanup();
@@ -224,7 +218,8 @@ describe('a link', () => {
     const here = record(ours);
     proxy.freeze();
     const text = JSON.stringify('x'.repeat(500_000));
-    await until('the bound', () => !ours.sendControl(text));
+    // Each look sends more, so the looks must follow each other closely.
+    await expect.poll(() => ours.sendControl(text), { timeout: 30_000, interval: 5 }).toBe(false);
     await until('onClose', () => here.closed.length > 0);
     expect(here.closed).toEqual(['the peer reads control messages too slowly']);
   });

@@ -14,10 +14,10 @@ import {
   startPeer,
   type TestPeer,
   trustEachOther,
-  until,
   UPGRADE_HEADERS,
   upgradeText,
 } from './link-harness.ts';
+import { until } from '../../../fixtures/until.ts';
 
 const LINK_ID = 'a'.repeat(26);
 const hello = (fields: object = {}): string =>

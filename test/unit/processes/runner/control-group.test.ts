@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { groupFolder, outsideJobs, ownGroup } from '../../../../src/processes/control-groups.ts';
-import { groupOf, isAlive, makeDaemon, makeRig, newJob, type Rig, run, until } from './rig.ts';
+import { GONE_MS, groupOf, isAlive, makeDaemon, makeRig, newJob, type Rig, run } from './rig.ts';
 import { isLacking } from '../../../fixtures/needs.ts';
 import { thorough } from '../../../fixtures/soak.ts';
+import { until } from '../../../fixtures/until.ts';
 
-const GONE_MS = 30_000;
 const trialHome = mkdtempSync(path.join(tmpdir(), 'mw-group-'));
 const trial = groupOf(trialHome);
 if ('folder' in trial) rmdirSync(trial.folder);
@@ -80,7 +80,7 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
       code: 0,
     });
     expect([await pidIn(one.file), await pidIn(two.file)].filter(isAlive)).toEqual([]);
-    await until('its groups are gone', () => groups(rig.home).length === 0);
+    await until('its groups are gone', () => groups(rig.home).length === 0, GONE_MS);
   });
 
   it.runIf(thorough)(
@@ -96,7 +96,7 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
       job.cancel();
       expect((await job.result).outcome.kind).toBe('cancelled');
       expect(isAlive(pid)).toBe(false);
-      await until('its group is gone', () => groups(rig.home).length === 0);
+      await until('its group is gone', () => groups(rig.home).length === 0, GONE_MS);
     },
   );
 
@@ -109,11 +109,11 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
       process.kill(daemon.runnerPid, 'SIGSTOP');
       await daemon.kill();
       process.kill(daemon.runnerPid, 'SIGKILL');
-      await until('the runner is gone', () => !isAlive(daemon.runnerPid));
+      await until('the runner is gone', () => !isAlive(daemon.runnerPid), GONE_MS);
       expect(isAlive(pid)).toBe(true);
       const next = await makeRig(daemon.home);
       await until('it is gone', () => !isAlive(pid), GONE_MS);
-      await until('its group is gone', () => groups(next.home).length === 0);
+      await until('its group is gone', () => groups(next.home).length === 0, GONE_MS);
       await next.close();
     },
   );
@@ -173,7 +173,7 @@ describe.skipIf('why' in trial)('a command in a control group', () => {
         });
         expect(stdout).toContain(`/${each.job}.1\n`);
       }
-      await until('all groups are gone', () => groups(rig.home).length === 0);
+      await until('all groups are gone', () => groups(rig.home).length === 0, GONE_MS);
       const runner = readFileSync(`/proc/${rig.runner.pid}/cgroup`, 'utf8');
       expect(runner).toBe(readFileSync('/proc/self/cgroup', 'utf8'));
     },
@@ -184,7 +184,7 @@ describe.skipIf('why' in trial)('a command in a control group', () => {
   it('a command in a control group leaves no group where nothing could be started', async () => {
     const result = await run(rig.runner, ['/no/such/program']).result;
     expect(result.outcome).toEqual({ kind: 'exited', code: 127 });
-    await until('all groups are gone', () => groups(rig.home).length === 0);
+    await until('all groups are gone', () => groups(rig.home).length === 0, GONE_MS);
   });
 
   it('a command in a control group leaves the runner nothing to keep when it ends', async () => {

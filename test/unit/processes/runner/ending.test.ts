@@ -17,6 +17,7 @@ import { startRunner } from '../../../../src/processes/runner-start.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import {
   alive,
+  GONE_MS,
   isAlive,
   makeDaemon,
   makeRig,
@@ -24,15 +25,9 @@ import {
   type Rig,
   run,
   type Run,
-  until,
 } from './rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';
-
-/**
- * A tree is gone within 7 s: TERM, 5 s, KILL. Here on a machine that is busy with other tests, and
- * may stand still.
- */
-const GONE_MS = 30_000;
+import { until } from '../../../fixtures/until.ts';
 
 const START = { logPath: '/dev/null', log: silentLogger, logBytesMax: 1024 * 1024 };
 
@@ -277,7 +272,11 @@ describe('the runner', () => {
       process.kill(daemon.runnerPid, 'SIGSTOP');
       process.kill(daemon.pid, 'SIGKILL');
       process.kill(daemon.runnerPid, 'SIGKILL');
-      await until('both are gone', () => !isAlive(daemon.pid) && !isAlive(daemon.runnerPid));
+      await until(
+        'both are gone',
+        () => !isAlive(daemon.pid) && !isAlive(daemon.runnerPid),
+        GONE_MS,
+      );
       const next = await makeRig(daemon.home);
       await until('the tree is gone', () => alive(daemon.job).length === 0, GONE_MS);
       await next.close();
@@ -420,6 +419,6 @@ it.runIf(thorough)(
       outcome: { kind: 'exited', code: 0 },
       stdout: 'well\n',
     });
-    await until('all are gone', () => alive(job).length === 0);
+    await until('all are gone', () => alive(job).length === 0, GONE_MS);
   },
 );

@@ -12,9 +12,10 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
-import { BASE_ENV, makePlainRig, makeRig, type Rig, run, type RunOptions, until } from './rig.ts';
+import { BASE_ENV, makePlainRig, makeRig, type Rig, run, type RunOptions } from './rig.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { sized, thorough } from '../../../fixtures/soak.ts';
+import { until } from '../../../fixtures/until.ts';
 
 let rig: Rig;
 let folder: string;

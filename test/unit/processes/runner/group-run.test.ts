@@ -14,8 +14,8 @@ import {
   type Rig,
   run,
   type RunOptions,
-  until,
 } from './rig.ts';
+import { until } from '../../../fixtures/until.ts';
 
 type Item = string | readonly string[];
 const commandOf = (item: Item): Command =>

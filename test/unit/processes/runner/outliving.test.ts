@@ -10,8 +10,9 @@ import type {
   RunnerClient,
 } from '../../../../src/processes/runner-client.ts';
 import type { RunResult } from '../../../../src/protocol/jobs.ts';
-import { alive, isAlive, makeDaemon, makeRig, newJob, read, run, until } from './rig.ts';
+import { alive, GONE_MS, isAlive, makeDaemon, makeRig, newJob, read, run } from './rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';
+import { until } from '../../../fixtures/until.ts';
 
 const first = (job: KeptAttempt['job']) => ({ job, attempt: 1 });
 const adopted = (runner: RunnerClient, name: KeptAttempt): Promise<RunResult> =>
@@ -104,13 +105,13 @@ describe('a runner that outlives its daemon', () => {
       expect(kept(one.runner)).toMatchObject({ kind: 'running', isBackground: true });
       one.runner.release();
       writeFileSync(go, '');
-      await until('the command has ended', () => alive(daemon.job).length === 0);
+      await until('the command has ended', () => alive(daemon.job).length === 0, GONE_MS);
       // On a slow machine this is another already, which has the result from the first one's
       // journal.
       const second = await one.start();
       expect((await adopted(second, kept(second))).outcome).toEqual({ kind: 'exited', code: 7 });
       second.release();
-      await until('the runner has ended', () => !isAlive(second.pid));
+      await until('the runner has ended', () => !isAlive(second.pid), GONE_MS);
       const rig = await makeRig(daemon.home);
       const next = rig.runner;
       expect(next.pid).not.toBe(second.pid);
@@ -178,7 +179,7 @@ describe('a runner that outlives its daemon', () => {
       process.kill(daemon.runnerPid, 'SIGSTOP');
       await daemon.kill();
       process.kill(daemon.runnerPid, 'SIGKILL');
-      await until('it is gone', () => !isAlive(daemon.runnerPid));
+      await until('it is gone', () => !isAlive(daemon.runnerPid), GONE_MS);
       const rig = await makeRig(daemon.home);
       const attempt = kept(rig.runner);
       const result = attempt.kind === 'ended' ? attempt.result : await adopted(rig.runner, attempt);
@@ -217,11 +218,11 @@ describe('a runner that outlives its daemon', () => {
       });
       const rig = await makeRig(daemon.home);
       expect(rig.runner.pid).not.toBe(daemon.runnerPid);
-      await until('nothing is left to stop', () => stopping.exitCode !== null);
+      await until('nothing is left to stop', () => stopping.exitCode !== null, GONE_MS);
       const attempt = kept(rig.runner);
       const result = attempt.kind === 'ended' ? attempt.result : await adopted(rig.runner, attempt);
       expect(result.outcome.kind).toBe('unknown');
-      await until('the tree is gone', () => alive(daemon.job).length === 0);
+      await until('the tree is gone', () => alive(daemon.job).length === 0, GONE_MS);
       expect(readFileSync(path.join(daemon.home, 'runner.lock'), 'utf8')).toMatch(
         new RegExp(`^${rig.runner.pid} `),
       );

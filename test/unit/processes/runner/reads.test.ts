@@ -15,9 +15,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { OutputLog, removeOutputLog } from '../../../../src/processes/runner/output-log.ts';
 import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
-import { alive, makeRig, newJob, read, type Reading, type Rig, run, until } from './rig.ts';
+import { alive, makeRig, newJob, read, type Reading, type Rig, run } from './rig.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { thorough } from '../../../fixtures/soak.ts';
+import { until } from '../../../fixtures/until.ts';
 
 const MIB = 1024 * 1024;
 

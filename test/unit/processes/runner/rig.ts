@@ -20,6 +20,7 @@ import type { RunResult } from '../../../../src/protocol/jobs.ts';
 import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
 import { PLAIN_RUN } from '../../../fixtures/plain-spec.ts';
 import { folderOfRun } from '../../../fixtures/run-folder.ts';
+import { until } from '../../../fixtures/until.ts';
 
 /** A real runner, bundled from source, in a MESHWORK_HOME of its own. */
 export interface Rig {
@@ -365,18 +366,11 @@ export function groupOf(home: string): { readonly folder: string } | { readonly 
   }
 }
 
-/** Waits for a condition; never a fixed time. */
-export async function until(
-  what: string,
-  condition: () => boolean,
-  withinMs = 30_000,
-): Promise<void> {
-  const deadline = performance.now() + withinMs;
-  while (!condition()) {
-    if (performance.now() > deadline) throw new Error(`not within ${withinMs} ms: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-}
+/**
+ * A tree is gone within 7 s: TERM, 5 s, KILL. Here on a machine that is busy with other tests, and
+ * may stand still. Less than the 60 s after which a runner without a daemon ends it anyway.
+ */
+export const GONE_MS = 30_000;
 
 export const isAlive = (pid: number): boolean => {
   try {

@@ -5,9 +5,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { ifThere } from '../../../../src/platform/if-there.ts';
 import { startRunner } from '../../../../src/processes/runner-start.ts';
-import { alive, BASE_ENV, makeRig, type Rig, run, until } from './rig.ts';
+import { alive, BASE_ENV, makeRig, type Rig, run } from './rig.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { thorough } from '../../../fixtures/soak.ts';
+import { until } from '../../../fixtures/until.ts';
 
 let rig: Rig;
 beforeAll(async () => {

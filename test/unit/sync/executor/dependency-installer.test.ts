@@ -24,7 +24,8 @@ import type { SiblingTree } from '../../../../src/sync/thread/executor-interface
 import type { PrepareStep } from '../../../../src/protocol/sync/tree-session.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { alive, BASE_ENV, makeRig, type Rig, until } from '../../processes/runner/rig.ts';
+import { alive, BASE_ENV, makeRig, type Rig } from '../../processes/runner/rig.ts';
+import { until } from '../../../fixtures/until.ts';
 
 const folder = temporaryFolders();
 
