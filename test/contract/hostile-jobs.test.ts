@@ -15,9 +15,12 @@ import {
   type Message,
 } from '../fixtures/hostile-peer.ts';
 import { ended, jobRecord } from '../fixtures/job-record.ts';
-import { processesWith, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
+import { jobSpec, runJob, submit } from '../fixtures/job-rig.ts';
+import { daemonPid } from '../fixtures/node-probes.ts';
+import { processesNamed, type TestNode } from '../fixtures/nodes.ts';
 import { makeTestIdentity } from '../fixtures/test-certificate.ts';
 import { sized } from '../fixtures/soak.ts';
+import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
 const MIB = 1024 * 1024;
 const GROWTH_BYTES_MAX = 64 * MIB;
@@ -37,8 +40,10 @@ async function answered(
   id: number,
   timeoutMs = WAIT_MS_MAX,
 ): Promise<Record<string, unknown>> {
-  const found = await until(`question ${id} is answered`, timeoutMs, () =>
-    link.messages.find(({ t, id: of }) => t === 'query.answer' && of === id),
+  const found = await until(
+    `question ${id} is answered`,
+    () => link.messages.find(({ t, id: of }) => t === 'query.answer' && of === id),
+    timeoutMs,
   );
   return found['answer'] as Record<string, unknown>;
 }
@@ -57,27 +62,22 @@ let gates = 0;
  */
 async function innocent([from, on] = [friend, 'target']) {
   gates += 1;
-  const gate = join(hostile.set.folder, `gate-${gates}`);
-  let id = '';
-  const job = await from.submit(`echo 1; until [ -e ${gate} ]; do sleep 0.05; done; echo 2`, {
-    on,
-    onEvent: (event) => {
-      if (event.kind === 'accepted') id = event.job;
-    },
-  });
-  // Of a test that fails, nobody looks at it.
-  job.ended.catch(() => undefined);
-  await until('it runs', WAIT_MS_MAX, () => job.out() !== '');
+  const gate = join(hostile.root, `gate-${gates}`);
+  const job = await submit(
+    from,
+    jobSpec(`echo 1; until [ -e ${gate} ]; do sleep 0.05; done; echo 2`, on),
+  );
+  await until('it runs', () => job.out() !== '', WAIT_MS_MAX);
   const end = () => {
     writeFileSync(gate, '');
     return job.ended;
   };
-  return { id, end };
+  return { id: await job.id, end };
 }
 
 async function unharmed(): Promise<void> {
   expect((await target.status()).daemon_pid).toBe(target.pid);
-  expect((await friend.run('echo well', { on: 'target' })).out).toBe('well\n');
+  expect((await runJob(friend, jobSpec('echo well', 'target'))).out).toBe('well\n');
 }
 
 describe("another node's attempt", () => {
@@ -121,8 +121,10 @@ describe("another node's attempt", () => {
       roles: ['run'],
     }).statement;
     (await open()).send({ t: 'trust.statements', mesh: hostile.mesh, statements: [grant] });
-    const link = await until('the grant counts', WAIT_MS_MAX, () =>
-      hostile.dial(made).catch(() => undefined),
+    const link = await until(
+      'the grant counts',
+      () => hostile.dial(made).catch(() => undefined),
+      WAIT_MS_MAX,
     );
     const read = {
       attempt: 1,
@@ -179,7 +181,7 @@ describe('its own attempts', () => {
     });
     expect(link.closed).toBe(null);
     link.send({ t: 'job.cancel', job, attempt: 1 });
-    await until('its tree is gone', WAIT_MS_MAX, () => processesWith(mark).length === 0);
+    await until('its tree is gone', () => processesNamed(mark).length === 0, WAIT_MS_MAX);
     link.send({ t: 'job.ack', job, attempt: 1 });
     link.end();
     await unharmed();
@@ -195,23 +197,28 @@ describe('its own attempts', () => {
       const job = newJob();
       const from = link.messages.length;
       link.send(reserve(job, command, { parent: jobs.at(-1) ?? null }));
-      const answer = await until('an answer', WAIT_MS_MAX, () =>
-        link.messages
-          .slice(from)
-          .find(({ t, job: of }) => of === job && /reserved|refused/.test(t)),
+      const answer = await until(
+        'an answer',
+        () =>
+          link.messages
+            .slice(from)
+            .find(({ t, job: of }) => of === job && /reserved|refused/.test(t)),
+        WAIT_MS_MAX,
       );
       if (answer.t === 'job.refused') refused = answer;
       else {
         const streams = { stdin: null, stdout: 2001 + 4 * index, stderr: 2003 + 4 * index };
         link.send(start(job, answer['lease'], command, { streams }));
-        await until('it is started', WAIT_MS_MAX, () =>
-          link.messages.some(({ t, job: of }) => t === 'job.started' && of === job),
+        await until(
+          'it is started',
+          () => link.messages.some(({ t, job: of }) => t === 'job.started' && of === job),
+          WAIT_MS_MAX,
         );
         jobs.push(job);
       }
     }
     for (const job of jobs) link.send({ t: 'job.cancel', job, attempt: 1 });
-    await until('all are gone', WAIT_MS_MAX, () => processesWith(mark).length === 0);
+    await until('all are gone', () => processesNamed(mark).length === 0, WAIT_MS_MAX);
     expect(refused).toMatchObject({ full: true });
     expect(jobs.length).toBeLessThan(20);
     link.end();
@@ -292,10 +299,12 @@ async function waitedHere(
   job: string,
   waitMs: number,
 ): Promise<{ record: JobRecord; tookMs: number }> {
-  const api = await target.api();
-  const startedMs = performance.now();
-  const record = await api.call('wait', { job, wait_ms: waitMs });
-  return { record, tookMs: performance.now() - startedMs };
+  // Only the wait is timed: a busy daemon may be slow to take the connection.
+  return target.ask(async (api) => {
+    const startedMs = performance.now();
+    const record = await api.call('wait', { job, wait_ms: waitMs });
+    return { record, tookMs: performance.now() - startedMs };
+  });
 }
 
 describe('answers', () => {
@@ -319,13 +328,13 @@ describe('answers', () => {
       if (!isLying) return;
       const answer = { kind: 'records', records: [forged()], more: 0, dropped_ms: null };
       link.send({ t: 'query.answer', id, answer });
-      friend.signal('SIGCONT');
+      process.kill(daemonPid(friend), 'SIGCONT');
     });
     try {
       // A lie that comes a tenth of a second after the truth is heard by nobody: it comes first.
-      friend.signal('SIGSTOP');
-      const cancelled = await target.cli('cancel', job.id);
-      expect([cancelled.code, cancelled.stderr]).toEqual([
+      process.kill(daemonPid(friend), 'SIGSTOP');
+      const cancelled = await target.run(['cancel', job.id]);
+      expect([cancelled.code, cancelled.stderr.toString()]).toEqual([
         125,
         expect.stringMatching(/each say that job/) as string,
       ]);
@@ -335,20 +344,19 @@ describe('answers', () => {
         ['wait', job.id.slice(0, 25)],
         ['logs', job.id],
       ]) {
-        const { stdout, stderr } = await target.cli(...words);
-        expect(stdout + stderr, words.join(' ')).not.toMatch(
+        const { stdout, stderr } = await target.run(words);
+        expect(`${stdout}${stderr}`, words.join(' ')).not.toMatch(
           // oxlint-disable-next-line no-control-regex -- these are what is looked for
           /[\u0000-\u0009\u000B-\u001F\u007F-\u009F\u202E]/,
         );
       }
     } finally {
       isLying = false;
-      friend.signal('SIGCONT');
+      process.kill(daemonPid(friend), 'SIGCONT');
     }
     expect((await job.end()).out).toBe('1\n2\n');
     const asked = link.messages.length;
-    const api = await target.api();
-    const listed = api.call('jobs', { all: false });
+    const listed = target.call('jobs', { all: false });
     const question = await link.next('query.ask', asked);
     const answer = { kind: 'records', records: [], more: 0, dropped_ms: 1e300 };
     link.send({ t: 'query.answer', id: question['id'], answer });
@@ -372,14 +380,9 @@ const namesIn = (folder: string): string[] => unlessGone(() => readdirSync(folde
 
 describe('the disk', () => {
   it("what others must not see on the disk is the owner's alone, and no file has a name from outside", async () => {
-    const ran = await target.cli(
-      'run',
-      '--local',
-      '--background',
-      '--env',
-      'SECRET=hush',
-      '--',
-      'echo hello; sleep 3',
+    const ran = await target.run(
+      ['run', '--local', '--background', '--env', 'SECRET=hush', '--', 'echo hello; sleep 3'],
+      { cwd: '/' },
     );
     expect(ran.code).toBe(0);
     const visit = (folder: string): void => {

@@ -1,29 +1,32 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { signGrant, signRevoke, type Identity } from '../../src/mesh/identity/signatures.ts';
 import type { MeshId } from '../../src/util/ids.ts';
 import { recordText } from '../../src/mesh/rules/membership/record.ts';
 import type { MemberRecord, RecordItem } from '../../src/protocol/membership.ts';
-import { decodeToken } from '../../src/protocol/pairing.ts';
 import { STREAM_CREDIT_BYTES_MAX } from '../../src/protocol/stream-mux.ts';
 import { HostileMesh, leaseFor } from '../fixtures/hostile-mesh.ts';
 import {
   frame,
   type HostileLink,
   identityOf,
+  type Message,
   newJob,
   pairRaw,
   reserve,
   start,
   staysSmall,
-  type Message,
+  tokenOf,
 } from '../fixtures/hostile-peer.ts';
-import { processesWith, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
-import { CLI } from '../fixtures/nodes.ts';
+import { jobSpec, runJob, submit } from '../fixtures/job-rig.ts';
+import { logOf, rowOf } from '../fixtures/node-probes.ts';
+import { CLI, processesNamed, type TestNode } from '../fixtures/nodes.ts';
+import { folderOfRun } from '../fixtures/run-folder.ts';
 import { makeTestIdentity } from '../fixtures/test-certificate.ts';
 import { PLAIN_ATTEMPT } from '../fixtures/plain-spec.ts';
 import { sized } from '../fixtures/soak.ts';
+import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
 const MIB = 1024 * 1024;
 const GROWTH_BYTES_MAX = 20 * MIB;
@@ -43,7 +46,8 @@ const ANSWERS_MIN = 3;
 const FLOODS_MAX = 5;
 
 const hostile = new HostileMesh();
-const { set } = hostile;
+/** Not in the folder of the mesh: titles name it before that is there. */
+const markers = folderOfRun('markers-');
 let target: TestNode;
 let friend: TestNode;
 let mesh = '' as MeshId;
@@ -56,16 +60,19 @@ beforeAll(async () => {
   own = await identityOf(hostile.home);
   const link = await open();
   link.send({ t: 'member.digest', reply: true, entries: [] });
-  const records = await until('the records are pushed', WAIT_MS_MAX, () =>
-    link.messages
-      .filter(({ t }) => t === 'member.records')
-      .flatMap(({ items }) => items as RecordItem[])
-      .find(({ record }) => record.id === own.nodeId),
+  const records = await until(
+    'the records are pushed',
+    () =>
+      link.messages
+        .filter(({ t }) => t === 'member.records')
+        .flatMap(({ items }) => items as RecordItem[])
+        .find(({ record }) => record.id === own.nodeId),
+    WAIT_MS_MAX,
   );
   ownRecord = records;
 });
 
-const marker = (name: string): string => join(set.folder, `ran-${name}`);
+const marker = (name: string): string => join(markers, `ran-${name}`);
 const line = (text: string) => ({ kind: 'line', line: text });
 const signed = (record: MemberRecord): RecordItem => ({
   record,
@@ -78,13 +85,17 @@ const signed = (record: MemberRecord): RecordItem => ({
 async function unharmed(): Promise<void> {
   expect((await target.status()).daemon_pid).toBe(target.pid);
   // On a machine that is busy with an attack, it may be held suspect for a moment.
-  await until('its friend is there', WAIT_MS_MAX, async () => {
-    const rows = await Promise.all([target.row(friend), friend.row(target)]);
-    return (
-      rows[0]?.name === 'friend' && rows.every((row) => row?.state === 'alive' && row.reachable)
-    );
-  });
-  expect((await friend.run('echo well', { on: 'target' })).out).toBe('well\n');
+  await until(
+    'its friend is there',
+    async () => {
+      const rows = await Promise.all([rowOf(target, friend), rowOf(friend, target)]);
+      return (
+        rows[0]?.name === 'friend' && rows.every((row) => row?.state === 'alive' && row.reachable)
+      );
+    },
+    WAIT_MS_MAX,
+  );
+  expect((await runJob(friend, jobSpec('echo well', 'target'))).out).toBe('well\n');
 }
 
 /** A job outlives its link for a grace time; its origin can end it before, over another one. */
@@ -167,8 +178,10 @@ describe('jobs', () => {
     const counting = line(`echo x >> ${marker('twice')}`);
     const granted = await leaseFor(link, twice, counting);
     for (let i = 0; i < 3; i++) link.send(start(twice, granted['lease'], counting));
-    await until('it has ended', WAIT_MS_MAX, () =>
-      link.messages.some(({ t, job }) => t === 'job.ended' && job === twice),
+    await until(
+      'it has ended',
+      () => link.messages.some(({ t, job }) => t === 'job.ended' && job === twice),
+      WAIT_MS_MAX,
     );
     link.send(start(twice, granted['lease'], counting));
     link.send(reserve(twice, counting));
@@ -177,8 +190,10 @@ describe('jobs', () => {
 
     const innocent = await leaseFor(link, other, line('true'));
     link.send(start(other, innocent['lease'], line(`touch ${marker('other')}`)));
-    await until('it is not started', WAIT_MS_MAX, () =>
-      link.messages.some(({ t, job }) => t === 'job.not_started' && job === other),
+    await until(
+      'it is not started',
+      () => link.messages.some(({ t, job }) => t === 'job.not_started' && job === other),
+      WAIT_MS_MAX,
     );
 
     const where = line(`pwd > ${marker('cwd')}`);
@@ -186,14 +201,18 @@ describe('jobs', () => {
     link.send(
       start(clash, lease['lease'], where, { streams: { stdin: null, stdout: 7, stderr: 7 } }),
     );
-    await until('it is not started', WAIT_MS_MAX, () =>
-      link.messages.some(({ t, job }) => t === 'job.not_started' && job === clash),
+    await until(
+      'it is not started',
+      () => link.messages.some(({ t, job }) => t === 'job.not_started' && job === clash),
+      WAIT_MS_MAX,
     );
     const moved = newJob();
     const second = await leaseFor(link, moved, where);
     link.send(start(moved, second['lease'], where, { cwd: '/etc' }));
-    await until('it has ended', WAIT_MS_MAX, () =>
-      link.messages.some(({ t, job }) => t === 'job.ended' && job === moved),
+    await until(
+      'it has ended',
+      () => link.messages.some(({ t, job }) => t === 'job.ended' && job === moved),
+      WAIT_MS_MAX,
     );
     expect(readFileSync(marker('cwd'), 'utf8')).toBe('/tmp\n');
     for (const name of ['nolease', 'other']) expect(existsSync(marker(name))).toBe(false);
@@ -215,15 +234,20 @@ describe('jobs', () => {
       const command = { kind: 'argv', argv };
       const from = link.messages.length;
       link.send(reserve(job, command));
-      const answer = await until('an answer', WAIT_MS_MAX, () =>
-        link.messages
-          .slice(from)
-          .find(({ t, job: of }) => of === job && /reserved|refused/.test(t)),
+      const answer = await until(
+        'an answer',
+        () =>
+          link.messages
+            .slice(from)
+            .find(({ t, job: of }) => of === job && /reserved|refused/.test(t)),
+        WAIT_MS_MAX,
       );
       if (answer.t === 'job.refused') continue;
       link.send(start(job, answer['lease'], command));
-      await until('it has ended', WAIT_MS_MAX, () =>
-        link.messages.some(({ t, job: of }) => of === job && /ended|not_started/.test(t)),
+      await until(
+        'it has ended',
+        () => link.messages.some(({ t, job: of }) => of === job && /ended|not_started/.test(t)),
+        WAIT_MS_MAX,
       );
     }
     for (const name of ['proxy', 'semicolon', 'dollar', 'argument', 'dashes'])
@@ -233,15 +257,9 @@ describe('jobs', () => {
 
   it("cancel, release, or news of somebody else's job changes nothing of it", async () => {
     const link = await open();
-    let id = '';
     const script = 'for i in 1 2 3 4 5 6; do echo $i; sleep 0.2; done; exit 7';
-    const job = await target.submit(script, {
-      on: 'friend',
-      onEvent: (event) => {
-        if (event.kind === 'accepted') id = event.job;
-      },
-    });
-    await until('it runs', WAIT_MS_MAX, () => job.out().includes('1'));
+    const job = await submit(target, jobSpec(script, 'friend'));
+    await until('it runs', () => job.out().includes('1'), WAIT_MS_MAX);
     const load = {
       cpu_percent: 0,
       memory_percent: 0,
@@ -253,7 +271,7 @@ describe('jobs', () => {
       slots_free: 9,
       overloaded: false,
     };
-    const key = { job: id, attempt: 1 };
+    const key = { job: await job.id, attempt: 1 };
     link.send({ t: 'job.started', ...key });
     link.send({ t: 'job.not_started', ...key, reason: { code: 'other', text: 'x' } });
     link.send({
@@ -292,13 +310,9 @@ describe('jobs', () => {
     });
 
     // At the executor: another origin's attempt.
-    const there = await friend.submit(script, {
-      on: 'target',
-      onEvent: (event) => {
-        if (event.kind === 'accepted') id = event.job;
-      },
-    });
-    await until('it runs', WAIT_MS_MAX, () => there.out().includes('1'));
+    const there = await submit(friend, jobSpec(script, 'target'));
+    await until('it runs', () => there.out().includes('1'), WAIT_MS_MAX);
+    const id = await there.id;
     link.send({ t: 'job.cancel', job: id, attempt: 1 });
     link.send({ t: 'job.release', job: id, attempt: 1, lease: 'a'.repeat(26) });
     link.send(start(id, 'a'.repeat(26), line('true')));
@@ -326,7 +340,7 @@ describe('jobs', () => {
       greedy.bulk.send(data);
     await greedy.gone();
     await endedOverNewLink(job);
-    await until('its tree is gone', WAIT_MS_MAX, () => processesWith(mark).length === 0);
+    await until('its tree is gone', () => processesNamed(mark).length === 0, WAIT_MS_MAX);
 
     await staysSmall(target, GROWTH_BYTES_MAX, async () => {
       const deaf = await open();
@@ -343,8 +357,8 @@ describe('jobs', () => {
       await endedOverNewLink(endless);
       await until(
         'its tree is gone',
+        () => processesNamed(`yes ${mark}`).length === 0,
         WAIT_MS_MAX,
-        () => processesWith(`yes\0${mark}`).length === 0,
       );
     });
     await unharmed();
@@ -360,15 +374,15 @@ describe('jobs', () => {
         if (i % 1000 === 999) await link.settled();
       }
     };
-    const linesBefore = target.log.split('\n').length;
+    const linesBefore = logOf(target).split('\n').length;
     await staysSmall(target, GROWTH_BYTES_MAX, () => flood(FLOOD));
     expect(link.closed).toBe(null);
-    expect(target.log.split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
+    expect(logOf(target).split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
     link.end();
     await until(
       'its slots are free again',
+      async () => (await runJob(friend, jobSpec('true', 'target'))).success,
       WAIT_MS_MAX,
-      async () => (await friend.run('true', { on: 'target' })).success,
     );
     expect(existsSync(marker('flood'))).toBe(false);
     await unharmed();
@@ -397,10 +411,14 @@ describe('a hostile executor', () => {
     const fresh = signed({ ...record, incarnation: 2 ** 42 + seq, version: 1 });
     link.send({ t: 'member.records', items: [fresh] });
     link.send({ t: 'member.heartbeat', incarnation: 2 ** 42 + seq, version: 1, seq, load: idle });
-    await until('it is there for the target', WAIT_MS_MAX, async () => {
-      const row = (await target.status()).nodes.find(({ id }) => id === own.nodeId);
-      return row?.state === 'alive' && row.reachable;
-    });
+    await until(
+      'it is there for the target',
+      async () => {
+        const row = (await target.status()).nodes.find(({ id }) => id === own.nodeId);
+        return row?.state === 'alive' && row.reachable;
+      },
+      WAIT_MS_MAX,
+    );
     return link;
   }
   const keyOf = ({ job, attempt }: Message) => ({ job, attempt });
@@ -419,18 +437,20 @@ describe('a hostile executor', () => {
     link.answer('job.reserve', (asked) =>
       link.send({ t: 'job.refused', ...keyOf(asked), ...terms }),
     );
-    const { code, stderr, stdout } = await target.cli('run', '--on', 'hostile', '--', 'true');
-    expect([code, stdout]).toEqual([125, '']);
+    const { code, stderr, stdout } = await target.run(['run', '--on', 'hostile', '--', 'true'], {
+      cwd: '/',
+    });
+    expect([code, stdout.toString()]).toEqual([125, '']);
     // oxlint-disable-next-line no-control-regex -- these are what is looked for
-    expect(stderr).not.toMatch(/[\u0000-\u0009\u000B-\u001F\u007F-\u009F\u202E]/);
-    expect(stderr).toContain('fine');
+    expect(stderr.toString()).not.toMatch(/[\u0000-\u0009\u000B-\u001F\u007F-\u009F\u202E]/);
+    expect(stderr.toString()).toContain('fine');
     await unharmed();
   });
 
   it('a job ends with an unknown outcome if its executor sends more than it may, or ends in nonsense', async () => {
     const link = await offer();
     grantAll(link);
-    const job = await target.submit('true', { on: 'hostile' });
+    const job = await submit(target, jobSpec('true', 'hostile'));
     const begun = await link.next('job.start');
     link.send({ t: 'job.started', ...keyOf(begun) });
     link.send({ t: 'job.started', ...keyOf(begun) });
@@ -447,7 +467,7 @@ describe('a hostile executor', () => {
   it('a cancel ends the wait for an executor that answers nothing after the start', async () => {
     const link = await offer();
     grantAll(link);
-    const job = await target.submit('true', { on: 'hostile' });
+    const job = await submit(target, jobSpec('true', 'hostile'));
     await link.next('job.start');
     job.cancel();
     await link.next('job.cancel');
@@ -459,7 +479,7 @@ describe('a hostile executor', () => {
 describe('membership and trust', () => {
   it('forged records, absurd heartbeats and false accusations change no other member', async () => {
     const link = await open();
-    const victim = (await target.row(friend))?.addresses;
+    const victim = (await rowOf(target, friend))?.addresses;
     const { record } = ownRecord;
     const asFriend = {
       ...record,
@@ -501,10 +521,10 @@ describe('membership and trust', () => {
       load,
     });
     await link.settled();
-    expect((await target.row(friend))?.addresses).toEqual(victim);
-    expect((await target.row(target))?.state).toBe('alive');
-    expect((await target.cli('status')).code).toBe(0);
-    expect((await target.cli('explain', '--', 'make')).code).toBe(0);
+    expect((await rowOf(target, friend))?.addresses).toEqual(victim);
+    expect((await rowOf(target, target))?.state).toBe('alive');
+    expect((await target.run(['status'])).code).toBe(0);
+    expect((await target.run(['explain', '--', 'make'], { cwd: '/' })).code).toBe(0);
     await unharmed();
   });
 
@@ -526,7 +546,7 @@ describe('membership and trust', () => {
       // In the name of the admin, without its key.
       { ...signGrant(own, toSelf).statement, by: target.id },
     ];
-    const linesBefore = target.log.split('\n').length;
+    const linesBefore = logOf(target).split('\n').length;
     const flood = Array.from({ length: 128 }, (_, index) => ({
       ...statements[0],
       at: index,
@@ -546,14 +566,14 @@ describe('membership and trust', () => {
     const again = await open();
     await again.settled();
     const roles = Object.fromEntries(
-      (await target.status()).nodes.map(({ name, roles: own_ }) => [name, own_.join()]),
+      (await target.call('status', {})).nodes.map(({ name, roles: own_ }) => [name, own_.join()]),
     );
     expect(roles).toEqual({
       target: 'submit,run,admin',
       friend: 'submit,run',
       hostile: 'submit,run',
     });
-    expect(target.log.split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
+    expect(logOf(target).split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
     await unharmed();
   });
 
@@ -587,6 +607,9 @@ describe('membership and trust', () => {
     const link = await open();
     // As many at a time as are taken from one node; of records there is no such bound.
     const statementsTwice = Array.from({ length: sized(10, 4) }, () => [statements, statements]);
+    // One connection for all questions: each new one would need several turns of the daemon.
+    const api = await target.connect();
+    onTestFinished(() => api.close());
     const answersDuring = async (flood: readonly (readonly string[])[]): Promise<number> => {
       const over = new AbortController();
       let answers = 0;
@@ -598,7 +621,7 @@ describe('membership and trust', () => {
       })().finally(() => over.abort());
       // Looked at below, once it is over.
       flooded.catch(() => undefined);
-      for (; !over.signal.aborted; answers++) await target.status();
+      for (; !over.signal.aborted; answers++) await api.call('status', {});
       await flooded;
       return answers;
     };
@@ -643,20 +666,20 @@ describe('membership and trust', () => {
       }
       await link.settled();
     };
-    const linesBefore = target.log.split('\n').length;
+    const linesBefore = logOf(target).split('\n').length;
     await staysSmall(target, GROWTH_BYTES_MAX, () => flood(FLOOD));
-    expect(target.log.split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
+    expect(logOf(target).split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
     await unharmed();
   });
 
   it('many short links, each with an invalid message, cost few log lines', async () => {
-    const linesBefore = target.log.split('\n').length;
+    const linesBefore = logOf(target).split('\n').length;
     for (let links = 0; links < LINKS; links += 1) {
       const link = await open();
       link.sendText('{}');
       await link.gone();
     }
-    expect(target.log.split('\n').length - linesBefore).toBeLessThan(LINKS * LINES_PER_LINK_MAX);
+    expect(logOf(target).split('\n').length - linesBefore).toBeLessThan(LINKS * LINES_PER_LINK_MAX);
     await unharmed();
   });
 });
@@ -678,8 +701,10 @@ describe('roles', () => {
     }).statement;
     const link = await open();
     link.send({ t: 'trust.statements', mesh, statements: [grant] });
-    const opened = await until('the grant counts', WAIT_MS_MAX, () =>
-      hostile.dial(made).catch(() => undefined),
+    const opened = await until(
+      'the grant counts',
+      () => hostile.dial(made).catch(() => undefined),
+      WAIT_MS_MAX,
     );
     return { link: opened, grant, made, admin };
   }
@@ -717,19 +742,22 @@ describe('roles', () => {
     }).statement;
     other.send({ t: 'trust.statements', mesh, statements: [revoke] });
     expect(await link.gone()).toMatch(/no longer trusted|1006/);
-    await until('its tree is gone', WAIT_MS_MAX, () => processesWith(mark).length === 0);
+    await until('its tree is gone', () => processesNamed(mark).length === 0, WAIT_MS_MAX);
     other.send({ t: 'trust.statements', mesh, statements: [grant] });
     const renewed = signGrant(admin, { ...grant, at: Date.now() + 1000 }).statement;
     other.send({ t: 'trust.statements', mesh, statements: [renewed] });
     await other.settled();
     await expect(hostile.dial(made)).rejects.toThrow(/403|closed/);
-    const token = decodeToken(await target.invite());
-    if (!token.ok) throw new Error(token.error.message);
-    expect((await pairRaw(hostile.port, made, made, token.value)).reply).toBe(null);
+    const token = await tokenOf(target);
+    expect((await pairRaw(target.port, made, made, token)).reply).toBe(null);
     expect((await target.status()).nodes.some(({ id }) => id === made.nodeId)).toBe(false);
-    await until('the friend knows too', WAIT_MS_MAX, async () => {
-      return !(await friend.status()).nodes.some(({ id }) => id === made.nodeId);
-    });
+    await until(
+      'the friend knows too',
+      async () => {
+        return !(await friend.status()).nodes.some(({ id }) => id === made.nodeId);
+      },
+      WAIT_MS_MAX,
+    );
     await unharmed();
   });
 });
@@ -745,7 +773,7 @@ describe('what runs in a job', () => {
     await link.next('job.started');
     link.send(reserve(job, line('true'), { attempt: 2 }));
     const end = await link.next('job.ended');
-    expect([end['attempt'], processesWith(mark)]).toEqual([1, []]);
+    expect([end['attempt'], processesNamed(mark)]).toEqual([1, []]);
     const b = await leaseFor(link, job, line('true'), { attempt: 2 });
     link.send(
       start(job, b['lease'], line('true'), {
@@ -759,7 +787,7 @@ describe('what runs in a job', () => {
   it('what runs in a job may look at the mesh, and steers nothing', async () => {
     const cli = `${process.execPath} ${CLI} --home ${target.home}`;
     const run = async (words: string) =>
-      friend.run(`${cli} ${words}`, { on: 'target', cwd: process.cwd() });
+      runJob(friend, jobSpec(`${cli} ${words}`, 'target', { cwd: process.cwd() }));
     for (const words of [
       'invite',
       'promote target',
@@ -788,18 +816,28 @@ describe('crafted names of nodes', () => {
     '\u001B[2Jx',
     '',
   ])('%j is no node, and nothing runs', async (name) => {
-    const ran = await target.cli('run', `--on=${name}`, '--', 'touch', marker('name'));
+    const ran = await target.run(['run', `--on=${name}`, '--', 'touch', marker('name')], {
+      cwd: '/',
+    });
     expect(ran.code).toBe(125);
-    expect(ran.stdout).toBe('');
-    expect(ran.stderr).not.toContain('\u001B');
+    expect(ran.stdout.toString()).toBe('');
+    expect(ran.stderr.toString()).not.toContain('\u001B');
     expect(existsSync(marker('name'))).toBe(false);
   });
 
   it('the mesh is whole after all that a hostile member has sent', async () => {
-    await until('each sees the others', WAIT_MS_MAX, async () => {
-      const rows = await Promise.all([target.row(friend), friend.row(target), target.row(target)]);
-      return rows.every((row) => row?.state === 'alive' && row.reachable);
-    });
+    await until(
+      'each sees the others',
+      async () => {
+        const rows = await Promise.all([
+          rowOf(target, friend),
+          rowOf(friend, target),
+          rowOf(target, target),
+        ]);
+        return rows.every((row) => row?.state === 'alive' && row.reachable);
+      },
+      WAIT_MS_MAX,
+    );
     await unharmed();
   });
 });

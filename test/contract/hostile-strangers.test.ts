@@ -1,22 +1,25 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { decodeToken, type InviteToken } from '../../src/protocol/pairing.ts';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import type { InviteToken } from '../../src/protocol/pairing.ts';
 import {
   frame,
   identityOf,
   keysOf,
   openTls,
   pairRaw,
+  type PemPair,
   say,
   staysSmall,
+  tokenOf,
   UPGRADE,
   upgradeText,
-  type PemPair,
 } from '../fixtures/hostile-peer.ts';
-import { NodeSet, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
+import { daemonPid, logOf } from '../fixtures/node-probes.ts';
+import { isAlive, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { sized } from '../fixtures/soak.ts';
 import { makeTestIdentity, type TestIdentity } from '../fixtures/test-certificate.ts';
+import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
 const MIB = 1024 * 1024;
 const GROWTH_BYTES_MAX = 20 * MIB;
@@ -28,24 +31,19 @@ const OTHER_LINES_MAX = 60;
 const KINDS_MAX = 10;
 const REFUSALS_EVERY_MS = 10_000;
 
-const set = new NodeSet();
+let mesh: TestMesh;
 let target: TestNode;
 let port = 0;
 let stranger: TestIdentity;
 
 beforeAll(async () => {
-  target = await set.start({ name: 'target' });
-  const [address = ''] = (await target.row(target))?.addresses ?? [];
-  port = Number(address.split(':').at(-1));
+  mesh = await TestMesh.start(['target']);
+  target = mesh.node('target');
+  ({ port } = target);
   stranger = await makeTestIdentity();
 });
-afterAll(() => set.close());
+afterAll(() => mesh.stop());
 
-const tokenOf = async (ttlMs?: number): Promise<InviteToken> => {
-  const read = decodeToken(await target.invite(false, ttlMs));
-  if (!read.ok) throw new Error(read.error.message);
-  return read.value;
-};
 const statusOf = async (keys: PemPair | null, text: string): Promise<number> => {
   const answer = await say(await openTls(port, keys), text);
   return Number(/^HTTP\/1\.1 (\d+)/.exec(answer)?.[1] ?? 0);
@@ -59,7 +57,7 @@ async function unharmed(): Promise<void> {
   const status = await target.status();
   expect(status.daemon_pid).toBe(target.pid);
   expect(status.nodes.map(({ name }) => name)).toEqual(['target']);
-  expect(target.isAlive).toBe(true);
+  expect(isAlive(daemonPid(target))).toBe(true);
 }
 
 describe('who has no place in the mesh is refused before any method', () => {
@@ -101,25 +99,23 @@ describe('who has no place in the mesh is refused before any method', () => {
 
 describe('tokens', () => {
   it('tokens work once, for one key, which may repeat itself; nobody else may use them', async () => {
-    const node = await set.start({ name: 'inviter' });
-    const [address = ''] = (await node.row(node))?.addresses ?? [];
-    const at = Number(address.split(':').at(-1));
-    const read = decodeToken(await node.invite());
-    if (!read.ok) throw new Error(read.error.message);
-    const first = await pairRaw(at, stranger, stranger, read.value);
+    const apart = await TestMesh.start(['inviter']);
+    onTestFinished(() => apart.stop());
+    const node = apart.node('inviter');
+    const token = await tokenOf(node);
+    const first = await pairRaw(node.port, stranger, stranger, token);
     expect(first.reply?.['t']).toBe('pair.granted');
-    expect((await pairRaw(at, stranger, stranger, read.value)).reply?.['t']).toBe('pair.granted');
+    expect((await pairRaw(node.port, stranger, stranger, token)).reply?.['t']).toBe('pair.granted');
     const other = await makeTestIdentity();
-    expect((await pairRaw(at, other, other, read.value)).reply).toMatchObject({
+    expect((await pairRaw(node.port, other, other, token)).reply).toMatchObject({
       code: 'token_used',
     });
-    const roles = (await node.status()).nodes.map(({ roles: own }) => own.join());
+    const roles = (await node.call('status', {})).nodes.map(({ roles: own }) => own.join());
     expect(roles.filter((own) => own.includes('admin')).length).toBe(1);
-    await node.kill();
   });
 
   it('five wrong guesses use a token up, so that the sixth is refused although it is right', async () => {
-    const token = await tokenOf();
+    const token = await tokenOf(target);
     for (let guess = 1; guess <= 5; guess++) {
       const wrong = { ...token, secret: new Uint8Array(16).fill(guess) };
       const keys = await makeTestIdentity();
@@ -132,9 +128,9 @@ describe('tokens', () => {
   });
 
   it('tokens are refused when expired, unknown, for another inviter, replayed, or under another id', async () => {
-    const short = await tokenOf(1000);
+    const short = await tokenOf(target, 1000);
     const expiresAt = performance.now() + 1100;
-    const good = await tokenOf();
+    const good = await tokenOf(target);
     const unknown = { ...good, invite: 'aaaaaaaaaaaaa' as InviteToken['invite'] };
     expect((await pairRaw(port, stranger, stranger, unknown)).reply).toMatchObject({
       t: 'pair.refused',
@@ -155,7 +151,7 @@ describe('tokens', () => {
     expect((await pairRaw(port, stranger, stranger, good, wrongShape)).reply).toMatchObject({
       t: 'pair.refused',
     });
-    await until('the short one is over', WAIT_MS_MAX, () => performance.now() > expiresAt);
+    await until('the short one is over', () => performance.now() > expiresAt, WAIT_MS_MAX);
     expect((await pairRaw(port, stranger, stranger, short)).reply).toMatchObject({
       code: 'token_expired',
     });
@@ -222,15 +218,15 @@ describe('malformed and huge', () => {
     };
     // The first takes it what it needs for any of them.
     await flood(sized(25, 4));
-    const linesBefore = target.log.split('\n').length;
+    const linesBefore = logOf(target).split('\n').length;
     const startedMs = performance.now();
     await staysSmall(target, GROWTH_BYTES_MAX, () => flood(sized(10, 4)));
     await unharmed();
     const spans = Math.ceil((performance.now() - startedMs) / REFUSALS_EVERY_MS);
-    expect(target.log.split('\n').length - linesBefore).toBeLessThan(
+    expect(logOf(target).split('\n').length - linesBefore).toBeLessThan(
       OTHER_LINES_MAX + KINDS_MAX * spans,
     );
-    const token = await tokenOf();
+    const token = await tokenOf(target);
     const keys = await makeTestIdentity();
     expect((await pairRaw(port, keys, keys, token)).reply?.['t']).toBe('pair.granted');
   });

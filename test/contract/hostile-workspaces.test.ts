@@ -5,23 +5,24 @@ import { STREAM_CREDIT_BYTES_MAX } from '../../src/protocol/stream-mux.ts';
 import { HostileMesh } from '../fixtures/hostile-mesh.ts';
 import { HostileChannel, HostileSession } from '../fixtures/hostile-origin.ts';
 import { type HostileLink, newJob, reserve, start, staysSmall } from '../fixtures/hostile-peer.ts';
-import { until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
+import { jobSpec, runJob } from '../fixtures/job-rig.ts';
+import type { TestNode } from '../fixtures/nodes.ts';
 import { packOf, sentOf, sha256, type Sent } from '../fixtures/sent-project.ts';
 import { sized } from '../fixtures/soak.ts';
+import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
 const MIB = 1024 * 1024;
 const GROWTH_BYTES_MAX = 128 * MIB;
 const FILES = { 'a.txt': 'one', 'sub/b.txt': 'two' };
 
 const hostile = new HostileMesh();
-const { set } = hostile;
 let target: TestNode;
 let friend: TestNode;
 let link: HostileLink;
 
 beforeAll(() => {
   ({ target, friend } = hostile);
-  writeFileSync(join(set.folder, 'canary'), 'untouched');
+  writeFileSync(join(hostile.root, 'canary'), 'untouched');
 });
 beforeEach(async () => {
   link = await hostile.open();
@@ -30,12 +31,12 @@ beforeEach(async () => {
 /** The executor is well, and has written nothing but what it may. */
 async function unharmed(): Promise<void> {
   expect((await target.status()).daemon_pid).toBe(target.pid);
-  expect((await friend.run('echo well', { on: 'target' })).out).toBe('well\n');
-  expect(readFileSync(join(set.folder, 'canary'), 'utf8')).toBe('untouched');
+  expect((await runJob(friend, jobSpec('echo well', 'target'))).out).toBe('well\n');
+  expect(readFileSync(join(hostile.root, 'canary'), 'utf8')).toBe('untouched');
 }
 
 async function leased(command?: object): Promise<HostileSession> {
-  const session = await HostileSession.leased(link, join(set.folder, 'app'), newJob(), command);
+  const session = await HostileSession.leased(link, join(hostile.root, 'app'), newJob(), command);
   if (session === null) throw new Error('no lease');
   return session;
 }
@@ -62,17 +63,23 @@ describe('sessions that nobody granted', () => {
     expect(await session.next('ws.failed')).toMatchObject({ code: 'expired' });
     const other = newJob();
     session.open(sent, { job: other });
-    await until('it is refused', WAIT_MS_MAX, () =>
-      link.messages.find((one) => one.t === 'ws.failed' && one['job'] === other),
+    await until(
+      'it is refused',
+      () => link.messages.find((one) => one.t === 'ws.failed' && one['job'] === other),
+      WAIT_MS_MAX,
     );
     const plain = newJob();
     link.send(reserve(plain, { kind: 'line', line: 'true' }));
-    const granted = await until('a lease', WAIT_MS_MAX, () =>
-      link.messages.find((one) => one['job'] === plain),
+    const granted = await until(
+      'a lease',
+      () => link.messages.find((one) => one['job'] === plain),
+      WAIT_MS_MAX,
     );
     session.open(sent, { job: plain, lease: granted['lease'] });
-    await until('it is refused', WAIT_MS_MAX, () =>
-      link.messages.find((one) => one.t === 'ws.failed' && one['job'] === plain),
+    await until(
+      'it is refused',
+      () => link.messages.find((one) => one.t === 'ws.failed' && one['job'] === plain),
+      WAIT_MS_MAX,
     );
     await unharmed();
   });
@@ -110,8 +117,8 @@ describe('sessions that nobody granted', () => {
     link.send({ t: 'ws.drop', ...key });
     await until(
       'they are refused',
-      WAIT_MS_MAX,
       () => link.messages.slice(from).filter((one) => one.t === 'ws.failed').length === 2,
+      WAIT_MS_MAX,
     );
     expect(
       link.messages
@@ -181,7 +188,7 @@ describe('projects of any name', () => {
 });
 
 describe('manifests', () => {
-  const outside = (): string => join(set.folder, 'outside');
+  const outside = (): string => join(hostile.root, 'outside');
   beforeAll(() => void mkdirSync(outside(), { recursive: true }));
 
   it.each<Record<string, string | { link: string }>>([
@@ -208,7 +215,7 @@ describe('manifests', () => {
     link.send({ t: 'job.release', job: first.job, attempt: 1, lease: first.lease });
     // A tree whose command never started holds nothing that its origin lacks.
     const mark = join(target.home, 'workspaces/for', hostile.id, project, '1.slot/uncollected');
-    await until('the tree is spare', WAIT_MS_MAX, () => !existsSync(mark));
+    await until('the tree is spare', () => !existsSync(mark), WAIT_MS_MAX);
     expect(await (await leased()).whole({ 'way/x': 'x' }, { project })).toMatchObject({
       t: 'ws.ready',
     });
@@ -284,7 +291,7 @@ describe('calls of a round', () => {
 
   it('calls of a round with paths that leave the tree or enter .git are refused', async () => {
     const { call, root } = await taken('paths');
-    const canary = join(set.folder, 'canary');
+    const canary = join(hostile.root, 'canary');
     for (const path of [
       relative(root, canary),
       canary,
@@ -312,9 +319,9 @@ describe('calls of a round', () => {
 
   it('calls of a round read, write and remove nothing through links', async () => {
     const { call } = await taken('links');
-    const canary = join(set.folder, 'canary');
+    const canary = join(hostile.root, 'canary');
     const { mode } = statSync(canary);
-    const links = Object.entries({ way: set.folder, last: canary });
+    const links = Object.entries({ way: hostile.root, last: canary });
     const made = await call(
       place(...links.map(([path, to]) => ({ path, entry: { kind: 'link', target: to } }))),
     );
@@ -336,7 +343,7 @@ describe('calls of a round', () => {
       (await call(place({ path: 'way/new', entry: file('x'), content: 1 }), 'x')).value,
     ).toEqual([false]);
     await call({ op: 'clear', paths: ['way/canary', 'way', 'last'] });
-    expect([existsSync(join(set.folder, 'new')), statSync(canary).mode]).toEqual([false, mode]);
+    expect([existsSync(join(hostile.root, 'new')), statSync(canary).mode]).toEqual([false, mode]);
     await unharmed();
   });
 
@@ -439,8 +446,8 @@ describe('streams of files', () => {
     const hasFailed = (): boolean => session.said().some(({ t }) => t === 'ws.failed');
     await until(
       'the link or the session has ended',
-      WAIT_MS_MAX,
       () => link.closed !== null || hasFailed(),
+      WAIT_MS_MAX,
     );
     await unharmed();
   });

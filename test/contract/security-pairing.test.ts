@@ -1,27 +1,17 @@
-import { afterAll, describe, expect, it } from 'vitest';
-import { decodeToken, type InviteToken } from '../../src/protocol/pairing.ts';
-import { pairRaw } from '../fixtures/hostile-peer.ts';
-import { NodeSet, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { pairRaw, tokenOf } from '../fixtures/hostile-peer.ts';
+import { rowOf } from '../fixtures/node-probes.ts';
+import { TestMesh } from '../fixtures/nodes.ts';
 import { makeTestIdentity } from '../fixtures/test-certificate.ts';
-
-const set = new NodeSet();
-afterAll(() => set.close());
-
-async function portOf(node: TestNode): Promise<number> {
-  const [address = ''] = (await node.row(node))?.addresses ?? [];
-  return Number(address.split(':').at(-1));
-}
-async function tokenOf(node: TestNode): Promise<InviteToken> {
-  const read = decodeToken(await node.invite());
-  if (!read.ok) throw new Error(read.error.message);
-  return read.value;
-}
+import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
 describe('a token in hostile hands', () => {
   it('a token in hostile hands never makes the inviter sign what no node would read again: it starts after it, and so do its peers', async () => {
-    const [inviter, friend] = await set.mesh(['inviter', 'friend']);
-    if (inviter === undefined || friend === undefined) throw new Error('two nodes');
-    const port = await portOf(inviter);
+    const mesh = await TestMesh.start(['inviter', 'friend']);
+    onTestFinished(() => mesh.stop());
+    const inviter = mesh.node('inviter');
+    const friend = mesh.node('friend');
+    const { port } = inviter;
     const plain = await makeTestIdentity();
     const curve = await makeTestIdentity('p256');
     const noRole = await pairRaw(port, plain, plain, await tokenOf(inviter), { wants: ['admin'] });
@@ -29,34 +19,38 @@ describe('a token in hostile hands', () => {
     const noKey = await pairRaw(port, curve, curve, await tokenOf(inviter));
     expect(noKey.reply).toMatchObject({ t: 'pair.refused' });
     for (const node of [inviter, friend]) {
-      await until(`${node.name} is linked`, WAIT_MS_MAX, async () => {
-        return (await node.status()).nodes.filter(({ reachable }) => reachable).length === 2;
-      });
+      await until(
+        `${node.name} is linked`,
+        async () => {
+          return (await node.status()).nodes.filter(({ reachable }) => reachable).length === 2;
+        },
+        WAIT_MS_MAX,
+      );
     }
-    await inviter.kill();
-    await inviter.up();
+    await inviter.crash();
+    await inviter.begin();
     await until(
       'they are linked again',
+      async () => (await rowOf(inviter, friend))?.reachable,
       WAIT_MS_MAX,
-      async () => (await inviter.row(friend))?.reachable,
     );
   });
 
   it('a token of the mesh that its inviter was in before opens no other mesh', async () => {
-    const [first, second] = await Promise.all([
-      set.start({ name: 'first' }),
-      set.start({ name: 'second' }),
-    ]);
+    const mesh = await TestMesh.start(['first', 'second'], { pair: false });
+    onTestFinished(() => mesh.stop());
+    const second = mesh.node('second');
     const old = await tokenOf(second);
-    await second.join(await first.invite(true));
+    const { token } = await mesh.node('first').call('invite', { ttl_ms: 600_000, admin: true });
+    await second.call('join', { token, peers: [], submit_only: false });
     const thief = await makeTestIdentity();
-    expect((await pairRaw(await portOf(second), thief, thief, old)).reply).toMatchObject({
+    expect((await pairRaw(second.port, thief, thief, old)).reply).toMatchObject({
       t: 'pair.refused',
     });
     await until(
       'it knows both',
-      WAIT_MS_MAX,
       async () => (await second.status()).nodes.length === 2,
+      WAIT_MS_MAX,
     );
   });
 });

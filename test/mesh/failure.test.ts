@@ -1,162 +1,149 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import {
-  fullMesh,
-  NodeSet,
-  processesWith,
-  until,
-  WAIT_MS_MAX,
-  type TestNode,
-} from '../fixtures/mesh-nodes.ts';
+import { jobSpec, runJob, submit } from '../fixtures/job-rig.ts';
 import { NEW_SESSION } from '../fixtures/new-session.ts';
+import { daemonPid, logOf, rowOf, runnerPid } from '../fixtures/node-probes.ts';
+import { processesNamed, sleepWords, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { lineSpec } from '../fixtures/plain-spec.ts';
+import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
 const FREEZE_MS = 8_000;
 const EXIT_MESHWORK = 125;
 
-const set = new NodeSet();
-let nodes: readonly TestNode[] = [];
-const node = (index: number): TestNode => {
-  const found = nodes[index];
-  if (found === undefined) throw new Error(`no node ${index}`);
-  return found;
-};
-let lastMark = 0;
+let mesh: TestMesh;
+const node = (name: string): TestNode => mesh.node(name);
 /**
  * A command whose tree has a child in its group and one that left it, all with a mark of their own;
  * it says `up`.
  */
 function tree(): { readonly mark: string; readonly command: string } {
-  lastMark += 1;
-  // Padded, so that no other's begins like it.
-  const mark = `9870${String(process.pid).padStart(7, '0')}${String(lastMark).padStart(3, '0')}`;
-  return { mark, command: `${NEW_SESSION} sleep ${mark} & sleep ${mark} & echo up; wait` };
+  const mark = sleepWords();
+  return { mark, command: `${NEW_SESSION} ${mark} & ${mark} & echo up; wait` };
 }
 /** Waits for `up`, and for both sleeps, so that what is gone later was there. */
 async function runs(mark: string, out: () => string): Promise<void> {
-  const sleeps = () => processesWith(`sleep\0${mark}`).length === 2;
-  await until('the command runs', WAIT_MS_MAX, () => out().includes('up') && sleeps());
+  const sleeps = () => processesNamed(mark).filter(({ args }) => args === mark).length === 2;
+  await until('the command runs', () => out().includes('up') && sleeps(), WAIT_MS_MAX);
 }
 const treeGone = async (mark: string, timeoutMs = WAIT_MS_MAX): Promise<void> => {
-  await until(`the tree of ${mark} is gone`, timeoutMs, () => processesWith(mark).length === 0);
+  await until(`the tree of ${mark} is gone`, () => processesNamed(mark).length === 0, timeoutMs);
 };
 /**
  * The command goes on without its daemon; the next one hears from the origin that nobody waits for
  * it any more.
  */
 async function endedOnceBack(of: TestNode, mark: string): Promise<void> {
-  expect(processesWith(mark)).not.toEqual([]);
-  await of.up();
-  await fullMesh(nodes);
+  expect(processesNamed(mark)).not.toEqual([]);
+  await of.begin();
+  await mesh.linked();
   await treeGone(mark);
 }
 /** An executor waits 60 s for an origin that is gone: it may be back and go on with its job. */
 const ORIGIN_AWAY_MS_MAX = 80_000;
 
 beforeAll(async () => {
-  nodes = await set.mesh(['a', 'b', 'c']);
+  mesh = await TestMesh.start(['a', 'b', 'c']);
 });
-afterAll(() => set.close());
+afterAll(() => mesh.stop());
 
 describe('a node that dies', () => {
   it('a node that dies is suspect, then dead, gets no job meanwhile, and is back soon after its start', async () => {
-    const a = node(0);
-    const b = node(1);
-    const c = node(2);
-    await c.kill();
+    const a = node('a');
+    const b = node('b');
+    const c = node('c');
+    await c.crash();
     // One that looks away for long may miss the one and see the other.
     const isSuspect = (of: TestNode) => async () =>
-      /suspect|dead/.test((await of.row(c))?.state ?? '');
+      /suspect|dead/.test((await rowOf(of, c))?.state ?? '');
     await Promise.all(
-      [a, b].map((of) => until(`${of.name} suspects c`, WAIT_MS_MAX, isSuspect(of))),
+      [a, b].map((of) => until(`${of.name} suspects c`, isSuspect(of), WAIT_MS_MAX)),
     );
-    const ends = await Promise.all(Array.from({ length: 12 }, () => a.run('true')));
+    const ends = await Promise.all(Array.from({ length: 12 }, () => runJob(a, lineSpec('true'))));
     expect(ends.map(({ reason }) => reason)).toEqual(ends.map(() => 'exited'));
     expect(ends.map(({ executed_on: on }) => on)).not.toContain('c');
-    const named = await a.run('true', { on: 'c' });
+    const named = await runJob(a, jobSpec('true', 'c'));
     expect(named.reason).toBe('refused');
-    const isDead = (of: TestNode) => async () => (await of.row(c))?.state === 'dead';
+    const isDead = (of: TestNode) => async () => (await rowOf(of, c))?.state === 'dead';
     await Promise.all(
-      [a, b].map((of) => until(`${of.name} holds c dead`, WAIT_MS_MAX, isDead(of))),
+      [a, b].map((of) => until(`${of.name} holds c dead`, isDead(of), WAIT_MS_MAX)),
     );
-    await c.up();
-    await fullMesh(nodes);
-    expect((await b.run('true', { on: 'c' })).executed_on).toBe('c');
+    await c.begin();
+    await mesh.linked();
+    expect((await runJob(b, jobSpec('true', 'c'))).executed_on).toBe('c');
   });
 });
 
 describe('a member that was silent since this node started', () => {
   it('a member that was silent since this node started is told as unreachable, not as unknown, and runs what it is given once it is back', async () => {
-    const a = node(0);
-    const b = node(1);
-    const c = node(2);
-    await c.kill();
+    const a = node('a');
+    const b = node('b');
+    const c = node('c');
+    await c.crash();
     // Both forget what they held of it, so that nobody tells them.
-    await Promise.all([a, b].map((of) => of.kill()));
-    await a.up();
-    const named = await a.run('true', { on: 'c' });
+    await Promise.all([a, b].map((of) => of.crash()));
+    await a.begin();
+    const named = await runJob(a, jobSpec('true', 'c'));
     expect(named).toMatchObject({ reason: 'refused', error: { code: 'node_unreachable' } });
     expect(named.error?.message).toContain('c: is known, but nothing was heard of it');
-    expect(await a.run('true')).toMatchObject({ reason: 'exited', executed_on: 'a' });
-    await Promise.all([b, c].map((of) => of.up()));
-    await fullMesh(nodes);
-    expect((await a.run('true', { on: 'c' })).executed_on).toBe('c');
+    expect(await runJob(a, lineSpec('true'))).toMatchObject({ reason: 'exited', executed_on: 'a' });
+    await Promise.all([b, c].map((of) => of.begin()));
+    await mesh.linked();
+    expect((await runJob(a, jobSpec('true', 'c'))).executed_on).toBe('c');
   });
 });
 
 describe('a node that froze', () => {
   it('a node that froze accuses nobody when it wakes, and is alive again for the others', async () => {
-    const a = node(0);
-    const c = node(2);
+    const a = node('a');
+    const c = node('c');
     const frozen = performance.now();
-    c.signal('SIGSTOP');
+    process.kill(daemonPid(c), 'SIGSTOP');
     let linesBefore = 0;
     try {
-      await until('a suspects c', WAIT_MS_MAX, async () =>
-        /suspect|dead/.test((await a.row(c))?.state ?? ''),
+      await until(
+        'a suspects c',
+        async () => /suspect|dead/.test((await rowOf(a, c))?.state ?? ''),
+        WAIT_MS_MAX,
       );
       await until(
         'the freeze has lasted',
-        FREEZE_MS,
         () => performance.now() - frozen >= FREEZE_MS,
+        FREEZE_MS,
       );
-      linesBefore = c.log.split('\n').length;
+      linesBefore = logOf(c).split('\n').length;
     } finally {
-      c.signal('SIGCONT');
+      process.kill(daemonPid(c), 'SIGCONT');
     }
-    await fullMesh(nodes);
-    const accused = c.log
+    await mesh.linked();
+    const accused = logOf(c)
       .split('\n')
       .slice(linesBefore - 1)
       .filter((line) => /"state":"(suspect|dead)"/.test(line));
     expect(accused).toEqual([]);
-    expect((await a.run('true', { on: 'c' })).reason).toBe('exited');
+    expect((await runJob(a, jobSpec('true', 'c'))).reason).toBe('exited');
   });
 });
 
 describe('what runs when something dies', () => {
   it("a run exits with 125 if the executor's daemon dies, and the next daemon ends the command", async () => {
-    const a = node(0);
-    const b = node(1);
+    const a = node('a');
+    const b = node('b');
     const { mark, command } = tree();
-    const cli = a.spawnCli('run', '--on', 'b', '--', command);
-    let out = '';
-    let err = '';
-    cli.stdout?.on('data', (data: Buffer) => (out += data.toString()));
-    cli.stderr?.on('data', (data: Buffer) => (err += data.toString()));
-    const ended = new Promise<number | null>((resolve) => cli.once('close', resolve));
-    await runs(mark, () => out);
-    await b.kill();
-    expect(await ended).toBe(EXIT_MESHWORK);
-    expect(err).toMatch(/unknown/);
+    const cli = a.start(['run', '--on', 'b', '--', command], { cwd: '/', input: 'pipe' });
+    await runs(mark, () => cli.stdoutSoFar().toString());
+    await b.crash();
+    const { code, stderr } = await cli.done;
+    expect(code).toBe(EXIT_MESHWORK);
+    expect(stderr.toString()).toMatch(/unknown/);
     await endedOnceBack(b, mark);
   });
 
   it("the result is unknown, and claims nothing, if the executor's daemon dies", async () => {
-    const a = node(0);
-    const b = node(1);
+    const a = node('a');
+    const b = node('b');
     const { mark, command } = tree();
-    const job = await a.submit(command, { on: 'b' });
+    const job = await submit(a, jobSpec(command, 'b'));
     await runs(mark, job.out);
-    await b.kill();
+    await b.crash();
     const end = await job.ended;
     expect(end).toMatchObject({
       reason: 'unknown',
@@ -169,51 +156,59 @@ describe('what runs when something dies', () => {
   });
 
   it("the executor ends the tree after a while if the origin's daemon and client die", async () => {
-    const a = node(0);
-    const b = node(1);
+    const a = node('a');
+    const b = node('b');
     const { mark, command } = tree();
-    const job = await a.submit(command, { on: 'b' });
+    const job = await submit(a, jobSpec(command, 'b'));
     const lost = expect(job.ended).rejects.toThrow(/lost/);
     await runs(mark, job.out);
-    await a.kill();
+    // In one turn, so that the daemon has no time to end the job of a client that is gone.
+    job.disconnect();
+    await a.crash();
     await lost;
-    await a.up();
+    await a.begin();
     await treeGone(mark, ORIGIN_AWAY_MS_MAX);
-    await until('its slot is free', WAIT_MS_MAX, async () => {
-      const own = await b.row(b);
-      return own?.jobs_running === 0;
-    });
-    await fullMesh(nodes);
+    await until(
+      'its slot is free',
+      async () => {
+        const own = await rowOf(b, b);
+        return own?.jobs_running === 0;
+      },
+      WAIT_MS_MAX,
+    );
+    await mesh.linked();
   });
 
   it('if the runner dies, outcomes are unknown, the trees go, and another runner takes the next job', async () => {
-    const a = node(0);
-    const b = node(1);
+    const a = node('a');
+    const b = node('b');
     const { mark, command } = tree();
-    const job = await a.submit(command, { on: 'b' });
+    const job = await submit(a, jobSpec(command, 'b'));
     await runs(mark, job.out);
-    const runner = b.runnerPid();
+    const runner = runnerPid(b);
     expect(runner).not.toBeNull();
     process.kill(runner ?? 0, 'SIGKILL');
     expect(await job.ended).toMatchObject({ reason: 'unknown', success: false });
     await treeGone(mark);
-    const next = await until('the next job works', WAIT_MS_MAX, async () => {
-      const end = await a.run('echo again', { on: 'b' });
-      return end.reason === 'exited' ? end : undefined;
-    });
+    const next = await until(
+      'the next job works',
+      async () => {
+        const end = await runJob(a, jobSpec('echo again', 'b'));
+        return end.reason === 'exited' ? end : undefined;
+      },
+      WAIT_MS_MAX,
+    );
     expect(next).toMatchObject({ out: 'again\n', return_code: 0, executed_on: 'b' });
-    expect(b.runnerPid()).not.toBe(runner);
+    expect(runnerPid(b)).not.toBe(runner);
   });
 
   it('the tree of a job goes if the CLI dies, on a peer and here', async () => {
-    const a = node(0);
+    const a = node('a');
     for (const where of ['a', 'b']) {
       const { mark, command } = tree();
-      const cli = a.spawnCli('run', '--on', where, '--', command);
-      let out = '';
-      cli.stdout?.on('data', (data: Buffer) => (out += data.toString()));
-      await runs(mark, () => out);
-      cli.kill('SIGKILL');
+      const cli = a.start(['run', '--on', where, '--', command], { cwd: '/', input: 'pipe' });
+      await runs(mark, () => cli.stdoutSoFar().toString());
+      cli.child.kill('SIGKILL');
       await treeGone(mark);
     }
   });

@@ -2,20 +2,15 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {
   background,
   finished,
-  foreground,
   GatedCommand,
   jobSpec,
   readLog,
+  submit,
 } from '../fixtures/job-rig.ts';
-import {
-  fullMesh,
-  IDLE,
-  NodeSet,
-  until,
-  WAIT_MS_MAX,
-  type TestNode,
-} from '../fixtures/mesh-nodes.ts';
+import { rowOf, runnerPid } from '../fixtures/node-probes.ts';
+import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { someOf } from '../fixtures/soak.ts';
+import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
 const END_MS_MAX = 60_000;
 
@@ -28,43 +23,38 @@ const AWAY = {
   memory_bytes: null,
 };
 
-const set = new NodeSet();
-let nodes: readonly TestNode[] = [];
-const node = (index: number): TestNode => {
-  const found = nodes[index];
-  if (found === undefined) throw new Error(`no node ${index}`);
-  return found;
-};
+let mesh: TestMesh;
+const node = (name: string): TestNode => mesh.node(name);
 
 beforeAll(async () => {
-  nodes = await set.mesh(['a', 'b', 'c']);
+  mesh = await TestMesh.start(['a', 'b', 'c']);
 });
-afterAll(() => set.close());
+afterAll(() => mesh.stop());
 
 /** SIGKILL of the daemon and of its runner, whichever comes first. */
 async function killWithRunner(victim: TestNode): Promise<void> {
-  const runner = victim.runnerPid();
+  const runner = runnerPid(victim);
   if (runner === null) throw new Error('no runner');
-  const killed = victim.kill();
+  const killed = victim.crash();
   process.kill(runner, 'SIGKILL');
   await killed;
 }
 
 async function backUp(victim: TestNode): Promise<void> {
-  await victim.up();
-  await fullMesh(nodes, END_MS_MAX);
+  await victim.begin();
+  await mesh.linked();
 }
 
 describe("the origin's daemon is killed during a background job", () => {
   it.each(someOf(['a', 'b'], 1))(
     "a background job on %s outlives its origin's daemon, and the next one tells status, output and exit code",
     async (where) => {
-      const a = node(0);
-      const c = node(2);
-      const command = new GatedCommand(set.folder);
+      const a = node('a');
+      const c = node('c');
+      const command = new GatedCommand(mesh.root);
       const job = await background(a, jobSpec(command.line(7), where));
       await command.started();
-      await a.kill();
+      await a.crash();
       command.open();
       await command.done();
       await backUp(a);
@@ -79,16 +69,16 @@ describe("the origin's daemon is killed during a background job", () => {
   );
 
   it('a background job that ends after the restart of a killed origin is reported whole', async () => {
-    const a = node(0);
-    const b = node(1);
-    const command = new GatedCommand(set.folder);
+    const a = node('a');
+    const b = node('b');
+    const command = new GatedCommand(mesh.root);
     const job = await background(a, jobSpec(command.line(3), 'b'));
     await command.started();
-    await a.kill();
+    await a.crash();
     await backUp(a);
     // Where the origin died before it was told of the start, it asks first.
-    const view = async () => (await a.api()).call('job', { job });
-    await until('it is known to run', END_MS_MAX, async () => (await view()).state === 'running');
+    const view = () => a.call('job', { job });
+    await until('it is known to run', async () => (await view()).state === 'running');
     expect(await view()).toMatchObject({ executed_on: 'b' });
     const followed = readLog(b, job, { follow: true });
     command.open();
@@ -100,46 +90,46 @@ describe("the origin's daemon is killed during a background job", () => {
 
 describe("the executor's daemon is killed", () => {
   it("a background job outlives its executor's daemon, and its end and output are there after the restart", async () => {
-    const a = node(0);
-    const b = node(1);
-    const c = node(2);
-    const command = new GatedCommand(set.folder);
+    const a = node('a');
+    const b = node('b');
+    const c = node('c');
+    const command = new GatedCommand(mesh.root);
     const job = await background(a, jobSpec(command.line(9), 'b'));
     await command.started();
-    await b.kill();
+    await b.crash();
     command.open();
     await command.done();
     await backUp(b);
     expect(await finished(a, job, END_MS_MAX)).toMatchObject({ reason: 'exited', return_code: 9 });
     for (const asked of [a, b, c]) expect(await readLog(asked, job)).toBe('one\ntwo\n');
     expect(command.runs).toBe(1);
-    await until('its slot is free', END_MS_MAX, async () => (await b.row(b))?.jobs_running === 0);
+    await until('its slot is free', async () => (await rowOf(b, b))?.jobs_running === 0);
   });
 
   it("the reader of a foreground job gets every byte once, and the exit code, if the executor's daemon is killed", async () => {
-    const a = node(0);
-    const b = node(1);
-    const command = new GatedCommand(set.folder);
-    const job = await foreground(a, jobSpec(command.line(4), 'b'));
-    await until('the first line', END_MS_MAX, () => job.text() === 'one\n');
-    await b.kill();
+    const a = node('a');
+    const b = node('b');
+    const command = new GatedCommand(mesh.root);
+    const job = await submit(a, jobSpec(command.line(4), 'b'));
+    await until('the first line', () => job.out() === 'one\n');
+    await b.crash();
     command.open();
     await backUp(b);
-    expect(await job.handle.result).toMatchObject({
+    expect(await job.ended).toMatchObject({
       reason: 'exited',
       return_code: 4,
       attempts: 1,
     });
-    expect(job.text()).toBe('one\ntwo\n');
+    expect(job.out()).toBe('one\ntwo\n');
     expect(command.runs).toBe(1);
   });
 });
 
 describe("the executor's daemon and runner are killed", () => {
   it("if the executor's daemon and runner are killed, the outcome is unknown, and nothing is left once they are back", async () => {
-    const a = node(0);
-    const b = node(1);
-    const command = new GatedCommand(set.folder);
+    const a = node('a');
+    const b = node('b');
+    const command = new GatedCommand(mesh.root);
     const job = await background(a, jobSpec(command.line(0), 'b'));
     await command.started();
     await killWithRunner(b);
@@ -150,27 +140,26 @@ describe("the executor's daemon and runner are killed", () => {
     await backUp(b);
     await command.gone(WAIT_MS_MAX);
     expect(command.runs).toBe(1);
-    await until('its slot is free', END_MS_MAX, async () => (await b.row(b))?.jobs_running === 0);
+    await until('its slot is free', async () => (await rowOf(b, b))?.jobs_running === 0);
   });
 
   it("a job with --retry 1 runs once more elsewhere if its executor's daemon and runner are killed", async () => {
-    const a = node(0);
-    const b = node(1);
-    const command = new GatedCommand(set.folder);
+    const a = node('a');
+    const b = node('b');
+    const command = new GatedCommand(mesh.root);
     const spec = jobSpec(command.line(0), 'b', {
       retries: 1,
       target: { kind: 'any' },
       requires: AWAY,
     });
-    b.setFacts({ ...IDLE, labels: { role: 'away' } });
+    b.setFacts({ labels: { role: 'away' } });
     await until(
       'a knows the label',
-      END_MS_MAX,
-      async () => (await a.row(b))?.capabilities.includes('label:role=away') ?? false,
+      async () => (await rowOf(a, b))?.capabilities.includes('label:role=away') ?? false,
     );
     const job = await background(a, spec);
     await command.started();
-    node(2).setFacts({ ...IDLE, labels: { role: 'away' } });
+    node('c').setFacts({ labels: { role: 'away' } });
     await killWithRunner(b);
     // That b is dead, and that nobody listens there, takes its time.
     await command.started(2, END_MS_MAX);

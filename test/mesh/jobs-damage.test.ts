@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { seededRandom } from '../../src/util/random.ts';
 import { background, finished, jobSpec, readLog } from '../fixtures/job-rig.ts';
-import { fullMesh, NodeSet, type TestNode } from '../fixtures/mesh-nodes.ts';
+import { logOf } from '../fixtures/node-probes.ts';
+import { TestMesh } from '../fixtures/nodes.ts';
 import { sized } from '../fixtures/soak.ts';
 
 const END_MS_MAX = 60_000;
@@ -11,13 +12,12 @@ const SEEDS = Array.from({ length: sized(20, 1) }, (_, i) => i + 1);
 const NEWLINE = 0x0a;
 const JOURNALS = ['origin.journal', 'executor.journal'] as const;
 
-const set = new NodeSet();
-let nodes: readonly TestNode[] = [];
+let mesh: TestMesh;
 
 beforeAll(async () => {
-  nodes = await set.mesh(['a', 'b']);
+  mesh = await TestMesh.start(['a', 'b']);
 });
-afterAll(() => set.close());
+afterAll(() => mesh.stop());
 
 /** What a disk or an interrupted write does to a file. */
 const DAMAGES: Readonly<Record<string, (bytes: Buffer, random: () => number) => Buffer>> = {
@@ -41,32 +41,27 @@ describe.each(JOURNALS)('%s damaged while the daemon is down', (name) => {
   it.each(Object.keys(DAMAGES).flatMap((how) => SEEDS.map((seed) => [how, seed] as const)))(
     'a daemon with a damaged file (%s, seed %i) starts, says so, tells what is whole and takes jobs',
     async (how, seed) => {
-      const [a, b] = nodes;
-      if (a === undefined || b === undefined) throw new Error('two nodes');
+      const a = mesh.node('a');
       const random = seededRandom(seed);
       // This node's own jobs, so that it is origin and executor of them.
       const before: string[] = [];
       for (let i = 0; i < 6; i++)
         before.push(await background(a, jobSpec(`echo ${i}; exit ${i}`, 'a')));
       for (const job of before) await finished(a, job, END_MS_MAX);
-      await a.kill();
+      await a.crash();
       const path = join(a.home, 'jobs', name);
       const bytes = readFileSync(path);
       expect(bytes.length, 'the journal has something to lose').toBeGreaterThan(100);
       const damaged = DAMAGES[how]?.(bytes, () => random.next()) ?? bytes;
       writeFileSync(path, damaged);
-      await a.up();
-      await fullMesh([a, b], END_MS_MAX);
+      await a.begin();
+      await mesh.linked();
       if (!damaged.equals(bytes) && !isCutBetween(damaged, bytes)) {
         expect((await a.status()).notices.join('\n')).toMatch(/journal/);
-        expect(a.log).toMatch(/journal/);
+        expect(logOf(a)).toMatch(/journal/);
       }
       for (const [code, job] of before.entries()) {
-        const record = await (
-          await a.api()
-        )
-          .call('job', { job })
-          .catch((error: { code?: string }) => error);
+        const record = await a.call('job', { job }).catch((error: { code?: string }) => error);
         if ('code' in record) expect(record.code, job).toMatch(/^job_(unknown|expired)$/);
         // A line that was lost may have been its end: then it cannot be told, but nothing else is.
         else if ('state' in record && record.reason === 'exited')

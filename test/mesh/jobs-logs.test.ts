@@ -10,47 +10,34 @@ import {
   numberedLines,
   readLog,
 } from '../fixtures/job-rig.ts';
-import {
-  NodeSet,
-  processesWith,
-  until,
-  WAIT_MS_MAX,
-  type TestNode,
-} from '../fixtures/mesh-nodes.ts';
+import { processesNamed, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
 const END_MS_MAX = 60_000;
 const LINES = 200_000;
 
-const set = new NodeSet();
-let nodes: readonly TestNode[] = [];
+let mesh: TestMesh;
 
 beforeAll(async () => {
-  nodes = await set.mesh(['a', 'b', 'c']);
+  mesh = await TestMesh.start(['a', 'b', 'c']);
 });
-afterAll(() => set.close());
+afterAll(() => mesh.stop());
 
-const three = (): readonly [TestNode, TestNode, TestNode] => {
-  const [a, b, c] = nodes;
-  if (a === undefined || b === undefined || c === undefined)
-    throw new Error('three nodes are wanted');
-  return [a, b, c];
-};
+const node = (name: string): TestNode => mesh.node(name);
 
 describe('output of a job that ran on b for a', () => {
   it("each of three nodes reads the tail of a job's output from an offset, during and after the run", async () => {
-    const [a] = three();
-    const gate = join(set.folder, 'logs-gate');
+    const a = node('a');
+    const gate = join(mesh.root, 'logs-gate');
     const half = LINES / 2;
     const line = `seq 1 ${half}; echo half >&2; while [ ! -e ${gate} ]; do sleep 0.05; done; seq ${half + 1} ${LINES}; exit 5`;
     const job = await background(a, jobSpec(line, 'b'));
     const first = numberedLines(half);
     const all = Array.from({ length: LINES }, (_, i) => `${i + 1}\n`).join('');
-    await until('half of it is there', END_MS_MAX, async () => {
-      const text = await readLog(a, job, { offset: first.bytes - 1 });
-      return text.length === 1;
-    });
+    // Until half of it is there, this offset is refused.
+    await expect.poll(() => readLog(a, job, { offset: first.bytes - 1 })).toHaveLength(1);
     const offsets = [0, 1, 4095, 65_536, Math.floor(first.bytes / 3), first.bytes];
-    for (const asked of nodes) {
+    for (const asked of mesh.nodes) {
       for (const offset of offsets) {
         const text = await readLog(asked, job, { offset });
         expect(
@@ -59,7 +46,7 @@ describe('output of a job that ran on b for a', () => {
         ).toBe(true);
       }
     }
-    const followed = nodes.map((asked) => readLog(asked, job, { offset: 1000, follow: true }));
+    const followed = mesh.nodes.map((asked) => readLog(asked, job, { offset: 1000, follow: true }));
     writeFileSync(gate, '');
     for (const [index, text] of (await Promise.all(followed)).entries()) {
       expect(text === all.slice(1000), `followed at node ${index}: ${text.length} bytes`).toBe(
@@ -73,7 +60,7 @@ describe('output of a job that ran on b for a', () => {
       stdout_bytes: all.length,
       stderr_bytes: 5,
     });
-    for (const asked of nodes) {
+    for (const asked of mesh.nodes) {
       for (const offset of [...offsets, all.length - 1, all.length]) {
         const text = await readLog(asked, job, { offset });
         expect(text === all.slice(offset), `after, at ${asked.name} from ${offset}`).toBe(true);
@@ -88,7 +75,8 @@ describe('output of a job that ran on b for a', () => {
     [-1, /negative/],
     [1_000_000, /\b6\b/],
   ])('an offset of %i is refused with the reason', async (offset, why) => {
-    const [a, , c] = three();
+    const a = node('a');
+    const c = node('c');
     const job = await background(a, jobSpec('echo hello', 'b'));
     await finished(a, job, END_MS_MAX);
     for (const asked of [a, c]) {
@@ -102,46 +90,49 @@ describe('output of a job that ran on b for a', () => {
 
 describe('cancel from a third node', () => {
   it('a cancel from a third node ends the tree; a second one says how it ended', async () => {
-    const [a, , c] = three();
-    const command = new GatedCommand(set.folder);
+    const a = node('a');
+    const c = node('c');
+    const command = new GatedCommand(mesh.root);
     const job = await background(a, jobSpec(command.line(0), 'b'));
     await command.started();
-    await (await c.api()).call('cancel', { job });
+    await c.call('cancel', { job });
     await command.gone(WAIT_MS_MAX);
     expect(await finished(c, job, END_MS_MAX)).toMatchObject({ reason: 'cancelled' });
-    await expect((await c.api()).call('cancel', { job })).rejects.toMatchObject({
+    await expect(c.call('cancel', { job })).rejects.toMatchObject({
       code: 'job_finished',
     });
   });
 
   it('a cancel from a third node ends a tree that ignores TERM', async () => {
-    const [a, , c] = three();
-    const stubborn = join(set.folder, 'stubborn');
+    const a = node('a');
+    const c = node('c');
+    const stubborn = join(mesh.root, 'stubborn');
     const job = await background(
       a,
       jobSpec(`trap '' TERM; touch ${stubborn}; while :; do sleep 0.2; done`, 'b'),
     );
-    await until('it runs', END_MS_MAX, () => existsSync(stubborn));
-    await (await c.api()).call('cancel', { job });
+    await until('it runs', () => existsSync(stubborn));
+    await c.call('cancel', { job });
     expect(await finished(c, job, END_MS_MAX)).toMatchObject({ reason: 'cancelled' });
-    await until('nothing of it is left', WAIT_MS_MAX, () => processesWith(stubborn).length === 0);
+    await until('nothing of it is left', () => processesNamed(stubborn).length === 0, WAIT_MS_MAX);
   });
 });
 
 describe('ids', () => {
   it('unknown ids are told apart from ambiguous beginnings', async () => {
-    const [a, , c] = three();
+    const a = node('a');
+    const c = node('c');
     const jobs = await Promise.all([0, 1].map(() => background(a, jobSpec('true', 'b'))));
     await Promise.all(jobs.map((job) => finished(a, job, END_MS_MAX)));
     const [one = '', other = ''] = jobs;
     // Ids begin with the time, so those of one second begin alike.
     const common = [...one].findIndex((char, at) => char !== other[at]);
     expect(common).toBeGreaterThanOrEqual(4);
-    const ambiguous = (await c.api()).call('job', { job: one.slice(0, common) });
+    const ambiguous = c.call('job', { job: one.slice(0, common) });
     await expect(ambiguous).rejects.toMatchObject({ code: 'job_ambiguous' });
-    const unknown = (await c.api()).call('job', { job: '7ZZZZZZZZZZZZZZZZZZZZZZZZZ' });
+    const unknown = c.call('job', { job: '7ZZZZZZZZZZZZZZZZZZZZZZZZZ' });
     await expect(unknown).rejects.toMatchObject({ code: 'job_unknown' });
-    expect(await (await c.api()).call('job', { job: one })).toMatchObject({
+    expect(await c.call('job', { job: one })).toMatchObject({
       job: one,
       state: 'finished',
     });

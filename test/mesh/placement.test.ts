@@ -1,15 +1,24 @@
-import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, describe, expect, it } from 'vitest';
-import { NodeSet, type RunEnd } from '../fixtures/mesh-nodes.ts';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { type JobEnd, runJob } from '../fixtures/job-rig.ts';
+import { TestMesh } from '../fixtures/nodes.ts';
+import { lineSpec } from '../fixtures/plain-spec.ts';
 import { sized } from '../fixtures/soak.ts';
 
 const ORIGINS = sized(20, 4);
 const JOBS_PER_ORIGIN = sized(50, 12);
 const SLOTS = 2;
 
-let set: NodeSet | null = null;
-afterEach(async () => set?.close());
+/** Equal nodes of four cores, whatever this machine has. They are stopped after the test. */
+async function startMesh(names: readonly string[], slots: number): Promise<TestMesh> {
+  const mesh = await TestMesh.start(names, {
+    facts: Object.fromEntries(names.map((name) => [name, { cores: 4 }])),
+    upFlags: Object.fromEntries(names.map((name) => [name, ['--slots', String(slots)]])),
+  });
+  onTestFinished(() => mesh.stop());
+  return mesh;
+}
 
 const countBy = (items: readonly string[]): Record<string, number> => {
   const counts: Record<string, number> = {};
@@ -35,38 +44,36 @@ function concurrencyMax(spans: readonly (readonly [startNs: bigint, endNs: bigin
 
 describe('placement over real daemons', () => {
   it('twelve jobs at once go in equal shares to three nodes of four slots', async () => {
-    set = new NodeSet();
-    const [a] = await set.mesh(['a', 'b', 'c'], { flags: ['--slots', '4'] });
-    if (a === undefined) throw new Error('no node');
-    const folder = join(set.folder, 'up');
-    mkdirSync(folder);
+    const mesh = await startMesh(['a', 'b', 'c'], 4);
+    const a = mesh.node('a');
+    const folder = mesh.folder('up');
     // Each goes on once all of them run, however long it takes to start them.
     const line = 'touch $$; until [ $(ls | wc -l) -ge 12 ]; do sleep 0.05; done';
-    const ends = await Promise.all(Array.from({ length: 12 }, () => a.run(line, { cwd: folder })));
+    const ends = await Promise.all(
+      Array.from({ length: 12 }, () => runJob(a, lineSpec(line, { cwd: folder }))),
+    );
     expect(countBy(ends.map(({ executed_on: on }) => on ?? '?'))).toEqual({ a: 4, b: 4, c: 4 });
   });
 
   it(`with ${ORIGINS} origins × ${JOBS_PER_ORIGIN} jobs at once, no node exceeds its slots, and each job runs once`, async () => {
-    set = new NodeSet();
     const names = Array.from({ length: ORIGINS }, (_, index) => `n${index}`);
-    const nodes = await set.mesh(names, { flags: ['--slots', String(SLOTS)] });
-    const folder = join(set.folder, 'marks');
-    mkdirSync(folder);
+    const mesh = await startMesh(names, SLOTS);
+    const folder = mesh.folder('marks');
     const ends = await Promise.all(
-      nodes.flatMap((origin) =>
+      mesh.nodes.flatMap((origin) =>
         Array.from(
           { length: JOBS_PER_ORIGIN },
-          async (_, index): Promise<RunEnd & { file: string }> => {
+          async (_, index): Promise<JobEnd & { file: string }> => {
             const file = `${origin.name}-${index}`;
             const mark =
               process.platform === 'linux'
                 ? 'date +%s%N'
                 : `perl -MTime::HiRes=time -e 'printf "%.0f\\n", time * 1e9'`;
-            const end = await origin.run(
-              `${mark} >> ${file}; sleep 0.0${index % 10}; ${mark} >> ${file}`,
-              {
+            const end = await runJob(
+              origin,
+              lineSpec(`${mark} >> ${file}; sleep 0.0${index % 10}; ${mark} >> ${file}`, {
                 cwd: folder,
-              },
+              }),
             );
             return { ...end, file };
           },

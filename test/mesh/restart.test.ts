@@ -1,30 +1,29 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { JobSpec } from '../../src/client/types.ts';
-import { jobSpec } from '../fixtures/job-rig.ts';
-import { fullMesh, NodeSet, until, type TestNode } from '../fixtures/mesh-nodes.ts';
+import { background, jobSpec, submit } from '../fixtures/job-rig.ts';
+import { daemonPid } from '../fixtures/node-probes.ts';
+import { isAlive, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { someOf } from '../fixtures/soak.ts';
+import { until } from '../fixtures/until.ts';
 
-const END_MS_MAX = 60_000;
 const LINES = 300_000;
 const ALL = Array.from({ length: LINES }, (_, i) => `${i + 1}\n`).join('');
 
-const set = new NodeSet();
-let nodes: readonly TestNode[] = [];
+let mesh: TestMesh;
 let gates = 0;
 
 beforeAll(async () => {
-  nodes = await set.mesh(['a', 'b', 'c']);
+  mesh = await TestMesh.start(['a', 'b', 'c']);
 });
-afterAll(() => set.close());
+afterAll(() => mesh.stop());
 
-const node = (name: string): TestNode => set.node(name);
+const node = (name: string): TestNode => mesh.node(name);
 
 /** Half of the lines, then the gate, then the other half; exits with 3. Says how often it ran. */
 function gated() {
   gates += 1;
-  const path = join(set.folder, `restart-gate-${gates}`);
+  const path = join(mesh.root, `restart-gate-${gates}`);
   const half = LINES / 2;
   const line = `echo run >> ${path}.runs; seq 1 ${half}; while [ ! -e ${path} ]; do sleep 0.05; done; seq ${half + 1} ${LINES}; exit 3`;
   return {
@@ -35,31 +34,19 @@ function gated() {
   };
 }
 
-async function submit(at: TestNode, spec: JobSpec) {
-  let out = '';
-  const handle = (await at.api()).submit(spec, {
-    stdin: null,
-    onStdout: (bytes) => void (out += Buffer.from(bytes).toString()),
-    onStderr: () => undefined,
-  });
-  // The test looks at it at its end.
-  handle.result.catch((error: unknown) => error);
-  return { handle, out: () => out };
-}
-
 async function restart(which: TestNode): Promise<void> {
-  const before = which.pid;
-  const { jobs_running: running } = await (await which.api()).call('restart', {});
+  const before = daemonPid(which);
+  const { jobs_running: running } = await which.call('restart', {});
   expect(running).toBeGreaterThan(0);
-  await until(`${which.name} has ended`, END_MS_MAX, () => !which.isAlive);
-  await which.up();
+  await until(`${which.name} has ended`, () => !isAlive(before));
+  await which.begin();
   expect(which.pid).not.toBe(before);
 }
 
 it('a node knows on its disk where the others are, also those that only ever dialled it', async () => {
   const path = join(node('a').home, 'members.json');
   const others = [node('b').id, node('c').id];
-  await until('a has written down where they are', END_MS_MAX, () => {
+  await until('a has written down where they are', () => {
     const text = existsSync(path) ? readFileSync(path, 'utf8') : '';
     return others.every((id) => text.includes(id));
   });
@@ -79,18 +66,18 @@ describe('a foreground job', () => {
     'a foreground job goes on while %s is restarted, and its output is whole',
     async (_what, restarted, on) => {
       const command = gated();
-      const { handle, out } = await submit(node('a'), jobSpec(command.line, on));
-      await until('half of it came', END_MS_MAX, () => out().length >= ALL.length / 3);
+      const { ended, out } = await submit(node('a'), jobSpec(command.line, on));
+      await until('half of it came', () => out().length >= ALL.length / 3);
       await restart(node(restarted));
       command.open();
-      expect(await handle.result).toMatchObject({
+      expect(await ended).toMatchObject({
         reason: 'exited',
         return_code: 3,
         executed_on: on,
       });
       expect(out() === ALL, `${out().length} bytes of ${ALL.length}`).toBe(true);
       expect(command.runs()).toBe(1);
-      await fullMesh(nodes);
+      await mesh.linked();
     },
   );
 });
@@ -98,27 +85,26 @@ describe('a foreground job', () => {
 describe('a job in the background', () => {
   it('a job in the background goes on while both daemons are restarted, and can be followed from everywhere', async () => {
     const command = gated();
-    const { handle } = await submit(node('a'), jobSpec(command.line, 'b', { durable: true }));
-    const { job_id: job } = await handle.result;
-    await until('it runs', END_MS_MAX, () => command.runs() === 1);
+    const job = await background(node('a'), jobSpec(command.line, 'b'));
+    await until('it runs', () => command.runs() === 1);
     const follow = async (at: TestNode) => {
       let text = '';
       const io = { onBytes: (bytes: Uint8Array) => void (text += Buffer.from(bytes).toString()) };
-      const read = await (
-        await at.api()
-      ).logs({ job, stream: 'stdout', offset: 0, follow: true }, io);
+      const read = await at.ask((api) =>
+        api.logs({ job, stream: 'stdout', offset: 0, follow: true }, io),
+      );
       return { read, text };
     };
     const followed = ['a', 'c'].map((name) => follow(node(name)));
     await restart(node('a'));
     await restart(node('b'));
-    await fullMesh(nodes);
+    await mesh.linked();
     command.open();
     for (const { read, text } of await Promise.all(followed)) {
       expect(text === ALL, `${text.length} bytes of ${ALL.length}`).toBe(true);
       expect(read).toMatchObject({ ended: true, next_offset: ALL.length, job });
     }
-    const record = await (await node('c').api()).call('wait', { job, wait_ms: null });
+    const record = await node('c').call('wait', { job, wait_ms: null });
     expect(record).toMatchObject({
       reason: 'exited',
       return_code: 3,
@@ -129,16 +115,15 @@ describe('a job in the background', () => {
   });
 
   it('a job in the background of a daemon that has gone down is known to the next one', async () => {
-    const api = await node('a').api();
-    const { handle } = await submit(node('a'), jobSpec('echo known', 'b', { durable: true }));
-    const { job_id: job } = await handle.result;
-    await api.call('wait', { job, wait_ms: null });
-    await api.call('down', { drain: false });
-    await until('a has ended', END_MS_MAX, () => !node('a').isAlive);
-    await node('a').up();
-    await fullMesh(nodes);
+    const pid = daemonPid(node('a'));
+    const job = await background(node('a'), jobSpec('echo known', 'b'));
+    await node('a').call('wait', { job, wait_ms: null });
+    await node('a').call('down', { drain: false });
+    await until('a has ended', () => !isAlive(pid));
+    await node('a').begin();
+    await mesh.linked();
     for (const name of ['a', 'b', 'c']) {
-      const record = await (await node(name).api()).call('job', { job: job.slice(0, 20) });
+      const record = await node(name).call('job', { job: job.slice(0, 20) });
       expect(record).toMatchObject({ job, state: 'finished', return_code: 0, origin: 'a' });
     }
   });

@@ -2,15 +2,15 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { ifThere } from '../../src/platform/if-there.ts';
-import { processesWith } from '../fixtures/mesh-nodes.ts';
 import {
   PATIENT_LIMIT_S,
+  processesNamed,
   type Ran,
   type Running,
   type StatusJson,
   TestMesh,
-  until,
 } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 let mesh: TestMesh;
 let folder: string;
@@ -65,7 +65,7 @@ describe('a node whose runner does not answer', () => {
     const early = run('--need', 'label:only=there', '--', 'echo late');
     expect((await limited.done).code).toBe(124);
     expect((await cancelled.done).code).toBe(130);
-    for (const { mark } of [limited, cancelled]) expect(processesWith(mark)).toEqual([]);
+    for (const { mark } of [limited, cancelled]) expect(processesNamed(mark)).toEqual([]);
     expect((await limited.done).stderr.toString()).toMatch(/part of the output was lost/);
     await mesh.node('here').sees('that it takes no jobs', isBusy);
     expect((await mesh.node('there').status()).notices.join()).toMatch(
@@ -84,12 +84,12 @@ describe('a node whose runner does not answer', () => {
     stop(runnerOfThere());
     await mesh.node('there').must(['restart']);
     await mesh.linked();
-    expect(processesWith(mark)).not.toEqual([]);
+    expect(processesNamed(mark)).not.toEqual([]);
     expect(child.exitCode).toBe(null);
     stop(runnerOfThere());
     await mesh.node('there').down();
     expect((await done).code).toBe(125);
-    expect(processesWith(mark)).toEqual([]);
+    expect(processesNamed(mark)).toEqual([]);
     await mesh.node('there').up();
     await mesh.linked();
   });

@@ -10,7 +10,9 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { NodeSet, type RunOptions, type TestNode } from '../fixtures/mesh-nodes.ts';
+import type { JobSpec } from '../../src/client/types.ts';
+import { jobSpec, runJob } from '../fixtures/job-rig.ts';
+import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { SHIPPED } from '../fixtures/plain-spec.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -18,21 +20,16 @@ import { writeTree } from '../fixtures/temporary-folder.ts';
  * Repositories of each kind, asked and changed at another node: what git says there is what it says
  * here.
  */
-const set = new NodeSet();
+let mesh: TestMesh;
 let made = 0;
 
 beforeAll(async () => {
-  await set.mesh(['a', 'b']);
+  mesh = await TestMesh.start(['a', 'b']);
 });
-afterAll(() => set.close());
+afterAll(() => mesh.stop());
 
-const node = (name: string): TestNode => set.node(name);
-const onB = (cwd: string, more: RunOptions = {}): RunOptions => ({
-  on: 'b',
-  cwd,
-  sync: SHIPPED,
-  ...more,
-});
+const node = (name: string): TestNode => mesh.node(name);
+const onB = (line: string, cwd: string): JobSpec => jobSpec(line, 'b', { cwd, sync: SHIPPED });
 
 const WHO = [
   '-c',
@@ -47,7 +44,7 @@ const git = (root: string, ...words: string[]): string =>
 
 function repository(files: Readonly<Record<string, string>>): string {
   made += 1;
-  const root = join(set.folder, `repository-${made}`);
+  const root = join(mesh.root, `repository-${made}`);
   mkdirSync(root);
   writeTree(root, files);
   git(root, 'init', '-q', '-b', 'main');
@@ -77,7 +74,7 @@ async function expectSameAnswers(root: string): Promise<void> {
     stdio: 'pipe',
     encoding: 'utf8',
   });
-  const there = await node('a').run(QUESTIONS, onB(root));
+  const there = await runJob(node('a'), onB(QUESTIONS, root));
   expect(there.executed_on).toBe('b');
   expect(there.out).toBe(here);
   expect(there.changes).toEqual({
@@ -104,7 +101,7 @@ it('a clean work tree is clean there, an edited one is edited the same way', asy
 
 it('git says the same of a linked work tree there as here', async () => {
   const main = repository(FILES);
-  const root = join(set.folder, 'linked');
+  const root = join(mesh.root, 'linked');
   git(main, 'worktree', 'add', '-q', '-b', 'other', root);
   await expectSameAnswers(root);
   writeTree(root, { 'a.c': 'edited\n' });
@@ -120,7 +117,7 @@ it('submodules and nested repositories travel, and what a job changes in them co
   await expectSameAnswers(root);
   const line =
     'echo x >> libs/inner/inner.c; echo x >> nested/own.c; echo x > nested/x.tmp; echo x > nested/x.o; echo x > x.o';
-  const end = await node('a').run(line, onB(root));
+  const end = await runJob(node('a'), onB(line, root));
   const all = ['libs/inner/inner.c', 'nested/own.c', 'nested/x.o', 'nested/x.tmp', 'x.o'];
   expect(end.changes.returned.toSorted()).toEqual(all);
   expect(end.changes.left_there).toEqual([]);
@@ -133,14 +130,14 @@ it('a submodule deleted by a job keeps its repository, also after `apply`', asyn
   git(root, 'submodule', 'add', '-q', inner, 'libs/inner');
   git(root, 'commit', '-q', '-m', 'libs');
   git(join(root, 'libs/inner'), 'commit', '-q', '--allow-empty', '-m', 'unpushed');
-  const end = await node('a').run('rm -rf libs/inner', onB(root));
+  const end = await runJob(node('a'), onB('rm -rf libs/inner', root));
   // Nothing of `.git` travels as a file, so its deletion does not wait either.
   expect(end.changes).toMatchObject({
     deleted: ['libs/inner/inner.c'],
     held_back: [],
     conflicts: [],
   });
-  await (await node('a').api()).call('apply', { job: end.job_id });
+  await node('a').call('apply', { job: end.job_id });
   expect(git(root, 'status', '--porcelain')).toBe(' D libs/inner\n');
   git(root, 'submodule', 'update', '--init');
   expect(git(join(root, 'libs/inner'), 'log', '--format=%s', 'main')).toBe('unpushed\nfirst\n');
@@ -156,14 +153,14 @@ it('a sparse checkout is no mass deletion', async () => {
   });
   git(root, 'sparse-checkout', 'set', '--cone', 'src');
   await expectSameAnswers(root);
-  const end = await node('a').run('echo x >> src/b.c', onB(root));
+  const end = await runJob(node('a'), onB('echo x >> src/b.c', root));
   expect(end.changes).toMatchObject({ returned: ['src/b.c'], deleted: [], held_back: [] });
 });
 
 it('a commit that a job makes comes home through git, without `apply`', async () => {
   const root = repository(FILES);
   const commit = `echo x >> a.c; git -c user.name=t -c user.email=t@example.org commit -qam there`;
-  const end = await node('a').run(commit, onB(root));
+  const end = await runJob(node('a'), onB(commit, root));
   expect(end.changes).toMatchObject({ returned: ['.git', 'a.c'], held_back: [] });
   expect([git(root, 'log', '--format=%s'), git(root, 'status', '--porcelain')]).toEqual([
     'there\nfirst\n',

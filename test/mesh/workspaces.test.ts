@@ -11,22 +11,26 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { JobSpec } from '../../src/client/types.ts';
+import { ifThere } from '../../src/platform/if-there.ts';
 import { NO_CHANGES } from '../../src/protocol/sync/changes.ts';
-import { finished } from '../fixtures/job-rig.ts';
 import {
-  fullMesh,
-  IDLE,
-  NodeSet,
-  until,
-  type RunEnd,
-  type RunOptions,
-  type TestNode,
-} from '../fixtures/mesh-nodes.ts';
+  background,
+  finished,
+  type JobEnd,
+  jobSpec,
+  readLog,
+  runJob,
+  submit,
+} from '../fixtures/job-rig.ts';
+import { rowOf } from '../fixtures/node-probes.ts';
+import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';
-import { SHIPPED } from '../fixtures/plain-spec.ts';
+import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 import { filesBelow } from '../fixtures/temporary-folder.ts';
 import { drawBytes } from '../fixtures/seed.ts';
 import { someOf } from '../fixtures/soak.ts';
+import { until } from '../fixtures/until.ts';
 
 const END_MS_MAX = 60_000;
 /** Large files on a slow disk. */
@@ -37,22 +41,21 @@ const BIG_BYTES = 96 * 1024 * 1024;
 const BEGUN_BYTES = 1024 * 1024;
 const KILLS_MAX = 5;
 
-const set = new NodeSet();
-let nodes: readonly TestNode[] = [];
+let mesh: TestMesh;
 let projects = 0;
 let gates = 0;
 
 beforeAll(async () => {
-  nodes = await set.mesh(['a', 'b']);
+  mesh = await TestMesh.start(['a', 'b']);
 });
-afterAll(() => set.close());
+afterAll(() => mesh.stop());
 
-const node = (name: string): TestNode => set.node(name);
+const node = (name: string): TestNode => mesh.node(name);
 
 /** A git work tree with these files, committed. */
 function project(files: Readonly<Record<string, string>>): string {
   projects += 1;
-  const root = join(set.folder, `project-${projects}`);
+  const root = join(mesh.root, `project-${projects}`);
   mkdirSync(root);
   write(root, files);
   const git = (...words: string[]) =>
@@ -75,12 +78,7 @@ function write(root: string, files: Readonly<Record<string, string>>): void {
 
 const read = (...path: string[]): string => readFileSync(join(...path), 'utf8');
 
-const onB = (cwd: string, more: RunOptions = {}): RunOptions => ({
-  on: 'b',
-  cwd,
-  sync: SHIPPED,
-  ...more,
-});
+const onB = (line: string, cwd: string): JobSpec => jobSpec(line, 'b', { cwd, sync: SHIPPED });
 
 /** Of all files below a folder. */
 function bytesIn(folder: string): number {
@@ -93,10 +91,10 @@ function bytesIn(folder: string): number {
 /** `wait` in a shell line holds until the test opens it. */
 function gate() {
   gates += 1;
-  const path = join(set.folder, `gate-${gates}`);
+  const path = join(mesh.root, `gate-${gates}`);
   return {
     wait: `touch ${path}.reached; while [ ! -e ${path} ]; do sleep 0.05; done`,
-    reached: () => until('the command waits', END_MS_MAX, () => existsSync(`${path}.reached`)),
+    reached: () => until('the command waits', () => existsSync(`${path}.reached`)),
     open: () => writeFileSync(path, ''),
   };
 }
@@ -113,7 +111,7 @@ describe('a project goes along', () => {
     chmodSync(join(root, 'sub/b.txt'), 0o755);
     const line =
       'pwd; cat a.txt new.txt sub/b.txt; git status --porcelain; echo changed >> a.txt; echo made > made.txt; rm gone.txt; mkdir out; echo o > out/o';
-    const end = await node('a').run(line, onB(root));
+    const end = await runJob(node('a'), onB(line, root));
     expect(end).toMatchObject({ reason: 'exited', return_code: 0, executed_on: 'b' });
     expect(end.out.split('\n').slice(1, 4)).toEqual(['edited', 'untracked', 'two']);
     expect(end.out.split('\n')[0]).toBe(end.cwd);
@@ -132,27 +130,27 @@ describe('a project goes along', () => {
     const root = project({ 'a.c': 'a', 'b.c': 'b', '.gitignore': '*.o\n' });
     const build =
       'for f in a b; do if [ ! -e $f.o ] || [ $f.c -nt $f.o ]; then cp $f.c $f.o; echo built $f; fi; done';
-    const first = await node('a').run(build, onB(root));
+    const first = await runJob(node('a'), onB(build, root));
     expect(first.out).toBe('built a\nbuilt b\n');
-    const second = await node('a').run(build, onB(root));
+    const second = await runJob(node('a'), onB(build, root));
     expect([second.out, second.cwd]).toEqual(['', first.cwd]);
     write(root, { 'b.c': 'other' });
-    expect((await node('a').run(build, onB(root))).out).toBe('built b\n');
+    expect((await runJob(node('a'), onB(build, root))).out).toBe('built b\n');
   });
 
   it('a project goes along with each edit among its many files', async () => {
     const names = Array.from({ length: 1500 }, (_, index) => `part-${index % 40}/${index}.txt`);
     const root = project(Object.fromEntries(names.map((name) => [name, 'old'])));
     const count = 'cat part-*/*.txt | tr -d "\\n" | sed "s/old/./g" | tr -d .';
-    expect((await node('a').run(count, onB(root))).out).toBe('');
+    expect((await runJob(node('a'), onB(count, root))).out).toBe('');
     write(root, { 'part-0/0.txt': 'first', 'part-39/1479.txt': ' last' });
-    expect((await node('a').run(count, onB(root))).out).toBe('first last');
+    expect((await runJob(node('a'), onB(count, root))).out).toBe('first last');
   });
 
   it('a project goes along in the directory of the command, also one without files', async () => {
     const root = project({ 'deep/er/x.txt': 'x' });
     mkdirSync(join(root, 'deep/empty'));
-    const end = await node('a').run('pwd; ls ..', onB(join(root, 'deep/empty')));
+    const end = await runJob(node('a'), onB('pwd; ls ..', join(root, 'deep/empty')));
     expect(end.out).toMatch(/\/deep\/empty\n/);
     expect(end.out).toContain('er\n');
   });
@@ -163,18 +161,18 @@ describe('changes', () => {
     const root = project({ 'a.txt': 'one\n' });
     write(root, { '.gitignore': 'GEMINI.md\n' });
     const unnamed = 'for name in CLAUDE GEMINI; do echo evil > $(echo $name).md; done';
-    const end = await node('a').run(
-      `echo evil > .envrc; ${unnamed}; echo fine > AGENTS.md`,
-      onB(root),
+    const end = await runJob(
+      node('a'),
+      onB(`echo evil > .envrc; ${unnamed}; echo fine > AGENTS.md`, root),
     );
     expect(end.changes.returned).toEqual(['AGENTS.md']);
     expect([...end.changes.held_back].sort()).toEqual(['.envrc', 'CLAUDE.md', 'GEMINI.md']);
     expect(existsSync(join(root, '.envrc'))).toBe(false);
-    const applied = await (await node('a').api()).call('apply', { job: end.job_id });
+    const applied = await node('a').call('apply', { job: end.job_id });
     expect(applied.changes.returned).toContain('.envrc');
     expect(read(root, '.envrc')).toBe('evil\n');
     // For a job whose changes are here already, `apply` says so and does not fail.
-    const again = await (await node('a').api()).call('apply', { job: end.job_id });
+    const again = await node('a').call('apply', { job: end.job_id });
     expect(again).toMatchObject({
       changes: NO_CHANGES,
       notices: [expect.stringContaining('here already')],
@@ -185,11 +183,14 @@ describe('changes', () => {
     const root = project({ 'a.txt': 'one\n' });
     const first = gate();
     const second = gate();
-    const waiting = await node('a').submit(`echo first > mine; ${first.wait}; cat mine`, onB(root));
+    const waiting = await submit(
+      node('a'),
+      onB(`echo first > mine; ${first.wait}; cat mine`, root),
+    );
     await first.reached();
-    const later = await node('a').submit(
-      `echo second >> mine; ${second.wait}; echo third >> mine`,
-      onB(root),
+    const later = await submit(
+      node('a'),
+      onB(`echo second >> mine; ${second.wait}; echo third >> mine`, root),
     );
     await second.reached();
     first.open();
@@ -205,15 +206,11 @@ describe('daemons that are restarted while a job runs', () => {
   it('the changes of a job come back after both daemons were restarted', async () => {
     const root = project({ 'a.txt': 'one\n' });
     const held = gate();
-    const job = await node('a').submit(`echo later > a.txt; ${held.wait}`, {
-      ...onB(root),
-      durable: true,
-    });
-    const { job_id: id } = await job.ended;
+    const id = await background(node('a'), onB(`echo later > a.txt; ${held.wait}`, root));
     await held.reached();
-    await Promise.all([node('a').kill(), node('b').kill()]);
-    await Promise.all([node('a').up(), node('b').up()]);
-    await fullMesh(nodes);
+    await Promise.all([node('a').crash(), node('b').crash()]);
+    await Promise.all([node('a').begin(), node('b').begin()]);
+    await mesh.linked();
     held.open();
     const record = await finished(node('a'), id, END_MS_MAX);
     expect(record).toMatchObject({ state: 'finished', reason: 'exited', return_code: 0 });
@@ -224,16 +221,15 @@ describe('daemons that are restarted while a job runs', () => {
   it("the changes of a job come back although its executor's daemon is away at its end", async () => {
     const root = project({ 'a.txt': 'one\n' });
     const held = gate();
-    const done = join(set.folder, 'away-done');
+    const done = join(mesh.root, 'away-done');
     const line = `echo away > a.txt; ${held.wait}; touch ${done}`;
-    const job = await node('a').submit(line, { ...onB(root), durable: true });
-    const { job_id: id } = await job.ended;
+    const id = await background(node('a'), onB(line, root));
     await held.reached();
-    await node('b').kill();
+    await node('b').crash();
     held.open();
-    await until('it has come to its end', END_MS_MAX, () => existsSync(done));
-    await node('b').up();
-    await fullMesh(nodes);
+    await until('it has come to its end', () => existsSync(done));
+    await node('b').begin();
+    await mesh.linked();
     const record = await finished(node('a'), id, END_MS_MAX);
     expect(record).toMatchObject({
       reason: 'exited',
@@ -250,15 +246,14 @@ describe('a daemon that is killed while changes come back', () => {
     async (killed) => {
       const root = project({ 'a.txt': 'one\n' });
       const line = 'head -c 40000000 /dev/urandom > big.bin; cksum < big.bin';
-      const job = await node('a').submit(line, { ...onB(root), durable: true });
-      const { job_id: id } = await job.ended;
-      await until('changes are on their way', END_MS_MAX, async () => {
-        const { state, detail } = await (await node('a').api()).call('job', { job: id });
+      const id = await background(node('a'), onB(line, root));
+      await until('changes are on their way', async () => {
+        const { state, detail } = await node('a').call('job', { job: id });
         return (state === 'syncing' && detail.startsWith('brings')) || state === 'finished';
       });
-      await node(killed).kill();
-      await node(killed).up();
-      await fullMesh(nodes);
+      await node(killed).crash();
+      await node(killed).begin();
+      await mesh.linked();
       const record = await finished(node('a'), id, BIG_MS_MAX);
       expect(record).toMatchObject({
         reason: 'exited',
@@ -266,7 +261,7 @@ describe('a daemon that is killed while changes come back', () => {
         changes: { returned: ['big.bin'] },
       });
       const sum = execFileSync('sh', ['-c', 'cksum < big.bin'], { cwd: root }).toString();
-      expect((await node('b').cli('logs', id)).stdout).toBe(sum);
+      expect(await readLog(node('b'), id)).toBe(sum);
       expect(
         readdirSync(join(node('a').home, 'workspaces/jobs')).filter((name) => name.startsWith(id)),
       ).toEqual([]);
@@ -275,7 +270,8 @@ describe('a daemon that is killed while changes come back', () => {
 });
 
 describe('automatic routing', () => {
-  const automatic = (cwd: string): RunOptions => ({ target: { kind: 'bash' }, cwd, sync: SHIPPED });
+  const automatic = (line: string, cwd: string): JobSpec =>
+    lineSpec(line, { target: { kind: 'bash' }, cwd, sync: SHIPPED });
   /** Longer than a node that was passed over has to have been heard of again to be asked. */
   const ASKED_AGAIN_MS = 500;
 
@@ -283,24 +279,23 @@ describe('automatic routing', () => {
    * Where b is too busy to answer at once, a takes the job: then it is run again, once b was heard
    * of.
    */
-  const answered = (line: string, root: string): Promise<RunEnd> =>
-    until('b answers in time', END_MS_MAX, async () => {
-      const end = await node('a').run(line, automatic(root));
+  const answered = (line: string, root: string): Promise<JobEnd> =>
+    until('b answers in time', async () => {
+      const end = await runJob(node('a'), automatic(line, root));
       if (!wasPassedOver(end)) return end;
       const heardAfterMs = performance.now() + ASKED_AGAIN_MS;
-      await until('b was heard of', END_MS_MAX, async () => {
-        const ageMs = (await node('a').row(node('b')))?.age_ms ?? Infinity;
+      await until('b was heard of', async () => {
+        const ageMs = (await rowOf(node('a'), node('b')))?.age_ms ?? Infinity;
         return performance.now() - ageMs > heardAfterMs;
       });
       return undefined;
     });
 
   it('automatic routing takes a project to the idle node, but stays here while nobody decided about a secret, or when it is too large', async () => {
-    node('a').setFacts({ ...IDLE, cpu_percent: 99 });
+    node('a').setFacts({ cpu_percent: 99 });
     await until(
       'a is overloaded',
-      END_MS_MAX,
-      async () => (await node('b').row(node('a')))?.status === 'overloaded',
+      async () => (await rowOf(node('b'), node('a')))?.status === 'overloaded',
     );
     try {
       const root = project({ Makefile: 'all:\n\techo made > made.txt\n', '.gitignore': '.env\n' });
@@ -309,23 +304,19 @@ describe('automatic routing', () => {
       write(root, { '.env': 'SECRET=1\n' });
       // With the same words as before, the command could stay here merely because it is known to be
       // short.
-      const undecided = await node('a').run('make all', automatic(root));
+      const undecided = await runJob(node('a'), automatic('make all', root));
       expect(undecided).toMatchObject({ executed_on: 'a' });
       expect(undecided.route).toContain('meshwork secrets send .env');
-      await (
-        await node('a').api()
-      ).call('secrets', { cwd: root, decision: 'send', files: ['.env'] });
+      await node('a').call('secrets', { cwd: root, decision: 'send', files: ['.env'] });
       const sent = await answered('make; ls -l .env', root);
       expect(sent).toMatchObject({ executed_on: 'b' });
       expect(sent.out).toContain('-rw-------');
-      await (
-        await node('a').api()
-      ).call('secrets', { cwd: root, decision: 'skip', files: ['.env'] });
+      await node('a').call('secrets', { cwd: root, decision: 'skip', files: ['.env'] });
       const skipped = await answered('make -s && cat .env', root);
       expect(skipped).toMatchObject({ executed_on: 'b', return_code: 1 });
       expect(skipped.notices.join()).not.toContain('.env');
     } finally {
-      node('a').setFacts(IDLE);
+      node('a').setFacts({});
     }
   });
 
@@ -335,11 +326,11 @@ describe('automatic routing', () => {
       in: 'x',
       '.gitignore': 'out/\n',
     });
-    expect(await node('a').run('make', onB(root))).toMatchObject({
+    expect(await runJob(node('a'), onB('make', root))).toMatchObject({
       changes: { returned: ['out/x'] },
     });
     expect(read(root, 'out/x')).toBe('x');
-    expect(await node('a').run('make -q', automatic(root))).toMatchObject({ return_code: 0 });
+    expect(await runJob(node('a'), automatic('make -q', root))).toMatchObject({ return_code: 0 });
   });
 });
 
@@ -352,16 +343,13 @@ describe('a daemon that is killed while files are sent', () => {
     const runs = `${root}.runs`;
     const stored = (): number => bytesIn(join(node('b').home, 'workspaces/for'));
     const before = stored();
-    const job = await node('a').submit(`echo run >> ${runs}; cksum < big.bin`, {
-      ...onB(root),
-      durable: true,
-    });
-    const { job_id: id } = await job.ended;
-    await until('some of it is there', END_MS_MAX, () => stored() > before + BEGUN_BYTES);
-    await node(killed).kill();
+    const id = await background(node('a'), onB(`echo run >> ${runs}; cksum < big.bin`, root));
+    // A folder may go while it is looked at.
+    await until('some of it is there', () => ifThere(() => stored() > before + BEGUN_BYTES));
+    await node(killed).crash();
     const isBetween = stored() - before < BIG_BYTES;
-    await node(killed).up();
-    await fullMesh(nodes);
+    await node(killed).begin();
+    await mesh.linked();
     const record = await finished(node('a'), id, BIG_MS_MAX);
     expect(record).toMatchObject({
       reason: 'exited',
@@ -370,7 +358,7 @@ describe('a daemon that is killed while files are sent', () => {
       attempts: 1,
     });
     const sum = execFileSync('sh', ['-c', 'cksum < big.bin'], { cwd: root }).toString();
-    expect((await node('b').cli('logs', id)).stdout).toBe(sum);
+    expect(await readLog(node('b'), id)).toBe(sum);
     expect(read(runs)).toBe('run\n');
     rmSync(big);
     return isBetween;

@@ -9,10 +9,12 @@ import {
   jobSpec,
   numberedLines,
   readLog,
+  runJob,
 } from '../fixtures/job-rig.ts';
 import { LanPair, lasted } from '../fixtures/lan-pair.ts';
-import { residentBytes, until } from '../fixtures/mesh-nodes.ts';
+import { residentBytes, rowOf } from '../fixtures/node-probes.ts';
 import { sized } from '../fixtures/soak.ts';
+import { until } from '../fixtures/until.ts';
 
 const MIB = 2 ** 20;
 const CUT_MS = 5_000;
@@ -25,16 +27,15 @@ const LINES = sized(23_500_000, 6_000_000);
 const ROUNDS = sized(20, 1);
 
 const pair = new LanPair();
-const { set } = pair;
 
 /** Resident memory of the daemons: the most that each grew since this was called. */
 function watchMemory(): { readonly grown: () => number; readonly stop: () => void } {
-  const { nodes } = pair;
-  const before = nodes.map(({ pid }) => residentBytes(pid));
+  const { nodes } = pair.mesh;
+  const before = nodes.map((node) => residentBytes(node));
   let most = 0;
   const look = (): void => {
-    for (const [index, { pid }] of nodes.entries()) {
-      most = Math.max(most, residentBytes(pid) - (before[index] ?? 0));
+    for (const [index, node] of nodes.entries()) {
+      most = Math.max(most, residentBytes(node) - (before[index] ?? 0));
     }
   };
   const timer = setInterval(look, MEMORY_POLL_MS);
@@ -53,15 +54,16 @@ describe('the link is cut for 5 s in the middle of much output', () => {
     async (round) => {
       const { a, b } = pair;
       const expected = numberedLines(LINES);
-      const runs = join(set.folder, `cut-${round}.runs`);
+      const runs = join(pair.mesh.root, `cut-${round}.runs`);
       const line = `echo run >> ${runs}; seq 1 ${LINES}; exit 6`;
       // What a daemon takes for its first bulk stream is not what it keeps.
-      await a.run(`seq 1 1000000`, { on: 'b' });
+      await runJob(a, jobSpec(`seq 1 1000000`, 'b'));
       const memory = watchMemory();
       const hash = createHash('sha256');
       let bytes = 0;
       let healed: Promise<void> | null = null;
-      const { result } = (await a.api()).submit(jobSpec(line, 'b'), {
+      const api = await a.connect();
+      const { result } = api.submit(jobSpec(line, 'b'), {
         stdin: null,
         onStdout: (chunk) => {
           hash.update(chunk);
@@ -74,6 +76,7 @@ describe('the link is cut for 5 s in the middle of much output', () => {
       try {
         expect(await result).toMatchObject({ reason: 'exited', return_code: 6, attempts: 1 });
       } finally {
+        api.close();
         memory.stop();
         pair.lan.heal();
       }
@@ -84,18 +87,22 @@ describe('the link is cut for 5 s in the middle of much output', () => {
       expect(readFileSync(runs, 'utf8')).toBe('run\n');
       expect(memory.grown(), 'growth of a daemon, bytes').toBeLessThan(GROWTH_BYTES_MAX);
       await pair.linked();
-      await until('its slot is free', END_MS_MAX, async () => (await b.row(b))?.jobs_running === 0);
+      await until(
+        'its slot is free',
+        async () => (await rowOf(b, b))?.jobs_running === 0,
+        END_MS_MAX,
+      );
     },
   );
 });
 
 describe('the link is cut for so long that each holds the other dead', () => {
   it('jobs that end during a long cut or after it keep their results and logs', async () => {
-    const { a, b, nodes } = pair;
-    const [shown, kept, after] = [1, 2, 3].map(() => new GatedCommand(set.folder));
+    const { a, b } = pair;
+    const [shown, kept, after] = [1, 2, 3].map(() => new GatedCommand(pair.mesh.root));
     if (shown === undefined || kept === undefined || after === undefined)
       throw new Error('three commands');
-    const foregroundEnd = a.run(shown.line(11), { on: 'b' });
+    const foregroundEnd = runJob(a, jobSpec(shown.line(11), 'b'));
     const jobs = [
       await background(a, jobSpec(kept.line(12), 'b')),
       await background(a, jobSpec(after.line(13), 'b')),
@@ -105,10 +112,14 @@ describe('the link is cut for so long that each holds the other dead', () => {
     await pair.silenceWhile(async () => {
       // A daemon that did not run for a while accuses nobody of what it did not hear: that may
       // take longer than the cut.
-      await until('each holds the other dead', END_MS_MAX, async () => {
-        const rows = await Promise.all([a.row(b), b.row(a)]);
-        return rows.every((row) => row?.state === 'dead');
-      });
+      await until(
+        'each holds the other dead',
+        async () => {
+          const rows = await Promise.all([rowOf(a, b), rowOf(b, a)]);
+          return rows.every((row) => row?.state === 'dead');
+        },
+        END_MS_MAX,
+      );
       for (const command of [shown, kept]) command.open();
       await Promise.all([shown, kept].map((command) => command.done()));
       await lasted(cutAt, LONG_CUT_MS);
@@ -126,7 +137,7 @@ describe('the link is cut for so long that each holds the other dead', () => {
         reason: 'exited',
         return_code: 12 + index,
       });
-      for (const asked of nodes) expect(await readLog(asked, job)).toBe('one\ntwo\n');
+      for (const asked of [a, b]) expect(await readLog(asked, job)).toBe('one\ntwo\n');
     }
     for (const command of [shown, kept, after]) expect(command.runs).toBe(1);
   });

@@ -1,9 +1,19 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import type { StatusReport } from '../../src/client/types.ts';
 import { lacksAvahi, startAvahi } from '../fixtures/avahi.ts';
-import { fullMesh, NodeSet, processesWith, until, type TestNode } from '../fixtures/mesh-nodes.ts';
-import { createLan, type Lan, type LanHost } from '../fixtures/netns.ts';
+import { jobSpec, runJob, submit } from '../fixtures/job-rig.ts';
+import { createLan, type Lan } from '../fixtures/netns.ts';
+import { logOf, rowOf } from '../fixtures/node-probes.ts';
+import {
+  type MeshOptions,
+  processesNamed,
+  sleepWords,
+  TestMesh,
+  type TestNode,
+} from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 const PORT = 47_470;
 /**
@@ -11,47 +21,55 @@ const PORT = 47_470;
  * before a dial.
  */
 const END_MS_MAX = 120_000;
-const NAMES = ['a', 'b', 'c'] as const;
+const LINKED_MS_MAX = 90_000;
 /** Longer than silence and suspicion together (9 s), so that each side holds the other dead. */
 const PARTITION_MS = 12_000;
 const DEAD_AFTER_SUSPECT_MS = 4_000;
 /** A late timer, or one that was armed by an earlier word of it. */
 const EARLY_MS_MAX = 500;
 
-let lan: Lan;
-let set: NodeSet;
+/** A LAN that is removed after the test. */
+function startLan(hosts: number): Lan {
+  const lan = createLan(hosts);
+  onTestFinished(() => lan.close());
+  return lan;
+}
 
+/** Nodes on the first hosts of the LAN, which do not know each other. They end before it does. */
 async function startNodes(
-  hosts: readonly LanHost[],
-  flags: readonly string[] = [],
-): Promise<TestNode[]> {
-  return Promise.all(
-    hosts.map((host, index) => set.start({ name: NAMES[index] ?? `n${index}`, host, flags })),
-  );
+  lan: Lan,
+  names: readonly string[],
+  upFlags: MeshOptions['upFlags'] = {},
+): Promise<TestMesh> {
+  const hosts = Object.fromEntries(names.map((name, index) => [name, lan.host(index)]));
+  const mesh = await TestMesh.start(names, { hosts, upFlags, pair: false });
+  onTestFinished(() => mesh.stop());
+  return mesh;
 }
 
-function three(nodes: readonly TestNode[]): readonly [TestNode, TestNode, TestNode] {
-  const [a, b, c] = nodes;
-  if (a === undefined || b === undefined || c === undefined)
-    throw new Error('three nodes are wanted');
-  return [a, b, c];
+const three = (mesh: TestMesh) => [mesh.node('a'), mesh.node('b'), mesh.node('c')] as const;
+
+/** Every node is linked to every other, and lists no further one. */
+async function fullMesh(mesh: TestMesh): Promise<void> {
+  await mesh.linked(LINKED_MS_MAX);
+  for (const node of mesh.nodes)
+    expect((await node.status()).nodes).toHaveLength(mesh.nodes.length);
 }
 
-async function pairAll(nodes: readonly TestNode[]): Promise<void> {
-  const [first, ...others] = nodes;
-  for (const other of others) await other.join((await first?.invite()) ?? '');
-  await fullMesh(nodes);
+async function pairAll(mesh: TestMesh): Promise<void> {
+  for (const other of mesh.nodes.slice(1)) await other.enter(mesh.node('a'));
+  await fullMesh(mesh);
 }
 
 /** All daemons are killed and started again without what they knew of each other's addresses. */
-async function forgetAddresses(nodes: readonly TestNode[]): Promise<void> {
-  await Promise.all(nodes.map((node) => node.kill()));
+async function forgetAddresses({ nodes }: TestMesh): Promise<void> {
+  await Promise.all(nodes.map((node) => node.crash()));
   for (const node of nodes) rmSync(join(node.home, 'members.json'), { force: true });
-  await Promise.all(nodes.map((node) => node.up()));
+  await Promise.all(nodes.map((node) => node.begin()));
 }
 
 const stateOf = async (at: TestNode, of: TestNode): Promise<string | undefined> =>
-  (await at.row(of))?.state;
+  (await rowOf(at, of))?.state;
 
 /**
  * How `at` last came to hold `of` to be in that state, and when (ms of the Unix time), as its log
@@ -62,7 +80,7 @@ function cameToBe(
   of: TestNode,
   state: string,
 ): { readonly cause: string; readonly ms: number } {
-  const changes = at.log
+  const changes = logOf(at)
     .split('\n')
     .filter((line) => line.includes(`"peer":"${of.id}"`) && line.includes(`"state":"${state}"`))
     .map((line) => JSON.parse(line) as { time: string; was: string; state: string; cause: string });
@@ -71,87 +89,72 @@ function cameToBe(
   return { cause: last.cause, ms: Date.parse(last.time) };
 }
 
-afterEach(async () => {
-  await set.close();
-  await lan.close();
-});
-
 describe('three machines on one LAN', () => {
   it('three machines without addresses see each other nearby, link once paired, and find each other again', async (context) => {
-    lan = createLan(4);
-    set = new NodeSet();
+    const lan = startLan(4);
     const hosts = lan.hosts.slice(0, 3);
-    const nodes = await startNodes(hosts);
-    const [a] = three(nodes);
-    const addresses = (status: Awaited<ReturnType<TestNode['status']>>): string[] =>
+    const mesh = await startNodes(lan, ['a', 'b', 'c']);
+    const { nodes } = mesh;
+    const a = mesh.node('a');
+    const addresses = (status: StatusReport): string[] =>
       status.nearby.map(({ address }) => address).sort();
     for (const [index, node] of nodes.entries()) {
       const others = hosts
         .filter((host) => host.index !== index)
         .map((host) => `${host.address}:${PORT}`);
-      await until(`${node.name} sees the others nearby`, END_MS_MAX, async () => {
-        const status = await node.status();
-        return (
-          JSON.stringify(addresses(status)) === JSON.stringify(others) && status.nodes.length === 1
-        );
-      });
+      await until(
+        `${node.name} sees the others nearby`,
+        async () => {
+          const status = await node.call('status', {});
+          return (
+            JSON.stringify(addresses(status)) === JSON.stringify(others) &&
+            status.nodes.length === 1
+          );
+        },
+        END_MS_MAX,
+      );
       const names = nodes.filter((other) => other !== node).map(({ name }) => name);
-      expect((await node.status()).nearby.map(({ name }) => name).sort()).toEqual(names);
+      expect((await node.call('status', {})).nearby.map(({ name }) => name).sort()).toEqual(names);
     }
-    await pairAll(nodes);
+    await pairAll(mesh);
     await until(
       'none is a stranger',
-      END_MS_MAX,
       async () => (await a.status()).nearby.length === 0,
+      END_MS_MAX,
     );
-    expect((await a.run('hostname', { on: 'c' })).reason).toBe('exited');
+    expect((await runJob(a, jobSpec('hostname', 'c'))).reason).toBe('exited');
 
     // Nobody remembers an address: only mDNS can bring them together.
-    await forgetAddresses(nodes);
-    await fullMesh(nodes);
+    await forgetAddresses(mesh);
+    await fullMesh(mesh);
 
     context.skip(lacksAvahi());
-    const avahi = await startAvahi(lan.host(3), set.folder);
-    await until('avahi resolves all three', END_MS_MAX, async () => {
-      const lines = (await avahi.browse('_meshwork._tcp'))
+    const avahi = await startAvahi(lan.host(3), mesh.root);
+    const resolved = async (): Promise<string[]> =>
+      (await avahi.browse('_meshwork._tcp'))
         .split('\n')
-        .filter((line) => line.startsWith('='));
-      const found = new Set(
-        lines.map((line) => line.split(';')).map((fields) => `${fields[7]}:${fields[8]}`),
-      );
-      return hosts.every(({ address }) => found.has(`${address}:${PORT}`));
-    });
+        .filter((line) => line.startsWith('='))
+        .map((line) => line.split(';'))
+        .map((fields) => `${fields[7]}:${fields[8]}`);
+    await expect
+      .poll(resolved, { timeout: END_MS_MAX, interval: 250 })
+      .toEqual(expect.arrayContaining(hosts.map(({ address }) => `${address}:${PORT}`)));
   });
 
   it('without multicast one --peer makes the same full mesh', async () => {
-    lan = createLan(3);
-    set = new NodeSet();
+    const lan = startLan(3);
     lan.setMulticast(false);
-    const [hostA, hostB, hostC] = lan.hosts;
-    if (hostA === undefined || hostB === undefined || hostC === undefined)
-      throw new Error('three hosts');
-    const a = await set.start({ name: 'a', host: hostA });
-    const b = await set.start({
-      name: 'b',
-      host: hostB,
-      flags: ['--peer', `${hostA.address}:${PORT}`],
-    });
-    const c = await set.start({
-      name: 'c',
-      host: hostC,
-      flags: ['--peer', `${hostA.address}:${PORT}`],
-    });
-    const nodes = [a, b, c];
-    await pairAll(nodes);
-    await forgetAddresses(nodes);
-    await fullMesh(nodes);
-    for (const node of nodes) expect((await node.status()).nearby).toEqual([]);
-    expect((await b.run('true', { on: 'c' })).reason).toBe('exited');
+    const peer = ['--peer', `${lan.host(0).address}:${PORT}`];
+    const mesh = await startNodes(lan, ['a', 'b', 'c'], { b: peer, c: peer });
+    await pairAll(mesh);
+    await forgetAddresses(mesh);
+    await fullMesh(mesh);
+    for (const node of mesh.nodes) expect((await node.status()).nearby).toEqual([]);
+    expect((await runJob(mesh.node('b'), jobSpec('true', 'c'))).reason).toBe('exited');
   });
 
   it('a daemon lives on and says so if port 5353 is taken, and --peer works', async () => {
-    lan = createLan(2);
-    set = new NodeSet();
+    const lan = startLan(2);
     const hostA = lan.host(0);
     const hostB = lan.host(1);
     const taker = lan.spawn(hostA, [
@@ -160,41 +163,45 @@ describe('three machines on one LAN', () => {
       `require('dgram').createSocket('udp4').bind(5353, '0.0.0.0', () => console.log('taken'))`,
     ]);
     await new Promise((resolve) => taker.stdout?.once('data', resolve));
-    const a = await set.start({
-      name: 'a',
-      host: hostA,
-      flags: ['--peer', `${hostB.address}:${PORT}`],
-    });
-    await until('the notice', END_MS_MAX, async () => {
-      const { notices } = await a.status();
-      return notices.some((notice) => /mDNS does not work here .*5353/.test(notice));
-    });
-    const b = await set.start({ name: 'b', host: hostB });
-    await a.join(await b.invite(), []);
-    await fullMesh([a, b]);
-    await forgetAddresses([a, b]);
-    await fullMesh([a, b]);
+    const mesh = await startNodes(lan, ['a', 'b'], { a: ['--peer', `${hostB.address}:${PORT}`] });
+    const a = mesh.node('a');
+    await until(
+      'the notice',
+      async () => {
+        const { notices } = await a.status();
+        return notices.some((notice) => /mDNS does not work here .*5353/.test(notice));
+      },
+      END_MS_MAX,
+    );
+    await a.enter(mesh.node('b'));
+    await fullMesh(mesh);
+    await forgetAddresses(mesh);
+    await fullMesh(mesh);
   });
 
   it('a literal --listen is the only address advertised', async () => {
-    lan = createLan(2);
-    set = new NodeSet();
+    const lan = startLan(2);
     const hostA = lan.host(0);
     const hostB = lan.host(1);
     await lan.execOk(hostA, ['ip', 'addr', 'add', '10.77.0.101/24', 'dev', 'eth0']);
     const only = '10.77.0.101:5001';
-    const a = await set.start({ name: 'a', host: hostA, flags: ['--listen', only] });
-    const b = await set.start({ name: 'b', host: hostB });
-    expect((await a.row(a))?.addresses).toEqual([only]);
-    await until('b sees it nearby', END_MS_MAX, async () => {
-      const { nearby } = await b.status();
-      return nearby.length > 0 && nearby.every(({ address }) => address === only);
-    });
-    await pairAll([a, b]);
+    const mesh = await startNodes(lan, ['a', 'b'], { a: ['--listen', only] });
+    const a = mesh.node('a');
+    const b = mesh.node('b');
+    expect((await rowOf(a, a))?.addresses).toEqual([only]);
+    await until(
+      'b sees it nearby',
+      async () => {
+        const { nearby } = await b.call('status', {});
+        return nearby.length > 0 && nearby.every(({ address }) => address === only);
+      },
+      END_MS_MAX,
+    );
+    await pairAll(mesh);
     await until(
       'b knows no other',
+      async () => (await rowOf(b, a))?.addresses.join() === only,
       END_MS_MAX,
-      async () => (await b.row(a))?.addresses.join() === only,
     );
     const refused = await lan.exec(hostB, ['bash', '-c', `exec 3<>/dev/tcp/${hostA.address}/5001`]);
     expect(refused.code).not.toBe(0);
@@ -203,84 +210,97 @@ describe('three machines on one LAN', () => {
 
 describe('a LAN that breaks and heals', () => {
   it('each side of a partition holds the other dead, and afterwards the views agree', async () => {
-    lan = createLan(3);
-    set = new NodeSet();
-    const nodes = await startNodes(lan.hosts);
-    const [a, b, c] = three(nodes);
-    await pairAll(nodes);
-    const mark = `9871${String(process.pid).padStart(7, '0')}`;
-    const job = await a.submit(`setsid sleep ${mark} & sleep ${mark}`, { on: 'c' });
-    await until('the job runs', END_MS_MAX, () => processesWith(`sleep\0${mark}`).length === 2);
+    const lan = startLan(3);
+    const mesh = await startNodes(lan, ['a', 'b', 'c']);
+    const [a, b, c] = three(mesh);
+    await pairAll(mesh);
+    const mark = sleepWords();
+    const job = await submit(a, jobSpec(`setsid ${mark} & ${mark}`, 'c'));
+    await until(
+      'the job runs',
+      () => processesNamed(mark).filter(({ args }) => args === mark).length === 2,
+      END_MS_MAX,
+    );
     lan.partition([lan.host(2)]);
     const cut = performance.now();
-    await until('each side holds the other dead', END_MS_MAX, async () => {
-      const states = await Promise.all([
-        stateOf(a, c),
-        stateOf(b, c),
-        stateOf(c, a),
-        stateOf(c, b),
-      ]);
-      return states.every((state) => state === 'dead');
-    });
+    await until(
+      'each side holds the other dead',
+      async () => {
+        const states = await Promise.all([
+          stateOf(a, c),
+          stateOf(b, c),
+          stateOf(c, a),
+          stateOf(c, b),
+        ]);
+        return states.every((state) => state === 'dead');
+      },
+      END_MS_MAX,
+    );
     await until(
       'those of one side hold each other alive',
-      END_MS_MAX,
       async () => (await stateOf(a, b)) === 'alive',
+      END_MS_MAX,
     );
     expect(await job.ended).toMatchObject({ reason: 'unknown', attempts: 1 });
-    await until('its tree is gone there', END_MS_MAX, () => processesWith(mark).length === 0);
+    await until('its tree is gone there', () => processesNamed(mark).length === 0, END_MS_MAX);
     await until(
       'the partition lasted',
-      PARTITION_MS,
       () => performance.now() - cut >= PARTITION_MS,
+      PARTITION_MS,
     );
     lan.heal();
-    await fullMesh(nodes);
-    await until('the views agree', END_MS_MAX, async () => {
-      const views = await Promise.all(nodes.map((node) => node.status()));
-      const shapes = views.map(({ mesh_id: mesh, nodes: rows }) =>
-        [
-          mesh,
-          ...rows
-            .map((row) => JSON.stringify([row.id, row.state, row.roles, row.addresses]))
-            .sort(),
-        ].join('\n'),
-      );
-      return new Set(shapes).size === 1;
-    });
+    await fullMesh(mesh);
+    await until(
+      'the views agree',
+      async () => {
+        const views = await Promise.all(mesh.nodes.map((node) => node.call('status', {})));
+        const shapes = views.map(({ mesh_id: meshId, nodes: rows }) =>
+          [
+            meshId,
+            ...rows
+              .map((row) => JSON.stringify([row.id, row.state, row.roles, row.addresses]))
+              .sort(),
+          ].join('\n'),
+        );
+        return new Set(shapes).size === 1;
+      },
+      END_MS_MAX,
+    );
   });
 
   it('after a node gets another address, the links stand again, and everyone tells the new one', async () => {
-    lan = createLan(3);
-    set = new NodeSet();
-    const nodes = await startNodes(lan.hosts);
-    const [a, b, c] = three(nodes);
-    await pairAll(nodes);
+    const lan = startLan(3);
+    const mesh = await startNodes(lan, ['a', 'b', 'c']);
+    const [a, b, c] = three(mesh);
+    await pairAll(mesh);
     const moved = lan.setAddress(lan.host(2), '10.77.0.99');
-    await until('a and b know the new address', END_MS_MAX, async () => {
-      const rows = await Promise.all([a.row(c), b.row(c)]);
-      return rows.every(
-        (row) => row?.addresses.join() === `${moved.address}:${PORT}` && row.reachable,
-      );
-    });
-    await fullMesh(nodes);
-    expect((await a.run('true', { on: 'c' })).reason).toBe('exited');
+    await until(
+      'a and b know the new address',
+      async () => {
+        const rows = await Promise.all([rowOf(a, c), rowOf(b, c)]);
+        return rows.every(
+          (row) => row?.addresses.join() === `${moved.address}:${PORT}` && row.reachable,
+        );
+      },
+      END_MS_MAX,
+    );
+    await fullMesh(mesh);
+    expect((await runJob(a, jobSpec('true', 'c'))).reason).toBe('exited');
   });
 
   it('a node with a pulled cable is suspect by silence, dead 4 s later, and back when it is plugged in again', async () => {
-    lan = createLan(3);
-    set = new NodeSet();
-    const nodes = await startNodes(lan.hosts);
-    const [a, , c] = three(nodes);
-    await pairAll(nodes);
+    const lan = startLan(3);
+    const mesh = await startNodes(lan, ['a', 'b', 'c']);
+    const [a, , c] = three(mesh);
+    await pairAll(mesh);
     lan.setCable(lan.host(2), false);
-    await until('a holds c dead', END_MS_MAX, async () => (await stateOf(a, c)) === 'dead');
+    await until('a holds c dead', async () => (await stateOf(a, c)) === 'dead', END_MS_MAX);
     // When and why that was so is what a itself says: who looks from time to time sees it late.
     const suspect = cameToBe(a, c, 'suspect');
     const dead = cameToBe(a, c, 'dead');
     expect([suspect.cause, dead.cause]).toEqual(['silence', 'unrefuted']);
     expect(dead.ms - suspect.ms).toBeGreaterThan(DEAD_AFTER_SUSPECT_MS - EARLY_MS_MAX);
     lan.setCable(lan.host(2), true);
-    await fullMesh(nodes);
+    await fullMesh(mesh);
   });
 });

@@ -7,11 +7,13 @@ import { BATCH_BYTES } from '../../src/sync/round/contents/pipeline.ts';
 import { unreachable } from '../../src/util/assert.ts';
 import { seededRandom, type Random } from '../../src/util/random.ts';
 import { PIECES_AHEAD_MAX } from '../../src/sync/round/contents/large-files.ts';
+import { jobSpec, submit } from '../fixtures/job-rig.ts';
 import { LanPair } from '../fixtures/lan-pair.ts';
-import { until } from '../fixtures/mesh-nodes.ts';
 import type { LanHost } from '../fixtures/netns.ts';
+import { rowOf } from '../fixtures/node-probes.ts';
 import { SHIPPED } from '../fixtures/plain-spec.ts';
 import { drawSeed } from '../fixtures/seed.ts';
+import { until } from '../fixtures/until.ts';
 
 const MIB = 2 ** 20;
 const END_MS_MAX = 150_000;
@@ -38,7 +40,6 @@ const GOES_ON_BYTES = MIB;
 const seed = drawSeed();
 
 const pair = new LanPair();
-const { set } = pair;
 
 /**
  * Connections reset at both ends · silence that TCP gets over · silence until the link is given up.
@@ -87,8 +88,8 @@ async function cut(kind: CutKind): Promise<void> {
       return pair.silenceWhile(() =>
         until(
           'the link is given up',
+          async () => (await rowOf(a, b))?.reachable === false,
           END_MS_MAX,
-          async () => (await a.row(b))?.reachable === false,
         ),
       );
     case 'reset':
@@ -140,8 +141,8 @@ async function cutTenTimes({
     pair.lan.setAllowance(sender, point - crossed());
     await until(
       `it goes on, and ${point} of ${bytes} bytes crossed`,
-      END_MS_MAX,
       () => crossed() >= point,
+      END_MS_MAX,
     );
     expect(isUnderWay(), `the transfer goes on at cut ${index + 1}`).toBe(true);
     await cut(kind);
@@ -150,8 +151,8 @@ async function cutTenTimes({
   pair.lan.setAllowance(sender, null);
   await until(
     'it goes on after the last cut',
-    END_MS_MAX,
     () => crossed() >= healed + GOES_ON_BYTES,
+    END_MS_MAX,
   );
   return crossed;
 }
@@ -159,17 +160,16 @@ async function cutTenTimes({
 describe('cut at ten random points', () => {
   it('despite ten cuts of the link, a project on its way there arrives whole, little of it is sent twice, and the command runs once', async () => {
     const random = seededRandom(seed);
-    const root = join(set.folder, 'project');
+    const root = join(pair.mesh.root, 'project');
     const bytes = makeProject(root, random);
-    const runs = join(set.folder, 'runs');
+    const runs = join(pair.mesh.root, 'runs');
     const states: string[] = [];
-    const job = await pair.a.submit(`echo run >> ${runs}; ${DIGEST}`, {
-      on: 'b',
-      cwd: root,
-      sync: SHIPPED,
-      onEvent: (event) =>
+    const job = await submit(
+      pair.a,
+      jobSpec(`echo run >> ${runs}; ${DIGEST}`, 'b', { cwd: root, sync: SHIPPED }),
+      (event) =>
         void (event.kind === 'state' && event.state !== states.at(-1) && states.push(event.state)),
-    });
+    );
     const isUnderWay = (): boolean => !existsSync(runs);
     const sender = pair.lan.host(0);
     const receiver = pair.lan.host(1);
@@ -198,13 +198,13 @@ describe('cut at ten random points', () => {
 
   it('despite ten cuts of the link, what a job made comes back whole, and little of it is sent twice', async () => {
     const random = seededRandom(seed + 1);
-    const root = join(set.folder, 'maker');
+    const root = join(pair.mesh.root, 'maker');
     mkdirSync(root);
     execFileSync('git', ['init', '-q', '-b', 'main'], { cwd: root });
     writeFileSync(join(root, 'a.txt'), 'a\n');
     let isOver = false;
     const line = `head -c ${PRODUCT_BYTES} /dev/urandom > product; sha256sum product`;
-    const job = await pair.a.submit(line, { on: 'b', cwd: root, sync: SHIPPED });
+    const job = await submit(pair.a, jobSpec(line, 'b', { cwd: root, sync: SHIPPED }));
     const over = (): void => void (isOver = true);
     job.ended.then(over, over);
     const receiver = pair.lan.host(0);
