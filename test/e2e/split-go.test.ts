@@ -1,7 +1,8 @@
 /** `run --split` with the real `go test`, compared with plain runs. */
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { bareHome } from '../fixtures/bare-machine.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import {
   type Files,
@@ -10,15 +11,18 @@ import {
   SplitMesh,
   type SplitProject,
 } from '../fixtures/split-mesh.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
 
 const GO_FOLDER = toolFolder('go');
 /** It outlasts the test, since compiling Go's own library takes longer than all else here. */
 const GOCACHE = join(process.env['TEST_TOOLS'] ?? tmpdir(), 'go-cache');
+// GOCACHE is not sent, and the other node's jobs have the variables of a login, not of its daemon.
+beforeAll(() => writeTree(bareHome(), { '.profile': `export GOCACHE='${GOCACHE}'\n` }));
 const mesh = new SplitMesh({
   path: [GO_FOLDER ?? []].flat(),
   tools: { go: '1.26.0' },
   env: { GOCACHE },
-  nodeEnv: { GOCACHE },
+  nodeEnv: { SHELL: '/bin/sh' },
 });
 
 const GO_TEST = 'go test -vet=off -count=1';
@@ -143,7 +147,7 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
         `//go:build native\n\n${HEADER}func TestNative(t *testing.T) { F(); t.Fail() }`,
       ),
       // This go stands for one that has a C compiler on only one of the nodes.
-      'bin/go': `#!/bin/sh\ncase $MESHWORK_HOME in */there) ;; *) export GOFLAGS=-tags=native ;; esac\nexec ${GO_FOLDER}/go "$@"\n`,
+      'bin/go': `#!/bin/sh\ncase $MESHWORK_HOME in */there) ;; *) export GOFLAGS=-tags=native ;; esac\nexec '${GO_FOLDER}/go' "$@"\n`,
     });
     const command = `${GO_TEST} -json -coverprofile c.out ./...`;
     const split = await project.split(command, {
