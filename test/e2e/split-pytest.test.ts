@@ -7,6 +7,7 @@ import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
+import { sized } from '../fixtures/soak.ts';
 import {
   type Files,
   nodesOf,
@@ -192,7 +193,7 @@ describe.skipIf(NEWEST === null)(
     );
 
     it('a split run of pytest splits a suite that runs in workers of pytest-xdist, with its coverage', async () => {
-      const command = 'pytest -n 2 --cov=lib --cov-fail-under=100';
+      const command = `pytest -n ${sized(2, 1)} --cov=lib --cov-fail-under=100`;
       const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });
       expectSplit(split, { passed: 2, failed: 0 });
     });
@@ -224,15 +225,20 @@ describe.skipIf(NEWEST === null)(
       expect(summariesIn(split.stdout)).toEqual(summariesIn(plainOutput));
     });
 
-    it('a split run of pytest leaves a pytest alone that a test starts', async () => {
-      const test = 'import os\ndef test_it(): assert os.system("pytest inner/check.py") == 256';
+    it('a split run of pytest leaves a pytest alone that a test starts, and brings home the files that tests write', async () => {
+      const test = `import os
+def test_it():
+    assert os.system("pytest inner/check.py") == 256
+    open(__file__ + ".snap", "w").write("new")`;
       const project = mesh.project({
         'test_a.py': test,
         'test_b.py': test,
         'inner/check.py': 'def test_it(): 1 / 0',
       });
       expectSplit((await project.compare('pytest')).split, { passed: 2, failed: 0 });
-      const uncaught = await project.compare('python -c "import pytest; exit(pytest.main([]))"');
+      const uncaught = await project.compare(
+        `python -c "import pytest; exit(pytest.main(['test_a.py']))"`,
+      );
       expect(uncaught.split.notices).toEqual([expect.stringContaining('no runner')]);
     });
 
@@ -280,14 +286,6 @@ def prune(request):
         .project({ ...PAIR, ...golden, 'conftest.py': plugin })
         .compare('pytest');
       expectWhole(split, 'changes golden/', { passed: 2 });
-    });
-
-    it('a split run of pytest brings home the files that tests write', async () => {
-      const test = 'def test_it(): open(__file__ + ".snap", "w").write("new")';
-      const { split } = await mesh
-        .project({ 'test_a.py': test, 'test_b.py': test })
-        .compare('pytest');
-      expectSplit(split, { passed: 2 });
     });
 
     it.each([

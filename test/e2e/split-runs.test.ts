@@ -278,9 +278,9 @@ describe('a split run that is cut short', { timeout: SPLIT_MS_MAX }, () => {
   });
 
   it('a split run that is cut short ends all parts at its time limit', async () => {
-    const project = nodeProject({ test: 'node --test' });
+    const project = nodeProject({});
     project.hold();
-    expect(await project.split('npm test', { options: ['--timeout', '4s'] })).toMatchObject({
+    expect(await project.split('node --test', { options: ['--timeout', '4s'] })).toMatchObject({
       code: 124,
     });
     await until('no part runs any more', async () => !(await runsThere()));

@@ -21,6 +21,8 @@ const PNPM = toolFolder('pnpm');
 const BOTH = ['here', 'there'];
 const FAILING = `says "no" & 'never' (1)`;
 const LONG = { timeout: SPLIT_MS_MAX };
+/** Tests that are not about the way to the runner spare themselves the start of npm. */
+const VITEST = 'node_modules/.bin/vitest';
 
 const installedVitest = (major: number): string =>
   join(TOOLS, `vitest-${major}/node_modules/vitest/vitest.mjs`);
@@ -101,7 +103,7 @@ async function expectFailureToBeNamed(project: SplitProject): Promise<void> {
 }
 
 async function expectCoverageToBeMerged(project: SplitProject): Promise<void> {
-  const { split, plainOutput } = await project.compare('npm test -- --coverage -u');
+  const { split, plainOutput } = await project.compare(`${VITEST} run --coverage -u`);
   expect([split.code, nodesOf(split), split.notices]).toEqual([0, BOTH, []]);
   expect(split.stdout).toMatch(/Snapshots +2 written/);
   expect(split.stdout?.match(/All files.*/g)).toEqual(plainOutput.match(/All files.*/g));
@@ -118,7 +120,7 @@ describe('a split suite of vitest', LONG, () => {
       ...HALVES,
       'lib.js': `${HALVES['lib.js']}export function three() {}\n`,
     });
-    const split = await uncovered.split('npm test -- --coverage -u');
+    const split = await uncovered.split(`${VITEST} run --coverage -u`);
     expect(split).toMatchObject({
       code: 1,
       tests: { passed: 2, failures: [{ name: 'coverage' }] },
@@ -136,7 +138,7 @@ describe('a split suite of vitest', LONG, () => {
         outputFile: { json: 'out/all.json' },
       }),
     });
-    const { split } = await project.compare('npm test', { differing: /^out\// });
+    const { split } = await project.compare(`${VITEST} run`, { differing: /^out\// });
     expect(split).toMatchObject({
       code: 7,
       tests: { passed: 5, failures: [{ name: 'reporters' }] },
@@ -160,7 +162,7 @@ describe('a split suite of vitest', LONG, () => {
       'c.test.js': `test('works', () => {});`,
       'd.test.js': `test('works', () => {});`,
     });
-    const { split } = await project.compare('npm test', {
+    const { split } = await project.compare(`${VITEST} run`, {
       env: { SHOP_API_KEY: 'sk-0123456789abcdef' },
     });
     expect(split.tests).toMatchObject({ passed: 2, failed: 2, skipped: 0 });
@@ -186,7 +188,7 @@ describe('a split suite of vitest', LONG, () => {
     const project = projectOf(
       Object.fromEntries(['a', 'b', 'c', 'd', 'e', 'f'].map((at) => [`${at}.test.js`, test])),
     );
-    const split = await project.split('npx vitest run --bail 1 --maxWorkers 1');
+    const split = await project.split(`${VITEST} run --bail 1 --maxWorkers 1`);
     expect(split).toMatchObject({ code: 1, notices: [], tests: { passed: 0, failed: 2 } });
     expect(split.tests.failures.map(({ name }) => name)).toEqual(['fails', 'fails']);
   });
@@ -196,7 +198,7 @@ describe('a split suite of vitest', LONG, () => {
     await project.plain(
       'git add -A && git -c user.name=t -c user.email=t@example.invalid commit -qm all',
     );
-    const { split } = await project.compare('npx vitest run --changed');
+    const { split } = await project.compare(`${VITEST} run --changed`);
     expect(split).toMatchObject({ code: 0, tests: { passed: 0, failed: 0 } });
     expect(split.notices).toEqual(['the suite runs whole: its runner lists no file']);
   });
@@ -212,7 +214,7 @@ describe('a split suite of vitest', LONG, () => {
       'three/index.test.js':
         "describe('s', () => { afterAll(() => { throw new Error('late'); }); test('t', () => {}); });",
     });
-    const split = await project.split('npm test');
+    const split = await project.split(`${VITEST} run`);
     expect([split.code, nodesOf(split)]).toEqual([1, BOTH]);
     expect(split.tests).toMatchObject({ passed: 3, failed: 5 });
     expect(split.tests.failures.map(({ rerun }) => rerun)).toEqual(
@@ -228,11 +230,11 @@ describe('a split suite of vitest', LONG, () => {
     const late =
       "test('t', async () => { Promise.reject(new Error('late')); await new Promise(setImmediate); });";
     const project = projectOf({ 'a.test.js': late, 'b.test.js': noting('b') });
-    const split = await project.split('npm test');
+    const split = await project.split(`${VITEST} run`);
     expect(split).toMatchObject({ code: 1, tests: { passed: 2 } });
     expect(split.notices).toEqual([expect.stringContaining('although none of its tests failed')]);
     const serial = await project.split(
-      'npm test -- --no-file-parallelism --dangerouslyIgnoreUnhandledErrors',
+      `${VITEST} run --no-file-parallelism --dangerouslyIgnoreUnhandledErrors`,
     );
     expect(serial).toMatchObject({ code: 0, tests: { passed: 2 } });
     expect(serial.notices).toEqual([expect.stringContaining("its files can't run apart")]);

@@ -251,6 +251,8 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
 
   it('a spread build gives its slot to a job that waits, while it goes on building', async () => {
     const project = mesh.project(filesWith());
+    // The build keeps a slot for seconds before it yields. Compilers that sleep fill those cheaply.
+    mesh.mark('slow');
     const building = project.spread('until [ -e enough ]; do make -B -j3; done');
     await mesh.untilCompilesThere();
     const withSlot = ['--local', '--cpus', '1'];
