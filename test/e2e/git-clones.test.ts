@@ -13,6 +13,7 @@ import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts'
 
 const home = mkdtempSync(join(tmpdir(), 'git-clones-'));
 const env = { HOME: home };
+const hasOldRelease = hasCommit(FOURTH_RELEASE);
 let mesh: TestMesh;
 let project = home;
 let projects = 0;
@@ -32,42 +33,45 @@ const CLONE = 'git clone -q upstream:lib ext/lib';
 const FETCHED =
   'cd build/_deps/lib-src; git rev-parse --show-prefix; git describe --tags; git status --porcelain';
 
-async function run(line: string, ...flags: string[]): Promise<RunObject> {
-  const words = ['run', '--json', '--on', 'n1', ...flags, '--', `set -e; ${line}`];
+async function run(line: string, { from = 'desk', on = 'n1' } = {}): Promise<RunObject> {
+  const words = ['run', '--json', '--on', on, '--', `set -e; ${line}`];
   const result = JSON.parse(
-    (await mesh.node('desk').run(words, { cwd: project })).stdout.toString(),
+    (await mesh.node(from).run(words, { cwd: project })).stdout.toString(),
   ) as RunObject;
   expect(result, `${line}\n${result.stderr}`).toMatchObject({ return_code: 0 });
   return result;
 }
 
-function useMesh(options: () => Parameters<typeof TestMesh.start>[1]): void {
-  beforeAll(async () => {
-    mesh = await TestMesh.start(['desk', 'n1'], { env: { desk: env, n1: env }, ...options() });
-  });
-  afterAll(() => mesh.stop());
-  beforeEach(() => {
-    project = mesh.folder(`project-${++projects}`);
-    here(
-      "git init -q -b main; printf 'ext\\nbuild\\n' > .gitignore; echo 1 > a; git add .; git commit -qm start",
-    );
-  });
-}
-
-beforeAll(() => {
+beforeAll(async () => {
   const upstream = `[url "file://${home}/"]\ninsteadOf = upstream:\n`;
   const user = '[user]\nname = U\nemail = u@example.invalid\n[advice]\ndetachedHead = false\n';
   writeFileSync(join(home, '.gitconfig'), upstream + user);
   here(
     'git init -q -b main lib; cd lib; for v in v1 v2; do echo $v > f; git add f; git commit -qm $v; git tag $v; done',
   );
+  const names = ['desk', 'n1', 'foreign', ...(hasOldRelease ? ['old'] : [])];
+  mesh = await TestMesh.start(names, {
+    env: Object.fromEntries(names.map((name) => [name, env])),
+    facts: { foreign: { arch: process.arch === 'arm64' ? 'x64' : 'arm64' } },
+    builds: hasOldRelease ? { old: buildAt(FOURTH_RELEASE).cli } : {},
+  });
 });
-afterAll(() => rmSync(home, { recursive: true, force: true }));
+afterAll(async () => {
+  await mesh.stop();
+  rmSync(home, { recursive: true, force: true });
+});
+beforeEach(() => {
+  project = mesh.folder(`project-${++projects}`);
+  here(
+    "git init -q -b main; printf 'ext\\nbuild\\n' > .gitignore; echo 1 > a; git add .; git commit -qm start",
+  );
+});
 
-async function expectResetToHitTheClone(): Promise<void> {
+async function expectResetToHitTheClone(on: string): Promise<void> {
   here(`${CLONE}; echo edited > a; echo edited > ext/lib/f`);
   const ran = await run(
     'git -C ext/lib reset -q --hard; git -C ext/lib commit -q --allow-empty -m job',
+    { on },
   );
   expect(ran.notices).toEqual([]);
   expect(here('cat a ext/lib/f; git -C ext/lib log --format=%s; git log --format=%s')).toBe(
@@ -76,12 +80,8 @@ async function expectResetToHitTheClone(): Promise<void> {
 }
 
 describe('between nodes of this release', () => {
-  useMesh(() => ({}));
-
-  it(
-    '`git reset --hard` in an ignored clone resets that clone, and its commit comes home',
-    expectResetToHitTheClone,
-  );
+  it('`git reset --hard` in an ignored clone resets that clone, and its commit comes home', () =>
+    expectResetToHitTheClone('n1'));
 
   it('a repository that a command makes in an ignored folder comes home, also one without files', async () => {
     await run(
@@ -148,13 +148,12 @@ describe('between nodes of this release', () => {
   it('the commit of a cancelled command comes home with the files of its clone', async () => {
     here(CLONE);
     const desk = mesh.node('desk');
-    const line = 'cd ext/lib; echo job > f; git commit -qam job; echo begun; sleep 600';
+    const begun = join(home, 'begun');
+    const line = `cd ext/lib; echo job > f; git commit -qam job; touch ${begun}; sleep 600`;
     const job = (
       await desk.must(['run', '--background', '--on', 'n1', '--', line], { cwd: project })
     ).trim();
-    await until('it has begun', async () =>
-      (await desk.run(['logs', job])).stdout.includes('begun'),
-    );
+    await until('it has begun', () => existsSync(begun));
     await desk.must(['cancel', job]);
     await desk.run(['wait', job]);
     expect(here('cd ext/lib; git log -1 --format=%s; git status --porcelain; cat f')).toBe(
@@ -204,30 +203,27 @@ describe('between nodes of this release', () => {
 });
 
 describe('with a node of another platform', () => {
-  useMesh(() => ({ facts: { n1: { arch: process.arch === 'arm64' ? 'x64' : 'arm64' } } }));
   it('each side keeps the clone in its own build folder, also when the other deletes that folder', async () => {
     here(`${fetchContent('v1')}; echo here > build/CMakeCache.txt`);
-    await run(`test ! -e build; ${fetchContent('v2')}; echo there > build/CMakeCache.txt`);
+    await run(`test ! -e build; ${fetchContent('v2')}; echo there > build/CMakeCache.txt`, {
+      on: 'foreign',
+    });
     expect(here(FETCHED)).toBe('\nv1\n');
     here('rm -rf build');
-    expect((await run(FETCHED)).stdout).toBe('\nv2\n');
+    expect((await run(FETCHED, { on: 'foreign' })).stdout).toBe('\nv2\n');
     expect(existsSync(join(project, 'build'))).toBe(false);
   });
 });
 
-describe.runIf(hasCommit(FOURTH_RELEASE))('with an executor of 1.0.0', () => {
-  useMesh(() => ({ builds: { n1: buildAt(FOURTH_RELEASE).cli } }));
-  it(
-    '`git reset --hard` in an ignored clone resets that clone, and its commit comes home from an executor of 1.0.0',
-    expectResetToHitTheClone,
-  );
+describe.runIf(hasOldRelease)('with an executor of 1.0.0', () => {
+  it('`git reset --hard` in an ignored clone resets that clone, and its commit comes home from an executor of 1.0.0', () =>
+    expectResetToHitTheClone('old'));
 });
 
-describe.runIf(hasCommit(FOURTH_RELEASE))('with an origin of 1.0.0', () => {
-  useMesh(() => ({ builds: { desk: buildAt(FOURTH_RELEASE).cli } }));
+describe.runIf(hasOldRelease)('with an origin of 1.0.0', () => {
   it("with an origin of 1.0.0, a command's clone stays a repository there, and its files come home", async () => {
-    await run(fetchContent('v1'));
+    await run(fetchContent('v1'), { from: 'old' });
     expect(here('ls -A build/_deps/lib-src')).toBe('f\n');
-    expect((await run(FETCHED)).stdout).toBe('\nv1\n');
+    expect((await run(FETCHED, { from: 'old' })).stdout).toBe('\nv1\n');
   });
 });

@@ -191,6 +191,9 @@ const CASES: readonly (readonly [string, Readonly<Record<string, string>>, reado
   ],
 ];
 
+/** What each case prints in one folder, which is the same for a machine and for a cluster. */
+const inOneFolder = new Map<string, string[]>();
+
 describe.each(['a machine', ...(lacks('root', 'Slurm') ? [] : ['a cluster'])])(
   'a project is one folder here and on %s',
   (place) => {
@@ -259,8 +262,7 @@ describe.each(['a machine', ...(lacks('root', 'Slurm') ? [] : ['a cluster'])])(
       async ([name, files, steps], { skip }) => {
         skip(lacks(TOOL_OF.get(files) ?? 'make'));
         const root = join(mesh.folder(name.replaceAll(/\W+/g, '-')), 'project');
-        const plays: string[][] = [];
-        for (const isShared of [false, true]) {
+        const playAnew = async (isShared: boolean): Promise<string[]> => {
           for (const [path, text] of Object.entries(files)) {
             mkdirSync(dirname(join(root, path)), { recursive: true });
             writeFileSync(join(root, path), text);
@@ -269,11 +271,14 @@ describe.each(['a machine', ...(lacks('root', 'Slurm') ? [] : ['a cluster'])])(
           git('init', '-q');
           git('add', '.');
           git('-c', 'user.name=n', '-c', 'user.email=e', 'commit', '-qm', 'first');
-          plays.push(await play(root, steps, isShared));
+          const said = await play(root, steps, isShared);
           expect(readFileSync(join(root, '.gitignore'), 'utf8')).toBe(files['.gitignore']);
           rmSync(root, { recursive: true });
-        }
-        expect(plays[1]).toEqual(plays[0]);
+          return said;
+        };
+        const expected = inOneFolder.get(name) ?? (await playAnew(false));
+        inOneFolder.set(name, expected);
+        expect(await playAnew(true)).toEqual(expected);
       },
     );
   },

@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import {
   appendFileSync,
+  copyFileSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -17,6 +18,7 @@ import { barePath } from '../fixtures/bare-machine.ts';
 import { CLI, TestMesh } from '../fixtures/nodes.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
+import { folderOfRun } from '../fixtures/run-folder.ts';
 import { mockedAccount, type ServiceAccount } from '../fixtures/service-managers.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -36,6 +38,23 @@ afterAll(() => mesh.stop());
 function copyBuild(cli: string, to: string, mark: string): void {
   copyPackage(dirname(dirname(cli)), to);
   appendFileSync(join(to, 'dist/cli.js'), `\n// ${mark}\n`);
+}
+
+const packages = new Map<string, string>();
+
+/**
+ * Packs a marked copy of a build, once for all tests.
+ * @returns the path of the package
+ */
+function packageOf(cli: string, mark: string): string {
+  const key = `${mark} ${cli}`;
+  const packed = packages.get(key);
+  if (packed !== undefined) return packed;
+  const folder = folderOfRun('package-');
+  copyBuild(cli, join(folder, 'package'), mark);
+  execFileSync('tar', ['-czf', FILE, 'package'], { cwd: folder });
+  packages.set(key, join(folder, FILE));
+  return join(folder, FILE);
 }
 
 /** A user with a home and a service manager of their own, whose node is ended after the test. */
@@ -83,9 +102,8 @@ class User {
    * store.
    */
   async addByPnpm(cli: string, mark: string): Promise<void> {
-    const folder = join(this.home, mark);
-    copyBuild(cli, join(folder, 'package'), mark);
-    execFileSync('tar', ['-czf', FILE, 'package'], { cwd: folder });
+    mkdirSync(join(this.home, mark));
+    copyFileSync(packageOf(cli, mark), join(this.home, mark, FILE));
     await this.must(`cd ${mark}; ${PNPM_ADD} --offline`);
   }
 

@@ -17,9 +17,12 @@ import {
  * takes.
  */
 let mesh: TestMesh;
+/** Each test gets a copy of this project, which is cheaper than an install of its own. */
+let installed: string;
 
 beforeAll(async () => {
   mesh = await TestMesh.start(['origin', 'peer']);
+  installed = installProject();
 });
 
 afterAll(() => mesh.stop());
@@ -38,8 +41,8 @@ const here = (root: string, program: string, ...args: readonly string[]): string
   execFileSync(program, args, { cwd: root, env: cleanEnv(), encoding: 'utf8', stdio: 'pipe' });
 
 /** A project with a dependency that needs no network, installed on this side. */
-function npmProject(name: string): string {
-  const root = mesh.folder(name);
+function installProject(): string {
+  const root = mesh.folder('installed');
   put(root, {
     '.gitignore': 'node_modules\n',
     '.meshworkignore': 'node_modules\n',
@@ -50,9 +53,15 @@ function npmProject(name: string): string {
     'b/package.json': { name: 'word-b', version: '1.0.0' },
     'b/index.js': 'module.exports = "b";\n',
   });
-  here(root, 'git', 'init', '-q');
   here(root, 'npm', 'install');
   expect(existsSync(join(root, 'node_modules/.package-lock.json'))).toBe(true);
+  return root;
+}
+
+function npmProject(name: string): string {
+  const root = mesh.folder(name);
+  here(root, 'cp', '-Rp', `${installed}/.`, '.');
+  here(root, 'git', 'init', '-q');
   return root;
 }
 
@@ -141,10 +150,7 @@ describe('a new work tree', () => {
       expect.stringMatching(/^copied there from another work tree: node_modules \(/),
     ]);
     const kept = async (): Promise<readonly string[]> => {
-      const listed = await mesh.node('peer').run(['workspaces', '--json']);
-      const { workspaces } = JSON.parse(listed.stdout.toString()) as {
-        workspaces: { root: string }[];
-      };
+      const { workspaces } = await mesh.node('peer').ask((api) => api.call('workspaces', {}));
       return workspaces.map((workspace) => workspace.root);
     };
     expect(await kept()).toEqual(expect.arrayContaining([root, linked]));
@@ -179,7 +185,7 @@ describe.skipIf(isLacking('Rust', rust === '' ? 'install the package cargo' : nu
         here(root, 'git', '-c', 'user.name=t', '-c', 'user.email=t@example.org', ...words);
       git('init', '-q');
       const build = (cwd: string): Promise<Answer> =>
-        onPeer(cwd, `PATH=${rust}/bin:$PATH cargo run --offline 2>&1`);
+        onPeer(cwd, `PATH='${rust}/bin':$PATH cargo run --offline 2>&1`);
       const first = await build(root);
       expect(first).toMatchObject({
         return_code: 0,

@@ -43,8 +43,10 @@ function newProject(settings = ''): string {
 }
 
 /** Runs a line as the owner of the node, outside of any view. */
-const asOwner = (node: string, line: string): Promise<string> =>
-  mesh.node(node).must(['run', '--local', '--', line], { cwd: '/' });
+function asOwner(node: string, line: string): string {
+  const disksOfNode = `--mount=/proc/${mesh.node(node).pid}/ns/mnt`;
+  return execFileSync('nsenter', [disksOfNode, 'sh', '-c', line], { encoding: 'utf8' });
+}
 const cloneAnew = (path: string): string =>
   `rm -rf ${path} && mkdir -p ${path} && echo own > ${path}/file`;
 const runOn = (node: string, project: string, line: string): Promise<Ran> =>
@@ -78,19 +80,19 @@ it.each([
   "a job on %s leaves the node's own checkout alone after that was %s",
   async (node, _, replace) => {
     const project = newProject();
-    await asOwner(node, cloneAnew(project));
+    asOwner(node, cloneAnew(project));
     expect((await runOn(node, project, 'cat file')).stdout.toString()).toBe('project\n');
-    await asOwner(node, replace(project));
+    asOwner(node, replace(project));
     const ran = await runOn(node, project, `cat file ${project}/file && rm file`);
     expect([ran.code, ran.stdout.toString()]).toEqual([0, 'project\nproject\n']);
-    expect(await asOwner(node, `cat ${project}/file`)).toBe('own\n');
+    expect(asOwner(node, `cat ${project}/file`)).toBe('own\n');
   },
 );
 
 it("a job gets a new view once the folder at the project's path is gone", async () => {
   const project = newProject();
   await runOn('builder', project, 'true');
-  await asOwner('builder', `rm -r ${project}`);
+  asOwner('builder', `rm -r ${project}`);
   expect((await runOn('builder', project, 'cat "$PWD/file"')).stdout.toString()).toBe('project\n');
 });
 
@@ -99,7 +101,7 @@ it("a job finds the project below ~ after the node's own checkout there was clon
   // Spelled so that the node can't put the project's own path in its place.
   const read = `cd && cat app-${projectCount}/file`;
   for (const _ of ['first clone', 'second clone']) {
-    await asOwner('builder', cloneAnew(join(mesh.root, 'work/bob', `app-${projectCount}`)));
+    asOwner('builder', cloneAnew(join(mesh.root, 'work/bob', `app-${projectCount}`)));
     expect((await runOn('builder', project, read)).stdout.toString()).toBe('project\n');
   }
 });
@@ -109,7 +111,7 @@ it.each(['builder', 'ordinary'])(
   async (node) => {
     const project = newProject();
     const gate = newGate();
-    await asOwner(node, cloneAnew(project));
+    asOwner(node, cloneAnew(project));
     const untilMended = `for n in $(seq 400); do grep -q project ${project}/file && break; sleep 0.05; done`;
     const running = runOn(
       node,
@@ -117,7 +119,7 @@ it.each(['builder', 'ordinary'])(
       `${gate.line}; cat file; ${untilMended}; cat ${project}/file`,
     );
     await gate.reached();
-    await asOwner(node, cloneAnew(project));
+    asOwner(node, cloneAnew(project));
     gate.open();
     expect((await running).stdout.toString()).toBe('project\nproject\n');
   },
@@ -138,21 +140,21 @@ it.each([
     writeTree(project, { 'build.sh': `rm ${project}/file\n` });
     const running = runOn(node, project, 'sh build.sh');
     await gate.reached();
-    await asOwner(node, replace(project));
+    asOwner(node, replace(project));
     gate.open();
     const { code, stderr } = await running;
     expect([code, stderr.toString()]).toEqual([
       125,
       expect.stringMatching(/no longer leads to .* Nothing was run/),
     ]);
-    expect(await asOwner(node, `cat ${project}/file`)).toBe('own\n');
+    expect(asOwner(node, `cat ${project}/file`)).toBe('own\n');
   },
 );
 
 it("a node without views leaves a link that its owner has put at the project's path", async () => {
   const project = newProject();
   await runOn('mac', project, 'true');
-  await asOwner(
+  asOwner(
     'mac',
     `rm ${project} && ${cloneAnew(`${project}.own`)} && ln -s ${project}.own ${project}`,
   );

@@ -43,7 +43,13 @@ afterEach(() => {
   }
 });
 
-const envHere = (): Files => ({ HOME: homes.here, PATH, MAVEN_OPTS: `-Duser.home=${homes.here}` });
+/** Maven ends before the optimising compiler of Java would pay for itself. */
+const QUICK_JAVA = '-XX:TieredStopAtLevel=1';
+const envHere = (): Files => ({
+  HOME: homes.here,
+  PATH,
+  MAVEN_OPTS: `-Duser.home=${homes.here} ${QUICK_JAVA}`,
+});
 const shell = (cwd: string, line: string): string =>
   execFileSync('sh', ['-ec', line], { cwd, env: cleanEnv(envHere()), stdio: 'pipe' }).toString();
 
@@ -247,11 +253,12 @@ function install(node: 'here' | 'peer', path: string, version: string): string {
 /** An idle node looks only once a minute, so this keeps it busy. */
 async function whenOffered(name: string): Promise<void> {
   const cwd = project({});
-  const status = async (): Promise<string> => {
+  await until(name, async () => {
+    const { nodes } = await mesh.node('here').status();
+    if (nodes.some(({ capabilities }) => capabilities.includes(`tool:${name}`))) return true;
     await run(cwd, 'true', ON_PEER);
-    return mesh.node('here').must(['status', '--json']);
-  };
-  await until(name, async () => (await status()).includes(`"tool:${name}"`));
+    return false;
+  });
 }
 
 it('routing gives a command the Node.js that fits from the nvm of its node, and else says so', async () => {

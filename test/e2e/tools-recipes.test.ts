@@ -303,7 +303,9 @@ find-links = ["wheels"]
   it('a prepared environment of Python has the versions here of requirements that are not pinned', async () => {
     withWheels('pip', ['loose 1', 'loose 2']);
     const env = { PIP_NO_INDEX: '1', PIP_FIND_LINKS: 'wheels' };
-    const install = 'python3 -m venv .venv && .venv/bin/pip install loose==1';
+    // pip would only unpack this wheel, and takes seconds to install itself. The peer does use it.
+    const unpack = 'python3 -m zipfile -e wheels/loose-1-*.whl .venv/lib/*/site-packages';
+    const install = `python3 -m venv --without-pip .venv && ${unpack}`;
     const root = await project('pip', { 'requirements.txt': 'loose\n' }, install, env);
     const line = '.venv/bin/python -c "import loose; print(loose.version)"';
     expect(await run(root, line, ANYWHERE, env)).toMatchObject(there('1\n'));
