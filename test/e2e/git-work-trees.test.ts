@@ -30,14 +30,14 @@ const MEDDLING_GIT = `#!/bin/sh
 case " $* " in *' update-ref -m meshwork: '*' --stdin '*)
   case "$2" in "$(cat ${home}/meddler 2>/dev/null || echo none)"*)
     rm ${home}/meddler
-    tree=$(${realGit} -C "$2" rev-parse 'HEAD^{tree}')
-    staged=$(${realGit} -C "$2" commit-tree -m index -p HEAD "$tree")
-    ${realGit} -C "$2" update-ref --create-reflog -m 'On main: meanwhile' refs/stash \\
-      "$(${realGit} -C "$2" commit-tree -m meanwhile -p HEAD -p "$staged" "$tree")"
-    ${realGit} -C "$2" tag meanwhile
+    tree=$('${realGit}' -C "$2" rev-parse 'HEAD^{tree}')
+    staged=$('${realGit}' -C "$2" commit-tree -m index -p HEAD "$tree")
+    '${realGit}' -C "$2" update-ref --create-reflog -m 'On main: meanwhile' refs/stash \\
+      "$('${realGit}' -C "$2" commit-tree -m meanwhile -p HEAD -p "$staged" "$tree")"
+    '${realGit}' -C "$2" tag meanwhile
   esac
 esac
-exec ${realGit} "$@"
+exec '${realGit}' "$@"
 `;
 
 beforeAll(async () => {

@@ -1,8 +1,9 @@
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
 import { someOf } from '../fixtures/soak.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
  * The peer sees neither this machine's projects nor its home: an empty file system lies over them
@@ -78,7 +79,7 @@ describe('a command on another node', () => {
     'a command on another node may call meshwork, whose directories are those that the command sees: run %s',
     async (on) => {
       const inner = await there([
-        `node ${CLI} run ${on} --cwd sub -- 'pwd; cat ../in.txt; echo nested > out.txt'`,
+        `node '${CLI}' run ${on} --cwd sub -- 'pwd; cat ../in.txt; echo nested > out.txt'`,
       ]);
       expect([inner.code, inner.stdout.toString(), inner.stderr.toString()]).toEqual([
         0,
@@ -195,12 +196,11 @@ describe('a command on a node that can make no namespaces', () => {
     });
   });
 
+  const writeBuildTree = (): void =>
+    writeTree(project, { 'build/CMakeCache.txt': `CMAKE_HOME_DIRECTORY:INTERNAL=${project}\n` });
+
   it('a command on a node without namespaces is refused with a build tree that would work on what lies at the path of the project', async () => {
-    mkdirSync(join(project, 'build'));
-    writeFileSync(
-      join(project, 'build/CMakeCache.txt'),
-      `CMAKE_HOME_DIRECTORY:INTERNAL=${project}\n`,
-    );
+    writeBuildTree();
     const line = 'grep -o "/.*" build/CMakeCache.txt | xargs ls';
     const apart = await run(['run', '--on', 'apart', '--', line]);
     expect([apart.code, apart.stdout.toString()], apart.stderr.toString()).toEqual([
@@ -213,6 +213,7 @@ describe('a command on a node that can make no namespaces', () => {
   });
 
   it('a command on a node without namespaces stays here under automatic routing where it needs the project at its own path', async () => {
+    writeBuildTree();
     mesh.node('here').setFacts({ cpu_percent: 99 });
     const explained = async (line: string): Promise<string> =>
       (await run(['explain', '--', line])).stdout.toString();

@@ -128,7 +128,7 @@ describe.skipIf(CARGO_FOLDER === null || lacks('gcc'))(
           // This cargo stands for one on a node of another system.
           'bin/cargo': `#!/bin/sh
 case $MESHWORK_HOME in */there) export CARGO_TARGET_DIR=target/there ;; *) export RUSTFLAGS='-Clinker=gcc --cfg native' ;; esac
-exec ${CARGO_FOLDER}/cargo "$@"\n`,
+exec '${CARGO_FOLDER}/cargo' "$@"\n`,
         });
         const env = { PATH: `${project.root}/bin:${mesh.path}` };
         const split = await project.split('cargo test --no-fail-fast', { env });

@@ -277,7 +277,7 @@ describe.skipIf(python === null)('a virtual environment', () => {
     const real = realpathSync(here(root, 'python3 -c "import sys; print(sys.executable)"').trim());
     here(
       root,
-      `python3 -m venv --without-pip .venv; ln -s ${real} ../python3; ln -sf $(realpath ..)/python3 .venv/bin/python`,
+      `python3 -m venv --without-pip .venv; ln -s '${real}' ../python3; ln -sf $(realpath ..)/python3 .venv/bin/python`,
     );
     expect((await run(root, 'true')).error).toMatchObject({
       message: expect.stringMatching(/\.venv runs on .*python3, which that node lacks/),

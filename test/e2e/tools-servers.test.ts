@@ -187,7 +187,7 @@ it.each(
 );
 
 it("a node gives no notice of a view's variables to a command that is submitted in it", async () => {
-  const ran = await run(project({}), `node ${CLI} run --on here -- true`);
+  const ran = await run(project({}), `node '${CLI}' run --on here -- true`);
   expect([ran.return_code, ran.stderr]).toEqual([0, expect.not.stringContaining('variables')]);
 });
 
