@@ -34,7 +34,7 @@ const TOOLS = {
   python3: '3.11.2',
   git: '2.39.5',
 };
-const EQUAL: TestFacts = { cores: 4, tools: TOOLS };
+const EQUAL: TestFacts = { os: 'linux', cores: 4, tools: TOOLS };
 
 interface RunJson {
   readonly executed_on: string | null;

@@ -24,6 +24,7 @@ import {
   type Ran,
   type RunOptions,
 } from '../fixtures/nodes.ts';
+import { OTHER_ARCH, OTHER_OS } from '../fixtures/other-platform.ts';
 import { PLAIN_JOB } from '../fixtures/plain-spec.ts';
 import { someOf } from '../fixtures/soak.ts';
 
@@ -225,11 +226,15 @@ describe('requirements that nothing meets', () => {
         ['cores', ['--cpus', '4000'], /origin.*4000.*\n.*peer.*4000/s],
         ['memory', ['--mem', '900T'], /origin.*memory.*\n.*peer.*memory/s],
         ['a system', ['--os', 'windows'], /origin.*windows.*\n.*peer.*windows/s],
-        ['an architecture', ['--arch', 'arm64'], /origin.*arm64.*\n.*peer.*arm64/s],
+        [
+          'an architecture',
+          ['--arch', OTHER_ARCH],
+          new RegExp(`origin.*${OTHER_ARCH}.*\n.*peer.*${OTHER_ARCH}`, 's'),
+        ],
         [
           'all of them',
-          ['--os', 'darwin', '--need', 'label:x=y', '--cpus', '999'],
-          /origin.*darwin.*x.*999.*\n.*peer.*darwin/s,
+          ['--os', OTHER_OS, '--need', 'label:x=y', '--cpus', '999'],
+          new RegExp(`origin.*${OTHER_OS}.*x.*999.*\n.*peer.*${OTHER_OS}`, 's'),
         ],
       ],
       3,

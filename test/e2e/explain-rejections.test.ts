@@ -12,7 +12,7 @@ let mesh: TestMesh;
 
 beforeAll(async () => {
   mesh = await TestMesh.start(NAMES, {
-    facts: { origin: FACTS, other: { ...FACTS, os: 'darwin' } },
+    facts: { origin: { ...FACTS, os: 'linux' }, other: { ...FACTS, os: 'darwin' } },
   });
 });
 afterAll(() => mesh.stop());

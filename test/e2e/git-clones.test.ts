@@ -10,6 +10,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { cleanEnv, TestMesh, until } from '../fixtures/nodes.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
+import { OTHER_ARCH } from '../fixtures/other-platform.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'git-clones-'));
 const env = { HOME: home };
@@ -52,7 +53,7 @@ beforeAll(async () => {
   const names = ['desk', 'n1', 'foreign', ...(hasOldRelease ? ['old'] : [])];
   mesh = await TestMesh.start(names, {
     env: Object.fromEntries(names.map((name) => [name, env])),
-    facts: { foreign: { arch: process.arch === 'arm64' ? 'x64' : 'arm64' } },
+    facts: { foreign: { arch: OTHER_ARCH } },
     builds: hasOldRelease ? { old: buildAt(FOURTH_RELEASE).cli } : {},
   });
 });

@@ -3,9 +3,10 @@
  * another platform.
  */
 import { describe, expect, it } from 'vitest';
+import { OTHER_ARCH } from '../fixtures/other-platform.ts';
 import { nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from '../fixtures/split-mesh.ts';
 
-const mesh = new SplitMesh({ factsThere: { arch: process.arch === 'arm64' ? 'x64' : 'arm64' } });
+const mesh = new SplitMesh({ factsThere: { arch: OTHER_ARCH } });
 const ANY_PLATFORM = { options: ['--os', 'any'] };
 const BUILD_AND_TEST = './build.sh && cd test && node --test';
 

@@ -43,7 +43,7 @@ const projectWith = (tests: string, files: Files = {}): SplitProject =>
 
 const namesIn = (ran: readonly string[]): unknown[] => ran.map((line) => line.split(' ')[0]);
 
-describe.skipIf(CARGO_FOLDER === null || lacks('gcc'))(
+describe.skipIf(CARGO_FOLDER === null || lacks('views', 'gcc'))(
   'a split run of cargo test',
   { timeout: SPLIT_MS_MAX },
   () => {

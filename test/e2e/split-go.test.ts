@@ -194,7 +194,7 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
 
   it('a split run of go test counts the tests of the one package in the folder of -C, and passes other commands of go on', async () => {
     const { split, plainOutput } = await projectWith(SUBTESTS).compare(
-      'go help test | wc -l; go -C a test -vet=off',
+      'go help test | grep -c .; go -C a test -vet=off',
     );
     expect([split.code, split.tests.passed]).toEqual([0, 4]);
     expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { isLacking } from '../fixtures/needs.ts';
+import { isLacking, lacks } from '../fixtures/needs.ts';
 import {
   type Files,
   nodesOf,
@@ -80,13 +80,14 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     );
   });
 
-  it.each([
+  it.for([
     ['the newest jest', NEWEST, 'babel'],
     ['the oldest jest', OLDEST, 'babel'],
     ['V8', NEWEST, 'v8'],
-  ])(
+  ] as const)(
     'a split run of jest gives reporters, processor and thresholds the results of all parts, with %s',
-    async (_, script, provider) => {
+    async ([, script, provider], { skip }) => {
+      skip(provider === 'v8' && lacks('views'));
       const reporter = `module.exports = class {
       cases = 0;
       onTestCaseResult() { this.cases += 1; }

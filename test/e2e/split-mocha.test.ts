@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
 import { installInto } from '../fixtures/installed-tool.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { type Files, SPLIT_MS_MAX, SplitMesh } from '../fixtures/split-mesh.ts';
 import { splitOver } from '../fixtures/split-outcome.ts';
@@ -175,7 +176,7 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
     },
   );
 
-  it.runIf(c8 !== null && nyc !== null).each([
+  it.runIf(c8 !== null && nyc !== null && !lacks('views')).each([
     ['c8', 'c8', null],
     ["the project's nyc", 'npx nyc', nyc],
   ])('a split run of mocha has its whole coverage under %s', async (_, tool, dependency) => {
@@ -190,7 +191,7 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
     expect(splitOver(split)).toEqual(BOTH);
   });
 
-  it.runIf(nyc !== null)(
+  it.runIf(nyc !== null && !lacks('views'))(
     'a split run of mocha has its whole coverage under a nyc that only this machine has',
     async () => {
       const split = await mesh.project(COVERING).split(`nyc ${ALL_COVERED}`);

@@ -9,6 +9,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
 import { bareHome } from '../fixtures/bare-machine.ts';
 import { installInto } from '../fixtures/installed-tool.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { type Files, SPLIT_MS_MAX, SplitMesh, type SplitRan } from '../fixtures/split-mesh.ts';
 import { splitOver } from '../fixtures/split-outcome.ts';
@@ -140,15 +141,18 @@ function testEachVersion(mesh: SplitMesh): void {
     expect([split.code, splitOver(split), failedNames(split)]).toEqual([7, BOTH, ['a reporter']]);
   });
 
-  it('a split run of `node --test` reports the coverage of all parts together', async () => {
-    const { split, plainOutput } = await mesh
-      .project(COVERING)
-      .compare('node --test --experimental-test-coverage');
-    expect(splitOver(split)).toEqual(BOTH);
-    const tableOf = (output: string) => output.slice(output.indexOf('start of coverage report'));
-    expect(tableOf(split.stdout)).toBe(tableOf(plainOutput));
-    expect(split.stdout).toMatch(/lib\.js +\| 100\.00 \| +100\.00 \| +100\.00/);
-  });
+  it.skipIf(lacks('views'))(
+    'a split run of `node --test` reports the coverage of all parts together',
+    async () => {
+      const { split, plainOutput } = await mesh
+        .project(COVERING)
+        .compare('node --test --experimental-test-coverage');
+      expect(splitOver(split)).toEqual(BOTH);
+      const tableOf = (output: string) => output.slice(output.indexOf('start of coverage report'));
+      expect(tableOf(split.stdout)).toBe(tableOf(plainOutput));
+      expect(split.stdout).toMatch(/lib\.js +\| 100\.00 \| +100\.00 \| +100\.00/);
+    },
+  );
 
   it('a split run of `node --test` breaks no process of Node.js that is no runner', async () => {
     const project = mesh.project({

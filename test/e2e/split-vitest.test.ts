@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { isLacking } from '../fixtures/needs.ts';
+import { isLacking, lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import {
   type Files,
@@ -114,18 +114,21 @@ describe('a split suite of vitest', LONG, () => {
     await expectFailureToBeNamed(projectOf(SUITE));
   });
 
-  it('a split suite of vitest merges coverage, judges its thresholds on the whole, and brings snapshots home', async () => {
-    await expectCoverageToBeMerged(projectOf(HALVES));
-    const uncovered = projectOf({
-      ...HALVES,
-      'lib.js': `${HALVES['lib.js']}export function three() {}\n`,
-    });
-    const split = await uncovered.split(`${VITEST} run --coverage -u`);
-    expect(split).toMatchObject({
-      code: 1,
-      tests: { passed: 2, failures: [{ name: 'coverage' }] },
-    });
-  });
+  it.skipIf(lacks('views'))(
+    'a split suite of vitest merges coverage, judges its thresholds on the whole, and brings snapshots home',
+    async () => {
+      await expectCoverageToBeMerged(projectOf(HALVES));
+      const uncovered = projectOf({
+        ...HALVES,
+        'lib.js': `${HALVES['lib.js']}export function three() {}\n`,
+      });
+      const split = await uncovered.split(`${VITEST} run --coverage -u`);
+      expect(split).toMatchObject({
+        code: 1,
+        tests: { passed: 2, failures: [{ name: 'coverage' }] },
+      });
+    },
+  );
 
   it('a split suite of vitest feeds the reporters of the config file once, and ends with the exit code that one sets', async () => {
     const project = projectOf({
@@ -274,8 +277,9 @@ describe.runIf(!lacksVitest(2))('a split suite of vitest 2', LONG, () => {
   it('a split suite of vitest 2 names a failure with a line that runs it alone', () =>
     expectFailureToBeNamed(projectOf(SUITE, { vitest })));
 
-  it('a split suite of vitest 2 merges coverage', () =>
-    expectCoverageToBeMerged(projectOf(HALVES, { vitest })));
+  it.skipIf(lacks('views'))('a split suite of vitest 2 merges coverage', () =>
+    expectCoverageToBeMerged(projectOf(HALVES, { vitest })),
+  );
 });
 
 describe.runIf(NEWEST_NODE !== null && !lacksVitest(5))('a split suite of vitest 5', LONG, () => {
@@ -291,6 +295,7 @@ describe.runIf(NEWEST_NODE !== null && !lacksVitest(5))('a split suite of vitest
   it('a split suite of vitest 5 names a failure with a line that runs it alone, and its caches cause no conflict', () =>
     expectFailureToBeNamed(projectOf({ ...SUITE, ...ignoring }, newest)));
 
-  it('a split suite of vitest 5 merges coverage', () =>
-    expectCoverageToBeMerged(projectOf({ ...HALVES, ...ignoring }, newest)));
+  it.skipIf(lacks('views'))('a split suite of vitest 5 merges coverage', () =>
+    expectCoverageToBeMerged(projectOf({ ...HALVES, ...ignoring }, newest)),
+  );
 });

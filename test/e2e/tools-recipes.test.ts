@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { OTHER_ARCH } from '../fixtures/other-platform.ts';
 import { REGISTRY_TOKEN, startRegistry, writeWheel } from '../fixtures/package-registry.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
@@ -37,7 +38,6 @@ beforeAll(async () => {
     building('unasked'),
   ]);
   const tools = { ...MACHINE_TOOLS, uv: '1.0.0', pnpm: '1.0.0' };
-  const arch = process.arch === 'arm64' ? 'x64' : 'arm64';
   const homeOf = (name: string, path: string): Record<string, string> => {
     writeTree(join(scratch, name), { '.profile': `export PATH='${path}'\n` });
     return { HOME: join(scratch, name), SHELL: '/bin/sh', PATH: path };
@@ -45,8 +45,8 @@ beforeAll(async () => {
   mesh = await TestMesh.start(['origin', 'peer', 'strict'], {
     facts: {
       origin: { tools, cpu_percent: 99, labels: { usual: 'yes' } },
-      peer: { tools, arch, labels: { usual: 'yes' } },
-      strict: { tools, arch },
+      peer: { tools, arch: OTHER_ARCH, labels: { usual: 'yes' } },
+      strict: { tools, arch: OTHER_ARCH },
     },
     env: {
       origin: homeOf('origin', PATH),

@@ -11,7 +11,7 @@ import { encodeEntry } from '../../src/platform/storage/journal-lines.ts';
 import { makeJobId } from '../../src/util/ids.ts';
 import type { JobRecord } from '../../src/protocol/job-record.ts';
 import { startBrowser } from '../fixtures/browser.ts';
-import { firefoxTab } from '../fixtures/firefox.ts';
+import { firefoxTab, lacksFirefox } from '../fixtures/firefox.ts';
 import { jobRecord } from '../fixtures/job-record.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
@@ -141,7 +141,7 @@ describe('the server', () => {
     await expect.poll(() => existsSync(dirname(file))).toBe(false);
   });
 
-  it.skipIf(lacks('firefox-esr'))(
+  it.skipIf(lacksFirefox())(
     'the server of the page lets Firefox reload the page to which that file has led it',
     async () => {
       const told = join(mesh.root, 'firefox.args');

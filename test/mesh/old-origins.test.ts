@@ -16,6 +16,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
+import { isNewer } from '../fixtures/portable-lines.ts';
 import { drawBytes } from '../fixtures/seed.ts';
 import { someOf } from '../fixtures/soak.ts';
 
@@ -210,7 +211,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     const sum = (folder: string): string =>
       `find ${folder} -type f | LC_ALL=C sort | xargs cat | cksum`;
     const { stdout } = await project.run(
-      `${sum('many')}; cp -r many copy; chmod 0 a.txt; chmod 555 copy/0`,
+      `${sum('many')}; cp -R many copy; chmod 0 a.txt; chmod 555 copy/0`,
     );
     expect([project.shell(sum('many')), project.shell(sum('copy'))]).toEqual([stdout, stdout]);
     project.shell('rm -r copy; chmod 644 a.txt');
@@ -227,7 +228,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
       bringsProducts ? [] : ['build'],
     );
     project.write('a.txt', 'edited\n');
-    await project.run('test a.txt -nt build/a.o && test -e .cache', ['--out', 'build/*']);
+    await project.run(`${isNewer('a.txt', 'build/a.o')} && test -e .cache`, ['--out', 'build/*']);
     expect(project.read('build/a.o')).toBe('a\n');
   });
 

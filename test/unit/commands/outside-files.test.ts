@@ -11,6 +11,8 @@ import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
+/** On macOS it is a link. */
+const ETC = realpathSync('/etc');
 
 /** A project `app` with a folder `app/sub`, beside other ones. */
 function project(files: Readonly<Record<string, string>> = {}): string {
@@ -189,10 +191,10 @@ it.each<[string, string]>([
   ['cd /usr && rm -rf old', 'it removes /usr/old, outside the project'],
   ['tar xf a.tar -C /', 'it writes /, outside the project'],
   ['chmod 600 /etc/x', 'it changes the mode of /etc/x, outside the project'],
-  ['echo > etc/new', 'it writes etc/new (/etc/new), outside the project'],
-  ['rm -rf etc/', 'it removes etc (/etc), outside the project'],
+  ['echo > etc/new', `it writes etc/new (${ETC}/new), outside the project`],
+  ['rm -rf etc/', `it removes etc (${ETC}), outside the project`],
   ['date > dangling', 'it writes dangling (/usr/none/x), outside the project'],
-  ['make -C etc', 'it names etc (/etc), outside the project'],
+  ['make -C etc', `it names etc (${ETC}), outside the project`],
   ['chgrp staff sub', 'it changes the owner or ACL of sub, and these do not travel'],
   ['frob /etc/new/x', 'it may change /etc/new/x, outside the project'],
   ['python x.py /etc/passwd', 'it may change /etc/passwd, outside the project'],

@@ -39,6 +39,8 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
 
     beforeEach(() => {
       const top = temporary();
+      // On macOS a new folder gets the group of the one above, and only members may set its bit 2000.
+      execFileSync('chgrp', [String(process.getegid?.()), top]);
       root = join(top, 'project');
       mkdirSync(root);
       if (who === 'an ordinary user') {

@@ -118,7 +118,7 @@ const SEQUENCES = {
     edit(world, project, 2);
     const job = await world.begin(project.build, [project.step]);
     edit(world, project, 3);
-    await world.there('ls | wc -l', loose);
+    await world.there('ls | grep -c .', loose);
     await world.here(`${project.show} > /dev/null`);
     await job.end(loose);
     await both(world, project, loose);
@@ -312,7 +312,7 @@ const SPECIAL: readonly (readonly [string, BuildProject, Sequence])[] = [
       await world.there('find out | sort; rm -r out/a; ln -s d out/e');
       await world.here('find out | sort; test -L out/e && echo link');
       await world.there('rm -r out');
-      await world.here('ls out 2>&1 | wc -l');
+      await world.here('ls out 2>&1 | grep -c .');
     },
   ],
   [

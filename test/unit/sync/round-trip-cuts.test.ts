@@ -7,6 +7,7 @@ import { describe, expect, it } from 'vitest';
 import { decodeCallFrame, encodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
 import type { TreeCall } from '../../../src/protocol/sync/tree-calls.ts';
 import { SHARED_TREE } from '../../../src/protocol/sync/tree-session.ts';
+import { insertSecondLine } from '../../fixtures/portable-lines.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
@@ -56,7 +57,7 @@ describe.runIf(thorough)(
       {
         isOldNode: false,
         isDelivered: true,
-        edit: 'sed -i "1a there" f',
+        edit: insertSecondLine('there', 'f'),
         words: 'one there here',
         held: [],
       },
@@ -64,7 +65,7 @@ describe.runIf(thorough)(
       {
         isOldNode: false,
         isDelivered: true,
-        edit: 'sed -i s/here/there/ f',
+        edit: 'perl -pi -e s/here/there/ f',
         words: 'one there',
         held: [],
       },
@@ -78,7 +79,7 @@ describe.runIf(thorough)(
       {
         isOldNode: true,
         isDelivered: true,
-        edit: 'sed -i "1a there" f',
+        edit: insertSecondLine('there', 'f'),
         words: 'one there here',
         held: [],
       },
@@ -95,7 +96,7 @@ describe.runIf(thorough)(
       {
         isOldNode: true,
         isDelivered: true,
-        edit: 'sed -i s/here/there/ f',
+        edit: 'perl -pi -e s/here/there/ f',
         words: 'one here',
         held: ['f'],
       },

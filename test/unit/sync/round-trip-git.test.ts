@@ -1,6 +1,7 @@
 import { existsSync, lstatSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { touchAt } from '../../fixtures/portable-lines.ts';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
@@ -75,7 +76,7 @@ describe.runIf(thorough)('an index that git writes in another form', () => {
     'an index that git writes in another form (%s) is known there, and again after a commit there',
     async (name) => {
       const root = temporaryFolder();
-      const touched = 'touch -d @1 a; git update-index --refresh; echo 2 > b';
+      const touched = `${touchAt(1000)} a; git update-index --refresh; echo 2 > b`;
       sh(
         root,
         `git init -q -b main .; git config ${name} true; echo 1 > a; git add -A; git commit -qm first; ${touched}`,

@@ -157,7 +157,7 @@ describe('a job', () => {
     'a job has its small result kept when a large folder with a program in it loses',
     async () => {
       const { root, mesh } = setUp(
-        'mkdir out; cp /bin/true out; head -c 70000000 /dev/zero > out/input; echo 1 > out/notes',
+        'mkdir out; cp /bin/echo out; head -c 70000000 /dev/zero > out/input; echo 1 > out/notes',
       );
       const meanwhile = (): void => void sh(root, 'echo 2 >> out/notes');
       const { job } = await mesh.run(root, 'echo r | tee out/notes > out/result', {

@@ -43,7 +43,7 @@ describe('a command that moves ignored files there', () => {
         'mkdir new; mv sub new/',
         'mv build build-old',
         'mv dist dist.old && mkdir dist',
-        'mv dist dist.old && cp -r dist.old dist',
+        'mv dist dist.old && cp -R dist.old dist',
         'mv sub build/',
         'mv sub docs; mv docs/notes.log docs/deep .; mv build dist',
       ]);
@@ -81,7 +81,9 @@ describe('a command that moves ignored files there', () => {
         'agreed',
       );
       mesh.restart();
-      expect((await mesh.run(root, 'wc -c < dist/large', { ignored })).stdout).toBe('2000\n');
+      expect((await mesh.run(root, "wc -c < dist/large | tr -d ' '", { ignored })).stdout).toBe(
+        '2000\n',
+      );
     },
   );
 

@@ -12,12 +12,17 @@ import * as fc from 'fast-check';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { diskClockMovedOn } from '../../fixtures/disk-clock.ts';
+import { lacks, lacksByteNames } from '../../fixtures/needs.ts';
+import { touchAt } from '../../fixtures/portable-lines.ts';
 import { COMMAND_ENV, RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { sized, someOf, thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** A project from one folder to another and back: the same commands here and there. */
 const temporaryFolder = temporaryFolders();
+
+const hasByteNames = !lacksByteNames();
+const ODD_LETTER = Buffer.from('é', hasByteNames ? 'latin1' : 'utf8');
 
 function newProject({ hasLargeFile = false } = {}): string {
   const root = temporaryFolder();
@@ -41,11 +46,14 @@ function newProject({ hasLargeFile = false } = {}): string {
     ['-c', 'ln -s src/b.txt link && git init -q -b main . && git add -A && git commit -qm first'],
     { cwd: root, env: COMMAND_ENV },
   );
-  writeFileSync(Buffer.concat([Buffer.from(`${root}/caf`), Buffer.from([0xe9])]), 'latin1\n');
+  writeFileSync(Buffer.concat([Buffer.from(`${root}/caf`), ODD_LETTER]), 'latin1\n');
   put('edited.txt', 'uncommitted\n');
   put('untracked.txt', 'u\n');
   return root;
 }
+
+const timeNsOf = (root: string, path: string): bigint =>
+  statSync(join(root, path), { bigint: true }).mtimeNs;
 
 const COMMANDS = [
   'cat edited.txt untracked.txt; git status --porcelain -z; git describe --always --dirty; ls src *.c',
@@ -56,7 +64,7 @@ const COMMANDS = [
   'for i in 1 2 3; do echo $i > gen$i; done; echo >> big.bin; rm caf*',
   'mkdir -p build; echo product > build/out.bin; echo o > a.o; echo kept > kept.txt',
   'mkdir empty; rm -r src/deep; : > nothing; chmod 444 a.c',
-  'printf x > "new\nline.txt"; printf y > "$(printf "b\\377d")"; sh ./run.sh',
+  `printf x > "new\nline.txt"; printf y > "$(printf "b${hasByteNames ? '\\377' : 'ÿ'}d")"; sh ./run.sh`,
   'git stash -q; cat edited.txt; git stash pop -q; git status --porcelain',
 ];
 
@@ -250,7 +258,7 @@ describe('a command that ran there', () => {
 
   it('a command that ran there leaves times as a command set them, also in the future', async () => {
     const root = newProject();
-    const line = 'echo > a.o; touch -d @4000000000.25 a.o; echo > old; touch -d @1000.5 old';
+    const line = `echo > a.o; ${touchAt(4_000_000_000_250)} a.o; echo > old; ${touchAt(1_000_500)} old`;
     await new RoundTrips(temporaryFolder()).run(root, line, {
       ignored: { bytesMax: 1000, filesMax: 10 },
     });
@@ -268,18 +276,21 @@ describe('a command that ran there', () => {
     expect(sh(root, 'cat a.o').stdout).toBe('here\n');
   });
 
-  it('a command that ran there keeps what make knows: nothing is built twice, what was touched is built once', async () => {
-    const root = temporaryFolder();
-    writeFileSync(join(root, 'Makefile'), 'all: a.o b.o\n%.o: %.c\n\t@echo CC $<; cp $< $@\n');
-    writeFileSync(join(root, '.gitignore'), '*.o\n');
-    for (const name of ['a.c', 'b.c']) writeFileSync(join(root, name), name);
-    sh(root, 'git init -q . && git add -A && git commit -qm x');
-    const mesh = new RoundTrips(temporaryFolder());
-    expect((await mesh.run(root, 'make')).stdout).toBe('CC a.c\nCC b.c\n');
-    expect((await mesh.run(root, 'make')).stdout).toMatch(/Nothing to be done|up to date/);
-    sh(root, 'touch a.c');
-    expect((await mesh.run(root, 'make')).stdout).toBe('CC a.c\n');
-  });
+  it.skipIf(lacks('a precise make'))(
+    'a command that ran there keeps what make knows: nothing is built twice, what was touched is built once',
+    async () => {
+      const root = temporaryFolder();
+      writeFileSync(join(root, 'Makefile'), 'all: a.o b.o\n%.o: %.c\n\t@echo CC $<; cp $< $@\n');
+      writeFileSync(join(root, '.gitignore'), '*.o\n');
+      for (const name of ['a.c', 'b.c']) writeFileSync(join(root, name), name);
+      sh(root, 'git init -q . && git add -A && git commit -qm x');
+      const mesh = new RoundTrips(temporaryFolder());
+      expect((await mesh.run(root, 'make')).stdout).toBe('CC a.c\nCC b.c\n');
+      expect((await mesh.run(root, 'make')).stdout).toMatch(/Nothing to be done|up to date/);
+      sh(root, 'touch a.c');
+      expect((await mesh.run(root, 'make')).stdout).toBe('CC a.c\n');
+    },
+  );
 });
 
 /**
@@ -364,7 +375,7 @@ describe.runIf(thorough)('any commands, one after the other, with edits in betwe
       'large',
       'small',
     ]);
-    const sum = 'sha256sum small large big.bin';
+    const sum = 'git hash-object small large big.bin';
     const trip = await trips.run(here, sum);
     expect(trip.stdout).toBe(sh(here, sum).stdout);
     expect(trip.sentBytes).toBeLessThan(10_000);
@@ -417,11 +428,11 @@ it('an edit here during a build there is newer than its product, also if the bui
     'sleep .01; echo made > build/app',
     {
       ignored: { bytesMax: 1e8, filesMax: 1000 },
-      meanwhile: () => sh(root, 'echo edited > a.c; touch -d "1 minute ago" a.c'),
+      meanwhile: () => sh(root, `echo edited > a.c; ${touchAt(Date.now() - 60_000)} a.c`),
     },
   );
   expect(trip.applied.changes.conflicts).toEqual([]);
-  expect(sh(root, 'test a.c -nt build/app; echo $?').stdout).toBe('0\n');
+  expect(timeNsOf(root, 'a.c')).toBeGreaterThan(timeNsOf(root, 'build/app'));
 });
 
 it('an edit of the second of the last commit is one for git here also after a command there', async () => {
@@ -460,6 +471,7 @@ it.runIf(thorough)(
     sh(first.tree, 'mkdir -p build; echo old > build/app');
     expect((await first.end()).changes.conflicts).toEqual([]);
     await second.end();
-    expect(sh(root, 'test a.c -nt build/app; echo $?; cat edited.txt').stdout).toBe('0\nthere\n');
+    expect(timeNsOf(root, 'a.c')).toBeGreaterThan(timeNsOf(root, 'build/app'));
+    expect(sh(root, 'cat edited.txt').stdout).toBe('there\n');
   },
 );

@@ -1,10 +1,12 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { touchAt } from '../../fixtures/portable-lines.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
+const DAY_MS = 86_400_000;
 const ELSEWHERE = { ignored: { bytesMax: 1e8, filesMax: 1000 }, isElsewhere: true };
 const cmake = (side: string): string =>
   `mkdir -p build/CMakeFiles; for f in CMakeCache.txt CMakeFiles/a app; do echo ${side} > build/$f; done`;
@@ -52,7 +54,7 @@ describe('a folder that git does not ignore, and that CMake has filled at anothe
     'a folder that CMake has filled elsewhere, and git does not ignore, gets nothing of %s, and the job learns that',
     async (_what, line) => {
       const { here, begin } = await builtThere();
-      here(`${line}; : > build/own.o; touch -d tomorrow build/own.o`);
+      here(`${line}; : > build/own.o; ${touchAt(Date.now() + DAY_MS)} build/own.o`);
       const { tree, filled } = await begin();
       expect([sh(tree, 'cat build/app; ls build/*.o').stdout, filled.boundHere]).toEqual([
         'there\n',

@@ -3,12 +3,14 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { copyWithHoles, writeWithHoles } from '../../../../src/sync/files/sparse-files.ts';
 import { encodeCallFrame } from '../../../../src/sync/endpoint/call-frame.ts';
+import { lacksHoles } from '../../../fixtures/needs.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { drawBytes } from '../../../fixtures/seed.ts';
 
 const temporary = temporaryFolders();
 const ZEROS = Buffer.alloc(1_000_003);
 const ROOM_BYTES_MAX = 100_000;
+const hasHoles = !lacksHoles(ZEROS.length);
 
 it.each([
   ['nothing', []],
@@ -32,7 +34,7 @@ it.each([
       copyWithHoles(file, copy);
       for (const path of [file, copy]) {
         expect(readFileSync(path).equals(content)).toBe(true);
-        expect(statSync(path).blocks * 512).toBeLessThan(ROOM_BYTES_MAX);
+        if (hasHoles) expect(statSync(path).blocks * 512).toBeLessThan(ROOM_BYTES_MAX);
       }
     }
   },

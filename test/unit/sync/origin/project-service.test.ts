@@ -408,10 +408,11 @@ test('an absolute glob may begin as the directory was given, though that leads t
 
 test('a glob of outputs that is too long below the directory is refused: no node would take it', async () => {
   const rig = new Rig();
-  const cwd = join(rig.root, ...Array<string>(5).fill('d'.repeat(200)));
+  // A path of macOS has at most 1024 bytes.
+  const cwd = join(rig.root, ...Array<string>(4).fill('d'.repeat(200)));
   mkdirSync(cwd, { recursive: true });
   expect(await rig.terms({ cwd }, 'heavy', { outputs: ['o'] })).not.toBeNull();
-  const long = rig.terms({ cwd }, 'heavy', { outputs: ['o'.repeat(100)] });
+  const long = rig.terms({ cwd }, 'heavy', { outputs: ['o'.repeat(300)] });
   await expect(long).rejects.toMatchObject({
     code: 'bad_argument',
     message: expect.stringContaining('nothing was run'),

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { GitRound } from '../../../../src/sync/repository/git-round.ts';
 import { namesOfGitChange } from '../../../../src/sync/repository/git-shelf.ts';
 import { START, TwoFolders } from './two-folders.ts';
+import { lacksByteNames } from '../../../fixtures/needs.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { describeGitChange } from '../../../../src/sync/repository/describe-change.ts';
 
@@ -33,7 +34,7 @@ describe('a repository that goes there', () => {
     ['a split index', `${START}; git config core.splitIndex true; git update-index --split-index`],
     [
       'odd names',
-      `${START}; echo 1 > "$(printf 'x\\377 \\n,y')"; git add .; git checkout -qb grün-à`,
+      `${START}; echo 1 > "$(printf 'x${lacksByteNames() ? '' : '\\377'} \\n,y')"; git add .; git checkout -qb grün-à`,
     ],
     ['a clone', `${UPSTREAM}; git clone -q ../up .`],
     ['borrowed objects', `${UPSTREAM}; git -C ../up repack -q; git clone -q --shared ../up .`],
@@ -164,7 +165,7 @@ describe('a repository that goes there', () => {
 
   it('a round tells the index about files that were placed', async () => {
     const two = await TwoFolders.after();
-    two.here('touch -d 2020-01-01 a; ! git diff-index --quiet HEAD; touch .git/index.lock');
+    two.here('touch -t 202001010000 a; ! git diff-index --quiet HEAD; touch .git/index.lock');
     await two.sides.here.refresh(['']);
     two.here('rm .git/index.lock');
     await two.sides.here.refresh(['']);
@@ -216,11 +217,11 @@ describe('work on both sides', () => {
     'a round puts the second of two commits on top, and merges a file that both changed',
     async () => {
       const two = await TwoFolders.after();
-      two.here('sed -i s/1/one/ a; git commit -qam here');
-      two.there('sed -i s/9/nine/ a; git commit -qam there; git mv b c; git commit -qm moved');
+      two.here('perl -pi -e s/1/one/ a; git commit -qam here');
+      two.there('perl -pi -e s/9/nine/ a; git commit -qam there; git mv b c; git commit -qm moved');
       await two.round({
         files: 'there',
-        between: () => [two.here, two.there].map((sh) => sh('sed -i s/1/one/ a')),
+        between: () => [two.here, two.there].map((sh) => sh('perl -pi -e s/1/one/ a')),
       });
       expect([two.log(), two.here('git status -s')]).toEqual([
         ['moved', 'there', 'here', 'start'],
@@ -266,7 +267,7 @@ describe('work on both sides', () => {
     ['conflict', 'echo x > b; git commit -qam there'],
     [
       'are signed',
-      `git commit -q --allow-empty -m there; git update-ref HEAD $(git cat-file commit HEAD | sed '/^committer/a gpgsig made-up' | git hash-object -w -t commit --stdin)`,
+      `git commit -q --allow-empty -m there; git update-ref HEAD $(git cat-file commit HEAD | perl -pe '$_ .= "gpgsig made-up\\n" if /^committer/' | git hash-object -w -t commit --stdin)`,
     ],
     [
       'put a folder in the place of a file',

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import type { ScanHere } from '../../../../src/sync/scan/scan-types.ts';
+import { lacksByteNames } from '../../../fixtures/needs.ts';
 import { SAVED_FORMS, UNCLEAR_FORMS } from '../../../fixtures/saved-texts.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { type Asked, Bench, outOf, sourcesOf, topsOf } from './bench.ts';
@@ -377,12 +378,14 @@ test('links that lead out are out here and listed there; those into the project 
 test('names of any bytes are listed, but none that a disk could take for .git', async () => {
   const made = project({ 'git~1/x': '' });
   const folder = Buffer.concat([Buffer.from(`${made.root}/`), Buffer.from([0xc0])]);
-  if (process.platform === 'linux') mkdirSync(folder);
-  if (process.platform === 'linux')
+  const hasByteNames = !lacksByteNames();
+  if (hasByteNames) {
+    mkdirSync(folder);
     writeFileSync(Buffer.concat([folder, Buffer.from([0x2f, 0xff])]), '');
+  }
   const scan = await scanBoth(made);
   expect([sourcesOf(scan), outOf(scan)]).toEqual([
-    process.platform === 'linux' ? ['\xc0/\xff'] : [],
+    hasByteNames ? ['\xc0/\xff'] : [],
     { 'git~1': 'special' },
   ]);
   expect(scan.facts.notices).toEqual([expect.stringContaining('left out: git~1 has')]);
