@@ -12,7 +12,9 @@ import {
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { PATIENT_LIMIT_S, TestMesh, startProgram, until, type Ran } from '../fixtures/nodes.ts';
+import { PRINT_MODE } from '../fixtures/portable-lines.ts';
 
 /** A project's files go along and come back, at the command line. */
 let mesh: TestMesh;
@@ -61,16 +63,19 @@ async function object(line: string, ...flags: readonly string[]): Promise<RunObj
 }
 
 describe('a command on another node', () => {
-  it('a command on another node works on the files as they are now, at their own path', async () => {
-    const ran = await onPeer(
-      'pwd; cat src/a.txt src/b.txt new.txt; git status --short; git log --format=%s',
-    );
-    expect(ran.stderr.toString()).toBe('');
-    const [where, ...lines] = ran.stdout.toString().trimEnd().split('\n');
-    expect(where).toBe(at('.').replace(/\/\.?$/, ''));
-    expect(lines).toEqual(['edited', 'b', 'new', ' M src/a.txt', '?? new.txt', 'first']);
-    expect(ran.code).toBe(0);
-  });
+  it.skipIf(lacks('views'))(
+    'a command on another node works on the files as they are now, at their own path',
+    async () => {
+      const ran = await onPeer(
+        'pwd; cat src/a.txt src/b.txt new.txt; git status --short; git log --format=%s',
+      );
+      expect(ran.stderr.toString()).toBe('');
+      const [where, ...lines] = ran.stdout.toString().trimEnd().split('\n');
+      expect(where).toBe(at('.').replace(/\/\.?$/, ''));
+      expect(lines).toEqual(['edited', 'b', 'new', ' M src/a.txt', '?? new.txt', 'first']);
+      expect(ran.code).toBe(0);
+    },
+  );
 
   it('a command on another node runs in the same folder of the project', async () => {
     const ran = await mesh
@@ -252,7 +257,7 @@ describe('secrets', () => {
       expect.stringMatching(/^\.env was not sent: .*secrets skip \.env/),
     ]);
     expect((await cli(['secrets', 'send', '.env'])).stdout.toString()).toMatch(/sent +\.env/);
-    const ran = await onPeer('cat .env; stat -c %a .env');
+    const ran = await onPeer(`cat .env; ${PRINT_MODE} .env`);
     expect(ran.stdout.toString()).toBe('TOKEN=1\n600\n');
     write('src/deep/.env', 'TOKEN=2\n');
     // As messages name it, in a folder below the root.
@@ -362,10 +367,15 @@ describe('a secret that is tracked', () => {
 it('a command stays with ignored files that are too large to be sent unasked, and says so', async () => {
   write('build/image', '');
   truncateSync(at('build/image'), 300 * 2 ** 20);
-  const ran = await cli(['run', '--json', '--', 'make --version | head -0; wc -c build/image']);
+  const ran = await cli([
+    'run',
+    '--json',
+    '--',
+    "make --version > /dev/null; wc -c < build/image | tr -d ' '",
+  ]);
   expect(JSON.parse(ran.stdout.toString())).toMatchObject({
     executed_on: 'origin',
-    stdout: `${300 * 2 ** 20} build/image\n`,
+    stdout: `${300 * 2 ** 20}\n`,
     notices: ['ran here: build (300.0 MiB) is ignored by git and too large to be sent unasked'],
   });
 });

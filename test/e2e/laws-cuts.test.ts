@@ -7,12 +7,13 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { isAlive, until } from '../fixtures/nodes.ts';
 import { LIVE, type PlayedProject } from '../fixtures/played-project.ts';
+import { insertSecondLine } from '../fixtures/portable-lines.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
 type Name = 'here' | 'n1';
 
 const mesh = new RoundsMesh(['n1'], {
-  NODE_OPTIONS: `--require=${join(import.meta.dirname, '../fixtures/dies-after-placing.cjs')}`,
+  NODE_OPTIONS: `--require="${join(import.meta.dirname, '../fixtures/dies-after-placing.cjs')}"`,
 });
 
 const wordsOf = (text: string | null): string | null => text?.trim().replaceAll('\n', ' ') ?? null;
@@ -49,7 +50,7 @@ describe('the daemon here is killed straight after it placed a file', () => {
     {
       what: 'a new file is edited',
       job: 'seq 5 > f.txt',
-      user: 'sed -i s/2/two/ f.txt',
+      user: 'perl -pi -e s/2/two/ f.txt',
       result: '1 two 3 4 5',
     },
     { what: 'a new file is deleted', job: 'seq 5 > f.txt', user: 'rm f.txt', result: null },
@@ -95,7 +96,7 @@ describe('the peer is killed straight after it placed a line that was appended h
     const p = await mesh.project({ f: 'one\n' });
     const job = await p.start('n1', LIVE);
     await diesAt('n1', join(job.folder, 'f'), 'one\nhere\n', () => p.here.only('echo here >> f'));
-    await job.only('sed -i "1a there" f');
+    await job.only(insertSecondLine('there', 'f'));
     await mesh.start('n1');
     const { changes } = await job.end();
     expect(wordsOf(p.text('f'))).toBe('one there here');
@@ -128,7 +129,7 @@ describe('MESHWORK_HOME is restored from a backup that was made during a live jo
     await job.round();
     await job.end();
     await mesh.node('here').down();
-    await p.here.only('sed -i "1a here" list; echo old > edited; rm made');
+    await p.here.only(`${insertSecondLine('here', 'list')}; echo old > edited; rm made`);
     restore();
     await mesh.start('here');
     const said = await nextCommand(p);

@@ -36,7 +36,9 @@ git stash list --date=raw --format='%H %gn %ge %gd %gs'; git rev-parse -q --veri
 
 beforeAll(async () => {
   writeFileSync(join(home, 'git'), GIT, { mode: 0o755 });
-  writeFileSync(join(home, '.profile'), `export PATH=${home}:$PATH\n`);
+  // Accounts of macOS log in with zsh.
+  for (const profile of ['.profile', '.zprofile'])
+    writeFileSync(join(home, profile), `export PATH=${home}:$PATH\n`);
   writeFileSync(
     join(home, '.gitconfig'),
     '[user]\nname = U\nemail = u@example.invalid\n[core]\neditor = true\n',

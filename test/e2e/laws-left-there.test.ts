@@ -6,6 +6,7 @@ import { closeSync, existsSync, lstatSync, openSync, readFileSync, statSync } fr
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
+import { lacks } from '../fixtures/needs.ts';
 import type { PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
@@ -187,16 +188,19 @@ describe('--out', () => {
     expect(p.text('dist/a')).toBe('theirs\n');
   });
 
-  it('--out keeps a way back to a file that had come from a node', async () => {
-    const p = await mesh.project({ '.gitignore': 'out\n' });
-    await p.play('n1', `${BUILD}; echo first > out/result`);
-    const { job_id: job } = await p.play('mac', `${BUILD}; echo second > out/result`, {
-      sync: { outputs: ['out'] },
-    });
-    expect(p.text('out/result')).toBe('second\n');
-    await p.must('undo', job);
-    expect(p.text('out/result')).toBe('first\n');
-  });
+  it.skipIf(lacks('views'))(
+    '--out keeps a way back to a file that had come from a node',
+    async () => {
+      const p = await mesh.project({ '.gitignore': 'out\n' });
+      await p.play('n1', `${BUILD}; echo first > out/result`);
+      const { job_id: job } = await p.play('mac', `${BUILD}; echo second > out/result`, {
+        sync: { outputs: ['out'] },
+      });
+      expect(p.text('out/result')).toBe('second\n');
+      await p.must('undo', job);
+      expect(p.text('out/result')).toBe('first\n');
+    },
+  );
 });
 
 describe('a link here in the place of a folder there', () => {

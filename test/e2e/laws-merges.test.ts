@@ -4,6 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
+import { PRINT_SECONDS } from '../fixtures/portable-lines.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { until } from '../fixtures/nodes.ts';
 
@@ -16,7 +17,7 @@ describe('a list that is new at its path on both sides', () => {
   it('a list that is new at its path on both sides gets the edit of one side if both have moved it there', async () => {
     const p = await mesh.project({ 'list.txt': LIST, a: 'a\n', b: 'b\n' });
     const job = await p.start('n1');
-    await job.only('mv list.txt done.txt; sed -i s/2/two/ done.txt');
+    await job.only('mv list.txt done.txt; perl -pi -e s/2/two/ done.txt');
     await p.here.only('mv list.txt done.txt');
     await job.round();
     expect([(await job.end()).changes.conflicts, p.text('done.txt')]).toEqual([[], EDITED]);
@@ -25,8 +26,8 @@ describe('a list that is new at its path on both sides', () => {
   it('a list that is new at its path on both sides gets the edits of both sides if both have renamed its folder', async () => {
     const p = await mesh.project({ 'old/list.txt': LIST, a: 'a\n', b: 'b\n' });
     const job = await p.start('n1');
-    await job.only('mv old new; sed -i s/2/two/ new/list.txt');
-    await p.here.only('mv old new; sed -i s/6/six/ new/list.txt');
+    await job.only('mv old new; perl -pi -e s/2/two/ new/list.txt');
+    await p.here.only('mv old new; perl -pi -e s/6/six/ new/list.txt');
     expect([(await job.end()).changes.conflicts, p.text('new/list.txt')]).toEqual([
       [],
       EDITED.replace('6', 'six'),
@@ -102,7 +103,8 @@ describe.skipIf(lacks('python3'))(
     const MODULE = { 'm.py': 'print("old")\n', '.gitignore': '__pycache__/\n' };
     const RUN = 'env -u PYTHONDONTWRITEBYTECODE -u PYTHONPYCACHEPREFIX python3 -c "import m"';
     /** Edits the module, and leaves its time in the same second. */
-    const EDIT = 't=$(stat -c %Y m.py); sed -i s/old/new/ m.py; touch -d @$t.999 m.py';
+    const EDIT = `t=$(perl -MPOSIX -e 'print strftime("%Y-%m-%dT%H:%M:%S", gmtime((stat "m.py")[9]))')
+      perl -pi -e s/old/new/ m.py; touch -d $t.999Z m.py`;
 
     it('Python runs the current source, not one of the same size and second, after the edit of a cancelled command was withdrawn', async () => {
       const p = await mesh.project(MODULE);
@@ -126,11 +128,11 @@ describe.skipIf(lacks('python3'))(
 
     it('Python runs the current source, not one of the same size and second, after `undo` and `apply`, on both sides', async () => {
       const p = await mesh.project(MODULE);
-      const { job_id: job } = await p.play('n1', 'sed -i s/old/new/ m.py');
+      const { job_id: job } = await p.play('n1', 'perl -pi -e s/old/new/ m.py');
       const seconds = [];
       for (const verb of ['undo', 'apply', 'undo'] as const) {
         await p.moveSet(verb, job);
-        seconds.push(await p.here.only('stat -c %Y m.py'));
+        seconds.push(await p.here.only(`${PRINT_SECONDS} m.py`));
         const printed = verb === 'undo' ? 'old\n' : 'new\n';
         expect(await p.here.only(RUN)).toBe(printed);
       }

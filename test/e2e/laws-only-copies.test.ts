@@ -8,6 +8,7 @@ import type { WorkspacesReport } from '../../src/protocol/control-reports.ts';
 import { KIB } from '../../src/util/units.ts';
 import { type MeshOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
+import { OTHER_ARCH, OTHER_OS } from '../fixtures/other-platform.ts';
 import { sh } from '../fixtures/round-trips.ts';
 import { drawBytes } from '../fixtures/seed.ts';
 
@@ -277,7 +278,7 @@ it('a quota removes trees with builds of another platform, and refuses a command
   const env = { there: { MESHWORK_WORKSPACES_QUOTA_BYTES: '1MiB' } };
   const nodes = await TwoNodes.forThisTest({
     env,
-    facts: { there: { os: 'darwin', arch: 'arm64' } },
+    facts: { there: { os: OTHER_OS, arch: OTHER_ARCH } },
   });
   const projectOf = (kib: number, setUp: string): string => {
     const root = nodes.project(setUp);
@@ -368,7 +369,7 @@ describe.runIf(hasCommit(FOURTH_RELEASE))('a tree without a record of what was a
     async (old) => {
       const nodes = await TwoNodes.forThisTest({
         builds: { [old]: release.cli },
-        facts: { there: { arch: 'arm64' } },
+        facts: { there: { arch: OTHER_ARCH } },
       });
       const kept = nodes.project(LEAVES_OUT_LOGS);
       const edited = nodes.project();

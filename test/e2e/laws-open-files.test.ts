@@ -6,6 +6,7 @@ import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/nodes.ts';
 import { LIVE, type Place, type PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { insertRows } from '../fixtures/small-projects.ts';
 
 const mesh = new RoundsMesh(['n1']);
 
@@ -27,7 +28,7 @@ describe('a file that is open in a build folder', () => {
     ].join('\n'),
   };
 
-  it.skipIf(lacks('cmake', 'cc', 'make'))(
+  it.skipIf(lacks('views', 'cmake', 'cc', 'make'))(
     'a file that is open in a build folder keeps no build from going there or coming home while ctest runs',
     async () => {
       const p = await mesh.project(CMAKE_PROJECT);
@@ -36,14 +37,14 @@ describe('a file that is open in a build folder', () => {
       await p.submit('n1', 'cd build && ctest -R endless');
       await until('ctest runs', () => existsSync(join(p.treeOn('n1'), 'build/testing')));
 
-      await p.here.only('sed -i s/0/1/ main.c && cmake --build build');
+      await p.here.only('perl -pi -e s/0/1/ main.c && cmake --build build');
       const broken = await runThere(p, 'build/app');
       expect([broken.return_code, broken.notices.filter((one) => one.includes('older'))]).toEqual([
         1,
         [],
       ]);
 
-      await runThere(p, 'sed -i s/1/7/ main.c && cmake --build build');
+      await runThere(p, 'perl -pi -e s/1/7/ main.c && cmake --build build');
       expect(await p.here.only('build/app || echo $?')).toBe('7\n');
     },
   );
@@ -51,7 +52,7 @@ describe('a file that is open in a build folder', () => {
   const build = (version: string): string =>
     `mkdir -p build; printf "$MAGIC ${version}" > build/app`;
 
-  it.each([
+  it.skipIf(lacks('views')).each([
     ['was changed on both sides', 'build/report', 'echo here > build/report'],
     ['is the state of a build tool', 'build/.ninja_log', 'true'],
   ])(
@@ -97,7 +98,8 @@ describe('a starting command', () => {
   });
 });
 
-describe.skipIf(lacks('python3'))(
+// macOS does not tell whether a mapping can be written.
+describe.skipIf(lacks('Linux', 'python3'))(
   'a file that is written through a mapping, whose descriptor is closed',
   () => {
     const WRITER = readFileSync(join(import.meta.dirname, '../fixtures/write-mapped.py'), 'utf8');
@@ -110,15 +112,13 @@ describe.skipIf(lacks('python3'))(
       mesh.project({ 'write.py': WRITER, result: '.'.repeat(bytes) });
 
     async function mapResult({ shell }: Place) {
-      await shell.inside('coproc MAP { exec python3 write.py result 3>&-; }; map=$MAP_PID');
+      await shell.startHelper('python3 write.py result');
       return {
         write: async (word: string): Promise<void> => {
-          const { stdout } = await shell.inside(
-            `echo ${word} >&\${MAP[1]}; read -r out <&\${MAP[0]}; printf %s "$out"`,
-          );
-          expect(stdout).toBe('written');
+          await shell.tellHelper(word);
+          expect(await shell.helperSays()).toBe('written');
         },
-        end: () => shell.inside('echo quit >&${MAP[1]}; wait $map'),
+        end: () => shell.endHelper('quit'),
       };
     }
 
@@ -173,19 +173,22 @@ describe.skipIf(lacks('python3'))(
 );
 
 describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => {
-  const FILL =
-    'create table t(x); insert into t select hex(randomblob(200)) from generate_series(1, 3000)';
+  const FILL = `create table t(x); ${insertRows(3000, 200)}`;
   const CHANGE = `sqlite3 store 'delete from t where rowid > 100; vacuum'`;
 
   /**
    * Begins a transaction in a reader that keeps little in memory.
    * @returns what asks it for the rows and the health
    */
-  async function beginReading({ shell }: Place, file: string): Promise<() => Promise<string>> {
-    await shell.inside(`coproc DB { exec sqlite3 -readonly ${file} 2>&1 3>&-; }`);
-    const ask = async (sql: string): Promise<string> =>
-      (await shell.inside(`echo '${sql}' >&\${DB[1]}; read -r out <&\${DB[0]}; printf %s "$out"`))
-        .stdout;
+  async function beginReading(
+    { shell }: Place,
+    file: string,
+  ): Promise<() => Promise<string | null>> {
+    await shell.startHelper(`sqlite3 -readonly ${file} 2>&1`);
+    const ask = async (sql: string): Promise<string | null> => {
+      await shell.tellHelper(sql);
+      return shell.helperSays();
+    };
     expect(await ask('pragma cache_size = 1; begin; select rowid from t limit 1;')).toBe('1');
     return () => ask('select count(*), (select * from pragma_integrity_check) from t;');
   }
@@ -218,17 +221,20 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
     expect([await read(), await rowsOf(job)]).toEqual(['3000|ok', '100\n']);
   });
 
-  it('a database that was written in place waits for a reader that shares its -shm, also in a build folder', async () => {
-    const p = await mesh.project({ '.gitignore': 'build/\n' });
-    await p.here.only(
-      `mkdir build; cd build; printf "$MAGIC" > app; sqlite3 store 'pragma journal_mode=wal; ${FILL}'`,
-    );
-    await runThere(p, 'true');
-    const read = await beginReading(p.here, 'build/store');
-    const { changes } = await runThere(p, `cd build; ${CHANGE}`);
-    expect(await read()).toBe('3000|ok');
-    expect(changes.held_back).toContain('build/store');
-  });
+  it.skipIf(lacks('views'))(
+    'a database that was written in place waits for a reader that shares its -shm, also in a build folder',
+    async () => {
+      const p = await mesh.project({ '.gitignore': 'build/\n' });
+      await p.here.only(
+        `mkdir build; cd build; printf "$MAGIC" > app; sqlite3 store 'pragma journal_mode=wal; ${FILL}'`,
+      );
+      await runThere(p, 'true');
+      const read = await beginReading(p.here, 'build/store');
+      const { changes } = await runThere(p, `cd build; ${CHANGE}`);
+      expect(await read()).toBe('3000|ok');
+      expect(changes.held_back).toContain('build/store');
+    },
+  );
 
   it('a database that was written in place is replaced whole in a format that meshwork does not know', async () => {
     const p = await mesh.project({ table: 'HEAD\0\0\0\0old' });

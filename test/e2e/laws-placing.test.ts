@@ -7,6 +7,7 @@ import { appendFileSync, existsSync, readFileSync, statSync, writeFileSync } fro
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { lacks } from '../fixtures/needs.ts';
 import { TestMesh } from '../fixtures/nodes.ts';
 import { folderOnOtherDisk } from '../fixtures/other-disk.ts';
 import {
@@ -36,7 +37,7 @@ describe('a project on another file system than MESHWORK_HOME', () => {
     expect(p.text('a')).toBe('edited\n');
     const { job_id: job } = await p.run(
       'n1',
-      'sed -i s/b/c/ b; rm gone; echo new > new; ln -sf b a; sed -i s/o/p/ out/o',
+      'perl -pi -e s/b/c/ b; rm gone; echo new > new; ln -sf b a; perl -pi -e s/o/p/ out/o',
     );
     await p.expectOneFolder();
     await p.moveSet('undo', job);
@@ -88,7 +89,7 @@ describe('a change arrives as the kind of change that it was', () => {
     large: 'printf X | dd of=large bs=1 seek=2000000 conv=notrunc status=none; seq 99999 >> large',
   };
   const REPLACED = {
-    renamed: 'sed -i s/old/new/ renamed',
+    renamed: 'perl -pi -e s/old/new/ renamed',
     remade: 'rm remade; echo new > remade',
     locked: 'chmod u+w locked; echo new > locked; chmod u-w locked; cp locked l; mv -f l locked',
   };
@@ -215,40 +216,50 @@ describe('a write in place that is cut off is taken back', () => {
     },
   );
 
-  it('a write in place is taken back when the disk fills', async () => {
-    const small = (folder: string): string =>
-      `mkdir -p ${folder} && mount -t tmpfs -o size=8m tmpfs ${folder}`;
-    const trees = (root: string): string => join(root, 'there/workspaces/for');
-    const unshare = ['unshare', '--mount', '--propagation', 'private', 'sh', '-c'];
-    const own = await TestMesh.start(['here', 'there'], {
-      launcherOf: (root) => ({ there: [...unshare, `${small(trees(root))} && exec "$@"`, 'sh'] }),
-    });
-    onTestFinished(() => own.stop());
-    const cwd = own.folder('project');
-    const there = async (line: string): Promise<[number | null, string]> => {
-      const { code, stdout } = await own
-        .node('here')
-        .run(['run', '--on', 'there', '--', line], { cwd });
-      return [code, stdout.toString()];
-    };
-    const onItsDisk = (line: string): string =>
-      execFileSync('nsenter', [`--target=${own.node('there').pid}`, '--mount', 'sh', '-c', line], {
-        encoding: 'utf8',
+  it.skipIf(lacks('mount namespaces'))(
+    'a write in place is taken back when the disk fills',
+    async () => {
+      const small = (folder: string): string =>
+        `mkdir -p ${folder} && mount -t tmpfs -o size=8m tmpfs ${folder}`;
+      const trees = (root: string): string => join(root, 'there/workspaces/for');
+      const unshare = ['unshare', '--mount', '--propagation', 'private', 'sh', '-c'];
+      const own = await TestMesh.start(['here', 'there'], {
+        launcherOf: (root) => ({ there: [...unshare, `${small(trees(root))} && exec "$@"`, 'sh'] }),
       });
-    const added = 'a line\n'.repeat(700_000);
-    writeFileSync(join(cwd, '.meshworkignore'), '');
-    for (const name of ['data', 'run.log']) writeFileSync(join(cwd, name), 'first\n');
-    await there('true');
+      onTestFinished(() => own.stop());
+      const cwd = own.folder('project');
+      const there = async (line: string): Promise<[number | null, string]> => {
+        const { code, stdout } = await own
+          .node('here')
+          .run(['run', '--on', 'there', '--', line], { cwd });
+        return [code, stdout.toString()];
+      };
+      const onItsDisk = (line: string): string =>
+        execFileSync(
+          'nsenter',
+          [`--target=${own.node('there').pid}`, '--mount', 'sh', '-c', line],
+          {
+            encoding: 'utf8',
+          },
+        );
+      const added = 'a line\n'.repeat(700_000);
+      writeFileSync(join(cwd, '.meshworkignore'), '');
+      for (const name of ['data', 'run.log']) writeFileSync(join(cwd, name), 'first\n');
+      await there('true');
 
-    // There is room for the new content once, but not twice. So a file is replaced instead.
-    appendFileSync(join(cwd, 'data'), added);
-    expect(await there('wc -c < data; rm data')).toEqual([0, `${6 + added.length}\n`]);
+      // There is room for the new content once, but not twice. So a file is replaced instead.
+      appendFileSync(join(cwd, 'data'), added);
+      expect(await there("wc -c < data | tr -d ' '; rm data")).toEqual([
+        0,
+        `${6 + added.length}\n`,
+      ]);
 
-    appendFileSync(join(cwd, 'run.log'), added);
-    expect(await there('true')).toEqual([125, '']);
-    expect(onItsDisk(`cat ${trees(own.root)}/*/*/*/*/run.log | wc -c`)).toBe('6\n');
-    onItsDisk(`mount -o remount,size=50m ${trees(own.root)}`);
-    expect(await there('wc -c < run.log')).toEqual([0, `${6 + added.length}\n`]);
-    expect(readFileSync(join(cwd, 'run.log'), 'utf8') === `first\n${added}`).toBe(true);
-  });
+      appendFileSync(join(cwd, 'run.log'), added);
+      expect(await there('true')).toEqual([125, '']);
+      expect(onItsDisk(`cat ${trees(own.root)}/*/*/*/*/run.log | wc -c | tr -d ' '`)).toBe('6\n');
+      onItsDisk(`mount -o remount,size=50m ${trees(own.root)}`);
+      expect(await there("wc -c < run.log | tr -d ' '")).toEqual([0, `${6 + added.length}\n`]);
+      expect(readFileSync(join(cwd, 'run.log'), 'utf8') === `first\n${added}`).toBe(true);
+    },
+  );
 });

@@ -5,17 +5,20 @@
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/nodes.ts';
 import type { NodeName, ProjectFiles } from '../fixtures/played-project.ts';
+import { touchAt } from '../fixtures/portable-lines.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac', 'apart']);
 
+const DAY_MS = 86_400_000;
 const LARGE_BYTES = 70_000_000;
 const WRITE_LARGE = `head -c ${LARGE_BYTES} /dev/zero > out/result.dat`;
 const WITH_PROGRAM = 'mkdir out; printf "$MAGIC" > out/program';
 
-describe('a folder that holds a program', () => {
+describe.skipIf(lacks('views'))('a folder that holds a program', () => {
   it('a folder that holds a program gets the results of all items of a map over two nodes', async () => {
     const p = await mesh.project({ '.gitignore': 'build\n' });
     await p.here.only('mkdir build; cp /bin/echo build/sim');
@@ -121,7 +124,7 @@ describe("a tool's record", () => {
       'node_modules/.cache/new': 'new',
     });
     await p.here.only(
-      'echo old > node_modules/.cache/download; touch -d yesterday node_modules/.cache/download',
+      `echo old > node_modules/.cache/download; ${touchAt(Date.now() - DAY_MS)} node_modules/.cache/download`,
     );
     const { job_id: job } = await p.run('mac', 'cp a.ts dist/a.js');
     expect(await p.here.only('ls node_modules/.cache')).toBe('download\n');

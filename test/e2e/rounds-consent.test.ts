@@ -87,7 +87,7 @@ describe('a looser rule from a node waits until the user applies it', () => {
       LEFT_OUT,
       'private/.meshworkignore',
     ],
-    ['sed -i /key/d .gitignore', IGNORED, '.gitignore'],
+    ["perl -ni -e 'print unless /key/' .gitignore", IGNORED, '.gitignore'],
     ["echo '!*.key' > tests/.gitignore", IGNORED, 'tests/.gitignore'],
     ['git checkout -q .', EXCLUDED, '.meshwork.toml'],
   ])(

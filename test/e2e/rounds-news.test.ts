@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { CLI, startProgram, until } from '../fixtures/nodes.ts';
 import { type DrivenJob, LIVE, type PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
@@ -122,36 +123,39 @@ it('meshwork keeps both versions if a job changes a file while it is undone here
   expect(project.text('a.txt')).toBe('second\n');
 });
 
-it('meshwork prints a notice in a shell at once, but not over vim', async () => {
-  const project = await mesh.project({
-    'a.txt': 'start\n',
-    'b.txt': 'start\n',
-    'note.txt': 'my note\n',
-  });
-  const other = await project.start('n1', LIVE);
-  const env = { MESHWORK_HOME: mesh.node('here').home };
-  const tmux = await Tmux.open(
-    (line) => startProgram('sh', ['-c', line], { cwd: project.root, env }).done,
-    120,
-  );
-  tmux.enter(
-    `'${process.execPath}' '${CLI}' run --on n1 -- env 'PS1=there$ ' HISTFILE=/dev/null bash --norc`,
-  );
-  await tmux.shows(/\nthere\$$/);
-  await conflict(project, other, 'a.txt', '1');
-  await tmux.shows(
-    /\nmeshwork: a\.txt changed both here and on n1.* `meshwork apply \w{14} a\.txt /,
-  );
+it.skipIf(lacks('Linux', 'tmux', 'vi'))(
+  'meshwork prints a notice in a shell at once, but not over vim',
+  async () => {
+    const project = await mesh.project({
+      'a.txt': 'start\n',
+      'b.txt': 'start\n',
+      'note.txt': 'my note\n',
+    });
+    const other = await project.start('n1', LIVE);
+    const env = { MESHWORK_HOME: mesh.node('here').home };
+    const tmux = await Tmux.open(
+      (line) => startProgram('sh', ['-c', line], { cwd: project.root, env }).done,
+      120,
+    );
+    tmux.enter(
+      `'${process.execPath}' '${CLI}' run --on n1 -- env 'PS1=there$ ' HISTFILE=/dev/null bash --norc`,
+    );
+    await tmux.shows(/\nthere\$$/);
+    await conflict(project, other, 'a.txt', '1');
+    await tmux.shows(
+      /\nmeshwork: a\.txt changed both here and on n1.* `meshwork apply \w{14} a\.txt /,
+    );
 
-  tmux.enter(`${VIM} note.txt`);
-  await tmux.shows(/^my note\n~/);
-  await conflict(project, other, 'b.txt', '1');
-  await other.round();
-  tmux.enter(':set columns?');
-  await tmux.shows(/^my note(?:\n~ *){22}\n *columns=120/);
-  tmux.enter(':q');
-  await tmux.shows(/\nmeshwork: b\.txt changed both here and on n1/);
-  tmux.enter('clear; exit');
-  await tmux.shows(/(?<!t)here\$$/);
-  expect(tmux.screen).not.toContain('changed both');
-});
+    tmux.enter(`${VIM} note.txt`);
+    await tmux.shows(/^my note\n~/);
+    await conflict(project, other, 'b.txt', '1');
+    await other.round();
+    tmux.enter(':set columns?');
+    await tmux.shows(/^my note(?:\n~ *){22}\n *columns=120/);
+    tmux.enter(':q');
+    await tmux.shows(/\nmeshwork: b\.txt changed both here and on n1/);
+    tmux.enter('clear; exit');
+    await tmux.shows(/(?<!t)here\$$/);
+    expect(tmux.screen).not.toContain('changed both');
+  },
+);

@@ -4,6 +4,7 @@
  * not fix the moments at which rounds run, so a fault may take several runs to show.
  */
 import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { lacks } from '../fixtures/needs.ts';
 import { Accounts } from '../fixtures/random-accounts.ts';
 import { Dice, times } from '../fixtures/random-dice.ts';
 import { Draw, PROFILES, type Profile } from '../fixtures/random-lines.ts';
@@ -24,6 +25,18 @@ const STEPS_IN_A_ROW = 15;
 const STEPS_OF_ACCOUNTS = 35;
 /** Seeds take these in turn. */
 const KINDS: readonly Kind[] = [...PROFILES, ...times<Kind>(4, 'accounts')];
+/** Builds travel only between nodes with views, and are judged by their times. */
+const TO_BUILD = ['views', 'a precise make'];
+const NEEDS: Readonly<Record<Kind, readonly string[]>> = {
+  'in a row': TO_BUILD,
+  files: ['make'],
+  make: TO_BUILD,
+  git: ['make'],
+  mixed: TO_BUILD,
+  places: TO_BUILD,
+  // These move and remove work trees, whose paths a node without a disk of its own would see.
+  accounts: ['mount namespaces', 'python3'],
+};
 const SEEDS = seedsOf({ first: 1, fixed: sized(60, 16), fresh: sized(60, 4) });
 const NODES = ['n1', 'n2', 'mac'] as const;
 
@@ -45,9 +58,10 @@ async function play(seed: number, kind: Kind): Promise<Verdict> {
   return new Overlapping(mesh, project, draw).play(STEPS);
 }
 
-it.each(SEEDS.map((seed) => [seed, KINDS[seed % KINDS.length] ?? 'mixed'] as const))(
+it.for(SEEDS.map((seed) => [seed, KINDS[seed % KINDS.length] ?? 'mixed'] as const))(
   'MESHWORK_SEED=%i, %s: no content is lost, no product is stale or foreign, and every difference has a name',
-  async (seed, kind) => {
+  async ([seed, kind], { skip }) => {
+    skip(lacks(...NEEDS[kind]));
     // What is registered first runs last: after the project has been checked and closed.
     onTestFinished(() => removeAllTrees(mesh, NODES));
     const { wrong, allowed } = await play(seed, kind);

@@ -15,8 +15,10 @@ import {
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { contentsOf, namesIn } from '../fixtures/folder-state.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/nodes.ts';
 import { LIVE, type DrivenJob, type PlayedProject } from '../fixtures/played-project.ts';
+import { PRINT_MODE, PRINT_SECONDS, touchAt } from '../fixtures/portable-lines.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import {
   BUILT,
@@ -53,7 +55,7 @@ function jobToApply(p: PlayedProject): string {
   return p.jobsToApply[0] ?? '';
 }
 
-describe('`make` here builds the new version', () => {
+describe.skipIf(lacks('a precise make'))('`make` here builds the new version', () => {
   async function expectNewVersion(p: PlayedProject): Promise<void> {
     expect(await p.here.only('make -s; cat app')).toBe('2\nmain\n');
   }
@@ -128,26 +130,29 @@ describe('`make` here builds the new version', () => {
 });
 
 describe('commands at the same time', () => {
-  it('commands at the same time leave what one folder does if a long and a short one share a tree', async () => {
-    const p = await mesh.project(LETTERS);
-    const pairs = [
-      ['echo long >> results.txt', 'echo short >> results.txt'],
-      ['echo long > results.txt', 'echo short > results.txt'],
-      ['mkdir -p build; echo long > build/report', 'mkdir -p build; echo short > build/report'],
-      ['echo more >> a; make -s', 'make -s'],
-      ['echo long > results.txt', 'rm results.txt'],
-      ["sed -i 's/$/;/' a b", "sed -i 's/^/ /' a"],
-      ['echo 2 >> b; git add b', 'echo 1 >> a; git add a'],
-    ] as const;
-    for (const [long, short] of pairs) await meanwhile(p, [long], short);
-    await p.expectOneFolder();
-  });
+  it.skipIf(lacks('a precise make'))(
+    'commands at the same time leave what one folder does if a long and a short one share a tree',
+    async () => {
+      const p = await mesh.project(LETTERS);
+      const pairs = [
+        ['echo long >> results.txt', 'echo short >> results.txt'],
+        ['echo long > results.txt', 'echo short > results.txt'],
+        ['mkdir -p build; echo long > build/report', 'mkdir -p build; echo short > build/report'],
+        ['echo more >> a; make -s', 'make -s'],
+        ['echo long > results.txt', 'rm results.txt'],
+        ["perl -pi -e 's/$/;/' a b", "perl -pi -e 's/^/ /' a"],
+        ['echo 2 >> b; git add b', 'echo 1 >> a; git add a'],
+      ] as const;
+      for (const [long, short] of pairs) await meanwhile(p, [long], short);
+      await p.expectOneFolder();
+    },
+  );
 
   it('commands at the same time both keep their change if they change different lines of a file on two nodes', async () => {
     const p = await mesh.project(LETTERS);
     const [first, second] = await onBothNodes(p);
-    await first.line("sed -i 's/^1$/first/' lines.txt");
-    await second.line("sed -i 's/^9$/second/' lines.txt");
+    await first.line("perl -pi -e 's/^1$/first/' lines.txt");
+    await second.line("perl -pi -e 's/^9$/second/' lines.txt");
     await first.end();
     expect((await second.end()).changes.returned).toEqual(['lines.txt']);
     await p.expectOneFolder();
@@ -227,9 +232,9 @@ describe('times, links and folders', () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1');
     await job.line('echo 2 > a');
-    await p.here.line('echo old > $KEEP; touch -d @1557014400 b $KEEP; cp -p $KEEP c');
+    await p.here.line(`echo old > $KEEP; ${touchAt(1_557_014_400_000)} b $KEEP; cp -p $KEEP c`);
     await job.end();
-    const times = 'stat -c %Y b c';
+    const times = `${PRINT_SECONDS} b c`;
     expect([await p.here.only(times), (await p.run('n2', times)).stdout]).toEqual([
       '1557014400\n1557014400\n',
       '1557014400\n1557014400\n',
@@ -243,7 +248,7 @@ describe('times, links and folders', () => {
     expect(
       (await p.run('n2', 'cat d/e/f; rm d; mkdir d; mv x/e d; chmod 700 d/e/f; rmdir x')).stdout,
     ).toBe('1\n');
-    const { stdout, alone } = await p.run('n1', 'find d x | sort; stat -c %a d/e/f');
+    const { stdout, alone } = await p.run('n1', `find d x | sort; ${PRINT_MODE} d/e/f`);
     expect(stdout).toBe(alone.stdout);
     await p.expectOneFolder();
   });
@@ -377,47 +382,56 @@ describe('files that are open for writing', () => {
     await p.expectOneFolder();
   });
 
-  it('a database that a live job keeps open loses whole against the one here, and `apply` brings it whole', async () => {
-    const p = await mesh.project(LETTERS);
-    await (await Sqlite.open(p.here)).close();
-    const job = await p.start('n1', LIVE);
-    const there = await (await Sqlite.open(job)).add(3);
-    await (await (await Sqlite.open(p.here)).add(300)).close();
-    await job.round();
-    expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([300, 3]);
-    await there.kill();
-    await job.end();
-    expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([300, 300]);
-    await p.must('apply', job.id, 'dev.db');
-    expect(await rowsAt(p, p.here)).toBe(3);
-  });
+  it.skipIf(lacks('sqlite3'))(
+    'a database that a live job keeps open loses whole against the one here, and `apply` brings it whole',
+    async () => {
+      const p = await mesh.project(LETTERS);
+      await (await Sqlite.open(p.here)).close();
+      const job = await p.start('n1', LIVE);
+      const there = await (await Sqlite.open(job)).add(3);
+      await (await (await Sqlite.open(p.here)).add(300)).close();
+      await job.round();
+      expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([300, 3]);
+      await there.kill();
+      await job.end();
+      expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([300, 300]);
+      await p.must('apply', job.id, 'dev.db');
+      expect(await rowsAt(p, p.here)).toBe(3);
+    },
+  );
 
-  it('a database that a server here keeps open goes there with its -wal, and is not replaced under the server', async () => {
-    const p = await mesh.project(LETTERS);
-    const server = await (await Sqlite.open(p.here)).add(5);
-    const job = await p.start('n1');
-    expect(await rowsAt(p, job)).toBe(5);
-    await (await (await Sqlite.open(job)).add(200)).close();
-    await job.end();
-    expect(await rowsAt(p, p.here)).toBe(5);
-    await (await server.add(2)).close();
-    await p.settle();
-    expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([7, 7]);
-    await p.must('apply', job.id, 'dev.db');
-    expect(await rowsAt(p, p.here)).toBe(205);
-  });
+  it.skipIf(lacks('sqlite3'))(
+    'a database that a server here keeps open goes there with its -wal, and is not replaced under the server',
+    async () => {
+      const p = await mesh.project(LETTERS);
+      const server = await (await Sqlite.open(p.here)).add(5);
+      const job = await p.start('n1');
+      expect(await rowsAt(p, job)).toBe(5);
+      await (await (await Sqlite.open(job)).add(200)).close();
+      await job.end();
+      expect(await rowsAt(p, p.here)).toBe(5);
+      await (await server.add(2)).close();
+      await p.settle();
+      expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([7, 7]);
+      await p.must('apply', job.id, 'dev.db');
+      expect(await rowsAt(p, p.here)).toBe(205);
+    },
+  );
 
-  it('the -journal of a transaction that died there does not roll back what was written here', async () => {
-    const p = await mesh.project(LETTERS);
-    await (await (await Sqlite.open(p.here, 'delete')).add(50)).close();
-    const job = await p.start('n1');
-    const there = await Sqlite.open(job, 'delete');
-    await (await there.run('pragma cache_size=1; begin; update t set x = x || x || x')).kill();
-    await (await (await Sqlite.open(p.here, 'delete')).add(300)).close();
-    expect(job.text('dev.db-journal')).not.toBeNull();
-    await job.end();
-    expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([350, 350]);
-  });
+  it.skipIf(lacks('sqlite3'))(
+    'the -journal of a transaction that died there does not roll back what was written here',
+    async () => {
+      const p = await mesh.project(LETTERS);
+      await (await (await Sqlite.open(p.here, 'delete')).add(50)).close();
+      const job = await p.start('n1');
+      const there = await Sqlite.open(job, 'delete');
+      await (await there.run('pragma cache_size=1; begin; update t set x = x || x || x')).kill();
+      await (await (await Sqlite.open(p.here, 'delete')).add(300)).close();
+      expect(job.text('dev.db-journal')).not.toBeNull();
+      await job.end();
+      expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([350, 350]);
+    },
+  );
 });
 
 describe('the shelf', () => {
@@ -476,17 +490,20 @@ describe('the shelf', () => {
     ]);
   });
 
-  it('the shelf has `make` build again what cancelled jobs built from sources that wait, and again after `apply`', async () => {
-    const p = await mesh.project(BUILT);
-    const { job_id: id } = await p.runCancelled('n1', 'echo half >> src/a.txt; make -s');
-    expect(p.text('build/app')).toContain('half');
-    await expectFreshBuilds(p, 'here');
-    await p.runCancelled('n1', 'echo new > src/n.txt; make -s');
-    await expectFreshBuilds(p, 'here');
-    await p.cli('apply', id);
-    await expectFreshBuilds(p, 'here');
-    expect(p.text('build/app')).toContain('half');
-  });
+  it.skipIf(lacks('views', 'a precise make'))(
+    'the shelf has `make` build again what cancelled jobs built from sources that wait, and again after `apply`',
+    async () => {
+      const p = await mesh.project(BUILT);
+      const { job_id: id } = await p.runCancelled('n1', 'echo half >> src/a.txt; make -s');
+      expect(p.text('build/app')).toContain('half');
+      await expectFreshBuilds(p, 'here');
+      await p.runCancelled('n1', 'echo new > src/n.txt; make -s');
+      await expectFreshBuilds(p, 'here');
+      await p.cli('apply', id);
+      await expectFreshBuilds(p, 'here');
+      expect(p.text('build/app')).toContain('half');
+    },
+  );
 
   it('the shelf holds the deletion of most sources, but not of what a command moves or names', async () => {
     const p = await mesh.project(LETTERS);
@@ -529,10 +546,10 @@ describe('the shelf', () => {
 
   it('the shelf lets `undo` bring back overwritten work and keep a later edit, and `apply` do it again, past `git gc`', async () => {
     const p = await mesh.project(LETTERS);
-    await p.here.line("sed -i 's/^5$/mine/' lines.txt; echo new > u");
+    await p.here.line("perl -pi -e 's/^5$/mine/' lines.txt; echo new > u");
     const line = 'git checkout -q lines.txt; rm u; echo 2 > a; echo x > x; git commit -qam there';
     const { job_id: id } = await p.run('n1', line);
-    await p.here.line("sed -i 's/^1$/later/' lines.txt; git gc -q --prune=now");
+    await p.here.line("perl -pi -e 's/^1$/later/' lines.txt; git gc -q --prune=now");
     await p.must('undo', id);
     expect(sortedLines(p.text('lines.txt'))).toEqual(expect.arrayContaining(['later', 'mine']));
     expect([p.text('u'), p.text('a'), p.text('x'), await p.log()]).toEqual([
@@ -649,19 +666,22 @@ describe('faults', () => {
     await p.expectOneFolder();
   });
 
-  it('a node that comes back with older results replaces no newer ones', async () => {
-    const p = await mesh.project(LETTERS);
-    const job = await p.start('n1');
-    mesh.freeze('n1');
-    await job.line('echo older >> results.txt; make -s');
-    await p.run('n2', 'echo newer >> results.txt; echo 2 > a; make -s');
-    await mesh.mend();
-    await job.end();
-    expect([sortedLines(p.text('results.txt')), p.text('app')]).toEqual([
-      ['0', 'newer', 'older'],
-      '2\n1\n',
-    ]);
-  });
+  it.skipIf(lacks('a precise make'))(
+    'a node that comes back with older results replaces no newer ones',
+    async () => {
+      const p = await mesh.project(LETTERS);
+      const job = await p.start('n1');
+      mesh.freeze('n1');
+      await job.line('echo older >> results.txt; make -s');
+      await p.run('n2', 'echo newer >> results.txt; echo 2 > a; make -s');
+      await mesh.mend();
+      await job.end();
+      expect([sortedLines(p.text('results.txt')), p.text('app')]).toEqual([
+        ['0', 'newer', 'older'],
+        '2\n1\n',
+      ]);
+    },
+  );
 
   /** So many files take a round long enough to be killed in the middle of them. */
   const MANY = 150;
@@ -858,10 +878,10 @@ describe('branches and work trees', () => {
   it("a formatter's changes wait if the user has gone to another commit, but not for a new branch", async () => {
     const p = await mesh.project(LETTERS);
     await p.here.only(
-      'git checkout -qb other; sed -i s/^1$/other/ lines.txt; git rm -q c; git commit -qam o; git checkout -q main',
+      'git checkout -qb other; perl -pi -e s/^1$/other/ lines.txt; git rm -q c; git commit -qam o; git checkout -q main',
     );
     const job = await p.start('n1');
-    await job.only('sed -i s/^9$/fmt/ lines.txt; echo fmt > c');
+    await job.only('perl -pi -e s/^9$/fmt/ lines.txt; echo fmt > c');
     await p.here.only('git checkout -q other');
     await mesh.roundsPass();
     await job.end();
@@ -938,48 +958,57 @@ describe('git at work', () => {
 });
 
 describe('build folders', () => {
-  it('build folders stay with their platform, also if one is deleted, while reports and logs travel', async () => {
-    const p = await mesh.project(BUILT);
-    await p.here.line('make -s');
-    const line = 'echo 2 >> src/a.txt; make -s; mkdir gen; echo r > gen/report; echo l > run.log';
-    const { changes, notices } = await p.run('mac', line);
-    expect([p.text('gen/report'), p.text('run.log')]).toEqual(['r\n', 'l\n']);
-    expect([changes.left_there.map(({ path }) => path), notices.join('\n')]).toEqual([
-      ['build'],
-      expect.stringContaining('build'),
-    ]);
-    await expectFreshBuilds(p, 'here', 'mac');
-    await p.run('mac', 'rm -rf build');
-    expect(p.text('build/app')).toContain('CODE linux');
-    expect(p.results.flatMap((result) => result.changes.held_back)).toEqual([]);
-  });
+  it.skipIf(lacks('a precise make'))(
+    'build folders stay with their platform, also if one is deleted, while reports and logs travel',
+    async () => {
+      const p = await mesh.project(BUILT);
+      await p.here.line('make -s');
+      const line = 'echo 2 >> src/a.txt; make -s; mkdir gen; echo r > gen/report; echo l > run.log';
+      const { changes, notices } = await p.run('mac', line);
+      expect([p.text('gen/report'), p.text('run.log')]).toEqual(['r\n', 'l\n']);
+      expect([changes.left_there.map(({ path }) => path), notices.join('\n')]).toEqual([
+        ['build'],
+        expect.stringContaining('build'),
+      ]);
+      await expectFreshBuilds(p, 'here', 'mac');
+      await p.run('mac', 'rm -rf build');
+      expect(p.text('build/app')).toContain('CODE linux');
+      expect(p.results.flatMap((result) => result.changes.held_back)).toEqual([]);
+    },
+  );
 
-  it('build folders are stale on no side after sources were edited, moved and deleted on the other one', async () => {
-    const p = await mesh.project(BUILT);
-    const job = await p.start('mac');
-    await job.line('echo 2 >> src/a.txt');
-    await p.here.line('make -s');
-    await job.end();
-    await expectFreshBuilds(p, 'here', 'mac');
-    await p.run('mac', 'mv notes/n1 src/b.txt; make -s clean; make -s');
-    await expectFreshBuilds(p, 'here', 'mac');
-    await p.here.line('rm src/c.txt; make -s clean; make -s');
-    await expectFreshBuilds(p, 'here', 'mac');
-  });
+  it.skipIf(lacks('a precise make'))(
+    'build folders are stale on no side after sources were edited, moved and deleted on the other one',
+    async () => {
+      const p = await mesh.project(BUILT);
+      const job = await p.start('mac');
+      await job.line('echo 2 >> src/a.txt');
+      await p.here.line('make -s');
+      await job.end();
+      await expectFreshBuilds(p, 'here', 'mac');
+      await p.run('mac', 'mv notes/n1 src/b.txt; make -s clean; make -s');
+      await expectFreshBuilds(p, 'here', 'mac');
+      await p.here.line('rm src/c.txt; make -s clean; make -s');
+      await expectFreshBuilds(p, 'here', 'mac');
+    },
+  );
 
-  it('build folders are won whole by one side if both built, while a folder of reports gets those of both', async () => {
-    const p = await mesh.project(BUILT);
-    await p.here.line('make -s');
-    const job = await p.start('n1');
-    await job.line('echo 2 >> src/a.txt; make -s; mkdir gen; echo t > gen/t');
-    await p.here.line('echo 2 >> src/b.txt; make -s; mkdir -p gen; echo h > gen/h');
-    const before = contentsOf(join(p.root, 'build'));
-    await job.end();
-    expect([contentsOf(join(p.root, 'build')), p.text('gen/t'), p.text('gen/h')]).toEqual([
-      before,
-      't\n',
-      'h\n',
-    ]);
-    await expectFreshBuilds(p, 'here');
-  });
+  it.skipIf(lacks('views', 'a precise make'))(
+    'build folders are won whole by one side if both built, while a folder of reports gets those of both',
+    async () => {
+      const p = await mesh.project(BUILT);
+      await p.here.line('make -s');
+      const job = await p.start('n1');
+      await job.line('echo 2 >> src/a.txt; make -s; mkdir gen; echo t > gen/t');
+      await p.here.line('echo 2 >> src/b.txt; make -s; mkdir -p gen; echo h > gen/h');
+      const before = contentsOf(join(p.root, 'build'));
+      await job.end();
+      expect([contentsOf(join(p.root, 'build')), p.text('gen/t'), p.text('gen/h')]).toEqual([
+        before,
+        't\n',
+        'h\n',
+      ]);
+      await expectFreshBuilds(p, 'here');
+    },
+  );
 });

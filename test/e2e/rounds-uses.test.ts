@@ -37,22 +37,25 @@ build/%.o: %.c
 const NEW_VERSION = "echo 'int version = 2;' > version.c";
 
 describe('builds', () => {
-  it('builds are not replaced by those of a node that began before an edit and ends last', async () => {
-    const p = await mesh.project(C);
-    const slow = await p.start('n1');
-    await slow.only('make');
-    await p.here.only(NEW_VERSION);
-    await (
-      await p.submit('n2', 'make')
-    ).ended;
-    await slow.end();
-    expect(await p.here.only('build/app; make >&2; build/app')).toBe('2\n2\n');
-  });
+  it.skipIf(lacks('views', 'gcc', 'a precise make'))(
+    'builds are not replaced by those of a node that began before an edit and ends last',
+    async () => {
+      const p = await mesh.project(C);
+      const slow = await p.start('n1');
+      await slow.only('make');
+      await p.here.only(NEW_VERSION);
+      await (
+        await p.submit('n2', 'make')
+      ).ended;
+      await slow.end();
+      expect(await p.here.only('build/app; make >&2; build/app')).toBe('2\n2\n');
+    },
+  );
 
   it.for(someOf(['here', 'mac'] as const, 1))(
     'builds of two platforms stay apart and warm, if %s builds first',
     async (first, { skip }) => {
-      skip(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'));
+      skip(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64', 'gcc', 'a precise make'));
       const p = await mesh.project(C);
       const build = {
         here: (): Promise<string> => p.here.only('make -s; build/app'),
@@ -80,14 +83,17 @@ describe('builds', () => {
     ]);
   });
 
-  it('builds of a node that has the project at another real path stay there, so that path is in nothing here', async () => {
-    const p = await mesh.project(C);
-    const there = await p.run('apart', 'make >&2; build/app root');
-    expect(there.stdout).not.toBe(`${p.root}\n`);
-    expect(there.changes.left_there.map(({ path }) => path)).toEqual(['build']);
-    expect(await p.here.only('make >&2; build/app root')).toBe(`${p.root}\n`);
-    expect((await p.run('apart', 'make -s; build/app root')).stdout).toBe(there.stdout);
-  });
+  it.skipIf(lacks('gcc', 'make'))(
+    'builds of a node that has the project at another real path stay there, so that path is in nothing here',
+    async () => {
+      const p = await mesh.project(C);
+      const there = await p.run('apart', 'make >&2; build/app root');
+      expect(there.stdout).not.toBe(`${p.root}\n`);
+      expect(there.changes.left_there.map(({ path }) => path)).toEqual(['build']);
+      expect(await p.here.only('make >&2; build/app root')).toBe(`${p.root}\n`);
+      expect((await p.run('apart', 'make -s; build/app root')).stdout).toBe(there.stdout);
+    },
+  );
 
   it('builds of cargo on such a node do not make `cargo run` here use the other path', async ({
     skip,
@@ -187,22 +193,25 @@ describe('commands that overlap', () => {
     await p.expectOneFolder();
   });
 
-  it('a server here that has dev.db open loses no later commit to a command that adds a row', async () => {
-    const p = await mesh.project({ ...LETTERS, '.gitignore': 'dev.db*\n*.log\n' });
-    const server = await (await Sqlite.open(p.here)).add(5);
-    const { notices, return_code: code } = await (
-      await p.submit('n1', `sqlite3 dev.db "insert into t values('there')"`)
-    ).ended;
-    expect([code, notices.join('\n')]).toEqual([0, expect.stringContaining('dev.db')]);
-    await server.add(2);
-    await p.settle();
-    await (await server.add(3)).close();
-    await p.settle();
-    expect(await rowsAt(p, p.here)).toBe(10);
-  });
+  it.skipIf(lacks('sqlite3'))(
+    'a server here that has dev.db open loses no later commit to a command that adds a row',
+    async () => {
+      const p = await mesh.project({ ...LETTERS, '.gitignore': 'dev.db*\n*.log\n' });
+      const server = await (await Sqlite.open(p.here)).add(5);
+      const { notices, return_code: code } = await (
+        await p.submit('n1', `sqlite3 dev.db "insert into t values('there')"`)
+      ).ended;
+      expect([code, notices.join('\n')]).toEqual([0, expect.stringContaining('dev.db')]);
+      await server.add(2);
+      await p.settle();
+      await (await server.add(3)).close();
+      await p.settle();
+      expect(await rowsAt(p, p.here)).toBe(10);
+    },
+  );
 });
 
-describe('a node that shows the project by a link', () => {
+describe.skipIf(lacks('mount namespaces'))('a node that shows the project by a link', () => {
   it('a node that shows the project by a link keeps the edits and commits that somebody made in its tree for `apply`', async () => {
     const p = await mesh.project(LETTERS);
     await p.run('apart', 'true');
@@ -274,7 +283,7 @@ describe('`undo`', () => {
     'src/old/deep/y.c': 'y  \n',
   };
   const JOBS = [
-    ['a formatter', "sed -i '1,3s/  */ /' src/main.c src/old/x.c"],
+    ['a formatter', "perl -pi -e 's/ +/ / if $. <= 3; close ARGV if eof' src/main.c src/old/x.c"],
     ['`rm -r src/old`', 'rm -r src/old'],
     ['`git commit -a`', 'git commit -qam there'],
   ] as const;
@@ -304,10 +313,10 @@ describe('`undo`', () => {
     const p = await withWork();
     const before = await p.stateOf(p.root);
     const { job_id: id } = await p.run('n1', line);
-    await p.here.only("sed -i '$s/.*/edited/' src/main.c");
+    await p.here.only("perl -pi -e 's/.*/edited/ if eof' src/main.c");
     await p.must('undo', id);
     expect(p.text('src/main.c')).toBe(TEN_LINES.replace('line  9', 'edited'));
-    await p.here.only("sed -i '$s/.*/line  9/' src/main.c");
+    await p.here.only("perl -pi -e 's/.*/line  9/ if eof' src/main.c");
     expect(await p.stateOf(p.root)).toEqual(before);
   });
 
@@ -370,7 +379,7 @@ describe('commands that keep running', () => {
     const vite = resolve('node_modules/.bin/vite');
     const { handle, ended } = await p.submit(
       'n1',
-      `${vite} --host 127.0.0.1 --port ${port} --strictPort`,
+      `${quoted(vite)} --host 127.0.0.1 --port ${port} --strictPort`,
     );
     const served = (): Promise<string> =>
       fetch(`http://127.0.0.1:${port}/main.js`).then((answer) => answer.text(), String);

@@ -15,6 +15,7 @@ import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { AuditReport } from '../../src/protocol/sync/audit.ts';
 import { differencesIn } from '../fixtures/audit.ts';
+import { lacks } from '../fixtures/needs.ts';
 import type { PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
@@ -124,34 +125,38 @@ it('a tree that changed without a command makes the check exit with 1, and the n
   expect(await check(project)).toEqual({ code: 0, lines: [] });
 });
 
-it('a change here that the file watcher misses makes the check exit with 1, and the next command sends it', async () => {
-  const lock = JSON.stringify({ name: 'p', lockfileVersion: 3, packages: { '': {} } });
-  const project = await mesh.project({
-    '.gitignore': 'node_modules/\n',
-    'package.json': '{}',
-    'package-lock.json': lock,
-  });
-  const installed = join(project.root, 'node_modules/left-pad/index.js');
-  const inStore = join(dirname(project.root), 'store.js');
-  mkdirSync(dirname(installed), { recursive: true });
-  // Each scan reads a few small files again, and would see the change.
-  const padding = ' '.repeat(300_000);
-  writeFileSync(inStore, `old${padding}`);
-  utimesSync(inStore, 1e9, 1e9);
-  linkSync(inStore, installed);
-  await project.play('n1', 'true');
-  await project.settle();
-  writeFileSync(inStore, `new${padding}`);
-  expect(await check(project)).toEqual({
-    code: 1,
-    lines: ['n1: node_modules/left-pad/index.js, both, no reason'],
-  });
-  await project.play('n1', 'true');
-  expect(
-    readFileSync(join(project.treeOn('n1'), 'node_modules/left-pad/index.js'), 'utf8').trim(),
-  ).toBe('new');
-  expect(await check(project)).toEqual({ code: 0, lines: [] });
-});
+// On macOS, the scan before a command does not rely on the watcher.
+it.skipIf(lacks('Linux'))(
+  'a change here that the file watcher misses makes the check exit with 1, and the next command sends it',
+  async () => {
+    const lock = JSON.stringify({ name: 'p', lockfileVersion: 3, packages: { '': {} } });
+    const project = await mesh.project({
+      '.gitignore': 'node_modules/\n',
+      'package.json': '{}',
+      'package-lock.json': lock,
+    });
+    const installed = join(project.root, 'node_modules/left-pad/index.js');
+    const inStore = join(dirname(project.root), 'store.js');
+    mkdirSync(dirname(installed), { recursive: true });
+    // Each scan reads a few small files again, and would see the change.
+    const padding = ' '.repeat(300_000);
+    writeFileSync(inStore, `old${padding}`);
+    utimesSync(inStore, 1e9, 1e9);
+    linkSync(inStore, installed);
+    await project.play('n1', 'true');
+    await project.settle();
+    writeFileSync(inStore, `new${padding}`);
+    expect(await check(project)).toEqual({
+      code: 1,
+      lines: ['n1: node_modules/left-pad/index.js, both, no reason'],
+    });
+    await project.play('n1', 'true');
+    expect(
+      readFileSync(join(project.treeOn('n1'), 'node_modules/left-pad/index.js'), 'utf8').trim(),
+    ).toBe('new');
+    expect(await check(project)).toEqual({ code: 0, lines: [] });
+  },
+);
 
 it('a clone whose .git is on one side only needs a rule that keeps it there', async () => {
   const project = await mesh.project({
