@@ -1,14 +1,15 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { droppedByShell, wrapInShell } from '../../../src/util/shell-start.ts';
-import { fillScript } from '../../../src/util/shell-text.ts';
+import { fillScript, quoted } from '../../../src/util/shell-text.ts';
 
 const env = { DYLD_LIBRARY_PATH: "/it's/lib" };
+/** `printenv` would not do: macOS hides these variables from all of its own programs. */
+const PRINT = [process.execPath, '-p', 'process.env.DYLD_LIBRARY_PATH'];
 
 it("a program gets the loader's variables, although the shell of a Mac starts without them", () => {
-  const argv = ['printenv', 'DYLD_LIBRARY_PATH'];
   const [shell = '', ...words] = wrapInShell(
-    { kind: 'argv', argv },
+    { kind: 'argv', argv: PRINT },
     { carried: droppedByShell(env) },
   );
   expect(execFileSync(shell, words, { encoding: 'utf8' })).toBe("/it's/lib\n");
@@ -16,7 +17,7 @@ it("a program gets the loader's variables, although the shell of a Mac starts wi
 
 it("a shell line sets the loader's variables itself, since its bash loses them once more", () => {
   const line = wrapInShell(
-    { kind: 'line', line: 'printenv DYLD_LIBRARY_PATH' },
+    { kind: 'line', line: PRINT.map(quoted).join(' ') },
     { carried: droppedByShell(env) },
   ).at(-1);
   expect(execFileSync('sh', ['-c', line ?? ''], { encoding: 'utf8' })).toBe("/it's/lib\n");

@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { unifiedDiff, type Version } from '../../../../src/sync/files/unified-diff.ts';
 import { bytesOfText } from '../../../../src/util/byte-text.ts';
 import { FRAME_BYTES_MAX } from '../../../../src/protocol/framing.ts';
+import { lacks } from '../../../fixtures/needs.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const newFolder = temporaryFolders();
@@ -62,14 +63,15 @@ const CHANGES: readonly (readonly [string, Version | null, Version | null])[] = 
 ];
 
 describe('unifiedDiff', () => {
-  describe.each([
-    ['git', 'apply'],
-    ['patch', '-p1'],
-  ])('is taken by %s %s', (...tool) => {
-    it.each(CHANGES)('a unified diff can be applied as a patch: %j', (name, before, after) =>
-      expect(patched(tool, name, before, after)).toEqual(after),
-    );
-  });
+  // The `patch` of macOS knows nothing of git's modes, links and quoted names.
+  describe.each([['git', 'apply'], ...(lacks('GNU patch') ? [] : [['patch', '-p1']])])(
+    'is taken by %s %s',
+    (...tool) => {
+      it.each(CHANGES)('a unified diff can be applied as a patch: %j', (name, before, after) =>
+        expect(patched(tool, name, before, after)).toEqual(after),
+      );
+    },
+  );
 
   it('unifiedDiff keeps carriage returns', () => {
     expect(patched(['git', 'apply'], 'dos', file('a\r\nb\r\n'), file('a\r\nc\r\n'))).toEqual(

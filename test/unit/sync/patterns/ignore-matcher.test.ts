@@ -4,6 +4,7 @@ import { dirname, join, relative } from 'node:path';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OutputGlobs } from '../../../../src/sync/patterns/output-globs.ts';
+import { lacksCaseSensitiveDisk } from '../../../fixtures/needs.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { sized, thorough } from '../../../fixtures/soak.ts';
 import { IgnoreMatcher } from '../../../../src/compat/origins/thread/tree-reader.ts';
@@ -15,7 +16,7 @@ const NAMES = [
   'a.log',
   'a.log.b',
   '.log',
-  'B',
+  ...(lacksCaseSensitiveDisk() ? [] : ['B']),
   'build',
   'c d',
   '#x',
@@ -107,7 +108,9 @@ function makeTree(root: string, tree: Tree): string[] {
 function gitJudges(root: string, paths: readonly string[]): Set<string> {
   try {
     const input = `${paths.map((each) => each.replace(/\/$/, '')).join('\0')}\0`;
-    const out = execFileSync('git', ['-C', root, 'check-ignore', '--no-index', '-z', '--stdin'], {
+    // On a disk that ignores case, `git init` makes patterns ignore it, too.
+    const settings = ['-C', root, '-c', 'core.ignoreCase=false'];
+    const out = execFileSync('git', [...settings, 'check-ignore', '--no-index', '-z', '--stdin'], {
       input,
       stdio: ['pipe', 'pipe', 'ignore'],
     });

@@ -203,6 +203,8 @@ test('a scan reads indexes of every form, and that of a linked work tree', async
 
 test("the user's own excludes and core.ignoreCase hold on both sides, and their changes are seen", async () => {
   const made = committed();
+  // On a disk that ignores case, `git init` has turned it on.
+  made.git('config', 'core.ignoreCase', 'false');
   made.write({ 'a.swp': '', 'b.bak': '', 'c.mine': '', 'D.O': '' });
   const ignored = async (): Promise<string[]> => {
     const scan = await made.scan({}, 'watched');
