@@ -1,4 +1,5 @@
 import { drawSeed } from '../fixtures/seed.ts';
+import { thorough } from '../fixtures/soak.ts';
 
 const SEEDS_DEFAULT = 12;
 
@@ -16,12 +17,14 @@ export function simulationSeeds(): number[] {
 
 /**
  * A share of the run's seeds, at least two: from both ends, since the fixed ones are first and the
- * new ones last.
+ * new ones last. The short run takes only the fixed ones: a new one may find a rare fault, or miss
+ * a statistical bound, and neither says anything about the machine of who has just cloned this.
  */
 export function shareOfSeeds(share: number): number[] {
   const all = simulationSeeds();
   const count = Math.min(all.length, Math.max(2, Math.ceil(all.length * share)));
-  return [...all.slice(0, Math.ceil(count / 2)), ...all.slice(all.length - Math.floor(count / 2))];
+  const fixed = all.slice(0, Math.ceil(count / 2));
+  return thorough ? [...fixed, ...all.slice(all.length - Math.floor(count / 2))] : fixed;
 }
 
 /** Runs one seed, and names it in whatever it throws. */

@@ -68,7 +68,7 @@ function collect() {
 const jobsAsked = (count = 1) =>
   vi.waitFor(() => expect(daemon.jobs).toHaveLength(count), { timeout: 60_000 });
 const logsAsked = (count = 1) =>
-  vi.waitFor(() => expect(daemon.logs).toHaveLength(count), { timeout: 60_000 });
+  vi.waitFor(() => expect(daemon.logs).toHaveLength(count), { timeout: 60_000, interval: 2 });
 
 test('a job is ended where the rest of its stdin cannot be read: the command would take that for its end', async () => {
   const stdin = new PassThrough();

@@ -11,6 +11,8 @@ import { Tunnels } from '../../../src/ports/tunnels.ts';
 const ACCEPTING = { log, audit: { append: () => undefined }, accessRefusal: () => null };
 
 it('an executor admits no connection to a port that the job has closed, even if its origin has stopped asking', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+  onTestFinished(() => void vi.useRealTimers());
   const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5173 };
   const tree = { job: asked.job, attempt: 1, leaderPid: process.ppid, from: asked.node };
   const ports = new ExecutorPorts(
@@ -36,7 +38,8 @@ it('an executor admits no connection to a port that the job has closed, even if 
   });
   expect(ports.admit(asked)).toEqual(['127.0.0.1']);
   listeners.mockResolvedValue([]);
-  await expect.poll(() => ports.admit(asked), { timeout: 15_000 }).toBeNull();
+  vi.advanceTimersByTime(15_000);
+  await expect.poll(() => ports.admit(asked)).toBeNull();
 });
 
 it('an executor leads a connection back for a job that still runs once its account is known', async () => {

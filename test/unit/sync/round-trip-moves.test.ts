@@ -23,13 +23,14 @@ const SET_UP = [
 async function projectsThere(
   lines: readonly string[],
 ): Promise<{ mesh: RoundTrips; roots: Map<string, string> }> {
-  const mesh = new RoundTrips(temporaryFolder());
+  const homes = temporaryFolder();
+  const mesh = new RoundTrips(homes);
   const roots = new Map(lines.map((line) => [line, temporaryFolder()]));
   for (const root of roots.values()) {
     sh(root, SET_UP);
     await mesh.run(root, 'true', { ignored: IGNORED });
   }
-  await diskClockMovedOn(temporaryFolder());
+  await diskClockMovedOn(homes, ...roots.values());
   return { mesh, roots };
 }
 

@@ -12,6 +12,7 @@ import * as fc from 'fast-check';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { diskClockMovedOn } from '../../fixtures/disk-clock.ts';
+import { lacks } from '../../fixtures/needs.ts';
 import { COMMAND_ENV, RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { sized, someOf, thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
@@ -160,8 +161,9 @@ describe('a command that ran there', () => {
     'a command that ran there brings products that were asked for, again and again',
     async () => {
       const root = newProject();
-      const mesh = new RoundTrips(temporaryFolder());
-      await diskClockMovedOn(temporaryFolder());
+      const homes = temporaryFolder();
+      const mesh = new RoundTrips(homes);
+      await diskClockMovedOn(root, homes);
       // One right after the other: what one brought is not taken for what somebody changed since the
       // next one's scan.
       for (const round of ['1', '2', '3', '4', '5']) {
@@ -228,15 +230,16 @@ describe('a command that ran there', () => {
 
   it('a command that ran there brings no product that an earlier job had made over one that was made since', async () => {
     const root = newProject();
-    const mesh = new RoundTrips(temporaryFolder());
-    await diskClockMovedOn(temporaryFolder());
+    const homes = temporaryFolder();
+    const mesh = new RoundTrips(homes);
+    await diskClockMovedOn(root, homes);
     await mesh.run(root, 'mkdir -p build; echo 1 > build/old.bin', { outputs: ['build/**'] });
-    await diskClockMovedOn(temporaryFolder());
+    await diskClockMovedOn(root, homes);
     writeFileSync(join(root, 'build/old.bin'), 'made here');
     const made = await mesh.run(root, 'echo own > build/own', { outputs: ['build/**'] });
     expect(made.applied).toMatchObject({ changes: { returned: ['build/own'], conflicts: [] } });
     expect(readFileSync(join(root, 'build/old.bin'), 'utf8')).toBe('made here');
-    await diskClockMovedOn(temporaryFolder());
+    await diskClockMovedOn(root, homes);
     const asked = await mesh.run(root, 'true', { outputs: ['build/**'] });
     expect(asked.applied).toMatchObject({
       changes: { returned: [], conflicts: [] },
@@ -268,18 +271,21 @@ describe('a command that ran there', () => {
     expect(sh(root, 'cat a.o').stdout).toBe('here\n');
   });
 
-  it('a command that ran there keeps what make knows: nothing is built twice, what was touched is built once', async () => {
-    const root = temporaryFolder();
-    writeFileSync(join(root, 'Makefile'), 'all: a.o b.o\n%.o: %.c\n\t@echo CC $<; cp $< $@\n');
-    writeFileSync(join(root, '.gitignore'), '*.o\n');
-    for (const name of ['a.c', 'b.c']) writeFileSync(join(root, name), name);
-    sh(root, 'git init -q . && git add -A && git commit -qm x');
-    const mesh = new RoundTrips(temporaryFolder());
-    expect((await mesh.run(root, 'make')).stdout).toBe('CC a.c\nCC b.c\n');
-    expect((await mesh.run(root, 'make')).stdout).toMatch(/Nothing to be done|up to date/);
-    sh(root, 'touch a.c');
-    expect((await mesh.run(root, 'make')).stdout).toBe('CC a.c\n');
-  });
+  it.skipIf(lacks('make'))(
+    'a command that ran there keeps what make knows: nothing is built twice, what was touched is built once',
+    async () => {
+      const root = temporaryFolder();
+      writeFileSync(join(root, 'Makefile'), 'all: a.o b.o\n%.o: %.c\n\t@echo CC $<; cp $< $@\n');
+      writeFileSync(join(root, '.gitignore'), '*.o\n');
+      for (const name of ['a.c', 'b.c']) writeFileSync(join(root, name), name);
+      sh(root, 'git init -q . && git add -A && git commit -qm x');
+      const mesh = new RoundTrips(temporaryFolder());
+      expect((await mesh.run(root, 'make')).stdout).toBe('CC a.c\nCC b.c\n');
+      expect((await mesh.run(root, 'make')).stdout).toMatch(/Nothing to be done|up to date/);
+      sh(root, 'touch a.c');
+      expect((await mesh.run(root, 'make')).stdout).toBe('CC a.c\n');
+    },
+  );
 });
 
 /**

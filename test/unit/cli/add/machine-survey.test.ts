@@ -71,11 +71,11 @@ describe('the look at a machine', () => {
     const home = folder();
     mkdirSync(join(home, "a node's"));
     const old = 1;
-    const now = Date.now() + 60_000;
+    const later = Date.UTC(2200, 0);
     const statements = [
       ...['a', 'b', 'a', 'c'].map((node) => ({ kind: 'grant', node })),
       { kind: 'grant', node: 'd', expires: old },
-      { kind: 'grant', node: 'e', expires: now },
+      { kind: 'grant', node: 'e', expires: later },
       { kind: 'revoke', node: 'c' },
     ];
     writeFileSync(

@@ -35,7 +35,10 @@ it('the package that `add` sends brings terminals for Macs and Linux of both arc
   const printed = (script: string): string =>
     spawnSync(process.execPath, ['-e', script], { cwd: join(to, 'dist') }).stdout.toString();
   expect(
-    printed("require('./terminals/lib').spawn('tty').onData((text) => process.stdout.write(text))"),
+    // The command stays, since the library waits only a moment for the output of one that has ended.
+    printed(
+      "require('./terminals/lib').spawn('sh', ['-c', 'tty; read line']).onData((text) => process.stdout.write(text, () => process.exit()))",
+    ),
   ).toMatch(/^\/dev\//);
   expect(
     printed("require('./systeminformation.cjs').graphics().then((found) => console.log(found))"),

@@ -1,3 +1,4 @@
+import type * as Fs from 'node:fs';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,6 +14,15 @@ import { ProgressBar } from '../../../../src/cli/progress-bar.ts';
 import { FakeBatchApi, type FakeJob } from '../../../fixtures/fake-batch-api.ts';
 import { until } from '../../../fixtures/nodes.ts';
 import { sized, thorough } from '../../../fixtures/soak.ts';
+
+// Messages of meshwork go straight to descriptor 2, and so into the output of the test run.
+// map-notices.alone.test.ts reads them.
+vi.mock('node:fs', async (original) => {
+  const fs = await original<typeof Fs>();
+  const writeSync = (...args: Parameters<typeof fs.writeSync>): number =>
+    args[0] === 2 ? Buffer.byteLength(args[1]) : fs.writeSync(...args);
+  return { ...fs, writeSync };
+});
 
 const KIB = 1024;
 let api: FakeBatchApi;

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { JobId, NodeId } from '../../../../src/util/ids.ts';
 import { PeerAnswers } from '../../../../src/jobs/queries/peer-answers.ts';
 import { JobDirectory } from '../../../../src/jobs/queries/job-directory.ts';
@@ -274,6 +274,12 @@ function reader() {
 }
 const PLAIN = { job: J1, attempt: null, stream: 'stdout', offset: 0, follow: false } as const;
 
+/** Time then passes only where the test says so. Messages still travel, by `setImmediate`. */
+function stopClock(): void {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+}
+
 describe('jobs of the mesh', () => {
   test('the lists of jobs are those of every node, unfinished first and newest first, each once', async () => {
     const net = new Net('abc');
@@ -298,10 +304,13 @@ describe('jobs of the mesh', () => {
   });
 
   test('the lists of jobs name who is unreachable and who does not answer', async () => {
+    stopClock();
     const net = new Net('abc');
     net.isolate('b');
     net.deaf.add(idOf('c'));
-    const { notices } = await net.node('a').directory.jobs(false, LIVE);
+    const listed = net.node('a').directory.jobs(false, LIVE);
+    await vi.advanceTimersByTimeAsync(5000);
+    const { notices } = await listed;
     expect(notices).toHaveLength(2);
     expect(notices.join('\n')).toMatch(/b is not reachable/);
     expect(notices.join('\n')).toMatch(/c did not answer within 2 s/);
@@ -511,6 +520,8 @@ describe('a member that lies', () => {
 
 describe('a member that floods', () => {
   test('a member that floods gets a bounded number of lists and reads, and keeps nobody waiting here', async () => {
+    // Time that passes would earn it more lists.
+    stopClock();
     const net = new Net('ab');
     const a = net.node('a');
     const b = net.node('b');

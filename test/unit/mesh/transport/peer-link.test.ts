@@ -7,6 +7,7 @@ import { MIB } from '../../../../src/util/units.ts';
 import type { PeerLink } from '../../../../src/mesh/transport/link-interface.ts';
 import { encodeStreamHeader, FRAME_DATA } from '../../../../src/protocol/stream-frame.ts';
 import { STREAM_WINDOW_BYTES, StreamMux } from '../../../../src/protocol/stream-mux.ts';
+import { isLacking } from '../../../fixtures/needs.ts';
 import { drawBytes } from '../../../fixtures/seed.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { makeTestIdentity, type TestIdentity } from '../../../fixtures/test-certificate.ts';
@@ -63,6 +64,12 @@ async function linkedPair(): Promise<{
   return { a, b, ours, theirs };
 }
 
+function lacksIpv6(): boolean {
+  const addresses = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
+  const hasIt = addresses.some(({ address }) => address === '::1');
+  return isLacking('IPv6', hasIt ? null : 'give the loopback interface the address ::1');
+}
+
 describe('a link', () => {
   test('a link tells each side who the other is', async () => {
     const { a, b, ours, theirs } = await linkedPair();
@@ -84,18 +91,21 @@ describe('a link', () => {
     expect(Buffer.from(theirs.peerSpki)).toEqual(Buffer.from(a.identity.spki));
   });
 
-  test('a link works between an Ed25519 and a P-256 key, over IPv6, without knowing the peer beforehand', async () => {
-    const a = await startPeer(ids[0], cleanup, { host: '::1' });
-    const b = await startPeer(ids[2], cleanup, { host: '::1' });
-    trustEachOther(a, b);
-    const dialled = await a.transport.dial({
-      host: '::1',
-      port: b.listening.port,
-      expectedPeer: null,
-    });
-    expect(dialled.ok && dialled.value.peer).toBe(b.identity.nodeId);
-    expect(dialled.ok && dialled.value.remoteAddress).toBe(`[::1]:${b.listening.port}`);
-  });
+  test.skipIf(lacksIpv6())(
+    'a link works between an Ed25519 and a P-256 key, over IPv6, without knowing the peer beforehand',
+    async () => {
+      const a = await startPeer(ids[0], cleanup, { host: '::1' });
+      const b = await startPeer(ids[2], cleanup, { host: '::1' });
+      trustEachOther(a, b);
+      const dialled = await a.transport.dial({
+        host: '::1',
+        port: b.listening.port,
+        expectedPeer: null,
+      });
+      expect(dialled.ok && dialled.value.peer).toBe(b.identity.nodeId);
+      expect(dialled.ok && dialled.value.remoteAddress).toBe(`[::1]:${b.listening.port}`);
+    },
+  );
 
   test('a link is made over IPv4 where every interface is listened on, and shows the IPv4 address', async () => {
     const a = await startPeer(ids[0], cleanup);

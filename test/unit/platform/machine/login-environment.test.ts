@@ -170,9 +170,9 @@ describe('exec.user', () => {
   );
 
   it('exec.user looks another account up where it may become it', async () => {
-    const asked = resolveExecUser('nobody', {});
-    if (process.getuid?.() === 0)
-      await expect(asked).resolves.toMatchObject({ name: 'nobody', own: false });
+    const name = currentUser(process.env).name === 'nobody' ? 'daemon' : 'nobody';
+    const asked = resolveExecUser(name, {});
+    if (process.getuid?.() === 0) await expect(asked).resolves.toMatchObject({ name, own: false });
     else await expect(asked).rejects.toThrow('needs a daemon that runs as root');
   });
 

@@ -1,6 +1,6 @@
 import { rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MachineProbe, type NodeProbe } from '../../../../src/platform/machine/system-probe.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import type { DetectedFacts } from '../../../../src/platform/machine/machine-interface.ts';
@@ -14,8 +14,11 @@ afterEach(() => {
 });
 
 function probeOf(bin: string, factsFile: string | null = null): NodeProbe {
+  // The machine's own compilers and runtimes would all be started and asked for their versions.
+  const system = folder();
+  symlinkSync('/bin/sh', join(system, 'sh'));
   const probe = new MachineProbe({
-    env: { PATH: `${bin}:/usr/bin:/bin` },
+    env: { PATH: `${bin}:${system}` },
     home: '/nonexistent',
     user: null,
     labels: { room: 'attic' },
@@ -76,7 +79,10 @@ describe('the probe of this machine', () => {
     writeFileSync(path, '{"tools": {"git": "2.0", "make": "4.0", "cargo": "1.7"}}');
     const probe = probeOf(bin, path);
     await probe.start(() => undefined);
-    const env = { PATH: `${theirs}:${bin}:/usr/bin:/bin` };
+    // A tool has only seconds to tell its version, and gives way to all else on a busy machine.
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const env = { PATH: `${theirs}:${bin}` };
     const found = await probe.toolsOf(['git', 'make', 'cargo', 'house-tool', 'gone'], {
       env,
       cwd: '/',
@@ -112,8 +118,6 @@ describe('the probe of this machine', () => {
   it('the probe of this machine refuses a bad facts file before anything starts', () => {
     const path = join(folder(), 'facts.json');
     writeFileSync(path, '{"cpu": 1}');
-    expect(() => probeOf('/usr/bin', path)).toThrow(
-      expect.objectContaining({ code: 'bad_config' }),
-    );
+    expect(() => probeOf(folder(), path)).toThrow(expect.objectContaining({ code: 'bad_config' }));
   });
 });

@@ -147,12 +147,12 @@ describe.skipIf('why' in trial)('a command in a control group', () => {
     const off = await makeRig(undefined, { contain: false });
     const job = newJob();
     const line =
-      'ps -o pid= -p 1; readlink /proc/self/ns/pid /proc/self/ns/cgroup /proc/self/ns/mnt; grep -v ^0:: /proc/self/cgroup; ulimit -a; nice; exit 7';
+      'cat /proc/1/comm; readlink /proc/self/ns/pid /proc/self/ns/cgroup /proc/self/ns/mnt; grep -v ^0:: /proc/self/cgroup; ulimit -a; nice; exit 7';
     // One after the other: each runner ends what carries the job's mark when its command exits.
     const inside = await run(rig.runner, line, { job }).result;
     const outside = await run(off.runner, line, { job }).result;
     expect(inside).toMatchObject({ outcome: { kind: 'exited', code: 7 }, stdout: outside.stdout });
-    const pids = await run(rig.runner, 'test -d /proc/$PPID && ps -p $PPID -o args=').result;
+    const pids = await run(rig.runner, 'cat /proc/$PPID/cmdline').result;
     expect(pids.stdout).toContain('program.mjs');
     const killed = await run(rig.runner, 'kill -TERM $$; sleep 98765').result;
     expect(killed.outcome).toEqual({ kind: 'signaled', signal: 'SIGTERM' });

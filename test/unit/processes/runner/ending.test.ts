@@ -12,6 +12,8 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { AHEAD_BYTES_MAX } from '../../../../src/processes/runner/attempt-output.ts';
+import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
 import { takeLock } from '../../../../src/platform/storage/instance-lock.ts';
 import { startRunner } from '../../../../src/processes/runner-start.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
@@ -168,6 +170,11 @@ describe('a time limit', () => {
   });
 });
 
+function logBytes({ job }: Run): number {
+  const log = path.join(rig.home, 'jobs', `${job}.1`);
+  return readdirSync(log).reduce((sum, name) => sum + statSync(path.join(log, name)).size, 0);
+}
+
 describe('what a command leaves running', () => {
   it.each([
     ['sleep 98765 &', 1],
@@ -219,7 +226,7 @@ describe('what a command leaves running', () => {
     });
   });
 
-  it('what a command leaves running ends where it would write for ever, by its time limit or a cancellation', async () => {
+  it('what a command leaves running ends where it would write for ever, by its time limit', async () => {
     const endless = '(while echo x; do sleep .02; done) & exit 3';
     const limited = run(rig.runner, endless, { timeout_ms: 700 });
     expect(await limited.result).toMatchObject({
@@ -227,8 +234,17 @@ describe('what a command leaves running', () => {
       left_running: expect.anything(),
     });
     expect(alive(limited.job)).toEqual([]);
-    const cancelled = run(rig.runner, endless);
-    await until('it writes', () => cancelled.output() > 20);
+  });
+
+  it('what a command leaves running ends where it would write for ever, by a cancellation', async () => {
+    // A writer that its reader holds back counts as writing, however long the machine stands still.
+    const cancelled = run(rig.runner, 'yes & read line; exit 3', { stdin: true, stalled: true });
+    const shell = await cancelled.started;
+    await expect
+      .poll(() => logBytes(cancelled))
+      .toBeGreaterThan(STREAM_WINDOW_BYTES + AHEAD_BYTES_MAX);
+    cancelled.stdin?.end();
+    await expect.poll(() => existsSync(`/proc/${shell}`)).toBe(false);
     cancelled.cancel();
     expect(await cancelled.result).toMatchObject({ outcome: { kind: 'cancelled', code: 3 } });
     expect(alive(cancelled.job)).toEqual([]);

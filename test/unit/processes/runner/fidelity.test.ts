@@ -43,7 +43,7 @@ describe('what a command does is what comes back', () => {
     ['a child killed by a signal', 'bash -c "kill -9 \\$\\$"; exit $?', exited(137), '', /./],
     ['both streams', 'echo out; echo err >&2', exited(0), 'out\n', 'err\n'],
     ['a variable', 'echo $HOME', exited(0), '/tmp\n', ''],
-    ['a glob', 'cd /etc && echo host[n]am[e]', exited(0), 'hostname\n', ''],
+    ['a glob', 'cd /etc && echo pas[s]w[d]', exited(0), 'passwd\n', ''],
     ['several lines', 'for i in 1 2\ndo echo $i\ndone', exited(0), '1\n2\n', ''],
     ['a here-document', 'cat <<E\nx $((1+1))\nE', exited(0), 'x 2\n', ''],
     ['a pipe and its status', 'set -o pipefail; false | cat; echo $?', exited(0), '1\n', ''],

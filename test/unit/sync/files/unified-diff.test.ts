@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { unifiedDiff, type Version } from '../../../../src/sync/files/unified-diff.ts';
 import { bytesOfText } from '../../../../src/util/byte-text.ts';
 import { FRAME_BYTES_MAX } from '../../../../src/protocol/framing.ts';
+import { lacks } from '../../../fixtures/needs.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const newFolder = temporaryFolders();
@@ -66,8 +67,9 @@ describe('unifiedDiff', () => {
     ['git', 'apply'],
     ['patch', '-p1'],
   ])('is taken by %s %s', (...tool) => {
-    it.each(CHANGES)('a unified diff can be applied as a patch: %j', (name, before, after) =>
-      expect(patched(tool, name, before, after)).toEqual(after),
+    it.skipIf(lacks(tool[0])).each(CHANGES)(
+      'a unified diff can be applied as a patch: %j',
+      (name, before, after) => expect(patched(tool, name, before, after)).toEqual(after),
     );
   });
 
