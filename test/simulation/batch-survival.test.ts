@@ -229,11 +229,14 @@ describe('a batch with groups', () => {
     () => playSeeds(() => ({ mishaps: [], halt: null })),
   );
 
-  it('a batch with groups lets items meet although the only slot that takes groups has one of them', () => {
-    const nodes = [true, false].map((takesGroups) => ({ slots: 1, cores: 4, takesGroups }));
-    const setup = { nodes, lostShare: 0, hasRounds: false };
-    return playSeeds(() => ({ mishaps: [], halt: null, width: 2, setup }), 0.25);
-  });
+  it.runIf(thorough)(
+    'a batch with groups lets items meet although the only slot that takes groups has one of them',
+    () => {
+      const nodes = [true, false].map((takesGroups) => ({ slots: 1, cores: 4, takesGroups }));
+      const setup = { nodes, lostShare: 0, hasRounds: false };
+      return playSeeds(() => ({ mishaps: [], halt: null, width: 2, setup }), 0.25);
+    },
+  );
 
   it.runIf(thorough)('a batch with groups halts and is cancelled without a wrong result', () =>
     playSeeds((_random, seed) => {

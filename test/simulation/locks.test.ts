@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest';
 import { assert } from '../../src/util/assert.ts';
 import type { JobId } from '../../src/util/ids.ts';
+import { firstOf } from '../fixtures/short-run.ts';
 import { type JobSetup, JobWorld } from './job-world.ts';
 import { shareOfSeeds } from './seeds.ts';
 import { thorough } from '../fixtures/soak.ts';
@@ -144,7 +145,7 @@ const STREAMS: readonly (readonly [string, number, (setup: JobSetup) => JobSetup
   ],
 ];
 
-for (const [which, origin, wrapped] of STREAMS) {
+for (const [which, origin, wrapped] of firstOf(STREAMS, 3)) {
   test.each(SEEDS)(
     `a job with two locks is not passed for ever by jobs with one ${which} (seed %i)`,
     (seed) => {

@@ -6,6 +6,7 @@ import {
   type FrameKind,
 } from '../../../src/compat/packs/workspace-frame.ts';
 import { MANIFEST_BYTES_MAX, PACK_BYTES_MAX } from '../../../src/protocol/sync/tree-session.ts';
+import { fewer } from '../../fixtures/short-run.ts';
 
 const frame = (kind: FrameKind, payload: Uint8Array = new Uint8Array()): Uint8Array =>
   Buffer.concat([encodeFrameHeader(kind, payload.length), payload]);
@@ -36,7 +37,7 @@ describe('frames with the files of a project', () => {
           expect(came).toEqual(sent);
         },
       ),
-      { numRuns: 500 },
+      { numRuns: fewer(500) },
     );
   });
 

@@ -2,6 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { bytesOfText, textSlice } from '../../../src/mcp/shown-text.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
+import { fewer } from '../../fixtures/short-run.ts';
 
 const utf8 = (text: string): Uint8Array => Buffer.from(text);
 const decoded = (bytes: Uint8Array): string =>
@@ -59,7 +60,7 @@ describe('text cut from bytes', () => {
         }
         expect(text).toBe(decoded(bytes));
       }),
-      { seed: 5, numRuns: 500 },
+      { seed: 5, numRuns: fewer(500) },
     );
   });
 
@@ -73,7 +74,7 @@ describe('text cut from bytes', () => {
           expect(head + decoded(bytes.subarray(at))).toBe(decoded(bytes));
         }
       }),
-      { seed: 6, numRuns: 300 },
+      { seed: 6, numRuns: fewer(300) },
     );
   });
 });

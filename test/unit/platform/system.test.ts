@@ -8,6 +8,7 @@ import { Macos } from '../../../src/platform/system/macos.ts';
 import { system as own } from '../../../src/platform/system/this-system.ts';
 import { ImitatedMac } from '../../fixtures/imitated-mac.ts';
 import { lacks } from '../../fixtures/needs.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -90,7 +91,7 @@ describe.each([
     expect(system.filesBeingWritten(files)).toEqual(files.slice(0, 1));
   });
 
-  it.skipIf(lacks('python3'))(
+  it.skipIf(!thorough || lacks('python3'))(
     'the adapter of the system finds a file that another process has mapped, after it closed the file',
     async () => {
       const root = folder();

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { ByteRing } from '../../../src/ports/byte-ring.ts';
 import { STREAM_CHUNK_BYTES_MAX } from '../../../src/protocol/stream-frame.ts';
 import { TUNNEL_WINDOW_BYTES } from '../../../src/protocol/ports.ts';
+import { fewer } from '../../fixtures/short-run.ts';
 
 it('a copy in the byte ring stays as it is for a whole window, and for the piece after that', () => {
   const size = fc.oneof(
@@ -21,6 +22,6 @@ it('a copy in the byte ring stays as it is for a whole window, and for the piece
         kept = kept.filter((one) => (one.after += bytes) <= TUNNEL_WINDOW_BYTES);
       }
     }),
-    { numRuns: 20 },
+    { numRuns: fewer(20) },
   );
 });

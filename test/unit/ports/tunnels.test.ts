@@ -17,6 +17,8 @@ import {
 } from '../../../src/protocol/ports.ts';
 import { messageFor } from '../../../src/protocol/version.ts';
 import { drawSeed } from '../../fixtures/seed.ts';
+import { firstOf } from '../../fixtures/short-run.ts';
+import { thorough } from '../../fixtures/soak.ts';
 
 const NODE = 'peer' as NodeId;
 const JOB = 'job' as JobId;
@@ -84,7 +86,7 @@ async function rig(
 
 const hashOf = (bytes: Buffer): string => createHash('sha1').update(bytes).digest('hex');
 
-it.each([1, 2, 3, drawSeed()])(
+it.each(firstOf([1, 2, 3, drawSeed()], 2))(
   'connections lose and repeat nothing over many lost links, seed %i',
   async (seed) => {
     const random = seededRandom(seed);
@@ -220,34 +222,37 @@ it('the origin ends connections to its server after the last job that names it, 
   await failed;
 });
 
-it('half-closed connections give way at the limit, those of the port that has most first', async () => {
-  const kept: Socket[] = [];
-  let ends = 0;
-  const keep = (socket: Socket): void =>
-    void kept.push(
-      socket
-        .on('error', () => undefined)
-        .on('end', () => (ends += 1))
-        .resume(),
-    );
-  onTestFinished(() => kept.forEach((socket) => socket.destroy()));
-  const { dial, sides, streamsOpen } = await rig(keep);
-  const slow = await listen(keep);
-  const here = await listen((socket) =>
-    sides[0]?.forward(socket, { node: NODE, job: JOB, port: slow }),
-  );
-  const answer = buffer(connect({ port: here, host: '127.0.0.1', allowHalfOpen: true }).end());
-  await expect.poll(() => ends).toBe(1);
-  for (let clients = 53; clients <= 530; clients += 53) {
-    for (let count = 0; count < 53; count++)
-      kept.push(
-        dial()
+it.runIf(thorough)(
+  'half-closed connections give way at the limit, those of the port that has most first',
+  async () => {
+    const kept: Socket[] = [];
+    let ends = 0;
+    const keep = (socket: Socket): void =>
+      void kept.push(
+        socket
           .on('error', () => undefined)
-          .end(),
+          .on('end', () => (ends += 1))
+          .resume(),
       );
-    await expect.poll(() => ends).toBeGreaterThan(clients);
-  }
-  expect(Math.max(...streamsOpen())).toBeLessThanOrEqual(2 * 512);
-  kept[0]?.end('late');
-  expect(String(await answer)).toBe('late');
-});
+    onTestFinished(() => kept.forEach((socket) => socket.destroy()));
+    const { dial, sides, streamsOpen } = await rig(keep);
+    const slow = await listen(keep);
+    const here = await listen((socket) =>
+      sides[0]?.forward(socket, { node: NODE, job: JOB, port: slow }),
+    );
+    const answer = buffer(connect({ port: here, host: '127.0.0.1', allowHalfOpen: true }).end());
+    await expect.poll(() => ends).toBe(1);
+    for (let clients = 53; clients <= 530; clients += 53) {
+      for (let count = 0; count < 53; count++)
+        kept.push(
+          dial()
+            .on('error', () => undefined)
+            .end(),
+        );
+      await expect.poll(() => ends).toBeGreaterThan(clients);
+    }
+    expect(Math.max(...streamsOpen())).toBeLessThanOrEqual(2 * 512);
+    kept[0]?.end('late');
+    expect(String(await answer)).toBe('late');
+  },
+);

@@ -10,6 +10,7 @@ import {
   SOCKET_FRAMES,
   type SocketFrame,
 } from '../../../src/protocol/framing.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { numbered } from './joined-muxes.ts';
 
 function encoded(frames: readonly SocketFrame[]): Uint8Array {
@@ -91,19 +92,22 @@ describe('the frame decoder', () => {
     expect(decoded(cut(Uint8Array.from(bytes), [1]))).toBeTypeOf('string');
   });
 
-  test('the frame decoder copies each byte of a large frame a bounded number of times, however small the chunks', () => {
-    // Time would depend on the machine: what is counted is how often bytes are copied.
-    const body = numbered(0, FRAME_BYTES_MAX - 1);
-    const bytes = encoded([{ channel: CHANNEL_DATA, body }]);
-    const set = vi.spyOn(Uint8Array.prototype, 'set');
-    const reader = new FrameReader(SOCKET_FRAMES);
-    let frames = 0;
-    for (let round = 0; round < 2; round++) {
-      for (const chunk of cut(bytes, [64])) reader.push(chunk, () => frames++);
-    }
-    const copied = set.mock.calls.reduce((sum, [source]) => sum + source.length, 0);
-    set.mockRestore();
-    expect(frames).toBe(2);
-    expect(copied).toBeLessThan(2 * 3 * FRAME_BYTES_MAX);
-  });
+  test.runIf(thorough)(
+    'the frame decoder copies each byte of a large frame a bounded number of times, however small the chunks',
+    () => {
+      // Time would depend on the machine: what is counted is how often bytes are copied.
+      const body = numbered(0, FRAME_BYTES_MAX - 1);
+      const bytes = encoded([{ channel: CHANNEL_DATA, body }]);
+      const set = vi.spyOn(Uint8Array.prototype, 'set');
+      const reader = new FrameReader(SOCKET_FRAMES);
+      let frames = 0;
+      for (let round = 0; round < 2; round++) {
+        for (const chunk of cut(bytes, [64])) reader.push(chunk, () => frames++);
+      }
+      const copied = set.mock.calls.reduce((sum, [source]) => sum + source.length, 0);
+      set.mockRestore();
+      expect(frames).toBe(2);
+      expect(copied).toBeLessThan(2 * 3 * FRAME_BYTES_MAX);
+    },
+  );
 });

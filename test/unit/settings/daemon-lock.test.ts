@@ -8,6 +8,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { readPidNamespace } from '../../../src/platform/system/linux.ts';
 import { system } from '../../../src/platform/system/this-system.ts';
 import { acquireLock } from '../../../src/settings/daemon-lock.ts';
+import { fewer } from '../../fixtures/short-run.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 import { sized, thorough } from '../../fixtures/soak.ts';
 
@@ -108,7 +109,7 @@ describe('the daemon lock', () => {
 
   it('the daemon lock goes to exactly one of many that find a dead holder', async () => {
     const dead = await pidOfTheDead();
-    for (let round = 0; round < 20; round++) {
+    for (let round = 0; round < fewer(20); round++) {
       const path = lockFile({ pid: dead });
       const results = await Promise.allSettled(Array.from({ length: 10 }, () => acquireLock(path)));
       expect(results.filter((result) => result.status === 'fulfilled')).toHaveLength(1);

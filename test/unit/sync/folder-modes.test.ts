@@ -105,14 +105,17 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       },
     );
 
-    it('modes of folders are not taken for a lock of the user after a scan that came while a round worked in the folder', async () => {
-      await run('chmod 0 full');
-      const round = new TreeFolders(root, null, 'theirs');
-      round.enter('full');
-      await mesh.begin(root, { ...ALL, node: 'other' });
-      round.close();
-      expect(modesIn((await run(':')).tree, 'full')).toBe('0');
-    });
+    it.runIf(thorough)(
+      'modes of folders are not taken for a lock of the user after a scan that came while a round worked in the folder',
+      async () => {
+        await run('chmod 0 full');
+        const round = new TreeFolders(root, null, 'theirs');
+        round.enter('full');
+        await mesh.begin(root, { ...ALL, node: 'other' });
+        round.close();
+        expect(modesIn((await run(':')).tree, 'full')).toBe('0');
+      },
+    );
 
     it('modes of folders do not count as unlocked for a moment once a round has set them', () => {
       typed(root, 'chmod 0 full');

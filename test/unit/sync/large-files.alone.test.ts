@@ -8,6 +8,7 @@ import { expect, it, vi } from 'vitest';
 import type { Chunk } from '../../../src/protocol/sync/manifest.ts';
 import { MIB } from '../../../src/util/units.ts';
 import { RoundTrips } from '../../fixtures/round-trips.ts';
+import { firstOf } from '../../fixtures/short-run.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
@@ -71,12 +72,20 @@ it.runIf(thorough).each([
 const changed = (change: (chunks: Chunk[]) => unknown) => (text: string) =>
   JSON.stringify(change(JSON.parse(text) as Chunk[]));
 
-it.each([
-  ['is cut off', (text: string) => text.slice(0, 500)],
-  ['has another order', changed((chunks) => chunks.toReversed())],
-  ['has wrong sizes', changed((chunks) => chunks.map((one) => ({ ...one, size: one.size - 1 })))],
-  ['leads beyond the file', changed((chunks) => [...chunks, ...chunks])],
-])('a round sends the right content if the kept list %s', async (_, damage) => {
+it.each(
+  firstOf(
+    [
+      ['is cut off', (text: string) => text.slice(0, 500)],
+      ['has another order', changed((chunks) => chunks.toReversed())],
+      [
+        'has wrong sizes',
+        changed((chunks) => chunks.map((one) => ({ ...one, size: one.size - 1 }))),
+      ],
+      ['leads beyond the file', changed((chunks) => [...chunks, ...chunks])],
+    ],
+    1,
+  ),
+)('a round sends the right content if the kept list %s', async (_, damage) => {
   const { list, send } = await afterEdit(NEW);
   writeFileSync(list, damage(readFileSync(list, 'utf8')));
   await send();

@@ -1,15 +1,21 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
+import { firstOf } from '../../fixtures/short-run.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
 const LFS = '*.png filter=lfs -text\n';
 
-it.each([
-  ['plain attributes', LFS],
-  ['a very long line among the attributes', `${'a'.repeat(250_000)}\n${LFS}`],
-])(
+it.each(
+  firstOf(
+    [
+      ['plain attributes', LFS],
+      ['a very long line among the attributes', `${'a'.repeat(250_000)}\n${LFS}`],
+    ],
+    1,
+  ),
+)(
   'a round holds back the deletion of a file of git-lfs, and not that of an ignored one, with %s',
   async (_, attributes) => {
     const root = join(temporaryFolder(), 'project');

@@ -83,18 +83,22 @@ async function expectNoLeak(commands: readonly string[]): Promise<void> {
 }
 
 describe('the next command gets no file that was withheld', () => {
-  it('the next command gets no withheld file whatever commands do to the tree, the index and the ignore files', async () => {
-    const command = fc
-      .shuffledSubarray(DEEDS, { minLength: 1, maxLength: 6 })
-      .map((deeds) => deeds.join('; '));
-    const property = fc.asyncProperty(
-      fc.array(command, { minLength: 1, maxLength: 3 }),
-      expectNoLeak,
-    );
-    await fc.assert(property, { numRuns: sized(40, 5) });
-  }, 600_000);
+  it.runIf(thorough)(
+    'the next command gets no withheld file whatever commands do to the tree, the index and the ignore files',
+    async () => {
+      const command = fc
+        .shuffledSubarray(DEEDS, { minLength: 1, maxLength: 6 })
+        .map((deeds) => deeds.join('; '));
+      const property = fc.asyncProperty(
+        fc.array(command, { minLength: 1, maxLength: 3 }),
+        expectNoLeak,
+      );
+      await fc.assert(property, { numRuns: sized(40, 5) });
+    },
+    600_000,
+  );
 
-  it.runIf(thorough).each(someOf(DEEDS, 4))(
+  it.each(thorough ? someOf(DEEDS, 4) : DEEDS.slice(0, 1))(
     'the next command gets no withheld file after `%s`',
     (deed) => expectNoLeak([deed]),
   );
@@ -114,7 +118,7 @@ describe.runIf(thorough)('what exposes nothing comes home', () => {
   });
 });
 
-it('a secret goes along once the user has decided so', async () => {
+it.runIf(thorough)('a secret goes along once the user has decided so', async () => {
   const { root, mesh } = setUp();
   await mesh.run(root, ':', { ignored });
   sh(root, 'chmod 644 .env');

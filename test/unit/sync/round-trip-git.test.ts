@@ -107,7 +107,7 @@ it.runIf(thorough).each([
   expect((await mesh.run(root, look, more)).stdout).toBe(made);
 });
 
-it('branches stay there after `git pack-refs` beside another command', async () => {
+it.runIf(thorough)('branches stay there after `git pack-refs` beside another command', async () => {
   const root = temporaryFolder();
   sh(root, `${REPOSITORY}; git branch topic`);
   const mesh = new RoundTrips(temporaryFolder());
@@ -232,11 +232,14 @@ describe('a stash', () => {
     return root;
   };
 
-  it('a stash is gone here once it was used there, although its ref is packed with others', async () => {
-    const root = project(`${EARLIER}; git pack-refs --all`);
-    await new RoundTrips(temporaryFolder()).run(root, 'git stash pop');
-    expect(ask(root, 'git stash list; cat a')).toBe('earlier\n');
-  });
+  it.runIf(thorough)(
+    'a stash is gone here once it was used there, although its ref is packed with others',
+    async () => {
+      const root = project(`${EARLIER}; git pack-refs --all`);
+      await new RoundTrips(temporaryFolder()).run(root, 'git stash pop');
+      expect(ask(root, 'git stash list; cat a')).toBe('earlier\n');
+    },
+  );
 
   it.runIf(thorough)('a stash is added to those that were made here meanwhile', async () => {
     const root = project('echo there > a');
@@ -249,18 +252,21 @@ describe('a stash', () => {
 });
 
 describe('ignored links that a command made', () => {
-  it('ignored links that a command made are gone there, too, once they were removed here', async () => {
-    const root = temporaryFolder();
-    sh(root, `${REPOSITORY} && echo out/ > .gitignore`);
-    const mesh = new RoundTrips(temporaryFolder());
-    const ignored = { filesMax: 100, bytesMax: 1000 };
-    await mesh.run(root, 'mkdir out; echo 1 > out/lib.so.1; ln -s lib.so.1 out/lib.so', {
-      ignored,
-    });
-    expect(sh(root, 'cat out/lib.so; rm -r out').stdout).toBe('1\n');
-    expect((await mesh.run(root, 'ls', { ignored })).stdout).toBe('a\n');
-    expect(existsSync(join(root, 'out'))).toBe(false);
-  });
+  it.runIf(thorough)(
+    'ignored links that a command made are gone there, too, once they were removed here',
+    async () => {
+      const root = temporaryFolder();
+      sh(root, `${REPOSITORY} && echo out/ > .gitignore`);
+      const mesh = new RoundTrips(temporaryFolder());
+      const ignored = { filesMax: 100, bytesMax: 1000 };
+      await mesh.run(root, 'mkdir out; echo 1 > out/lib.so.1; ln -s lib.so.1 out/lib.so', {
+        ignored,
+      });
+      expect(sh(root, 'cat out/lib.so; rm -r out').stdout).toBe('1\n');
+      expect((await mesh.run(root, 'ls', { ignored })).stdout).toBe('a\n');
+      expect(existsSync(join(root, 'out'))).toBe(false);
+    },
+  );
 });
 
 describe.runIf(thorough)('a folder with nothing but what is ignored', () => {
@@ -344,18 +350,21 @@ describe('what would be held back', () => {
     },
   );
 
-  it('what would be held back stays held although the commit came home earlier in the same job', async () => {
-    const root = temporaryFolder();
-    sh(root, BRANCHES);
-    const { tree, tick, end } = await new RoundTrips(temporaryFolder()).begin(root, {
-      isLive: true,
-    });
-    sh(tree, 'echo new > CLAUDE.md; git commit -qam new; echo f > CLAUDE.md');
-    await tick();
-    expect(ask(root, 'git log -1 --format=%s')).toBe('new\n');
-    sh(tree, 'git reset -q --hard');
-    expect((await end()).changes.held_back).toEqual(['CLAUDE.md']);
-  });
+  it.runIf(thorough)(
+    'what would be held back stays held although the commit came home earlier in the same job',
+    async () => {
+      const root = temporaryFolder();
+      sh(root, BRANCHES);
+      const { tree, tick, end } = await new RoundTrips(temporaryFolder()).begin(root, {
+        isLive: true,
+      });
+      sh(tree, 'echo new > CLAUDE.md; git commit -qam new; echo f > CLAUDE.md');
+      await tick();
+      expect(ask(root, 'git log -1 --format=%s')).toBe('new\n');
+      sh(tree, 'git reset -q --hard');
+      expect((await end()).changes.held_back).toEqual(['CLAUDE.md']);
+    },
+  );
 });
 
 describe('a commit there while git is locked here', () => {
@@ -369,16 +378,19 @@ describe('a commit there while git is locked here', () => {
     return { ...begun, root, mesh };
   };
 
-  it('a commit there while git is locked here waits, and a notice says how to get it', async () => {
-    const { root, mesh, job, end } = await committed();
-    expect((await end()).notices.join()).toMatch(
-      new RegExp(`index\\.lock.*\`meshwork apply ${job}\``),
-    );
-    expect((await mesh.catchUp(root)).notices.join()).toContain('index.lock');
-    sh(root, 'rm .git/index.lock');
-    expect((await mesh.catchUp(root)).notices).toEqual([]);
-    expect(ask(root, 'git log --format=%s; git status --porcelain')).toBe('there\nfirst\n');
-  });
+  it.runIf(thorough)(
+    'a commit there while git is locked here waits, and a notice says how to get it',
+    async () => {
+      const { root, mesh, job, end } = await committed();
+      expect((await end()).notices.join()).toMatch(
+        new RegExp(`index\\.lock.*\`meshwork apply ${job}\``),
+      );
+      expect((await mesh.catchUp(root)).notices.join()).toContain('index.lock');
+      sh(root, 'rm .git/index.lock');
+      expect((await mesh.catchUp(root)).notices).toEqual([]);
+      expect(ask(root, 'git log --format=%s; git status --porcelain')).toBe('there\nfirst\n');
+    },
+  );
 
   it.runIf(thorough)(
     'a commit there while git is locked here comes without a word if the lock goes soon',
@@ -424,16 +436,19 @@ describe('a tree whose repository has lost objects', () => {
     expect((await mesh.run(root, line)).stdout).toBe(ask(root, line));
   });
 
-  it('a tree whose repository has lost objects is reported with a remedy if its commit was never here', async () => {
-    const root = temporaryFolder();
-    sh(root, REPOSITORY);
-    const mesh = new RoundTrips(temporaryFolder());
-    const { applied } = await mesh.run(
-      root,
-      'git commit -q --allow-empty -m lost; rm -rf .git/objects/*',
-    );
-    expect(applied.notices.join()).toContain('rm -rf .git');
-    await mesh.run(root, 'rm -rf .git');
-    expect((await mesh.run(root, 'git log --format=%s')).stdout).toBe('first\n');
-  });
+  it.runIf(thorough)(
+    'a tree whose repository has lost objects is reported with a remedy if its commit was never here',
+    async () => {
+      const root = temporaryFolder();
+      sh(root, REPOSITORY);
+      const mesh = new RoundTrips(temporaryFolder());
+      const { applied } = await mesh.run(
+        root,
+        'git commit -q --allow-empty -m lost; rm -rf .git/objects/*',
+      );
+      expect(applied.notices.join()).toContain('rm -rf .git');
+      await mesh.run(root, 'rm -rf .git');
+      expect((await mesh.run(root, 'git log --format=%s')).stdout).toBe('first\n');
+    },
+  );
 });

@@ -110,7 +110,7 @@ describe('a job', () => {
     },
   );
 
-  it('a job gets no protected file in with a build folder that wins', async () => {
+  it.runIf(thorough)('a job gets no protected file in with a build folder that wins', async () => {
     const { root, mesh } = setUp('mkdir out; echo 1 > out/CMakeCache.txt; echo 1 > out/old');
     const meanwhile = () => sh(root, 'rm out/old');
     const { applied } = await mesh.run(
@@ -125,18 +125,21 @@ describe('a job', () => {
     expect(readdirSync(join(root, 'out'))).toEqual(['CMakeCache.txt', 'new', 'old']);
   });
 
-  it('a job has the copies of its losers removed when the shelf lets go of them, and no others', async () => {
-    const { root, mesh } = setUp();
-    const { job } = await mesh.run(root, 'echo theirs > f1', {
-      meanwhile: () => sh(root, 'echo mine > f1'),
-    });
-    // Earlier releases had no shelf, so their copies are the only ones.
-    sh(mesh.conflicts, 'mkdir earlier');
-    await mesh.sweep(1);
-    expect(readdirSync(mesh.conflicts)).toEqual([job, 'earlier']);
-    await mesh.sweep(-1);
-    expect(readdirSync(mesh.conflicts)).toEqual(['earlier']);
-  });
+  it.runIf(thorough)(
+    'a job has the copies of its losers removed when the shelf lets go of them, and no others',
+    async () => {
+      const { root, mesh } = setUp();
+      const { job } = await mesh.run(root, 'echo theirs > f1', {
+        meanwhile: () => sh(root, 'echo mine > f1'),
+      });
+      // Earlier releases had no shelf, so their copies are the only ones.
+      sh(mesh.conflicts, 'mkdir earlier');
+      await mesh.sweep(1);
+      expect(readdirSync(mesh.conflicts)).toEqual([job, 'earlier']);
+      await mesh.sweep(-1);
+      expect(readdirSync(mesh.conflicts)).toEqual(['earlier']);
+    },
+  );
 
   it('a job hides no mass deletion behind a rule that an earlier one wrote', async () => {
     const { root, mesh } = setUp('mkdir w; for n in 1 2 3 4 5 6 7 8; do echo w$n > w/$n; done');
@@ -145,13 +148,16 @@ describe('a job', () => {
     expect(applied.changes.deleted).toEqual([]);
   });
 
-  it('a job that was cut off leaves what no round sees in the folder that is held', async () => {
-    const { root, mesh } = setUp("echo '*.ckpt' > .meshworkignore");
-    const { tree, end } = await mesh.begin(root, { ignored });
-    sh(tree, 'mkdir run; echo c > run/config; echo m > run/model.ckpt');
-    await end({ isInterrupted: true });
-    expect(sh(tree, 'cat run/*').stdout).toBe('m\n');
-  });
+  it.runIf(thorough)(
+    'a job that was cut off leaves what no round sees in the folder that is held',
+    async () => {
+      const { root, mesh } = setUp("echo '*.ckpt' > .meshworkignore");
+      const { tree, end } = await mesh.begin(root, { ignored });
+      sh(tree, 'mkdir run; echo c > run/config; echo m > run/model.ckpt');
+      await end({ isInterrupted: true });
+      expect(sh(tree, 'cat run/*').stdout).toBe('m\n');
+    },
+  );
 
   it.runIf(thorough)(
     'a job has its small result kept when a large folder with a program in it loses',
@@ -169,25 +175,28 @@ describe('a job', () => {
     },
   );
 
-  it('a job whose product has no room here brings its sources, and keeps no later one from starting', async () => {
-    const { root, mesh } = setUp();
-    mesh.bytesMax = 100_000;
-    const { applied } = await mesh.run(
-      root,
-      'mkdir out; head -c 200000 /dev/zero > out/large; echo new > f1',
-      {
-        ignored,
-      },
-    );
-    expect(applied).toMatchObject({
-      missing: expect.stringContaining('quota_bytes'),
-      changes: { returned: ['f1', 'out'] },
-    });
-    expect((await mesh.run(root, 'rm -r out', { ignored })).applied).toMatchObject({
-      fault: null,
-      missing: null,
-    });
-  });
+  it.runIf(thorough)(
+    'a job whose product has no room here brings its sources, and keeps no later one from starting',
+    async () => {
+      const { root, mesh } = setUp();
+      mesh.bytesMax = 100_000;
+      const { applied } = await mesh.run(
+        root,
+        'mkdir out; head -c 200000 /dev/zero > out/large; echo new > f1',
+        {
+          ignored,
+        },
+      );
+      expect(applied).toMatchObject({
+        missing: expect.stringContaining('quota_bytes'),
+        changes: { returned: ['f1', 'out'] },
+      });
+      expect((await mesh.run(root, 'rm -r out', { ignored })).applied).toMatchObject({
+        fault: null,
+        missing: null,
+      });
+    },
+  );
 
   it.runIf(thorough)(
     'a job of a project that was deleted puts nothing into a new one at its path',
@@ -315,15 +324,18 @@ describe('what changes under a round', () => {
     };
   }
 
-  it('what changes under a round is not copied there in the place of a large file from here', async () => {
-    const { root, mesh } = setUp('head -c 3000000 /dev/urandom > a.bin');
-    const job = await mesh.begin(root);
-    sh(root, 'cp a.bin copy.bin');
-    before(mesh, 'stage', () => sh(job.tree, 'echo changed | dd of=a.bin conv=notrunc 2>&1'));
-    await job.tick();
-    await job.end();
-    expect(seenIn(job.tree)).toEqual(seenIn(root));
-  });
+  it.runIf(thorough)(
+    'what changes under a round is not copied there in the place of a large file from here',
+    async () => {
+      const { root, mesh } = setUp('head -c 3000000 /dev/urandom > a.bin');
+      const job = await mesh.begin(root);
+      sh(root, 'cp a.bin copy.bin');
+      before(mesh, 'stage', () => sh(job.tree, 'echo changed | dd of=a.bin conv=notrunc 2>&1'));
+      await job.tick();
+      await job.end();
+      expect(seenIn(job.tree)).toEqual(seenIn(root));
+    },
+  );
 
   it('what changes under a round gives no log with an old beginning and a new end', async () => {
     const { root, mesh } = setUp("echo '*.log' >> .gitignore; echo old > a.log");

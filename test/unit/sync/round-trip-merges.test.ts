@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
@@ -21,7 +22,7 @@ async function onTwoNodes(line: string) {
   return { root, mesh, second };
 }
 
-it.each(['before', 'after'])(
+it.runIf(thorough).each(['before', 'after'])(
   'a round keeps a line that two nodes appended exactly twice if the link is cut %s any call',
   async (when) => {
     let wasCut = true;

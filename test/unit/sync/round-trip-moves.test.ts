@@ -58,15 +58,18 @@ describe('a command that moves ignored files there', () => {
     },
   );
 
-  it('a command that moves ignored files there deletes nothing here that stays there at its new place, since that is over the budget', async () => {
-    const { mesh, roots } = await projectsThere([
-      'head -c 2000 /dev/zero > build/large; mv build build-old',
-    ]);
-    for (const [line, root] of roots) {
-      await mesh.run(root, line, { ignored: { ...IGNORED, bytesMax: 1000 } });
-      expect(sh(root, 'cat build/x.o build/link').stdout).toBe('o\no\n');
-    }
-  });
+  it.runIf(thorough)(
+    'a command that moves ignored files there deletes nothing here that stays there at its new place, since that is over the budget',
+    async () => {
+      const { mesh, roots } = await projectsThere([
+        'head -c 2000 /dev/zero > build/large; mv build build-old',
+      ]);
+      for (const [line, root] of roots) {
+        await mesh.run(root, line, { ignored: { ...IGNORED, bytesMax: 1000 } });
+        expect(sh(root, 'cat build/x.o build/link').stdout).toBe('o\no\n');
+      }
+    },
+  );
 
   it.runIf(thorough)(
     'a command that moves ignored files there keeps what is over the budget there, also after this machine has forgotten the agreed state',
@@ -86,20 +89,23 @@ describe('a command that moves ignored files there', () => {
     },
   );
 
-  it('a command that moves ignored files there keeps a way back for what went into a folder that scans leave out', async () => {
-    const { mesh, roots } = await projectsThere([
-      'mv build .turbo',
-      'mkdir node_modules; mv build/x.o build/link node_modules/',
-    ]);
-    for (const [line, root] of roots) {
-      const { job } = await mesh.run(root, line, { ignored: IGNORED });
-      await mesh.take(root, 'undo', job);
-      expect({ line, read: sh(root, 'cat build/x.o build/link').stdout }).toEqual({
-        line,
-        read: 'o\no\n',
-      });
-    }
-  });
+  it.runIf(thorough)(
+    'a command that moves ignored files there keeps a way back for what went into a folder that scans leave out',
+    async () => {
+      const { mesh, roots } = await projectsThere([
+        'mv build .turbo',
+        'mkdir node_modules; mv build/x.o build/link node_modules/',
+      ]);
+      for (const [line, root] of roots) {
+        const { job } = await mesh.run(root, line, { ignored: IGNORED });
+        await mesh.take(root, 'undo', job);
+        expect({ line, read: sh(root, 'cat build/x.o build/link').stdout }).toEqual({
+          line,
+          read: 'o\no\n',
+        });
+      }
+    },
+  );
 
   it.runIf(thorough)(
     'a command that moves ignored files there deletes nothing here that is held back at its new place',

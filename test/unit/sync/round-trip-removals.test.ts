@@ -32,15 +32,18 @@ it.runIf(thorough).each(['rm -rf build src', 'rm -r sub', 'rm -rf sub/t; rm -rf 
   },
 );
 
-it('a secret that stays in a folder which a command has deleted is named', async () => {
-  const root = newProject();
-  sh(root, 'echo SECRET=1 > build/.env');
-  const { applied } = await new RoundTrips(temporaryFolder()).run(root, 'rm -rf build', {
-    ignored,
-  });
-  expect(applied.notices).toEqual([expect.stringMatching(/still here: build\/\.env$/)]);
-  expect(sh(root, 'find build').stdout).toBe('build\nbuild/.env\n');
-});
+it.runIf(thorough)(
+  'a secret that stays in a folder which a command has deleted is named',
+  async () => {
+    const root = newProject();
+    sh(root, 'echo SECRET=1 > build/.env');
+    const { applied } = await new RoundTrips(temporaryFolder()).run(root, 'rm -rf build', {
+      ignored,
+    });
+    expect(applied.notices).toEqual([expect.stringMatching(/still here: build\/\.env$/)]);
+    expect(sh(root, 'find build').stdout).toBe('build\nbuild/.env\n');
+  },
+);
 
 it.runIf(thorough).each([
   ['was not named', 'find sub -name t -delete', 'sub/node_modules/a/a.js'],
@@ -83,9 +86,12 @@ it.runIf(thorough)(
   },
 );
 
-it('a folder that is empty since a tracked folder in it was deleted here is there, too', async () => {
-  const root = newProject();
-  sh(root, 'mkdir -p d/e/f/g; echo x > d/e/f/g/x; git add -A; rm -rf d/e/f');
-  const { stdout } = await new RoundTrips(temporaryFolder()).run(root, 'find d', { ignored });
-  expect(stdout).toBe('d\nd/e\n');
-});
+it.runIf(thorough)(
+  'a folder that is empty since a tracked folder in it was deleted here is there, too',
+  async () => {
+    const root = newProject();
+    sh(root, 'mkdir -p d/e/f/g; echo x > d/e/f/g/x; git add -A; rm -rf d/e/f');
+    const { stdout } = await new RoundTrips(temporaryFolder()).run(root, 'find d', { ignored });
+    expect(stdout).toBe('d\nd/e\n');
+  },
+);

@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { decodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
 import { caselessDisk, lacksCaselessDisk } from '../../fixtures/caseless-disk.ts';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
+import { firstOf } from '../../fixtures/short-run.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
@@ -70,52 +71,60 @@ it('a round merges an edit here with one in the folder that was renamed there, a
   });
 });
 
-it.each([
-  ['gives it a protected name', '', 'mv app .vscode', 'app/b'],
-  [
-    'would give a file here a protected name',
-    'echo x > app/config.toml',
-    'mv app mise; rm mise/config.toml',
-    'app/runs/kept',
-  ],
-  [
-    'makes a link lead out',
-    'ln -s ../../other app/lib/l',
-    'mv app/lib lib; rm lib/l',
-    'app/lib/runs/kept',
-  ],
-  [
-    'takes it from under its ignore rule',
-    'echo /app/p >> .meshworkignore; echo p > app/p',
-    'mv app web',
-    'app/p',
-  ],
-  [
-    'makes a secret look plain',
-    'mkdir .aws; echo c > .aws/x; echo s > .aws/credentials',
-    'mv .aws web',
-    '.aws/credentials',
-  ],
-])('a round does not move what is here if a rename there %s', async (_, setUp, line, staying) => {
+it.each(
+  firstOf(
+    [
+      ['gives it a protected name', '', 'mv app .vscode', 'app/b'],
+      [
+        'would give a file here a protected name',
+        'echo x > app/config.toml',
+        'mv app mise; rm mise/config.toml',
+        'app/runs/kept',
+      ],
+      [
+        'makes a link lead out',
+        'ln -s ../../other app/lib/l',
+        'mv app/lib lib; rm lib/l',
+        'app/lib/runs/kept',
+      ],
+      [
+        'takes it from under its ignore rule',
+        'echo /app/p >> .meshworkignore; echo p > app/p',
+        'mv app web',
+        'app/p',
+      ],
+      [
+        'makes a secret look plain',
+        'mkdir .aws; echo c > .aws/x; echo s > .aws/credentials',
+        'mv .aws web',
+        '.aws/credentials',
+      ],
+    ],
+    1,
+  ),
+)('a round does not move what is here if a rename there %s', async (_, setUp, line, staying) => {
   const root = newProject(`${setUp}\n${UNSEEN}; mkdir app/lib/runs; echo k > app/lib/runs/kept`);
   await new RoundTrips(temporaryFolder()).run(root, line, { ignored });
   expect(sh(root, 'ls -d .vscode mise/config.toml lib/l web/p web/credentials').stdout).toBe('');
   expect(sh(root, `ls -d ${staying}`).stdout).toBe(`${staying}\n`);
 });
 
-it('a round moves all in the folder back and forth with `undo` and `apply`', async () => {
-  const root = newProject(UNSEEN);
-  const mesh = new RoundTrips(temporaryFolder());
-  const before = seenIn(root);
-  const { job } = await mesh.run(root, 'mv app web; rm web/b; echo n > web/n', { ignored });
-  const after = seenIn(root);
-  await mesh.take(root, 'undo', job);
-  expect(seenIn(root)).toEqual(before);
-  await mesh.take(root, 'apply', job);
-  expect(seenIn(root)).toEqual(after);
-});
+it.runIf(thorough)(
+  'a round moves all in the folder back and forth with `undo` and `apply`',
+  async () => {
+    const root = newProject(UNSEEN);
+    const mesh = new RoundTrips(temporaryFolder());
+    const before = seenIn(root);
+    const { job } = await mesh.run(root, 'mv app web; rm web/b; echo n > web/n', { ignored });
+    const after = seenIn(root);
+    await mesh.take(root, 'undo', job);
+    expect(seenIn(root)).toEqual(before);
+    await mesh.take(root, 'apply', job);
+    expect(seenIn(root)).toEqual(after);
+  },
+);
 
-it('a round holds back the rename of a command that was cut off', async () => {
+it.runIf(thorough)('a round holds back the rename of a command that was cut off', async () => {
   const root = newProject();
   const job = await new RoundTrips(temporaryFolder()).begin(root, { ignored });
   sh(job.tree, 'mv app web; mv other/o other/p');
@@ -156,7 +165,7 @@ it.runIf(thorough).each([
   },
 );
 
-it.skipIf(lacksCaselessDisk()).each(['origin', 'node'])(
+it.skipIf(!thorough || lacksCaselessDisk()).each(['origin', 'node'])(
   'a round keeps new spellings of files and nested folders, in case and Unicode form, if the disk of the %s ignores case',
   async (folding) => {
     const disk = await caselessDisk();

@@ -111,16 +111,19 @@ describe('a command that ran there', () => {
     expect(seenIn(there)).toEqual(seenIn(here));
   });
 
-  it('a command that ran there leaves a link that leads out on the shelf, and the tree is like here again', async () => {
-    const root = newProject();
-    const mesh = new RoundTrips(temporaryFolder());
-    const ignored = { bytesMax: 1e8, filesMax: 1000 };
-    const made = await mesh.run(root, 'ln -s /srv/data build/data', { ignored });
-    expect(made.applied.changes).toMatchObject({ returned: [], held_back: ['build/data'] });
-    expect(sh(made.tree, 'ls build').stdout).toBe('old.bin\n');
-    await mesh.take(root, 'apply', made.job);
-    expect(sh(root, 'readlink build/data').stdout).toBe('/srv/data\n');
-  });
+  it.runIf(thorough)(
+    'a command that ran there leaves a link that leads out on the shelf, and the tree is like here again',
+    async () => {
+      const root = newProject();
+      const mesh = new RoundTrips(temporaryFolder());
+      const ignored = { bytesMax: 1e8, filesMax: 1000 };
+      const made = await mesh.run(root, 'ln -s /srv/data build/data', { ignored });
+      expect(made.applied.changes).toMatchObject({ returned: [], held_back: ['build/data'] });
+      expect(sh(made.tree, 'ls build').stdout).toBe('old.bin\n');
+      await mesh.take(root, 'apply', made.job);
+      expect(sh(root, 'readlink build/data').stdout).toBe('/srv/data\n');
+    },
+  );
 
   it.runIf(thorough)(
     'a command that ran there brings a commit home at once, through git',
@@ -228,28 +231,31 @@ describe('a command that ran there', () => {
     },
   );
 
-  it('a command that ran there brings no product that an earlier job had made over one that was made since', async () => {
-    const root = newProject();
-    const homes = temporaryFolder();
-    const mesh = new RoundTrips(homes);
-    await diskClockMovedOn(root, homes);
-    await mesh.run(root, 'mkdir -p build; echo 1 > build/old.bin', { outputs: ['build/**'] });
-    await diskClockMovedOn(root, homes);
-    writeFileSync(join(root, 'build/old.bin'), 'made here');
-    const made = await mesh.run(root, 'echo own > build/own', { outputs: ['build/**'] });
-    expect(made.applied).toMatchObject({ changes: { returned: ['build/own'], conflicts: [] } });
-    expect(readFileSync(join(root, 'build/old.bin'), 'utf8')).toBe('made here');
-    await diskClockMovedOn(root, homes);
-    const asked = await mesh.run(root, 'true', { outputs: ['build/**'] });
-    expect(asked.applied).toMatchObject({
-      changes: { returned: [], conflicts: [] },
-      notices: [expect.stringContaining('build/old.bin is as new here')],
-    });
-    rmSync(join(root, 'build/old.bin'));
-    const again = await mesh.run(root, 'true', { outputs: ['build/**'] });
-    expect(again.applied.changes).toMatchObject({ returned: ['build/old.bin'] });
-    expect(readFileSync(join(root, 'build/old.bin'), 'utf8')).toBe('1\n');
-  });
+  it.runIf(thorough)(
+    'a command that ran there brings no product that an earlier job had made over one that was made since',
+    async () => {
+      const root = newProject();
+      const homes = temporaryFolder();
+      const mesh = new RoundTrips(homes);
+      await diskClockMovedOn(root, homes);
+      await mesh.run(root, 'mkdir -p build; echo 1 > build/old.bin', { outputs: ['build/**'] });
+      await diskClockMovedOn(root, homes);
+      writeFileSync(join(root, 'build/old.bin'), 'made here');
+      const made = await mesh.run(root, 'echo own > build/own', { outputs: ['build/**'] });
+      expect(made.applied).toMatchObject({ changes: { returned: ['build/own'], conflicts: [] } });
+      expect(readFileSync(join(root, 'build/old.bin'), 'utf8')).toBe('made here');
+      await diskClockMovedOn(root, homes);
+      const asked = await mesh.run(root, 'true', { outputs: ['build/**'] });
+      expect(asked.applied).toMatchObject({
+        changes: { returned: [], conflicts: [] },
+        notices: [expect.stringContaining('build/old.bin is as new here')],
+      });
+      rmSync(join(root, 'build/old.bin'));
+      const again = await mesh.run(root, 'true', { outputs: ['build/**'] });
+      expect(again.applied.changes).toMatchObject({ returned: ['build/old.bin'] });
+      expect(readFileSync(join(root, 'build/old.bin'), 'utf8')).toBe('1\n');
+    },
+  );
 
   it('a command that ran there leaves times as a command set them, also in the future', async () => {
     const root = newProject();
@@ -261,17 +267,20 @@ describe('a command that ran there', () => {
     expect(statSync(join(root, 'old')).mtimeMs).toBe(1_000_500);
   });
 
-  it('a command that ran there leaves single ignored files there as they are where those here are too much to travel', async () => {
-    const root = newProject();
-    const mesh = new RoundTrips(temporaryFolder());
-    const ignored = { bytesMax: 1000, filesMax: 10 };
-    await mesh.run(root, 'echo there > a.o', { ignored });
-    sh(root, 'echo here > a.o; head -c 5000 /dev/zero > large.o');
-    expect((await mesh.run(root, 'cat *.o', { ignored })).stdout).toBe('there\n');
-    expect(sh(root, 'cat a.o').stdout).toBe('here\n');
-  });
+  it.runIf(thorough)(
+    'a command that ran there leaves single ignored files there as they are where those here are too much to travel',
+    async () => {
+      const root = newProject();
+      const mesh = new RoundTrips(temporaryFolder());
+      const ignored = { bytesMax: 1000, filesMax: 10 };
+      await mesh.run(root, 'echo there > a.o', { ignored });
+      sh(root, 'echo here > a.o; head -c 5000 /dev/zero > large.o');
+      expect((await mesh.run(root, 'cat *.o', { ignored })).stdout).toBe('there\n');
+      expect(sh(root, 'cat a.o').stdout).toBe('here\n');
+    },
+  );
 
-  it.skipIf(lacks('make'))(
+  it.skipIf(!thorough || lacks('make'))(
     'a command that ran there keeps what make knows: nothing is built twice, what was touched is built once',
     async () => {
       const root = temporaryFolder();
@@ -399,21 +408,24 @@ it('what a command changes comes home with it, although another one there was in
   expect(sh(root, 'cat fa edited.txt; tail -1 a.c').stdout).toBe('x\nmore\n');
 });
 
-it('a file that only its user changed stays as it is here, although it has a later time there', async () => {
-  const root = newProject();
-  const mesh = new RoundTrips(temporaryFolder());
-  const more = { ignored: { bytesMax: 1e8, filesMax: 1000 } };
-  const first = await mesh.begin(root, more);
-  sh(root, 'echo new > n; echo 2 > edited.txt');
-  await diskClockMovedOn(root);
-  sh(first.tree, 'echo p > p');
-  const second = await mesh.begin(root, more);
-  sh(root, 'rm n; echo 3 > edited.txt');
-  const applied = await first.end();
-  expect(applied.changes.conflicts).toEqual([]);
-  await second.end();
-  expect(sh(root, 'ls n; cat p edited.txt').stdout).toBe('p\n3\n');
-});
+it.runIf(thorough)(
+  'a file that only its user changed stays as it is here, although it has a later time there',
+  async () => {
+    const root = newProject();
+    const mesh = new RoundTrips(temporaryFolder());
+    const more = { ignored: { bytesMax: 1e8, filesMax: 1000 } };
+    const first = await mesh.begin(root, more);
+    sh(root, 'echo new > n; echo 2 > edited.txt');
+    await diskClockMovedOn(root);
+    sh(first.tree, 'echo p > p');
+    const second = await mesh.begin(root, more);
+    sh(root, 'rm n; echo 3 > edited.txt');
+    const applied = await first.end();
+    expect(applied.changes.conflicts).toEqual([]);
+    await second.end();
+    expect(sh(root, 'ls n; cat p edited.txt').stdout).toBe('p\n3\n');
+  },
+);
 
 it('an edit here during a build there is newer than its product, also if the build made the same bytes again', async () => {
   const root = newProject();
@@ -430,27 +442,33 @@ it('an edit here during a build there is newer than its product, also if the bui
   expect(sh(root, 'test a.c -nt build/app; echo $?').stdout).toBe('0\n');
 });
 
-it('an edit of the second of the last commit is one for git here also after a command there', async () => {
-  const root = newProject();
-  sh(root, 'git add -A; git commit -qm all; echo EDITED > untracked.txt; echo v > untracked.txt');
-  await new RoundTrips(temporaryFolder()).run(root, 'sleep .01; echo x > x', {
-    ignored: { bytesMax: 1e8, filesMax: 1000 },
-  });
-  expect(sh(root, 'git status --porcelain').stdout).toBe(' M untracked.txt\n?? x\n');
-});
+it.runIf(thorough)(
+  'an edit of the second of the last commit is one for git here also after a command there',
+  async () => {
+    const root = newProject();
+    sh(root, 'git add -A; git commit -qm all; echo EDITED > untracked.txt; echo v > untracked.txt');
+    await new RoundTrips(temporaryFolder()).run(root, 'sleep .01; echo x > x', {
+      ignored: { bytesMax: 1e8, filesMax: 1000 },
+    });
+    expect(sh(root, 'git status --porcelain').stdout).toBe(' M untracked.txt\n?? x\n');
+  },
+);
 
-it('what a command does to files that were made here since another one began comes home, whichever ends first', async () => {
-  const root = newProject();
-  const mesh = new RoundTrips(temporaryFolder());
-  const more = { ignored: { bytesMax: 1e8, filesMax: 1000 } };
-  const first = await mesh.begin(root, more);
-  sh(root, 'echo x > f; echo x > g; echo 2 > edited.txt');
-  const second = await mesh.begin(root, more);
-  sh(second.tree, 'rm f; echo y >> g; echo 3 >> edited.txt');
-  expect((await first.end()).changes.conflicts).toEqual([]);
-  await second.end();
-  expect(sh(root, 'ls f; cat g edited.txt').stdout).toBe('x\ny\n2\n3\n');
-});
+it.runIf(thorough)(
+  'what a command does to files that were made here since another one began comes home, whichever ends first',
+  async () => {
+    const root = newProject();
+    const mesh = new RoundTrips(temporaryFolder());
+    const more = { ignored: { bytesMax: 1e8, filesMax: 1000 } };
+    const first = await mesh.begin(root, more);
+    sh(root, 'echo x > f; echo x > g; echo 2 > edited.txt');
+    const second = await mesh.begin(root, more);
+    sh(second.tree, 'rm f; echo y >> g; echo 3 >> edited.txt');
+    expect((await first.end()).changes.conflicts).toEqual([]);
+    await second.end();
+    expect(sh(root, 'ls f; cat g edited.txt').stdout).toBe('x\ny\n2\n3\n');
+  },
+);
 
 it.runIf(thorough)(
   'an edit here between two commands there is newer than what the first one builds, and a change beats a deletion',

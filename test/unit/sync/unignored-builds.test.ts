@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
+import { firstOf } from '../../fixtures/short-run.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
@@ -45,10 +46,15 @@ describe('a folder that git does not ignore, and that CMake has filled at anothe
     },
   );
 
-  it.each([
-    ['a build of this machine', cmake('here')],
-    ['what is left of one', `${cmake('here')}; rm build/CMakeCache.txt`],
-  ])(
+  it.each(
+    firstOf(
+      [
+        ['a build of this machine', cmake('here')],
+        ['what is left of one', `${cmake('here')}; rm build/CMakeCache.txt`],
+      ],
+      1,
+    ),
+  )(
     'a folder that CMake has filled elsewhere, and git does not ignore, gets nothing of %s, and the job learns that',
     async (_what, line) => {
       const { here, begin } = await builtThere();
@@ -61,11 +67,14 @@ describe('a folder that git does not ignore, and that CMake has filled at anothe
     },
   );
 
-  it('a folder that CMake has filled elsewhere, and git does not ignore, does not get back what --out has fetched from it', async () => {
-    const { here, there } = await builtThere();
-    await there('true', ['build/app']);
-    expect(here('cat build/app')).toBe('there\n');
-    await there('rm build/app');
-    expect((await there('ls build')).stdout).toBe('CMakeCache.txt\nCMakeFiles\n');
-  });
+  it.runIf(thorough)(
+    'a folder that CMake has filled elsewhere, and git does not ignore, does not get back what --out has fetched from it',
+    async () => {
+      const { here, there } = await builtThere();
+      await there('true', ['build/app']);
+      expect(here('cat build/app')).toBe('there\n');
+      await there('rm build/app');
+      expect((await there('ls build')).stdout).toBe('CMakeCache.txt\nCMakeFiles\n');
+    },
+  );
 });

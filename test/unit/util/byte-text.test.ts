@@ -2,6 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { bytesOfText, isUtf8, textOfBytes } from '../../../src/util/byte-text.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
+import { fewer } from '../../fixtures/short-run.ts';
 
 describe('byte strings', () => {
   it('byte strings are decoded as the platform decodes UTF-8, damage included', () => {
@@ -10,7 +11,7 @@ describe('byte strings', () => {
         const text = Buffer.from(bytes).toString('latin1');
         expect(textOfBytes(text)).toBe(new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes));
       }),
-      { numRuns: 3000 },
+      { numRuns: fewer(3000) },
     );
   });
 
@@ -22,7 +23,7 @@ describe('byte strings', () => {
         expect(textOfBytes(bytes)).toBe(Buffer.from(text, 'utf8').toString('utf8'));
         expect(isUtf8(bytes)).toBe(true);
       }),
-      { numRuns: 3000 },
+      { numRuns: fewer(3000) },
     );
   });
 

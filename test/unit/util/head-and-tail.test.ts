@@ -1,6 +1,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { HeadAndTail } from '../../../src/util/head-and-tail.ts';
+import { fewer } from '../../fixtures/short-run.ts';
+import { thorough } from '../../fixtures/soak.ts';
 
 function joined(parts: readonly Uint8Array[]): Uint8Array {
   return Uint8Array.from(parts.flatMap((part) => [...part]));
@@ -28,7 +30,7 @@ describe('HeadAndTail', () => {
           }
         },
       ),
-      { numRuns: 300 },
+      { numRuns: fewer(300) },
     );
   });
 
@@ -43,14 +45,20 @@ describe('HeadAndTail', () => {
     expect(kept.parts()).toEqual({ head: new Uint8Array([1, 2]), tail: new Uint8Array([4, 5]) });
   });
 
-  test('HeadAndTail copies in proportion to what is pushed, however small the pieces', () => {
-    const kept = new HeadAndTail(1000, 50_000);
-    const copyWithin = vi.spyOn(Uint8Array.prototype, 'copyWithin');
-    const one = new Uint8Array(1);
-    for (let i = 0; i < 500_000; i++) kept.push(one);
-    const moved = copyWithin.mock.calls.reduce((sum, [, from, end]) => sum + (end ?? 0) - from, 0);
-    copyWithin.mockRestore();
-    expect(moved).toBeLessThanOrEqual(500_000);
-    expect(kept.droppedBytes).toBe(500_000 - 51_000);
-  });
+  test.runIf(thorough)(
+    'HeadAndTail copies in proportion to what is pushed, however small the pieces',
+    () => {
+      const kept = new HeadAndTail(1000, 50_000);
+      const copyWithin = vi.spyOn(Uint8Array.prototype, 'copyWithin');
+      const one = new Uint8Array(1);
+      for (let i = 0; i < 500_000; i++) kept.push(one);
+      const moved = copyWithin.mock.calls.reduce(
+        (sum, [, from, end]) => sum + (end ?? 0) - from,
+        0,
+      );
+      copyWithin.mockRestore();
+      expect(moved).toBeLessThanOrEqual(500_000);
+      expect(kept.droppedBytes).toBe(500_000 - 51_000);
+    },
+  );
 });

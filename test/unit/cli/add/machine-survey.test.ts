@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { readSurvey } from '../../../../src/cli/add/remote-node.ts';
 import { surveyCommand } from '../../../../src/cli/add/survey/survey-command.ts';
 import { buildOf } from '../../../../src/client/program-folder.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -47,25 +48,28 @@ describe('the look at a machine', () => {
     },
   );
 
-  it('the survey of a machine tells packages apart that differ in any file, also in one that is missing', () => {
-    const whole = {
-      ...PACKAGE,
-      'package.json': '{"name":"meshwork","version":"0.3.1","files":["dist","docs"]}',
-    };
-    const hashes = [
-      {},
-      { 'dist/web/page.js': '1' },
-      { 'dist/web/page.js': '2' },
-      { 'docs/a.md': '' },
-    ].map((more) => {
-      const home = folder();
-      writeTree(join(home, '.local/lib/meshwork'), { ...whole, ...more });
-      const { installed } = readSurvey(look(home), 'box');
-      expect(installed).toEqual(buildOf(join(home, '.local/lib/meshwork/dist/cli.js')));
-      return installed?.hash;
-    });
-    expect(new Set(hashes).size).toBe(hashes.length);
-  });
+  it.runIf(thorough)(
+    'the survey of a machine tells packages apart that differ in any file, also in one that is missing',
+    () => {
+      const whole = {
+        ...PACKAGE,
+        'package.json': '{"name":"meshwork","version":"0.3.1","files":["dist","docs"]}',
+      };
+      const hashes = [
+        {},
+        { 'dist/web/page.js': '1' },
+        { 'dist/web/page.js': '2' },
+        { 'docs/a.md': '' },
+      ].map((more) => {
+        const home = folder();
+        writeTree(join(home, '.local/lib/meshwork'), { ...whole, ...more });
+        const { installed } = readSurvey(look(home), 'box');
+        expect(installed).toEqual(buildOf(join(home, '.local/lib/meshwork/dist/cli.js')));
+        return installed?.hash;
+      });
+      expect(new Set(hashes).size).toBe(hashes.length);
+    },
+  );
 
   it('the survey of a machine hears a profile that prints, and finds the mesh of a node and where it lives', () => {
     const home = folder();

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { Durations, type WorkLeft } from '../../../../src/client/batch/durations.ts';
 import type { BatchApi } from '../../../../src/client/batch/batch-job.ts';
 import { estimates, WaitingItems } from '../../../../src/client/batch/waiting-items.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 describe('the line-up', () => {
   const of = (...seconds: (number | null)[]): WaitingItems<string> => {
@@ -33,17 +34,20 @@ describe('the line-up', () => {
     expect(drain(() => some.takeLongest())).toEqual([4, 2, 3, 1]);
   });
 
-  test('the line-up of a batch asks for estimates in questions that fit', async () => {
-    const asked: number[] = [];
-    const call = ((_: string, { commands }: { commands: string[] }) => {
-      asked.push(JSON.stringify(commands).length);
-      return Promise.resolve({ seconds: commands.map(() => 1) });
-    }) as BatchApi['call'];
-    const commands = Array.from({ length: 2000 }, () => '\u0001'.repeat(4000));
-    expect(await estimates({ call }, '/', commands)).toHaveLength(2000);
-    expect(Math.max(...asked)).toBeLessThan(900_000);
-    expect(asked.length).toBeGreaterThan(10);
-  });
+  test.runIf(thorough)(
+    'the line-up of a batch asks for estimates in questions that fit',
+    async () => {
+      const asked: number[] = [];
+      const call = ((_: string, { commands }: { commands: string[] }) => {
+        asked.push(JSON.stringify(commands).length);
+        return Promise.resolve({ seconds: commands.map(() => 1) });
+      }) as BatchApi['call'];
+      const commands = Array.from({ length: 2000 }, () => '\u0001'.repeat(4000));
+      expect(await estimates({ call }, '/', commands)).toHaveLength(2000);
+      expect(Math.max(...asked)).toBeLessThan(900_000);
+      expect(asked.length).toBeGreaterThan(10);
+    },
+  );
 
   test('the line-up of a batch gives each once from both ends, in the time of a few thousand', () => {
     const lineup = of(...Array.from({ length: 20_000 }, (_, index) => (index * 7919) % 20_000));

@@ -7,6 +7,7 @@ import type { ResultFiles, RunnerCall, Suite } from '../../../../src/client/spli
 import { ctest } from '../../../../src/client/split/runners/ctest/ctest.ts';
 import { ChildPrograms } from '../../../../src/client/split/this-machine.ts';
 import { toolFolder } from '../../../fixtures/real-tools.ts';
+import { firstOf } from '../../../fixtures/short-run.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { readTree, temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
@@ -101,7 +102,7 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     expect(groupsIn(suite)).toEqual(['first setup both', 'lock1 lock2', 'serial', 'free']);
   });
 
-  it.each(['-L x', '-R x', '-I 3,6', '--preset labelled', '--preset numbered'])(
+  it.each(firstOf(['-L x', '-R x', '-I 3,6', '--preset labelled', '--preset numbered'], 1))(
     'a call of ctest with `%s` runs exactly the tests of each part, with their fixtures',
     async (options) => {
       const labelled = {
@@ -121,7 +122,7 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     },
   );
 
-  it('a call of ctest selects 1,500 tied tests', async () => {
+  it.runIf(thorough)('a call of ctest selects 1,500 tied tests', async () => {
     const names = Array.from(
       { length: 1500 },
       (_, at) => `a_rather_long_name_of_a_test.number_${at}`,

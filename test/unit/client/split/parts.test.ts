@@ -10,6 +10,7 @@ import {
 import { Parts } from '../../../../src/client/split/parts.ts';
 import { planOf } from '../../../../src/client/split/plan.ts';
 import { reportOfCases, type Suite } from '../../../../src/client/split/runner.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 const HISTORY = { costs_ms: [], speeds: {}, failed: [], longest_ms: 0, seen_here: [] };
 const CALL = { program: [], args: [], cwd: '/', env: {} };
@@ -101,11 +102,14 @@ it('a part that waits long for its slot here, as behind other packages, does not
   expect([end.kind, parts.cases.map(({ node }) => node)]).toEqual(['judged', ['there', 'here']]);
 });
 
-it('each of 5,000 files with the same name is planned into exactly one part', async () => {
-  const ids = Array.from({ length: 5000 }, (_, at) => `packages/p${at}/index.test.ts`);
-  const { end, parts } = await runOnTwoNodes(suiteOf(ids), null);
-  expect([end.kind, parts.cases.map(({ unit }) => unit).toSorted()]).toEqual([
-    'judged',
-    ids.toSorted(),
-  ]);
-});
+it.runIf(thorough)(
+  'each of 5,000 files with the same name is planned into exactly one part',
+  async () => {
+    const ids = Array.from({ length: 5000 }, (_, at) => `packages/p${at}/index.test.ts`);
+    const { end, parts } = await runOnTwoNodes(suiteOf(ids), null);
+    expect([end.kind, parts.cases.map(({ unit }) => unit).toSorted()]).toEqual([
+      'judged',
+      ids.toSorted(),
+    ]);
+  },
+);

@@ -9,6 +9,7 @@ import {
 } from '../../../../src/commands/rules/classify.ts';
 import { REQUIRED_TOOLS_MAX } from '../../../../src/commands/rules/tools/needed-tools.ts';
 import { anyCharacter } from '../../../fixtures/any-text.ts';
+import { fewer } from '../../../fixtures/short-run.ts';
 import { COMMAND_TABLE, TABLE_SCRIPTS } from './command-table.ts';
 import { sized, someOf, thorough } from '../../../fixtures/soak.ts';
 
@@ -311,13 +312,13 @@ describe('any command at all', () => {
       fc.property(fc.array(fc.constantFrom(...WORDS), { maxLength: 40 }), (words) =>
         total(words.join(' ')),
       ),
-      { numRuns: 600 },
+      { numRuns: fewer(600) },
     );
     fc.assert(
       fc.property(fc.array(fc.constantFrom(...WORDS), { minLength: 1, maxLength: 20 }), (words) => {
         classify({ kind: 'argv', argv: words }, context);
       }),
-      { numRuns: 600 },
+      { numRuns: fewer(600) },
     );
   });
 

@@ -8,6 +8,7 @@ import {
   readWord,
 } from '../../../../src/commands/rules/shell-line.ts';
 import { anyCharacter } from '../../../fixtures/any-text.ts';
+import { fewer } from '../../../fixtures/short-run.ts';
 import { someOf, thorough } from '../../../fixtures/soak.ts';
 
 const LINE_CHARS = 120_000;
@@ -223,7 +224,7 @@ describe('any text at all', () => {
     fc.assert(
       fc.property(pieces, fc.constantFrom('', ' '), (words, gap) => void classOf(words.join(gap))),
       {
-        numRuns: 500,
+        numRuns: fewer(500),
       },
     );
   });
@@ -264,7 +265,7 @@ describe('any text at all', () => {
     },
   );
 
-  it('a line is parsed up to the limit on repeated reading', () => {
+  it.runIf(thorough)('a line is parsed up to the limit on repeated reading', () => {
     expect(parseShellLine(longLine('$(a) ', SUBSTITUTIONS_MAX)) === null).toBe(false);
   });
 

@@ -5,6 +5,7 @@ import type { JobId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { MemoryWatch } from '../../../../src/jobs/executor/memory-watch.ts';
 import { until } from '../../../fixtures/nodes.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 
 const MIB = 2 ** 20;
 const children: ReturnType<typeof spawn>[] = [];
@@ -38,7 +39,7 @@ test('a command is watched with all of its processes, and its peak is told at it
   expect(watch.currentBytes(attempt)).toBe(0);
 });
 
-test.runIf(process.platform === 'linux')(
+test.runIf(thorough && process.platform === 'linux')(
   'a command of an earlier daemon is found by its cookie (Linux), and its peak is not known',
   async () => {
     const attempt = { job: '01ARZ3NDEKYYYYYYYYYYYYYYYY' as JobId, attempt: 1 };

@@ -8,6 +8,7 @@ import { asSubmitted } from '../../../../src/jobs/origin/groups.ts';
 import { prepareJob } from '../../../../src/jobs/origin/preparation/job-preparation.ts';
 import type { Command, JobSpec } from '../../../../src/protocol/job-spec.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
+import { firstOf } from '../../../fixtures/short-run.ts';
 import { someOf, thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { COMMAND_TABLE } from '../../commands/rules/command-table.ts';
@@ -118,29 +119,39 @@ describe('a group goes where each of its items would go alone, or is refused', (
 
   const numbered = (nameOf: (at: number) => string, text: string): Record<string, string> =>
     Object.fromEntries(Array.from({ length: 20 }, (_, at) => [nameOf(at), text]));
-  it.each<[string, Record<string, string>, Command[], Command]>([
-    ['a function of an earlier item', {}, [line('git() { :; }; ./tool')], line('./tool; git push')],
-    ['an exported function', {}, [line('ls')], { kind: 'argv', argv: ['ssh', 'host', 'ls'] }],
-    ['many calls of a function', {}, many(20, (at) => `put ${at}`), line('put "$(cat name)"')],
-    ['many files that are written', {}, many(100, (at) => `echo > ${at}`), line('echo > link')],
-    ['many programs', {}, many(40, (at) => `tool${at}`), line('last-tool')],
-    [
-      'many shell scripts',
-      { ...numbered((at) => `${at}.sh`, 'echo'), 'last.sh': 'rm /opt/app/x' },
-      many(20, (at) => `./${at}.sh`),
-      line('./last.sh'),
-    ],
-    [
-      'many folders with package scripts',
-      {
-        ...numbered((at) => `${at}/package.json`, scripts({ x: './tool' })),
-        'z/package.json': scripts({ x: 'git push' }),
-      },
-      many(20, (at) => `cd ${at} && npm run x`),
-      line('cd z && npm run x'),
-    ],
-    ['many package scripts', {}, many(70, () => 'npm run build'), line('npm run build')],
-  ])(
+  it.each<[string, Record<string, string>, Command[], Command]>(
+    firstOf(
+      [
+        [
+          'a function of an earlier item',
+          {},
+          [line('git() { :; }; ./tool')],
+          line('./tool; git push'),
+        ],
+        ['an exported function', {}, [line('ls')], { kind: 'argv', argv: ['ssh', 'host', 'ls'] }],
+        ['many calls of a function', {}, many(20, (at) => `put ${at}`), line('put "$(cat name)"')],
+        ['many files that are written', {}, many(100, (at) => `echo > ${at}`), line('echo > link')],
+        ['many programs', {}, many(40, (at) => `tool${at}`), line('last-tool')],
+        [
+          'many shell scripts',
+          { ...numbered((at) => `${at}.sh`, 'echo'), 'last.sh': 'rm /opt/app/x' },
+          many(20, (at) => `./${at}.sh`),
+          line('./last.sh'),
+        ],
+        [
+          'many folders with package scripts',
+          {
+            ...numbered((at) => `${at}/package.json`, scripts({ x: './tool' })),
+            'z/package.json': scripts({ x: 'git push' }),
+          },
+          many(20, (at) => `cd ${at} && npm run x`),
+          line('cd z && npm run x'),
+        ],
+        ['many package scripts', {}, many(70, () => 'npm run build'), line('npm run build')],
+      ],
+      5,
+    ),
+  )(
     'a group goes where each of its items would go alone, or is refused, behind %s',
     async (_what, files, others, item) => {
       await expectAsAlone(project(files), others, item);

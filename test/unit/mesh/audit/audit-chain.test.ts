@@ -104,7 +104,8 @@ describe('checking the audit log', () => {
     const path = written(3);
     const whole = readFileSync(path);
     const unseen = [...whole.keys()].filter((at) => {
-      writeFileSync(path, whole.with(at, (whole[at] ?? 0) ^ 1));
+      // A file that is emptied and written again goes to the disk at once.
+      writeFileSync(path, whole.with(at, (whole[at] ?? 0) ^ 1), { flag: 'r+' });
       const { faults, cut } = checkAudit(path);
       return faults.length === 0 && cut.length === 0;
     });

@@ -478,24 +478,27 @@ describe('a link is closed, and memory stays flat, on', () => {
     expect(process.memoryUsage().rss - beforeBytes).toBeLessThan(20 * MIB);
   });
 
-  test('a link is closed, and memory stays flat, on a message trickled in tiny TLS records', async () => {
-    const peer = await target();
-    const link = await rawLink(peer);
-    const reasons: string[] = [];
-    peer.links[0]?.attach({
-      onControl: () => undefined,
-      onBulk: () => undefined,
-      onClose: (text) => reasons.push(text),
-    });
-    link.bulk.setNoDelay(true);
-    link.bulk.write(frame(0x82, Buffer.alloc(0), 1_000_000));
-    const trickle = setInterval(() => {
-      for (let i = 0; i < 100; i++) link.bulk.write('x');
-    }, 1);
-    cleanup.add(() => clearInterval(trickle));
-    await until('the close', () => reasons.length > 0);
-    expect(reasons).toEqual(['Too many buffered chunks']);
-  });
+  test.runIf(thorough)(
+    'a link is closed, and memory stays flat, on a message trickled in tiny TLS records',
+    async () => {
+      const peer = await target();
+      const link = await rawLink(peer);
+      const reasons: string[] = [];
+      peer.links[0]?.attach({
+        onControl: () => undefined,
+        onBulk: () => undefined,
+        onClose: (text) => reasons.push(text),
+      });
+      link.bulk.setNoDelay(true);
+      link.bulk.write(frame(0x82, Buffer.alloc(0), 1_000_000));
+      const trickle = setInterval(() => {
+        for (let i = 0; i < 100; i++) link.bulk.write('x');
+      }, 1);
+      cleanup.add(() => clearInterval(trickle));
+      await until('the close', () => reasons.length > 0);
+      expect(reasons).toEqual(['Too many buffered chunks']);
+    },
+  );
 });
 
 describe('pairing', () => {
@@ -623,36 +626,39 @@ describe('who never finishes', () => {
     expect(peer.logged.length).toBeLessThan(8);
   });
 
-  test('a flood by a stranger from the same address does not keep a trusted peer out', async () => {
-    const peer = await target();
-    const dialler = await startPeer(friend, cleanup);
-    trustEachOther(peer, dialler);
-    const flooding = { on: true };
-    let attempts = 0;
-    const flood = async (): Promise<void> => {
-      while (flooding.on) {
-        attempts++;
-        const socket = connectTls_({
-          host: '127.0.0.1',
-          port: peer.listening.port,
-          rejectUnauthorized: false,
-          key: stranger.keyPem,
-          cert: stranger.certPem,
-        });
-        socket.on('secureConnect', () => socket.write(upgradeText('/meshwork', UPGRADE_HEADERS)));
-        socket.on('error', () => socket.destroy());
-        socket.resume();
-        await new Promise((resolve) => socket.once('close', resolve));
-      }
-    };
-    const options = { host: '127.0.0.1', port: peer.listening.port, expectedPeer: own.nodeId };
-    const floods = Array.from({ length: 8 }, flood);
-    await until('the flood to be held', () => attempts > 100);
-    const linked = await dialler.transport.dial(options);
-    const again = await dialler.transport.dial(options);
-    flooding.on = false;
-    await Promise.all(floods);
-    expect([linked, again]).toMatchObject([{ ok: true }, { ok: true }]);
-    expect(peer.logged.length).toBeLessThan(12);
-  });
+  test.runIf(thorough)(
+    'a flood by a stranger from the same address does not keep a trusted peer out',
+    async () => {
+      const peer = await target();
+      const dialler = await startPeer(friend, cleanup);
+      trustEachOther(peer, dialler);
+      const flooding = { on: true };
+      let attempts = 0;
+      const flood = async (): Promise<void> => {
+        while (flooding.on) {
+          attempts++;
+          const socket = connectTls_({
+            host: '127.0.0.1',
+            port: peer.listening.port,
+            rejectUnauthorized: false,
+            key: stranger.keyPem,
+            cert: stranger.certPem,
+          });
+          socket.on('secureConnect', () => socket.write(upgradeText('/meshwork', UPGRADE_HEADERS)));
+          socket.on('error', () => socket.destroy());
+          socket.resume();
+          await new Promise((resolve) => socket.once('close', resolve));
+        }
+      };
+      const options = { host: '127.0.0.1', port: peer.listening.port, expectedPeer: own.nodeId };
+      const floods = Array.from({ length: 8 }, flood);
+      await until('the flood to be held', () => attempts > 100);
+      const linked = await dialler.transport.dial(options);
+      const again = await dialler.transport.dial(options);
+      flooding.on = false;
+      await Promise.all(floods);
+      expect([linked, again]).toMatchObject([{ ok: true }, { ok: true }]);
+      expect(peer.logged.length).toBeLessThan(12);
+    },
+  );
 });

@@ -16,6 +16,8 @@ import {
   LocalDirectories,
 } from '../../../../src/platform/machine/directory-proofs.ts';
 import { cwdEvidenceSchema } from '../../../../src/protocol/job-spec.ts';
+import { firstOf } from '../../../fixtures/short-run.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const makeFolder = temporaryFolders();
@@ -153,7 +155,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     ['a broken repository', (repo) => writeFileSync(join(repo, '.git/HEAD'), 'x'), 'failed'],
   ];
 
-  it.each(spoilers)(
+  it.each(firstOf(spoilers, 3))(
     'a checkout is clean only if its files are those of the commit: %s',
     async (_, spoil, named) => {
       const repo = join(folder(), 'repo');
@@ -179,25 +181,28 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     expect(await checkouts.inspect(join(repo, '.git'))).toBeNull();
   });
 
-  it('linked worktrees count; a submodule that changed spoils what holds it', async () => {
-    const root = folder();
-    repository(join(root, 'lib'));
-    const repo = join(root, 'repo');
-    repository(repo);
-    git(repo, 'submodule', 'add', '-q', join(root, 'lib'), 'lib');
-    git(repo, 'commit', '-q', '-m', 'submodule');
-    git(repo, 'config', 'submodule.lib.ignore', 'all');
-    const head = git(repo, 'rev-parse', 'HEAD').trim();
-    const checkouts = createGitCheckouts({ env, home: '/nonexistent', timeoutMs });
-    expect(await checkouts.inspect(repo)).toMatchObject({ commit: head });
-    git(repo, 'worktree', 'add', '-q', join(root, 'linked'));
-    expect(await checkouts.inspect(join(root, 'linked/src'))).toMatchObject({
-      commit: head,
-      prefix: 'src',
-    });
-    writeFileSync(join(repo, 'lib/README'), 'changed');
-    expect(await checkouts.inspect(repo)).toMatchObject({ commit: null });
-  });
+  it.runIf(thorough)(
+    'linked worktrees count; a submodule that changed spoils what holds it',
+    async () => {
+      const root = folder();
+      repository(join(root, 'lib'));
+      const repo = join(root, 'repo');
+      repository(repo);
+      git(repo, 'submodule', 'add', '-q', join(root, 'lib'), 'lib');
+      git(repo, 'commit', '-q', '-m', 'submodule');
+      git(repo, 'config', 'submodule.lib.ignore', 'all');
+      const head = git(repo, 'rev-parse', 'HEAD').trim();
+      const checkouts = createGitCheckouts({ env, home: '/nonexistent', timeoutMs });
+      expect(await checkouts.inspect(repo)).toMatchObject({ commit: head });
+      git(repo, 'worktree', 'add', '-q', join(root, 'linked'));
+      expect(await checkouts.inspect(join(root, 'linked/src'))).toMatchObject({
+        commit: head,
+        prefix: 'src',
+      });
+      writeFileSync(join(repo, 'lib/README'), 'changed');
+      expect(await checkouts.inspect(repo)).toMatchObject({ commit: null });
+    },
+  );
 
   it('a home, and what lies above one, is no project', async () => {
     const home = join(folder(), 'home');

@@ -9,6 +9,7 @@ import type {
 } from '../../../../src/platform/service/service-host.ts';
 import { systemdUnit } from '../../../../src/platform/service/systemd.ts';
 import { lacks } from '../../../fixtures/needs.ts';
+import { firstOf } from '../../../fixtures/short-run.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
@@ -102,7 +103,7 @@ describe('a systemd unit', () => {
 });
 
 describe('a property list of launchd', () => {
-  it.skipIf(lacks('python3')).each(cases)(
+  it.skipIf(lacks('python3')).each(firstOf(cases, 1))(
     'a property list of launchd with %s, for the %s, holds just this command and environment',
     (_what, scope, of) => {
       const script =

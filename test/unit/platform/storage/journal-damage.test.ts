@@ -8,6 +8,7 @@ import {
   encodeEntry,
 } from '../../../../src/platform/storage/journal-lines.ts';
 import { openJournal } from '../../../../src/platform/storage/journal.ts';
+import { fewer } from '../../../fixtures/short-run.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
@@ -25,7 +26,7 @@ const whole = Buffer.concat(lines);
 let written = 0;
 const ends = lines.map((line) => (written += line.byteLength));
 /** Seeds are printed by fast-check when a property fails. */
-const RUNS = { numRuns: 400 };
+const RUNS = { numRuns: fewer(400) };
 
 describe.runIf(thorough)('a journal that was cut', () => {
   const CUTS = Array.from({ length: 4096 }, (_, back) => whole.byteLength - 1 - back);

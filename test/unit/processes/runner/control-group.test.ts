@@ -129,35 +129,44 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
     await other.close();
   });
 
-  it('a process that clears its environment and leaves its session escapes if control groups are switched off', async () => {
-    const off = await makeRig(undefined, { contain: false });
-    const { line, file } = escape();
-    const result = await run(off.runner, `${line}; cat /proc/self/cgroup`).result;
-    expect(result).toMatchObject({ outcome: { kind: 'exited', code: 0 }, left_running: 0 });
-    expect(result.stdout).not.toContain('meshwork-');
-    const pid = await pidIn(file);
-    expect(isAlive(pid)).toBe(true);
-    process.kill(pid, 'SIGKILL');
-    await off.close();
-  });
+  it.runIf(thorough)(
+    'a process that clears its environment and leaves its session escapes if control groups are switched off',
+    async () => {
+      const off = await makeRig(undefined, { contain: false });
+      const { line, file } = escape();
+      const result = await run(off.runner, `${line}; cat /proc/self/cgroup`).result;
+      expect(result).toMatchObject({ outcome: { kind: 'exited', code: 0 }, left_running: 0 });
+      expect(result.stdout).not.toContain('meshwork-');
+      const pid = await pidIn(file);
+      expect(isAlive(pid)).toBe(true);
+      process.kill(pid, 'SIGKILL');
+      await off.close();
+    },
+  );
 });
 
 describe.skipIf('why' in trial)('a command in a control group', () => {
-  it('a command in a control group sees and does what it would without', async () => {
-    const off = await makeRig(undefined, { contain: false });
-    const job = newJob();
-    const line =
-      'cat /proc/1/comm; readlink /proc/self/ns/pid /proc/self/ns/cgroup /proc/self/ns/mnt; grep -v ^0:: /proc/self/cgroup; ulimit -a; nice; exit 7';
-    // One after the other: each runner ends what carries the job's mark when its command exits.
-    const inside = await run(rig.runner, line, { job }).result;
-    const outside = await run(off.runner, line, { job }).result;
-    expect(inside).toMatchObject({ outcome: { kind: 'exited', code: 7 }, stdout: outside.stdout });
-    const pids = await run(rig.runner, 'cat /proc/$PPID/cmdline').result;
-    expect(pids.stdout).toContain('program.mjs');
-    const killed = await run(rig.runner, 'kill -TERM $$; sleep 98765').result;
-    expect(killed.outcome).toEqual({ kind: 'signaled', signal: 'SIGTERM' });
-    await off.close();
-  });
+  it.runIf(thorough)(
+    'a command in a control group sees and does what it would without',
+    async () => {
+      const off = await makeRig(undefined, { contain: false });
+      const job = newJob();
+      const line =
+        'cat /proc/1/comm; readlink /proc/self/ns/pid /proc/self/ns/cgroup /proc/self/ns/mnt; grep -v ^0:: /proc/self/cgroup; ulimit -a; nice; exit 7';
+      // One after the other: each runner ends what carries the job's mark when its command exits.
+      const inside = await run(rig.runner, line, { job }).result;
+      const outside = await run(off.runner, line, { job }).result;
+      expect(inside).toMatchObject({
+        outcome: { kind: 'exited', code: 7 },
+        stdout: outside.stdout,
+      });
+      const pids = await run(rig.runner, 'cat /proc/$PPID/cmdline').result;
+      expect(pids.stdout).toContain('program.mjs');
+      const killed = await run(rig.runner, 'kill -TERM $$; sleep 98765').result;
+      expect(killed.outcome).toEqual({ kind: 'signaled', signal: 'SIGTERM' });
+      await off.close();
+    },
+  );
 
   it.runIf(thorough)(
     'a command in a control group was born there, many at once, and nothing stays of the groups',

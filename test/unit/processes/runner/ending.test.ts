@@ -189,14 +189,17 @@ describe('what a command leaves running', () => {
     expect(alive(job.job)).toEqual([]);
   });
 
-  it('what a command leaves running may finish by itself if it is quick', async () => {
-    // It notices when the runner has seen the command's exit, and has little to do from then on.
-    const job = run(
-      rig.runner,
-      '(while kill -0 $$; do :; done 2>/dev/null; echo late) & echo early',
-    );
-    expect(await job.result).toMatchObject({ stdout: 'early\nlate\n', left_running: 0 });
-  });
+  it.runIf(thorough)(
+    'what a command leaves running may finish by itself if it is quick',
+    async () => {
+      // It notices when the runner has seen the command's exit, and has little to do from then on.
+      const job = run(
+        rig.runner,
+        '(while kill -0 $$; do :; done 2>/dev/null; echo late) & echo early',
+      );
+      expect(await job.result).toMatchObject({ stdout: 'early\nlate\n', left_running: 0 });
+    },
+  );
 
   it.runIf(thorough && process.platform === 'linux')(
     'what a command leaves running may finish what it computes from a pipe, however long that takes',
@@ -213,7 +216,7 @@ describe('what a command leaves running', () => {
     },
   );
 
-  it('what a command leaves running may finish as long as it writes', async () => {
+  it.runIf(thorough)('what a command leaves running may finish as long as it writes', async () => {
     const job = run(
       rig.runner,
       'exec > >(while read line; do sleep .05; echo "$line"; done); seq 1 40',
@@ -226,15 +229,18 @@ describe('what a command leaves running', () => {
     });
   });
 
-  it('what a command leaves running ends where it would write for ever, by its time limit', async () => {
-    const endless = '(while echo x; do sleep .02; done) & exit 3';
-    const limited = run(rig.runner, endless, { timeout_ms: 700 });
-    expect(await limited.result).toMatchObject({
-      outcome: { kind: 'exited', code: 3 },
-      left_running: expect.anything(),
-    });
-    expect(alive(limited.job)).toEqual([]);
-  });
+  it.runIf(thorough)(
+    'what a command leaves running ends where it would write for ever, by its time limit',
+    async () => {
+      const endless = '(while echo x; do sleep .02; done) & exit 3';
+      const limited = run(rig.runner, endless, { timeout_ms: 700 });
+      expect(await limited.result).toMatchObject({
+        outcome: { kind: 'exited', code: 3 },
+        left_running: expect.anything(),
+      });
+      expect(alive(limited.job)).toEqual([]);
+    },
+  );
 
   it('what a command leaves running ends where it would write for ever, by a cancellation', async () => {
     // A writer that its reader holds back counts as writing, however long the machine stands still.

@@ -192,7 +192,7 @@ describe('a runner that outlives its daemon', () => {
     },
   );
 
-  it('a runner that was stopped goes on with its attempts', async () => {
+  it.runIf(thorough)('a runner that was stopped goes on with its attempts', async () => {
     const daemon = await makeDaemon('sleep 98765 & wait');
     await until('the tree stands', () => alive(daemon.job).length >= 2);
     await daemon.kill();

@@ -1,12 +1,13 @@
 import {
   appendFileSync,
   cpSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
   statSync,
-  truncateSync,
+  writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -208,11 +209,11 @@ describe('an output log', () => {
       model.write(log, round % 2 === 0 ? 'stdout' : 'stderr', 37);
     log.end('{"x":true}');
     const file = path.join(log.folder, '000000.log');
-    const size = statSync(file).size;
-    for (let cut = size - 1; cut >= 0; cut--) {
+    const whole = readFileSync(file);
+    for (let cut = whole.length - 1; cut >= 0; cut -= thorough ? 1 : 5) {
       const torn = newFolder();
-      cpSync(log.folder, torn, { recursive: true });
-      truncateSync(path.join(torn, '000000.log'), cut);
+      mkdirSync(torn);
+      writeFileSync(path.join(torn, '000000.log'), whole.subarray(0, cut));
       const loaded = OutputLog.load(torn, MIB, silentLogger);
       if (loaded === null) throw new Error('no log');
       expect(loaded.result).toBeNull();

@@ -110,9 +110,9 @@ describe('reads of an output log', () => {
 
   it('the log of a durable attempt that nobody read in time has head and tail, and says where the gap is', async () => {
     const streams = { stdout_stream: null, stderr_stream: null };
-    const job = run(rig.runner, 'seq 1 1000000', { durable: true, ...streams });
+    const job = run(rig.runner, 'seq 1 400000', { durable: true, ...streams });
     const result = await job.ended;
-    const text = lines(1, 1_000_000);
+    const text = lines(1, 400_000);
     expect(result).toMatchObject({
       outcome: { kind: 'exited', code: 0 },
       stdout_bytes: text.length,

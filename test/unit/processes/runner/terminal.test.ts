@@ -136,22 +136,25 @@ describe('a command on a pseudo-terminal', () => {
     },
   );
 
-  it('a command on a pseudo-terminal is refused where the library is missing', async () => {
-    const home = mkdtempSync(path.join(tmpdir(), 'mw-bare-'));
-    const runnerPath = path.join(home, 'runner.mjs');
-    copyFileSync(rig.runnerPath, runnerPath);
-    const options = {
-      runnerPath,
-      socketPath: path.join(home, 'runner.sock'),
-      logPath: path.join(home, 'runner.log'),
-    };
-    const bare = await startRunner({ ...options, log: silentLogger, logBytesMax: 1024 * 1024 });
-    const { outcome } = await run(bare, 'true', { terminal }).result;
-    expect(outcome).toMatchObject({
-      kind: 'spawn_failed',
-      message: expect.stringContaining('node-pty'),
-    });
-    await bare.close();
-    rmSync(home, { recursive: true, force: true });
-  });
+  it.runIf(thorough)(
+    'a command on a pseudo-terminal is refused where the library is missing',
+    async () => {
+      const home = mkdtempSync(path.join(tmpdir(), 'mw-bare-'));
+      const runnerPath = path.join(home, 'runner.mjs');
+      copyFileSync(rig.runnerPath, runnerPath);
+      const options = {
+        runnerPath,
+        socketPath: path.join(home, 'runner.sock'),
+        logPath: path.join(home, 'runner.log'),
+      };
+      const bare = await startRunner({ ...options, log: silentLogger, logBytesMax: 1024 * 1024 });
+      const { outcome } = await run(bare, 'true', { terminal }).result;
+      expect(outcome).toMatchObject({
+        kind: 'spawn_failed',
+        message: expect.stringContaining('node-pty'),
+      });
+      await bare.close();
+      rmSync(home, { recursive: true, force: true });
+    },
+  );
 });

@@ -8,6 +8,7 @@ import {
   sanitiseGitConfig,
   writeGitConfig,
 } from '../../../../src/protocol/sync/git-config.ts';
+import { fewer } from '../../../fixtures/short-run.ts';
 
 const MINIMAL = '[core]\n\tbare = "false"\n\trepositoryformatversion = "0"\n';
 
@@ -125,7 +126,7 @@ test('sanitising any settings a second time changes nothing', () => {
       const once = sanitiseGitConfig(source);
       expect(sanitiseGitConfig(once)).toBe(once);
     }),
-    { numRuns: 2000 },
+    { numRuns: fewer(2000) },
   );
   const value = fc
     .array(fc.constantFrom('"', '\\', '\n', '\t', ' ', '#', ';', 'a', 'é'), { maxLength: 8 })
@@ -139,7 +140,7 @@ test('sanitising any settings a second time changes nothing', () => {
       expect(sanitiseGitConfig(written)).toBe(written);
       expect(parseGitConfig(written)).toContainEqual({ key: 'user.name', value: name });
     }),
-    { numRuns: 1000 },
+    { numRuns: fewer(1000) },
   );
 });
 

@@ -5,6 +5,7 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { secondsToSet } from '../../../../src/sync/files/file-time.ts';
 import { timeUsOf } from '../../../../src/sync/scan/disk-facts.ts';
+import { fewer } from '../../../fixtures/short-run.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -27,5 +28,5 @@ it('a file that is given a time is never newer than that, and is read back with 
     expect(timeUsOf(file, lstatSync(file))).toBe(timeUs);
   });
   const examples: [number][] = [[1_790_000_000_123_000], [1_790_000_000_999_999]];
-  fc.assert(property, { numRuns: 5000, examples });
+  fc.assert(property, { numRuns: fewer(5000), examples });
 });

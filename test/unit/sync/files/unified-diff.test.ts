@@ -7,6 +7,8 @@ import { unifiedDiff, type Version } from '../../../../src/sync/files/unified-di
 import { bytesOfText } from '../../../../src/util/byte-text.ts';
 import { FRAME_BYTES_MAX } from '../../../../src/protocol/framing.ts';
 import { lacks } from '../../../fixtures/needs.ts';
+import { firstOf } from '../../../fixtures/short-run.ts';
+import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const newFolder = temporaryFolders();
@@ -67,7 +69,7 @@ describe('unifiedDiff', () => {
     ['git', 'apply'],
     ['patch', '-p1'],
   ])('is taken by %s %s', (...tool) => {
-    it.skipIf(lacks(tool[0])).each(CHANGES)(
+    it.skipIf(lacks(tool[0])).each(firstOf(CHANGES, 3))(
       'a unified diff can be applied as a patch: %j',
       (name, before, after) => expect(patched(tool, name, before, after)).toEqual(after),
     );
@@ -92,7 +94,7 @@ describe('unifiedDiff', () => {
     ),
   );
 
-  it('unifiedDiff fits into a frame, however large the texts are as JSON', () => {
+  it.runIf(thorough)('unifiedDiff fits into a frame, however large the texts are as JSON', () => {
     const patch = unifiedDiff('a', file('\x01\n'.repeat(200_000)), file('\x02\n'.repeat(200_000)));
     expect(JSON.stringify(patch).length).toBeLessThan(FRAME_BYTES_MAX);
   });

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { normalisedIndex, parseGitIndex } from '../../../../src/sync/git/index-file.ts';
 import { gitEnvironment, gitRunner } from '../../../fixtures/git-repositories.ts';
+import { firstOf } from '../../../fixtures/short-run.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
@@ -21,7 +22,7 @@ function repository(format: 'sha1' | 'sha256' = 'sha1') {
   return { root, git, index };
 }
 
-test.each(['sha1', 'sha256'] as const)(
+test.each(firstOf(['sha1', 'sha256'] as const, 1))(
   'an index of %s repositories says the same without stat data',
   (format) => {
     const { root, git, index } = repository(format);

@@ -4,6 +4,7 @@ import { dirname, join, relative } from 'node:path';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OutputGlobs } from '../../../../src/sync/patterns/output-globs.ts';
+import { fewer } from '../../../fixtures/short-run.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { sized, thorough } from '../../../fixtures/soak.ts';
 import { IgnoreMatcher } from '../../../../src/compat/origins/thread/tree-reader.ts';
@@ -157,7 +158,7 @@ test('the matcher of patterns matches as git does, in trees with ignore files at
       },
     ),
     {
-      numRuns: Number(process.env['RUNS'] ?? sized(60, 20)),
+      numRuns: Number(process.env['RUNS'] ?? fewer(sized(60, 20))),
       examples: [
         [['a', 'ä', 'b/a'], '***/*\n', null],
         // Git compares the `a` on its own, so that the stars stand for any number of folders after
@@ -211,18 +212,21 @@ test.runIf(thorough)(
   30_000,
 );
 
-test('very many rules in many folders are not written down for each of them', () => {
-  const text = Array.from({ length: 20_000 }, (_, index) => `?${index}`).join('\n');
-  const folders = Array.from({ length: 200 }, (_, depth) =>
-    Array.from({ length: depth }, () => 'f').join('/'),
-  );
-  const matcher = matcherOf(
-    folders.map((folder, depth) => [folder, depth === 0 ? text : `?x${depth}`]),
-  );
-  const deepest = folders.at(-1) ?? '';
-  expect(matcher.isIgnored(`${deepest}/ax199`, false)).toBe(true);
-  expect(matcher.isIgnored(`${deepest}/ax200`, false)).toBe(false);
-});
+test.runIf(thorough)(
+  'very many rules in many folders are not written down for each of them',
+  () => {
+    const text = Array.from({ length: 20_000 }, (_, index) => `?${index}`).join('\n');
+    const folders = Array.from({ length: 200 }, (_, depth) =>
+      Array.from({ length: depth }, () => 'f').join('/'),
+    );
+    const matcher = matcherOf(
+      folders.map((folder, depth) => [folder, depth === 0 ? text : `?x${depth}`]),
+    );
+    const deepest = folders.at(-1) ?? '';
+    expect(matcher.isIgnored(`${deepest}/ax199`, false)).toBe(true);
+    expect(matcher.isIgnored(`${deepest}/ax200`, false)).toBe(false);
+  },
+);
 
 test('globs of outputs match the paths that they name', () => {
   const globs = new OutputGlobs([

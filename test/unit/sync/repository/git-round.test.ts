@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { GitRound } from '../../../../src/sync/repository/git-round.ts';
 import { namesOfGitChange } from '../../../../src/sync/repository/git-shelf.ts';
+import { firstOf } from '../../../fixtures/short-run.ts';
 import { START, TwoFolders } from './two-folders.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { describeGitChange } from '../../../../src/sync/repository/describe-change.ts';
@@ -71,7 +72,7 @@ describe('a repository that goes there', () => {
     },
   );
 
-  it.each(['here', 'there'] as const)(
+  it.runIf(thorough).each(['here', 'there'] as const)(
     'a repository that goes there follows a shallow history that is deepened %s',
     async (side) => {
       const two = await TwoFolders.after(`${UPSTREAM}; git clone -q --depth 1 file://$PWD/../up .`);
@@ -124,10 +125,18 @@ describe('a repository that goes there', () => {
     await two.expectAlike([/only harmless settings.*core\.pager$/]);
   });
 
-  it.each([
-    ['echo true > .git/hooks/pre-commit; touch .git/hooks/x.sample', /\.git\/hooks\/pre-commit$/],
-    ['rmdir .git/hooks; ln -s ../../home .git/hooks', /\.git\/hooks$/],
-  ])(
+  it.each(
+    firstOf(
+      [
+        [
+          'echo true > .git/hooks/pre-commit; touch .git/hooks/x.sample',
+          /\.git\/hooks\/pre-commit$/,
+        ],
+        ['rmdir .git/hooks; ln -s ../../home .git/hooks', /\.git\/hooks$/],
+      ],
+      1,
+    ),
+  )(
     'a repository that goes there names a hook that a job installs, and leaves it there: %s',
     async (line, name) => {
       const two = await TwoFolders.after();
@@ -171,28 +180,34 @@ describe('a repository that goes there', () => {
     two.here('git diff-index --quiet HEAD');
   });
 
-  it('a round overwrites a tree whose .git was copied, and brings nothing home', async () => {
-    const two = new TwoFolders();
-    two.here(`${START}; ${CLASH}; cp -a . ../there`);
-    two.there('git tag old; git rebase side || true');
-    two.here('git commit -q --allow-empty -m newer');
-    await two.round({ mode: 'overwrite', files: 'here' });
-    expect([two.shelf, two.here('git tag')]).toEqual([[], '']);
-    await two.expectAlike();
-  });
+  it.runIf(thorough)(
+    'a round overwrites a tree whose .git was copied, and brings nothing home',
+    async () => {
+      const two = new TwoFolders();
+      two.here(`${START}; ${CLASH}; cp -a . ../there`);
+      two.there('git tag old; git rebase side || true');
+      two.here('git commit -q --allow-empty -m newer');
+      await two.round({ mode: 'overwrite', files: 'here' });
+      expect([two.shelf, two.here('git tag')]).toEqual([[], '']);
+      await two.expectAlike();
+    },
+  );
 
-  it('a round overwrites a tree that has a commit of its own without sending the history again', async () => {
-    const two = await TwoFolders.after(
-      `${START}; head -c 3000000 /dev/urandom > big; git add .; git commit -qm big`,
-    );
-    two.there('git commit -q --allow-empty -m there');
-    two.here('git commit -q --allow-empty -m here');
-    await two.round({ mode: 'overwrite' });
-    expect(two.calls).not.toContain('put');
-    two.there('echo damaged > .git/index');
-    await two.round({ mode: 'overwrite' });
-    await two.expectAlike();
-  });
+  it.runIf(thorough)(
+    'a round overwrites a tree that has a commit of its own without sending the history again',
+    async () => {
+      const two = await TwoFolders.after(
+        `${START}; head -c 3000000 /dev/urandom > big; git add .; git commit -qm big`,
+      );
+      two.there('git commit -q --allow-empty -m there');
+      two.here('git commit -q --allow-empty -m here');
+      await two.round({ mode: 'overwrite' });
+      expect(two.calls).not.toContain('put');
+      two.there('echo damaged > .git/index');
+      await two.round({ mode: 'overwrite' });
+      await two.expectAlike();
+    },
+  );
 
   it.runIf(thorough)('a round goes on after both sides were started anew', async () => {
     const two = await TwoFolders.after();
@@ -230,22 +245,25 @@ describe('work on both sides', () => {
     },
   );
 
-  it('a round moves a tag made there along with its commit, and names a signed one that stays', async () => {
-    const two = await TwoFolders.after();
-    two.here('git commit -q --allow-empty -m here');
-    await two.job(`git tag before; echo 2 > b; git commit -qam there; git tag plain; git tag -a -m words told
+  it.runIf(thorough)(
+    'a round moves a tag made there along with its commit, and names a signed one that stays',
+    async () => {
+      const two = await TwoFolders.after();
+      two.here('git commit -q --allow-empty -m here');
+      await two.job(`git tag before; echo 2 > b; git commit -qam there; git tag plain; git tag -a -m words told
       git tag signed $( (git cat-file tag told | sed s/told/signed/; echo '-----BEGIN PGP SIGNATURE-----') | git mktag)`);
-    expect([two.log('before'), two.log('signed')]).toEqual([['start'], ['there', 'start']]);
-    expect(two.here('git tag --points-at HEAD; git describe; git tag -n -l told')).toMatch(
-      /^plain\ntold\ntold\ntold +words\n$/,
-    );
-    await two.expectAlike([
-      /^commit \w{7} is now/,
-      /tag plain is now on/,
-      /tag signed stays on \w{7}/,
-      /tag told is now on/,
-    ]);
-  });
+      expect([two.log('before'), two.log('signed')]).toEqual([['start'], ['there', 'start']]);
+      expect(two.here('git tag --points-at HEAD; git describe; git tag -n -l told')).toMatch(
+        /^plain\ntold\ntold\ntold +words\n$/,
+      );
+      await two.expectAlike([
+        /^commit \w{7} is now/,
+        /tag plain is now on/,
+        /tag signed stays on \w{7}/,
+        /tag told is now on/,
+      ]);
+    },
+  );
 
   it.runIf(thorough).each([
     ['dropped', 'git reset -q --hard HEAD~', ['there', 'start']],
@@ -262,17 +280,22 @@ describe('work on both sides', () => {
     await two.expectAlike([/is now/]);
   });
 
-  it.each([
-    ['conflict', 'echo x > b; git commit -qam there'],
-    [
-      'are signed',
-      `git commit -q --allow-empty -m there; git update-ref HEAD $(git cat-file commit HEAD | sed '/^committer/a gpgsig made-up' | git hash-object -w -t commit --stdin)`,
-    ],
-    [
-      'put a folder in the place of a file',
-      'echo 1 > t; mkdir new; echo 1 > new/x; git add .; git commit -qm there',
-    ],
-  ])('a round keeps commits that %s in a branch with the name of the node', async (_, line) => {
+  it.each(
+    firstOf(
+      [
+        ['conflict', 'echo x > b; git commit -qam there'],
+        [
+          'are signed',
+          `git commit -q --allow-empty -m there; git update-ref HEAD $(git cat-file commit HEAD | sed '/^committer/a gpgsig made-up' | git hash-object -w -t commit --stdin)`,
+        ],
+        [
+          'put a folder in the place of a file',
+          'echo 1 > t; mkdir new; echo 1 > new/x; git add .; git commit -qm there',
+        ],
+      ],
+      1,
+    ),
+  )('a round keeps commits that %s in a branch with the name of the node', async (_, line) => {
     const two = await TwoFolders.after(`${START}; git branch main.n1`);
     two.here('echo y > b; echo 1 > new; git add .; git commit -qm here');
     two.there(line);
@@ -315,7 +338,7 @@ describe('work on both sides', () => {
     expect(two.there('git rev-list --count HEAD; ls .git | grep -c MERGE_ || true')).toBe('4\n0\n');
   });
 
-  it('a round does not move a branch under another work tree', async () => {
+  it.runIf(thorough)('a round does not move a branch under another work tree', async () => {
     const two = await TwoFolders.after(`${START}; git worktree add -q -b side ../wt`);
     two.there('git checkout -q side; git commit -q --allow-empty -m there');
     await two.round();
@@ -346,17 +369,20 @@ describe('work on both sides', () => {
     expect(await two.round()).toEqual({ isSettled: false, hasMovedHere: false });
   });
 
-  it('a round sends the state of a rebase here, and removes dead locks there', async () => {
-    const two = await TwoFolders.after(`${START}; ${CLASH}`);
-    two.here('git rebase side || true');
-    two.there('touch .git/index.lock .git/HEAD.lock .git/refs/heads/main.lock');
-    expect(
-      [two.sides.here, two.sides.there].map((side) => side.fingerprints([''])['']?.busy),
-    ).toEqual(['rebase', 'locked']);
-    two.sides.there.removeDeadLocks(['']);
-    await two.round({ files: 'here' });
-    expect(two.there('git status -s; find .git -name "*.lock"')).toBe('UU b\n');
-  });
+  it.runIf(thorough)(
+    'a round sends the state of a rebase here, and removes dead locks there',
+    async () => {
+      const two = await TwoFolders.after(`${START}; ${CLASH}`);
+      two.here('git rebase side || true');
+      two.there('touch .git/index.lock .git/HEAD.lock .git/refs/heads/main.lock');
+      expect(
+        [two.sides.here, two.sides.there].map((side) => side.fingerprints([''])['']?.busy),
+      ).toEqual(['rebase', 'locked']);
+      two.sides.there.removeDeadLocks(['']);
+      await two.round({ files: 'here' });
+      expect(two.there('git status -s; find .git -name "*.lock"')).toBe('UU b\n');
+    },
+  );
 
   it.runIf(thorough)(
     'a round takes commits to their branch if the user went to another one, and shelves what was staged',
@@ -406,7 +432,7 @@ describe('work on both sides', () => {
     },
   );
 
-  it('a round takes the newer commits without an agreed state', async () => {
+  it.runIf(thorough)('a round takes the newer commits without an agreed state', async () => {
     const two = await TwoFolders.after();
     two.here('rm ../agreed');
     await two.job('git rm -q b; git commit -qm there');
@@ -448,39 +474,50 @@ describe('repositories that come and go', () => {
     },
   );
 
-  it('a round says once that a work tree made there is none here, and brings its branch', async () => {
-    const two = await TwoFolders.after();
-    two.repositories = ['', 'wt'];
-    await two.job('git worktree add -q wt; git -C wt commit -q --allow-empty -m there');
-    expect((await two.round()).isSettled).toBe(true);
-    expect([two.log('wt')[0], two.told]).toEqual([
-      'there',
-      [expect.stringContaining('git worktree add')],
-    ]);
-  });
+  it.runIf(thorough)(
+    'a round says once that a work tree made there is none here, and brings its branch',
+    async () => {
+      const two = await TwoFolders.after();
+      two.repositories = ['', 'wt'];
+      await two.job('git worktree add -q wt; git -C wt commit -q --allow-empty -m there');
+      expect((await two.round()).isSettled).toBe(true);
+      expect([two.log('wt')[0], two.told]).toEqual([
+        'there',
+        [expect.stringContaining('git worktree add')],
+      ]);
+    },
+  );
 
-  it.each([
-    ['deleted', 'rm -rf .git', [/was deleted on n1/]],
-    [
-      'replaced',
-      'rm -rf .git; git init -q -b main; git add .; git commit -qm anew; git tag new',
-      [/took the place/],
-    ],
-  ])('a round keeps the commits of a repository that was %s there', async (_, line, notices) => {
+  it.each(
+    firstOf(
+      [
+        ['deleted', 'rm -rf .git', [/was deleted on n1/]],
+        [
+          'replaced',
+          'rm -rf .git; git init -q -b main; git add .; git commit -qm anew; git tag new',
+          [/took the place/],
+        ],
+      ],
+      1,
+    ),
+  )('a round keeps the commits of a repository that was %s there', async (_, line, notices) => {
     const two = await TwoFolders.after(`${START}; git branch side`);
     await two.job(line);
     expect([two.log(), two.log('side')]).toEqual([['start'], ['start']]);
     await two.expectAlike([...notices, ...(line.includes('anew') ? [/main\.n1/] : [])]);
   });
 
-  it('a round deletes a repository there that was deleted here, unless it has changed there', async () => {
-    const two = await TwoFolders.after();
-    two.here('rm -rf .git');
-    await two.job('git tag v1');
-    expect(two.here('git tag; rm -rf .git')).toBe('v1\n');
-    await two.round();
-    expect(two.there('ls -A')).toBe('a\nb\n');
-  });
+  it.runIf(thorough)(
+    'a round deletes a repository there that was deleted here, unless it has changed there',
+    async () => {
+      const two = await TwoFolders.after();
+      two.here('rm -rf .git');
+      await two.job('git tag v1');
+      expect(two.here('git tag; rm -rf .git')).toBe('v1\n');
+      await two.round();
+      expect(two.there('ls -A')).toBe('a\nb\n');
+    },
+  );
 
   it.each(['here', 'there'] as const)(
     'a round rests with one notice if git is missing %s',

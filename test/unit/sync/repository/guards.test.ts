@@ -115,24 +115,27 @@ describe('what a node answers', () => {
     },
   );
 
-  it('what a node answers brings no more bytes than are allowed', async () => {
+  it.runIf(thorough)('what a node answers brings no more bytes than are allowed', async () => {
     const two = await TwoFolders.after();
     two.there('head -c 9000 /dev/urandom > big; git add big');
     expect((await two.round({ bytesMax: 5000 })).isSettled).toBe(false);
     expect(two.told).toEqual([expect.stringContaining('at most 5000')]);
   });
 
-  it('what a node answers makes no repository through a link or outside the project', async () => {
-    const two = await TwoFolders.after(`${START}; mkdir ../outside; ln -s ../outside sub`);
-    two.repositories = ['', 'sub'];
-    two.there('rm sub; git init -q sub; git -C sub commit -q --allow-empty -m x');
-    await two.round();
-    expect(two.sh('outside', 'ls -A')).toBe('');
-    for (const folder of ['..', '/x', 'a/.git/b'])
-      expect(gitFingerprintsSchema.safeParse({ [folder]: { mark: '', busy: null } }).success).toBe(
-        false,
-      );
-  });
+  it.runIf(thorough)(
+    'what a node answers makes no repository through a link or outside the project',
+    async () => {
+      const two = await TwoFolders.after(`${START}; mkdir ../outside; ln -s ../outside sub`);
+      two.repositories = ['', 'sub'];
+      two.there('rm sub; git init -q sub; git -C sub commit -q --allow-empty -m x');
+      await two.round();
+      expect(two.sh('outside', 'ls -A')).toBe('');
+      for (const folder of ['..', '/x', 'a/.git/b'])
+        expect(
+          gitFingerprintsSchema.safeParse({ [folder]: { mark: '', busy: null } }).success,
+        ).toBe(false);
+    },
+  );
 });
 
 describe('programs', () => {
@@ -169,20 +172,23 @@ describe('programs', () => {
     },
   );
 
-  it('programs that a repository names are named if they lie in the project, also if they are missing yet', async () => {
-    const two =
-      await TwoFolders.after(`${START}; mkdir real; ln -s real linked; ln -s ../../scripts/check .git/hooks/pre-commit
+  it.runIf(thorough)(
+    'programs that a repository names are named if they lie in the project, also if they are missing yet',
+    async () => {
+      const two =
+        await TwoFolders.after(`${START}; mkdir real; ln -s real linked; ln -s ../../scripts/check .git/hooks/pre-commit
       git config core.hooksPath linked/hooks; git config include.path ../team.cfg; git config includeIf.onbranch:x.path ../x.cfg`);
-    expect(await two.sides.here.pathsThatRun([''])).toEqual([
-      'team.cfg',
-      'x.cfg',
-      'scripts/check',
-      'linked/hooks',
-      'real/hooks',
-    ]);
-    two.here(`git config -f team.cfg core.fsmonitor 'tools/watch --fast'`);
-    expect(await two.sides.here.pathsThatRun([''])).toContain('tools/watch');
-  });
+      expect(await two.sides.here.pathsThatRun([''])).toEqual([
+        'team.cfg',
+        'x.cfg',
+        'scripts/check',
+        'linked/hooks',
+        'real/hooks',
+      ]);
+      two.here(`git config -f team.cfg core.fsmonitor 'tools/watch --fast'`);
+      expect(await two.sides.here.pathsThatRun([''])).toContain('tools/watch');
+    },
+  );
 });
 
 describe("a job's tree", () => {

@@ -9,6 +9,7 @@ import {
   pathSum,
   withChanges,
 } from '../../../../src/sync/rules/related-maps.ts';
+import { fewer } from '../../../fixtures/short-run.ts';
 
 const manyPaths = (count: number, value: number | null) =>
   Array.from({ length: count }, (_, index) => [`${index}`, value] as const);
@@ -38,13 +39,16 @@ it('a search finds what a test of every path finds, in old and new maps of any h
       }
       const map = mapAt(one.searched);
       const paths = [...new Set([...map.keys(), ...changing.keys()])].toSorted();
-      expect(findOnes(map).toSorted()).toEqual(paths.filter((path) => map.get(path) === 1));
-      expect(findDifferences(changing, map).toSorted()).toEqual(
-        paths.filter((path) => map.get(path) !== changing.get(path)),
+      // Vitest takes far longer to compare long lists than long texts.
+      expect(findOnes(map).toSorted().join()).toBe(
+        paths.filter((path) => map.get(path) === 1).join(),
+      );
+      expect(findDifferences(changing, map).toSorted().join()).toBe(
+        paths.filter((path) => map.get(path) !== changing.get(path)).join(),
       );
     }
   });
-  fc.assert(property, { numRuns: 30 });
+  fc.assert(property, { numRuns: fewer(30) });
 });
 
 it('`pathSum` gives the sum of all values, in old and new maps of any history', () => {
@@ -59,7 +63,7 @@ it('`pathSum` gives the sum of all values, in old and new maps of any history', 
       expect(sumOf(map)).toBe([...map.values()].reduce((sum, number) => sum + number, 0));
     }
   });
-  fc.assert(property, { numRuns: 30 });
+  fc.assert(property, { numRuns: fewer(30) });
 });
 
 it('a second search tests only the paths that have changed', () => {

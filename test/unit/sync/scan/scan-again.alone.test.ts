@@ -220,18 +220,21 @@ test.runIf(thorough)(
   },
 );
 
-test('a watched look misses nothing after more changes than the system can report', async () => {
-  const made = new Bench(temporary(), { 'noise/a': '', 'noise/b': '' });
-  const other = new Bench(temporary(), { 'in/a': '' });
-  vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
-  await tick();
-  for (const one of [made, other]) await one.scan({}, 'watched');
-  for (let count = 0; count < 20_000; count++)
-    utimesSync(made.at(count % 2 === 0 ? 'noise/a' : 'noise/b'), count, count);
-  writeFileSync(other.at('in/b'), '');
-  expect(sourcesOf(await other.scan({}, 'watched'))).toEqual(['in/a', 'in/b']);
-  for (const { scanner } of [made, other]) scanner.stopWatching();
-});
+test.runIf(thorough)(
+  'a watched look misses nothing after more changes than the system can report',
+  async () => {
+    const made = new Bench(temporary(), { 'noise/a': '', 'noise/b': '' });
+    const other = new Bench(temporary(), { 'in/a': '' });
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
+    await tick();
+    for (const one of [made, other]) await one.scan({}, 'watched');
+    for (let count = 0; count < 20_000; count++)
+      utimesSync(made.at(count % 2 === 0 ? 'noise/a' : 'noise/b'), count, count);
+    writeFileSync(other.at('in/b'), '');
+    expect(sourcesOf(await other.scan({}, 'watched'))).toEqual(['in/a', 'in/b']);
+    for (const { scanner } of [made, other]) scanner.stopWatching();
+  },
+);
 
 test.runIf(!system.watchesRecursively)(
   'dependencies are asked about where the system reports a change, and all now and then',

@@ -158,33 +158,36 @@ test('a tracked file behind a link is gone, and one that became a folder is that
   expect(sourcesOf(await made.scan())).toEqual(['.gitignore', 'a.c/inner', 'moved/b.c', 'src']);
 });
 
-test('submodules and other repositories within have their own rules, also in a tree without their .git', async () => {
-  const made = committed();
-  writeTree(made.home, { 'lib/lib.o': '' });
-  for (const args of [
-    ['init', '-q'],
-    ['add', '.'],
-    ['commit', '-qm', 'lib'],
-  ])
-    made.git('-C', '../lib', ...args);
-  for (const path of ['out/lib', 'absent'])
-    made.git('submodule', 'add', '-q', '-f', join(made.home, 'lib'), path);
-  made.git('submodule', 'deinit', '-q', '-f', 'absent');
-  made.write({ 'own/x.o': '', 'own/y.tmp': '', 'out/lib/new.o': '', 'out/clone/z': '' });
-  for (const path of ['own', 'out/clone']) made.git('init', '-q', path);
-  made.write({ 'own/.git/info/exclude': '*.tmp\n' });
-  const scan = await made.scan();
-  expect(scan.repositories).toEqual(['', 'out/lib', 'own']);
-  expect(sourcesOf(scan)).toEqual(
-    [...SOURCES, '.gitmodules', 'out/lib/lib.o', 'out/lib/new.o', 'own/x.o'].toSorted(),
-  );
-  expect(topsOf(scan)).toEqual({ 'own/y.tmp': 'own/y.tmp', 'out/clone/z': 'out' });
-  expect(scan.entries.get('absent')).toEqual({ kind: 'folder', mode: expect.any(Number) });
-  for (const path of ['.git', 'own/.git', 'out/lib/.git'])
-    rmSync(made.at(path), { recursive: true });
-  const there = await made.asThere(scan);
-  expect([there.entries, there.repositories]).toEqual([scan.entries, []]);
-});
+test.runIf(thorough)(
+  'submodules and other repositories within have their own rules, also in a tree without their .git',
+  async () => {
+    const made = committed();
+    writeTree(made.home, { 'lib/lib.o': '' });
+    for (const args of [
+      ['init', '-q'],
+      ['add', '.'],
+      ['commit', '-qm', 'lib'],
+    ])
+      made.git('-C', '../lib', ...args);
+    for (const path of ['out/lib', 'absent'])
+      made.git('submodule', 'add', '-q', '-f', join(made.home, 'lib'), path);
+    made.git('submodule', 'deinit', '-q', '-f', 'absent');
+    made.write({ 'own/x.o': '', 'own/y.tmp': '', 'out/lib/new.o': '', 'out/clone/z': '' });
+    for (const path of ['own', 'out/clone']) made.git('init', '-q', path);
+    made.write({ 'own/.git/info/exclude': '*.tmp\n' });
+    const scan = await made.scan();
+    expect(scan.repositories).toEqual(['', 'out/lib', 'own']);
+    expect(sourcesOf(scan)).toEqual(
+      [...SOURCES, '.gitmodules', 'out/lib/lib.o', 'out/lib/new.o', 'own/x.o'].toSorted(),
+    );
+    expect(topsOf(scan)).toEqual({ 'own/y.tmp': 'own/y.tmp', 'out/clone/z': 'out' });
+    expect(scan.entries.get('absent')).toEqual({ kind: 'folder', mode: expect.any(Number) });
+    for (const path of ['.git', 'own/.git', 'out/lib/.git'])
+      rmSync(made.at(path), { recursive: true });
+    const there = await made.asThere(scan);
+    expect([there.entries, there.repositories]).toEqual([scan.entries, []]);
+  },
+);
 
 test('a scan reads indexes of every form, and that of a linked work tree', async () => {
   const made = committed({ 'kept.o': '' });

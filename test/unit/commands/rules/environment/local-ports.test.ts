@@ -8,6 +8,7 @@ import {
   filterEnv,
   variablesThere,
 } from '../../../../../src/commands/rules/environment/sent-variables.ts';
+import { thorough } from '../../../../fixtures/soak.ts';
 
 test.each<[Record<string, string>, number[]]>([
   [{ DATABASE_URL: 'postgres://me:pw@localhost:5433/x' }, [5433]],
@@ -95,7 +96,7 @@ test('a proxy on this machine is not sent, another one is', () => {
   expect(passed.everywhere).toEqual({ https_proxy: 'http://proxy.example.org:3128' });
 });
 
-test('very long values are searched for ports to their end', () => {
+test.runIf(thorough)('very long values are searched for ports to their end', () => {
   const patterns = [
     'x',
     '/',

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../../src/util/random.ts';
 import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
 import { MEMORY_WAIT_MS_MAX } from '../../../../../src/jobs/rules/scheduling/slot-search.ts';
+import { thorough } from '../../../../fixtures/soak.ts';
 import { candidate, LOAD, request, RULES, self } from './nodes.ts';
 import { jobId, one, OriginWorld, slotless } from './origin-world.ts';
 
@@ -67,7 +68,7 @@ describe('in the queue', () => {
     );
   });
 
-  test('a job does not wait for memory for ever', () => {
+  test.runIf(thorough)('a job does not wait for memory for ever', () => {
     const { world } = waiting();
     world.waitFor(world.nowMs + MEMORY_WAIT_MS_MAX - 2000);
     expect(world.asked()).toEqual([]);

@@ -3,6 +3,7 @@ import type { NodeId } from '../../../../../src/util/ids.ts';
 import type { VerifiedStatement } from '../../../../../src/mesh/rules/trust/authority.ts';
 import { TrustMachine } from '../../../../../src/mesh/rules/trust/trust-machine.ts';
 import type { Grant, UnsignedGrant } from '../../../../../src/protocol/trust.ts';
+import { thorough } from '../../../../fixtures/soak.ts';
 import { makeGenesis, makeGrant, makeRevoke, nodeAt } from './statements.ts';
 
 const DAY_MS = 86_400_000;
@@ -71,22 +72,25 @@ it('a node that missed a revocation trusts the revoked one no longer than its gr
   expect(at(91)).toMatchObject([{ kind: 'changed', removed: [A] }]);
 });
 
-it('twenty years of renewals leave a few statements, and a late copy of an old one is not even verified', () => {
-  const first = forTerm(A);
-  const machine = machineOf(G, first);
-  let most = 0;
-  for (let day = 0; day < 20 * 365; day += 1) {
-    const wallMs = day * DAY_MS;
-    machine.step({ kind: 'tick' }, { nowMs: 0, wallMs });
-    for (const grant of machine.renewalsDue([A], wallMs)) {
-      machine.step({ kind: 'add', entry: signed(grant) }, { nowMs: 0, wallMs });
+it.runIf(thorough)(
+  'twenty years of renewals leave a few statements, and a late copy of an old one is not even verified',
+  () => {
+    const first = forTerm(A);
+    const machine = machineOf(G, first);
+    let most = 0;
+    for (let day = 0; day < 20 * 365; day += 1) {
+      const wallMs = day * DAY_MS;
+      machine.step({ kind: 'tick' }, { nowMs: 0, wallMs });
+      for (const grant of machine.renewalsDue([A], wallMs)) {
+        machine.step({ kind: 'add', entry: signed(grant) }, { nowMs: 0, wallMs });
+      }
+      expect(machine.trust.members.has(A)).toBe(true);
+      most = Math.max(most, machine.statementCount);
     }
-    expect(machine.trust.members.has(A)).toBe(true);
-    most = Math.max(most, machine.statementCount);
-  }
-  expect(most).toBeLessThan(6);
-  const clock = { nowMs: 0, wallMs: 20 * 365 * DAY_MS };
-  machine.step({ kind: 'link_up', peer: B }, clock);
-  const message = { t: 'trust.statements' as const, mesh, statements: [first.statement] };
-  expect(machine.step({ kind: 'message', peer: B, message }, clock)).toEqual([]);
-});
+    expect(most).toBeLessThan(6);
+    const clock = { nowMs: 0, wallMs: 20 * 365 * DAY_MS };
+    machine.step({ kind: 'link_up', peer: B }, clock);
+    const message = { t: 'trust.statements' as const, mesh, statements: [first.statement] };
+    expect(machine.step({ kind: 'message', peer: B, message }, clock)).toEqual([]);
+  },
+);

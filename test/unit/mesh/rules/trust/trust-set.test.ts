@@ -13,6 +13,7 @@ import {
   keptGrants,
   type TrustSet,
 } from '../../../../../src/mesh/rules/trust/trust-set.ts';
+import { fewer } from '../../../../fixtures/short-run.ts';
 import { makeGenesis, makeGrant, makeRevoke, nodeAt, type GrantOptions } from './statements.ts';
 import { thorough } from '../../../../fixtures/soak.ts';
 
@@ -247,7 +248,7 @@ describe('for any set of statements', () => {
             .toSorted();
         expect(hashes(shuffled)).toEqual(hashes(list));
       }),
-      { numRuns: 500 },
+      { numRuns: fewer(500) },
     );
   });
 
@@ -259,7 +260,7 @@ describe('for any set of statements', () => {
         const added = [grant(by, about, admin ? ADMIN : {}), revoke(by, about)];
         expect(summary(evaluated([...list, ...added]))).toEqual(summary(evaluated(list)));
       }),
-      { numRuns: 500 },
+      { numRuns: fewer(500) },
     );
   });
 
@@ -272,7 +273,7 @@ describe('for any set of statements', () => {
         for (const id of trust.revoked)
           expect(after.members.has(id) && !after.revoked.has(id)).toBe(false);
       }),
-      { numRuns: 500 },
+      { numRuns: fewer(500) },
     );
   });
 
@@ -287,7 +288,7 @@ describe('for any set of statements', () => {
           if (statement.kind === 'grant') known.add(statement.node);
         }
       }),
-      { numRuns: 500 },
+      { numRuns: fewer(500) },
     );
   });
 
@@ -304,7 +305,7 @@ describe('for any set of statements', () => {
           expect(evaluated(alone).members.has(member)).toBe(true);
         }
       }),
-      { numRuns: 300 },
+      { numRuns: fewer(300) },
     );
   });
 });

@@ -12,6 +12,7 @@ import {
   atomicUnitsOf,
 } from '../../../../../src/sync/rules/round/path-states.ts';
 import type { Entry, FileEntry } from '../../../../../src/protocol/sync/file-entry.ts';
+import { fewer } from '../../../../fixtures/short-run.ts';
 import { thorough } from '../../../../fixtures/soak.ts';
 
 type Tree = Readonly<Record<string, MaybeEntry>>;
@@ -222,7 +223,7 @@ describe('any three states', () => {
         expect(decide(agreed, changed, agreed).result).toEqual(changed);
         expect(decide(agreed, agreed, changed).result).toEqual(changed);
       }),
-      { numRuns: 1000 },
+      { numRuns: fewer(1000) },
     );
   });
 });

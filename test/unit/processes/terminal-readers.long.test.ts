@@ -3,12 +3,11 @@ import { spawn } from '@lydell/node-pty';
 import { expect, it, onTestFinished } from 'vitest';
 import { isTerminalRead } from '../../../src/processes/terminal-keys.ts';
 import { lacks } from '../../fixtures/needs.ts';
-import { thorough } from '../../fixtures/soak.ts';
 
 const POLL = { timeout: 30_000 };
 const PYTHON = 'import os, select, time; other = os.pipe()[0]; print("ready", flush=True)';
 
-it.skipIf(!thorough || lacks('Linux', 'python3')).each([
+it.skipIf(lacks('Linux', 'python3')).each([
   ['os.read(0, 1)', true],
   ['open("/dev/tty").read()', true],
   ['select.select([other, 0], [], [])', true],

@@ -14,7 +14,7 @@ import { CUT_ROUNDS, type CutRound } from '../../fixtures/cut-rounds.ts';
 import type { Failure, Point } from '../../fixtures/failing-nodes.ts';
 import { contentsOf } from '../../fixtures/folder-state.ts';
 import { sh } from '../../fixtures/round-trips.ts';
-import { sized, someOf, thorough } from '../../fixtures/soak.ts';
+import { sized, someOf } from '../../fixtures/soak.ts';
 import type { Editor } from '../../fixtures/written-lines.ts';
 
 const FAILURES: readonly Failure[] = [
@@ -150,36 +150,33 @@ function tryCut(
   });
 }
 
-describe.runIf(thorough)(
-  'no line is lost, doubled or stale, at whichever call a round fails',
-  () => {
-    it.each(Object.entries(CUT_ROUNDS))(
-      'no line is lost, doubled or stale, at whichever call this round fails: %s',
-      async (_, round) => {
-        const whole = await rehearse(round);
-        const points = FAILURES.flatMap((failure) =>
-          (whole.points.get(failure) ?? []).map((__, at) => ({ failure, at })),
-        );
-        expect(points.length).toBeGreaterThan(10);
-        const turns = Array.from({ length: 2 * Object.keys(SEQUELS).length }, (__, turn) => turn);
-        const named = points.filter(({ failure, at }) =>
-          IS_ONE ? `${failure} ${at}` === ONLY : failure.startsWith(ONLY),
-        );
-        const tried = someOf(named, ONLY === '' ? POINTS_USUALLY : Infinity);
-        const trials = tried
-          .flatMap((point) => (IS_ONE ? turns : someOf(turns, 1)).map((turn) => ({ point, turn })))
-          .values();
-        const broken: { title: string; story: string }[] = [];
-        const work = async (): Promise<void> => {
-          for (const { point, turn } of trials)
-            broken.push(...(await tryCut(round, whole, point, turn)));
-        };
-        await Promise.all(Array.from({ length: round.asked === undefined ? AT_ONCE : 1 }, work));
-        const stories = broken.slice(0, FAULTS_SHOWN_MAX).map(({ story }) => story);
-        const report = [`${points.length} points`, ...broken.map(({ title }) => title), ...stories];
-        expect(broken.length, report.join('\n')).toBe(0);
-      },
-      TEST_MS_MAX,
-    );
-  },
-);
+describe('no line is lost, doubled or stale, at whichever call a round fails', () => {
+  it.each(Object.entries(CUT_ROUNDS))(
+    'no line is lost, doubled or stale, at whichever call this round fails: %s',
+    async (_, round) => {
+      const whole = await rehearse(round);
+      const points = FAILURES.flatMap((failure) =>
+        (whole.points.get(failure) ?? []).map((__, at) => ({ failure, at })),
+      );
+      expect(points.length).toBeGreaterThan(10);
+      const turns = Array.from({ length: 2 * Object.keys(SEQUELS).length }, (__, turn) => turn);
+      const named = points.filter(({ failure, at }) =>
+        IS_ONE ? `${failure} ${at}` === ONLY : failure.startsWith(ONLY),
+      );
+      const tried = someOf(named, ONLY === '' ? POINTS_USUALLY : Infinity);
+      const trials = tried
+        .flatMap((point) => (IS_ONE ? turns : someOf(turns, 1)).map((turn) => ({ point, turn })))
+        .values();
+      const broken: { title: string; story: string }[] = [];
+      const work = async (): Promise<void> => {
+        for (const { point, turn } of trials)
+          broken.push(...(await tryCut(round, whole, point, turn)));
+      };
+      await Promise.all(Array.from({ length: round.asked === undefined ? AT_ONCE : 1 }, work));
+      const stories = broken.slice(0, FAULTS_SHOWN_MAX).map(({ story }) => story);
+      const report = [`${points.length} points`, ...broken.map(({ title }) => title), ...stories];
+      expect(broken.length, report.join('\n')).toBe(0);
+    },
+    TEST_MS_MAX,
+  );
+});

@@ -2,7 +2,6 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { RoundTrips } from '../../fixtures/round-trips.ts';
-import { thorough } from '../../fixtures/soak.ts';
 import { readTree, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const SET_MS = vi.hoisted(() => 1_600_000_000_500);
@@ -29,24 +28,21 @@ vi.mock('node:fs', async (importOriginal) => {
 
 const temporaryFolder = temporaryFolders();
 
-it.runIf(thorough)(
-  'a round sees what is rewritten within a second, with the same size, here and there',
-  async () => {
-    const root = temporaryFolder();
-    const mesh = new RoundTrips(temporaryFolder());
-    writeTree(root, { '.meshwork.toml': '', here: '', there: '0', kept: 'k' });
-    for (let round = 1; round < 9; round++) {
-      fs.writeFileSync(join(root, 'here'), String(round));
-      fs.utimesSync(join(root, 'here'), SET_MS / 1000, SET_MS / 1000);
-      const trip = await mesh.run(root, `cat here; echo ${round}; printf ${round} > there`);
-      expect(trip.stdout).toBe(`${round}${round}\n`);
-      expect(trip.applied.changes).toMatchObject({ returned: ['there'], conflicts: [] });
-      expect(readTree(root)).toEqual({
-        '.meshwork.toml': '',
-        here: `${round}`,
-        there: `${round}`,
-        kept: 'k',
-      });
-    }
-  },
-);
+it('a round sees what is rewritten within a second, with the same size, here and there', async () => {
+  const root = temporaryFolder();
+  const mesh = new RoundTrips(temporaryFolder());
+  writeTree(root, { '.meshwork.toml': '', here: '', there: '0', kept: 'k' });
+  for (let round = 1; round < 9; round++) {
+    fs.writeFileSync(join(root, 'here'), String(round));
+    fs.utimesSync(join(root, 'here'), SET_MS / 1000, SET_MS / 1000);
+    const trip = await mesh.run(root, `cat here; echo ${round}; printf ${round} > there`);
+    expect(trip.stdout).toBe(`${round}${round}\n`);
+    expect(trip.applied.changes).toMatchObject({ returned: ['there'], conflicts: [] });
+    expect(readTree(root)).toEqual({
+      '.meshwork.toml': '',
+      here: `${round}`,
+      there: `${round}`,
+      kept: 'k',
+    });
+  }
+});

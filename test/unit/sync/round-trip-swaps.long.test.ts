@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
-import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /**
@@ -32,37 +31,31 @@ function newProject(): string {
   return root;
 }
 
-it.runIf(thorough)(
-  'what came back while its command ran is here as the command left it',
-  async () => {
-    const root = newProject();
-    const mesh = new RoundTrips(temporaryFolder());
-    const short = await mesh.begin(root, { ignored });
-    const long = await mesh.begin(root, { ignored });
-    sh(long.tree, MAKE_ALL);
-    await short.end();
-    expect(seenIn(root)).toEqual(seenIn(long.tree));
-    sh(long.tree, REPLACE_ALL);
-    expect((await long.end()).changes).toMatchObject({ conflicts: [], held_back: [] });
-    expect(seenIn(root)).toEqual(seenIn(long.tree));
-  },
-);
+it('what came back while its command ran is here as the command left it', async () => {
+  const root = newProject();
+  const mesh = new RoundTrips(temporaryFolder());
+  const short = await mesh.begin(root, { ignored });
+  const long = await mesh.begin(root, { ignored });
+  sh(long.tree, MAKE_ALL);
+  await short.end();
+  expect(seenIn(root)).toEqual(seenIn(long.tree));
+  sh(long.tree, REPLACE_ALL);
+  expect((await long.end()).changes).toMatchObject({ conflicts: [], held_back: [] });
+  expect(seenIn(root)).toEqual(seenIn(long.tree));
+});
 
-it.runIf(thorough)(
-  'what an earlier command made is here as a later one left it, although a third one ends first',
-  async () => {
-    const root = newProject();
-    const mesh = new RoundTrips(temporaryFolder());
-    const running = await mesh.begin(root, { ignored });
-    await mesh.run(root, MAKE_ALL, { ignored });
-    const replacing = await mesh.begin(root, { ignored });
-    sh(replacing.tree, REPLACE_ALL);
-    const applied = [await running.end(), await replacing.end()];
-    expect(applied.flatMap((one) => one.changes.conflicts)).toEqual([]);
-    expect(seenIn(root)).toEqual(seenIn(replacing.tree));
-  },
-);
-it.runIf(thorough)('a command that begins leaves what another one replaced there', async () => {
+it('what an earlier command made is here as a later one left it, although a third one ends first', async () => {
+  const root = newProject();
+  const mesh = new RoundTrips(temporaryFolder());
+  const running = await mesh.begin(root, { ignored });
+  await mesh.run(root, MAKE_ALL, { ignored });
+  const replacing = await mesh.begin(root, { ignored });
+  sh(replacing.tree, REPLACE_ALL);
+  const applied = [await running.end(), await replacing.end()];
+  expect(applied.flatMap((one) => one.changes.conflicts)).toEqual([]);
+  expect(seenIn(root)).toEqual(seenIn(replacing.tree));
+});
+it('a command that begins leaves what another one replaced there', async () => {
   const root = newProject();
   const mesh = new RoundTrips(temporaryFolder());
   const short = await mesh.begin(root, { ignored });

@@ -10,7 +10,7 @@ import { messageOf } from '../../../src/util/errors.ts';
 import { pick, type Random, seededRandom } from '../../../src/util/random.ts';
 import { CutProject } from '../../fixtures/cut-project.ts';
 import type { Failure } from '../../fixtures/failing-nodes.ts';
-import { seedsOf, sized, thorough } from '../../fixtures/soak.ts';
+import { seedsOf, sized } from '../../fixtures/soak.ts';
 import { type Editor, LARGE } from '../../fixtures/written-lines.ts';
 
 const STEPS = 40;
@@ -113,20 +113,17 @@ class Sequence {
   }
 }
 
-describe.runIf(thorough)(
-  'no line is lost, doubled or stale after random cuts, restores and renames',
-  () => {
-    it.each(SEEDS)(
-      'no line is lost, doubled or stale after the random cuts, restores and renames of MESHWORK_SEED=%i',
-      async (seed) => {
-        const sequence = new Sequence(seed);
-        const { project } = sequence;
-        const faults = await sequence
-          .run()
-          .catch((error: unknown) => [`a round fails by itself: ${messageOf(error)}`]);
-        project.close();
-        expect(faults, [`MESHWORK_SEED=${seed}`, ...project.steps, ''].join('\n  ')).toEqual([]);
-      },
-    );
-  },
-);
+describe('no line is lost, doubled or stale after random cuts, restores and renames', () => {
+  it.each(SEEDS)(
+    'no line is lost, doubled or stale after the random cuts, restores and renames of MESHWORK_SEED=%i',
+    async (seed) => {
+      const sequence = new Sequence(seed);
+      const { project } = sequence;
+      const faults = await sequence
+        .run()
+        .catch((error: unknown) => [`a round fails by itself: ${messageOf(error)}`]);
+      project.close();
+      expect(faults, [`MESHWORK_SEED=${seed}`, ...project.steps, ''].join('\n  ')).toEqual([]);
+    },
+  );
+});

@@ -7,7 +7,6 @@ import {
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
 import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
 import { candidate, request, RULES, self } from './nodes.ts';
-import { thorough } from '../../../../fixtures/soak.ts';
 
 const SLOTS = 2;
 /** Times as long as here; what the nodes say of themselves is the same. */
@@ -92,38 +91,35 @@ function makespanOf(
   }
 }
 
-describe.runIf(thorough)(
-  'a batch on three nodes of which one is secretly five times slower',
-  () => {
-    test.each([
-      [9, 1.6],
-      [16, 1.6],
-      [24, 1.3],
-      [60, 1.2],
-    ])(
-      'the last of %i jobs do not wait for a node that an earlier batch has shown to be slow',
-      (count, limit) => {
-        const known: number[] = [];
-        const unknown: number[] = [];
-        const bounds: number[] = [];
-        for (let seed = 1; seed <= 10; seed += 1) {
-          const random = seededRandom(seed);
-          const batchOf = (jobs: number): number[] =>
-            Array.from({ length: jobs }, () => 4 + 4 * random.next());
-          const history = new DurationHistory();
-          makespanOf(batchOf(60), history, seed);
-          const works = batchOf(count);
-          const capacity = SLOWNESS.reduce((sum, times) => sum + SLOTS / times, 0);
-          bounds.push(Math.max(works.reduce((sum, work) => sum + work, 0) / capacity, ...works));
-          unknown.push(makespanOf(works, null, seed));
-          known.push(makespanOf(works, history, seed));
-        }
-        const meanOf = (values: readonly number[]): number =>
-          values.reduce((sum, value) => sum + value, 0) / 10;
-        const context = `with ${String(known)}, without ${String(unknown)}, bounds ${String(bounds)} s`;
-        expect(meanOf(known), context).toBeLessThan(meanOf(unknown));
-        expect(meanOf(known), context).toBeLessThan(limit * meanOf(bounds));
-      },
-    );
-  },
-);
+describe('a batch on three nodes of which one is secretly five times slower', () => {
+  test.each([
+    [9, 1.6],
+    [16, 1.6],
+    [24, 1.3],
+    [60, 1.2],
+  ])(
+    'the last of %i jobs do not wait for a node that an earlier batch has shown to be slow',
+    (count, limit) => {
+      const known: number[] = [];
+      const unknown: number[] = [];
+      const bounds: number[] = [];
+      for (let seed = 1; seed <= 10; seed += 1) {
+        const random = seededRandom(seed);
+        const batchOf = (jobs: number): number[] =>
+          Array.from({ length: jobs }, () => 4 + 4 * random.next());
+        const history = new DurationHistory();
+        makespanOf(batchOf(60), history, seed);
+        const works = batchOf(count);
+        const capacity = SLOWNESS.reduce((sum, times) => sum + SLOTS / times, 0);
+        bounds.push(Math.max(works.reduce((sum, work) => sum + work, 0) / capacity, ...works));
+        unknown.push(makespanOf(works, null, seed));
+        known.push(makespanOf(works, history, seed));
+      }
+      const meanOf = (values: readonly number[]): number =>
+        values.reduce((sum, value) => sum + value, 0) / 10;
+      const context = `with ${String(known)}, without ${String(unknown)}, bounds ${String(bounds)} s`;
+      expect(meanOf(known), context).toBeLessThan(meanOf(unknown));
+      expect(meanOf(known), context).toBeLessThan(limit * meanOf(bounds));
+    },
+  );
+});
