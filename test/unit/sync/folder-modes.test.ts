@@ -6,11 +6,13 @@ import { isUnlockedForNow } from '../../../src/sync/files/folder-modes.ts';
 import { TreeFolders } from '../../../src/sync/files/tree-folders.ts';
 import { TreeReader } from '../../../src/compat/origins/thread/tree-reader.ts';
 import type { RoundOutcome } from '../../../src/sync/thread/origin-interface.ts';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { COMMAND_ENV, RoundTrips } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
+assumeFilesClosed();
 const NOBODY = 65_534;
 const ALL = { ignored: { bytesMax: 1e9, filesMax: 1000 } };
 const START = `umask 022; git init -q; mkdir -p full/in empty logs; echo 1 > full/a; echo 1 > full/in/b

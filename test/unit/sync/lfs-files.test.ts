@@ -1,10 +1,12 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
 import { firstOf } from '../../fixtures/short-run.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
+assumeFilesClosed();
 const LFS = '*.png filter=lfs -text\n';
 
 it.each(

@@ -1,12 +1,14 @@
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
 import { sized, someOf, thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** Nothing that comes from a node makes a file go there that was withheld. */
 const temporaryFolder = temporaryFolders();
+assumeFilesClosed();
 /** Ignored folders that hold a file of 4,000 bytes are over this budget. */
 const ignored = { bytesMax: 2000, filesMax: 1000 };
 

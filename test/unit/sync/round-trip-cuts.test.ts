@@ -7,11 +7,13 @@ import { describe, expect, it } from 'vitest';
 import { decodeCallFrame, encodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
 import type { TreeCall } from '../../../src/protocol/sync/tree-calls.ts';
 import { SHARED_TREE } from '../../../src/protocol/sync/tree-session.ts';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
+assumeFilesClosed();
 const opOf = (frame: Uint8Array): string =>
   (decodeCallFrame(frame).value as { call: TreeCall }).call.op;
 const wordsOf = (root: string): string =>

@@ -1,12 +1,14 @@
 import { existsSync, lstatSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** Repositories that are not one folder `.git`, sent, used there and brought back. */
 const temporaryFolder = temporaryFolders();
+assumeFilesClosed();
 const REPOSITORY = 'git init -q -b main . && echo 1 > a && git add -A && git commit -qm first';
 
 const ask = (root: string, line: string): string => {

@@ -2,6 +2,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { decodeCallFrame, encodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
@@ -11,6 +12,7 @@ import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
  * links that are cut.
  */
 const temporaryFolder = temporaryFolders();
+assumeFilesClosed();
 const ignored = { bytesMax: 1e8, filesMax: 1000 };
 const SET_UP =
   'git init -q -b main; echo out > .gitignore; for n in 1 2 3 4; do echo $n > f$n; done; git add .; git commit -qm 1';

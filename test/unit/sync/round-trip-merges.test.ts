@@ -1,9 +1,11 @@
 import { expect, it } from 'vitest';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
+assumeFilesClosed();
 const CALLS_MAX = 20;
 
 /**

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { diskClockMovedOn } from '../../fixtures/disk-clock.ts';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
@@ -9,6 +10,7 @@ import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
  * they were.
  */
 const temporaryFolder = temporaryFolders();
+assumeFilesClosed();
 const IGNORED = { bytesMax: 1e8, filesMax: 1000 };
 const SET_UP = [
   "git init -q; printf '*.log\\nbuild*/\\ndist*/\\n.turbo\\nnode_modules\\n' > .gitignore",

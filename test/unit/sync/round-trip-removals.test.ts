@@ -1,11 +1,13 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
+assumeFilesClosed();
 const ignored = { bytesMax: 1e8, filesMax: 1000 };
 const SET_UP = [
   "git init -q; printf 'build/\\n.env\\n__pycache__\\nnode_modules\\n' > .gitignore",

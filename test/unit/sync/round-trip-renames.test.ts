@@ -3,12 +3,14 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { decodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
 import { caselessDisk, lacksCaselessDisk } from '../../fixtures/caseless-disk.ts';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { firstOf } from '../../fixtures/short-run.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
+assumeFilesClosed();
 const ignored = { bytesMax: 1e8, filesMax: 1000 };
 const SET_UP = [
   'git init -q; echo runs > .meshworkignore; mkdir -p app/lib other',

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
@@ -7,6 +8,7 @@ import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
  * the same tree.
  */
 const temporaryFolder = temporaryFolders();
+assumeFilesClosed();
 const ignored = { bytesMax: 1e8, filesMax: 1000 };
 
 const MAKE: Readonly<Record<string, string>> = {

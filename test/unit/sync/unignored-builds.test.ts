@@ -1,11 +1,13 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
 import { firstOf } from '../../fixtures/short-run.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
+assumeFilesClosed();
 const ELSEWHERE = { ignored: { bytesMax: 1e8, filesMax: 1000 }, isElsewhere: true };
 const cmake = (side: string): string =>
   `mkdir -p build/CMakeFiles; for f in CMakeCache.txt CMakeFiles/a app; do echo ${side} > build/$f; done`;

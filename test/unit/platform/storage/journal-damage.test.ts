@@ -1,4 +1,4 @@
-import { truncateSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -13,7 +13,8 @@ import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
-const entries = Array.from({ length: 120 }, (_, n) => ({
+/** They fill a little more than 4 KiB. */
+const entries = Array.from({ length: 70 }, (_, n) => ({
   kind: 'started',
   n,
   command: `make part-${n * 7919}`,
@@ -34,6 +35,7 @@ describe.runIf(thorough)('a journal that was cut', () => {
   const keptAt = (cut: number): number => ends.filter((end) => end - 1 <= cut).length;
 
   it('a journal that was cut at any byte of its last 4 KiB has every whole record, and tells of the rest', () => {
+    expect(whole.byteLength).toBeGreaterThan(CUTS.length);
     for (const cut of CUTS) {
       const found = decodeJournal(whole.subarray(0, cut));
       const kept = keptAt(cut);
@@ -46,8 +48,8 @@ describe.runIf(thorough)('a journal that was cut', () => {
   it('a journal that was cut goes on whole behind what was kept', async () => {
     const path = join(folder(), 'a.journal');
     for (const cut of CUTS.filter((_, index) => index % 13 === 0)) {
-      writeFileSync(path, whole);
-      truncateSync(path, cut);
+      rmSync(path, { force: true });
+      writeFileSync(path, whole.subarray(0, cut));
       const { journal } = openJournal(path);
       journal.append({ after: cut });
       await journal.close();

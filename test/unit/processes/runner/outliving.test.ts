@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { DEFAULT_TIMEOUTS } from '../../../../src/protocol/timings.ts';
 import { tmpdir } from 'node:os';
@@ -158,9 +158,7 @@ describe('a runner that outlives its daemon', () => {
         expect(runner.pid).toBe(rig.runner.pid);
         ended = adopted(runner, kept(runner));
       }
-      let text = '';
-      for (let line = 1; line <= 2_000_000; line++) text += `${line}\n`;
-      expect(all.equals(Buffer.from(text))).toBe(true);
+      expect(all.equals(execFileSync('seq', ['1', '2000000'], { maxBuffer: Infinity }))).toBe(true);
       expect(await ended).toMatchObject({
         outcome: { kind: 'exited', code: 3 },
         truncated: false,

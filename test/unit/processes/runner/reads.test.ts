@@ -34,11 +34,8 @@ afterAll(async () => {
 });
 
 /** What `seq` prints, as one. */
-const lines = (from: number, to: number): string => {
-  let text = '';
-  for (let line = from; line <= to; line++) text += `${line}\n`;
-  return text;
-};
+const lines = (from: number, to: number): string =>
+  execFileSync('seq', [String(from), String(to)], { encoding: 'latin1', maxBuffer: 64 * MIB });
 
 describe('reads of an output log', () => {
   it('an output log can be read at any offset, during and after the run, by several at once', async () => {

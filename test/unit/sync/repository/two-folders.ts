@@ -9,6 +9,7 @@ import { type GitChange, prepareGitChange } from '../../../../src/sync/repositor
 import { GitEndpoint } from '../../../../src/sync/repository/git-endpoint.ts';
 import type { GitCall } from '../../../../src/sync/repository/git-link.ts';
 import { GIT_PIECE_BYTES, gitFingerprintsSchema } from '../../../../src/protocol/sync/git-calls.ts';
+import { NO_GIT_MAINTENANCE } from '../../../fixtures/round-trips.ts';
 
 export const START = 'git init -q -b main; seq 9 > a; echo 1 > b; git add .; git commit -qm start';
 const ASK = `git status --porcelain -b; git for-each-ref refs/heads refs/tags refs/remotes refs/notes; git ls-files -s -v
@@ -74,7 +75,7 @@ export class TwoFolders {
       GIT_COMMITTER_NAME: 'A',
       GIT_COMMITTER_EMAIL: 'a@b',
     };
-    const env = { ...this.env, ...who, GIT_EDITOR: 'true' };
+    const env = { ...this.env, ...who, ...NO_GIT_MAINTENANCE, GIT_EDITOR: 'true' };
     return execFileSync('sh', ['-ec', line], {
       cwd: join(this.top, folder),
       env,
