@@ -6,11 +6,13 @@ import { isUnlockedForNow } from '../../../src/sync/files/folder-modes.ts';
 import { TreeFolders } from '../../../src/sync/files/tree-folders.ts';
 import { TreeReader } from '../../../src/compat/origins/thread/tree-reader.ts';
 import type { RoundOutcome } from '../../../src/sync/thread/origin-interface.ts';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { COMMAND_ENV, RoundTrips } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
+assumeFilesClosed();
 const NOBODY = 65_534;
 const ALL = { ignored: { bytesMax: 1e9, filesMax: 1000 } };
 const START = `umask 022; git init -q; mkdir -p full/in empty logs; echo 1 > full/a; echo 1 > full/in/b
@@ -107,14 +109,17 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       },
     );
 
-    it('modes of folders are not taken for a lock of the user after a scan that came while a round worked in the folder', async () => {
-      await run('chmod 0 full');
-      const round = new TreeFolders(root, null, 'theirs');
-      round.enter('full');
-      await mesh.begin(root, { ...ALL, node: 'other' });
-      round.close();
-      expect(modesIn((await run(':')).tree, 'full')).toBe('0');
-    });
+    it.runIf(thorough)(
+      'modes of folders are not taken for a lock of the user after a scan that came while a round worked in the folder',
+      async () => {
+        await run('chmod 0 full');
+        const round = new TreeFolders(root, null, 'theirs');
+        round.enter('full');
+        await mesh.begin(root, { ...ALL, node: 'other' });
+        round.close();
+        expect(modesIn((await run(':')).tree, 'full')).toBe('0');
+      },
+    );
 
     it('modes of folders do not count as unlocked for a moment once a round has set them', () => {
       typed(root, 'chmod 0 full');

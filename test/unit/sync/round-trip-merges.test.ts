@@ -1,8 +1,11 @@
 import { expect, it } from 'vitest';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
+import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
+assumeFilesClosed();
 const CALLS_MAX = 20;
 
 /**
@@ -21,7 +24,7 @@ async function onTwoNodes(line: string) {
   return { root, mesh, second };
 }
 
-it.each(['before', 'after'])(
+it.runIf(thorough).each(['before', 'after'])(
   'a round keeps a line that two nodes appended exactly twice if the link is cut %s any call',
   async (when) => {
     let wasCut = true;

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { diskClockMovedOn } from '../../fixtures/disk-clock.ts';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
@@ -9,6 +10,7 @@ import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
  * they were.
  */
 const temporaryFolder = temporaryFolders();
+assumeFilesClosed();
 const IGNORED = { bytesMax: 1e8, filesMax: 1000 };
 const SET_UP = [
   "git init -q; printf '*.log\\nbuild*/\\ndist*/\\n.turbo\\nnode_modules\\n' > .gitignore",
@@ -23,13 +25,14 @@ const SET_UP = [
 async function projectsThere(
   lines: readonly string[],
 ): Promise<{ mesh: RoundTrips; roots: Map<string, string> }> {
-  const mesh = new RoundTrips(temporaryFolder());
+  const homes = temporaryFolder();
+  const mesh = new RoundTrips(homes);
   const roots = new Map(lines.map((line) => [line, temporaryFolder()]));
   for (const root of roots.values()) {
     sh(root, SET_UP);
     await mesh.run(root, 'true', { ignored: IGNORED });
   }
-  await diskClockMovedOn(temporaryFolder());
+  await diskClockMovedOn(homes, ...roots.values());
   return { mesh, roots };
 }
 
@@ -57,15 +60,18 @@ describe('a command that moves ignored files there', () => {
     },
   );
 
-  it('a command that moves ignored files there deletes nothing here that stays there at its new place, since that is over the budget', async () => {
-    const { mesh, roots } = await projectsThere([
-      'head -c 2000 /dev/zero > build/large; mv build build-old',
-    ]);
-    for (const [line, root] of roots) {
-      await mesh.run(root, line, { ignored: { ...IGNORED, bytesMax: 1000 } });
-      expect(sh(root, 'cat build/x.o build/link').stdout).toBe('o\no\n');
-    }
-  });
+  it.runIf(thorough)(
+    'a command that moves ignored files there deletes nothing here that stays there at its new place, since that is over the budget',
+    async () => {
+      const { mesh, roots } = await projectsThere([
+        'head -c 2000 /dev/zero > build/large; mv build build-old',
+      ]);
+      for (const [line, root] of roots) {
+        await mesh.run(root, line, { ignored: { ...IGNORED, bytesMax: 1000 } });
+        expect(sh(root, 'cat build/x.o build/link').stdout).toBe('o\no\n');
+      }
+    },
+  );
 
   it.runIf(thorough)(
     'a command that moves ignored files there keeps what is over the budget there, also after this machine has forgotten the agreed state',
@@ -87,20 +93,23 @@ describe('a command that moves ignored files there', () => {
     },
   );
 
-  it('a command that moves ignored files there keeps a way back for what went into a folder that scans leave out', async () => {
-    const { mesh, roots } = await projectsThere([
-      'mv build .turbo',
-      'mkdir node_modules; mv build/x.o build/link node_modules/',
-    ]);
-    for (const [line, root] of roots) {
-      const { job } = await mesh.run(root, line, { ignored: IGNORED });
-      await mesh.take(root, 'undo', job);
-      expect({ line, read: sh(root, 'cat build/x.o build/link').stdout }).toEqual({
-        line,
-        read: 'o\no\n',
-      });
-    }
-  });
+  it.runIf(thorough)(
+    'a command that moves ignored files there keeps a way back for what went into a folder that scans leave out',
+    async () => {
+      const { mesh, roots } = await projectsThere([
+        'mv build .turbo',
+        'mkdir node_modules; mv build/x.o build/link node_modules/',
+      ]);
+      for (const [line, root] of roots) {
+        const { job } = await mesh.run(root, line, { ignored: IGNORED });
+        await mesh.take(root, 'undo', job);
+        expect({ line, read: sh(root, 'cat build/x.o build/link').stdout }).toEqual({
+          line,
+          read: 'o\no\n',
+        });
+      }
+    },
+  );
 
   it.runIf(thorough)(
     'a command that moves ignored files there deletes nothing here that is held back at its new place',

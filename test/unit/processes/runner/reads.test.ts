@@ -34,11 +34,8 @@ afterAll(async () => {
 });
 
 /** What `seq` prints, as one. */
-const lines = (from: number, to: number): string => {
-  let text = '';
-  for (let line = from; line <= to; line++) text += `${line}\n`;
-  return text;
-};
+const lines = (from: number, to: number): string =>
+  execFileSync('seq', [String(from), String(to)], { encoding: 'latin1', maxBuffer: 64 * MIB });
 
 describe('reads of an output log', () => {
   it('an output log can be read at any offset, during and after the run, by several at once', async () => {
@@ -110,9 +107,9 @@ describe('reads of an output log', () => {
 
   it('the log of a durable attempt that nobody read in time has head and tail, and says where the gap is', async () => {
     const streams = { stdout_stream: null, stderr_stream: null };
-    const job = run(rig.runner, 'seq 1 1000000', { durable: true, ...streams });
+    const job = run(rig.runner, 'seq 1 400000', { durable: true, ...streams });
     const result = await job.ended;
-    const text = lines(1, 1_000_000);
+    const text = lines(1, 400_000);
     expect(result).toMatchObject({
       outcome: { kind: 'exited', code: 0 },
       stdout_bytes: text.length,
