@@ -15,7 +15,7 @@ const PACKAGES = {
   arm64: ['gcc-aarch64-linux-gnu', 'libc6-dev-arm64-cross', 'qemu-user'],
   python: ['python3-venv', 'python3-pytest', 'python3-pytest-cov', 'python3-coverage'],
   browsers: ['chromium', 'firefox-esr'],
-  others: ['sqlite3', 'parallel', 'libarchive-tools', 'rsync'],
+  others: ['sqlite3', 'parallel', 'libarchive-tools', 'rsync', 'patch'],
 };
 
 /** A package asks this program whether it may start its service: see invoke-rc.d(8). */

@@ -1,7 +1,7 @@
 import { drawSeed } from '../fixtures/seed.ts';
-import { thorough } from '../fixtures/soak.ts';
+import { sized, thorough } from '../fixtures/soak.ts';
 
-const SEEDS_DEFAULT = 12;
+const SEEDS_DEFAULT = sized(100, 12);
 
 /**
  * The seeds of a run: half fixed, so that what passed goes on passing, half new each time.
