@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { logOf } from '../fixtures/side-steps.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
 
 /** Many a look starts a process. */
@@ -38,7 +39,7 @@ async function inBackground(flags: readonly string[], line: string, on = 'tower'
 }
 
 const hasWritten = (job: string, text: string): Promise<void> =>
-  expect.poll(() => mesh.node('desk').must(['logs', job]), POLL).toContain(text);
+  expect.poll(() => logOf(mesh.node('desk'), job), POLL).toContain(text);
 
 /** Waits until the process whose id is in the file `pid` is stopped, or is not. */
 function isStopped(expected: boolean): Promise<void> {
@@ -259,7 +260,7 @@ describe('Ctrl-Z', () => {
     try {
       writeFileSync(join(cwd, 'go'), '');
       await expect
-        .poll(async () => (await mesh.node('desk').must(['logs', job])).endsWith('written\n'), POLL)
+        .poll(async () => (await logOf(mesh.node('desk'), job)).endsWith('written\n'), POLL)
         .toBe(true);
       await mesh.node('desk').must(['cancel', job], { timeoutMs: POLL.timeout });
     } finally {

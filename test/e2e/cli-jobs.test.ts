@@ -4,15 +4,9 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connectDaemon } from '../../src/client/api-client.ts';
 import { isRunning, resolveHome } from '../../src/client/daemon-control.ts';
 import { NEW_SESSION } from '../fixtures/new-session.ts';
-import {
-  processesNamed,
-  sleepWords,
-  startProgram,
-  TestMesh,
-  until,
-  type Ran,
-} from '../fixtures/nodes.ts';
+import { processesNamed, sleepWords, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
+import { endOf, jobsAt, logOf } from '../fixtures/side-steps.ts';
 import { withoutWaitNote } from '../fixtures/wait-note.ts';
 
 /** Jobs that outlive their client, from three nodes; `map` with its log. */
@@ -46,7 +40,7 @@ async function background(line: string, ...flags: readonly string[]): Promise<st
 
 const waitFile = (name: string): string =>
   `until [ -e ${join(folder, name)} ]; do sleep 0.05; done`;
-const allow = (name: string): Promise<Ran> => startProgram('touch', [join(folder, name)]).done;
+const allow = (name: string): void => writeFileSync(join(folder, name), '');
 
 describe('a background job', () => {
   it('a background job prints its id alone, goes on without its client, and is known to every node', async () => {
@@ -55,11 +49,8 @@ describe('a background job', () => {
       '--on',
       'peer',
     );
-    await until('it has begun', async () =>
-      (await cli('origin', ['logs', id])).stdout.toString().includes('begun\n'),
-    );
-    const odd = (): Promise<Ran> => cli('origin', ['logs', '--stream', 'stderr', id]);
-    await until('all of it is there', async () => (await odd()).stdout.toString() === 'odd\n');
+    await expect.poll(() => logOf(mesh.node('origin'), id)).toContain('begun\n');
+    await expect.poll(() => logOf(mesh.node('origin'), id, 'stderr')).toBe('odd\n');
     for (const node of NODES) {
       // A node that is too busy to answer in time is left out of one list, and is in the next.
       const listed = await until(`it is listed at ${node}`, async () => {
@@ -83,7 +74,7 @@ describe('a background job', () => {
       cli(node, ['logs', '-f', '--stream', 'stdout', id.slice(0, 20)]),
     );
     const waited = NODES.map((node) => cli(node, ['wait', id.toLowerCase()]));
-    await allow('go-on');
+    allow('go-on');
     for (const ran of await Promise.all(followed)) {
       expect({ code: ran.code, out: ran.stdout.toString() }).toEqual({
         code: 0,
@@ -113,7 +104,7 @@ describe('a background job', () => {
     const begun = JSON.parse(text) as { job_id: string };
     expect(begun).toMatchObject({ return_code: null, success: null, reason: null });
     expect(begun).toMatchObject({ next: expect.stringContaining(begun.job_id) });
-    await allow('was-told');
+    allow('was-told');
     const waited = await cli('third', ['wait', '--json', begun.job_id]);
     expect(waited.code).toBe(4);
     expect(JSON.parse(waited.stdout.toString())).toMatchObject({
@@ -137,7 +128,7 @@ describe('a background job', () => {
 describe('logs', () => {
   it('logs from an offset are the tail from that byte, on every node', async () => {
     const id = await background('seq 100000', '--on', 'peer');
-    await cli('origin', ['wait', id]);
+    await endOf(mesh.node('origin'), id);
     const whole = Buffer.from(
       Array.from({ length: 100_000 }, (_, index) => `${index + 1}\n`).join(''),
     );
@@ -195,7 +186,7 @@ describe('logs', () => {
   it('an offset past the end, and the beginning of several ids, are told', async () => {
     const first = await background('echo x');
     const second = await background('echo y');
-    await cli('origin', ['wait', first]);
+    await endOf(mesh.node('origin'), first);
     const past = await cli('third', ['logs', '--since-offset', '99', first]);
     expect(past.stderr.toString()).toMatch(/99.*past the end.*\[offset_out_of_range\]/);
     const both = await cli('third', ['wait', first.slice(0, 4)]);
@@ -210,7 +201,7 @@ describe('logs', () => {
     await until('it follows', () => following.stdoutSoFar().toString() === 'up\n');
     for (const { child } of [following, waiting]) child.kill('SIGINT');
     await Promise.all([following.done, waiting.done]);
-    await allow('after-ctrl-c');
+    allow('after-ctrl-c');
     expect((await cli('third', ['wait', id])).code).toBe(6);
   });
 });
@@ -349,10 +340,8 @@ describe('restart', () => {
 
 describe('a job that waits for a slot', () => {
   it('a job that waits for a slot goes on with its stdin when the daemon of its node is restarted, and again once it runs', async () => {
-    const { nodes } = JSON.parse(await must('origin', ['status', '--json'])) as {
-      nodes: { cores: number }[];
-    };
-    const all = ['run', '--local', '--cpus', String(nodes[0]?.cores), '--'];
+    const { nodes } = await mesh.node('origin').status();
+    const all = ['run', '--local', '--cpus', String(nodes[0]?.['cores']), '--'];
     const first = mesh
       .node('origin')
       .start([...all, `echo up; ${waitFile('free')}`], { cwd: folder });
@@ -366,17 +355,20 @@ describe('a job that waits for a slot', () => {
     const line = `cat; echo up; ${waitFile('free-again')}`;
     const second = mesh.node('origin').start([...all, line], { cwd: folder, input: 'hello\n' });
     const waiting = async (): Promise<boolean> =>
-      (await must('origin', ['jobs'])).split('queued').length === 6;
+      (await jobsAt(mesh.node('origin'))).filter(({ state }) => state === 'queued').length === 5;
     await until('the others wait', waiting);
+    await expect
+      .poll(async () => (await must('origin', ['jobs'])).match(/queued/g))
+      .toHaveLength(5);
     await must('origin', ['restart']);
-    await allow('free');
+    allow('free');
     expect((await first.done).code).toBe(0);
     await until('the second one runs', () => second.stdoutSoFar().toString() === 'hello\nup\n');
     await must('origin', ['restart']);
     await until('it goes on', async () =>
       /running +origin .*cat; echo up/.test(await must('origin', ['jobs'])),
     );
-    await allow('free-again');
+    allow('free-again');
     const ran = await second.done;
     const err = withoutWaitNote(ran.stderr.toString());
     expect({ code: ran.code, err }).toEqual({ code: 0, err: '' });
@@ -413,7 +405,7 @@ describe("map's log", () => {
     expect(first.stderr.toString()).toMatch(/--halt: 1 of \d+ jobs failed/);
     const ran = seqs();
     expect(ran.length).toBeLessThanOrEqual(4);
-    await startProgram('touch', [join(folder, 'fixed')]).done;
+    allow('fixed');
     const succeeded = new Set(
       readFileSync(log(), 'utf8')
         .split('\n')

@@ -14,6 +14,7 @@ import {
   type StatusJson,
   type TestNode,
 } from '../fixtures/nodes.ts';
+import { knownTools, tokenOf } from '../fixtures/side-steps.ts';
 
 /**
  * invite, join and leave, as people meet them: one story from five strangers to a mesh and back, in
@@ -22,6 +23,8 @@ import {
 let mesh: TestMesh;
 let folder: string;
 const node = (name: string): TestNode => mesh.node(name);
+/** For the daemons that commands of the tests start. */
+const env = knownTools();
 
 beforeAll(async () => {
   mesh = await TestMesh.start(['admin', 'second', 'third', 'fourth'], { pair: false });
@@ -97,9 +100,16 @@ describe('an invitation', () => {
   });
 
   it('an invitation with a wrong secret is refused, and after five guesses also with the right one', async () => {
-    const token = await node('admin').token();
-    for (const fill of [1, 2, 3, 4, 5])
-      await expectRefused('second', withSecret(token, fill), 'bad_token', /token/);
+    const token = await tokenOf(node('admin'));
+    const before = trustOf('second');
+    for (const fill of [1, 2, 3, 4, 5]) {
+      const guess = { token: withSecret(token, fill), peers: [], submit_only: false };
+      await expect(node('second').ask((api) => api.call('join', guess))).rejects.toMatchObject({
+        code: 'bad_token',
+        message: expect.stringMatching(/token/),
+      });
+    }
+    expect(trustOf('second')).toBe(before);
     // A guesser never learns that the invitation exists; who has the right secret is told what
     // became of it.
     await expectRefused('second', withSecret(token, 6), 'bad_token', /does not know this token/);
@@ -108,14 +118,14 @@ describe('an invitation', () => {
   });
 
   it('an invitation of an inviter with another key goes nowhere', async () => {
-    const parts = read(await node('admin').token());
+    const parts = read(await tokenOf(node('admin')));
     const { local_node: other } = await node('third').status();
     const forged = encodeToken({ ...parts, inviter: other as InviteToken['inviter'] });
     await expectRefused('second', forged, 'node_unreachable', /key|identity|another/);
   });
 
   it('an invitation of an inviter that is down says so', async () => {
-    const token = await node('fourth').token();
+    const token = await tokenOf(node('fourth'));
     await node('fourth').down();
     await expectRefused('second', token, 'node_unreachable', /127\.0\.0\.1:\d+.*--peer/s);
     await node('fourth').up();
@@ -132,7 +142,7 @@ describe('an invitation', () => {
 describe('join', () => {
   it('`join` links at once and says who may now run what here, as whom', async () => {
     // As `meshwork invite | ssh second meshwork join`: the token is in no list of processes.
-    const token = await node('admin').token();
+    const token = await tokenOf(node('admin'));
     const ran = await node('second').run(['join'], { input: `${token}\n` });
     expect(ran.code).toBe(0);
     expect(ran.stdout.toString()).toMatch(/joined the mesh of admin/);
@@ -143,7 +153,7 @@ describe('join', () => {
       (await node('second').run(['run', '--on', 'admin', '--', 'exit 7'], { cwd: folder })).code,
     ).toBe(7);
     await expectRefused('third', token, 'token_used', /used|invite/);
-    const again = await node('second').run(['join', await node('admin').token()]);
+    const again = await node('second').run(['join', await tokenOf(node('admin'))]);
     expect(again.code).toBe(0);
     expect(again.stdout.toString()).toMatch(
       /^this node was in the mesh of admin already: nothing was changed/,
@@ -159,7 +169,12 @@ describe('join', () => {
   });
 
   it('`join` refuses on a member of a larger mesh, and names `leave`', async () => {
-    await expectRefused('second', await node('third').token(), 'already_in_mesh', /meshwork leave/);
+    await expectRefused(
+      'second',
+      await tokenOf(node('third')),
+      'already_in_mesh',
+      /meshwork leave/,
+    );
   });
 
   it('a node that joins with --submit-only runs for nobody, and may submit', async () => {
@@ -206,7 +221,7 @@ describe('join', () => {
       join(home, 'config.toml'),
       'name = "fourth"\nlisten = "127.0.0.1:0"\nmdns = false\n',
     );
-    const ran = await run(home, ['join', await node('fourth').token()]);
+    const ran = await run(home, ['join', await tokenOf(node('fourth'))], { env });
     expect(text(ran)).toMatch(/joined the mesh of fourth/);
     expect(ran.stderr.toString()).toMatch(
       /^started .*name fourth, listen 127\.0\.0\.1:0, mDNS off/,
@@ -261,7 +276,7 @@ describe('a name', () => {
       join(home, 'config.toml'),
       'name = "fourth"\nlisten = "127.0.0.1:0"\nmdns = false\n',
     );
-    const invited = await run(home, ['invite']);
+    const invited = await run(home, ['invite'], { env });
     expect(invited.stdout.toString()).toMatch(/^mw1\S+\n$/);
     expect(invited.stderr.toString()).toMatch(/^started .*name fourth, listen 127\.0\.0\.1:0/);
     const up = await run(home, ['up', '--name', 'other']);
@@ -270,7 +285,9 @@ describe('a name', () => {
       expect.stringContaining('`meshwork restart --name other --home '),
     ]);
     await node('fourth').must(['restart', '--name', 'renamed']);
-    const joined = await run(home, ['join', '--name', 'sixth', await node('fourth').token()]);
+    const joined = await run(home, ['join', '--name', 'sixth', await tokenOf(node('fourth'))], {
+      env,
+    });
     expect([joined.code, text(joined)]).toEqual([
       0,
       expect.not.stringContaining('nodes are called'),
@@ -280,7 +297,7 @@ describe('a name', () => {
     await node('admin').sees('the fourth by its old name', isLinkedTo('fourth'));
     await node('admin').sees('the sixth by its name', isLinkedTo('sixth'));
     await run(home, ['down']);
-    expect((await run(home, ['up'])).stdout.toString()).toMatch(/^started: sixth /);
+    expect((await run(home, ['up'], { env })).stdout.toString()).toMatch(/^started: sixth /);
     expect((await run(home, ['leave', '--purge'])).code).toBe(0);
     await until('its daemon is gone', () => processesAt(home).length === 0);
   });
@@ -333,7 +350,7 @@ describe('leave', () => {
   });
 
   it('a node that has left may come back with a new token, under its new key', async () => {
-    await node('second').must(['join', await node('fourth').token()]);
+    await node('second').must(['join', await tokenOf(node('fourth'))]);
     await mesh.linked();
     expect(
       (await node('admin').run(['run', '--on', 'second', '--', 'exit 4'], { cwd: folder })).code,

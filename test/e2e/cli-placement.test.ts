@@ -13,6 +13,7 @@ import {
   type TestNode,
 } from '../fixtures/nodes.ts';
 import { lacks } from '../fixtures/needs.ts';
+import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 
 /** Where commands go in a mesh of real daemons, as told by `run --json` and `explain --json`. */
 let mesh: TestMesh;
@@ -231,7 +232,8 @@ describe('a calm mesh', () => {
     ['ls -la', 'light'],
     ['some-program --x', 'other'],
   ])('in a calm mesh, the command %s is %s', async (line, expected) => {
-    const report = await explain(['--', line]);
+    const spec = lineSpec(line, { cwd: folder, sync: SHIPPED });
+    const report = await node('origin').ask((api) => api.call('explain', { spec }));
     expect(report.class).toBe(expected);
     if (expected === 'bound') {
       expect(report.would_run_on).toBe('origin');

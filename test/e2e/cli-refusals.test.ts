@@ -15,6 +15,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { connectDaemon } from '../../src/client/api-client.ts';
 import {
   CLI,
+  prepareHome,
   processesAt,
   run,
   start,
@@ -26,6 +27,7 @@ import {
 } from '../fixtures/nodes.ts';
 import { OTHER_ARCH, OTHER_OS } from '../fixtures/other-platform.ts';
 import { PLAIN_JOB } from '../fixtures/plain-spec.ts';
+import { knownTools, tokenOf } from '../fixtures/side-steps.ts';
 import { someOf } from '../fixtures/soak.ts';
 
 /** Bad input: a clear error with code and remedy, exit 125, nothing run, nothing lost. */
@@ -430,6 +432,10 @@ describe('options', () => {
 describe('tokens', () => {
   const REAL = /^mw1/;
 
+  it('a plain member gets no token', async () => {
+    expect((await mesh.node('peer').run(['invite'])).code).toBe(125);
+  });
+
   it.each(
     someOf(
       [
@@ -444,9 +450,7 @@ describe('tokens', () => {
       3,
     ),
   )('a bad token is refused: %s', async (_, text) => {
-    const real = await mesh.node('peer').run(['invite']);
-    expect(real.code).toBe(125);
-    const good = await mesh.node('origin').token();
+    const good = await tokenOf(mesh.node('origin'));
     expect(good).toMatch(REAL);
     const half = Math.floor(good.length / 2);
     const other = good[half] === 'a' ? 'b' : 'a';
@@ -466,10 +470,16 @@ describe('a home of its own', () => {
     homes.push(home);
     return home;
   };
+  const homeWithKey = async (): Promise<string> => {
+    const home = newHome();
+    await prepareHome(home);
+    return home;
+  };
+  const env = knownTools();
 
   afterEach(async () => {
     for (const home of homes.splice(0)) {
-      await run(home, ['down']);
+      if (processesAt(home).length > 0) await run(home, ['down']);
       await until('nothing runs there', () => processesAt(home).length === 0);
       rmSync(home, { recursive: true, force: true });
     }
@@ -481,8 +491,8 @@ describe('a home of its own', () => {
     refusal: Refusal,
     flags: readonly string[] = FLAGS,
   ): Promise<void> => {
-    checkRefusal(await run(home, ['up', ...flags]), refusal);
-    checkJson(await run(home, ['--json', 'up', '--foreground', ...flags]), refusal);
+    checkRefusal(await run(home, ['up', ...flags], { env }), refusal);
+    checkJson(await run(home, ['--json', 'up', '--foreground', ...flags], { env }), refusal);
     await until('nothing runs there', () => processesAt(home).length === 0);
   };
 
@@ -506,17 +516,19 @@ describe('a home of its own', () => {
   });
 
   it('an unknown MESHWORK_ variable is named in the log, and a wrong one refused', async () => {
-    const home = newHome();
+    const home = await homeWithKey();
     const refused = await run(home, ['up', ...FLAGS], { env: { MESHWORK_SLOTS: 'many' } });
     checkRefusal(refused, { code: 'bad_config', message: /MESHWORK_SLOTS/ });
-    expect((await run(home, ['up', ...FLAGS], { env: { MESHWORK_SLOTZ: '3' } })).code).toBe(0);
+    expect((await run(home, ['up', ...FLAGS], { env: { ...env, MESHWORK_SLOTZ: '3' } })).code).toBe(
+      0,
+    );
     expect(readFileSync(join(home, 'daemon.log'), 'utf8')).toMatch(
       /MESHWORK_SLOTZ.*MESHWORK_SLOTS/,
     );
   });
 
   it('a port that is taken is refused', async () => {
-    const home = newHome();
+    const home = await homeWithKey();
     const holder = createServer();
     await new Promise<void>((resolve) => holder.listen(0, '127.0.0.1', resolve));
     const { port } = holder.address() as AddressInfo;
@@ -546,9 +558,7 @@ describe('a home of its own', () => {
   });
 
   it('a damaged identity is kept as it is', async () => {
-    const home = newHome();
-    expect((await run(home, ['up', ...FLAGS])).code).toBe(0);
-    await run(home, ['down']);
+    const home = await homeWithKey();
     const files = readdirSync(join(home, 'identity')).map((name) => join(home, 'identity', name));
     for (const file of files) writeFileSync(file, 'damaged');
     await refuses(home, { code: 'identity_corrupt', message: /identity/ });
@@ -556,12 +566,12 @@ describe('a home of its own', () => {
   });
 
   it('a damaged roster is kept as it is', async () => {
-    const home = newHome();
-    expect((await run(home, ['up', ...FLAGS])).code).toBe(0);
+    const home = await homeWithKey();
+    expect((await run(home, ['up', ...FLAGS], { env })).code).toBe(0);
     await run(home, ['down']);
     for (const text of ['damaged', readFileSync(join(home, 'trust.json'), 'utf8').slice(0, -40)]) {
       writeFileSync(join(home, 'trust.json'), text);
-      checkRefusal(await run(home, ['up', ...FLAGS]), {
+      checkRefusal(await run(home, ['up', ...FLAGS], { env }), {
         code: 'roster_corrupt',
         message: /trust\.json/,
       });
@@ -570,8 +580,10 @@ describe('a home of its own', () => {
   });
 
   it('a home gets no second daemon, whether `up` has the same flags or others', async () => {
-    const home = newHome();
-    expect((await run(home, ['up', ...FLAGS, '--name', 'one', '--slots', '3'])).code).toBe(0);
+    const home = await homeWithKey();
+    expect((await run(home, ['up', ...FLAGS, '--name', 'one', '--slots', '3'], { env })).code).toBe(
+      0,
+    );
     const again = await run(home, ['up', '--name', 'one', '--slots', '3']);
     expect(again.stdout.toString()).toMatch(/already running/);
     expect(again.code).toBe(0);
@@ -581,7 +593,7 @@ describe('a home of its own', () => {
       code: 'already_running',
       message: /slots 3, not 5.*meshwork restart --slots 5/s,
     });
-    const taken = await run(home, ['restart', '--slots', '5', '--label', 'room=a b']);
+    const taken = await run(home, ['restart', '--slots', '5', '--label', 'room=a b'], { env });
     expect([
       taken.code,
       (await run(home, ['up', '--name', 'one', '--slots', '5', '--label', 'room=a b'])).code,
@@ -596,8 +608,8 @@ describe('a home of its own', () => {
   it('of two daemons that start at the same moment one runs, and both callers are served', async () => {
     const home = newHome();
     const both = await Promise.all([
-      start(home, ['up', ...FLAGS]).done,
-      start(home, ['up', ...FLAGS]).done,
+      start(home, ['up', ...FLAGS], { env }).done,
+      start(home, ['up', ...FLAGS], { env }).done,
     ]);
     expect(both.map(({ code }) => code)).toEqual([0, 0]);
     const pids = both.map(({ stdout }) => /pid (\d+)/.exec(stdout.toString())?.[1]);

@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { CLI, TestMesh, until } from '../fixtures/nodes.ts';
+import { endOf } from '../fixtures/side-steps.ts';
 
 let mesh: TestMesh;
 let runCount = 0;
@@ -62,7 +63,7 @@ it.each([
     const later = await submit(origin, ['a'], 'echo later >> order');
     await waits(origin, later, `keeps the lock a for job ${both}`);
     release();
-    await mesh.node(origin).must(['wait', later]);
+    expect(await endOf(mesh.node(origin), later)).toMatchObject({ return_code: 0 });
     expect(order()).toEqual(['both', 'later']);
   },
 );
@@ -71,6 +72,6 @@ it('a nested job gets a lock before a job that waits for its parent', async () =
   const nested = `'${process.execPath}' '${CLI}' run --local --lock a -- 'echo nested >> order'`;
   const { both, release, order } = await waitingForTwo(nested);
   release();
-  await mesh.node('desk').must(['wait', both]);
+  expect(await endOf(mesh.node('desk'), both)).toMatchObject({ return_code: 0 });
   expect(order()).toEqual(['nested', 'both']);
 });

@@ -2,6 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { run, TestMesh, until, type Ran, type RunOptions } from '../fixtures/nodes.ts';
+import { jobsAt } from '../fixtures/side-steps.ts';
 import { sized } from '../fixtures/soak.ts';
 
 /** `run --auto`, as a coding agent's hook calls it. */
@@ -78,6 +79,9 @@ describe('a heavy command', () => {
     desk.setFacts({ cpu_percent: 99 });
     const explained = async () =>
       (await desk.run(['explain', '--', 'make'], { cwd })).stdout.toString();
+    await desk.sees('its own load', ({ nodes }) =>
+      nodes.some(({ status }) => status === 'overloaded'),
+    );
     await until('the other node is the best', async () => (await explained()).includes('> tower'));
     const running = auto('make', { cwd });
     await until('the command has written', () => existsSync(join(gate, 'began')));
@@ -172,12 +176,17 @@ setInterval(() => Date.now() - startMs < 3000 || existsSync('hold') || process.e
       const listed = async (): Promise<readonly Listed[]> =>
         (JSON.parse((await desk.run(['jobs', '--json'])).stdout.toString()) as { jobs: Listed[] })
           .jobs;
-      const waiting = await until('the third one waits for memory', async () =>
-        (await listed()).find(({ detail }) =>
-          detail.includes('of memory free, and the command needs about'),
-        ),
+      const lacksMemory = ({ detail }: Pick<Listed, 'detail'>): boolean =>
+        detail.includes('of memory free, and the command needs about');
+      await until('the third one waits for memory', async () =>
+        (await jobsAt(desk)).some(lacksMemory),
       );
-      const running = (await listed()).find(({ state }) => state === 'running');
+      const jobs = await until('`jobs` says so', async () => {
+        const all = await listed();
+        return all.some(lacksMemory) ? all : null;
+      });
+      const waiting = jobs.find(lacksMemory);
+      const running = jobs.find(({ state }) => state === 'running');
       expect(running).toMatchObject({ session: 'claude:one', project: cwd });
       expect(waiting).toMatchObject({
         session: 'claude:two',

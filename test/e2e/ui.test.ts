@@ -8,6 +8,7 @@ import { gzipSync } from 'node:zlib';
 import type { Browser, Locator, Page, Route } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { encodeEntry } from '../../src/platform/storage/journal-lines.ts';
+import { nullOn } from '../../src/util/errors.ts';
 import { makeJobId } from '../../src/util/ids.ts';
 import type { JobRecord } from '../../src/protocol/job-record.ts';
 import { startBrowser } from '../fixtures/browser.ts';
@@ -23,6 +24,7 @@ import {
   type TestNode,
   until,
 } from '../fixtures/nodes.ts';
+import { endOf, logOf } from '../fixtures/side-steps.ts';
 import { sized } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -33,6 +35,8 @@ import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 const SERVER_MS_MAX = 3_600_000;
 /** In so many steps the long list is scrolled to its end. */
 const FRAMES = sized(100, 5);
+/** The page asks its server every 400 ms, and each look at it makes the browser work. */
+const LOOK = { interval: 200 };
 const MARKUP = '<img src=x onerror=alert(1)>';
 
 let mesh: TestMesh;
@@ -69,9 +73,14 @@ async function serve(
 
 const run = (on: string, line: string, ...flags: string[]) =>
   desk.run(['run', '--on', on, ...flags, '--', line], { cwd });
+/** Ends a job, unless it has ended. */
+async function cancel(job: string): Promise<void> {
+  await desk.ask((api) => api.call('cancel', { job })).catch(nullOn('job_finished'));
+  await endOf(desk, job);
+}
 async function begin(on: string, line: string, ...flags: string[]): Promise<string> {
   const job = (await run(on, line, '--background', ...flags)).stdout.toString().trim();
-  onTestFinished(async () => void (await desk.run(['cancel', job])));
+  onTestFinished(() => cancel(job));
   return job;
 }
 
@@ -153,9 +162,9 @@ describe('the server', () => {
       await until('the browser', () => existsSync(told));
       const tab = await firefoxTab(mesh.folder('firefox'));
       await tab.open(`file://${readFileSync(told, 'utf8')}`);
-      await expect.poll(tab.text).toContain('tower');
+      await expect.poll(tab.text, LOOK).toContain('tower');
       await tab.reload();
-      await expect.poll(tab.text).toMatch(/tower|lets one browser in/);
+      await expect.poll(tab.text, LOOK).toMatch(/tower|lets one browser in/);
       expect(await tab.text()).toContain('tower');
     },
   );
@@ -206,7 +215,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   const card = (name: string): Locator => page.getByRole('article', { name, exact: true });
   const job = (): Locator => page.getByRole('dialog');
   const reads = (where: Locator) =>
-    expect.poll(async () => (await where.innerText()).replaceAll(/\s+/g, ' '));
+    expect.poll(async () => (await where.innerText()).replaceAll(/\s+/g, ' '), LOOK);
   const press = (name: string) => job().getByRole('button', { name, exact: true }).click();
   async function show(command: string): Promise<void> {
     await part('Jobs').getByRole('link').filter({ hasText: command }).first().click();
@@ -360,9 +369,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
       'laptop',
       `${line}; echo begun; until [ -e ${gate} ]; do sleep 0.1; done`,
     );
-    await until('it has written', async () =>
-      (await desk.run(['logs', id])).stdout.includes('begun'),
-    );
+    await until('it has written', async () => (await logOf(desk, id)).includes('begun'));
     writeFileSync(join(cwd, 'a.txt'), 'mine\n');
     writeFileSync(gate, '');
     await show(line);
@@ -373,9 +380,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     const gate = join(mesh.root, 'gate-live');
     const line = `exec 7>a.txt; echo lost >&7; echo begun; until [ -e ${gate} ]; do sleep 0.1; done; exec 7>&-; sleep 604`;
     const id = await begin('laptop', line, '--live');
-    await until('it has written', async () =>
-      (await desk.run(['logs', id])).stdout.includes('begun'),
-    );
+    await until('it has written', async () => (await logOf(desk, id)).includes('begun'));
     await show('sleep 604');
     writeFileSync(join(cwd, 'a.txt'), 'won\n');
     writeFileSync(gate, '');
