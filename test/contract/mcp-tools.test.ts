@@ -1,9 +1,6 @@
-import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
-import { run } from '../fixtures/nodes.ts';
+import { TestMesh } from '../fixtures/nodes.ts';
 
 /** What MCP clients may rely on (docs/reference/mcp.md): names, arguments, shapes. */
 const PLACEMENT = [
@@ -46,24 +43,17 @@ const ARGUMENTS: Record<
 };
 const READ_ONLY = ['cluster_status', 'explain_route', 'job_diff', 'job_list', 'job_output'];
 
-let home: string;
+let mesh: TestMesh;
 let session: McpSession;
 
 beforeAll(async () => {
-  home = realpathSync(mkdtempSync(join(tmpdir(), 'mwc-')));
-  writeFileSync(
-    join(home, 'config.toml'),
-    'name = "not-in-a-schema"\nmdns = false\nlisten = "127.0.0.1:0"\n',
-  );
-  session = await McpSession.start(home, home);
+  mesh = await TestMesh.start(['not-in-a-schema']);
+  session = await McpSession.start(mesh.node('not-in-a-schema').home, mesh.folder('project'));
 });
 
 afterAll(async () => {
-  // The daemon that the server started is up by the time that this is answered.
-  await session.call('cluster_status', {});
   await session.close();
-  await run(home, ['down']);
-  rmSync(home, { recursive: true, force: true });
+  await mesh.stop();
 });
 
 describe('the MCP server', () => {

@@ -10,6 +10,7 @@ import {
   TREE_GONE_MS_MAX,
   until,
 } from '../fixtures/nodes.ts';
+import { endOf, logOf } from '../fixtures/side-steps.ts';
 import { someOf } from '../fixtures/soak.ts';
 
 /** What the clients of the market differ in, played as they were seen to behave. */
@@ -163,12 +164,11 @@ describe('a call that its client gives up', () => {
     const { job_id } = await until('it is listed', listed);
     await raw.end();
     writeFileSync(go, '');
-    const other = await hello('claude-code');
-    const end = await until('it has ended', async () => {
-      const told = await other.call('job_output', { job_id, wait_s: 20 });
-      return told['at_end'] === true ? told : null;
+    const job = String(job_id);
+    expect(await endOf(mesh.node('origin'), job)).toMatchObject({
+      return_code: 3,
+      reason: 'exited',
     });
-    expect(end).toMatchObject({ output: 'whole\n', return_code: 3, reason: 'exited' });
-    await other.end();
+    expect(await logOf(mesh.node('origin'), job)).toBe('whole\n');
   });
 });

@@ -14,13 +14,18 @@ import { someOf } from '../fixtures/soak.ts';
 /** However a call ends, nothing of its tree stays; however the daemon ends, the server goes on. */
 let mesh: TestMesh;
 let folder: string;
+let shared: McpSession;
 
 beforeAll(async () => {
   mesh = await TestMesh.start(['origin', 'peer']);
   folder = mesh.folder('project');
+  shared = await McpSession.start(mesh.node('origin').home, folder);
 });
 
-afterAll(() => mesh.stop());
+afterAll(async () => {
+  await shared.close();
+  await mesh.stop();
+});
 
 /** A tree with a child in a session of its own, known by its seconds. */
 function tree(): { readonly line: string; readonly words: string } {
@@ -42,27 +47,24 @@ const onPeer = (line: string) => ({
 
 describe('the end of a call', () => {
   it('the cancellation of a call ends the remote tree, and the server goes on', async () => {
-    const session = await McpSession.start(mesh.node('origin').home, folder);
     const { line, words } = tree();
     const controller = new AbortController();
-    const call = session.call('offload_to', onPeer(line).arguments, { signal: controller.signal });
+    const call = shared.call('offload_to', onPeer(line).arguments, { signal: controller.signal });
     const refused = expect(call).rejects.toThrow();
     await up(words);
     controller.abort();
     await refused;
     await gone(words);
-    expect((await session.call('cluster_bash', { command: 'echo on' })).document['stdout']).toBe(
+    expect((await shared.call('cluster_bash', { command: 'echo on' })).document['stdout']).toBe(
       'on\n',
     );
-    await session.close();
   });
 
   it('the cancellation of a batch ends all of it, and starts no more of it', async () => {
-    const session = await McpSession.start(mesh.node('origin').home, folder);
     const { words } = tree();
     const controller = new AbortController();
     const commands = Array.from({ length: 100 }, () => words);
-    const call = session.call(
+    const call = shared.call(
       'parallel_execute',
       { commands, wait_s: CALL_S },
       { signal: controller.signal },
@@ -73,12 +75,11 @@ describe('the end of a call', () => {
     await refused;
     await gone(words);
     await until('none waits', async () => {
-      const status = await session.call('cluster_status', {});
+      const status = await shared.call('cluster_status', {});
       const nodes = status.document['nodes'] as { jobs_queued: number; jobs_running: number }[];
       return nodes.every(({ jobs_queued, jobs_running }) => jobs_queued + jobs_running === 0);
     });
     expect(living(words)).toBe(0);
-    await session.close();
   });
 
   it.each(someOf(['SIGTERM', 'SIGINT', 'SIGKILL', 'a closed stdin'] as const, 1))(

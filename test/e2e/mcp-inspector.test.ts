@@ -1,9 +1,9 @@
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { isLacking } from '../fixtures/needs.ts';
-import { CLI, run, startProgram } from '../fixtures/nodes.ts';
+import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
 
 /**
@@ -14,17 +14,13 @@ const INSPECTOR = '@modelcontextprotocol/inspector-cli@0.15.0';
 const INSTALL_MS_MAX = 200_000;
 
 let root = '';
-let home: string;
-let project: string;
+let mesh: TestMesh;
 /** Why the inspector is not here, or null. */
 let missing: string | null = null;
 
 beforeAll(async () => {
   root = realpathSync(mkdtempSync(join(tmpdir(), 'mwi-')));
-  home = join(root, 'home');
-  project = join(root, 'project');
-  for (const folder of [home, project]) mkdirSync(folder);
-  writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\n');
+  mesh = await TestMesh.start(['desk']);
   // A package of its own, so that npm installs here and nowhere above.
   writeFileSync(join(root, 'package.json'), '{"name":"inspector-test","private":true}');
   const install = [
@@ -32,6 +28,7 @@ beforeAll(async () => {
     '--ignore-scripts',
     '--no-audit',
     '--no-fund',
+    '--prefer-offline',
     '--fetch-retries=1',
     INSPECTOR,
   ];
@@ -49,8 +46,8 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  if (missing === null) await run(home, ['down']);
   if (root !== '') rmSync(root, { recursive: true, force: true });
+  await mesh.stop();
 });
 
 interface Inspected {
@@ -61,8 +58,9 @@ interface Inspected {
 
 async function inspect(...args: string[]): Promise<Inspected> {
   const program = join(root, 'node_modules/.bin/mcp-inspector-cli');
-  const server = ['--cli', process.execPath, CLI, '--home', home, 'mcp'];
-  const ran = await startProgram(program, [...server, ...args], { cwd: project }).done;
+  const server = ['--cli', process.execPath, CLI, '--home', mesh.node('desk').home, 'mcp'];
+  const ran = await startProgram(program, [...server, ...args], { cwd: mesh.folder('project') })
+    .done;
   if (ran.code !== 0) throw new Error(`inspector ended with ${ran.code}: ${ran.stderr}`);
   return JSON.parse(ran.stdout.toString()) as Inspected;
 }

@@ -2,14 +2,29 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
-import { CLI, processesAt, run, startProgram, until } from '../fixtures/nodes.ts';
+import {
+  CLI,
+  prepareHome,
+  processesAt,
+  run,
+  startProgram,
+  TestMesh,
+  until,
+} from '../fixtures/nodes.ts';
+import { knownTools } from '../fixtures/side-steps.ts';
 
 /** The bare protocol, and a server that finds no daemon. */
 let root: string;
 let home: string;
 let project: string;
+/** Its daemon serves the tests that need neither settings of their own nor a daemon's start. */
+let mesh: TestMesh;
+const runningHome = (): string => mesh.node('desk').home;
+
+beforeAll(async () => void (mesh = await TestMesh.start(['desk'])));
+afterAll(() => mesh.stop());
 
 beforeEach(() => {
   root = realpathSync(mkdtempSync(join(tmpdir(), 'mws-')));
@@ -22,7 +37,7 @@ beforeEach(() => {
 afterEach(async () => {
   // One that is just starting has no socket yet: then there is nothing to end but in a moment.
   await until('its daemon is down', async () => {
-    await run(home, ['down']);
+    if (processesAt(root).length > 0) await run(home, ['down']);
     return processesAt(root).length === 0;
   });
   rmSync(root, { recursive: true, force: true });
@@ -30,7 +45,7 @@ afterEach(async () => {
 
 describe('stdio', () => {
   it('the MCP server tells a client of revision 2026-07-28 to fall back, and serves one that asks without a handshake', async () => {
-    const raw = new RawMcp(home, project);
+    const raw = new RawMcp(runningHome(), project);
     const meta = {
       'io.modelcontextprotocol/protocolVersion': '2026-07-28',
       'io.modelcontextprotocol/clientCapabilities': {},
@@ -46,7 +61,7 @@ describe('stdio', () => {
   });
 
   it('the MCP server carries JSON-RPC and nothing else, whatever comes in', async () => {
-    const raw = new RawMcp(home, project);
+    const raw = new RawMcp(runningHome(), project);
     const unknown = raw.send('server/discover');
     raw.line('this is not JSON');
     raw.line('{"jsonrpc":"1.0"}');
@@ -91,9 +106,9 @@ describe('stdio', () => {
   });
 
   it('the MCP server answers what was asked before stdin ended', async () => {
-    const raw = new RawMcp(home, project);
+    const raw = new RawMcp(runningHome(), project);
     await raw.initialize();
-    // A daemon that is just starting may take longer than a server that is to end waits.
+    // The first call connects, which may take longer than a server that is to end waits.
     await raw.answer(raw.send('tools/call', { name: 'cluster_status', arguments: {} }));
     const list = raw.send('tools/list');
     const status = raw.send('tools/call', { name: 'cluster_status', arguments: {} });
@@ -117,7 +132,8 @@ describe('a server that finds no daemon', () => {
 
   it('a server that finds no daemon says why none starts, in every call, and works once that is mended', async () => {
     writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\nslotz = 4\n');
-    const session = await McpSession.start(home, project);
+    await prepareHome(home);
+    const session = await McpSession.start(home, project, knownTools());
     for (const name of ['cluster_bash', 'cluster_status'] as const) {
       const { document, isError } = await session.call(
         name,
@@ -140,7 +156,13 @@ describe('a server that was started without the MESHWORK_HOME of its user', () =
   it('a server that was started without the MESHWORK_HOME of its user begins no second node beside the one that runs, and says how to name that', async () => {
     const userHome = join(root, 'user');
     mkdirSync(userHome);
-    const env = { HOME: userHome, MESHWORK_MDNS: 'false', MESHWORK_LISTEN: '127.0.0.1:0' };
+    await prepareHome(home);
+    const env = {
+      ...knownTools(),
+      HOME: userHome,
+      MESHWORK_MDNS: 'false',
+      MESHWORK_LISTEN: '127.0.0.1:0',
+    };
     expect((await run(home, ['up'], { env })).code).toBe(0);
     const raw = new RawMcp(null, project, env);
     await raw.initialize();
@@ -168,7 +190,9 @@ describe('the project, and the settings', () => {
     for (const folder of [other, rooted]) mkdirSync(folder);
     const settings = `mdns = false\nlisten = "127.0.0.1:0"\n[mcp]\nroots = ["${rooted}"]\n`;
     writeFileSync(join(home, 'config.toml'), settings);
-    const session = await McpSession.start(home, project, { CLAUDE_PROJECT_DIR: other });
+    await prepareHome(home);
+    const env = { ...knownTools(), CLAUDE_PROJECT_DIR: other };
+    const session = await McpSession.start(home, project, env);
     const pwd = async (cwd?: string) =>
       (await session.call('cluster_bash', { command: 'pwd', cwd })).document;
     expect(await pwd()).toMatchObject({ stdout: `${other}\n`, cwd: other });
@@ -182,7 +206,8 @@ describe('the project, and the settings', () => {
       join(home, 'config.toml'),
       'mdns = false\nlisten = "127.0.0.1:0"\n[mcp]\ntimeout_s = 1\n',
     );
-    const session = await McpSession.start(home, project);
+    await prepareHome(home);
+    const session = await McpSession.start(home, project, knownTools());
     const { document } = await session.call('cluster_bash', { command: 'sleep 1000' });
     expect(document).toMatchObject({ reason: 'timeout', return_code: 124 });
     await session.close();
@@ -198,7 +223,7 @@ describe('the project, and the settings', () => {
     git('commit', '-q', '--allow-empty', '-m', 'first');
     const linked = join(root, 'linked');
     git('worktree', 'add', '-q', linked);
-    const session = await McpSession.start(home, project);
+    const session = await McpSession.start(runningHome(), project);
     const refused = await session.call('cluster_bash', { command: 'touch never' });
     expect(refused.document).toMatchObject({ error: { code: 'worktree_ambiguous' } });
     for (const tree of [project, linked]) {
