@@ -285,23 +285,22 @@ describe('the environment and the directory', () => {
 
 describe('stdin', () => {
   const PARTS = 800;
-  /** 50 MB of changing bytes, so that a lost, repeated or exchanged part shows. */
-  const bulk = (): Buffer => {
-    const whole = Buffer.alloc(PARTS * 65_536);
-    for (let at = 0; at < whole.length; at += 4)
-      whole.writeUInt32LE(Math.imul(at, 2_654_435_761) >>> 0, at);
-    return whole;
+  /** Changing bytes, so that a lost, repeated or exchanged part shows. */
+  const bulk = (bytes: number): Buffer => {
+    const words = new Uint32Array(bytes / Uint32Array.BYTES_PER_ELEMENT);
+    for (let at = 0; at < words.length; at++) words[at] = Math.imul(at, 2_654_435_761);
+    return Buffer.from(words.buffer);
   };
 
   it('stdin arrives whole: 50 MB with equal hashes', async () => {
-    const input = bulk();
+    const input = bulk(PARTS * 65_536);
     const ran = await onPeer(['sha256sum'], { input });
     expect(ran.stderr.toString()).toBe('');
     expect(ran.stdout.toString()).toBe(`${createHash('sha256').update(input).digest('hex')}  -\n`);
   });
 
   it('stdin is echoed whole, in and out at once', async () => {
-    const input = bulk().subarray(0, 8_000_000);
+    const input = bulk(8_000_000);
     const ran = await onPeer(['cat'], { input });
     expect(ran.stdout.equals(input)).toBe(true);
   });
@@ -333,10 +332,8 @@ describe('stdin', () => {
   });
 
   it('stdin may be left unread: the command ends all the same', async () => {
-    expect((await onPeer(['exit 6'], { input: bulk().subarray(0, 5_000_000) })).code).toBe(6);
-    expect(
-      (await onPeer(['head -c 3'], { input: bulk().subarray(0, 5_000_000) })).stdout.length,
-    ).toBe(3);
+    expect((await onPeer(['exit 6'], { input: bulk(5_000_000) })).code).toBe(6);
+    expect((await onPeer(['head -c 3'], { input: bulk(5_000_000) })).stdout.length).toBe(3);
   });
 
   it('stdin may be left open by the caller: a command that reads none ends', async () => {
@@ -359,7 +356,7 @@ describe('stdin', () => {
       'wc -c',
     ];
     const file = join(mesh.root, 'three megabytes');
-    writeFileSync(file, bulk().subarray(0, 3_000_000));
+    writeFileSync(file, bulk(3_000_000));
     const ran = await startProgram('bash', ['-c', '"$@" < "$0"', file, ...words], { cwd: folder })
       .done;
     expect(ran.stdout.toString().trim()).toBe('3000000');
@@ -393,7 +390,8 @@ describe('much output', () => {
   /** Of Node.js itself some 60 MB, and buffers; 200 MB held in memory would show. */
   const CLI_PEAK_BYTES_MAX = 170 * MB;
   const DAEMON_GROWTH_BYTES_MAX = 100 * MB;
-  const LINE = "yes 'The quick brown fox jumps over the lazy dog 0123456789' | head -c 200000000";
+  const ROW = 'The quick brown fox jumps over the lazy dog 0123456789';
+  const LINE = `yes '${ROW}' | head -c 200000000`;
 
   it('200 MB of output arrive whole while the CLI and both daemons stay small', async () => {
     const daemons = mesh.nodes.flatMap(({ pid }) => (pid === null ? [] : [pid]));
@@ -406,20 +404,23 @@ describe('much output', () => {
         cwd: folder,
       },
     );
-    const hash = createHash('sha256');
+    // These are more than one read of a pipe brings.
+    const rows = Buffer.alloc(2 * MB, `${ROW}\n`);
     let bytes = 0;
-    let cliPeak = 0;
+    let isAsWritten = true;
+    let cliPeak = Infinity;
     running.stdout.on('data', (chunk: Buffer) => {
-      hash.update(chunk);
+      const from = bytes % (ROW.length + 1);
+      isAsWritten &&= chunk.equals(rows.subarray(from, from + chunk.length));
       bytes += chunk.length;
-      if (running.pid !== undefined && bytes < 195 * MB)
-        cliPeak = Math.max(cliPeak, memoryBytes(running.pid, 'VmHWM'));
+      // The system keeps the peak, so one look is enough, while the CLI still has output to write.
+      if (running.pid !== undefined && bytes >= 195 * MB && cliPeak === Infinity)
+        cliPeak = memoryBytes(running.pid, 'VmHWM');
     });
     const code = await new Promise((resolve) => running.once('close', resolve));
     expect(code).toBe(0);
     expect(bytes).toBe(200_000_000);
-    const local = await here(`${LINE} | sha256sum`);
-    expect(`${hash.digest('hex')}  -\n`).toBe(local.stdout.toString());
+    expect(isAsWritten).toBe(true);
     expect(cliPeak).toBeLessThan(CLI_PEAK_BYTES_MAX);
     daemons.forEach((pid, index) => {
       expect(memoryBytes(pid, 'VmHWM') - (before[index] ?? 0)).toBeLessThan(

@@ -11,7 +11,7 @@ import {
   TREE_GONE_MS_MAX,
   until,
 } from '../fixtures/nodes.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { sized, someOf } from '../fixtures/soak.ts';
 
 /**
  * What the commands print: the JSON shapes of docs/reference/json.md, what a person reads, and
@@ -152,7 +152,7 @@ describe('status', () => {
   });
 
   it('the output of `status` is coloured on a terminal, and not where NO_COLOR is set', async () => {
-    const words = `${process.execPath} ${CLI} --home ${mesh.node('origin').home} status`;
+    const words = `'${process.execPath}' '${CLI}' --home ${mesh.node('origin').home} status`;
     const onTerminal = (env: Record<string, string>) =>
       startProgram('script', ['-qec', words, '/dev/null'], { env: { TERM: 'xterm', ...env } }).done;
     expect((await onTerminal({})).stdout.toString()).toMatch(ESCAPE);
@@ -268,13 +268,15 @@ describe('run --json', () => {
   });
 
   it('run --json keeps head and tail of much output and says so', async () => {
+    // 16 MiB are kept. A NUL takes six characters in JSON, so NULs alone make a document of 100 MB.
+    const zeros = sized(20_000_000, 1_000_000);
     const ran = await origin([
       'run',
       '--json',
       '--on',
       'peer',
       '--',
-      'echo first; head -c 20000000 /dev/zero; echo last',
+      `echo first; head -c ${zeros} /dev/zero; yes ${'x'.repeat(99)} | head -c ${20_000_000 - zeros}; echo last`,
     ]);
     const result = JSON.parse(ran.stdout.toString()) as {
       stdout: string;

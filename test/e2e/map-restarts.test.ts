@@ -130,10 +130,12 @@ it.each(
 it('with a full spool, later items that hold all slots let the first one run', async () => {
   const cwd = project();
   const bytes = 20_000_000;
-  const line = `[ {} = 1 ] || { sleep 1; head -c ${bytes} /dev/zero; }; echo {}`;
+  const line = '[ {} = 1 ] || { sleep 1; head -c $(cat size) /dev/zero; }; echo {}';
   const words = ['map', '--on', 'peer', '--', line, ':::', '1', '2', '3'];
   // From this run the history knows that the later items take longest, so they are started first.
+  writeFileSync(join(cwd, 'size'), '1');
   await desk().must(words, { cwd });
+  writeFileSync(join(cwd, 'size'), String(bytes));
   const withoutDisk = [
     '-c',
     'ulimit -f 0; exec "$@"',

@@ -2,6 +2,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
+import { sized } from '../fixtures/soak.ts';
 
 /** What `run` keeps of the output of a command, and how it explains a refusal or a wait. */
 const LOG_BYTES_MAX = 2 * 1024 * 1024;
@@ -54,8 +55,9 @@ it('what still writes when the command has ended is not cut off', async () => {
 });
 
 it('the bound of a log holds for a command in the foreground, too', async () => {
-  const ran = await run('run', '--on', 'there', '--', 'head -c 20000000 /dev/zero');
-  expect([ran.code, ran.stdout.byteLength]).toEqual([0, 20_000_000]);
+  const written = sized(10, 4) * LOG_BYTES_MAX;
+  const ran = await run('run', '--on', 'there', '--', `head -c ${written} /dev/zero`);
+  expect([ran.code, ran.stdout.byteLength]).toEqual([0, written]);
   const jobs = join(mesh.node('there').home, 'jobs');
   const bytes = (): number =>
     readdirSync(jobs, { recursive: true, encoding: 'utf8' })
@@ -92,10 +94,8 @@ it('explain has one estimate in seconds, and calls a score a score', async () =>
 });
 
 it('a terminal shows why a command waits, and the bytes of the command as they are', async () => {
-  const { nodes } = JSON.parse((await run('status', '--json')).stdout.toString()) as {
-    nodes: { cores: number }[];
-  };
-  const all = ['run', '--local', '--cpus', String(nodes[0]?.cores), '--'];
+  const { nodes } = await mesh.node('here').status();
+  const all = ['run', '--local', '--cpus', String(nodes[0]?.['cores']), '--'];
   const first = mesh
     .node('here')
     .start([...all, 'echo up; read line'], { cwd: '/', input: 'pipe' });
