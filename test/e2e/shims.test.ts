@@ -11,12 +11,15 @@ import {
   until,
 } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
+import { jobsAt } from '../fixtures/side-steps.ts';
 
 /**
  * `meshwork shims` in real shells. `desk` has no slots, so whatever becomes a job runs on `tower`.
  */
 let mesh: TestMesh;
 let project: string;
+/** What `meshwork shims bash` prints in the project, with the usual environment. */
+let usualStart: string;
 const SHELLS = ['bash', 'zsh', 'fish'] as const;
 type Shell = (typeof SHELLS)[number];
 const has = (shell: string): boolean => toolFolder(shell) !== null;
@@ -41,7 +44,7 @@ marks:\n\t@./where marks >mark.txt; echo done
 endless:\n\t@while ./where endless; do sleep 0.05; done; exit 3
 logs:\n\t@./where all >&3
 nested:\n\t@npm -s test
-starts:\n\t@bash -c 'eval "$$(${process.execPath} ${CLI} shims bash)"; ./where "$$PATH"; make -s'
+starts:\n\t@bash -c 'eval "$$("${process.execPath}" "${CLI}" shims bash)"; ./where "$$PATH"; make -s'
 path:\n\t@./where "$$PATH"
 mixes:\n\t@for n in 1 2 3 4; do echo out; echo error >&2; done; ./where mixes
 lasts:\n\t@./where lasts; until [ -e go ]; do sleep 0.1; done; echo ended
@@ -64,6 +67,9 @@ beforeAll(async () => {
       mode: 0o755,
     },
   );
+  usualStart = await mesh
+    .node('desk')
+    .must(['shims', 'bash'], { cwd: project, env: environment() });
 });
 afterAll(() => mesh.stop());
 
@@ -79,18 +85,22 @@ const environment = (more: RunOptions['env'] = {}): NonNullable<RunOptions['env'
 const startLine = (shell: Shell): string =>
   shell === 'fish' ? 'meshwork shims fish | source' : `eval "$(meshwork shims ${shell})"`;
 
-async function typed(line: string, options: RunOptions = {}, shell: Shell = 'bash') {
+/**
+ * Runs a line in a shell that has the shims. To save a process, the shell asks meshwork for them
+ * only if it is named, or has other variables.
+ */
+async function typed(line: string, options: RunOptions = {}, shell?: Shell) {
+  const isUsual = shell === undefined && options.env === undefined;
   const all = { cwd: project, ...options, env: environment(options.env) };
   const { code, stdout, stderr } = await startProgram(
-    shell,
-    ['-c', `${startLine(shell)}\n${line}`],
+    shell ?? 'bash',
+    ['-c', `${isUsual ? usualStart : startLine(shell ?? 'bash')}\n${line}`],
     all,
   ).done;
   return { code, out: stdout.toString(), said: stderr.toString() };
 }
 
-const jobCount = async (): Promise<number> =>
-  (await mesh.node('desk').must(['--json', 'jobs', '--all'])).match(/"job_id"/g)?.length ?? 0;
+const jobCount = async (): Promise<number> => (await jobsAt(mesh.node('desk'), true)).length;
 
 describe.concurrent.each(SHELLS)('in %s', (shell) => {
   it.skipIf(!has(shell))(
@@ -263,7 +273,7 @@ describe('the real program runs at once', () => {
     const probe = join(mesh.node('desk').home, 'shims/writable');
     rmSync(probe, { force: true });
     mkdirSync(probe);
-    const ran = await typed('make');
+    const ran = await typed('make', {}, 'bash');
     rmSync(probe, { recursive: true });
     expect(ran).toEqual(IN_PLACE);
   });
@@ -313,7 +323,7 @@ describe.skipIf(process.platform !== 'linux')(
         writeFileSync(join(own, 'start'), 'echo started\n');
         writeFileSync(
           join(own, 'npm'),
-          `#!${process.execPath}\nconsole.log(JSON.stringify(process.env))`,
+          `#!/usr/bin/env -S '${process.execPath}'\nconsole.log(JSON.stringify(process.env))`,
           { mode: 0o755 },
         );
         const line = `PATH=$OWN:$PATH; ${startLine('bash')}; ${before}; $OWN/${call}; ${call}; :`;
