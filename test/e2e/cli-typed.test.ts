@@ -13,15 +13,9 @@ const atTower = (line: string) => peer.type('tower', peer.homes.tower, line);
 const emptyProject = (): string => peer.project({});
 
 describe('the name of a node in the place of the command', () => {
+  // test/unit/cli/misplaced-node.test.ts has the other ways to write the name.
   it.each([
     ['run tower -- make -j8', 'run --on tower -- make -j8'],
-    ["run TOWER 'cd src && make'", "run --on TOWER -- 'cd src && make'"],
-    ['run tower --timeout 1m -- make', 'run --on tower --timeout 1m -- make'],
-    ['run --no-ports all -- uptime', 'run --on all … -- uptime'],
-    ['run tower: make', 'run --on tower -- make'],
-    ['run ada@tower -- make', 'run --on tower -- make'],
-    ['run on tower -- make', 'run --on tower -- make'],
-    ["run 'tower make'", 'run --on tower -- make'],
     ["run 'on tower -- make -j8'", "run --on tower -- 'make -j8'"],
     ['map tower -- gzip ::: a', 'map --on tower -- gzip ::: a'],
     ['explain tower -- make', 'explain --on tower -- make'],
