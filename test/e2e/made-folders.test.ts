@@ -2,6 +2,7 @@ import { mkdirSync, readdirSync, realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { barePath } from '../fixtures/bare-machine.ts';
+import { KEEPS_CODE_CACHE } from '../fixtures/kept-code-cache.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { temporaryFolders, writeTree } from '../fixtures/temporary-folder.ts';
@@ -23,7 +24,7 @@ describe('the folders around the files of meshwork', () => {
   });
 
   async function must(line: string): Promise<void> {
-    const env = { HOME: home, PATH: path, SHELL: '/bin/sh' };
+    const env = { ...KEEPS_CODE_CACHE, HOME: home, PATH: path, SHELL: '/bin/sh' };
     const { code, stdout, stderr } = await startProgram('sh', ['-ec', line], { cwd: home, env })
       .done;
     expect(code, `${stdout.toString()}${stderr.toString()}`).toBe(0);
@@ -93,7 +94,7 @@ describe.skipIf(lacks('mount namespaces'))(
       }
       expect(readdirSync(join(disk, 'src'))).toEqual(['app', 'group', 'lib']);
       meanwhile(disk);
-      await mesh.node('builder').must(['uninstall', '--yes']);
+      await mesh.node('builder').must(['uninstall', '--yes'], { env: KEEPS_CODE_CACHE });
       return pathsIn(disk);
     }
 

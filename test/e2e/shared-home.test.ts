@@ -3,6 +3,7 @@
 import { existsSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
+import { KEEPS_CODE_CACHE } from '../fixtures/kept-code-cache.ts';
 import { CLI, run, TestMesh } from '../fixtures/nodes.ts';
 import {
   buildAt,
@@ -52,7 +53,12 @@ async function meshwork(
 ): Promise<{ code: number | null; text: string }> {
   const account = join(blog, '../account');
   mkdirSync(account, { recursive: true });
-  const env = { HOME: account, MESHWORK_LISTEN: '127.0.0.1:0', MESHWORK_MDNS: 'false' };
+  const env = {
+    ...KEEPS_CODE_CACHE,
+    HOME: account,
+    MESHWORK_LISTEN: '127.0.0.1:0',
+    MESHWORK_MDNS: 'false',
+  };
   const { code, stdout, stderr } = await run(blog, words, { env });
   return { code, text: `${stderr.toString()}${stdout.toString()}` };
 }
@@ -143,7 +149,7 @@ it.each(['this version', ...someOf(RELEASES.filter(hasCommit), 1)])(
       await node.down();
       node.install(null);
       const said = await node.must(['uninstall', '--yes', '--force'], {
-        env: { HOME: temporaryFolder() },
+        env: { ...KEEPS_CODE_CACHE, HOME: temporaryFolder() },
       });
       const left = existsSync(node.home) ? readdirSync(node.home, { recursive: true }) : null;
       expect(left, said).toBeNull();
