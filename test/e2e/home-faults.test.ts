@@ -24,7 +24,7 @@ async function said(...lines: readonly string[]): Promise<string[]> {
   const mount = 'mkdir -p "$H" && mount -t tmpfs -o mode=700,size=20m tmpfs "$H"';
   const steps = lines.map((line) => `{ ${line}; } 2>&1; echo " → $?"; printf '\\0'`);
   const script = [
-    `m() { ${process.execPath} ${CLI} --home "$H" "$@"; }`,
+    `m() { '${process.execPath}' '${CLI}' --home "$H" "$@"; }`,
     mount,
     ...steps,
     'umount -l "$H"',
@@ -93,7 +93,7 @@ it('a node whose disk is full starts no daemon, and can be removed without one',
 
 it("a file of root's in the home is refused by its name, with a remedy", async () => {
   const other = 'setpriv --reuid 12345 --regid 12345 --clear-groups';
-  const as = `${other} env HOME="$H" ${process.execPath} ${CLI} --home "$H" up`;
+  const as = `${other} env HOME="$H" '${process.execPath}' '${CLI}' --home "$H" up`;
   const steps = [
     'm up',
     'm down',
@@ -131,7 +131,7 @@ it.each(['500', '0'])(
   "a home with mode %s is found by `doctor`, which goes on; chmod is the account's remedy",
   async (mode) => {
     const other = 'setpriv --reuid 12345 --regid 12345 --clear-groups';
-    const as = `${other} env HOME="$H" ${process.execPath} ${CLI} --home "$H" doctor`;
+    const as = `${other} env HOME="$H" '${process.execPath}' '${CLI}' --home "$H" doctor`;
     const steps = [
       'm up',
       'm down',

@@ -83,7 +83,7 @@ describe('meshwork uninstall', () => {
     copyPackage(dirname(dirname(CLI)), join(root, 'desk/.local/lib/node_modules/meshwork'));
     symlinkSync('../lib/node_modules/meshwork/dist/cli.js', join(root, 'desk/.local/bin/meshwork'));
     writeTree(join(root, 'desk'), {
-      '.profile': `PATH=$HOME/.local/bin:${barePath}\n`,
+      '.profile': `PATH=$HOME/.local/bin:'${barePath}'\n`,
       '.bashrc': '# mine\neval "$(meshwork shims bash)"\n',
       '.claude/settings.json': SETTINGS,
       'app/file': 'one\n',

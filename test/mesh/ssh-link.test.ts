@@ -47,7 +47,7 @@ describe.skipIf(lacks('sshd', 'network namespaces'))('a node whose port only ssh
     box = await SshMachine.start(realpathSync(mkdtempSync(join(tmpdir(), 'mw-box-'))), {
       alone: true,
     });
-    writeScript(join(box.home, '.local/bin/meshwork'), `exec ${process.execPath} ${CLI} "$@"`);
+    writeScript(join(box.home, '.local/bin/meshwork'), `exec '${process.execPath}' '${CLI}' "$@"`);
     mesh = await TestMesh.start(['desk'], { env: { desk: { PATH: box.path } } });
     desk = mesh.node('desk');
     await onBox('up --name box --listen 127.0.0.1:0 --no-mdns --slots 2');
@@ -83,7 +83,8 @@ describe.skipIf(lacks('sshd', 'network namespaces'))('a node whose port only ssh
     expect(carriers()).toHaveLength(2);
   });
 
-  const size = sized(200, 50);
+  // A stream has a window of 1 MiB, and ssh one of 2 MiB.
+  const size = sized(200, 16);
   it(`a node whose port only ssh reaches gets and returns ${size} MiB whole`, async () => {
     const sent = drawBytes(size * MIB);
     const ran = await desk.run(['run', '--on', 'box', '--', 'cat'], { input: sent });
