@@ -1,9 +1,12 @@
-/** The origin is frozen and cut off, as a laptop with a closed lid. */
+/**
+ * Work with Vite on another machine, also if the origin is frozen and cut off, as a laptop with a
+ * closed lid.
+ */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
-import { expect, it, onTestFinished } from 'vitest';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { lasted } from '../fixtures/lan-pair.ts';
 import { until } from '../fixtures/nodes.ts';
@@ -22,6 +25,12 @@ const POLL = { timeout: 90_000, interval: 200 };
 const source = (word: string): string => `document.body.textContent = '${word}';\n`;
 
 const peer = new ForeignPeer({ hasLan: true });
+const ports = async () => (await peer.node('desk').ask((api) => api.call('ports', {}))).ports;
+
+// The tests share these, since it takes seconds to start a browser, and to install and send Vite.
+let browser: Browser | undefined;
+let project: string | undefined;
+afterAll(() => browser?.close());
 
 /**
  * Stops all processes of the desk. Neither tmux nor bash may see its child stop, so they stop first
@@ -55,17 +64,17 @@ function freezeDesk(): () => void {
   return () => signal('CONT', pids.toReversed());
 }
 
-async function startBrowserAtDesk(): Promise<Browser> {
+function startBrowserAtDesk(): Promise<Browser> {
   const executablePath = join(peer.homes.desk, 'browser');
   writeScript(executablePath, `exec nsenter -t ${peer.node('desk').pid} --net ${CHROMIUM} "$@"`);
-  const browser = await startBrowser(executablePath);
-  onTestFinished(() => browser.close());
-  return browser;
+  return startBrowser(executablePath);
 }
 
 /** Opens the server's page, and waits until Vite can tell it of edits. */
-async function openPage(browser: Browser): Promise<Page> {
+async function openPage(): Promise<Page> {
+  browser ??= await startBrowserAtDesk();
   const page = await browser.newPage();
+  onTestFinished(() => page.close());
   const logged: string[] = [];
   page.on('console', (message) => logged.push(message.text()));
   await page.goto('http://localhost:5173', { timeout: 0 });
@@ -84,13 +93,39 @@ function newProject(): string {
       devDependencies: { vite: version },
     }),
     'index.html': '<body></body><script type="module" src="/main.js"></script>',
-    'main.js': source('first'),
     'note.txt': 'before\n',
   });
   const install = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'];
   execFileSync('npm', install, { cwd: root, env: { ...process.env, ...npmSettings } });
   return root;
 }
+
+function projectWith(script: string): string {
+  project ??= newProject();
+  writeFileSync(join(project, 'main.js'), script);
+  return project;
+}
+
+it.skipIf(lacks('chromium'))(
+  'a page of `npx vite` there changes in the browser here when its source does',
+  async () => {
+    const hotSource = (word: string): string => `${source(word)}import.meta.hot.accept();\n`;
+    const root = projectWith(hotSource('first'));
+    const server = peer.start('desk', root, 'exec meshwork run --on tower -- npx vite 2>&1');
+    onTestFinished(async () => {
+      server.child.kill('SIGINT');
+      await server.done;
+      await until('the port is closed', async () => (await ports()).length === 0);
+    });
+    await until('the port has come here', () =>
+      server.stdoutSoFar().includes('localhost:5173 leads to tower'),
+    );
+    const page = await openPage();
+    expect(await page.textContent('body')).toBe('first');
+    writeFileSync(join(root, 'main.js'), hotSource('second'));
+    await expect.poll(() => page.textContent('body')).toBe('second');
+  },
+);
 
 it.skipIf(lacks('chromium'))(
   "vim, Vite, its page in a browser and files go on after sleep, while a script's command ends and says why",
@@ -102,13 +137,14 @@ it.skipIf(lacks('chromium'))(
       await tower.up();
       await peer.linked();
     }
+    const allJobs = async () => (await tower.ask((api) => api.call('jobs', { all: true }))).jobs;
+    const earlier = (await allJobs()).map(({ job }) => job);
     writeTree(peer.homes.tower, { '.bashrc': "PS1='there$ '\n" });
-    const root = newProject();
+    const root = projectWith(source('first'));
     const open = () => Tmux.open((line) => peer.type('desk', root, line));
     const editor = await open();
     const server = await open();
     server.enter('meshwork run --on tower --live -- npx vite');
-    const ports = async () => (await peer.node('desk').ask((api) => api.call('ports', {}))).ports;
     await expect.poll(ports, POLL).toMatchObject([{ port: 5173 }]);
     editor.enter('meshwork shell tower');
     await editor.shows(/there\$$/);
@@ -116,8 +152,7 @@ it.skipIf(lacks('chromium'))(
     await editor.shows(/^before\n~/);
     editor.enter(':s/before/unsaved/');
     await editor.shows(/^unsaved\n~/);
-    const browser = await startBrowserAtDesk();
-    const sleepingPage = await openPage(browser);
+    const sleepingPage = await openPage();
     const requests: string[] = [];
     sleepingPage.on('request', (request) => requests.push(request.resourceType()));
     const line = "exec meshwork run --on tower --no-sync -- 'echo begun; exec sleep 900'";
@@ -130,7 +165,7 @@ it.skipIf(lacks('chromium'))(
       peer.lan.partition([peer.lan.host(0)]);
       // The tower would otherwise take 20 s to notice the silence.
       if (IS_BRIEF) peer.lan.resetConnections(peer.lan.host(1));
-      const listed = async () => (await tower.ask((api) => api.call('jobs', { all: true }))).jobs;
+      const listed = async () => (await allJobs()).filter(({ job }) => !earlier.includes(job));
       await expect
         .poll(
           async () =>
@@ -154,7 +189,7 @@ it.skipIf(lacks('chromium'))(
     // The page reloads by itself once it reaches Vite again. An edit during that reload would go
     // unnoticed, so another page waits for the edit.
     await expect.poll(() => requests, POLL).toContain('document');
-    const page = await openPage(browser);
+    const page = await openPage();
     writeFileSync(join(root, 'main.js'), source('second'));
     await expect.poll(() => page.textContent('body'), POLL).toContain('second');
     const ended = await script.done;

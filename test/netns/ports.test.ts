@@ -1,5 +1,4 @@
 /** Ports of jobs between two machines that have their own networks, homes and disks. */
-import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
   existsSync,
@@ -13,14 +12,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { TUNNEL_WINDOW_BYTES } from '../../src/protocol/ports.ts';
-import { CHROMIUM, startBrowser } from '../fixtures/browser.ts';
 import { ForeignPeer, type Machine } from '../fixtures/foreign-peer.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { type RunOptions, until } from '../fixtures/nodes.ts';
-import { npmSettings } from '../fixtures/npm-settings.ts';
 import { sized } from '../fixtures/soak.ts';
-import { writeScript } from '../fixtures/temporary-folder.ts';
 
 const POSTGRES = existsSync('/usr/lib/postgresql')
   ? `/usr/lib/postgresql/${readdirSync('/usr/lib/postgresql')[0]}/bin`
@@ -437,53 +433,4 @@ describe('ports', () => {
       (await peer.type('desk', app, `psql -tA $DATABASE_URL -c 'table t'`, { env })).stdout,
     ).toBe('42\n');
   });
-
-  it.skipIf(lacks('chromium'))(
-    'a page of `npx vite` there changes in the browser here when its source does',
-    async () => {
-      const source = (word: string): string =>
-        `document.body.textContent = '${word}';\nimport.meta.hot.accept();\n`;
-      const { version } = JSON.parse(readFileSync('node_modules/vite/package.json', 'utf8'));
-      const app = peer.project({
-        '.gitignore': 'node_modules\n',
-        'package.json': JSON.stringify({
-          name: 'app',
-          type: 'module',
-          devDependencies: { vite: version },
-        }),
-        'index.html': '<body></body><script type="module" src="/main.js"></script>',
-        'main.js': source('first'),
-      });
-      execFileSync(
-        'npm',
-        ['install', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'],
-        {
-          cwd: app,
-          env: { ...process.env, ...npmSettings },
-        },
-      );
-      await keep('meshwork run --on tower -- npx vite', { cwd: app }).says(
-        'localhost:5173 leads to tower',
-      );
-      const executablePath = join(peer.homes.desk, 'browser');
-      writeScript(
-        executablePath,
-        `exec nsenter -t ${peer.node('desk').pid} --net ${CHROMIUM} "$@"`,
-      );
-      const browser = await startBrowser(executablePath);
-      onTestFinished(() => browser.close());
-      const page = await browser.newPage();
-      const isHot = page.waitForEvent('console', {
-        predicate: (line) => line.text() === '[vite] connected.',
-        timeout: 0,
-      });
-      await page.goto('http://localhost:5173', { timeout: 0 });
-      await isHot;
-      await expect.poll(() => page.textContent('body')).toBe('first');
-      const editedMs = performance.now();
-      writeFileSync(join(app, 'main.js'), source('second'));
-      await expect.poll(() => page.textContent('body')).toBe('second');
-      console.log(`the page changed ${Math.round(performance.now() - editedMs)} ms after the edit`);
-    },
-  );
 });
