@@ -1,9 +1,10 @@
 /** What people are told when the link between two machines is cut, and whether that is true. */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { until } from '../fixtures/nodes.ts';
+import { folderOfRun } from '../fixtures/run-folder.ts';
 
 const AWAY = /tower is unreachable; if it stays so, its foreground commands end in (\d+) s/;
 
@@ -76,8 +77,12 @@ describe('a link that is cut for good', () => {
   it('a link that is cut for good ends with the one command that helps, and the late result is told once', async () => {
     const root = peer.project({});
     const type = (line: string) => peer.type('desk', root, line);
-    const job = await begin(root, 'echo begun; sleep 8; echo whole > made; exit 3');
+    const gate = join(folderOfRun('gate-'), 'open');
+    const waiting = `until [ -e ${gate} ]; do sleep 0.1; done`;
+    const job = await begin(root, `echo begun; ${waiting}; echo whole > made; exit 3`);
     cut();
+    await until('run tells of it', () => AWAY.test(job.errors()));
+    writeFileSync(gate, '');
     expect((await job.done).code).toBe(125);
     const last = lastLineOf(job.errors());
     expect(last).toMatch(
