@@ -1,8 +1,8 @@
-/** Types the commands that the pages of the guide show, each page in a mesh of its own. */
+/** Types the commands that the pages of the guide show, each page in a project of its own. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parse } from 'smol-toml';
-import { expect, it, onTestFinished } from 'vitest';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { configSchema } from '../../src/settings/config-schema.ts';
 import { checkProjectSettings } from '../../src/sync/origin/project-settings.ts';
 import { typeCommands } from '../fixtures/guide-reader.ts';
@@ -54,6 +54,12 @@ const NOT_RUN: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 /** These must succeed, but what they print depends on load, timing or random ids. */
 const HAS_VARYING_OUTPUT = /^meshwork (status|jobs|explain -- make|run --split)\b/;
 
+/**
+ * A page with such a command gets a mesh of its own. It changes a node, or its outcome depends on
+ * what the nodes have learned of earlier jobs.
+ */
+const NEEDS_OWN_MESH = /\bmeshwork (promote|restart|drain|invite|run --split)\b/;
+
 const NEEDS_OF_ALL = ['make', 'cc', 'mount namespaces'];
 const FURTHER_NEEDS: Readonly<Record<string, readonly string[]>> = {
   [MACS_PAGE]: ['user namespaces', 'aarch64-linux-gnu-gcc'],
@@ -63,18 +69,23 @@ const FURTHER_NEEDS: Readonly<Record<string, readonly string[]>> = {
 
 const folder = temporaryFolders();
 
+let sharedMesh: TestMesh | undefined;
+afterAll(() => sharedMesh?.stop());
+
 function commandsToType(page: string): ShownCommand[] {
   const excuses = Object.keys(NOT_RUN[page] ?? {});
   const canRun = ({ text }: Block): boolean => !excuses.some((words) => text.includes(words));
   return blocksOf(page).filter(canRun).flatMap(commandsOf);
 }
 
-async function startMeshFor(page: string): Promise<TestMesh> {
+async function meshFor(page: string): Promise<TestMesh> {
   if (page === MACS_PAGE) {
     const machines = await UnlikeMachines.start();
     onTestFinished(() => machines.stop());
     return machines.mesh;
   }
+  if (!commandsToType(page).some(({ command }) => NEEDS_OWN_MESH.test(command)))
+    return (sharedMesh ??= await TestMesh.start(['desk', 'tower']));
   const mesh = await TestMesh.start(['desk', 'tower']);
   onTestFinished(() => mesh.stop());
   return mesh;
@@ -99,7 +110,7 @@ for (const page of GUIDE) {
   it.skipIf(lacks(...NEEDS_OF_ALL, ...(FURTHER_NEEDS[page] ?? [])))(
     `the commands of ${page} succeed, and print what the page shows`,
     async () => {
-      const mesh = await startMeshFor(page);
+      const mesh = await meshFor(page);
       const printed = await typeCommands(
         mesh,
         shown.map(({ command }) => command),
