@@ -1,6 +1,7 @@
 import {
   appendFileSync,
   cpSync,
+  existsSync,
   mkdtempSync,
   readFileSync,
   rmSync,
@@ -246,6 +247,7 @@ test('a start that failed is told until a later one succeeds', async () => {
   expect(taken.stderr.toString(), `exit ${taken.code ?? taken.signal}`).toMatch(/\[port_in_use\]/);
   expect(await daemonFault()).toMatch(/^does not run; its last start failed: .*127\.0\.0\.1/);
   const running = start(home, ['up', '--foreground', '--no-mdns', '--listen', '127.0.0.1:0']);
+  await until('it has a socket', () => existsSync(join(home, 'control.sock')));
   await until('it runs', async () => (await run(home, ['status'])).code === 0);
   await run(home, ['down']);
   await running.done;

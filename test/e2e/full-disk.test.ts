@@ -88,14 +88,8 @@ describe('a node whose disk is full', () => {
       '-c',
       `cat /dev/zero > ${home}/jobs/large || true`,
     ]);
-    const statusOfThere = async (): Promise<unknown> => {
-      const status = JSON.parse(
-        (await mesh.node('here').run(['status', '--json'])).stdout.toString(),
-      ) as {
-        nodes: { name: string; status: string }[];
-      };
-      return status.nodes.find(({ name }) => name === 'there')?.status;
-    };
+    const statusOfThere = async (): Promise<unknown> =>
+      (await mesh.node('here').status()).nodes.find(({ name }) => name === 'there')?.status;
     await expect.poll(statusOfThere).toBe('overloaded');
     execFileSync('nsenter', [`--target=${pid}`, '--mount', 'rm', `${home}/jobs/large`]);
   });

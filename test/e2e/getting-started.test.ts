@@ -1,11 +1,12 @@
 import { mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { PROFILE_FOR_OWN_NODE } from '../fixtures/bare-machine.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { processesAt, startProgram, TREE_GONE_MS_MAX, until } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
+import { folderOfRun } from '../fixtures/run-folder.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -28,8 +29,14 @@ const SETTINGS = {
   MESHWORK_SHARE_YIELD_TO_OWNER: 'false',
 };
 const PAGE_MS_MAX = 400_000;
-/** The checkout is built already, and a new build would take dist away from the other tests. */
-const PACK = `npm pack --ignore-scripts --silent '${process.cwd()}'`;
+const packed = folderOfRun('packed-');
+
+beforeAll(async () => {
+  // The checkout is built already, and a new build would take dist away from the other tests.
+  const words = ['pack', '--ignore-scripts', '--silent', process.cwd()];
+  const { code, stderr } = await startProgram('npm', words, { cwd: packed, env: npmSettings }).done;
+  expect(code, stderr.toString()).toBe(0);
+});
 
 async function follow(leftOut: string): Promise<void> {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-start-')));
@@ -59,7 +66,8 @@ async function follow(leftOut: string): Promise<void> {
 
   const page = BLOCKS.filter((block) => !block.includes(leftOut)).join('');
   expect(page).toMatch(/^npm ci && npm pack\n/);
-  const ran = await bash(`set -ev -o pipefail\n${page.replace('npm ci && npm pack', PACK)}`);
+  const script = page.replace('npm ci && npm pack', `cp ${packed}/*.tgz .`);
+  const ran = await bash(`set -ev -o pipefail\n${script}`);
   const said = ran.stdout.toString();
   expect(ran.code, said).toBe(0);
   expect(said).toMatch(/^ +tower +(alive|overloaded) /m);

@@ -98,19 +98,16 @@ describe('upgrade of a node of this release', () => {
   it('`upgrade` goes back from a build whose runner is broken, although the old runner lives on', () =>
     expectGoingBack('runner.js'));
 
-  it.each([
-    ['deny', '["rm"]'],
-    ['cwd_root', '"/srv"'],
-    ['timeout_max_s', '60'],
-  ])(
-    '`upgrade` is refused by default where exec.%s is set, and names that',
-    async (name, value) => {
-      await restartTowerWith(`[exec]\n${name} = ${value}\n`);
-      expect(await upgrade()).toContain(
-        `1: tower takes no upgrades, since it limits what others run there (exec.${name})`,
-      );
-    },
-  );
+  it('`upgrade` is refused by default where settings of `exec` limit commands, and names each', async () => {
+    await restartTowerWith('[exec]\ndeny = ["rm"]\ncwd_root = "/srv"\ntimeout_max_s = 60\n');
+    const said = await upgrade();
+    const refusal = /^1: tower takes no upgrades, since it limits what others run there \((.*?)\)/;
+    expect(refusal.exec(said)?.[1]?.split(', ').toSorted(), said).toEqual([
+      'exec.cwd_root',
+      'exec.deny',
+      'exec.timeout_max_s',
+    ]);
+  });
 
   it('`upgrade` proves a build also on a node that runs no commands at all', async () => {
     await restartTowerWith('[exec]\nmode = "off"\n[upgrade]\naccept = "admins"\n');

@@ -19,6 +19,7 @@ import {
   SECOND_RELEASE,
   THIRD_RELEASE,
 } from '../fixtures/other-builds.ts';
+import { folderOfRun } from '../fixtures/run-folder.ts';
 import { someOf } from '../fixtures/soak.ts';
 
 const RELEASES = [RELEASED, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE].filter(hasCommit);
@@ -121,13 +122,22 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
 
   beforeAll(async () => {
     const builds = { desk: released.cli, tower: released.cli };
-    mesh = await TestMesh.start(['desk', 'tower'], { builds });
+    // The settings are there before the first start, which saves a restart of both nodes.
+    const settings = join(folderOfRun('settings-'), 'config.toml');
+    writeFileSync(
+      settings,
+      execFileSync('git', ['show', `${release}:config/meshwork.example.toml`]),
+    );
+    const script = `mkdir -p -m 700 "$0"; cp ${settings} "$0"; exec "$@"`;
+    mesh = await TestMesh.start(['desk', 'tower'], {
+      builds,
+      launcherOf: (root) => ({
+        desk: ['sh', '-ec', script, join(root, 'desk')],
+        tower: ['sh', '-ec', script, join(root, 'tower')],
+      }),
+    });
     desk = mesh.node('desk');
     tower = mesh.node('tower');
-    const settings = execFileSync('git', ['show', `${release}:config/meshwork.example.toml`]);
-    for (const { home } of [desk, tower]) writeFileSync(join(home, 'config.toml'), settings);
-    for (const node of [desk, tower]) await node.must(['restart']);
-    await mesh.linked();
 
     project = mesh.folder('project');
     for (const name of ['mine.txt', 'other.txt']) writeFileSync(join(project, name), 'first\n');
