@@ -4,7 +4,8 @@ import { readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { MIB } from '../../src/util/units.ts';
-import type { RunObject, WorkspacesReport } from '../../src/protocol/control-reports.ts';
+import type { RunObject } from '../../src/protocol/control-reports.ts';
+import { runInProject } from '../fixtures/handed-jobs.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { startProgram, TestMesh, until } from '../fixtures/nodes.ts';
 import { sh } from '../fixtures/round-trips.ts';
@@ -26,12 +27,8 @@ function project(root: string, setUp: string): string {
   return root;
 }
 
-async function run(cwd: string, line: string, ...flags: string[]): Promise<RunObject> {
-  const ran = await mesh
-    .node('a')
-    .run(['run', '--json', '--on', 'b', ...flags, '--', line], { cwd });
-  return JSON.parse(ran.stdout.toString()) as RunObject;
-}
+const run = (cwd: string, line: string): Promise<RunObject> =>
+  runInProject(mesh.node('a'), line, { node: 'b', cwd });
 
 describe('other disks', () => {
   it.skipIf(lacks('FUSE', 'bindfs'))(
@@ -87,9 +84,7 @@ describe('the limit of the shelf', () => {
   /** Beside the contents, a store has a few small records. */
   const STORE_BYTES_MAX = LIMIT_BYTES + MIB / 4;
   async function storeOf(root: string) {
-    const { projects = [] } = (await mesh
-      .node('a')
-      .json(['workspaces', '--json'])) as WorkspacesReport;
+    const { projects = [] } = await mesh.node('a').ask((api) => api.call('workspaces', {}));
     return projects.find((one) => one.root === root) ?? expect.unreachable(`${root} is not listed`);
   }
 

@@ -6,8 +6,10 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
+import { runInProject } from '../fixtures/handed-jobs.ts';
+import { InProcessMesh } from '../fixtures/in-process-mesh.ts';
 import { cleanEnv, isAlive, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 
@@ -18,6 +20,7 @@ let mesh: TestMesh;
 let desk: TestNode;
 let project: string;
 let projects = 0;
+let jobs = 0;
 
 /**
  * All use this git. It stops before `update-ref` while the file `stop` exists, and then writes its
@@ -34,6 +37,8 @@ const COMMIT = 'echo job > b; echo new > c; git add b c; git commit -qm job';
 const STATE = `git status --porcelain -b; git for-each-ref refs/heads refs/tags refs/remotes
 git stash list --date=raw --format='%H %gn %ge %gd %gs'; git rev-parse -q --verify CHERRY_PICK_HEAD || true`;
 
+const login = () => ({ HOME: home, PATH: `${home}:${cleanEnv()['PATH']}` });
+
 beforeAll(async () => {
   writeFileSync(join(home, 'git'), GIT, { mode: 0o755 });
   // Accounts of macOS log in with zsh.
@@ -43,8 +48,9 @@ beforeAll(async () => {
     join(home, '.gitconfig'),
     '[user]\nname = U\nemail = u@example.invalid\n[core]\neditor = true\n',
   );
-  const env = { HOME: home, PATH: `${home}:${cleanEnv()['PATH']}` };
-  mesh = await TestMesh.start(['desk', 'n1'], { env: { desk: env, n1: env } });
+  mesh = await TestMesh.start(['desk', 'n1'], { env: { desk: login(), n1: login() } });
+});
+beforeEach(() => {
   desk = mesh.node('desk');
 });
 afterAll(async () => {
@@ -57,7 +63,7 @@ afterAll(async () => {
  * @returns its stdout and stderr
  */
 function here(line: string): string {
-  const env = cleanEnv({ HOME: home, PATH: `${home}:${cleanEnv()['PATH']}` });
+  const env = cleanEnv(login());
   return execFileSync('sh', ['-ec', `exec 2>&1; ${line}`], { cwd: project, env, encoding: 'utf8' });
 }
 
@@ -68,11 +74,13 @@ function newProject(flags = ''): void {
   );
 }
 
+/** The running test needs no daemons. */
+async function useNodesInProcess(): Promise<void> {
+  desk = (await InProcessMesh.forThisTest(['desk', 'n1'], login())).node('desk');
+}
+
 async function run(line: string): Promise<RunObject> {
-  const ran = await desk.run(['run', '--json', '--on', 'n1', '--', `set -e; ${line}`], {
-    cwd: project,
-  });
-  const result = JSON.parse(ran.stdout.toString()) as RunObject;
+  const result = await runInProject(desk, `set -e; ${line}`, { node: 'n1', cwd: project });
   expect(result, line).toMatchObject({ return_code: 0 });
   return result;
 }
@@ -83,11 +91,12 @@ async function run(line: string): Promise<RunObject> {
  */
 async function begin(first: string, then = 'true') {
   const gate = join(mesh.root, `gate-${projects}`);
-  const line = `${first}; echo begun; until [ -e '${gate}' ]; do sleep 0.05; done; ${then}`;
+  const begun = join(mesh.root, `begun-${++jobs}`);
+  const line = `${first}; : > '${begun}'; until [ -e '${gate}' ]; do sleep 0.05; done; ${then}`;
   const job = (
     await desk.must(['run', '--background', '--on', 'n1', '--', line], { cwd: project })
   ).trim();
-  await until('it has begun', async () => (await desk.run(['logs', job])).stdout.includes('begun'));
+  await until('it has begun', () => existsSync(begun));
   const open = (): void => writeFileSync(gate, '');
   const end = async (): Promise<string> => {
     open();
@@ -160,6 +169,7 @@ describe('`git gc`', () => {
   const GC = `git reflog expire --expire=now HEAD main; ${usualGit} gc -q --prune=now; git gc -q --prune=now; git fsck --no-dangling`;
 
   it('`git gc` has no complaint after a commit came home, and keeps what the shelf needs', async () => {
+    await useNodesInProcess();
     newProject();
     const { job_id: job } = await run(COMMIT);
     await desk.must(['undo', job]);
@@ -173,6 +183,7 @@ describe('`git gc`', () => {
   it.each(['true', 'git pack-refs --all'])(
     '`git gc` has no complaint after `%s` with the ref of an earlier release',
     async (line) => {
+      await useNodesInProcess();
       newProject();
       const kept = here('git commit-tree -m kept HEAD^{tree}').trim();
       here(
@@ -255,6 +266,7 @@ describe.skipIf(recentGit === null).each(['here', 'there', 'on both sides'])(
   'reftables %s',
   (where) => {
     it('repositories with reftables carry commits, branches, tags, stashes and a cherry-pick under way in both directions', async () => {
+      await useNodesInProcess();
       newProject(where === 'there' ? '' : '--ref-format=reftable');
       here(
         `${CLASH}; git tag -a v1 -m v1; for n in 1 2; do echo s$n > d; git stash -q -m s$n; done`,
@@ -292,6 +304,7 @@ describe.skipIf(recentGit === null).each(['here', 'there', 'on both sides'])(
 it.skipIf(recentGit === null)(
   'with reftables, a branch of another work tree does not move',
   async () => {
+    await useNodesInProcess();
     newProject('--ref-format=reftable');
     const other = join(mesh.root, `other-${projects}`);
     here(`git worktree add -q ${other} -b taken`);

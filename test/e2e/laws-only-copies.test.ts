@@ -5,7 +5,10 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { WorkspacesReport } from '../../src/protocol/control-reports.ts';
+import type { SyncSpec } from '../../src/protocol/job-spec.ts';
 import { KIB } from '../../src/util/units.ts';
+import { runInProject } from '../fixtures/handed-jobs.ts';
+import { InProcessMesh } from '../fixtures/in-process-mesh.ts';
 import { type MeshOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { OTHER_ARCH, OTHER_OS } from '../fixtures/other-platform.ts';
@@ -15,15 +18,16 @@ import { drawBytes } from '../fixtures/seed.ts';
 const GIT = 'git -c user.name=u -c user.email=u@x';
 const LEAVES_OUT_LOGS = 'echo logs > .meshworkignore';
 const WRITES_LOG = 'mkdir -p logs; echo result > logs/run.txt';
+const CLEAN = { clean: true };
 
 /** The nodes `here` and `there`, and projects that the first sends to the second. */
-class TwoNodes {
-  readonly mesh: TestMesh;
+class TwoNodes<Mesh extends TestMesh | InProcessMesh = TestMesh> {
+  readonly mesh: Mesh;
   readonly here: TestNode;
   readonly there: TestNode;
   #projects = 0;
 
-  constructor(mesh: TestMesh) {
+  constructor(mesh: Mesh) {
     this.mesh = mesh;
     this.here = mesh.node('here');
     this.there = mesh.node('there');
@@ -35,6 +39,10 @@ class TwoNodes {
     return new TwoNodes(mesh);
   }
 
+  static async inProcess(): Promise<TwoNodes<InProcessMesh>> {
+    return new TwoNodes(await InProcessMesh.forThisTest(['here', 'there']));
+  }
+
   project(setUp = 'true'): string {
     this.#projects += 1;
     const root = this.mesh.folder(`p${this.#projects}`);
@@ -42,8 +50,17 @@ class TwoNodes {
     return root;
   }
 
-  run(root: string, line: string, ...flags: string[]): Promise<string> {
-    return this.here.must(['run', '--on', 'there', ...flags, '--', line], { cwd: root });
+  /**
+   * Runs a line that must succeed.
+   * @returns its stdout
+   */
+  async run(root: string, line: string, sync: Partial<SyncSpec> = {}): Promise<string> {
+    // Only its own command line speaks the protocol of an earlier release.
+    if (!this.here.isOfThisBuild)
+      return this.here.must(['run', '--on', 'there', '--', line], { cwd: root });
+    const ran = await runInProject(this.here, line, { node: 'there', cwd: root, sync });
+    expect([ran.return_code, ran.error], `${line}: ${ran.stderr}`).toEqual([0, undefined]);
+    return ran.stdout;
   }
 
   /** The folder of a project's tree; null if it has none. */
@@ -57,7 +74,7 @@ class TwoNodes {
   }
 
   async listed(root: string): Promise<WorkspacesReport['workspaces'][number] | undefined> {
-    const { workspaces } = (await this.there.json(['workspaces'])) as WorkspacesReport;
+    const { workspaces } = await this.there.ask((api) => api.call('workspaces', {}));
     return workspaces.find((workspace) => workspace.root === root);
   }
 
@@ -66,7 +83,7 @@ class TwoNodes {
    * @returns the only copies for which the project's tree stays, or `gone`
    */
   async cleanUp(root: string): Promise<readonly string[] | 'gone'> {
-    await this.there.must(['workspaces', 'rm']);
+    await this.there.ask((api) => api.call('workspaces_rm', { names: [] }));
     return (await this.listed(root))?.only_copies ?? 'gone';
   }
 }
@@ -89,30 +106,32 @@ async function refusalOf(node: TestNode, words: string): Promise<string> {
 }
 
 describe('a tree on a node of the same kind', () => {
-  let nodes: TwoNodes;
+  let daemons: TwoNodes;
   beforeAll(async () => {
-    nodes = new TwoNodes(await TestMesh.start(['here', 'there']));
+    daemons = new TwoNodes(await TestMesh.start(['here', 'there']));
   });
-  afterAll(() => nodes.mesh.stop());
+  afterAll(() => daemons.mesh.stop());
 
   it('a tree goes if it holds only what was sent, what came home, dependencies and caches', async () => {
     const ignores = 'printf "dist\\nnode_modules\\n__pycache__\\n" > .gitignore';
-    const root = nodes.project(`${ignores}; ln -s source link; mkdir old; echo 1 > old/file`);
+    const root = daemons.project(`${ignores}; ln -s source link; mkdir old; echo 1 > old/file`);
     shell(root, `echo stashed >> source; ${GIT} stash -q; echo staged > new; git add new`);
-    await nodes.run(
+    await daemons.run(
       root,
       `echo two >> source; mv old moved; git add -A; ${GIT} commit -qm job; git tag made`,
     );
-    await nodes.run(
+    await daemons.run(
       root,
       'for d in dist __pycache__ node_modules; do mkdir $d; echo x > $d/x; done; git gc -q',
     );
     shell(root, 'echo three >> source; git add source');
-    await nodes.run(root, 'true');
-    expect(await nodes.cleanUp(root)).toBe('gone');
+    await daemons.run(root, 'true');
+    await daemons.there.must(['workspaces', 'rm']);
+    expect(await daemons.listed(root)).toBeUndefined();
   });
 
   it('a tree goes with a left-out target/ beside a Cargo.toml', async () => {
+    const nodes = await TwoNodes.inProcess();
     const root = nodes.project(
       'echo target | tee .gitignore > .meshworkignore; mkdir crate; touch crate/Cargo.toml',
     );
@@ -160,6 +179,7 @@ describe('a tree on a node of the same kind', () => {
     ],
     ['a hook', 'true', 'echo true > .git/hooks/pre-push', ['.git/hooks']],
   ])('a tree stays with %s, which it names', async (_what, setUp, line, paths) => {
+    const nodes = await TwoNodes.inProcess();
     const root = nodes.project(setUp);
     await nodes.run(root, line);
     expect(await nodes.cleanUp(root)).toEqual(paths);
@@ -175,6 +195,7 @@ describe('a tree on a node of the same kind', () => {
     ['a stash', `echo two > source; ${GIT} stash -q`, '.git'],
     ['a staged version', 'echo two > source; git add source; echo one > source', '.git'],
   ])('a tree stays with %s that was made by hand', async (_what, line, path) => {
+    const nodes = await TwoNodes.inProcess();
     const root = nodes.project();
     await nodes.run(root, 'true');
     shell(nodes.treeOf(root), line);
@@ -183,94 +204,98 @@ describe('a tree on a node of the same kind', () => {
   });
 
   it('a tree stays with new results in a folder that once travelled, until --out has fetched them', async () => {
+    const nodes = await TwoNodes.inProcess();
     const root = nodes.project('echo out > .gitignore');
     await nodes.run(root, 'mkdir out; echo 1 > out/first; echo 1 > out/second');
     shell(root, 'echo out > .meshworkignore');
     await nodes.run(root, 'echo 2 > out/second; echo 2 > out/third');
     expect(await nodes.cleanUp(root)).toEqual(['out/second', 'out/third']);
-    await nodes.run(root, 'true', '--out', 'out/**');
+    await nodes.run(root, 'true', { outputs: ['out/**'] });
     expect(readFileSync(join(root, 'out/third'), 'utf8')).toBe('2\n');
     expect(await nodes.cleanUp(root)).toBe('gone');
   });
 
   it('a tree outlives its git work tree, says how to fetch its results, and goes when it is named', async () => {
-    const root = nodes.project(LEAVES_OUT_LOGS);
+    const root = daemons.project(LEAVES_OUT_LOGS);
     const kept = `${root}-kept`;
     const spare = `${root}-spare`;
     shell(root, `git worktree add -q ${kept}; git worktree add -q ${spare}`);
-    await nodes.run(kept, WRITES_LOG);
-    await nodes.run(spare, 'echo two > source');
+    await daemons.run(kept, WRITES_LOG);
+    await daemons.run(spare, 'echo two > source');
     shell(root, `git worktree remove --force ${kept}; git worktree remove --force ${spare}`);
-    await nodes.run(root, 'true');
-    await until('the spare tree is gone', async () => (await nodes.listed(spare)) === undefined);
+    await daemons.run(root, 'true');
+    await until('the spare tree is gone', async () => (await daemons.listed(spare)) === undefined);
     await until('the results are named', async () =>
-      (await nodes.listed(kept))?.only_copies?.includes('logs'),
+      (await daemons.listed(kept))?.only_copies?.includes('logs'),
     );
-    const advice = await nodes.there.must(['workspaces']);
+    const advice = await daemons.there.must(['workspaces']);
     const source = new RegExp(`of ${kept}: .*? cp (\\S+) \\.`).exec(advice)?.[1] ?? advice;
-    await nodes.here.must(['cp', source, '.'], { cwd: root });
+    await daemons.here.must(['cp', source, '.'], { cwd: root });
     expect(readFileSync(join(root, 'logs/run.txt'), 'utf8')).toBe('result\n');
-    await nodes.there.must(['workspaces', 'rm', (await nodes.listed(kept))?.name ?? '']);
-    expect(nodes.treeOf(kept)).toBeNull();
+    await daemons.there.must(['workspaces', 'rm', (await daemons.listed(kept))?.name ?? '']);
+    expect(daemons.treeOf(kept)).toBeNull();
   });
 
   it('a tree is not overwritten for the next --clean while it has results, unlike one of --no-return', async () => {
+    const nodes = await TwoNodes.inProcess();
     const wanted = nodes.project(LEAVES_OUT_LOGS);
     const unwanted = nodes.project(LEAVES_OUT_LOGS);
-    await nodes.run(wanted, WRITES_LOG, '--clean');
-    for (const line of ['echo two > source', 'true']) await nodes.run(wanted, line, '--clean');
+    await nodes.run(wanted, WRITES_LOG, CLEAN);
+    for (const line of ['echo two > source', 'true']) await nodes.run(wanted, line, CLEAN);
     expect(existsSync(`${nodes.treeOf(wanted, '2')}/logs/run.txt`)).toBe(true);
     expect([nodes.treeOf(wanted, '3'), nodes.treeOf(wanted, '4')]).toEqual([
       expect.any(String),
       null,
     ]);
     for (const line of [WRITES_LOG, 'echo two > source'])
-      await nodes.run(unwanted, line, '--no-return');
+      await nodes.run(unwanted, line, { returns: false });
     expect(nodes.treeOf(unwanted, '3')).toBeNull();
     expect(await nodes.cleanUp(unwanted)).toBe('gone');
   });
 
   it('a tree is used again by the next --clean if only git-ignored products stayed in it', async () => {
+    const nodes = await TwoNodes.inProcess();
     const root = nodes.project('printf "dist\\n*.o\\n" > .gitignore');
     for (const line of ['mkdir dist; echo 1 > dist/a; echo 1 > a.o', 'mkdir dist; echo 2 > dist/a'])
-      await nodes.run(root, line, '--clean');
+      await nodes.run(root, line, CLEAN);
     expect(nodes.treeOf(root, '3')).toBeNull();
     expect(await nodes.cleanUp(root)).toBe('gone');
   });
 
   it('a tree stays after --clean if a git-ignored folder holds left-out results', async () => {
+    const nodes = await TwoNodes.inProcess();
     const root = nodes.project(`${LEAVES_OUT_LOGS}; echo dist > .gitignore`);
-    await nodes.run(root, `mkdir dist; cd dist; echo 1 > a; ${WRITES_LOG}`, '--clean');
+    await nodes.run(root, `mkdir dist; cd dist; echo 1 > a; ${WRITES_LOG}`, CLEAN);
     expect(await nodes.cleanUp(root)).toEqual(['dist']);
   });
 
   it('a tree is judged with its origin switched off, after a restart, and with a damaged record', async () => {
-    const kept = nodes.project(LEAVES_OUT_LOGS);
-    const spare = nodes.project();
-    await nodes.run(kept, WRITES_LOG);
-    await nodes.run(spare, 'echo two > source');
-    await nodes.there.must(['workspaces']);
-    await Promise.all([nodes.here.down(), nodes.there.down()]);
+    const kept = daemons.project(LEAVES_OUT_LOGS);
+    const spare = daemons.project();
+    await daemons.run(kept, WRITES_LOG);
+    await daemons.run(spare, 'echo two > source');
+    await daemons.there.must(['workspaces']);
+    await Promise.all([daemons.here.down(), daemons.there.down()]);
     for (const root of [kept, spare])
-      writeFileSync(`${dirname(nodes.treeOf(root) ?? '')}.slot/slot.json`, '{');
-    await nodes.there.up();
-    expect([await nodes.cleanUp(kept), await nodes.cleanUp(spare)]).toEqual([['logs'], 'gone']);
-    await nodes.here.up();
-    await nodes.mesh.linked();
+      writeFileSync(`${dirname(daemons.treeOf(root) ?? '')}.slot/slot.json`, '{');
+    await daemons.there.up();
+    expect([await daemons.cleanUp(kept), await daemons.cleanUp(spare)]).toEqual([['logs'], 'gone']);
+    await daemons.here.up();
+    await daemons.mesh.linked();
   });
 
   it('a tree keeps its results when the origin has lost the agreed state and lets their folder travel again', async () => {
-    const root = nodes.project(`${LEAVES_OUT_LOGS}; echo logs > .gitignore`);
-    await nodes.run(root, WRITES_LOG);
-    await nodes.run(root, 'true');
-    await nodes.here.down();
-    rmSync(join(nodes.here.home, 'workspaces'), { recursive: true });
-    await nodes.here.up();
-    await nodes.mesh.linked();
+    const root = daemons.project(`${LEAVES_OUT_LOGS}; echo logs > .gitignore`);
+    await daemons.run(root, WRITES_LOG);
+    await daemons.run(root, 'true');
+    await daemons.here.down();
+    rmSync(join(daemons.here.home, 'workspaces'), { recursive: true });
+    await daemons.here.up();
+    await daemons.mesh.linked();
     shell(root, 'rm .meshworkignore');
-    await nodes.run(root, 'true');
-    await nodes.run(root, 'true');
-    expect(await nodes.run(root, 'cat logs/run.txt')).toBe('result\n');
+    await daemons.run(root, 'true');
+    await daemons.run(root, 'true');
+    expect(await daemons.run(root, 'cat logs/run.txt')).toBe('result\n');
   });
 });
 
