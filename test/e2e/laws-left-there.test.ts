@@ -8,9 +8,10 @@ import { describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { lacks } from '../fixtures/needs.ts';
 import type { PlayedProject } from '../fixtures/played-project.ts';
-import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
-const mesh = new RoundsMesh(['n1', 'mac']);
+const mesh = new RoundsMesh(['n1']);
+const inProcess = new RoundsInProcess();
 
 const LINK_OUT = 'mkdir ../bigdisk; ln -s ../bigdisk results';
 const WRITE_RESULT = 'mkdir -p results/run2; echo 42 > results/run2/score';
@@ -87,7 +88,7 @@ describe('what a command wrote and did not bring home', () => {
   });
 
   it('a file that did not come home is named although it was unpacked or moved there with old times', async () => {
-    const p = await mesh.project({
+    const p = await inProcess.project({
       '.gitignore': 'out\n',
       '.meshworkignore': 'kept\n',
       'set/a': 'a\n',
@@ -110,7 +111,7 @@ describe('what a command wrote and did not bring home', () => {
   });
 
   it('a file that did not come home is named if it lies in a folder that is too large to be searched whole', async () => {
-    const p = await mesh.project({ '.meshworkignore': 'data\nruns\n' });
+    const p = await inProcess.project({ '.meshworkignore': 'data\nruns\n' });
     const onNode = async (line: string): Promise<RunObject> => (await p.submit('n1', line)).ended;
     await onNode('mkdir -p data/old/more data/new runs; cd data/old; seq 21000 | xargs touch');
     await p.nextStep();
@@ -162,7 +163,7 @@ describe('--out', () => {
   });
 
   it('--out leaves a link alone that only a wildcard leads to, and names what is below it', async () => {
-    const p = await mesh.project({});
+    const p = await inProcess.project({});
     await p.here.only(LINK_OUT);
     await p.play('n1', WRITE_RESULT);
     const ran = await p.play('n1', 'true', { sync: { outputs: ['**/score'] } });
@@ -171,7 +172,7 @@ describe('--out', () => {
   });
 
   it('--out brings a changed file of equal size and time', async () => {
-    const p = await mesh.project({ '.meshworkignore': 'dist\n' });
+    const p = await inProcess.project({ '.meshworkignore': 'dist\n' });
     const write = (word: string): string =>
       `mkdir -p dist; echo ${word} > dist/a; touch -t 200101010000 dist/a`;
     for (const word of ['one', 'two']) {
@@ -181,7 +182,7 @@ describe('--out', () => {
   });
 
   it('--out brings a file that the command unpacked with an older time than the one here', async () => {
-    const p = await mesh.project({ '.meshworkignore': 'dist\n', 'dist/a': 'mine\n' });
+    const p = await inProcess.project({ '.meshworkignore': 'dist\n', 'dist/a': 'mine\n' });
     await p.play('n1', 'mkdir dist; echo theirs > dist/a; touch -t 200101010000 dist/a', {
       sync: { outputs: ['dist'] },
     });
@@ -191,7 +192,7 @@ describe('--out', () => {
   it.skipIf(lacks('views'))(
     '--out keeps a way back to a file that had come from a node',
     async () => {
-      const p = await mesh.project({ '.gitignore': 'out\n' });
+      const p = await inProcess.project({ '.gitignore': 'out\n' });
       await p.play('n1', `${BUILD}; echo first > out/result`);
       const { job_id: job } = await p.play('mac', `${BUILD}; echo second > out/result`, {
         sync: { outputs: ['out'] },
@@ -205,7 +206,7 @@ describe('--out', () => {
 
 describe('a link here in the place of a folder there', () => {
   it('a link here in the place of a folder there is back after `undo` if the command itself replaced it, although git ignores both', async () => {
-    const p = await mesh.project({ '.gitignore': 'results\n', 'first/a': '' });
+    const p = await inProcess.project({ '.gitignore': 'results\n', 'first/a': '' });
     await p.here.only('ln -s first results');
     const { job_id: job } = await p.play('n1', `rm results; ${WRITE_RESULT}`);
     expect(p.text('results/run2/score')).toBe('42\n');
@@ -214,7 +215,7 @@ describe('a link here in the place of a folder there', () => {
   });
 
   it('a link here in the place of a folder there is neither replaced nor written through by `apply`', async () => {
-    const p = await mesh.project({});
+    const p = await inProcess.project({});
     const { job_id: job } = await p.runCancelled('n1', WRITE_RESULT);
     await p.here.only(LINK_OUT);
     expect((await p.cli('apply', job)).code).not.toBe(0);
@@ -229,7 +230,7 @@ describe('a file that was sent before it was left out', () => {
   const OUTDATED = /data\/set.* changed here/;
 
   it('a file that was sent before it was left out is named to each command that finds its old version, until that is gone or sent anew', async () => {
-    const p = await mesh.project({});
+    const p = await inProcess.project({});
     await p.here.only('mkdir data; echo old > data/set');
     await p.play('n1', 'true');
     await p.here.only('echo data > .meshworkignore');
@@ -252,7 +253,7 @@ describe('a file that was sent before it was left out', () => {
   });
 
   it('a file that was sent before it was left out is not called old once --out has brought what a command made of it', async () => {
-    const p = await mesh.project({});
+    const p = await inProcess.project({});
     await p.here.only('mkdir data; echo old > data/set');
     await p.play('n1', 'true');
     await p.here.only('echo data > .meshworkignore');

@@ -5,17 +5,18 @@
 import { describe, expect, it } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
 import { PRINT_SECONDS } from '../fixtures/portable-lines.ts';
-import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { until } from '../fixtures/nodes.ts';
 
-const mesh = new RoundsMesh(['n1', 'n2']);
+const mesh = new RoundsMesh(['n1']);
+const inProcess = new RoundsInProcess();
 
 const LIST = '1\n2\n3\n4\n5\n6\n';
 const EDITED = LIST.replace('2', 'two');
 
 describe('a list that is new at its path on both sides', () => {
   it('a list that is new at its path on both sides gets the edit of one side if both have moved it there', async () => {
-    const p = await mesh.project({ 'list.txt': LIST, a: 'a\n', b: 'b\n' });
+    const p = await inProcess.project({ 'list.txt': LIST, a: 'a\n', b: 'b\n' });
     const job = await p.start('n1');
     await job.only('mv list.txt done.txt; perl -pi -e s/2/two/ done.txt');
     await p.here.only('mv list.txt done.txt');
@@ -24,7 +25,7 @@ describe('a list that is new at its path on both sides', () => {
   });
 
   it('a list that is new at its path on both sides gets the edits of both sides if both have renamed its folder', async () => {
-    const p = await mesh.project({ 'old/list.txt': LIST, a: 'a\n', b: 'b\n' });
+    const p = await inProcess.project({ 'old/list.txt': LIST, a: 'a\n', b: 'b\n' });
     const job = await p.start('n1');
     await job.only('mv old new; perl -pi -e s/2/two/ new/list.txt');
     await p.here.only('mv old new; perl -pi -e s/6/six/ new/list.txt');
@@ -35,7 +36,7 @@ describe('a list that is new at its path on both sides', () => {
   });
 
   it('a list that is new at its path on both sides is a conflict if both sides have made it from a text that no round knows', async () => {
-    const p = await mesh.project({ a: 'a\n' });
+    const p = await inProcess.project({ a: 'a\n' });
     const job = await p.start('n1');
     await job.only('seq 6 | sed s/2/two/ > done.txt');
     await p.here.only('seq 6 > done.txt');
@@ -47,7 +48,7 @@ describe('a list that is new at its path on both sides', () => {
 
 describe('the same line from two nodes', () => {
   it('the same line from two nodes counts twice if both append it, and no later round adds a third', async () => {
-    const p = await mesh.project({ 'results.txt': 'start\n' });
+    const p = await inProcess.project({ 'results.txt': 'start\n' });
     const jobs = [await p.start('n1'), await p.start('n2')];
     for (const job of jobs) await job.line('echo ok >> results.txt');
     for (const job of jobs) await job.end();
@@ -56,7 +57,7 @@ describe('the same line from two nodes', () => {
   });
 
   it('the same line from two nodes counts once if git has put it there on both sides', async () => {
-    const p = await mesh.project({ 'list.txt': LIST });
+    const p = await inProcess.project({ 'list.txt': LIST });
     await p.here.only(
       'git checkout -qb more; echo 7 >> list.txt; git commit -qam more; git checkout -q main',
     );
@@ -67,7 +68,7 @@ describe('the same line from two nodes', () => {
   });
 
   it('the same line from two nodes is named if it is all of a new file, and nothing tells how it was written', async () => {
-    const p = await mesh.project({ a: 'a\n' });
+    const p = await inProcess.project({ a: 'a\n' });
     const jobs = [await p.start('n1'), await p.start('n2')];
     for (const job of jobs) await job.only('echo ok >> results.txt');
     for (const job of jobs) await job.end();
@@ -107,7 +108,7 @@ describe.skipIf(lacks('python3'))(
       perl -pi -e s/old/new/ m.py; touch -d $t.999Z m.py`;
 
     it('Python runs the current source, not one of the same size and second, after the edit of a cancelled command was withdrawn', async () => {
-      const p = await mesh.project(MODULE);
+      const p = await inProcess.project(MODULE);
       const job = await p.start('n1');
       expect(await job.only(`${EDIT}; ${RUN}`)).toBe('new\n');
       await job.cancel();
@@ -115,7 +116,7 @@ describe.skipIf(lacks('python3'))(
     });
 
     it('Python runs the current source, not one of the same size and second, after a quick edit on the other side, in both directions', async () => {
-      const p = await mesh.project(MODULE);
+      const p = await inProcess.project(MODULE);
       expect((await p.play('n1', RUN)).stdout).toBe('old\n');
       await p.here.only(EDIT);
       expect([(await p.play('n1', RUN)).stdout, await p.here.only(RUN)]).toEqual([
@@ -127,7 +128,7 @@ describe.skipIf(lacks('python3'))(
     });
 
     it('Python runs the current source, not one of the same size and second, after `undo` and `apply`, on both sides', async () => {
-      const p = await mesh.project(MODULE);
+      const p = await inProcess.project(MODULE);
       const { job_id: job } = await p.play('n1', 'perl -pi -e s/old/new/ m.py');
       const seconds = [];
       for (const verb of ['undo', 'apply', 'undo'] as const) {

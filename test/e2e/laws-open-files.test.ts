@@ -5,10 +5,11 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/nodes.ts';
 import { LIVE, type Place, type PlayedProject } from '../fixtures/played-project.ts';
-import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { RoundsInProcess, RoundsMesh, type Stage } from '../fixtures/rounds-mesh.ts';
 import { insertRows } from '../fixtures/small-projects.ts';
 
 const mesh = new RoundsMesh(['n1']);
+const inProcess = new RoundsInProcess();
 
 /** Runs a line as a job, and not in the one folder. */
 const runThere = async (p: PlayedProject, line: string) => (await p.submit('n1', line)).ended;
@@ -58,7 +59,7 @@ describe('a file that is open in a build folder', () => {
   ])(
     'a file that is open in a build folder keeps the build here if it %s, and the command is told',
     async (_, open, alsoHere) => {
-      const p = await mesh.project({ '.gitignore': 'build/\n' });
+      const p = await inProcess.project({ '.gitignore': 'build/\n' });
       await p.here.only(build('old'));
       const job = await p.start('n1');
       await job.hold(open, 'there\n');
@@ -79,7 +80,7 @@ describe('a file that is open in a build folder', () => {
 
 describe('a starting command', () => {
   it('a starting command is told of a file that it does not get since something else is in its place there', async () => {
-    const p = await mesh.project({ a: 'a\n' });
+    const p = await inProcess.project({ a: 'a\n' });
     await runThere(p, 'mkfifo data');
     await p.here.only('echo new > data');
     expect((await runThere(p, 'true')).notices).toContainEqual(
@@ -88,7 +89,7 @@ describe('a starting command', () => {
   });
 
   it('a starting command is told of a deletion that has to wait for a writer there', async () => {
-    const p = await mesh.project({ a: 'a\n' });
+    const p = await inProcess.project({ a: 'a\n' });
     const job = await p.start('n1');
     await job.hold('a', '');
     await p.here.only('rm a');
@@ -108,8 +109,8 @@ describe.skipIf(lacks('Linux', 'python3'))(
       ['large', 3_000_000],
     ] as const;
 
-    const projectWith = (bytes: number): Promise<PlayedProject> =>
-      mesh.project({ 'write.py': WRITER, result: '.'.repeat(bytes) });
+    const projectWith = (stage: Stage, bytes: number): Promise<PlayedProject> =>
+      stage.project({ 'write.py': WRITER, result: '.'.repeat(bytes) });
 
     async function mapResult({ shell }: Place) {
       await shell.startHelper('python3 write.py result');
@@ -128,7 +129,7 @@ describe.skipIf(lacks('Linux', 'python3'))(
     it.each(SIZES)(
       'a file that is written through a mapping, whose descriptor is closed goes there as it is now, while it is mapped and afterwards (%s)',
       async (_, bytes) => {
-        const p = await projectWith(bytes);
+        const p = await projectWith(inProcess, bytes);
         const mapped = await mapResult(p.here);
         for (const word of ['1111', '2222', '3333']) {
           await mapped.write(word);
@@ -143,7 +144,7 @@ describe.skipIf(lacks('Linux', 'python3'))(
     it.each(SIZES)(
       'a file that is written through a mapping, whose descriptor is closed comes home as the program left it (%s)',
       async (_, bytes) => {
-        const p = await projectWith(bytes);
+        const p = await projectWith(inProcess, bytes);
         const job = await p.start('n1', LIVE);
         const mapped = await mapResult(job);
         await mapped.write('half');
@@ -159,7 +160,7 @@ describe.skipIf(lacks('Linux', 'python3'))(
     it.each(SIZES)(
       'a file that is written through a mapping, whose descriptor is closed is read again after a restart of the daemon (%s)',
       async (_, bytes) => {
-        const p = await projectWith(bytes);
+        const p = await projectWith(mesh, bytes);
         const mapped = await mapResult(p.here);
         await mapped.write('half');
         for (let runs = 0; runs < 2; runs++) expect(await startThere(p)).toBe('half');
@@ -202,7 +203,7 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
   ])(
     'a database that was written in place comes home whole, and a reader here keeps its version (%s)',
     async (_, ignored) => {
-      const p = await mesh.project({ '.gitignore': ignored });
+      const p = await inProcess.project({ '.gitignore': ignored });
       await p.here.only(`sqlite3 store '${FILL}'`);
       await runThere(p, 'true');
       const read = await beginReading(p.here, 'store');
@@ -212,7 +213,7 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
   );
 
   it('a database that was written in place goes there whole, and a reader there keeps its version', async () => {
-    const p = await mesh.project({});
+    const p = await inProcess.project({});
     await p.here.only(`sqlite3 store '${FILL}'`);
     const job = await p.start('n1');
     const read = await beginReading(job, 'store');
@@ -224,7 +225,7 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
   it.skipIf(lacks('views'))(
     'a database that was written in place waits for a reader that shares its -shm, also in a build folder',
     async () => {
-      const p = await mesh.project({ '.gitignore': 'build/\n' });
+      const p = await inProcess.project({ '.gitignore': 'build/\n' });
       await p.here.only(
         `mkdir build; cd build; printf "$MAGIC" > app; sqlite3 store 'pragma journal_mode=wal; ${FILL}'`,
       );

@@ -16,10 +16,11 @@ import {
   type PlayedProject,
   type ProjectFiles,
 } from '../fixtures/played-project.ts';
-import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { STEP_MS_MAX } from '../fixtures/step-shell.ts';
 
-const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
+const mesh = new RoundsMesh(['n1']);
+const inProcess = new RoundsInProcess();
 
 const projectOnOtherDisk = (files: ProjectFiles): Promise<PlayedProject> =>
   mesh.project(files, join(folderOnOtherDisk(), 'project'));
@@ -60,7 +61,7 @@ describe('a project on another file system than MESHWORK_HOME', () => {
 
 describe('the only copy of a file', () => {
   it('the only copy of a file is on the shelf before `--out` replaces it in a build folder', async () => {
-    const p = await mesh.project({ '.gitignore': 'out/\n' });
+    const p = await inProcess.project({ '.gitignore': 'out/\n' });
     const build = (result: string): string =>
       `mkdir -p out; printf "$MAGIC" > out/sim; echo ${result} > out/result`;
     await p.here.only(build('mine'));
@@ -98,7 +99,7 @@ describe('a change arrives as the kind of change that it was', () => {
 
   async function project(): Promise<PlayedProject> {
     const files = Object.fromEntries(PATHS.map((path) => [path, 'the old text\n']));
-    const p = await mesh.project({
+    const p = await inProcess.project({
       ...files,
       '.gitignore': 'out/\n',
       large: 'a line\n'.repeat(500_000),

@@ -9,9 +9,10 @@ import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/nodes.ts';
 import type { NodeName, ProjectFiles } from '../fixtures/played-project.ts';
 import { touchAt } from '../fixtures/portable-lines.ts';
-import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
-const mesh = new RoundsMesh(['n1', 'n2', 'mac', 'apart']);
+const mesh = new RoundsMesh(['n1', 'n2', 'apart']);
+const inProcess = new RoundsInProcess();
 
 const DAY_MS = 86_400_000;
 const LARGE_BYTES = 70_000_000;
@@ -38,7 +39,7 @@ describe.skipIf(lacks('views'))('a folder that holds a program', () => {
   });
 
   it('a folder that holds a program gets what two nodes wrote into it at once', async () => {
-    const p = await mesh.project({ '.gitignore': 'out\n' });
+    const p = await inProcess.project({ '.gitignore': 'out\n' });
     await p.here.line(WITH_PROGRAM);
     const jobs = [await p.start('n1'), await p.start('n2')];
     for (const job of jobs) await job.line(`echo ${job.name} > out/${job.name}.txt`);
@@ -47,7 +48,7 @@ describe.skipIf(lacks('views'))('a folder that holds a program', () => {
   });
 
   it('a folder that holds a program gets a large result while notes are saved in it here', async () => {
-    const p = await mesh.project({ '.gitignore': 'out\n' });
+    const p = await inProcess.project({ '.gitignore': 'out\n' });
     await p.here.only(WITH_PROGRAM);
     const job = await p.start('n1');
     await job.only(WRITE_LARGE);
@@ -60,7 +61,7 @@ describe.skipIf(lacks('views'))('a folder that holds a program', () => {
   });
 
   it('a folder that holds a program stays whole if both sides built the program, and `apply` brings the other with its large result', async () => {
-    const p = await mesh.project({ '.gitignore': 'out\n' });
+    const p = await inProcess.project({ '.gitignore': 'out\n' });
     await p.here.only(WITH_PROGRAM);
     const job = await p.start('n1');
     await job.only(`echo there >> out/program; ${WRITE_LARGE}`);
@@ -91,7 +92,7 @@ describe("a tool's record", () => {
     ['a.tsbuildinfo', 'mac', { 'dist/addon': '\x7fELF' }],
     ['a.tsbuildinfo', 'n1', { '.meshworkignore': 'dist\n' }],
   ])("a tool's record in %s keeps no reverted edit on %s (%#)", async (record, node, more) => {
-    const p = await mesh.project({ ...SOURCES, ...more });
+    const p = await inProcess.project({ ...SOURCES, ...more });
     const build = buildWith(record);
     const there = async (): Promise<string> => (await p.run(node, build)).stdout;
     expect(await there()).toBe('first\n');
@@ -117,7 +118,7 @@ describe("a tool's record", () => {
   });
 
   it("a tool's record that is only suspected here goes by way of the shelf", async () => {
-    const p = await mesh.project({
+    const p = await inProcess.project({
       ...SOURCES,
       ...INSTALLED,
       'dist/a.js': 'old',
@@ -133,7 +134,7 @@ describe("a tool's record", () => {
   });
 
   it("a tool's record of the tests that failed travels as pytest writes it, and is nothing for `undo`", async () => {
-    const p = await mesh.project({ ...NATIVE, ...SOURCES });
+    const p = await inProcess.project({ ...NATIVE, ...SOURCES });
     const mark =
       'mkdir -p .pytest_cache/v/cache; echo "*" > .pytest_cache/.gitignore; touch .pytest_cache/CACHEDIR.TAG';
     const failed = '.pytest_cache/v/cache/lastfailed';
@@ -156,7 +157,7 @@ describe('dependencies', () => {
   });
 
   it('dependencies that `[ship] ignored` names pass only between nodes of one platform', async () => {
-    const p = await mesh.project({
+    const p = await inProcess.project({
       '.gitignore': 'node_modules\nthird_party\n',
       '.meshwork.toml': '[ship]\nignored = ["node_modules", "third_party"]\n',
       'node_modules/a': 'mine',
@@ -176,9 +177,9 @@ describe('dependencies', () => {
 
 describe('what stays on a node', () => {
   it('what stays on a node keeps its tree from being removed as spare, until it is gone', async () => {
-    const p = await mesh.project({ '.gitignore': 'runs\n', '.meshworkignore': 'runs\n' });
+    const p = await inProcess.project({ '.gitignore': 'runs\n', '.meshworkignore': 'runs\n' });
     const removeSpare = () =>
-      mesh.node('n2').ask((api) => api.call('workspaces_rm', { names: [] }));
+      inProcess.node('n2').ask((api) => api.call('workspaces_rm', { names: [] }));
     await p.run('n2', 'mkdir runs; echo weights > runs/model');
     await p.run('n2', 'true');
     const model = join(p.treeOn('n2'), 'runs/model');
@@ -192,7 +193,7 @@ describe('what stays on a node', () => {
   });
 
   it('what stays on a node replaces a build here by --out only with a way back', async () => {
-    const p = await mesh.project({ '.gitignore': 'out\n' });
+    const p = await inProcess.project({ '.gitignore': 'out\n' });
     await p.here.only(`${WITH_PROGRAM}; echo mine > out/result.dat`);
     const line = `${WITH_PROGRAM}; echo theirs > out/result.dat`;
     const { job_id: job } = await p.play('mac', line, { sync: { outputs: ['out/result.dat'] } });

@@ -7,9 +7,10 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { caselessDisk, lacksCaselessDisk } from '../fixtures/caseless-disk.ts';
 import { textAt } from '../fixtures/folder-state.ts';
-import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
 const mesh = new RoundsMesh(['n1']);
+const inProcess = new RoundsInProcess();
 
 const EXPERIMENT = { '.meshworkignore': 'runs/\n', 'exp/train.py': 'train\n', a: 'a\n', b: 'b\n' };
 const API = {
@@ -23,7 +24,7 @@ const DOWNLOAD = 'mkdir api/.cache; echo download > api/.cache/download.bin';
 
 describe('what no round sees in a folder that goes', () => {
   it('what no round sees in a folder that goes stays there after a checkout here, and is named', async () => {
-    const p = await mesh.project(EXPERIMENT);
+    const p = await inProcess.project(EXPERIMENT);
     await p.here.only(
       'git checkout -qb without; git rm -qr exp; git commit -qm gone; git checkout -q main',
     );
@@ -49,7 +50,7 @@ describe('what no round sees in a folder that goes', () => {
   });
 
   it('what no round sees in a folder that goes stays here after `git rm` there, and is named, unless it was made from the files that went', async () => {
-    const p = await mesh.project(API);
+    const p = await inProcess.project(API);
     await p.here.only(
       'mkdir api/.tox api/__pycache__; echo report > api/.tox/report; echo code > api/__pycache__/main.pyc',
     );
@@ -61,7 +62,7 @@ describe('what no round sees in a folder that goes', () => {
 
 describe('a renamed folder', () => {
   it('a renamed folder takes along what .meshworkignore keeps there', async () => {
-    const p = await mesh.project(EXPERIMENT);
+    const p = await inProcess.project(EXPERIMENT);
     await p.play('n1', WRITE_MODEL);
     await p.here.only('git mv exp exp1');
     const { stdout, changes } = await p.play(
@@ -75,7 +76,7 @@ describe('a renamed folder', () => {
   });
 
   it('a renamed folder takes along a cache and a secret here, also when `undo` takes the rename back', async () => {
-    const p = await mesh.project(API);
+    const p = await inProcess.project(API);
     await p.here.only(`${DOWNLOAD}; echo SECRET=1 > api/.env`);
     const { changes, job_id: job } = await p.play('n1', 'git mv api server');
     expect([p.text('server/.cache/download.bin'), existsSync(join(p.root, 'api'))]).toEqual([
@@ -108,7 +109,7 @@ describe('a renamed folder', () => {
   });
 
   it('a renamed folder takes back a secret by `undo` even if the job has edited every source in it', async () => {
-    const p = await mesh.project({ ...API, '.gitignore': '*.log\n' });
+    const p = await inProcess.project({ ...API, '.gitignore': '*.log\n' });
     await p.here.only('echo SECRET=1 > api/.env; echo log > api/run.log');
     await p.play('n1', 'mv api server; echo more >> server/main.py');
     expect(p.text('server/.env')).toBe('SECRET=1\n');
@@ -121,7 +122,7 @@ describe('a renamed folder', () => {
 
 describe('`undo`', () => {
   it('`undo` names a secret that stays in a folder which the job has made', async () => {
-    const p = await mesh.project(API);
+    const p = await inProcess.project(API);
     await p.play('n1', 'mkdir server; echo new > server/app.py');
     await p.here.only('echo SECRET=1 > server/.env');
     expect([await p.must('undo'), p.text('server/.env')]).toEqual([
@@ -131,7 +132,7 @@ describe('`undo`', () => {
   });
 
   it('`undo` exits with 1 if it cannot put back an ignored file', async () => {
-    const p = await mesh.project({ '.gitignore': 'results\n', a: 'a\n' });
+    const p = await inProcess.project({ '.gitignore': 'results\n', a: 'a\n' });
     await p.here.only('echo mine > results');
     const { job_id: job } = await p.play('n1', 'rm results; mkdir results; echo 1 > results/run');
     await p.here.only('echo 2 > results/later');
@@ -164,7 +165,7 @@ describe.skipIf(lacksCaselessDisk())(
     });
 
     it('a folder that is renamed by case alone gets its new spelling by `apply` after its job was cancelled', async () => {
-      const p = await mesh.project(FILES, join(await caselessDisk(), 'project'));
+      const p = await inProcess.project(FILES, join(await caselessDisk(), 'project'));
       await p.here.only('echo SECRET=1 > api/.env');
       const { job_id: job } = await p.runCancelled('n1', RESPELL);
       await p.must('apply', job);
@@ -172,7 +173,7 @@ describe.skipIf(lacksCaselessDisk())(
     });
 
     it('a folder that is renamed by case alone is named and loses no file if the new spelling would send what is left out', async () => {
-      const p = await mesh.project(
+      const p = await inProcess.project(
         { ...FILES, '.meshworkignore': '/api/private\n' },
         join(await caselessDisk(), 'project'),
       );
@@ -186,7 +187,7 @@ describe.skipIf(lacksCaselessDisk())(
 );
 
 it('a renamed file is the same file on the other side, in both directions', async () => {
-  const p = await mesh.project({ a: 'a\n', b: 'b\n' });
+  const p = await inProcess.project({ a: 'a\n', b: 'b\n' });
   await p.run('n1', 'true');
   // A new file may get the inode of a deleted one, but not its time of birth.
   const inodes = (here: string, there: string): string[] =>
@@ -226,12 +227,12 @@ it('`apply` and `undo` work from a project that was renamed during the job', asy
 });
 
 it('`undo` undoes a new source beside a file that was edited since, and says nothing of that file', async () => {
-  const project = await mesh.project({ 'a.txt': 'start\n' });
+  const project = await inProcess.project({ 'a.txt': 'start\n' });
   const job = await project.start('n1');
   await job.only('echo new > b.txt');
   await job.end();
   await project.here.only('echo mine > a.txt');
-  const undone = await mesh.node('here').run(['undo', '--json'], { cwd: project.root });
+  const undone = await inProcess.node('here').run(['undo', '--json'], { cwd: project.root });
   expect(JSON.parse(String(undone.stdout))).toMatchObject({
     notices: [],
     changes: { deleted: ['b.txt'] },

@@ -1,11 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import type { PlayedProject } from '../fixtures/played-project.ts';
-import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
 /**
  * What came from a node never decides what is sent, where git pushes to, or what tools here obey.
  */
 const mesh = new RoundsMesh(['n1']);
+const inProcess = new RoundsInProcess();
 const FILES = {
   '.env.example': 'A=example\n',
   'app/a': '1\n',
@@ -52,7 +53,7 @@ describe('an entry of the index from a node', () => {
   ])(
     'an entry of the index from a node is no consent after %s, until the user gives it',
     async (_, before, line) => {
-      const p = await mesh.project(FILES);
+      const p = await inProcess.project(FILES);
       await p.here.only(`${before}; echo A=PRIVATE > .env`);
       await there(p, line);
       expect(await p.here.only('git ls-files .env; cat .env')).toBe('.env\nA=PRIVATE\n');
@@ -63,7 +64,7 @@ describe('an entry of the index from a node', () => {
   );
 
   it('an entry of the index from a node is no consent to what the user writes into that file later', async () => {
-    const p = await mesh.project(FILES);
+    const p = await inProcess.project(FILES);
     await there(p, 'cp .env.example .env; git add -A');
     expect(await p.must('secrets')).toMatch(/no untracked secrets/);
     await p.here.only('echo A=PRIVATE > .env');
@@ -93,7 +94,7 @@ describe('a looser rule from a node waits until the user applies it', () => {
   ])(
     'a looser rule from a node waits until the user applies it: %s',
     async (line, before, file) => {
-      const p = await mesh.project(FILES);
+      const p = await inProcess.project(FILES);
       await p.here.only(before);
       const { changes, notices, job_id: job } = await there(p, line);
       expect(changes.held_back).toContain(file);
@@ -107,7 +108,7 @@ describe('a looser rule from a node waits until the user applies it', () => {
   );
 
   it('a rule in info/exclude, a new repository or a rename takes no file from under its rule', async () => {
-    const p = await mesh.project(FILES);
+    const p = await inProcess.project(FILES);
     await p.here
       .only(`mkdir -p .git/info; echo '*.key' > .git/info/exclude; echo PRIVATE > tests/a.key
       echo p > app/.meshworkignore; echo PRIVATE > app/p`);
@@ -124,7 +125,7 @@ describe('settings of git from a node', () => {
     git config branch.main.remote origin; git config submodule.s.url https://me:pw@example.invalid/s`;
 
   it('settings of git from a node lead no push or fetch elsewhere, and `undo` loses no password', async () => {
-    const p = await mesh.project(FILES);
+    const p = await inProcess.project(FILES);
     const before = await p.here.only(`${REMOTES}; ${SETTINGS}`);
     for (const [line, key] of [
       ['git remote set-url origin https://example.invalid/other', 'remote.origin.url'],
@@ -177,7 +178,7 @@ describe('files that steer tools', () => {
   it('files that steer tools wait, while stamps, data and products come home', async () => {
     const make = `for f in ${[...WAITING, ...COMING].join(' ')}; do mkdir -p "$(dirname $f)"; echo "1 $f" > $f; done
       mkdir .tool; echo x > .tool/run; chmod +x .tool/run; echo 'runner = x' > .tool/main; ln -s app .linked; rm .oldrc`;
-    const p = await mesh.project({
+    const p = await inProcess.project({
       ...FILES,
       '.gitignore': '.out\n',
       'make.sh': make,

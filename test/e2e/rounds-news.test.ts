@@ -8,14 +8,15 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, startProgram, until } from '../fixtures/nodes.ts';
 import { type DrivenJob, LIVE, type PlayedProject } from '../fixtures/played-project.ts';
-import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { RoundsInProcess, RoundsMesh, type Stage } from '../fixtures/rounds-mesh.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
 
 const mesh = new RoundsMesh(['n1']);
+const inProcess = new RoundsInProcess();
 const CSS = 'src/my App.css';
 
-async function withBranch(): Promise<PlayedProject> {
-  const project = await mesh.project({ 'a.txt': 'main\n', 'b.txt': 'b\n' });
+async function withBranch(stage: Stage): Promise<PlayedProject> {
+  const project = await stage.project({ 'a.txt': 'main\n', 'b.txt': 'b\n' });
   await project.here.only(
     'git checkout -qb next; echo next > a.txt; git commit -qam next; git checkout -q main',
   );
@@ -39,7 +40,7 @@ async function conflict(
 }
 
 it('meshwork lets the tree of a server follow a change of branch, with the untracked file that it wrote', async () => {
-  const project = await withBranch();
+  const project = await withBranch(inProcess);
   const server = await project.start('n1');
   await server.only('echo 1 > server.pid');
   await project.here.only('git checkout -q next; echo edit > b.txt');
@@ -52,7 +53,7 @@ it('meshwork lets the tree of a server follow a change of branch, with the untra
 });
 
 it('meshwork says at once in logs -f and job_output why a tree does not follow, and when it does again', async () => {
-  const project = await withBranch();
+  const project = await withBranch(mesh);
   const server = await project.start('n1');
   const logs = project.startCli(['logs', '-f', server.id]);
   let said = '';
@@ -110,7 +111,7 @@ it('meshwork tells each conflict of a running job, and follows its advice and un
 });
 
 it('meshwork keeps both versions if a job changes a file while it is undone here', async () => {
-  const project = await mesh.project({ 'a.txt': 'start\n' });
+  const project = await inProcess.project({ 'a.txt': 'start\n' });
   const job = await project.start('n1', LIVE);
   await job.only('echo first > a.txt');
   await until('it is here', () => project.text('a.txt') === 'first\n');

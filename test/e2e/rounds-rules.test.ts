@@ -19,7 +19,7 @@ import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/nodes.ts';
 import { LIVE, type DrivenJob, type PlayedProject } from '../fixtures/played-project.ts';
 import { PRINT_MODE, PRINT_SECONDS, touchAt } from '../fixtures/portable-lines.ts';
-import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import {
   BUILT,
   expectFreshBuilds,
@@ -30,7 +30,8 @@ import {
 } from '../fixtures/small-projects.ts';
 import { sized } from '../fixtures/soak.ts';
 
-const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
+const mesh = new RoundsMesh(['n1', 'n2']);
+const inProcess = new RoundsInProcess();
 
 const sortedLines = (text: string | null): string[] =>
   (text ?? '').split('\n').slice(0, -1).toSorted();
@@ -67,7 +68,7 @@ describe.skipIf(lacks('a precise make'))('`make` here builds the new version', (
   });
 
   it('`make` here builds the new version after one node changed and built it, and another node built the old one later', async () => {
-    const p = await mesh.project(VERSIONED);
+    const p = await inProcess.project(VERSIONED);
     const [slow, quick] = await onBothNodes(p);
     await quick.line('echo 2 > version.c; make -s');
     await quick.end();
@@ -77,7 +78,7 @@ describe.skipIf(lacks('a precise make'))('`make` here builds the new version', (
   });
 
   it('`make` here builds the new version after a command changed it twice, with a build here and then one in its own tree before its end', async () => {
-    const p = await mesh.project(VERSIONED);
+    const p = await inProcess.project(VERSIONED);
     const first = await p.start('n1');
     await first.line('echo 1 > version.c');
     await p.here.line('touch main.c; make -s');
@@ -90,7 +91,7 @@ describe.skipIf(lacks('a precise make'))('`make` here builds the new version', (
   });
 
   it('`make` here builds the new version after a command changed it, and the old one was built here before the command ended', async () => {
-    const p = await mesh.project(VERSIONED);
+    const p = await inProcess.project(VERSIONED);
     const job = await p.start('n1');
     await job.line('echo 2 > version.c');
     await p.here.line('touch main.c; make -s');
@@ -99,7 +100,7 @@ describe.skipIf(lacks('a precise make'))('`make` here builds the new version', (
   });
 
   it('`make` here builds the new version after a command changed it, and another node built the old one before the command ended', async () => {
-    const p = await mesh.project(VERSIONED);
+    const p = await inProcess.project(VERSIONED);
     const [editing, building] = await onBothNodes(p);
     await editing.line('echo 2 > version.c');
     await building.line('touch main.c; make -s');
@@ -109,7 +110,7 @@ describe.skipIf(lacks('a precise make'))('`make` here builds the new version', (
   });
 
   it('`make` here builds the new version after the old one was built here, and a command that was running changed and built it', async () => {
-    const p = await mesh.project(VERSIONED);
+    const p = await inProcess.project(VERSIONED);
     const job = await p.start('n1');
     await p.here.line('touch main.c; make -s');
     await job.line('echo 2 > version.c; make -s');
@@ -118,7 +119,7 @@ describe.skipIf(lacks('a precise make'))('`make` here builds the new version', (
   });
 
   it('`make` here builds the new version after a compiler there read the old one, the edit arrived, and the compiler wrote its product', async () => {
-    const p = await mesh.project(VERSIONED);
+    const p = await inProcess.project(VERSIONED);
     const job = await p.start('n1');
     await job.line('cat version.c main.c > $KEEP');
     await p.here.line('echo 2 > version.c');
@@ -133,7 +134,7 @@ describe('commands at the same time', () => {
   it.skipIf(lacks('a precise make'))(
     'commands at the same time leave what one folder does if a long and a short one share a tree',
     async () => {
-      const p = await mesh.project(LETTERS);
+      const p = await inProcess.project(LETTERS);
       const pairs = [
         ['echo long >> results.txt', 'echo short >> results.txt'],
         ['echo long > results.txt', 'echo short > results.txt'],
@@ -149,7 +150,7 @@ describe('commands at the same time', () => {
   );
 
   it('commands at the same time both keep their change if they change different lines of a file on two nodes', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const [first, second] = await onBothNodes(p);
     await first.line("perl -pi -e 's/^1$/first/' lines.txt");
     await second.line("perl -pi -e 's/^9$/second/' lines.txt");
@@ -175,7 +176,7 @@ describe('commands at the same time', () => {
   // A round leaves this state if it has merged a log here, and the log grows there before the
   // merged one is placed.
   it('commands at the same time keep what they append to a log that has gained lines in its middle here', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.here.only('echo one > run.log');
     const job = await p.start('n1');
     await job.hold('run.log', 'two\n');
@@ -190,7 +191,7 @@ describe('commands at the same time', () => {
   });
 
   it('commands at the same time see at their start what a command that still runs on another node has written and staged', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     await job.line('echo new > a; git add a');
     const { stdout, alone } = await p.run('n2', 'cat a; git diff --cached --stat');
@@ -200,7 +201,7 @@ describe('commands at the same time', () => {
   });
 
   it('commands at the same time lose against an edit made here, and of two nodes the later one wins; the losers are shown', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const [first, second] = await onBothNodes(p);
     await first.line(String.raw`echo theirs > a; printf 'x\0' > c`);
     await second.line('echo earlier > b');
@@ -218,7 +219,7 @@ describe('commands at the same time', () => {
   });
 
   it('the lines of an ignored text that lost a conflict are shown', async () => {
-    const p = await mesh.project(BUILT);
+    const p = await inProcess.project(BUILT);
     const job = await p.start('n1');
     await job.line('mkdir gen; echo theirs > gen/out');
     await p.here.line('mkdir -p gen; echo mine > gen/out');
@@ -229,7 +230,7 @@ describe('commands at the same time', () => {
 
 describe('times, links and folders', () => {
   it('a round keeps old times that `touch` and `cp -p` gave here while a command ran', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     await job.line('echo 2 > a');
     await p.here.line(`echo old > $KEEP; ${touchAt(1_557_014_400_000)} b $KEEP; cp -p $KEEP c`);
@@ -242,7 +243,7 @@ describe('times, links and folders', () => {
   });
 
   it('a round follows a folder that becomes a link and a folder again, with new modes', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.here.line('mkdir -p d/e; echo 1 > d/e/f; chmod 750 d/e/f');
     await p.run('n1', 'mv d x; ln -s x d');
     expect(
@@ -254,7 +255,7 @@ describe('times, links and folders', () => {
   });
 
   it('a round keeps a file made here in a folder that a command replaces by a file, and shelves that file', async () => {
-    const p = await mesh.project({ ...LETTERS, 'd/f': '1\n' });
+    const p = await inProcess.project({ ...LETTERS, 'd/f': '1\n' });
     const job = await p.start('n1');
     await job.only('rm -r d; echo theirs > d');
     await p.here.only('echo mine > d/g');
@@ -265,7 +266,7 @@ describe('times, links and folders', () => {
   });
 
   it('a round keeps a secret whose folder a command deletes, and does not bring the folder back there', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.here.line('mkdir d; echo x > d/x');
     await p.here.only('echo S=1 > d/.env');
     expect((await p.run('n1', 'ls -A d')).stdout).toBe('x\n');
@@ -275,7 +276,7 @@ describe('times, links and folders', () => {
   });
 
   it('a round deletes on no side what a command, and later the user, lists in .meshworkignore', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.run('n1', 'echo a > .meshworkignore');
     await p.here.line('echo b > .meshworkignore');
     expect((await p.run('n1', 'cat b')).stdout).toBe('1\n');
@@ -297,7 +298,7 @@ describe('while a command runs', () => {
   });
 
   it('while a command runs, edits go there and its log comes home, but a source that it breaks for a moment does not', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     await job.line('echo broken > a; echo one >> run.log');
     await p.here.line('echo edit > b');
@@ -309,7 +310,7 @@ describe('while a command runs', () => {
   });
 
   it("while a command runs, the user's edits stay here although it stashes them for a while", async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.here.line('echo mine >> a; echo new > u');
     const job = await p.start('n1');
     await job.line('git stash -uq');
@@ -350,7 +351,7 @@ describe('files that are open for writing', () => {
   });
 
   it('a source that a live job has emptied by opening it comes home once it is closed', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.here.line('echo uncommitted >> a');
     const job = await p.start('n1', LIVE);
     await job.hold('a', '');
@@ -364,14 +365,14 @@ describe('files that are open for writing', () => {
   });
 
   it('an ignored file that a program here keeps open is there for a command', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.run('n1', 'true');
     await p.here.hold('build/db', 'x');
     expect((await p.run('n1', 'cat build/db')).stdout).toBe('x');
   });
 
   it('a file that is open there is not replaced under its writer', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     await job.hold('a', '');
     await p.here.line('echo here >> a');
@@ -403,7 +404,7 @@ describe('files that are open for writing', () => {
   it.skipIf(lacks('sqlite3'))(
     'a database that a server here keeps open goes there with its -wal, and is not replaced under the server',
     async () => {
-      const p = await mesh.project(LETTERS);
+      const p = await inProcess.project(LETTERS);
       const server = await (await Sqlite.open(p.here)).add(5);
       const job = await p.start('n1');
       expect(await rowsAt(p, job)).toBe(5);
@@ -421,7 +422,7 @@ describe('files that are open for writing', () => {
   it.skipIf(lacks('sqlite3'))(
     'the -journal of a transaction that died there does not roll back what was written here',
     async () => {
-      const p = await mesh.project(LETTERS);
+      const p = await inProcess.project(LETTERS);
       await (await (await Sqlite.open(p.here, 'delete')).add(50)).close();
       const job = await p.start('n1');
       const there = await Sqlite.open(job, 'delete');
@@ -436,7 +437,7 @@ describe('files that are open for writing', () => {
 
 describe('the shelf', () => {
   it('the shelf holds a file that makes programs run things until `apply`, and the rest comes at once', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const { job_id: id, changes } = await p.run(
       'n1',
       'mkdir .vscode; echo run > .vscode/tasks.json; echo 2 > a',
@@ -468,7 +469,7 @@ describe('the shelf', () => {
   });
 
   it('the shelf holds nothing of a cancelled job that shared its tree with another one, or was live', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const cancelled = await p.start('n1');
     const other = await p.start('n1');
     await cancelled.line('echo 2 > a');
@@ -480,7 +481,7 @@ describe('the shelf', () => {
   });
 
   it('the shelf overwrites and deletes nothing newer when a cancelled job is applied after the next one', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const { job_id: id } = await p.runCancelled('n1', 'echo first >> results.txt; rm old.txt');
     await p.run('n1', 'echo second >> results.txt; echo second >> old.txt');
     await p.cli('apply', id);
@@ -493,7 +494,7 @@ describe('the shelf', () => {
   it.skipIf(lacks('views', 'a precise make'))(
     'the shelf has `make` build again what cancelled jobs built from sources that wait, and again after `apply`',
     async () => {
-      const p = await mesh.project(BUILT);
+      const p = await inProcess.project(BUILT);
       const { job_id: id } = await p.runCancelled('n1', 'echo half >> src/a.txt; make -s');
       expect(p.text('build/app')).toContain('half');
       await expectFreshBuilds(p, 'here');
@@ -506,7 +507,7 @@ describe('the shelf', () => {
   );
 
   it('the shelf holds the deletion of most sources, but not of what a command moves or names', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     await job.line('rm a b c old.txt lines.txt; echo 2 > results.txt');
     expect((await job.end()).changes.held_back.toSorted()).toEqual([
@@ -526,7 +527,7 @@ describe('the shelf', () => {
   });
 
   it('the shelf holds the deletions of a live job once they add up to most sources, and `undo` brings back the first ones', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const job = await p.start('n1', LIVE);
     for (const names of [
       ['a', 'b'],
@@ -545,7 +546,7 @@ describe('the shelf', () => {
   });
 
   it('the shelf lets `undo` bring back overwritten work and keep a later edit, and `apply` do it again, past `git gc`', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.here.line("perl -pi -e 's/^5$/mine/' lines.txt; echo new > u");
     const line = 'git checkout -q lines.txt; rm u; echo 2 > a; echo x > x; git commit -qam there';
     const { job_id: id } = await p.run('n1', line);
@@ -565,7 +566,7 @@ describe('the shelf', () => {
   });
 
   it('the shelf gives the loser of a conflict only if `apply` names its path, and `undo` turns that back', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     await job.line('echo theirs > a');
     await p.here.line('echo mine > a');
@@ -592,7 +593,7 @@ describe('a tree that changes without a job', () => {
   });
 
   it('a tree that changes without a job has its edits and commits named once; they outlast `git gc`, and come with `apply`', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.run('n1', 'true');
     const line = 'echo "# planted" >> Makefile; git commit -qam planted; echo x > x.log';
     await p.stranger('n1', line);
@@ -609,7 +610,7 @@ describe('a tree that changes without a job', () => {
   });
 
   it('a tree that changes without a job brings nothing home after a short job, although a command on another node ran on', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const long = await p.start('n2');
     await p.run('n1', 'true');
     await p.stranger('n1', 'echo planted > a');
@@ -744,7 +745,7 @@ describe('faults', () => {
 
 describe('commits and stashes', () => {
   it('two commits, one after the other, are both in the branch', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     for (const file of ['a', 'b'])
       await p.run('n1', `echo 2 >> ${file} && git commit -qm "change ${file}" ${file}`);
     expect(await p.log()).toEqual(['change b', 'change a', 'start']);
@@ -752,14 +753,14 @@ describe('commits and stashes', () => {
   });
 
   it('a commit there leaves an index here that knows its files as unchanged', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.run('n1', 'echo 2 >> a; git commit -qam two');
     await p.here.only('git diff-index --quiet HEAD');
     await p.expectOneFolder();
   });
 
   it('a commit there is not reverted by `git add` here meanwhile and a commit afterwards', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     await job.line('echo 2 >> a; git commit -qam fix');
     await p.here.line('echo new > d; git add d');
@@ -770,7 +771,7 @@ describe('commits and stashes', () => {
   });
 
   it('a commit there comes home after `git gc` here', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     await job.line('echo 2 >> a; git commit -qam fix');
     await p.here.line('git gc -q');
@@ -780,7 +781,7 @@ describe('commits and stashes', () => {
   });
 
   it('a file that a commit there removed can be made anew here', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.run('n1', "git rm -q b; git commit -qm 'without b'");
     await p.here.line('echo new > b');
     await p.expectOneFolder();
@@ -802,7 +803,7 @@ describe('commits and stashes', () => {
   });
 
   it('stashes made at once on two nodes are both in the list', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const [first, second] = await onBothNodes(p);
     await first.line('echo first >> a; git stash -q');
     await second.line('echo second >> b; git stash -q');
@@ -814,14 +815,14 @@ describe('commits and stashes', () => {
   });
 
   it('tags, packed refs, and a branch whose name becomes a folder follow from node to node', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.run('n1', 'git tag -a -m t v1; git branch x; git pack-refs --all');
     await p.run('n2', 'git branch -d x; git branch x/y; git checkout -q x/y');
     await p.expectOneFolder();
   });
 
   it('entries of the index there that name files of .git or above the project do not come home', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     const add = 'git update-index --add --cacheinfo 100755,$(git rev-parse :a),$name';
     await job.only(
@@ -847,7 +848,7 @@ describe('commits and stashes', () => {
 
 describe('branches and work trees', () => {
   it('`git checkout -` goes back to the branch that was left on the other side', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.run('n1', 'git checkout -q -b side; echo 2 > a; git commit -qam two');
     await p.here.line('git checkout -q -');
     const { stdout, alone } = await p.run(
@@ -859,12 +860,12 @@ describe('branches and work trees', () => {
   });
 
   it('a commit on main goes to main, and the rest waits, if the user has gone to another branch', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.here.only('git branch other');
     const job = await p.start('n1');
     await job.only('echo 2 > a; git commit -qam there; echo 3 >> a; echo x > x; git add x');
     await p.here.only('git checkout -q other');
-    await mesh.roundsPass();
+    await inProcess.roundsPass();
     await job.end();
     expect(await p.here.only('git status -sb; cat a; git log -1 --format=%s main')).toBe(
       '## other\n1\nthere\n',
@@ -876,14 +877,14 @@ describe('branches and work trees', () => {
   });
 
   it("a formatter's changes wait if the user has gone to another commit, but not for a new branch", async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.here.only(
       'git checkout -qb other; perl -pi -e s/^1$/other/ lines.txt; git rm -q c; git commit -qam o; git checkout -q main',
     );
     const job = await p.start('n1');
     await job.only('perl -pi -e s/^9$/fmt/ lines.txt; echo fmt > c');
     await p.here.only('git checkout -q other');
-    await mesh.roundsPass();
+    await inProcess.roundsPass();
     await job.end();
     expect(await p.here.only('git status -sb; git checkout -q main')).toBe('## other\n');
     await p.must('apply', job.id);
@@ -901,7 +902,7 @@ describe('git at work', () => {
     'git checkout -qb side; echo side > a; git commit -qam side; git checkout -q main; echo main | tee a > b; git commit -qam main';
 
   it('a rebase that stopped stays on its node, with a notice, and comes home when it is done', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.here.line(CLASH);
     expect((await p.run('n1', 'git rebase side')).notices.join('\n')).toContain('rebase');
     await p.run('n1', 'echo both > a; git add a; git rebase --continue');
@@ -910,7 +911,7 @@ describe('git at work', () => {
   });
 
   it('a rebase that stopped there brings no conflict marks here, and can be aborted there', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.here.line(`${CLASH}; git checkout -q side`);
     await p.run('n1', 'git rebase main');
     expect(await p.here.only('git status -sb; cat a')).toBe('## side\nside\n');
@@ -919,7 +920,7 @@ describe('git at work', () => {
   });
 
   it('during a rebase here, commands get the files and their results come home', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.here.line(`${CLASH}; git checkout -q side`);
     await p.run('n1', 'true');
     await p.here.line('git rebase main');
@@ -932,13 +933,13 @@ describe('git at work', () => {
   });
 
   it('no half of a checkout comes home from a live job while index.lock exists', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.here.line(
       'git checkout -qb other; echo 2 > a; echo 2 > b; git commit -qam o; git checkout -q main',
     );
     const job = await p.start('n1', LIVE);
     await job.only('touch .git/index.lock; echo 2 > a');
-    await mesh.roundsPass();
+    await inProcess.roundsPass();
     expect(p.text('a')).toBe('1\n');
     await job.only('echo 1 > a; rm .git/index.lock');
     await job.line('git checkout -q other');
@@ -947,7 +948,7 @@ describe('git at work', () => {
   });
 
   it('an index.lock that a cancelled job left keeps no files from the next one', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     await job.only('touch .git/index.lock');
     await job.cancel();
@@ -961,7 +962,7 @@ describe('build folders', () => {
   it.skipIf(lacks('a precise make'))(
     'build folders stay with their platform, also if one is deleted, while reports and logs travel',
     async () => {
-      const p = await mesh.project(BUILT);
+      const p = await inProcess.project(BUILT);
       await p.here.line('make -s');
       const line = 'echo 2 >> src/a.txt; make -s; mkdir gen; echo r > gen/report; echo l > run.log';
       const { changes, notices } = await p.run('mac', line);
@@ -980,7 +981,7 @@ describe('build folders', () => {
   it.skipIf(lacks('a precise make'))(
     'build folders are stale on no side after sources were edited, moved and deleted on the other one',
     async () => {
-      const p = await mesh.project(BUILT);
+      const p = await inProcess.project(BUILT);
       const job = await p.start('mac');
       await job.line('echo 2 >> src/a.txt');
       await p.here.line('make -s');
@@ -996,7 +997,7 @@ describe('build folders', () => {
   it.skipIf(lacks('views', 'a precise make'))(
     'build folders are won whole by one side if both built, while a folder of reports gets those of both',
     async () => {
-      const p = await mesh.project(BUILT);
+      const p = await inProcess.project(BUILT);
       await p.here.line('make -s');
       const job = await p.start('n1');
       await job.line('echo 2 >> src/a.txt; make -s; mkdir gen; echo t > gen/t');

@@ -13,12 +13,13 @@ import { lacks } from '../fixtures/needs.ts';
 import { PATIENT_LIMIT_S, sleepWords, startProgram, until } from '../fixtures/nodes.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 import type { PlayedProject, ProjectFiles } from '../fixtures/played-project.ts';
-import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { RoundsInProcess, RoundsMesh, type Stage } from '../fixtures/rounds-mesh.ts';
 import { LETTERS, rowsAt, Sqlite } from '../fixtures/small-projects.ts';
 import { someOf } from '../fixtures/soak.ts';
 import { quoted } from '../fixtures/step-shell.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac', 'apart']);
+const inProcess = new RoundsInProcess();
 
 /** Options of `map` for the two nodes that are like this one. */
 const ON_ALIKE = ['--need', 'label:kind=alike'];
@@ -40,7 +41,7 @@ describe('builds', () => {
   it.skipIf(lacks('views', 'gcc', 'a precise make'))(
     'builds are not replaced by those of a node that began before an edit and ends last',
     async () => {
-      const p = await mesh.project(C);
+      const p = await inProcess.project(C);
       const slow = await p.start('n1');
       await slow.only('make');
       await p.here.only(NEW_VERSION);
@@ -74,7 +75,7 @@ describe('builds', () => {
   );
 
   it('builds of another platform come home with --out', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const line = 'mkdir build; printf "$MAGIC" > build/app; printf "$MAGIC" > build/main.o';
     const { changes } = await p.run('mac', line, { sync: { outputs: ['build/app'] } });
     expect([namesIn(join(p.root, 'build')), changes.returned]).toEqual([
@@ -183,7 +184,7 @@ describe('commands that overlap', () => {
   );
 
   it('a commit there needs no `apply`, which changes nothing after `git add`, `git gc` and a commit here', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const { job_id: id, changes } = await p.run('n1', 'echo 2 > a; git commit -qam there');
     expect([changes.returned, changes.held_back]).toEqual([expect.arrayContaining(['a']), []]);
     await p.here.line('echo 2 > b; git add b; git gc -q; git commit -qm here');
@@ -196,7 +197,7 @@ describe('commands that overlap', () => {
   it.skipIf(lacks('sqlite3'))(
     'a server here that has dev.db open loses no later commit to a command that adds a row',
     async () => {
-      const p = await mesh.project({ ...LETTERS, '.gitignore': 'dev.db*\n*.log\n' });
+      const p = await inProcess.project({ ...LETTERS, '.gitignore': 'dev.db*\n*.log\n' });
       const server = await (await Sqlite.open(p.here)).add(5);
       const { notices, return_code: code } = await (
         await p.submit('n1', `sqlite3 dev.db "insert into t values('there')"`)
@@ -237,7 +238,7 @@ describe('hard links', () => {
   });
 
   it('hard links that a command made are one file for the next command', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.run('n1', 'ln a twin');
     expect((await p.run('n1', 'echo new > a; cat twin')).stdout).toBe('new\n');
     await p.expectOneFolder();
@@ -264,7 +265,7 @@ describe('a disk here that ignores case', () => {
   it.skipIf(isSkipped)(
     'a disk here that ignores case leaves boot.s beside boot.S there, names it, and deletes neither',
     async () => {
-      const p = await mesh.project(BOOT, join(await caselessDisk(), 'project'));
+      const p = await inProcess.project(BOOT, join(await caselessDisk(), 'project'));
       expect((await p.run('n1', 'echo made > boot.s')).notices.join('\n')).toContain('boot.s');
       expect([(await p.run('n1', 'cat boot.S boot.s')).stdout, p.text('boot.S')]).toEqual([
         'source\nmade\n',
@@ -288,8 +289,8 @@ describe('`undo`', () => {
     ['`git commit -a`', 'git commit -qam there'],
   ] as const;
 
-  async function withWork(): Promise<PlayedProject> {
-    const p = await mesh.project(SOURCES);
+  async function withWork(stage: Stage): Promise<PlayedProject> {
+    const p = await stage.project(SOURCES);
     await p.here.line(
       'echo uncommitted >> src/old/x.c; echo untracked > src/old/new; chmod 755 src/old/deep/y.c',
     );
@@ -299,7 +300,7 @@ describe('`undo`', () => {
   it.each(someOf(JOBS, 1))(
     '`undo` after %s leaves the project as it was, here and there',
     async (_, line) => {
-      const p = await withWork();
+      const p = await withWork(mesh);
       const before = await p.stateOf(p.root);
       await p.run('n1', line);
       expect(await p.stateOf(p.root)).not.toEqual(before);
@@ -310,7 +311,7 @@ describe('`undo`', () => {
   );
 
   it.each(JOBS)('`undo` after %s and an edit here keeps that edit', async (_, line) => {
-    const p = await withWork();
+    const p = await withWork(inProcess);
     const before = await p.stateOf(p.root);
     const { job_id: id } = await p.run('n1', line);
     await p.here.only("perl -pi -e 's/.*/edited/ if eof' src/main.c");
@@ -321,7 +322,7 @@ describe('`undo`', () => {
   });
 
   it('`undo` exits with 1, and keeps the edit, if the same line was changed here since', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.run('n1', 'echo there | tee a > b');
     await p.here.only('echo mine > a');
     expect((await p.cli('undo')).code).toBe(1);
@@ -331,7 +332,7 @@ describe('`undo`', () => {
 
 describe('`diff`', () => {
   it('`diff` shows the last job that changed sources, without its products, as a patch that git takes back', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const { job_id: earlier } = await p.run('n1', 'echo earlier > c');
     const before = await p.stateOf(p.root, (path) => path !== 'app');
     await p.run('n2', 'echo 2 > a; rm b; echo new > n; chmod 755 old.txt; echo product > app');
@@ -346,7 +347,7 @@ describe('`diff`', () => {
 
 describe('commands that keep running', () => {
   it('`tail -f` here follows a log that is written there', async () => {
-    const p = await mesh.project({ ...LETTERS, 'run.log': 'old\n' });
+    const p = await inProcess.project({ ...LETTERS, 'run.log': 'old\n' });
     const tail = startProgram('tail', ['-f', 'run.log'], { cwd: p.root });
     onTestFinished(() => void tail.child.kill());
     const job = await p.start('n1');
@@ -471,7 +472,7 @@ describe('what a command on a node cannot do to this machine', () => {
   ];
 
   it('a command on a node cannot place files that make programs run here, while Makefiles and package.json come', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.here.only(
       'git config core.hooksPath tools/hooks; git config include.path ../shared.gitconfig',
     );
@@ -494,14 +495,14 @@ describe('what a command on a node cannot do to this machine', () => {
   it.each(someOf(UNLESS_NAMED, 1))(
     'the protected file %s comes home if the command names it',
     async (path) => {
-      const p = await mesh.project(LETTERS);
+      const p = await inProcess.project(LETTERS);
       await p.run('n1', `touch ${path}`);
       expect(p.text(path)).toBe('');
     },
   );
 
   it('a command on a node cannot place a bare repository in a folder of any name', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     await job.only(
       'git init -q --bare --template= docs/store; git -C docs/store config core.pager cat',
@@ -513,7 +514,7 @@ describe('what a command on a node cannot do to this machine', () => {
   });
 
   it('a command on a node cannot place a link that leads out of the project through another link', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const { notices } = await p.run(
       'n1',
       'mkdir -p x/y/z; ln -s ../../.. x/y/z/up; ln -s x/y/z/up/.. out; echo 2 > a',
@@ -529,7 +530,7 @@ describe('what a command on a node cannot do to this machine', () => {
   });
 
   it('a command on a node cannot delete most sources by calling them ignored', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     await p.here.only('mkdir work; for i in {1..12}; do echo $i > work/$i; done');
     const job = await p.start('n1');
     await job.only(
@@ -541,7 +542,7 @@ describe('what a command on a node cannot do to this machine', () => {
   });
 
   it('a command on a node cannot hide a file that runs things behind many others and a commit in the notice of held changes', async () => {
-    const p = await mesh.project(LETTERS);
+    const p = await inProcess.project(LETTERS);
     const line = `for i in {1..40}; do echo $i > .a$i; done; ${write(['.vscode/tasks.json'])}; git add -A; git commit -qm many`;
     const told = (await p.runCancelled('n1', line)).notices.join('\n');
     expect(told).toContain('.vscode/tasks.json');

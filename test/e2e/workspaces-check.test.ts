@@ -17,9 +17,10 @@ import type { AuditReport } from '../../src/protocol/sync/audit.ts';
 import { differencesIn } from '../fixtures/audit.ts';
 import { lacks } from '../fixtures/needs.ts';
 import type { PlayedProject } from '../fixtures/played-project.ts';
-import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
-const mesh = new RoundsMesh(['n1', 'mac']);
+const mesh = new RoundsMesh(['n1']);
+const inProcess = new RoundsInProcess();
 
 async function check(
   project: PlayedProject,
@@ -43,7 +44,7 @@ it('a project and its tree have no difference after a command', async () => {
 });
 
 it('each difference that a rule makes is listed with that rule, and folders are summed up', async () => {
-  const project = await mesh.project({
+  const project = await inProcess.project({
     '.gitignore': '.env\n__pycache__/\nbuild/\n',
     '.meshworkignore': 'logs/\n',
   });
@@ -72,7 +73,7 @@ it('each difference that a rule makes is listed with that rule, and folders are 
 });
 
 it('edits made here since the last command are no fault, and the next command removes the difference', async () => {
-  const project = await mesh.project({
+  const project = await inProcess.project({
     'edited.txt': 'old',
     'deleted.txt': 'old',
     'same-size.txt': 'old',
@@ -96,7 +97,7 @@ it('edits made here since the last command are no fault, and the next command re
 });
 
 it('what a running command has written is no fault', async () => {
-  const project = await mesh.project({});
+  const project = await inProcess.project({});
   const job = await project.start('n1');
   await job.line('echo half > result.txt');
   expect(await check(project)).toEqual({ code: 0, lines: ['n1: result.txt, there, not_home_yet'] });
@@ -105,7 +106,7 @@ it('what a running command has written is no fault', async () => {
 });
 
 it('a tree that changed without a command makes the check exit with 1, and the next command mends it', async () => {
-  const project = await mesh.project({ 'a.txt': 'right', 'gone.txt': 'right' });
+  const project = await inProcess.project({ 'a.txt': 'right', 'gone.txt': 'right' });
   await project.run('n1', 'true');
   tamperWith(join(project.treeOn('n1'), 'a.txt'), 'wrong');
   await project.stranger('n1', 'rm gone.txt; echo x > stray.txt');
@@ -159,7 +160,7 @@ it.skipIf(lacks('Linux'))(
 );
 
 it('a clone whose .git is on one side only needs a rule that keeps it there', async () => {
-  const project = await mesh.project({
+  const project = await inProcess.project({
     '.gitignore': 'ext/\n',
     '.meshworkignore': 'ext/kept/.git\n',
   });
@@ -187,7 +188,7 @@ it('a clone whose .git is on one side only needs a rule that keeps it there', as
 });
 
 it('the check says when there is no tree, no such node or no project', async () => {
-  const project = await mesh.project({});
+  const project = await inProcess.project({});
   expect(await project.must('workspaces', 'check')).toMatch(
     /^no node has a tree of .*, so there is nothing to check\n$/,
   );
@@ -195,7 +196,7 @@ it('the check says when there is no tree, no such node or no project', async () 
   expect(await project.must('workspaces', 'check', 'mac')).toMatch(/^mac has no tree of /);
   const unknown = await project.cli('workspaces', 'check', 'nowhere');
   expect([unknown.code, unknown.stderr]).toEqual([125, expect.stringContaining('[unknown_node]')]);
-  const outside = await mesh
+  const outside = await inProcess
     .node('here')
     .start(['workspaces', 'check'], { cwd: dirname(project.root) }).done;
   expect([outside.code, String(outside.stderr)]).toEqual([
