@@ -156,7 +156,7 @@ describe('a command on another node', () => {
     const line = `touch begun; until [ -e ${gate} ]; do sleep 0.05; done; echo theirs > src/a.txt`;
     const job = cli(['run', '--on', 'peer', '--json', '--', line]);
     await until('it is running', async () => {
-      const { jobs } = await mesh.node('origin').ask((api) => api.call('jobs', { all: false }));
+      const { jobs } = await mesh.node('origin').call('jobs', { all: false });
       return jobs.some(
         (one) => one.state === 'running' && one.cwd?.includes(`project-${projects}`),
       );

@@ -84,7 +84,7 @@ describe('the limit of the shelf', () => {
   /** Beside the contents, a store has a few small records. */
   const STORE_BYTES_MAX = LIMIT_BYTES + MIB / 4;
   async function storeOf(root: string) {
-    const { projects = [] } = await mesh.node('a').ask((api) => api.call('workspaces', {}));
+    const { projects = [] } = await mesh.node('a').call('workspaces', {});
     return projects.find((one) => one.root === root) ?? expect.unreachable(`${root} is not listed`);
   }
 

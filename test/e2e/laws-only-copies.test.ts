@@ -74,7 +74,7 @@ class TwoNodes<Mesh extends TestMesh | InProcessMesh = TestMesh> {
   }
 
   async listed(root: string): Promise<WorkspacesReport['workspaces'][number] | undefined> {
-    const { workspaces } = await this.there.ask((api) => api.call('workspaces', {}));
+    const { workspaces } = await this.there.call('workspaces', {});
     return workspaces.find((workspace) => workspace.root === root);
   }
 
@@ -83,7 +83,7 @@ class TwoNodes<Mesh extends TestMesh | InProcessMesh = TestMesh> {
    * @returns the only copies for which the project's tree stays, or `gone`
    */
   async cleanUp(root: string): Promise<readonly string[] | 'gone'> {
-    await this.there.ask((api) => api.call('workspaces_rm', { names: [] }));
+    await this.there.call('workspaces_rm', { names: [] });
     return (await this.listed(root))?.only_copies ?? 'gone';
   }
 }
