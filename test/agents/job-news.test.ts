@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { AgentMachine } from '../fixtures/agent-machine.ts';
 import { type ScriptedModel, scriptedModel } from '../fixtures/messages-api.ts';
-import { startProgram, until } from '../fixtures/nodes.ts';
+import { startProgram } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /** What the model of the real Claude Code reads when a job ends that a tool call left running. */

@@ -785,7 +785,7 @@ describe('what runs in a job', () => {
   });
 
   it('what runs in a job may look at the mesh, and steers nothing', async () => {
-    const cli = `${process.execPath} ${CLI} --home ${target.home}`;
+    const cli = `'${process.execPath}' '${CLI}' --home ${target.home}`;
     const run = async (words: string) =>
       runJob(friend, jobSpec(`${cli} ${words}`, 'target', { cwd: process.cwd() }));
     for (const words of [

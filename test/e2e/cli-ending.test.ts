@@ -6,10 +6,10 @@ import {
   sleepWords,
   TestMesh,
   TREE_GONE_MS_MAX,
-  until,
   type Running,
   type RunOptions,
 } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { someOf } from '../fixtures/soak.ts';
 
 /**

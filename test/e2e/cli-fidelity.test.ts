@@ -10,10 +10,10 @@ import {
   startProgram,
   TestMesh,
   TREE_GONE_MS_MAX,
-  until,
   type Ran,
   type RunOptions,
 } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { someOf } from '../fixtures/soak.ts';
 
 /**

@@ -8,7 +8,8 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { CLI, sleepWords, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
+import { CLI, sleepWords, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { secluded } from '../fixtures/same-line.ts';
 import { drawBytes } from '../fixtures/seed.ts';
 

@@ -9,8 +9,8 @@ import {
   startProgram,
   TestMesh,
   TREE_GONE_MS_MAX,
-  until,
 } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { sized, someOf } from '../fixtures/soak.ts';
 
 /**

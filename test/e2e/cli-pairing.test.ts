@@ -9,11 +9,11 @@ import {
   run,
   sleepWords,
   TestMesh,
-  until,
   type Ran,
   type StatusJson,
   type TestNode,
 } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { knownTools, tokenOf } from '../fixtures/side-steps.ts';
 
 /**

@@ -6,12 +6,12 @@ import {
   sleepWords,
   startProgram,
   TestMesh,
-  until,
   type Running,
   type RunOptions,
   type TestFacts,
   type TestNode,
 } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 

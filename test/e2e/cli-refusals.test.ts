@@ -21,10 +21,10 @@ import {
   start,
   startProgram,
   TestMesh,
-  until,
   type Ran,
   type RunOptions,
 } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { OTHER_ARCH, OTHER_OS } from '../fixtures/other-platform.ts';
 import { PLAIN_JOB } from '../fixtures/plain-spec.ts';
 import { knownTools, tokenOf } from '../fixtures/side-steps.ts';

@@ -3,7 +3,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { spawn } from '@lydell/node-pty';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { CLI, startProgram, TestMesh, until, type Ran, type Running } from '../fixtures/nodes.ts';
+import { CLI, startProgram, TestMesh, type Ran, type Running } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 /**
  * `run` as a person types it. `bare` is a node for whose platform the package has no

@@ -13,7 +13,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { PATIENT_LIMIT_S, TestMesh, startProgram, until, type Ran } from '../fixtures/nodes.ts';
+import { PATIENT_LIMIT_S, TestMesh, startProgram, type Ran } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { PRINT_MODE } from '../fixtures/portable-lines.ts';
 
 /** A project's files go along and come back, at the command line. */

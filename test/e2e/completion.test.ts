@@ -2,7 +2,8 @@ import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
-import { CLI, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
+import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 /** Each shell completes a line with the script that `meshwork completion` prints for it. */
 let mesh: TestMesh;

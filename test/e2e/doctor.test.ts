@@ -19,9 +19,9 @@ import {
   startProgram,
   TestMesh,
   type TestNode,
-  until,
   type RunOptions,
 } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 

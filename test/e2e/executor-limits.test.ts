@@ -15,8 +15,8 @@ import {
   sleepWords,
   TestMesh,
   type TestNode,
-  until,
 } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { secluded } from '../fixtures/same-line.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 

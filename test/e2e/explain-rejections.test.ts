@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { TestMesh, until, type TestFacts } from '../fixtures/nodes.ts';
+import { TestMesh, type TestFacts } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 /** `explain` names all reasons against a node, those too that only the node itself can tell. */
 const NAMES = ['origin', 'other'] as const;

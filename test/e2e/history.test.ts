@@ -2,7 +2,8 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
-import { TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
+import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';
 
 /** What a node learns of how long commands take, and what it does with that, on two real nodes. */

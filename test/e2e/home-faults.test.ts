@@ -2,7 +2,8 @@ import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { CLI, processesAt, startProgram, until } from '../fixtures/nodes.ts';
+import { CLI, processesAt, startProgram } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 /** MESHWORK_HOME on a disk of its own that is full, mounted there, or somebody else's. */
 let root: string;

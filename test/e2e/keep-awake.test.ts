@@ -2,7 +2,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, it } from 'vitest';
-import { isAlive, sleepWords, TestMesh, until } from '../fixtures/nodes.ts';
+import { isAlive, sleepWords, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 

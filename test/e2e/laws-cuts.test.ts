@@ -5,7 +5,8 @@
 import { cpSync, lstatSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { isAlive, until } from '../fixtures/nodes.ts';
+import { isAlive } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { LIVE, type PlayedProject } from '../fixtures/played-project.ts';
 import { insertSecondLine } from '../fixtures/portable-lines.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';

@@ -7,7 +7,8 @@ import { MIB } from '../../src/util/units.ts';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { runInProject } from '../fixtures/handed-jobs.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { startProgram, TestMesh, until } from '../fixtures/nodes.ts';
+import { startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { sh } from '../fixtures/round-trips.ts';
 import { drawBytes } from '../fixtures/seed.ts';
 

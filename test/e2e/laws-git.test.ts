@@ -10,7 +10,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import type { RunObject } from '../../src/client/types.ts';
 import { runInProject } from '../fixtures/handed-jobs.ts';
 import { InProcessMesh } from '../fixtures/in-process-mesh.ts';
-import { cleanEnv, isAlive, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { cleanEnv, isAlive, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 
 const recentGit = toolFolder('git-254');

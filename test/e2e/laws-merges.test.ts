@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
 import { PRINT_SECONDS } from '../fixtures/portable-lines.ts';
 import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
-import { until } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 const mesh = new RoundsMesh(['n1']);
 const inProcess = new RoundsInProcess();

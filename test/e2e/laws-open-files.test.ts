@@ -3,7 +3,7 @@ import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
-import { until } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { LIVE, type Place, type PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsInProcess, RoundsMesh, type Stage } from '../fixtures/rounds-mesh.ts';
 import { insertRows } from '../fixtures/small-projects.ts';

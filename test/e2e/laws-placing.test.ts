@@ -163,7 +163,7 @@ describe('a change arrives as the kind of change that it was', () => {
 
   it('`node --watch` there sees every save made here', async () => {
     const p = await mesh.project({ 'main.js': 'console.log("save 0")\n' });
-    const printed = await follow(await p.start('n1'), `${process.execPath} --watch main.js`);
+    const printed = await follow(await p.start('n1'), `'${process.execPath}' --watch main.js`);
     for (const save of [1, 2, 3]) {
       await printed(`save ${save - 1}\nCompleted`);
       await p.here.only(`echo 'console.log("save ${save}")' > main.js`);

@@ -1,7 +1,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { run, TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
+import { run, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 /** What stays behind where a node leaves its mesh, and what the next mesh learns of it. */
 let mesh: TestMesh;

@@ -2,7 +2,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { CLI, TestMesh, until } from '../fixtures/nodes.ts';
+import { CLI, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { endOf } from '../fixtures/side-steps.ts';
 
 let mesh: TestMesh;

@@ -11,8 +11,8 @@ import {
   startProgram,
   TestMesh,
   type TestNode,
-  until,
 } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 let mesh: TestMesh;

@@ -2,7 +2,8 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Check } from '../../src/protocol/doctor.ts';
-import { processesAt, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { processesAt, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 const THINGS = ['files', 'exit code', 'stdin', 'terminal', 'cancel'];
 const MAC = { os: 'darwin', arch: 'arm64' };

@@ -14,8 +14,8 @@ import {
   sleepWords,
   start,
   startProgram,
-  until,
 } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';

@@ -1,7 +1,8 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
-import { CLI, isAlive, startProgram, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { CLI, isAlive, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
 import { someOf } from '../fixtures/soak.ts';
 

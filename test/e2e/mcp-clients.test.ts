@@ -3,13 +3,8 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { RawMcp } from '../fixtures/mcp-client.ts';
-import {
-  processesNamed,
-  sleepWords,
-  TestMesh,
-  TREE_GONE_MS_MAX,
-  until,
-} from '../fixtures/nodes.ts';
+import { processesNamed, sleepWords, TestMesh, TREE_GONE_MS_MAX } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { endOf, logOf } from '../fixtures/side-steps.ts';
 import { someOf } from '../fixtures/soak.ts';
 

@@ -2,13 +2,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
-import {
-  processesNamed,
-  sleepWords,
-  TestMesh,
-  TREE_GONE_MS_MAX,
-  until,
-} from '../fixtures/nodes.ts';
+import { processesNamed, sleepWords, TestMesh, TREE_GONE_MS_MAX } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { someOf } from '../fixtures/soak.ts';
 
 /** However a call ends, nothing of its tree stays; however the daemon ends, the server goes on. */

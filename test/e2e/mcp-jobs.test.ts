@@ -2,13 +2,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
-import {
-  processesNamed,
-  sleepWords,
-  TestMesh,
-  TREE_GONE_MS_MAX,
-  until,
-} from '../fixtures/nodes.ts';
+import { processesNamed, sleepWords, TestMesh, TREE_GONE_MS_MAX } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 /** Jobs that outlive their call, over the official client library, on two real nodes. */
 const RESULT_CHARS_MAX = 45_000;

@@ -4,15 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
-import {
-  CLI,
-  prepareHome,
-  processesAt,
-  run,
-  startProgram,
-  TestMesh,
-  until,
-} from '../fixtures/nodes.ts';
+import { CLI, prepareHome, processesAt, run, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { knownTools } from '../fixtures/side-steps.ts';
 
 /** The bare protocol, and a server that finds no daemon. */

@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { PATIENT_LIMIT_S, TestMesh, until } from '../fixtures/nodes.ts';
+import { PATIENT_LIMIT_S, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';
 import { sized } from '../fixtures/soak.ts';
 

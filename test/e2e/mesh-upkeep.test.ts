@@ -1,7 +1,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { run, TestMesh, until, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
+import { run, TestMesh, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 /**
  * What people meet while they keep a mesh: daemons that start anew, machines that are gone, joins

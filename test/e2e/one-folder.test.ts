@@ -5,7 +5,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { diskClockMovedOn } from '../fixtures/disk-clock.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { cleanEnv, type Ran, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
+import { cleanEnv, type Ran, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { TestSlurm } from '../fixtures/slurm.ts';
 import { someOf } from '../fixtures/soak.ts';
 

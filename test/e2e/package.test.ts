@@ -15,10 +15,10 @@ import {
   processesAt,
   startProgram,
   TREE_GONE_MS_MAX,
-  until,
   type Running,
   type RunOptions,
 } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
 
 /**

@@ -6,7 +6,8 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { JobRecord } from '../../src/client/types.ts';
-import { isAlive, TestMesh, until } from '../fixtures/nodes.ts';
+import { isAlive, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 /** Times are compared once they are this long, so that one that begins anew is shorter. */
 const AGE_MS = 2000;

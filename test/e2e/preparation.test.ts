@@ -8,9 +8,9 @@ import {
   cleanEnv,
   TestMesh,
   TREE_GONE_MS_MAX,
-  until,
   type StatusJson,
 } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 /**
  * Dependencies that are not sent are made there, by the project's package manager, as often as it

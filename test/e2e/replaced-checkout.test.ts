@@ -4,7 +4,8 @@ import { execFileSync } from 'node:child_process';
 import { closeSync, existsSync, openSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { type Ran, TestMesh, until } from '../fixtures/nodes.ts';
+import { type Ran, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**

@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { contentsOf, namesIn } from '../fixtures/folder-state.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { until } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { LIVE, type DrivenJob, type PlayedProject } from '../fixtures/played-project.ts';
 import { PRINT_MODE, PRINT_SECONDS, touchAt } from '../fixtures/portable-lines.ts';
 import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { gitEnvironment, gitRunner } from '../fixtures/git-repositories.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { until } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { type Counted, RelayAbandoned, VirtualLink } from '../fixtures/virtual-link.ts';
 
 const LINKS_MAX = 3;

@@ -1,7 +1,8 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { run, TestMesh, until, type Ran, type RunOptions } from '../fixtures/nodes.ts';
+import { run, TestMesh, type Ran, type RunOptions } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { jobsAt } from '../fixtures/side-steps.ts';
 import { sized } from '../fixtures/soak.ts';
 

@@ -1,7 +1,8 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { CLI, startProgram, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
+import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { sized } from '../fixtures/soak.ts';
 
 /** What `run` keeps of the output of a command, and how it explains a refusal or a wait. */

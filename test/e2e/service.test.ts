@@ -19,7 +19,8 @@ import {
 } from '../fixtures/service-managers.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { isLacking } from '../fixtures/needs.ts';
-import { CLI, until, type StatusJson } from '../fixtures/nodes.ts';
+import { CLI, type StatusJson } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 
 /**

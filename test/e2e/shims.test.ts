@@ -2,14 +2,8 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import {
-  cleanEnv,
-  CLI,
-  type RunOptions,
-  startProgram,
-  TestMesh,
-  until,
-} from '../fixtures/nodes.ts';
+import { cleanEnv, CLI, type RunOptions, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { jobsAt } from '../fixtures/side-steps.ts';
 

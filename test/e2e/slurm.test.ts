@@ -12,15 +12,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { LAUNCH_FILES } from '../../src/protocol/launch-files.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
-import {
-  CLI,
-  run,
-  type RunOptions,
-  startProgram,
-  TestMesh,
-  TestNode,
-  until,
-} from '../fixtures/nodes.ts';
+import { CLI, run, type RunOptions, startProgram, TestMesh, TestNode } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
 import { TestSlurm } from '../fixtures/slurm.ts';
 import { drawBytes } from '../fixtures/seed.ts';

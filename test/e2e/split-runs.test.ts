@@ -7,7 +7,7 @@ import { readJunit } from '../../src/client/split/junit.ts';
 import { commandHistory } from '../../src/client/split/suite-history.ts';
 import { homeAt } from '../../src/settings/home-paths.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
-import { until } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 import {
   type Files,

@@ -9,7 +9,8 @@ import { homeAt } from '../../src/settings/home-paths.ts';
 import { BUILD_MS_MAX, BuildMesh, UNITS } from '../fixtures/build-mesh.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { CLI, processesAt, until } from '../fixtures/nodes.ts';
+import { CLI, processesAt } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 

@@ -9,7 +9,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { type DockerStandIn, startDocker } from '../fixtures/docker-stand-in.ts';
-import { CLI, isAlive, TestMesh, until } from '../fixtures/nodes.ts';
+import { CLI, isAlive, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { someOf } from '../fixtures/soak.ts';

@@ -16,14 +16,8 @@ import { firefoxTab, lacksFirefox } from '../fixtures/firefox.ts';
 import { jobRecord } from '../fixtures/job-record.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
-import {
-  CLI,
-  type Running,
-  type RunOptions,
-  TestMesh,
-  type TestNode,
-  until,
-} from '../fixtures/nodes.ts';
+import { CLI, type Running, type RunOptions, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { endOf, logOf } from '../fixtures/side-steps.ts';
 import { sized } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';

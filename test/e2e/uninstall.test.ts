@@ -13,7 +13,8 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { copyPackage } from '../../src/client/program-folder.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
-import { CLI, processesAt, startProgram, until } from '../fixtures/nodes.ts';
+import { CLI, processesAt, startProgram } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 /**

@@ -13,7 +13,8 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { buildHashOf, copyPackage } from '../../src/client/program-folder.ts';
 import { VERSION } from '../../src/util/index.ts';
-import { CLI, TestMesh, until } from '../fixtures/nodes.ts';
+import { CLI, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 

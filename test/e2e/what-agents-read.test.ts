@@ -2,7 +2,8 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
-import { CLI, isAlive, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
+import { CLI, isAlive, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**

@@ -4,7 +4,8 @@ import { join, resolve } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { MIB } from '../../src/util/units.ts';
 import { jobSpec } from '../fixtures/job-rig.ts';
-import { TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { sized } from '../fixtures/soak.ts';
 import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 

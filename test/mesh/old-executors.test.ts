@@ -12,14 +12,8 @@ import {
 import { basename, dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
-import {
-  CLI,
-  PATIENT_LIMIT_S,
-  startProgram,
-  TestMesh,
-  type TestNode,
-  until,
-} from '../fixtures/nodes.ts';
+import { CLI, PATIENT_LIMIT_S, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
 import { drawBytes } from '../fixtures/seed.ts';
 import { someOf } from '../fixtures/soak.ts';

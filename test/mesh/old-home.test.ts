@@ -3,14 +3,8 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
-import {
-  CLI,
-  processesAt,
-  TestMesh,
-  until,
-  type StatusJson,
-  type TestNode,
-} from '../fixtures/nodes.ts';
+import { CLI, processesAt, TestMesh, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import {
   buildAt,
   FOURTH_RELEASE,

@@ -14,7 +14,8 @@ import {
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
-import { TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
+import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
 import { isNewer } from '../fixtures/portable-lines.ts';
 import { drawBytes } from '../fixtures/seed.ts';

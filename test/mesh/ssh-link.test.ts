@@ -10,10 +10,10 @@ import {
   processesAt,
   startProgram,
   TestMesh,
-  until,
   type StatusJson,
   type TestNode,
 } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { drawBytes } from '../fixtures/seed.ts';
 import { sized } from '../fixtures/soak.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';

@@ -3,7 +3,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
-import { CLI, processesAt, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { CLI, processesAt, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { buildAt, hasCommit, THIRD_RELEASE } from '../fixtures/other-builds.ts';
 
 /**

@@ -12,6 +12,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { JobSpec } from '../../src/client/types.ts';
 import { jobSpec, runJob } from '../fixtures/job-rig.ts';
+import { lacksByteNames } from '../fixtures/needs.ts';
 import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { SHIPPED } from '../fixtures/plain-spec.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
@@ -94,7 +95,7 @@ it('a clean work tree is clean there, an edited one is edited the same way', asy
   renameSync(join(root, 'src/b.c'), join(root, 'src/renamed.c'));
   chmodSync(join(root, 'run.sh'), 0o755);
   symlinkSync('a.c', join(root, 'link'));
-  writeFileSync(Buffer.from(`${root}/caf\xe9.c`, 'latin1'), 'e\n');
+  if (!lacksByteNames()) writeFileSync(Buffer.from(`${root}/caf\xe9.c`, 'latin1'), 'e\n');
   git(root, 'add', 'new');
   await expectSameAnswers(root);
 });

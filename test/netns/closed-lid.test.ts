@@ -9,7 +9,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { lasted } from '../fixtures/lan-pair.ts';
-import { until } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { sized } from '../fixtures/soak.ts';
 import { writeTree, writeScript } from '../fixtures/temporary-folder.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';

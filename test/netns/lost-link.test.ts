@@ -3,7 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
-import { until } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 
 const AWAY = /tower is unreachable; if it stays so, its foreground commands end in (\d+) s/;

@@ -5,7 +5,8 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
-import { type RunOptions, until } from '../fixtures/nodes.ts';
+import type { RunOptions } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 const peer = new ForeignPeer({ hasLan: true });
 const FILES = {

@@ -15,7 +15,8 @@ import { TUNNEL_WINDOW_BYTES } from '../../src/protocol/ports.ts';
 import { ForeignPeer, type Machine } from '../fixtures/foreign-peer.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { type RunOptions, until } from '../fixtures/nodes.ts';
+import type { RunOptions } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 import { sized } from '../fixtures/soak.ts';
 
 const POSTGRES = existsSync('/usr/lib/postgresql')

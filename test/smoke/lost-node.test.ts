@@ -1,6 +1,7 @@
 /** The main path on which a node vanishes. It has a mesh of its own, since it breaks that. */
 import { expect, it, onTestFinished } from 'vitest';
-import { sleepWords, TestMesh, until } from '../fixtures/nodes.ts';
+import { sleepWords, TestMesh } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
 
 /** A node that refuses connections is given up after a sixth of this time. */
 const SOON_GIVEN_UP = { MESHWORK_JOBS_RECONNECT_S: '6' };

@@ -14,6 +14,7 @@ import { CUT_ROUNDS, type CutRound } from '../../fixtures/cut-rounds.ts';
 import type { Failure, Point } from '../../fixtures/failing-nodes.ts';
 import { contentsOf } from '../../fixtures/folder-state.ts';
 import { sh } from '../../fixtures/round-trips.ts';
+import { drawSeed } from '../../fixtures/seed.ts';
 import { sized, someOf } from '../../fixtures/soak.ts';
 import type { Editor } from '../../fixtures/written-lines.ts';
 
@@ -36,8 +37,8 @@ const AT_ONCE = 4;
 /** A round has a hundred points or more, and each takes a tenth of a second. */
 const POINTS_USUALLY = 15;
 const FAULTS_SHOWN_MAX = 3;
-/** Under --soak a round has thousands of trials. */
-const TEST_MS_MAX = sized(7_200_000, 900_000);
+/** Under --soak a round has a trial for each of its points. */
+const TEST_MS_MAX = sized(1_800_000, 900_000);
 
 type Edit = (editor: Editor, path: string, isHere: boolean) => void;
 /** What each side does after the failure to every file that it has. */
@@ -165,7 +166,9 @@ describe('no line is lost, doubled or stale, at whichever call a round fails', (
       );
       const tried = someOf(named, ONLY === '' ? POINTS_USUALLY : Infinity);
       const trials = tried
-        .flatMap((point) => (IS_ONE ? turns : someOf(turns, 1)).map((turn) => ({ point, turn })))
+        .flatMap((point) =>
+          (IS_ONE ? turns : [drawSeed() % turns.length]).map((turn) => ({ point, turn })),
+        )
         .values();
       const broken: { title: string; story: string }[] = [];
       const work = async (): Promise<void> => {

@@ -12,7 +12,7 @@ import { MapBatch, type MapPlan } from '../../../../src/cli/map/map-command.ts';
 import { Spool } from '../../../../src/cli/map/spool.ts';
 import { ProgressBar } from '../../../../src/cli/progress-bar.ts';
 import { FakeBatchApi, type FakeJob } from '../../../fixtures/fake-batch-api.ts';
-import { until } from '../../../fixtures/nodes.ts';
+import { until } from '../../../fixtures/until.ts';
 import { sized, thorough } from '../../../fixtures/soak.ts';
 
 // Messages of meshwork go straight to descriptor 2, and so into the output of the test run.

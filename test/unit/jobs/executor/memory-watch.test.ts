@@ -4,7 +4,7 @@ import { afterEach, expect, test } from 'vitest';
 import type { JobId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { MemoryWatch } from '../../../../src/jobs/executor/memory-watch.ts';
-import { until } from '../../../fixtures/nodes.ts';
+import { until } from '../../../fixtures/until.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
 const MIB = 2 ** 20;
