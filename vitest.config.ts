@@ -1,4 +1,5 @@
 import { readFileSync, statSync } from 'node:fs';
+import { relative } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type ProjectConfig, type TestSpecification } from 'vitest/node';
 import { noteSkipped, remedyFor } from './test/fixtures/machine-needs.ts';
@@ -6,7 +7,7 @@ import { noteSkipped, remedyFor } from './test/fixtures/machine-needs.ts';
 /** What takes longest begins first, since it would run on alone: tests of real machines, then of real daemons. */
 const FIRST = ['netns', 'e2e/cli-ending', 'e2e', 'mesh', 'contract', 'smoke'];
 const rank = ({ moduleId }: TestSpecification): number => {
-  const found = FIRST.findIndex((name) => moduleId.includes(`/test/${name}`));
+  const found = FIRST.findIndex((name) => relative('test', moduleId).startsWith(name));
   return found === -1 ? FIRST.length : found;
 };
 

@@ -247,6 +247,7 @@ const { CATCHERS_FOLDER, CAUGHT_IN_PATH, NODE_CATCHER } = await exportsOf(
   'src/client/split/catcher-files.ts',
 );
 await cp(`src/client/split/catchers/${NODE_CATCHER}`, `dist/${CATCHERS_FOLDER}/${NODE_CATCHER}`);
+await chmod(`dist/${CATCHERS_FOLDER}/${NODE_CATCHER}`, 0o644);
 for (const name of CAUGHT_IN_PATH) {
   await cp('src/client/split/catchers/catch-in-path.sh', `dist/${CATCHERS_FOLDER}/${name}/${name}`);
   await chmod(`dist/${CATCHERS_FOLDER}/${name}/${name}`, 0o755);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { LoopbackMesh, leaveCleanly, processesOf } from './loopback-mesh.mjs';
 import { McpSession } from './demo-mcp.mjs';
 import { buildJob, testsProject } from './demo-project.mjs';
-import { PlainSurroundings } from './plain-surroundings.mjs';
+import { PlainSurroundings, replaceEnvironment } from './plain-surroundings.mjs';
 
 /** Facts instead of measurements: three nodes on one machine would all measure the same load. */
 const NODES = {
@@ -189,7 +189,7 @@ async function cleanUp(mesh, mcp) {
 
 const surroundings = new PlainSurroundings();
 surroundings.keepPathAtLogin();
-surroundings.enter();
+replaceEnvironment(surroundings.environment);
 const mesh = new LoopbackMesh('demo-');
 const mcp = new McpSession();
 let cleaning = null;

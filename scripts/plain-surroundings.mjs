@@ -5,10 +5,12 @@ import {
   chmodSync,
   constants,
   existsSync,
+  lstatSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
   realpathSync,
+  rmdirSync,
   rmSync,
   statSync,
   writeFileSync,
@@ -28,11 +30,21 @@ const CODE_CACHE = `/tmp/meshwork-code-${process.geteuid()}`;
 
 /** The variables that stay: the account, how registries are reached, and where toolchains lie. */
 const KEPT_VARIABLES = [
-  /^(USER|LOGNAME)$/,
+  /^(USER|LOGNAME|SUDO_UID)$/,
   /^(npm_config_(registry|@.*|\/\/.*|cafile)|.*_proxy)$/i,
   /^(PIP_.*|SSL_CERT_.*|.*_CA_BUNDLE)$/,
   /^(RUSTUP_.*|CARGO_HOME|JAVA_HOME|DEVELOPER_DIR|SDKROOT|LD_LIBRARY_PATH|NIX_.*)$/,
 ];
+
+/** A container may run under a number that no account has, and without HOME. */
+export function callersHome() {
+  try {
+    return homedir();
+  } catch (error) {
+    if (error.info?.code === 'ENOENT') return '/nonexistent';
+    throw error;
+  }
+}
 
 /** Whether every account can enter the folder, and no other account can replace what is in it. */
 function isOpenAndSafe(folder) {
@@ -78,16 +90,41 @@ function plainPath() {
   const folders = pathWithoutShims()
     .split(delimiter)
     .filter((folder) => folder.startsWith('/'));
-  const isInHome = (folder) => folder.startsWith(`${homedir()}/`);
+  const isInHome = (folder) => folder.startsWith(`${callersHome()}/`);
   const ordered = [...folders.filter((folder) => !isInHome(folder)), ...folders.filter(isInHome)];
   return [...new Set([dirname(process.execPath), ...ordered])].join(delimiter);
 }
 
-const cachedFiles = () => (existsSync(CODE_CACHE) ? readdirSync(CODE_CACHE) : null);
+/** The names in meshwork's cache of compiled code; null if this account has no such folder. */
+function cachedFiles() {
+  const found = lstatSync(CODE_CACHE, { throwIfNoEntry: false });
+  const isOwn = found?.isDirectory() === true && found.uid === process.geteuid();
+  return isOwn ? readdirSync(CODE_CACHE) : null;
+}
+
+/**
+ * Removes what this checkout's build has added to that cache. The name of such a file begins with
+ * that of its bundle.
+ * @param before what `cachedFiles` gave at the start
+ */
+function removeCachedSince(before) {
+  const built = new URL('../dist', import.meta.url);
+  const bundles = existsSync(built) ? readdirSync(built) : [];
+  const added = (cachedFiles() ?? []).filter(
+    (name) => !before?.includes(name) && bundles.some((bundle) => name.startsWith(`${bundle}-`)),
+  );
+  for (const name of added) rmSync(join(CODE_CACHE, name), { force: true });
+  if (before === null && cachedFiles()?.length === 0) rmdirSync(CODE_CACHE);
+}
+
+/** Gives this process these variables in place of its own. */
+export function replaceEnvironment(variables) {
+  for (const name of Object.keys(process.env)) delete process.env[name];
+  Object.assign(process.env, variables);
+}
 
 /** A temporary folder with a home in it, and the environment that leads there. */
 export class PlainSurroundings {
-  /** What meshwork's cache of compiled code held before; null if there was none. */
   #cachedBefore = cachedFiles();
 
   /** Also sets the umask of this process. */
@@ -112,12 +149,6 @@ export class PlainSurroundings {
     };
   }
 
-  /** Gives this process the environment in place of its own. */
-  enter() {
-    for (const name of Object.keys(process.env)) delete process.env[name];
-    Object.assign(process.env, this.environment);
-  }
-
   /** A login shell sets a PATH of its own. After this call, it keeps the one of `environment`. */
   keepPathAtLogin() {
     const path = this.environment.PATH.replaceAll("'", String.raw`'\''`);
@@ -129,11 +160,6 @@ export class PlainSurroundings {
     // Tests lock folders, which then keep out every account but root.
     if (process.geteuid() !== 0) execFileSync('chmod', ['-R', 'u+rwX', this.folder]);
     rmSync(this.folder, { recursive: true, force: true });
-
-    if (!isWritable(CODE_CACHE)) return;
-    const before = this.#cachedBefore;
-    const added = cachedFiles().filter((name) => before?.includes(name) !== true);
-    const paths = before === null ? [CODE_CACHE] : added.map((name) => join(CODE_CACHE, name));
-    for (const path of paths) rmSync(path, { recursive: true, force: true });
+    removeCachedSince(this.#cachedBefore);
   }
 }

@@ -1,7 +1,7 @@
 // What scripts/test does: it builds, installs what the chosen run needs, runs it, and closes with
 // "N passed, N failed".
 import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { endProcessesOf, leaveCleanly } from '../loopback-mesh.mjs';
 import { parseOptions, USAGE, UsageError } from './options.mjs';
@@ -111,12 +111,15 @@ async function runSoak(run, { part }) {
 
 async function runChanged(run, { since }) {
   const { steps, skippedList } = run;
+  const isCommit = ['git', 'cat-file', '-e', `${since ?? 'HEAD'}^{commit}`];
+  if (!(await steps.check('find the commit of --changed', isCommit, { env: process.env }))) return;
   const { base, files } = changedFiles(since);
   await install(run, toolsOfSuites(), missingPackages());
   await runStaticChecks(steps, skippedList);
 
   const options = { workers: LONG_WORKERS };
-  await steps.test('tests that import what changed', [...IN_PROCESS, `--changed=${base}`], options);
+  const importing = [...IN_PROCESS, `--changed=${base}`, '--passWithNoTests'];
+  await steps.test('tests that import what changed', importing, options);
   const suites = suitesTouchedBy(files);
   if (suites.length > 0) await steps.test('tests of the built product', suites, options);
 }
@@ -148,6 +151,14 @@ const RUNS = {
   arm64: runArm64,
 };
 
+/** After a run under sudo, the checkout's owner must be able to install and build again. */
+function giveBackToOwner() {
+  const { uid, gid } = statSync('.');
+  if (process.geteuid() !== 0 || uid === 0) return;
+  const made = ['dist', 'node_modules'].filter((folder) => existsSync(folder));
+  if (made.length > 0) spawnSync('chown', ['-Rh', `${uid}:${gid}`, ...made], { stdio: 'inherit' });
+}
+
 function printSummary({ steps, skippedList }, kind, seed) {
   printSkipped(skippedList);
   if (kind === 'short')
@@ -174,26 +185,33 @@ writeFileSync(skippedList, '');
 const toolsFolder = join(folder, 'tools');
 const steps = new Steps(folder, {
   ...environment,
+  // The kind of run sets these two, whatever the caller has exported.
+  TEST_SHORT: '',
+  MESHWORK_SOAK: '',
   TEST_SKIPPED_LIST: skippedList,
   TEST_TOOLS: toolsFolder,
 });
 const run = { steps, skippedList, toolsFolder };
 
-// Daemons are detached, so they would outlive a run that is interrupted.
+/** @returns no problems, as `leaveCleanly` wants it */
 async function cleanUp() {
-  steps.stop();
-  await endProcessesOf(folder);
+  // Daemons are detached, so they would outlive a run that is interrupted.
+  await Promise.all([steps.stop(), endProcessesOf(folder)]);
   surroundings.remove();
+  giveBackToOwner();
   return [];
 }
-const isLeaving = leaveCleanly(cleanUp);
+let cleaning = null;
+const cleanOnce = () => (cleaning ??= cleanUp());
+const isLeaving = leaveCleanly(cleanOnce);
 
 try {
-  const ready = [process.execPath, 'scripts/ready-checkout.mjs'];
+  const cache = options.kind === 'short' ? [] : ['--users-cache'];
+  const ready = [process.execPath, 'scripts/ready-checkout.mjs', ...cache];
   if (await steps.check('install and build', ready, { env: process.env, isLive: true }))
     await RUNS[options.kind](run, options);
   if (!isLeaving()) printSummary(run, options.kind, environment.TEST_SEED);
   process.exitCode = steps.failed === 0 ? 0 : 1;
 } finally {
-  if (!isLeaving()) await cleanUp();
+  await cleanOnce();
 }

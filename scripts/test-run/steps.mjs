@@ -34,7 +34,8 @@ export class Steps {
   failures = [];
   #folder;
   #environment;
-  #children = new Set();
+  /** For each step that runs: the function that ends it, and resolves once it has ended. */
+  #stoppers = new Set();
   #isStopped = false;
 
   /**
@@ -49,10 +50,12 @@ export class Steps {
   /**
    * Runs a program that counts as one test. Its output is shown at its end, so that several can run
    * at once.
+   * @param options.isLive shows the output as it comes
+   * @param options.mustFinish lets the program end by itself if the run is interrupted
    * @returns whether it ended well
    */
-  async check(title, words, { env = this.#environment, isLive = false } = {}) {
-    const isGood = await this.#run(title, words, env, isLive);
+  async check(title, words, options = {}) {
+    const isGood = await this.#run(title, words, options);
     if (isGood) this.passed += 1;
     else this.#noteFailure(title, 1);
     return isGood;
@@ -68,14 +71,16 @@ export class Steps {
       node,
       'node_modules/vitest/vitest.mjs',
       'run',
-      '--passWithNoTests',
       '--reporter=dot',
       '--reporter=json',
       `--outputFile.json=${report}`,
       `--maxWorkers=${workers}`,
     ];
     const environment = { ...this.#environment, MESHWORK_TEST_BUILT: '1', NO_COLOR: '1', ...env };
-    const isGood = await this.#run(title, [...vitest, ...words], environment, true);
+    const isGood = await this.#run(title, [...vitest, ...words], {
+      env: environment,
+      isLive: true,
+    });
     if (!existsSync(report)) {
       this.#noteFailure(`${title} left no report`, 1);
       return;
@@ -91,9 +96,9 @@ export class Steps {
   }
 
   /** Ends the steps that run, and starts no more. */
-  stop() {
+  async stop() {
     this.#isStopped = true;
-    for (const child of this.#children) child.kill('SIGTERM');
+    await Promise.all([...this.#stoppers].map((stop) => stop()));
   }
 
   #noteFailure(title, count) {
@@ -101,21 +106,28 @@ export class Steps {
     this.failures.push(title);
   }
 
-  async #run(title, [program, ...words], env, isLive) {
+  async #run(title, [program, ...words], options) {
+    const { env = this.#environment, isLive = false, mustFinish = false } = options;
     if (this.#isStopped) return false;
     const heading = `\n== ${title}`;
     if (isLive) console.log(heading);
     const startedMs = performance.now();
 
     const child = spawn(program, words, { env, stdio: ['ignore', 'pipe', 'pipe'] });
-    this.#children.add(child);
+    const closed = new Promise((resolve) => child.on('close', resolve));
+    const stop = () => {
+      if (!mustFinish) child.kill('SIGTERM');
+      return closed;
+    };
+    this.#stoppers.add(stop);
+
     const output = [];
     const take = (chunk) => (isLive ? process.stdout.write(chunk) : output.push(chunk));
     child.stdout.on('data', take);
     child.stderr.on('data', take);
     child.on('error', (error) => take(Buffer.from(`${error.message}\n`)));
-    const code = await new Promise((resolve) => child.on('close', resolve));
-    this.#children.delete(child);
+    const code = await closed;
+    this.#stoppers.delete(stop);
 
     const said = Buffer.concat(output).toString().trimEnd();
     if (said !== '') console.log(`${heading}\n${said}`);

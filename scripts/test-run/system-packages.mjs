@@ -74,7 +74,8 @@ export async function installPackages(steps, names) {
     return;
   }
 
-  const options = { env: APT_ENVIRONMENT };
+  // An apt that went on after this run would start services, and one that is killed breaks packages.
+  const options = { env: APT_ENVIRONMENT, mustFinish: true };
   if (!(await steps.check('apt-get update', ['apt-get', '-qq', 'update'], options))) return;
   const offered = offeredAmong(names);
   const others = names.filter((name) => !offered.includes(name));

@@ -1,9 +1,8 @@
 // Keeps fetched tools in the user's cache folder, so that each version is fetched once.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, chmodSync, rmSync, symlinkSync } from 'node:fs';
-import { homedir } from 'node:os';
 import { basename, isAbsolute, join } from 'node:path';
-import { pathWithoutShims } from '../plain-surroundings.mjs';
+import { callersHome, pathWithoutShims } from '../plain-surroundings.mjs';
 
 const NPM_FLAGS = ['--no-save', '--no-audit', '--no-fund', '--loglevel=error'];
 
@@ -30,9 +29,9 @@ const INSTALLERS = {
 };
 
 function usersCacheFolder() {
-  if (process.platform === 'darwin') return join(homedir(), 'Library/Caches');
+  if (process.platform === 'darwin') return join(callersHome(), 'Library/Caches');
   const named = process.env.XDG_CACHE_HOME ?? '';
-  return isAbsolute(named) ? named : join(homedir(), '.cache');
+  return isAbsolute(named) ? named : join(callersHome(), '.cache');
 }
 
 /** A table of tools.mjs as a list of `{ name, source, packages }`. */

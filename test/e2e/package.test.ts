@@ -18,6 +18,7 @@ import {
   type Running,
   type RunOptions,
 } from '../fixtures/nodes.ts';
+import { hasCommit } from '../fixtures/other-builds.ts';
 import { until } from '../fixtures/until.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
 
@@ -96,7 +97,9 @@ afterAll(async () => {
 
 describe.each([
   { source: 'the packed file', install: installPacked, bin: join(packed, 'bin') },
-  { source: 'a git URL', install: installFromGit, bin: join(fromGit, 'bin') },
+  ...(hasCommit('HEAD')
+    ? [{ source: 'a git URL', install: installFromGit, bin: join(fromGit, 'bin') }]
+    : []),
 ])('installed from $source', ({ install, bin }) => {
   const home = `${bin}-home`;
   const meshwork = (args: readonly string[], options?: RunOptions): Running =>

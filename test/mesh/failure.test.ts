@@ -34,7 +34,7 @@ const treeGone = async (mark: string, timeoutMs = WAIT_MS_MAX): Promise<void> =>
 async function endedOnceBack(of: TestNode, mark: string): Promise<void> {
   expect(processesNamed(mark)).not.toEqual([]);
   await of.begin();
-  await mesh.linked();
+  await mesh.whole();
   await treeGone(mark);
 }
 /** An executor waits 60 s for an origin that is gone: it may be back and go on with its job. */
@@ -67,7 +67,7 @@ describe('a node that dies', () => {
       [a, b].map((of) => until(`${of.name} holds c dead`, isDead(of), WAIT_MS_MAX)),
     );
     await c.begin();
-    await mesh.linked();
+    await mesh.whole();
     expect((await runJob(b, jobSpec('true', 'c'))).executed_on).toBe('c');
   });
 });
@@ -86,7 +86,7 @@ describe('a member that was silent since this node started', () => {
     expect(named.error?.message).toContain('c: is known, but nothing was heard of it');
     expect(await runJob(a, lineSpec('true'))).toMatchObject({ reason: 'exited', executed_on: 'a' });
     await Promise.all([b, c].map((of) => of.begin()));
-    await mesh.linked();
+    await mesh.whole();
     expect((await runJob(a, jobSpec('true', 'c'))).executed_on).toBe('c');
   });
 });
@@ -113,7 +113,7 @@ describe('a node that froze', () => {
     } finally {
       process.kill(daemonPid(c), 'SIGCONT');
     }
-    await mesh.linked();
+    await mesh.whole();
     const accused = logOf(c)
       .split('\n')
       .slice(linesBefore - 1)
@@ -176,7 +176,7 @@ describe('what runs when something dies', () => {
       },
       WAIT_MS_MAX,
     );
-    await mesh.linked();
+    await mesh.whole();
   });
 
   it('if the runner dies, outcomes are unknown, the trees go, and another runner takes the next job', async () => {

@@ -42,7 +42,7 @@ async function killWithRunner(victim: TestNode): Promise<void> {
 
 async function backUp(victim: TestNode): Promise<void> {
   await victim.begin();
-  await mesh.linked();
+  await mesh.whole();
 }
 
 describe("the origin's daemon is killed during a background job", () => {

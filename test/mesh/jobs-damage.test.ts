@@ -55,7 +55,7 @@ describe.each(JOURNALS)('%s damaged while the daemon is down', (name) => {
       const damaged = DAMAGES[how]?.(bytes, () => random.next()) ?? bytes;
       writeFileSync(path, damaged);
       await a.begin();
-      await mesh.linked();
+      await mesh.whole();
       if (!damaged.equals(bytes) && !isCutBetween(damaged, bytes)) {
         expect((await a.status()).notices.join('\n')).toMatch(/journal/);
         expect(logOf(a)).toMatch(/journal/);

@@ -120,7 +120,7 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
     const settings = join(folderOfRun('settings-'), 'config.toml');
     writeFileSync(
       settings,
-      execFileSync('git', ['show', `${release}:config/meshwork.example.toml`]),
+      execFileSync('git', ['--git-dir=.git', 'show', `${release}:config/meshwork.example.toml`]),
     );
     const script = `mkdir -p -m 700 "$0"; cp ${settings} "$0"; exec "$@"`;
     mesh = await TestMesh.start(['desk', 'tower'], {

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { background, jobSpec, submit } from '../fixtures/job-rig.ts';
 import { daemonPid } from '../fixtures/node-probes.ts';
-import { isAlive, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { someOf } from '../fixtures/soak.ts';
 import { until } from '../fixtures/until.ts';
 
@@ -38,7 +38,7 @@ async function restart(which: TestNode): Promise<void> {
   const before = daemonPid(which);
   const { jobs_running: running } = await which.call('restart', {});
   expect(running).toBeGreaterThan(0);
-  await until(`${which.name} has ended`, () => !isAlive(before));
+  await which.gone();
   await which.begin();
   expect(which.pid).not.toBe(before);
 }
@@ -77,7 +77,7 @@ describe('a foreground job', () => {
       });
       expect(out() === ALL, `${out().length} bytes of ${ALL.length}`).toBe(true);
       expect(command.runs()).toBe(1);
-      await mesh.linked();
+      await mesh.whole();
     },
   );
 });
@@ -98,7 +98,7 @@ describe('a job in the background', () => {
     const followed = ['a', 'c'].map((name) => follow(node(name)));
     await restart(node('a'));
     await restart(node('b'));
-    await mesh.linked();
+    await mesh.whole();
     command.open();
     for (const { read, text } of await Promise.all(followed)) {
       expect(text === ALL, `${text.length} bytes of ${ALL.length}`).toBe(true);
@@ -115,13 +115,12 @@ describe('a job in the background', () => {
   });
 
   it('a job in the background of a daemon that has gone down is known to the next one', async () => {
-    const pid = daemonPid(node('a'));
     const job = await background(node('a'), jobSpec('echo known', 'b'));
     await node('a').call('wait', { job, wait_ms: null });
     await node('a').call('down', { drain: false });
-    await until('a has ended', () => !isAlive(pid));
+    await node('a').gone();
     await node('a').begin();
-    await mesh.linked();
+    await mesh.whole();
     for (const name of ['a', 'b', 'c']) {
       const record = await node(name).call('job', { job: job.slice(0, 20) });
       expect(record).toMatchObject({ job, state: 'finished', return_code: 0, origin: 'a' });

@@ -210,7 +210,7 @@ describe('daemons that are restarted while a job runs', () => {
     await held.reached();
     await Promise.all([node('a').crash(), node('b').crash()]);
     await Promise.all([node('a').begin(), node('b').begin()]);
-    await mesh.linked();
+    await mesh.whole();
     held.open();
     const record = await finished(node('a'), id, END_MS_MAX);
     expect(record).toMatchObject({ state: 'finished', reason: 'exited', return_code: 0 });
@@ -229,7 +229,7 @@ describe('daemons that are restarted while a job runs', () => {
     held.open();
     await until('it has come to its end', () => existsSync(done));
     await node('b').begin();
-    await mesh.linked();
+    await mesh.whole();
     const record = await finished(node('a'), id, END_MS_MAX);
     expect(record).toMatchObject({
       reason: 'exited',
@@ -253,7 +253,7 @@ describe('a daemon that is killed while changes come back', () => {
       });
       await node(killed).crash();
       await node(killed).begin();
-      await mesh.linked();
+      await mesh.whole();
       const record = await finished(node('a'), id, BIG_MS_MAX);
       expect(record).toMatchObject({
         reason: 'exited',
@@ -349,7 +349,7 @@ describe('a daemon that is killed while files are sent', () => {
     await node(killed).crash();
     const isBetween = stored() - before < BIG_BYTES;
     await node(killed).begin();
-    await mesh.linked();
+    await mesh.whole();
     const record = await finished(node('a'), id, BIG_MS_MAX);
     expect(record).toMatchObject({
       reason: 'exited',

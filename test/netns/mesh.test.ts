@@ -13,6 +13,7 @@ import {
   TestMesh,
   type TestNode,
 } from '../fixtures/nodes.ts';
+import { folderOfRun } from '../fixtures/run-folder.ts';
 import { until } from '../fixtures/until.ts';
 
 const PORT = 47_470;
@@ -50,11 +51,7 @@ async function startNodes(
 const three = (mesh: TestMesh) => [mesh.node('a'), mesh.node('b'), mesh.node('c')] as const;
 
 /** Every node is linked to every other, and lists no further one. */
-async function fullMesh(mesh: TestMesh): Promise<void> {
-  await mesh.linked(LINKED_MS_MAX);
-  for (const node of mesh.nodes)
-    expect((await node.status()).nodes).toHaveLength(mesh.nodes.length);
-}
+const fullMesh = (mesh: TestMesh): Promise<void> => mesh.whole(LINKED_MS_MAX);
 
 async function pairAll(mesh: TestMesh): Promise<void> {
   for (const other of mesh.nodes.slice(1)) await other.enter(mesh.node('a'));
@@ -129,7 +126,7 @@ describe('three machines on one LAN', () => {
     await fullMesh(mesh);
 
     context.skip(lacksAvahi());
-    const avahi = await startAvahi(lan.host(3), mesh.root);
+    const avahi = await startAvahi(lan.host(3), folderOfRun('avahi-'));
     const resolved = async (): Promise<string[]> =>
       (await avahi.browse('_meshwork._tcp'))
         .split('\n')

@@ -115,27 +115,24 @@ describe('what a node answers', () => {
     },
   );
 
-  it.runIf(thorough)('what a node answers brings no more bytes than are allowed', async () => {
+  it('what a node answers brings no more bytes than are allowed', async () => {
     const two = await TwoFolders.after();
     two.there('head -c 9000 /dev/urandom > big; git add big');
     expect((await two.round({ bytesMax: 5000 })).isSettled).toBe(false);
     expect(two.told).toEqual([expect.stringContaining('at most 5000')]);
   });
 
-  it.runIf(thorough)(
-    'what a node answers makes no repository through a link or outside the project',
-    async () => {
-      const two = await TwoFolders.after(`${START}; mkdir ../outside; ln -s ../outside sub`);
-      two.repositories = ['', 'sub'];
-      two.there('rm sub; git init -q sub; git -C sub commit -q --allow-empty -m x');
-      await two.round();
-      expect(two.sh('outside', 'ls -A')).toBe('');
-      for (const folder of ['..', '/x', 'a/.git/b'])
-        expect(
-          gitFingerprintsSchema.safeParse({ [folder]: { mark: '', busy: null } }).success,
-        ).toBe(false);
-    },
-  );
+  it('what a node answers makes no repository through a link or outside the project', async () => {
+    const two = await TwoFolders.after(`${START}; mkdir ../outside; ln -s ../outside sub`);
+    two.repositories = ['', 'sub'];
+    two.there('rm sub; git init -q sub; git -C sub commit -q --allow-empty -m x');
+    await two.round();
+    expect(two.sh('outside', 'ls -A')).toBe('');
+    for (const folder of ['..', '/x', 'a/.git/b'])
+      expect(gitFingerprintsSchema.safeParse({ [folder]: { mark: '', busy: null } }).success).toBe(
+        false,
+      );
+  });
 });
 
 describe('programs', () => {
