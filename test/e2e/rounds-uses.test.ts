@@ -3,12 +3,12 @@ import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, realpathSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
-import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { NodeId } from '../../src/util/ids.ts';
 import { caselessDisk, lacksCaselessDisk } from '../fixtures/caseless-disk.ts';
 import { filesOf, namesIn } from '../fixtures/folder-state.ts';
+import { CALLERS_HOME } from '../fixtures/bare-machine.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { PATIENT_LIMIT_S, sleepWords, startProgram } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
@@ -107,7 +107,7 @@ describe('builds', () => {
       'src/main.rs': 'fn main(){println!("{}", env!("CARGO_MANIFEST_DIR"))}\n',
       '.gitignore': 'target/\n',
     });
-    const line = `HOME=${quoted(homedir())} PATH=${quoted(process.env['PATH'] ?? '')} cargo run -q --offline`;
+    const line = `HOME=${quoted(CALLERS_HOME)} PATH=${quoted(process.env['PATH'] ?? '')} cargo run -q --offline`;
     expect((await (await p.submit('apart', line)).ended).return_code).toBe(0);
     expect(await p.here.only(line)).toBe(`${p.root}\n`);
   });
