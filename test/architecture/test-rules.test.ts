@@ -18,3 +18,9 @@ it('no test can ask whether it runs under --soak, so none runs only there', () =
 it('no test draws a random number that does not derive from the seed of the run', () => {
   expect(filesWith(/Math\.random|\brandomInt\(|seed(?: =|:) Date\.now/i)).toEqual([]);
 });
+
+// What earlier files have left running in a shared process sets its next timer on the fake clock.
+it('only a file with a process of its own counts timers, or runs them until none is left', () => {
+  const files = filesWith(/\.(?:runAllTimers|getTimerCount)/);
+  expect(files.filter((file) => !file.endsWith('.alone.test.ts'))).toEqual([]);
+});

@@ -34,7 +34,7 @@ test('the first address of a member is saved at once, and later ones together', 
     vi.advanceTimersByTime(1);
     expect([...loadAddresses(path, silentLogger).keys()]).toEqual([A]);
   }
-  vi.runAllTimers();
+  vi.runOnlyPendingTimers();
   expect(loadAddresses(path, silentLogger)).toEqual(book);
 });
 

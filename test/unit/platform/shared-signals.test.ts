@@ -35,11 +35,12 @@ describe('waitForSharedSignal', () => {
     async (end, waitMs) => {
       vi.useFakeTimers();
       try {
-        const beganMs = Date.now();
-        const waited = waitForSharedSignal(end, () => false, 255);
-        await vi.runAllTimersAsync();
-        await waited;
-        expect(Date.now() - beganMs).toBe(waitMs);
+        const onEnd = vi.fn();
+        void waitForSharedSignal(end, () => false, 255).then(onEnd);
+        await vi.advanceTimersByTimeAsync(waitMs - 1);
+        expect(onEnd).not.toHaveBeenCalled();
+        await vi.advanceTimersByTimeAsync(1);
+        expect(onEnd).toHaveBeenCalled();
       } finally {
         vi.useRealTimers();
       }

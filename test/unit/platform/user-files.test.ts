@@ -38,7 +38,7 @@ describe('work that hangs while a folder does not answer', () => {
     const told = begin('/w/app', '/w/app');
     await vi.advanceTimersByTimeAsync(1);
     vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000);
-    await vi.advanceTimersToNextTimerAsync();
+    await vi.runOnlyPendingTimersAsync();
     answer();
     await vi.advanceTimersByTimeAsync(5000);
     expect(told).toEqual([]);

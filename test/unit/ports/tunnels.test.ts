@@ -161,7 +161,7 @@ it('a connection is forgotten although its last message was lost with the link',
   await expect.poll(streamsOpen).toEqual([0, 0]);
   withFakeTimeouts();
   relink();
-  vi.runAllTimers();
+  vi.runOnlyPendingTimers();
   expect(resets).toHaveBeenCalled();
 });
 

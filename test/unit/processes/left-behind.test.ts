@@ -9,19 +9,16 @@ afterEach(() => {
 });
 
 // Other systems don't tell the newest pid, so all processes are read there.
-it.skipIf(process.platform !== 'linux')(
-  'the runner finds what a process started that had ended before it was looked at (Linux)',
-  async () => {
-    const { pid: leader } = spawnSync('true');
-    spawnSync('true');
-    const scan = async (from = 1, to = Number.POSITIVE_INFINITY) => {
-      const found = started.flatMap(({ pid = 0 }) =>
-        pid >= from && pid <= to ? [system.process(pid)] : [],
-      );
-      if (started.length === 0) started.push(spawn('sleep', ['1000'], { stdio: 'ignore' }));
-      return found.filter((row) => row !== null);
-    };
-    const hunt: Pick<ProcessTree, 'scan'> = { scan };
-    expect((await findLeftovers(hunt, leader, 0)).map(({ pid }) => pid)).toEqual([started[0]?.pid]);
-  },
-);
+it('the runner finds what a process started that had ended before it was looked at (Linux)', async () => {
+  const { pid: leader } = spawnSync('true');
+  spawnSync('true');
+  const scan = async (from = 1, to = Number.POSITIVE_INFINITY) => {
+    const found = started.flatMap(({ pid = 0 }) =>
+      pid >= from && pid <= to ? [system.process(pid)] : [],
+    );
+    if (started.length === 0) started.push(spawn('sleep', ['1000'], { stdio: 'ignore' }));
+    return found.filter((row) => row !== null);
+  };
+  const hunt: Pick<ProcessTree, 'scan'> = { scan };
+  expect((await findLeftovers(hunt, leader, 0)).map(({ pid }) => pid)).toEqual([started[0]?.pid]);
+});

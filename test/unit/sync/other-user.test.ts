@@ -2,7 +2,6 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { lacks } from '../../fixtures/needs.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
@@ -24,7 +23,7 @@ function setUp(homeMode = 0o711): { root: string; home: string; mesh: RoundTrips
   return { root, home, mesh: new RoundTrips(join(home, 'below'), NOBODY) };
 }
 
-describe.skipIf(lacks('root'))('trees of another user', () => {
+describe('trees of another user', () => {
   it.runIf(thorough)(
     'trees of another user belong to that user, who passes through the folders above and cannot list them',
     async () => {

@@ -17,7 +17,7 @@ it.each([
   const pass = (keys: Uint8Array): void => void (got += Buffer.from(keys).toString());
   const read = watchLeaveKeys(pass, () => (got += '!'), true);
   for (const piece of pieces) {
-    if (piece === '.') vi.runAllTimers();
+    if (piece === '.') vi.runOnlyPendingTimers();
     else read(Buffer.from(piece.replaceAll('P', '\u0010').replaceAll('Q', '\u0011')));
   }
   expect(got.replaceAll('\u0010', 'P').replaceAll('\u0011', 'Q')).toBe(expected);

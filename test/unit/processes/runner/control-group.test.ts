@@ -11,7 +11,7 @@ import { until } from '../../../fixtures/until.ts';
 const trialHome = mkdtempSync(path.join(tmpdir(), 'mw-group-'));
 const trial = groupOf(trialHome);
 if ('folder' in trial) rmdirSync(trial.folder);
-else isLacking('control groups', `run scripts/test as root on Linux, since ${trial.why}`);
+else isLacking('control groups', `run the tests as root on Linux, since ${trial.why}`);
 
 let rig: Rig;
 let folder: string;
