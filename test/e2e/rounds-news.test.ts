@@ -134,14 +134,13 @@ it.skipIf(lacks('Linux', 'tmux', 'vi'))(
       'note.txt': 'my note\n',
     });
     const other = await project.start('n1', LIVE);
-    const env = { MESHWORK_HOME: mesh.node('here').home };
+    // The typed line names no path, since its length decides where the screen breaks it.
+    const env = { MESHWORK_HOME: mesh.node('here').home, NODE: process.execPath, CLI };
     const tmux = await Tmux.open(
       (line) => startProgram('sh', ['-c', line], { cwd: project.root, env }).done,
       120,
     );
-    tmux.enter(
-      `'${process.execPath}' '${CLI}' run --on n1 -- env 'PS1=there$ ' HISTFILE=/dev/null bash --norc`,
-    );
+    tmux.enter(`"$NODE" "$CLI" run --on n1 -- env 'PS1=there$ ' HISTFILE=/dev/null bash --norc`);
     await tmux.shows(/\nthere\$$/);
     await conflict(project, other, 'a.txt', '1');
     await tmux.shows(
