@@ -1,7 +1,15 @@
 // What scripts/test does: it builds, installs what the chosen run needs, runs it, and closes with
 // "N passed, N failed".
 import { spawnSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { endProcessesOf, leaveCleanly } from '../loopback-mesh.mjs';
 import { parseOptions, USAGE, UsageError } from './options.mjs';
@@ -126,10 +134,15 @@ async function runChanged(run, { since }) {
 
 async function runAgents(run) {
   await install(run, toolsFrom('npm', CODING_AGENTS));
-  const at = (path) => join(run.toolsFolder, path);
+  if (run.steps.failed > 0) return;
+
+  // Claude Code runs as an ordinary user, who may not be able to enter the caller's cache folder.
+  const claude = join(run.toolsFolder, 'claude-copy');
+  const cached = realpathSync(join(run.toolsFolder, 'claude'));
+  cpSync(cached, claude, { recursive: true, verbatimSymlinks: true });
   const env = {
-    MESHWORK_CLAUDE: at('claude/node_modules/@anthropic-ai/claude-code/cli-wrapper.cjs'),
-    MESHWORK_CODEX: at('codex/node_modules/@openai/codex/bin/codex.js'),
+    MESHWORK_CLAUDE: join(claude, 'node_modules/@anthropic-ai/claude-code/cli-wrapper.cjs'),
+    MESHWORK_CODEX: join(run.toolsFolder, 'codex/node_modules/@openai/codex/bin/codex.js'),
   };
   const options = { env, workers: LONG_WORKERS };
   await run.steps.test('tests with coding agents', ['--project=agents'], options);
