@@ -148,7 +148,6 @@ export class OwnLoad {
 
   settings(): SettingsReport {
     const { config, name } = this.#options;
-    const { timeout_s, wait_s, roots } = config.mcp;
     return {
       name,
       listen: formatHostPort(config.listen),
@@ -157,7 +156,7 @@ export class OwnLoad {
       notify: config.notify,
       slots: this.facts().slots,
       labels: config.labels,
-      mcp: { timeout_s, wait_s, roots, output_max_bytes: config.jobs.output_max_bytes },
+      mcp: { ...config.mcp, output_max_bytes: config.jobs.output_max_bytes },
     };
   }
 

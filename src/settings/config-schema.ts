@@ -244,6 +244,7 @@ const sections = {
     light: patterns('words that a command begins with'),
   }),
   mcp: section({
+    allow_destructive: flag(false),
     roots: list(pathText.refine(isAbsolutePath), PEERS_MAX, 'absolute paths of folders'),
     timeout_s: integer(1, SECONDS_MAX, 3600, 'seconds of execution'),
     wait_s: integer(0, SECONDS_MAX, 0, 'seconds, 0 = 110 for Claude Code, 45 for other clients'),

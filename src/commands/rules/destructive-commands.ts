@@ -1,0 +1,202 @@
+// Finds the two accidents that nothing can undo: a line removes `/` or a home folder, or it writes
+// to a disk device. The line may run on any node, so folders and devices are known by their paths.
+//
+// This is no sandbox. What the line itself does not show passes: a script's content, a variable of
+// the caller, a link, or a line that is too long to parse.
+import { escapeControls, isAtOrBelow } from '../../util/index.ts';
+import { baseName, canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
+import { type Invocation, type OtherWord, walkCommand } from './command-walk.ts';
+import { isDiskDevice, wordsWrittenBy } from './disk-writes.ts';
+import type { Argv } from './shell-scope.ts';
+import { wordSet } from './word-lists.ts';
+import {
+  type Paths,
+  pathsOf,
+  PLACEHOLDER,
+  resolvePaths,
+  startsOfFind,
+  withPathsFromInput,
+} from './word-paths.ts';
+
+export type Destruction =
+  | { readonly kind: 'removes root'; readonly program: string }
+  /** The folder is a home folder, or has one below it. */
+  | { readonly kind: 'removes home'; readonly program: string; readonly folder: string }
+  /** The program is null for a redirection. */
+  | { readonly kind: 'writes disk'; readonly program: string | null; readonly device: string };
+
+/** Where a line begins, and its user's home folder. Both are absolute. */
+interface Place {
+  readonly cwd: string;
+  readonly home: string;
+}
+
+/** Lists the absolute paths that a word may name, as far as they are known. */
+type Locate = (word: CommandArg) => string[];
+
+/** Says what a shell line would destroy, or null. It only reads the line. */
+export function destructionOf(line: string, place: Place): Destruction | null {
+  const { invocations, otherWords } = walkCommand({ kind: 'line', line }, { scripts: () => null });
+  const ofCommands = invocations.flatMap((invocation) => {
+    const locate: Locate = (word) =>
+      absolutePaths(withRealHome(word, otherWords), invocation, place);
+    return [...removalsBy(invocation, locate, place), ...diskWritesBy(invocation, locate)];
+  });
+  const ofRedirections = otherWords
+    .filter((other) => WRITING_REDIRECTIONS.has(other.place))
+    .flatMap((other) => diskWrites(null, absolutePaths(other.word, other, place)));
+  return ofCommands[0] ?? ofRedirections[0] ?? null;
+}
+
+/** Words a destruction as one clause, such as "`dd` would write to the disk /dev/sda". */
+export function describeDestruction(destruction: Destruction): string {
+  const { program } = destruction;
+  const subject = program === null ? 'a redirection' : `\`${program}\``;
+  return escapeControls(`${subject} would ${effectOf(destruction)}`);
+}
+
+function effectOf(destruction: Destruction): string {
+  switch (destruction.kind) {
+    case 'removes root':
+      return 'remove all that is in /';
+    case 'removes home':
+      return `remove all that is in ${destruction.folder}, which is or holds a home folder`;
+    case 'writes disk':
+      return `write to the disk ${destruction.device}`;
+  }
+}
+
+const WRITING_REDIRECTIONS = wordSet('> >> >| >& &> &>> <>');
+
+const diskWrites = (program: string | null, paths: readonly string[]): Destruction[] =>
+  paths.filter(isDiskDevice).map((device) => ({ kind: 'writes disk', program, device }));
+
+const diskWritesBy = (invocation: Invocation, locate: Locate): Destruction[] =>
+  diskWrites(invocation.name, wordsWrittenBy(invocation.name, argsOf(invocation)).flatMap(locate));
+
+/**
+ * A command's words, with the paths that `xargs` hands to it. The names that a search finds are left
+ * out, since they are only some of those in their folder.
+ */
+function argsOf({ args, pathsFromInput: input }: Invocation): Argv {
+  if (input === null) return args;
+  const paths = input.paths.filter((path) => !path.includes(PLACEHOLDER.names));
+  return withPathsFromInput(args, { ...input, paths });
+}
+
+/** The home folders of Linux and macOS, and the folders that hold them. */
+const HOME_FOLDER =
+  /^(?:\/System\/Volumes\/Data)?(?:(?:\/var)?\/home|\/Users)(?:\/[^/]+)?$|^(?:(?:\/private)?\/var)?\/root$/;
+
+function removalsBy(invocation: Invocation, locate: Locate, { home }: Place): Destruction[] {
+  const program = invocation.name;
+  return treesRemovedBy(canonicalName(program), argsOf(invocation))
+    .flatMap(locate)
+    .map((path) => path.replace(/(?:\/\*+)+$/, '') || '/')
+    .flatMap((folder): Destruction[] => {
+      if (folder === '/') return [{ kind: 'removes root', program }];
+      const holdsHome = HOME_FOLDER.test(folder) || isAtOrBelow(folder, normalised(home));
+      return holdsHome ? [{ kind: 'removes home', program, folder }] : [];
+    });
+}
+
+/** The words that name what a program removes with all that lies below it. */
+function treesRemovedBy(program: string, args: Argv): Argv {
+  if (program === 'find') return findRemovesAll(args) ? startsOfFind(args) : [];
+  return removesTrees(program, args) ? args.filter(({ text }) => !text.startsWith('-')) : [];
+}
+
+/** GNU rm takes options after its operands, too, and any beginning of `--recursive`. */
+const RECURSIVE_OPTION = /^-[A-Za-z]*[rR]|^--r[a-z]*$/;
+
+function removesTrees(program: string, args: Argv): boolean {
+  if (program === 'rimraf') return true;
+  if (program !== 'rm' && program !== 'grm') return false;
+  const end = args.findIndex(({ text }) => text === '--');
+  const options = args.slice(0, end < 0 ? undefined : end).flatMap(pathsOf);
+  return options.some((option) => RECURSIVE_OPTION.test(option));
+}
+
+/** The parts of find's expression that spare no file. */
+const SPARES_NO_FILE = / (?:-depth|-d|-xdev|-mount|-print0?|-mindepth \d+|-type f)(?= |$)/g;
+/** Removing the topmost entries spares nothing either, if all below them goes along. */
+const TOPMOST_ENTRIES = /^ -maxdepth \d+$/;
+
+/** Whether find removes what it meets, with no test such as `-name` before that. */
+function findRemovesAll(args: Argv): boolean {
+  const words = args.map(({ text }) => text);
+  const action = words.findIndex((word) => /^-(?:delete|exec|execdir)$/.test(word));
+  if (action < 0) return false;
+
+  const expression = words.findIndex((word) => /^(?:-[a-z]{2}|[(!])/.test(word));
+  const before = ['', ...words.slice(expression, action)].join(' ');
+  const tests = before.replaceAll(SPARES_NO_FILE, '');
+  if (words[action] === '-delete') return tests === '';
+
+  const program = baseName(words[action + 1] ?? '');
+  const isRecursive = removesTrees(program, args.slice(action + 2)) && !words.includes('-type');
+  const getsFoundPaths = words.includes('{}');
+  return (
+    getsFoundPaths &&
+    ((tests === '' && (program === 'rm' || isRecursive)) ||
+      (isRecursive && TOPMOST_ENTRIES.test(tests)))
+  );
+}
+
+function absolutePaths(
+  word: CommandArg,
+  { folders, directory }: Pick<OtherWord, 'folders' | 'directory'>,
+  { cwd, home }: Place,
+): string[] {
+  // An empty word names nothing, whereas it would resolve to the working directory.
+  const paths = withOtherHome(word.text, pathsOf(word)).filter((path) => path !== '');
+  // The walk has one mark for a glob and for a name such as a date. Only `*` stands for all names.
+  const anyName = word.text.includes('*') ? '*' : ELLIPSIS;
+  return resolvePaths(withOtherHome(directory ?? '', folders), paths)
+    .map((path) =>
+      path
+        .replaceAll(PLACEHOLDER.start, () => cwd)
+        .replaceAll(PLACEHOLDER.home, () => home)
+        .replaceAll(PLACEHOLDER.names, anyName)
+        .replaceAll(/\0./g, ELLIPSIS),
+    )
+    .filter((path) => path.startsWith('/'))
+    .map(normalised);
+}
+
+/** Stands in a path for a part that only the shell knows. */
+const ELLIPSIS = '…';
+
+/** The walk does not know where `~ada` lies. Its usual place serves, since it is a home anywhere. */
+function withOtherHome(typed: string, paths: Paths): Paths {
+  const user = /^~(\w[\w.-]*)(?:\/|$)/.exec(typed)?.[1];
+  if (user === undefined) return paths;
+  const home = user === 'root' ? '/root' : `/home/${user}`;
+  return paths.map((path) =>
+    path.startsWith(PLACEHOLDER.unknown) ? home + path.slice(PLACEHOLDER.unknown.length) : path,
+  );
+}
+
+const BEGINS_WITH_HOME = /^(?:~|\$HOME|\$\{HOME\})(?=\/|$)/;
+
+/** After `HOME=/tmp/x make`, the walk takes `~` for /tmp/x. The shell has the real home again. */
+function withRealHome(word: CommandArg, otherWords: readonly OtherWord[]): CommandArg {
+  const isAffected =
+    BEGINS_WITH_HOME.test(word.text) &&
+    otherWords.some(
+      (other) => other.place === 'environment' && other.word.text.startsWith('HOME='),
+    );
+  return isAffected
+    ? { ...word, paths: [word.text.replace(BEGINS_WITH_HOME, PLACEHOLDER.home)] }
+    : word;
+}
+
+/** Takes `.`, `..` and needless slashes out of an absolute path. */
+function normalised(path: string): string {
+  const parts: string[] = [];
+  for (const part of path.split('/')) {
+    if (part === '..') parts.pop();
+    else if (part !== '' && part !== '.') parts.push(part);
+  }
+  return `/${parts.join('/')}`;
+}
