@@ -6,11 +6,53 @@ import type { Rejection } from './candidate.ts';
 const NODES_NAMED_MAX = 3;
 const STAYS_HERE = ', but stays here because ';
 const TOOL_IS_RUN = ', which the command runs';
+
 /**
- * Most reasons are phrases that follow a node's name. Those about files are clauses with a subject
- * of their own.
+ * How the text of a reason joins its node's name. A `predicate` follows the name, and a `clause` has
+ * a subject of its own. A `quote` is in the node's own words, in which it calls itself "this node".
  */
-const FOLLOWS_NAME = /^(?:has|is|was|runs|takes|lacks|lets|gives|needs|speaks|does|did|could) /;
+type Grammar = 'predicate' | 'clause' | 'quote';
+
+const GRAMMAR: Readonly<Record<Reason['code'], Grammar | 'varies'>> = {
+  os: 'predicate',
+  arch: 'predicate',
+  capability: 'predicate',
+  tool_missing: 'predicate',
+  tool_version: 'predicate',
+  cpus: 'predicate',
+  memory: 'predicate',
+  overloaded: 'predicate',
+  full: 'predicate',
+  locked: 'predicate',
+  cwd_not_allowed: 'predicate',
+  not_accepted: 'predicate',
+  state: 'predicate',
+  draining: 'predicate',
+  exec_off: 'quote',
+  denied: 'quote',
+  files: 'varies',
+  cwd_missing: 'varies',
+  too_large: 'varies',
+  secrets: 'varies',
+  products: 'varies',
+  needs_prepare: 'varies',
+  sync: 'varies',
+  unreachable: 'varies',
+  other: 'varies',
+};
+/**
+ * Some codes carry texts of both kinds, also from nodes of earlier releases. Only the first word
+ * tells these apart.
+ */
+const BEGINS_WITH_VERB =
+  /^(?:has|is|was|runs|takes|lacks|lets|gives|needs|speaks|said|does|did|could|cannot|can't) /;
+
+function grammarOf([first]: readonly Reason[]): Grammar {
+  if (first === undefined) return 'clause';
+  const grammar = GRAMMAR[first.code];
+  if (grammar !== 'varies') return grammar;
+  return BEGINS_WITH_VERB.test(first.text) ? 'predicate' : 'clause';
+}
 
 const firstSentenceOf = (text: string): string => text.split('. ')[0] ?? text;
 
@@ -48,6 +90,7 @@ export const calledInRoute = ({
 function causeOf(reasons: readonly Reason[]): string {
   const [first] = reasons;
   if (first === undefined) return '';
+  if (grammarOf(reasons) === 'quote') return `says "${withoutQuotedOutput(first.text)}"`;
   if (first.code === 'draining') return first.text.replace(/: .*/, '');
   if (first.code !== 'tool_missing') return withoutQuotedOutput(first.text);
   const lacks = reasons
@@ -62,13 +105,13 @@ const withoutQuotedOutput = (text: string): string =>
 /** Says what speaks against a node, such as "tower has no pnpm". */
 export function objectionText(name: string, reasons: readonly Reason[]): string {
   const cause = causeOf(reasons);
-  return FOLLOWS_NAME.test(cause) ? `${name} ${cause}` : `for ${name}, ${cause}`;
+  return grammarOf(reasons) === 'clause' ? `for ${name}, ${cause}` : `${name} ${cause}`;
 }
 
 /** The same as words to append to the node's name, such as ", which has no pnpm". */
 export function relativeObjectionText(reasons: readonly Reason[]): string {
   const cause = causeOf(reasons);
-  return FOLLOWS_NAME.test(cause) ? `, which ${cause}` : `, for which ${cause}`;
+  return grammarOf(reasons) === 'clause' ? `, for which ${cause}` : `, which ${cause}`;
 }
 
 /**

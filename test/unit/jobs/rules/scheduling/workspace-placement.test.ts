@@ -291,6 +291,26 @@ describe('the newest products', () => {
     expect(route(placement)).toContain('has no room');
   });
 
+  test.each<Reason>([
+    { code: 'not_accepted', text: "can't lead its localhost:80 back to this machine" },
+    { code: 'full', text: 'still runs another attempt of this job' },
+    { code: 'full', text: 'waits for /mnt, which does not answer' },
+    { code: 'locked', text: 'keeps the lock db for job j1, which has waited longer' },
+    { code: 'sync', text: 'said nothing for 60 s while files were sent there' },
+    { code: 'other', text: "cannot give the command its caller's context" },
+  ])("the refusal `$text` follows its node's name in the route", (reason) => {
+    const refusals = new Map([[idOf('beta'), [reason]]]);
+    const shown = route(decide({}, [self(), candidate('beta')], {}, refusals));
+    expect(shown).toContain(`since beta ${reason.text}`);
+  });
+
+  test('a refusal in which another node calls itself "this node" is quoted in the route', () => {
+    const text = 'this node runs no commands of others (exec.mode is off)';
+    const refusals = new Map([[idOf('beta'), [{ code: 'exec_off', text } as const]]]);
+    const shown = route(decide({}, [self(), candidate('beta')], {}, refusals));
+    expect(shown).toContain(`since beta says "${text}"`);
+  });
+
   test('a refusal that quotes output is one line of the route', () => {
     const refusals = new Map([
       [idOf('beta'), [{ code: 'sync', text: '`npm ci` failed\nnpm error E' } as const]],
