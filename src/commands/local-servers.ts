@@ -9,6 +9,7 @@ import {
   localPortsInWords,
   localPortsNamedBy,
 } from './rules/environment/local-ports.ts';
+import { providerOf } from './rules/environment/variable-tables.ts';
 import type { StaysHere, WorkspaceTerms } from './rules/placement-request.ts';
 import { classifySecret } from './rules/secret-files.ts';
 import { system } from '../platform/system/this-system.ts';
@@ -55,6 +56,8 @@ interface OutgoingJob {
 export interface ServerAccess {
   /** The variables that another node would get. */
   readonly sent: (job: Pick<OutgoingJob, 'job' | 'spec' | 'environment'>) => ClientEnvironment;
+  /** False only if a search has shown that no source of the project has this text, in any case. */
+  readonly mayMention: (root: string, text: string) => Promise<boolean>;
   /** Whether the node runs a release that can't tunnel ports back to the origin. */
   readonly isOlder: (node: NodeId) => boolean;
 }
@@ -106,6 +109,40 @@ async function portsInFiles({ calls, sent }: OutgoingJob): Promise<NamedPort[]> 
 }
 
 /**
+ * Whether a command may use the server that an inherited variable names. The address of a model's
+ * API is mostly there for the coding agent that submits the command. The provider's library reads it
+ * unasked, so it counts wherever the provider is named: by the command, or by the project.
+ */
+async function mayUse(
+  variable: string,
+  { spec, calls, sent, isNamed }: OutgoingJob,
+  access: ServerAccess | undefined,
+): Promise<boolean> {
+  const provider = providerOf(variable);
+  if (provider === null || Object.hasOwn(spec.env, variable)) return true;
+
+  const startsAgent = calls.some(({ name }) => providerOf(`${name}_`) !== null);
+  const words = JSON.stringify([spec.command, calls.map((call) => call.words)]);
+  if (startsAgent || words.toLowerCase().includes(provider)) return true;
+
+  // Without a project there is nothing to search. On a named node, a needless port costs a notice.
+  if (sent === null) return isNamed;
+  return (await access?.mayMention(sent.root, provider)) ?? true;
+}
+
+/** The ports that the submitter's variables name, as far as the command may use them. */
+async function inheritedPorts(
+  outgoing: OutgoingJob,
+  access: ServerAccess | undefined,
+): Promise<NamedPort[]> {
+  const { variables } = outgoing;
+  const named = portsCache.get(variables) ?? localPortsNamedBy(variables);
+  portsCache.set(variables, named);
+  const isUsed = await Promise.all(named.map(({ by }) => mayUse(by, outgoing, access)));
+  return named.filter((_, at) => isUsed[at]);
+}
+
+/**
  * Finds the servers on localhost that a command's variables, words or files name, and picks the
  * ports to tunnel.
  */
@@ -113,9 +150,8 @@ export async function findLocalServers(
   outgoing: OutgoingJob,
   access: ServerAccess | undefined,
 ): Promise<ServerNeeds> {
-  const { spec, variables, calls, classified, terms, isNamed } = outgoing;
-  const inherited = portsCache.get(variables) ?? localPortsNamedBy(variables);
-  portsCache.set(variables, inherited);
+  const { spec, calls, classified, terms, isNamed } = outgoing;
+  const inherited = await inheritedPorts(outgoing, access);
   const ofLine = [
     ...calls.flatMap((call) => localPortsNamedBy(call.variables)),
     ...calls.flatMap(({ name, words, invocation }) =>
@@ -135,7 +171,9 @@ export async function findLocalServers(
   const knownThere = mayLead ? [...localPortsNamedBy(access.sent(outgoing)), ...ofLine] : [];
   // `isUsual` is false for an address such as 127.0.0.2, which a tunnel on localhost does not
   // serve.
-  const usable = knownThere.filter(({ port, isUsual }) => isUsual && listening.has(port));
+  const usable = knownThere.filter(
+    ({ port, isUsual }) => isUsual && needed.some((one) => one.port === port),
+  );
   const back = [...new Set(usable.map(({ port }) => port))].slice(0, PORTS_MAX);
   const left = needed.find(({ port }) => !back.includes(port));
   const isUnsent = mayLead && !knownThere.some(({ port }) => port === left?.port);

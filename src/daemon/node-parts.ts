@@ -209,6 +209,7 @@ function preparationContext(parts: NodeParts): PreparationContext {
   const { environments, link, ports, projects } = parts;
   const servers: ServerAccess = {
     sent: (submitted) => environments.sent(submitted),
+    mayMention: (root, text) => environments.mayMention(root, text),
     // A linked node without a link for tunnels runs a release that can't lead ports back here.
     isOlder: (node) => link(node) !== null && ports.tunnels.linkTo(node) === null,
   };

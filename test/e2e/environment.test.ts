@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createServer } from 'node:net';
@@ -232,6 +233,46 @@ describe('automatic routing', () => {
     });
     await new Promise((settle) => server.close(settle));
     expect(await explained(line, 'make -j8')).toMatchObject({ would_run_on: 'peer' });
+  });
+
+  describe("with the API of an agent's model on localhost", () => {
+    const server = createServer();
+    let line: string;
+
+    beforeAll(async () => {
+      await once(server.listen(0, '127.0.0.1'), 'listening');
+      const { port } = server.address() as { port: number };
+      const names = ['OPENAI_BASE_URL', 'ANTHROPIC_BASE_URL', 'GOOGLE_GEMINI_BASE_URL'];
+      line = `export ${names.map((name) => `${name}=http://localhost:${port}/v1`).join(' ')}`;
+      writeFileSync(join(folder, 'AGENTS.md'), 'Notes for the agents of OpenAI and for Gemini.\n');
+    });
+
+    afterAll(() => void server.close());
+
+    it("the address of a model's API keeps no command here that has no use for it", async () => {
+      expect(await explained(line, 'make -j8')).toMatchObject({ would_run_on: 'peer' });
+    });
+
+    it("the address of a model's API gives no notice on a named node", async () => {
+      const ran = await after(line, meshwork('--json', 'run', '--on', 'peer', '--', 'true'));
+      expect(JSON.parse(ran.stdout.toString())).toMatchObject({ success: true, notices: [] });
+    });
+
+    // Both nodes are on this machine, so a port that is needed can't lead back.
+    it.each([
+      { command: 'make -j8', flags: ['--env', 'OPENAI_BASE_URL'] },
+      { command: 'make -j8 API="$OPENAI_BASE_URL"', flags: [] },
+    ])("a model's API is needed by $command with $flags", async ({ command, flags }) => {
+      expect(reasons(await explained(line, command, ...flags))).toContain("can't lead its");
+    });
+
+    it("a model's API is needed by a project whose sources name its provider", async () => {
+      const project = mesh.folder('chat');
+      writeFileSync(join(project, '.meshwork.toml'), '');
+      writeFileSync(join(project, 'chat.cs'), 'using OpenAI;\n');
+      const { route } = await explained(`${line}; cd '${project}'`, 'make -j8');
+      expect(route).toContain("since peer can't lead its localhost:");
+    });
   });
 
   it.skipIf(lacks('flock'))(

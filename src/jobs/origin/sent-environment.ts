@@ -16,7 +16,7 @@ import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { type ProjectService, RepeatedNotices, type SecretDecisions } from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { ThisNode } from '../../mesh/index.ts';
-import { namesInProject, VariableMentions } from './variable-mentions.ts';
+import { mayBeInProject, namesInProject, VariableMentions } from './variable-mentions.ts';
 
 const TOP_NAMES_MS = 1000;
 /**
@@ -163,7 +163,9 @@ export class EnvironmentFilter {
 
         // All successful commands share a search. A failed one shares it only within its batch.
         const asker = hasFailed ? (batch ?? job) : ANY_SUCCESSFUL_JOB;
-        const found = await this.#search(root, names, asker);
+        const found = await this.#sharedSearch([asker, root, ...names], (searchPath) =>
+          namesInProject(root, names, searchPath),
+        );
         mentions.read(Buffer.from(`\n${found}`));
       },
     };
@@ -185,19 +187,27 @@ export class EnvironmentFilter {
     }).everywhere;
   }
 
-  /**
-   * Searches a project for variable names.
-   * @param asker a result is reused only for the same asker and names
-   */
-  async #search(root: string, names: readonly string[], asker: string): Promise<string> {
-    const key = [asker, root, ...names].join('\0');
+  /** False only if a recent search has shown that no source of the project has this text. */
+  async mayMention(root: string, text: string): Promise<boolean> {
+    const found = await this.#sharedSearch([root, text], async (searchPath) =>
+      (await mayBeInProject(root, text, searchPath)) ? text : '',
+    );
+    return found !== '';
+  }
+
+  /** Runs a search of a project, or reuses what a recent one with the same subject has found. */
+  async #sharedSearch(
+    subject: readonly string[],
+    run: (searchPath: string | undefined) => Promise<string>,
+  ): Promise<string> {
+    const key = subject.join('\0');
     const earlier = this.#searches.get(key);
     const beganMs = nowMs();
     if (earlier !== undefined && beganMs < earlier.untilMs) return earlier.found;
 
     const search = {
       untilMs: beganMs + SEARCH_SHARED_MS,
-      found: namesInProject(root, names, this.#options.login.env['PATH']),
+      found: run(this.#options.login.env['PATH']),
     };
     this.#searches.set(key, search);
 

@@ -1,7 +1,7 @@
 // Many of a shell's variables are not sent to other nodes, and few of those matter to a command. So
 // notices name only the withheld variables that the command, its output or its project mention.
 import { MIB } from '../../util/index.ts';
-import { outputOf } from '../../platform/run-program.ts';
+import { outputOf, type Program, runProgram } from '../../platform/run-program.ts';
 
 const SEARCH_MS_MAX = 10_000;
 const FOUND_BYTES_MAX = 4 * MIB;
@@ -72,16 +72,38 @@ export async function namesInProject(
   names: readonly string[],
   searchPath = '',
 ): Promise<string> {
-  const grep = [
-    'grep',
-    '--no-index',
-    '--exclude-standard',
-    // Skips binary files, and prints only the matches of the names as whole, literal words.
-    '-IhowF',
-    ...names.flatMap((name) => ['-e', name]),
-  ];
-  const bounds = { timeoutMs: SEARCH_MS_MAX, outputBytesMax: FOUND_BYTES_MAX, isUrgent: true };
-  const args = ['-C', root, ...grep, '--', '.', ...WITHOUT_DEPENDENCIES];
-  const found = await outputOf({ file: 'git', args, env: { PATH: searchPath }, ...bounds });
+  // Prints only the matches of the names as whole words.
+  const options = ['-how', ...names.flatMap((name) => ['-e', name])];
+  const found = await outputOf(searchOfSources(root, options, [], searchPath));
   return [...new Set(found?.split('\n'))].join('\n');
+}
+
+/** The exit code of `git grep` that has searched all, and found nothing. */
+const NOTHING_FOUND = 1;
+
+/**
+ * Whether a project's sources have a text, in any case. Markdown does not count, since nothing runs
+ * it. True also if git is missing or too slow.
+ */
+export async function mayBeInProject(
+  root: string,
+  text: string,
+  searchPath = '',
+): Promise<boolean> {
+  const search = searchOfSources(root, ['-qi', '-e', text], [':(exclude)*.md'], searchPath);
+  const end = await runProgram(search);
+  return end.kind !== 'exited' || end.code !== NOTHING_FOUND;
+}
+
+/** A `git grep` for literal texts, which skips ignored files, binary files and dependencies. */
+function searchOfSources(
+  root: string,
+  options: readonly string[],
+  excludes: readonly string[],
+  searchPath: string,
+): Program {
+  const grep = ['grep', '--no-index', '--exclude-standard', '-IF', ...options];
+  const bounds = { timeoutMs: SEARCH_MS_MAX, outputBytesMax: FOUND_BYTES_MAX, isUrgent: true };
+  const args = ['-C', root, ...grep, '--', '.', ...WITHOUT_DEPENDENCIES, ...excludes];
+  return { file: 'git', args, env: { PATH: searchPath }, ...bounds };
 }

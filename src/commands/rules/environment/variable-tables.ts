@@ -66,7 +66,7 @@ const SECRET = [
 /** Coding agents and the providers of their models. */
 const OF_AGENTS = [
   '*ANTHROPIC* *OPENAI* *CLAUDE* *CODEX* *GEMINI* *COPILOT* CURSOR_* OPENCODE_* GOOGLE_API_KEY GOOGLE_GENERATIVE_AI_*',
-  'AWS_BEARER_TOKEN_BEDROCK OPENROUTER_* XAI_* GROQ_* MISTRAL_* DEEPSEEK_*',
+  'AWS_BEARER_TOKEN_BEDROCK OPENROUTER_* XAI_* GROQ_* MISTRAL_* DEEPSEEK_* OLLAMA_* GOOGLE_VERTEX_*',
 ].join(' ');
 
 /** Makes a test for names that are listed with spaces between them. `*` stands for any text. */
@@ -100,6 +100,18 @@ const isNamedLikeSecret = matcherOf(SECRET, 'i');
 const SWITCH = /^(?:\d?|true|false|yes|no|on|off)$/i;
 
 const isOfAgent = matcherOf(OF_AGENTS, 'i');
+
+/** The agent or provider to which a variable belongs, such as `openai` for OPENAI_BASE_URL. */
+export function providerOf(name: string): string | null {
+  if (!isOfAgent(name)) return null;
+  const pattern = OF_AGENTS.split(' ').find((one) => matcherOf(one, 'i')(name));
+  return (
+    pattern
+      ?.toLowerCase()
+      .match(/[a-z]+/g)
+      ?.at(-1) ?? null
+  );
+}
 
 /**
  * Whether an agent may log in with this variable. Notices omit these, or the agent might obey one
