@@ -1,20 +1,27 @@
 // `meshwork logs`: prints the output of a job, as it was written or as JSON Lines.
 import { MeshError, cliCommand } from '../util/index.ts';
-import type { ApiClient, ApiResults, LogStream } from '../client/types.ts';
+import type { ApiClient, LogStream } from '../client/types.ts';
 import { withApi, type CliContext } from './command-context.ts';
-import { printError, printJson } from './output.ts';
-import { withLiveNotices, writeJobOutput } from './run/live-notices.ts';
-import { outputExitCode, reportOutputError } from './run/run-report.ts';
+import { printError } from './output.ts';
+import { withLiveNotices } from './run/live-notices.ts';
+import { outputExitCode } from './run/run-report.ts';
 import { offsetOfTail } from '../client/log-tail.ts';
-import { gapText, type LogsIo } from '../client/logs.ts';
+import {
+  CONTEXT_LINES_MAX,
+  patternOf,
+  type SearchTerms,
+  USUAL_CONTEXT_LINES,
+} from '../client/log-search.ts';
+import { foundLines, jsonLines, plainOutput } from './log-printers.ts';
 import { stateText } from './jobs-view.ts';
-import { signalExitCode } from '../platform/shared-signals.ts';
 
 export interface LogsOptions {
   readonly follow?: boolean;
   readonly sinceOffset?: string;
   readonly stream?: string;
   readonly tail?: string;
+  readonly grep?: string;
+  readonly context?: string;
 }
 
 /**
@@ -29,19 +36,21 @@ export async function logsCommand(
   const stream = streamOf(options.stream);
   const since = offsetOf(options.sinceOffset);
   const tail = tailOf(options);
+  const search = searchOf(options);
   return withApi(connect, async (api) => {
     const job = typed ?? (await lastJob(api));
     const offset = tail === null ? since : await offsetOfTail(api, { job, stream }, tail);
-    const lines = json ? jsonLines(stream, offset) : null;
     const request = { job, stream, offset, follow: options.follow === true };
+    const printAll = json ? jsonLines : plainOutput;
+    const printer =
+      search === null ? printAll(stream, offset) : foundLines(search, { stream, offset, json });
     try {
-      if (lines === null && process.stderr.isTTY) await printWaitReason(api, job);
-      const reading = api.logs(request, lines ?? plainOutput(stream));
+      if (!json && process.stderr.isTTY) await printWaitReason(api, job);
+      const reading = api.logs(request, printer);
       const read = await (request.follow
         ? withLiveNotices(api, job, reading, json ? 'notices' : undefined)
         : reading);
-      lines?.end(read);
-      return 0;
+      return printer.end(read);
     } catch (error) {
       return outputExitCode(error);
     }
@@ -77,61 +86,6 @@ async function lastJob(api: ApiClient): Promise<string> {
   return last.job;
 }
 
-function plainOutput(stream: LogStream): LogsIo {
-  return {
-    onBytes: (bytes) => writeJobOutput(process.stdout, bytes),
-    onGap: (from, to) => printError(gapText(stream, from, to)),
-    onAttempt: (attempt) =>
-      printError(
-        `the command was run again: what follows is the output of attempt ${attempt}, from offset 0`,
-      ),
-  };
-}
-
-/**
- * Prints JSON Lines: `{offset, bytes, text}`, `{gap}`, `{attempt}`, and last
- * `{job_id, next_offset, ended}`.
- */
-function jsonLines(stream: LogStream, from: number) {
-  let offset = from;
-  /** The first bytes of a UTF-8 character whose other bytes have not arrived yet. */
-  let rest: Uint8Array = new Uint8Array(0);
-  const print = (bytes: Uint8Array): void => {
-    if (bytes.byteLength === 0) return;
-    const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
-    if (!printJson({ stream, offset, bytes: bytes.byteLength, text }, 0)) {
-      process.exit(reportOutputError() ?? signalExitCode('SIGPIPE'));
-    }
-    offset += bytes.byteLength;
-  };
-  const printRest = (): void => {
-    print(rest);
-    rest = new Uint8Array(0);
-  };
-  return {
-    onBytes: (bytes: Uint8Array): void => {
-      const all = Buffer.concat([rest, bytes]);
-      const whole = wholeCharsBytes(all);
-      rest = all.subarray(whole);
-      print(all.subarray(0, whole));
-    },
-    onGap: (gapFrom: number, to: number): void => {
-      printRest();
-      printJson({ stream, gap: { from: gapFrom, to } }, 0);
-      offset = to;
-    },
-    onAttempt: (attempt: number): void => {
-      printRest();
-      printJson({ stream, attempt }, 0);
-      offset = 0;
-    },
-    end: ({ job, attempt, next_offset, ended }: ApiResults['logs']): void => {
-      printRest();
-      printJson({ job_id: job, attempt, stream, next_offset, ended }, 0);
-    },
-  };
-}
-
 function streamOf(text = 'merged'): LogStream {
   if (text === 'merged' || text === 'stdout' || text === 'stderr') return text;
   const remedy = 'give stdout or stderr; without it both come as they were written';
@@ -159,25 +113,15 @@ function tailOf({ tail, sinceOffset }: LogsOptions): number | null {
   return Number(tail);
 }
 
-const CHAR_BYTES_MAX = 4;
+function searchOf({ grep, context }: LogsOptions): SearchTerms | null {
+  if (grep === undefined && context !== undefined)
+    throw new MeshError('bad_argument', '--context goes with --grep');
+  if (grep === undefined) return null;
 
-function charBytesOf(firstByte: number): number {
-  if (firstByte >= 0xf0) return 4;
-  if (firstByte >= 0xe0) return 3;
-  return firstByte >= 0xc0 ? 2 : 1;
-}
-
-/**
- * Counts the bytes of whole UTF-8 characters. Up to three bytes at the end may only begin a
- * character (RFC 3629).
- */
-export function wholeCharsBytes(bytes: Uint8Array): number {
-  const { byteLength } = bytes;
-  for (let back = 1; back < CHAR_BYTES_MAX && back <= byteLength; back++) {
-    const byte = bytes[byteLength - back] ?? 0;
-    if ((byte & 0xc0) === 0x80) continue;
-    const needs = charBytesOf(byte);
-    return needs > back ? byteLength - back : byteLength;
+  const contextLines = Number(context ?? USUAL_CONTEXT_LINES);
+  if (!/^\d+$/.test(context ?? '0') || contextLines > CONTEXT_LINES_MAX) {
+    const remedy = `give a number of lines, up to ${CONTEXT_LINES_MAX}`;
+    throw new MeshError('bad_argument', `--context ${context}: ${remedy}`);
   }
-  return byteLength;
+  return { pattern: patternOf(grep, '--grep'), contextLines };
 }

@@ -208,6 +208,11 @@ function addJobRecordCommands(program: CliCommand): void {
     .option('-f, --follow', 'go on printing until the job has ended')
     .option('-n, --tail <n>', 'begin with the last n lines')
     .option(
+      '--grep <pattern>',
+      'print only lines that match this regular expression, each behind its offset; exit 1 if none does',
+    )
+    .option('-C, --context <n>', 'with --grep: also print n lines around each; default: 2')
+    .option(
       '--since-offset <n>',
       'begin at this byte of the stream, or without --stream of both together',
     )
@@ -215,7 +220,11 @@ function addJobRecordCommands(program: CliCommand): void {
       '--stream <name>',
       'print only stdout or only stderr; default: both, in the order written',
     )
-    .example('meshwork logs -f 01JD8Z3K', 'meshwork logs --tail 20')
+    .example(
+      'meshwork logs -f 01JD8Z3K',
+      'meshwork logs --tail 20',
+      "meshwork logs --grep 'error|FAIL'",
+    )
     .runs(logsCommand);
   program
     .subcommand(

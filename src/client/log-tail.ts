@@ -2,6 +2,7 @@ import { hasCode, KIB, NEWLINE } from '../util/index.ts';
 import type { ApiClient } from './api-client.ts';
 import type { LogsRequest } from './logs.ts';
 
+type Logs = Pick<ApiClient, 'logs'>;
 type Log = Pick<LogsRequest, 'job' | 'stream'>;
 
 /**
@@ -13,19 +14,29 @@ const FIRST_PIECE_BYTES = 64 * KIB;
 /**
  * Finds the offset of the last `lines` lines of a log. It reads backwards from the end, only as far
  * as needed.
+ * @param bytesMax if the lines are longer than this, fewer are taken, or the end of the last one
  */
-export async function offsetOfTail(api: ApiClient, log: Log, lines: number): Promise<number> {
+export async function offsetOfTail(
+  api: Logs,
+  log: Log,
+  lines: number,
+  bytesMax = Infinity,
+): Promise<number> {
   const size = await sizeOf(api, log);
   if (lines === 0) return size;
+
+  const earliest = Math.max(0, size - bytesMax);
+  let firstStart: number | undefined;
   let wanted = lines;
   // A newline that is the last byte begins no further line.
-  for (let to = size - 1, bytes = FIRST_PIECE_BYTES; to > 0; to -= bytes, bytes *= 2) {
-    const starts = await lineStarts(api, log, Math.max(0, to - bytes), to, wanted);
+  for (let to = size - 1, bytes = FIRST_PIECE_BYTES; to > earliest; to -= bytes, bytes *= 2) {
+    const starts = await lineStarts(api, log, Math.max(earliest, to - bytes), to, wanted);
     const start = starts.at(-wanted);
     if (start !== undefined) return start;
+    firstStart = starts[0] ?? firstStart;
     wanted -= starts.length;
   }
-  return 0;
+  return earliest === 0 ? 0 : (firstStart ?? earliest);
 }
 
 /** Matches `sizeText` of src/protocol/job-query.ts. */
@@ -35,7 +46,7 @@ const SIZE_TEXT = / has (\d+) bytes?;/;
  * Gets a log's size from the error for a read past its end, since the record of a running job lacks
  * the size.
  */
-async function sizeOf(api: ApiClient, log: Log): Promise<number> {
+async function sizeOf(api: Logs, log: Log): Promise<number> {
   try {
     const request = { ...log, offset: Number.MAX_SAFE_INTEGER, follow: false };
     return (await api.logs(request, { onBytes: () => undefined })).next_offset;
@@ -53,7 +64,7 @@ async function sizeOf(api: ApiClient, log: Log): Promise<number> {
  * `wanted`.
  */
 async function lineStarts(
-  api: ApiClient,
+  api: Logs,
   log: Log,
   from: number,
   to: number,

@@ -4,7 +4,7 @@ import { joblogEnd, joblogLine, parseJoblog } from '../../../../src/cli/map/jobl
 import { ARGUMENT_BYTES_MAX, argumentsIn } from '../../../../src/cli/map/map-arguments.ts';
 import { progressLine } from '../../../../src/cli/progress-bar.ts';
 import { SpooledOutput, Spool } from '../../../../src/cli/map/spool.ts';
-import { wholeCharsBytes } from '../../../../src/cli/logs-command.ts';
+import { wholeCharsBytes } from '../../../../src/cli/log-printers.ts';
 import { MeshError } from '../../../../src/util/errors.ts';
 import { refusalReport } from '../../../../src/client/run-reports.ts';
 import { runObject } from '../../../fixtures/fake-batch-api.ts';

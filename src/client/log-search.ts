@@ -1,0 +1,168 @@
+// Searches the output of a job, as `grep --byte-offset --context` searches a file.
+import { createContext, Script } from 'node:vm';
+import { KIB, MeshError, messageOf, NEWLINE, systemCodeOf } from '../util/index.ts';
+
+export const PATTERN_CHARS_MAX = 1000;
+export const CONTEXT_LINES_MAX = 100;
+export const USUAL_CONTEXT_LINES = 2;
+/** A longer line is searched as several lines of this length. */
+const LINE_BYTES_MAX = 64 * KIB;
+/**
+ * How long a pattern may take for one piece of output. Patterns such as `(a+)+$` take years for a
+ * single line, and others need a millisecond.
+ */
+const MATCHING_MS_MAX = 3000;
+/** Other dialects of regular expressions write the flag `i` like this. */
+const ANY_CASE = '(?i)';
+
+/** Only a script that runs in a context can be ended after a time, even within a pattern. */
+const MATCHING = new Script('texts.map((text) => text.search(pattern))');
+
+export interface SearchTerms {
+  readonly pattern: RegExp;
+  /** How many lines before and after each match are given, too. */
+  readonly contextLines: number;
+}
+
+export interface FoundLine {
+  /** The offset of its first byte in the output. */
+  readonly offset: number;
+  /** Its bytes, with the newline if it has one. */
+  readonly bytes: Buffer;
+  /** Where the pattern begins to match in the line's text; null for a line of context. */
+  readonly matchAt: number | null;
+  /** Lines were left out between the line that was found before and this one. */
+  readonly followsBreak: boolean;
+}
+
+type Line = Pick<FoundLine, 'offset' | 'bytes'>;
+
+export const textOfLine = ({ bytes }: Line): string => bytes.toString().replace(/\r?\n$/, '');
+
+/** What grep prints in front of a line: its offset, and `:` for a match or `-` for context. */
+export const prefixOf = ({ offset, matchAt, followsBreak }: FoundLine): string =>
+  `${followsBreak ? '--\n' : ''}${offset}${matchAt === null ? '-' : ':'}`;
+
+/**
+ * @param option the option's name, with which a refusal begins
+ * @throws MeshError `bad_argument`
+ */
+export function patternOf(text: string, option: string): RegExp {
+  const refusal = (why: string): MeshError =>
+    new MeshError('bad_argument', `${option}: ${why}; nothing was read`);
+  if (text === '' || text.length > PATTERN_CHARS_MAX)
+    throw refusal(`give a regular expression of 1 to ${PATTERN_CHARS_MAX} characters`);
+
+  try {
+    return text.startsWith(ANY_CASE)
+      ? new RegExp(text.slice(ANY_CASE.length), 'i')
+      : new RegExp(text);
+  } catch (error) {
+    throw refusal(`${messageOf(error)}. Put \\ before a sign that stands for itself`);
+  }
+}
+
+/** Takes output piece by piece, and gives the lines that match, with the lines around them. */
+export class LogSearch {
+  /** The variables of the script that matches. */
+  readonly #globals: { pattern: RegExp; texts: readonly string[] };
+  readonly #contextLines: number;
+  /** The beginning of a line whose end has not come yet. */
+  #unfinished: Line;
+  /** The last lines that were not given out, in case the next one matches. */
+  #before: Line[] = [];
+  /** How many of the next lines are context of the last match. */
+  #afterLeft = 0;
+  /** The offset after the last line that was given out. */
+  #foundUpTo: number | null = null;
+
+  /** @param offset where the output begins that it will take */
+  constructor({ pattern, contextLines }: SearchTerms, offset: number) {
+    this.#globals = { pattern, texts: [] };
+    createContext(this.#globals);
+    this.#contextLines = contextLines;
+    this.#unfinished = { offset, bytes: Buffer.alloc(0) };
+  }
+
+  /** The offset up to which whole lines have been searched. */
+  get searchedUpTo(): number {
+    return this.#unfinished.offset;
+  }
+
+  /** @throws MeshError `bad_argument` if the pattern takes too long */
+  take(piece: Uint8Array): FoundLine[] {
+    const lines: Line[] = [];
+    let { offset } = this.#unfinished;
+    let rest = Buffer.concat([this.#unfinished.bytes, piece]);
+    for (let length = lineLength(rest); length > 0; length = lineLength(rest)) {
+      lines.push({ offset, bytes: rest.subarray(0, length) });
+      offset += length;
+      rest = rest.subarray(length);
+    }
+
+    this.#unfinished = { offset, bytes: rest };
+    return this.#search(lines);
+  }
+
+  /** Searches a last line that has no newline. */
+  finish(): FoundLine[] {
+    const last = this.#unfinished;
+    this.#unfinished = { offset: last.offset + last.bytes.length, bytes: Buffer.alloc(0) };
+    return last.bytes.length === 0 ? [] : this.#search([last]);
+  }
+
+  /** Finishes the output so far. What follows begins at `offset`, as it does after a gap. */
+  skipTo(offset: number): FoundLine[] {
+    const found = this.finish();
+    this.#unfinished = { offset, bytes: Buffer.alloc(0) };
+    this.#before = [];
+    this.#afterLeft = 0;
+    return found;
+  }
+
+  #search(lines: readonly Line[]): FoundLine[] {
+    const matchesAt = this.#matchesIn(lines);
+    const found: FoundLine[] = [];
+    for (const [index, line] of lines.entries()) {
+      const matchAt = matchesAt[index] ?? -1;
+      if (matchAt >= 0) {
+        found.push(...this.#before.splice(0).map((before) => this.#giveOut(before, null)));
+        found.push(this.#giveOut(line, matchAt));
+        this.#afterLeft = this.#contextLines;
+      } else if (this.#afterLeft > 0) {
+        found.push(this.#giveOut(line, null));
+        this.#afterLeft -= 1;
+      } else {
+        this.#before.push(line);
+        if (this.#before.length > this.#contextLines) this.#before.shift();
+      }
+    }
+    return found;
+  }
+
+  #giveOut(line: Line, matchAt: number | null): FoundLine {
+    const isApart = this.#foundUpTo !== null && this.#foundUpTo !== line.offset;
+    this.#foundUpTo = line.offset + line.bytes.length;
+    return { ...line, matchAt, followsBreak: isApart && this.#contextLines > 0 };
+  }
+
+  /** Where the pattern matches in each line; -1 where it does not. */
+  #matchesIn(lines: readonly Line[]): readonly number[] {
+    if (lines.length === 0) return [];
+    this.#globals.texts = lines.map(textOfLine);
+    try {
+      return MATCHING.runInContext(this.#globals, { timeout: MATCHING_MS_MAX }) as number[];
+    } catch (error) {
+      if (systemCodeOf(error) !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error;
+      const text = `the pattern takes too long for the lines from offset ${lines[0]?.offset} on, so the search was given up. Give a simpler one, without a repetition inside of another, as in (a+)+`;
+      throw new MeshError('bad_argument', text);
+    }
+  }
+}
+
+/** The length of the first line with its newline; 0 if its end has not come yet. */
+function lineLength(bytes: Buffer): number {
+  const newlineAt = bytes.indexOf(NEWLINE);
+  if (newlineAt >= 0 && newlineAt < LINE_BYTES_MAX) return newlineAt + 1;
+  return bytes.length >= LINE_BYTES_MAX ? LINE_BYTES_MAX : 0;
+}

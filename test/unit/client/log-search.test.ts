@@ -1,0 +1,63 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { LogSearch, patternOf, prefixOf, textOfLine } from '../../../src/client/log-search.ts';
+import { thorough } from '../../fixtures/soak.ts';
+
+function found(pieces: readonly string[], pattern: string, contextLines = 0): string[] {
+  const search = new LogSearch({ pattern: patternOf(pattern, 'grep'), contextLines }, 0);
+  const lines = [...pieces.flatMap((piece) => search.take(Buffer.from(piece))), ...search.finish()];
+  return lines.map((line) => `${prefixOf(line)}${textOfLine(line)}`);
+}
+
+it.each([
+  { what: 'offsets count bytes', text: 'é\nx\n', pattern: 'x', lines: ['3:x'] },
+  { what: 'a last line needs no newline', text: 'a\nx', pattern: 'x$', lines: ['2:x'] },
+  { what: 'a line ends before CR LF', text: 'x\r\n', pattern: 'x$', lines: ['0:x'] },
+  { what: 'case counts', text: 'Error\n', pattern: 'error', lines: [] },
+  { what: '(?i) ignores case', text: 'Error\n', pattern: '(?i)error', lines: ['0:Error'] },
+])('in a search of output, $what', ({ text, pattern, lines }) => {
+  expect(found([text], pattern)).toEqual(lines);
+});
+
+it('a search gives each line of context once, and marks where lines are left out', () => {
+  expect(found(['a\nx\nb\nx\nc\nd\ne\nx\n'], 'x', 1)).toEqual([
+    '0-a',
+    '2:x',
+    '4-b',
+    '6:x',
+    '8-c',
+    '--\n12-e',
+    '14:x',
+  ]);
+});
+
+it('a search finds the same lines in whatever pieces the output comes', () => {
+  const piece = fc.string({ unit: fc.constantFrom('a', 'x', '\n') });
+  fc.assert(
+    fc.property(fc.array(piece), (pieces) => {
+      expect(found(pieces, 'ax', 1)).toEqual(found([pieces.join('')], 'ax', 1));
+    }),
+    { numRuns: 30 },
+  );
+});
+
+it('a search goes on behind a gap, at the offsets of the output', () => {
+  const search = new LogSearch({ pattern: /x/, contextLines: 1 }, 0);
+  search.take(Buffer.from('before\n'));
+  search.skipTo(100);
+  expect(search.take(Buffer.from('x\n')).map(prefixOf)).toEqual(['100:']);
+});
+
+it('a search keeps only a part of an endless line', () => {
+  const search = new LogSearch({ pattern: /x/, contextLines: 0 }, 0);
+  search.take(Buffer.alloc(200_000, 'a'));
+  expect(search.searchedUpTo).toBe(3 * 65_536);
+});
+
+it.each(['', 'foo(', 'x'.repeat(1001)])('a faulty pattern is refused (%#)', (pattern) => {
+  expect(() => patternOf(pattern, 'grep')).toThrow(/^grep: .*; nothing was read$/);
+});
+
+it.runIf(thorough)('a pattern that would take years is given up', () => {
+  expect(() => found([`${'a'.repeat(80)}!\n`], '(a+)+$')).toThrow('the pattern takes too long');
+});
