@@ -13,11 +13,11 @@ import {
 import { pause } from '../platform/pause.ts';
 import { type ApiClient, connectNextDaemon } from '../client/api-client.ts';
 import { resolveHome } from '../client/home-paths.ts';
-import { jobTemplateOf } from '../client/job-spec.ts';
+import { jobTemplateOf, sessionOfAgent, withoutSubagent } from '../client/job-spec.ts';
 import { offsetOfTail } from '../client/log-tail.ts';
 import { SEEN_KEPT_MS, SeenEnds } from '../client/seen-ends.ts';
 import type { JobRecord } from '../client/types.ts';
-import { hasSucceeded } from '../jobs/rules/run-object.ts';
+import { hasSucceeded, submittedIn } from '../jobs/rules/run-object.ts';
 import { nullIfRefused } from '../client/run-reports.ts';
 
 /**
@@ -68,12 +68,13 @@ export async function reportEndedJobs(env: NodeJS.ProcessEnv): Promise<number> {
   const home = resolveHome(undefined, env);
   const api = await connectNextDaemon(home).catch(nullOn('daemon_not_running'));
   if (api === null) return 0;
-  const seenBy = ({ session = '' }: JobRecord): SeenEnds => new SeenEnds(home, session);
+  const seenBy = ({ session = '' }: JobRecord): SeenEnds =>
+    new SeenEnds(home, withoutSubagent(session));
   try {
     const { jobs } = await api.call('jobs', { all: true });
-    const isOwn = ({ job, session }: JobRecord): boolean =>
+    const isOwn = ({ job, session = '' }: JobRecord): boolean =>
       isStop
-        ? session === `claude:${String(event['session_id'])}`
+        ? withoutSubagent(session) === sessionOfAgent('claude', String(event['session_id']))
         : named.some((id) => job.startsWith(id));
     const asked = new Set(jobs.filter(isOwn).map(callOf));
     const calls = new Map<string, JobRecord[]>();
@@ -182,6 +183,7 @@ async function newsText(api: ApiClient, ended: readonly JobRecord[]): Promise<st
     const how = `${code === null ? 'no exit code' : `exit code ${code}`}${reason === 'exited' ? '' : ` (${reason})`}`;
     lines.push(
       `Job ${job} (${escapeTags(command)}) has ended${node === null ? '' : ` on ${escapeTags(node)}`} with ${how}.`,
+      submissionText(record),
     );
     const tail = await lastLines(api, job);
     if (tail.length > 0)
@@ -189,6 +191,12 @@ async function newsText(api: ApiClient, ended: readonly JobRecord[]): Promise<st
     lines.push(...tail.map((line) => `| ${escapeTags(line)}`));
   }
   return `${[...lines, 'job_output has the whole output, the notices and the changed files.'].join('\n')}\n`;
+}
+
+/** Several agents may run the same command, each in a work tree of its own. */
+function submissionText(record: JobRecord): string {
+  const directory = escapeTags(submittedIn(record) ?? 'an unknown directory');
+  return `It was submitted in ${directory} by ${escapeTags(record.session ?? 'an unknown session')}.`;
 }
 
 async function lastLines(api: ApiClient, job: string): Promise<string[]> {

@@ -126,6 +126,7 @@ const AGENT_SESSIONS = [
   ['codex', 'CODEX_THREAD_ID'],
   ['claude', 'CLAUDE_CODE_SESSION_ID'],
 ] as const;
+type Agent = (typeof AGENT_SESSIONS)[number][0];
 
 /**
  * Names the submitter, for fair turns in the queue: by a coding agent's session, or else by the
@@ -137,10 +138,20 @@ export const sessionOf = (env: NodeJS.ProcessEnv, otherwise: string): string =>
 export function agentSessionOf(env: NodeJS.ProcessEnv): string | null {
   for (const [agent, variable] of AGENT_SESSIONS) {
     const id = env[variable];
-    if (id !== undefined && id !== '') return `${agent}:${id}`.slice(0, SUBMITTER_CHARS_MAX);
+    if (id !== undefined && id !== '') return sessionOfAgent(agent, id);
   }
   return null;
 }
+
+const SUBAGENT_MARK = '#';
+
+/** Such as `claude:ID`, or `claude:ID#SUBAGENT` for one of the agents within that session. */
+export function sessionOfAgent(agent: Agent, id: string, subagent?: string): string {
+  const within = subagent === undefined ? '' : `${SUBAGENT_MARK}${subagent}`;
+  return `${agent}:${id}${within}`.slice(0, SUBMITTER_CHARS_MAX);
+}
+
+export const withoutSubagent = (session: string): string => session.split(SUBAGENT_MARK)[0] ?? '';
 
 /** A command's locks, including those from its project's settings; undefined if it has none. */
 export async function allLocks(api: ApiClient, spec: JobSpec): Promise<JobSpec['locks']> {

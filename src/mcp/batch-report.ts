@@ -6,8 +6,10 @@ import {
   brief,
   briefChanges,
   briefError,
-  RESULT_CHARS_MAX,
+  askingForEnd,
+  type ResultTerms,
 } from './run-report.ts';
+import { RESULT_CHARS_MAX } from './clients.ts';
 import type { OutputFile } from './output-capture.ts';
 import { fitText, jsonChars, escaped, type JsonDocument } from './shown-text.ts';
 import { changeCounts } from '../client/run-reports.ts';
@@ -35,13 +37,11 @@ const NODES_COUNTED_MAX = 32;
 const FITTING_TRIES_MAX = 12;
 const CUT_MARK = '\n[... cut ...]\n';
 
-interface BatchOptions {
+interface BatchOptions extends ResultTerms {
   readonly wallMs: number;
   /** Makes the file for all results if some are not shown completely. */
   readonly openFile: () => OutputFile;
   readonly notices?: readonly string[];
-  /** The `wait_s` to suggest for following unfinished jobs, in seconds. */
-  readonly waitS?: number;
 }
 
 /**
@@ -51,7 +51,7 @@ interface BatchOptions {
 export function batchDocument(entries: readonly BatchEntry[], options: BatchOptions): JsonDocument {
   const envelope = batchSummary(entries, options);
   let kept: string | null = null;
-  let budget = RESULT_CHARS_MAX;
+  let budget = options.charsMax;
   for (let tries = 1; ; tries++) {
     const { results, cut } = resultsWithin(entries, budget - jsonChars(envelope));
     if (cut) kept ??= saveResults(entries, options.openFile);
@@ -62,7 +62,7 @@ export function batchDocument(entries: readonly BatchEntry[], options: BatchOpti
       ...(leftOut === 0 ? {} : { results_left_out: leftOut }),
       results,
     };
-    const excess = jsonChars(document) - RESULT_CHARS_MAX;
+    const excess = jsonChars(document) - options.charsMax;
     if (excess <= 0 || tries > FITTING_TRIES_MAX) return document;
     budget -= excess;
   }
@@ -82,7 +82,7 @@ function batchSummary(entries: readonly BatchEntry[], options: BatchOptions) {
     notices: [...(options.notices ?? [])],
     succeeded,
     failed: entries.filter(isFailure).length,
-    ...(unfinished === 0 ? {} : { unfinished, next: nextStep(unfinished, options.waitS ?? 0) }),
+    ...(unfinished === 0 ? {} : { unfinished, next: nextStep(unfinished, options.waitS) }),
     wall_ms: Math.round(options.wallMs),
     ran_on: Object.fromEntries(counts),
   };
@@ -92,7 +92,7 @@ const isFailure = (entry: BatchEntry): boolean => entry.outcome.run.success === 
 const isUnfinished = (entry: BatchEntry): boolean => entry.outcome.run.state !== 'finished';
 
 const nextStep = (unfinished: number, waitS: number): string =>
-  `${unfinished === 1 ? '1 command goes' : `${unfinished} commands go`} on in the background; do not start them again. Call job_output with the job_id of an entry, until "end" and wait_s ${waitS} for its output and its end, job_list for all of them; job_cancel ends one.`;
+  `${unfinished === 1 ? '1 command goes' : `${unfinished} commands go`} on; do not start them again. Call job_output with the job_id of an entry, ${askingForEnd(waitS)}.`;
 
 /** An entry while its outputs are being fitted in. */
 interface Draft {

@@ -3,7 +3,7 @@ import { listedCommand } from '../jobs/rules/part-title.ts';
 import type { JobRecord } from '../client/types.ts';
 import { brief, briefChanges, briefError, briefNotices, NOTICES_MAX } from './run-report.ts';
 import { withToolArgs, type JsonDocument, escaped, escapeDeep } from './shown-text.ts';
-import { hasSucceeded } from '../jobs/rules/run-object.ts';
+import { hasSucceeded, submittedIn } from '../jobs/rules/run-object.ts';
 import { pickFields, RESULT_FIELDS } from '../protocol/result-fields.ts';
 
 const COMMAND_CHARS_MAX = 1000;
@@ -58,6 +58,8 @@ export function listedJob(record: JobRecord): JsonDocument {
     state: record.state,
     command: brief(listedCommand(record.command), LISTED_COMMAND_CHARS_MAX),
     submitted_at: escaped(record.origin),
+    cwd: briefOrNull(submittedIn(record)),
+    session: briefOrNull(record.session ?? null),
     submitted: new Date(record.submitted_ms).toISOString(),
     executed_on: briefOrNull(record.executed_on),
     return_code: isFinished ? record.return_code : null,

@@ -1,11 +1,15 @@
 // The MCP tools and resources for jobs that were submitted earlier, and for what they changed in a
 // project.
 import { z } from 'zod';
-import { hasCode, KIB, MeshError, MIB, MS_PER_SECOND, cliCommand } from '../util/index.ts';
+import { hasCode, KIB, MeshError, MIB, cliCommand } from '../util/index.ts';
 import type { DiffFile, DiffReport, JobRecord } from '../client/types.ts';
 import { endJob } from '../client/batch/halt.ts';
-import type { Daemon, DaemonApi, DaemonConnection } from './daemon-connection.ts';
-import { outputDocument, outputErrorResult, readOutput } from './job-output.ts';
+import { withoutSubagent } from '../client/job-spec.ts';
+import { CONTEXT_LINES_MAX, patternOf, USUAL_CONTEXT_LINES } from '../client/log-search.ts';
+import type { Daemon, DaemonApi, DaemonConnection, DaemonSettings } from './daemon-connection.ts';
+import { outputDocument, outputErrorResult, type OutputQuery } from './job-output.ts';
+import { readOutput } from './output-reading.ts';
+import { RESULT_CHARS_MAX } from './clients.ts';
 import {
   jobDiffSchema,
   jobListSchema,
@@ -13,10 +17,10 @@ import {
   jobSchema,
   jobUndoSchema,
 } from './result-schemas.ts';
-import { asManyAsFit, brief, briefChanges, briefNotices, RESULT_CHARS_MAX } from './run-report.ts';
+import { asManyAsFit, brief, briefChanges, briefNotices, USUAL_TAIL_LINES } from './run-report.ts';
 import { fitText, jsonChars, type JsonDocument, escaped } from './shown-text.ts';
-import { cwdArgument, seconds, defineTool, type ToolParts, waitOf } from './tool.ts';
-import type { WorkingDirectory } from './working-directory.ts';
+import { cwdArgument, seconds, waitOf } from './run-arguments.ts';
+import { defineTool, type ToolCall, type ToolParts } from './tool.ts';
 import { JOB_URI_PREFIX, jobFacts, jobNameOf, jobNotices, listedJob } from './job-facts.ts';
 
 /**
@@ -48,61 +52,93 @@ const NO_JOB = {
   job_id: null,
 };
 
+const outputArguments = z.strictObject({
+  job_id: jobId,
+  until: z
+    .enum(['output', 'end'])
+    .optional()
+    .describe('"end": wait for the end, not just for new output.'),
+  tail: z.int().min(0).optional().describe('Only this many of the last lines.'),
+  grep: z
+    .string()
+    .optional()
+    .describe('A regular expression. Only lines that match, as OFFSET:LINE.'),
+  context: z
+    .int()
+    .min(0)
+    .max(CONTEXT_LINES_MAX)
+    .default(USUAL_CONTEXT_LINES)
+    .describe('Lines around each match.'),
+  offset: z.int().default(0).describe('The last next_offset.'),
+  stream: z
+    .enum(['stdout', 'stderr', 'merged'])
+    .default('merged')
+    .describe('Offsets count within it.'),
+  wait_s: seconds.optional().describe('How long to wait for output or the end.'),
+  max_bytes: z.int().min(1).max(READ_BYTES_MAX).default(DEFAULT_READ_BYTES),
+});
+
 export const jobOutput = defineTool({
   name: 'job_output',
   title: 'Output and state of a job',
-  description: `Reads a job's output from offset on, and says how the job stands. Use it for a job that goes on, instead of starting it again, and for output that was cut. \`next\` says how to read on.`,
-  arguments: z.strictObject({
-    job_id: jobId,
-    offset: z.int().default(0).describe('The last next_offset.'),
-    stream: z
-      .enum(['stdout', 'stderr', 'merged'])
-      .default('merged')
-      .describe('Offsets count within it.'),
-    until: z
-      .enum(['output', 'end'])
-      .optional()
-      .describe('"end": wait for the end, not just for new output.'),
-    wait_s: seconds.optional().describe('How long to wait for output or the end.'),
-    max_bytes: z.int().min(1).max(READ_BYTES_MAX).default(DEFAULT_READ_BYTES),
-  }),
+  description: `Says how a job stands, with its stdout and stderr in their order. Use it for a job that goes on, instead of starting it again: until "end" with tail gives the exit code and the last lines. grep searches a long output.`,
+  arguments: outputArguments,
   outputSchema: jobOutputSchema,
   readOnly: true,
   alwaysLoad: true,
   none: { ...NO_JOB, next_offset: null, output: '' },
-  answer: (
-    { job_id, offset, stream, wait_s, until, max_bytes },
-    { connection, program, signal, progress, client },
-  ) => {
-    progress(() => `waiting for output of job ${job_id}`);
-    return connection.ask(async ({ api, settings }) => {
-      const { usualS } = waitOf({}, settings, client);
-      const wish = {
-        job: jobNameOf(job_id),
-        offset,
-        stream,
-        waitMs: (wait_s ?? (until === 'end' ? usualS : 0)) * MS_PER_SECOND,
-        isUntilEnd: until === 'end',
-        bytesMax: max_bytes,
-        usualS,
-        signal,
-      };
+  answer: (args, call) => {
+    call.progress(() => `waiting for output of job ${args.job_id}`);
+    return call.connection.ask(async ({ api, settings }) => {
+      const query = outputQueryOf(args, call, settings);
       try {
-        return { document: await outputDocument(api, wish, program) };
+        return { document: await outputDocument(api, query, call.program) };
       } catch (error) {
-        const ofBatch = hasCode(error, 'job_unknown') ? await batchDocument(api, wish.job) : null;
+        const ofBatch = hasCode(error, 'job_unknown') ? await batchDocument(api, query) : null;
         if (ofBatch !== null) return { document: ofBatch };
-        return { document: await outputErrorResult(api, wish, error), isError: true };
+        return { document: await outputErrorResult(api, query, error), isError: true };
       }
     });
   },
 });
 
+function outputQueryOf(
+  args: z.output<typeof outputArguments>,
+  { client, signal }: ToolCall,
+  settings: DaemonSettings,
+): OutputQuery {
+  const { grep, context: contextLines } = args;
+  const search = grep === undefined ? null : { pattern: patternOf(grep, '`grep`'), contextLines };
+
+  const isUntilEnd = args.until === 'end';
+  const wait = isUntilEnd ? args : { wait_s: args.wait_s ?? 0 };
+  const { waitMs, usualS } = waitOf(wait, settings, client);
+  // A model that waits for the end wants the end. A program may read on from piece to piece.
+  const wantsEnd = isUntilEnd && search === null && client.showsResultsToModel;
+
+  return {
+    job: jobNameOf(args.job_id),
+    stream: args.stream,
+    offset: args.offset,
+    tail: args.tail ?? (wantsEnd ? USUAL_TAIL_LINES : null),
+    search,
+    bytesMax: args.max_bytes,
+    charsMax: client.resultCharsMax,
+    isUntilEnd,
+    waitMs,
+    waitS: usualS,
+    signal,
+  };
+}
+
 /**
  * Lists a batch's jobs for `job_output`, as `job_diff` and `job_undo` may name a batch. Null if
- * `name` is no batch.
+ * the query names no batch.
  */
-async function batchDocument(api: DaemonApi, name: string): Promise<JsonDocument | null> {
+async function batchDocument(
+  api: DaemonApi,
+  { job: name, charsMax }: OutputQuery,
+): Promise<JsonDocument | null> {
   const { jobs } = await api.call('jobs', { all: true });
   const items = jobs.filter(
     ({ batch }) => name !== '' && batch?.startsWith(name.toUpperCase()) === true,
@@ -120,7 +156,7 @@ async function batchDocument(api: DaemonApi, name: string): Promise<JsonDocument
     next_offset: null,
     output: '',
   };
-  return asManyAsFit(items, (some) => ({ ...facts, jobs: some.map(listedJob) }));
+  return asManyAsFit(items, charsMax, (some) => ({ ...facts, jobs: some.map(listedJob) }));
 }
 
 export const jobCancel = defineTool({
@@ -153,7 +189,7 @@ function cancelNotices(record: JobRecord): string[] {
 export const jobList = defineTool({
   name: 'job_list',
   title: 'Jobs of the mesh',
-  description: `Lists the jobs of all machines: those that wait or run, then those that ended, newest first. Use it to find a job_id.`,
+  description: `Lists the jobs of all machines with their directory and session, your own first. Use it to find a job_id.`,
   arguments: z.strictObject({
     all: z.boolean().default(false).describe('Also older jobs.'),
     limit: z.int().min(1).default(DEFAULT_LISTED_JOBS),
@@ -161,17 +197,30 @@ export const jobList = defineTool({
   outputSchema: jobListSchema,
   readOnly: true,
   none: { notices: [], jobs: [], jobs_left_out: 0 },
-  answer: ({ all, limit }, { connection }) =>
+  answer: ({ all, limit }, { connection, client, caller }) =>
     connection.ask(async ({ api }) => {
       const { notices, jobs, more } = await api.call('jobs', { all });
       const document = (some: readonly JobRecord[]): JsonDocument => ({
         notices: briefNotices(notices),
-        jobs: some.map(listedJob),
+        jobs: some.map((job) => ({ ...listedJob(job), ...ownMark(job, caller.session) })),
         jobs_left_out: more + jobs.length - some.length,
       });
-      return { document: asManyAsFit(jobs.slice(0, limit), document) };
+      const listed = withOwnFirst(jobs, caller.session).slice(0, limit);
+      return { document: asManyAsFit(listed, client.resultCharsMax, document) };
     }),
 });
+
+const ownMark = ({ session }: JobRecord, own: string): JsonDocument =>
+  session === own ? { own: true } : {};
+
+/** The caller's jobs come first, then those of the other agents of its session. */
+function withOwnFirst(jobs: readonly JobRecord[], own: string): JobRecord[] {
+  const rank = ({ session = '' }: JobRecord): number => {
+    if (session === own) return 0;
+    return withoutSubagent(session) === withoutSubagent(own) ? 1 : 2;
+  };
+  return jobs.toSorted((a, b) => rank(a) - rank(b));
+}
 
 /** How many jobs are offered as resources. Nobody picks from a longer list. */
 const LISTED_MAX = 50;
@@ -243,7 +292,7 @@ async function jobWithLastOutput(api: DaemonApi, name: string): Promise<JsonDocu
     waitMs: 0,
   } as const;
   const reading = await readOutput(api, { ...wish, signal: new AbortController().signal });
-  const piece = reading.piece(TAIL_BYTES_MAX, RESULT_CHARS_MAX - jsonChars(facts) - SLACK_CHARS);
+  const piece = reading.piece(RESULT_CHARS_MAX - jsonChars(facts) - SLACK_CHARS);
   return {
     ...facts,
     stream: 'merged',
@@ -253,11 +302,8 @@ async function jobWithLastOutput(api: DaemonApi, name: string): Promise<JsonDocu
   };
 }
 
-/**
- * Small enough that one file always fits into a result beside the notices, so that every call makes
- * progress.
- */
-const PATCH_CHARS_MAX = 20_000;
+/** One file then always fits into a result beside the notices, so that every call makes progress. */
+const PATCH_SHARE_OF_RESULT = 0.45;
 const PATH_CHARS_MAX = 1000;
 
 export const jobDiff = defineTool({
@@ -270,27 +316,28 @@ export const jobDiff = defineTool({
   outputSchema: jobDiffSchema,
   readOnly: true,
   none: { notices: [], job_id: null, git: [], files: [] },
-  answer: ({ offset, ...args }, { connection, directory }) =>
-    connection.ask(async (daemon) => {
+  answer: ({ offset, ...args }, call) =>
+    call.connection.ask(async (daemon) => {
       const report = await daemon.api.call('diff', {
-        ...(await jobInProject(args, daemon, directory)),
+        ...(await jobInProject(args, daemon, call)),
         offset,
       });
-      return { document: diffDocument(report, offset) };
+      return { document: diffDocument(report, offset, call.client.resultCharsMax) };
     }),
 });
 
 function diffDocument(
   { job, notices, git, files, more }: DiffReport,
   offset: number,
+  charsMax: number,
 ): JsonDocument {
   const mark = `\n[... cut here: \`${cliCommand(`diff ${job}`)}\` in a shell prints all of it ...]\n`;
   const shownFiles = files.map(({ path, state, patch }): DiffFile => ({
     path: brief(path, PATH_CHARS_MAX),
     state,
-    patch: fitText(patch, null, mark, PATCH_CHARS_MAX).text,
+    patch: fitText(patch, null, mark, Math.floor(charsMax * PATCH_SHARE_OF_RESULT)).text,
   }));
-  return asManyAsFit(shownFiles, (some) => {
+  return asManyAsFit(shownFiles, charsMax, (some) => {
     const leftOut = more + files.length - some.length;
     const nextOffset = offset + some.length;
     const next = `Call job_diff with job_id "${job}" and offset ${nextOffset} for the other files.`;
@@ -313,12 +360,12 @@ export const jobUndo = defineTool({
   outputSchema: jobUndoSchema,
   readOnly: false,
   none: { notices: [], job_id: null },
-  answer: async (args, { connection, directory }) => {
+  answer: async (args, call) => {
     // A lost request is not repeated: without job_id, the second one could take back another job.
-    const daemon = await connection.daemon();
+    const daemon = await call.connection.daemon();
     const { job, changes, notices } = await daemon.api.call(
       'undo',
-      await jobInProject(args, daemon, directory),
+      await jobInProject(args, daemon, call),
     );
     const failed =
       changes.conflicts.length === 0 ? [] : ['not all could be taken back: see changes.conflicts'];
@@ -338,8 +385,8 @@ export const jobUndo = defineTool({
 async function jobInProject(
   args: z.output<typeof jobUndoArguments>,
   { settings }: Daemon,
-  directory: WorkingDirectory,
+  call: ToolCall,
 ) {
-  const cwd = await directory.resolve(args.cwd, settings.roots);
+  const cwd = await call.directory.resolve(args.cwd, settings.roots, call);
   return { ...(args.job_id === undefined ? {} : { job: jobNameOf(args.job_id) }), cwd };
 }

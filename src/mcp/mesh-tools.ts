@@ -1,14 +1,10 @@
 // The MCP tools that describe the mesh: `cluster_status` and `explain_route`.
 import type { ExplainReport, NodeReport, StatusReport } from '../client/types.ts';
-import { bashArguments, noArguments, requestedJob, shellLineOf, defineTool } from './tool.ts';
+import { allowedCommand, requestedJob, shellLineOf } from './requested-job.ts';
+import { bashArguments, noArguments } from './run-arguments.ts';
+import { defineTool } from './tool.ts';
 import { explainSchema, statusSchema } from './result-schemas.ts';
-import {
-  asManyAsFit,
-  briefNotices,
-  ERROR_CHARS_MAX,
-  RESULT_CHARS_MAX,
-  briefError,
-} from './run-report.ts';
+import { asManyAsFit, briefNotices, ERROR_CHARS_MAX, briefError } from './run-report.ts';
 import { withToolArgs, jsonChars, escaped, escapeDeep, type JsonDocument } from './shown-text.ts';
 
 /** With more nodes, their capabilities are left out: they would bury what a model looks for. */
@@ -23,8 +19,9 @@ export const clusterStatus = defineTool({
   outputSchema: statusSchema,
   readOnly: true,
   none: { mesh_id: null, local_node: null, daemon_pid: null, notices: [], nodes: [], nearby: [] },
-  answer: async (_, { connection }) => {
-    const document = statusDocument(await connection.ask(({ api }) => api.call('status', {})));
+  answer: async (_, { connection, client }) => {
+    const report = await connection.ask(({ api }) => api.call('status', {}));
+    const document = statusDocument(report, client.resultCharsMax);
     return { document, summary: withoutRepeats(document) };
   },
 });
@@ -49,14 +46,16 @@ export const explainRoute = defineTool({
     rejected: [],
   },
   answer: ({ command: line, auto_route, ...placement }, call) => {
-    const command = shellLineOf(line);
+    shellLineOf(line);
     return call.connection.ask(async ({ api, settings }) => {
       // The kind `bash` lets the daemon choose the node as for cluster_bash: commands that are not
       // heavy stay here.
       const target = { kind: auto_route ? 'bash' : 'local' } as const;
-      const template = await requestedJob(placement, target, { ...call, settings });
+      const template = await requestedJob(placement, target, call, settings);
+      const command = allowedCommand(line, template, settings);
       const report = await api.call('explain', { spec: { command, ...template } });
-      return { document: explainDocument(report), isError: report.error !== undefined };
+      const document = explainDocument(report, call.client.resultCharsMax);
+      return { document, isError: report.error !== undefined };
     });
   },
 });
@@ -65,7 +64,7 @@ export const explainRoute = defineTool({
  * The result of `cluster_status`. Machines that are not joined have only an address: a name could
  * mislead a model.
  */
-export function statusDocument(report: StatusReport): JsonDocument {
+export function statusDocument(report: StatusReport, charsMax: number): JsonDocument {
   const { nodes, nearby, notices, ...rest } = report;
   const document = (shownNodes: readonly Partial<NodeReport>[]): JsonDocument => ({
     ...rest,
@@ -77,7 +76,7 @@ export function statusDocument(report: StatusReport): JsonDocument {
   });
   const many = nodes.length > NODES_WITH_CAPABILITIES_MAX;
   const whole = document(nodes.map((node) => (many ? without(node, ['capabilities']) : node)));
-  if (jsonChars(whole) <= RESULT_CHARS_MAX) return whole;
+  if (jsonChars(whole) <= charsMax) return whole;
   // If not all nodes fit, this one and the reachable ones come first.
   const rank = (node: NodeReport): number => {
     if (node.id === report.local_node) return 0;
@@ -86,7 +85,7 @@ export function statusDocument(report: StatusReport): JsonDocument {
   const short = nodes
     .toSorted((a, b) => rank(a) - rank(b))
     .map((node) => without(node, ['capabilities', 'labels', 'addresses']));
-  return asManyAsFit(short, document);
+  return asManyAsFit(short, charsMax, document);
 }
 
 /**
@@ -118,9 +117,9 @@ function without(node: NodeReport, keys: readonly (keyof NodeReport)[]): Partial
 }
 
 /** The result of `explain_route`: every reason of every node, or of as many nodes as fit. */
-export function explainDocument(report: ExplainReport): JsonDocument {
+export function explainDocument(report: ExplainReport, charsMax: number): JsonDocument {
   const { candidates, rejected, error, notices, ...rest } = report;
-  return asManyAsFit([...candidates, ...rejected], ({ length }) => {
+  return asManyAsFit([...candidates, ...rejected], charsMax, ({ length }) => {
     const candidatesShown = candidates.slice(0, length);
     const rejectedShown = rejected.slice(0, length - candidatesShown.length);
     return {

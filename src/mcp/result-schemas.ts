@@ -140,6 +140,7 @@ export const jobOutputSchema = resultSchema({
     .optional()
     .describe('True when all output has been read and the job has ended.'),
   output: text,
+  last_lines: text.optional().describe('The end of the output, if `output` is an earlier piece.'),
   next: text.optional().describe('What to call for the rest.'),
 });
 
@@ -178,6 +179,9 @@ export const jobListSchema = resultSchema({
       job_id: text,
       state: runShape.state,
       command: text,
+      cwd: text.nullable().describe('Where it was submitted.'),
+      session: text.nullable(),
+      own: z.boolean().optional().describe('The caller has submitted it.'),
       executed_on: text.nullable(),
       return_code: count.nullable(),
       reason: runShape.reason,

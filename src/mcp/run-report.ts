@@ -4,6 +4,7 @@ import { countOf, formatSize } from '../util/index.ts';
 import { NO_CHANGES } from '../protocol/sync/changes.ts';
 import { changeCounts, isExplained, type RunReport } from '../client/run-reports.ts';
 import type { Changes, LeftThere } from '../client/types.ts';
+import { RESULT_CHARS_MAX } from './clients.ts';
 import { KEPT_BYTES_MAX, type OutputCapture } from './output-capture.ts';
 import {
   fitText,
@@ -14,11 +15,6 @@ import {
   type JsonDocument,
 } from './shown-text.ts';
 
-/**
- * Size limit of one result as JSON: clients warn about longer ones or cut them (Claude Code: 25,000
- * tokens).
- */
-export const RESULT_CHARS_MAX = 45_000;
 export const NOTICES_MAX = 12;
 const NOTICE_CHARS_MAX = 800;
 const LINE_CHARS_MAX = 2000;
@@ -41,6 +37,14 @@ export interface JobOutcome {
   readonly run: RunReport;
   readonly stdout: OutputCapture;
   readonly stderr: OutputCapture;
+}
+
+/** What the result of a call depends on besides its jobs. */
+export interface ResultTerms {
+  /** The size of the whole result, as JSON. */
+  readonly charsMax: number;
+  /** The `wait_s` to suggest for following unfinished jobs. */
+  readonly waitS: number;
 }
 
 export interface BatchEntry {
@@ -96,14 +100,14 @@ export function boundedRun(run: RunReport): RunReport {
 /**
  * The result of one command: the run object with as much output as fits, and how to read the rest.
  */
-export function runDocument(outcome: JobOutcome, waitS = 0): JsonDocument {
+export function runDocument(outcome: JobOutcome, { charsMax, waitS }: ResultTerms): JsonDocument {
   const run = boundedRun(outcome.run);
-  const next = nextStep(outcome, waitS);
+  const next = nextStep(outcome.run, waitS);
   const bare = next === null ? run : { ...run, next };
-  let charsLeft = RESULT_CHARS_MAX - jsonChars(bare);
+  let charsLeft = charsMax - jsonChars(bare);
   for (let tries = 1; ; tries++) {
     const document = withOutputs(bare, outcome, charsLeft);
-    const excess = jsonChars(document) - RESULT_CHARS_MAX;
+    const excess = jsonChars(document) - charsMax;
     if (excess <= 0 || tries > FITTING_TRIES_MAX) return document;
     // Notices about cut output need space as well, so less is left for the output. The last try
     // shows no output.
@@ -139,17 +143,17 @@ function withOutputs(bare: RunReport, outcome: JobOutcome, charsLeft: number): J
 }
 
 /** Says how to follow a job that goes on; null if it has ended. */
-function nextStep(outcome: JobOutcome, waitS: number): string | null {
-  const { job_id, state } = outcome.run;
+function nextStep({ job_id, state }: RunReport, waitS: number): string | null {
   if (state === 'finished' || job_id === null) return null;
-  const stdout = outcome.stdout.totalBytes;
-  const stderr = outcome.stderr.totalBytes;
-  const from =
-    stdout + stderr === 0
-      ? 'offset 0'
-      : `stream "stdout", offset ${stdout} (stderr goes on at its offset ${stderr})`;
-  return `The command goes on in the background; do not start it again. Call job_output with job_id "${job_id}", ${from}, until "end" and wait_s ${waitS} for what follows and for its end; job_cancel ends it.`;
+  return `The command goes on; do not start it again. Call job_output with job_id "${job_id}", ${askingForEnd(waitS)}.`;
 }
+
+/** The last lines of a failed build or suite mostly name the cause. `grep` finds it otherwise. */
+export const USUAL_TAIL_LINES = 60;
+
+/** The arguments with which one call of `job_output` gets the verdict, and what led to it. */
+export const askingForEnd = (waitS: number): string =>
+  `until "end", tail ${USUAL_TAIL_LINES} and wait_s ${waitS} for its exit code and the end of its output`;
 
 function cutNotice(stream: 'stdout' | 'stderr', outcome: JobOutcome, headChars: number): string {
   const capture = outcome[stream];
@@ -158,7 +162,7 @@ function cutNotice(stream: 'stdout' | 'stderr', outcome: JobOutcome, headChars: 
   const call =
     job_id === null
       ? ''
-      : `; job_output with job_id "${job_id}", stream "${stream}" and offset ${capture.offsetAt(headChars)} reads on`;
+      : `; job_output with job_id "${job_id}", stream "${stream}" and offset ${capture.offsetAt(headChars)} reads on, and its grep searches`;
   if (state !== 'finished') return `${size}${call}`;
   const whole = capture.saveToFile();
   if (capture.fileError !== null)
@@ -223,21 +227,19 @@ function leftNotice({ changes, notices, executed_on: node }: RunReport): string[
   ];
 }
 
-/**
- * Builds the document from as many leading items as fit into RESULT_CHARS_MAX, found by binary
- * search.
- */
+/** Builds the document from as many leading items as fit, found by binary search. */
 export function asManyAsFit<T>(
   items: readonly T[],
+  charsMax: number,
   document: (some: readonly T[]) => JsonDocument,
 ): JsonDocument {
   const whole = document(items);
-  if (jsonChars(whole) <= RESULT_CHARS_MAX) return whole;
+  if (jsonChars(whole) <= charsMax) return whole;
   let fits = 0;
   let tooMany = items.length;
   while (tooMany - fits > 1) {
     const middle = Math.floor((fits + tooMany) / 2);
-    if (jsonChars(document(items.slice(0, middle))) <= RESULT_CHARS_MAX) fits = middle;
+    if (jsonChars(document(items.slice(0, middle))) <= charsMax) fits = middle;
     else tooMany = middle;
   }
   return document(items.slice(0, fits));

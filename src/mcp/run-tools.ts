@@ -1,41 +1,33 @@
 // The MCP tools that run commands, one at a time or as a batch.
-import { assert, MeshError, messageOf, MIB } from '../util/index.ts';
-import { endJob, type Halt, enforceHalt, parseHalt } from '../client/batch/halt.ts';
-import { batchDocument } from './batch-report.ts';
-import { batchSchema, runSchema } from './result-schemas.ts';
-import { type BatchEntry, meshworkFailed, runDocument } from './run-report.ts';
-import {
-  bashArguments,
-  batchArguments,
-  isOutOfTime,
-  offloadArguments,
-  type PlacementArguments,
-  requestedJob,
-  shellLineOf,
-  type ToolCall,
-  type ToolContext,
-  defineTool,
-  type ToolResult,
-  type WaitArguments,
-  waitOf,
-} from './tool.ts';
-import { refusalReport, type RunReport } from '../client/run-reports.ts';
-import type { JobSpec, Target } from '../client/types.ts';
-import { Batch, type Progress } from '../client/batch/batch.ts';
-import type { JobTemplate } from '../client/job-spec.ts';
-import type { DaemonApi } from './daemon-connection.ts';
-import { KEPT_BYTES_MAX, type OutputFile } from './output-capture.ts';
+import { assert, messageOf } from '../util/index.ts';
+import { enforceHalt, type Halt, parseHalt } from '../client/batch/halt.ts';
+import { nullIfRefused, type RunReport } from '../client/run-reports.ts';
 import {
   askSplitOffer,
-  lineOf,
-  type OwnProgram,
   splitJobOf,
   type SplitReport,
   withSplitFacts,
   withSplitNotices,
 } from '../client/split/own-run.ts';
-import { shortSplitFactsOf } from './job-output.ts';
-import { CommandOutput } from './command-output.ts';
+import type { JobSpec, Target } from '../client/types.ts';
+import { batchDocument } from './batch-report.ts';
+import { type CallPlan, type CommandsRun, runCommands } from './call-run.ts';
+import type { DaemonApi } from './daemon-connection.ts';
+import { allowedCommand, requestedJob, shellLineOf } from './requested-job.ts';
+import { batchSchema, runSchema } from './result-schemas.ts';
+import {
+  bashArguments,
+  batchArguments,
+  offloadArguments,
+  type PlacementArguments,
+  type WaitArguments,
+  waitOf,
+} from './run-arguments.ts';
+import { type BatchEntry, meshworkFailed, type ResultTerms, runDocument } from './run-report.ts';
+import { shortSplitFactsOf } from './split-facts.ts';
+import { defineTool, type ToolCall, type ToolResult } from './tool.ts';
+
+type RunArguments = PlacementArguments & WaitArguments;
 
 export const clusterBash = defineTool({
   name: 'cluster_bash',
@@ -47,12 +39,8 @@ Read \`notices\` first. If state is not "finished", the command goes on: follow 
   outputSchema: runSchema,
   readOnly: false,
   alwaysLoad: true,
-  answer: ({ command, auto_route, split, ...placement }, call) =>
-    runOne(call, command, {
-      target: { kind: auto_route ? 'bash' : 'local' },
-      placement,
-      one: { split },
-    }),
+  answer: ({ auto_route, ...args }, call) =>
+    runOne(args, { kind: auto_route ? 'bash' : 'local' }, call),
 });
 
 export const offloadTo = defineTool({
@@ -62,30 +50,8 @@ export const offloadTo = defineTool({
   arguments: offloadArguments,
   outputSchema: runSchema,
   readOnly: false,
-  answer: ({ command, node_id, ...placement }, call) =>
-    runOne(call, command, { target: { kind: 'node', node: node_id }, placement, one: {} }),
+  answer: ({ node_id, ...args }, call) => runOne(args, { kind: 'node', node: node_id }, call),
 });
-
-function runOne(
-  call: ToolCall,
-  command: string,
-  asked: Omit<RunRequest, 'commands' | 'halt'>,
-): Promise<ToolResult> {
-  // Checked first, so that a bad command is refused before any directory is looked at.
-  shellLineOf(command);
-  return runCommands(
-    call,
-    { ...asked, commands: [command], halt: null },
-    ({ entries: [entry], waitS }) => {
-      assert(entry !== undefined, 'every command has an entry');
-      const { run } = entry.outcome;
-      const result = { document: runDocument(entry.outcome, waitS), isError: meshworkFailed(run) };
-      return run.state === 'finished' || run.job_id === null
-        ? result
-        : { ...result, job: run.job_id };
-    },
-  );
-}
 
 export const parallelExecute = defineTool({
   name: 'parallel_execute',
@@ -96,292 +62,187 @@ export const parallelExecute = defineTool({
   readOnly: false,
   alwaysLoad: true,
   none: { notices: [], succeeded: 0, failed: 0, wall_ms: 0, ran_on: {}, results: [] },
-  answer: ({ commands, halt: haltText = 'never', ...placement }, call) => {
-    const halt = parseHalt(haltText);
-    const asked = {
-      commands,
-      target: { kind: 'any' },
-      placement,
-      halt: halt.ok ? halt.value : null,
-    } as const;
-    return runCommands(call, asked, ({ entries, ...facts }) => {
-      const openFile = () =>
-        call.files.create(`batch-${Date.now().toString(36)}-${process.pid}-${++batches}.jsonl`);
-      const nothingRan = entries.every(({ outcome }) => meshworkFailed(outcome.run));
-      return { document: batchDocument(entries, { ...facts, openFile }), isError: nothingRan };
-    });
+  answer: ({ commands, halt = 'never', ...args }, call) => {
+    const parsed = parseHalt(halt);
+    return runBatch(commands, parsed.ok ? parsed.value : null, args, call);
   },
 });
+
+async function runOne(
+  args: RunArguments & { readonly command: string; readonly split?: boolean | undefined },
+  target: Target,
+  call: ToolCall,
+): Promise<ToolResult> {
+  // Checked first, so that a bad command is refused before any directory is looked at.
+  shellLineOf(args.command);
+  const { plan, terms } = await planCall(args, target, call);
+  const { daemon, template } = plan;
+  const asked = { ...template, command: allowedCommand(args.command, template, daemon.settings) };
+  const job = await splitOrWhole(daemon.api, asked, args.split, call);
+
+  const commands = [args.command];
+  const ran = await runCommands({ ...plan, commands, halt: null, specOf: () => job.spec }, call);
+  try {
+    const [entry] = ran.entries;
+    assert(entry !== undefined, 'every command has an entry');
+    const reported = await job.finish(entry.outcome.run);
+    const notices = [
+      ...placeOfFailure(reported, daemon.ownName),
+      ...missingDirectory(reported, asked),
+      ...reported.notices,
+      ...(await lackingVariables(ran.entries, plan, call)),
+    ];
+
+    const run = { ...reported, notices };
+    const unfinished = run.state === 'finished' ? null : run.job_id;
+    return {
+      document: runDocument({ ...entry.outcome, run }, terms),
+      isError: meshworkFailed(run),
+      ...(unfinished === null ? {} : { job: unfinished }),
+    };
+  } finally {
+    ran.closeOutputs();
+  }
+}
 
 /** Makes the file names of this server's batches unique. */
 let batches = 0;
 
-/**
- * How many commands a batch submits at once. That is more than a small mesh has slots; the rest are
- * queued.
- */
-const SUBMITTED_MAX = 64;
-const BATCH_KEPT_BYTES_MAX = 64 * MIB;
-/**
- * Estimated time to submit one command. A batch submits all remaining ones before its wait ends, so
- * each has an id.
- */
-const SUBMIT_EACH_MS = 5;
-/**
- * How many streams of one batch get their own file. Other long streams keep only their beginning
- * and end.
- */
-const STREAM_FILES_MAX = 16;
-
-interface RunRequest {
-  /** The commands, unchecked. One that is no valid shell line makes only its own entry fail. */
-  readonly commands: readonly unknown[];
-  readonly target: Target;
-  readonly placement: PlacementArguments & WaitArguments;
-  readonly halt: Halt | null;
-  /** Present if the call is for a single command, which may be a suite to split. */
-  readonly one?: { readonly split?: boolean | undefined };
-}
-
-interface RunResults {
-  readonly entries: readonly BatchEntry[];
-  readonly notices: readonly string[];
-  readonly wallMs: number;
-  readonly waitS: number;
-}
-
-/**
- * Runs the commands of one call until they have ended or its wait is over.
- * @returns what `report` makes of them
- */
-async function runCommands(
+/** @param commands unchecked: one that is no valid shell line makes only its own entry fail */
+async function runBatch(
+  commands: readonly unknown[],
+  halt: Halt | null,
+  args: RunArguments,
   call: ToolCall,
-  asked: RunRequest,
-  report: (ran: RunResults) => ToolResult,
 ): Promise<ToolResult> {
-  const startedMs = performance.now();
-  const { api, settings, ownName } = await call.connection.daemon();
-  const template = await requestedJob(asked.placement, asked.target, { ...call, settings });
-  const { waitMs, usualS } = waitOf(asked.placement, settings, call.client);
-  const openFile = (name: string): OutputFile => call.files.create(name, settings.output_max_bytes);
-  const planned =
-    asked.one &&
-    (await planJob(
-      api,
-      call.program,
-      { ...template, command: shellLineOf(asked.commands[0]) },
-      asked.one.split,
-    ));
-  const commands = planned === undefined ? asked.commands : [lineOf(planned.spec.command)];
-  const plan = {
-    commands,
-    halt: asked.halt,
-    template: planned?.spec ?? template,
-    startedMs,
-    waitMs,
-    openFile,
-  };
-  const { entries, batch } = await runBatch(api, plan, call);
-  const [first] = entries;
-  if (planned !== undefined && first !== undefined) {
-    const run = withPlaceOfFailure(await planned.finish(first.outcome.run), ownName);
-    entries[0] = { ...first, outcome: { ...first.outcome, run } };
-  }
-  const jobs = entries.flatMap(({ outcome: { run } }) =>
-    run.state === 'finished' || run.job_id === null ? [] : [run.job_id],
-  );
-  const notices: string[] = [];
-  // The client cancelled the call, so nobody will learn these ids or want the jobs.
-  if (call.signal.aborted && !isOutOfTime(call.signal))
-    await Promise.all(jobs.map((job) => endJob(api, job)));
-  else if (asked.halt !== null && jobs.length > 0) {
-    enforceHalt(api, asked.halt, jobs, batch.progress).catch((error: unknown) =>
-      call.warn(`the halt of a batch is given up: ${messageOf(error)}`),
-    );
-    notices.push('halt still counts for the commands that go on, for as long as this client stays');
-  }
+  const { plan, terms } = await planCall(args, { kind: 'any' }, call);
+  const { daemon, template } = plan;
+  const specOf = (given: unknown): JobSpec => ({
+    ...template,
+    command: allowedCommand(given, template, daemon.settings),
+    // Only ports that lead `back` here are tunnelled: another job of the batch may run here and
+    // need the others.
+    ...(commands.length > 1 ? { ports: 'back' } : {}),
+  });
+
+  const ran = await runCommands({ ...plan, commands, halt, specOf }, call);
   try {
-    return report({ entries, notices, wallMs: performance.now() - startedMs, waitS: usualS });
+    const notices = [
+      ...keepHalting(daemon.api, halt, ran, call),
+      ...(await lackingVariables(ran.entries, plan, call)),
+    ];
+    const wallMs = performance.now() - plan.startedMs;
+    const openFile = () =>
+      call.files.create(`batch-${Date.now().toString(36)}-${process.pid}-${++batches}.jsonl`);
+    return {
+      document: batchDocument(ran.entries, { ...terms, notices, wallMs, openFile }),
+      isError: ran.entries.every(({ outcome }) => meshworkFailed(outcome.run)),
+    };
   } finally {
-    for (const { outcome } of entries)
-      for (const capture of [outcome.stdout, outcome.stderr])
-        capture.close(outcome.run.state === 'finished');
+    ran.closeOutputs();
   }
 }
 
+async function planCall(
+  args: RunArguments,
+  target: Target,
+  call: ToolCall,
+): Promise<{ plan: CallPlan; terms: ResultTerms }> {
+  const startedMs = performance.now();
+  const daemon = await call.connection.daemon();
+  const template = await requestedJob(args, target, call, daemon.settings);
+  const { waitMs, usualS } = waitOf(args, daemon.settings, call.client);
+  return {
+    plan: { daemon, template, startedMs, waitMs },
+    terms: { charsMax: call.client.resultCharsMax, waitS: usualS },
+  };
+}
+
 /**
- * Adds a notice if a command failed on an automatically chosen other node, since that machine may
- * be the cause.
+ * Goes on watching the commands that are left in the background, to halt them.
+ * @returns the notices of that
  */
-function withPlaceOfFailure(run: RunReport, ownName: string): RunReport {
+function keepHalting(
+  api: DaemonApi,
+  halt: Halt | null,
+  { unfinished, progress }: CommandsRun,
+  { warn }: ToolCall,
+): string[] {
+  if (halt === null || unfinished.length === 0) return [];
+  enforceHalt(api, halt, unfinished, progress).catch((error: unknown) =>
+    warn(`the halt of a batch is given up: ${messageOf(error)}`),
+  );
+  return ['halt still counts for the commands that go on, for as long as this client stays'];
+}
+
+/** A machine that meshwork has chosen may be the cause of a failure. */
+function placeOfFailure(run: RunReport, ownName: string): string[] {
   const { auto_routed: isRouted, executed_on: node, reason, return_code: code } = run;
   const hasFailed = (reason === 'exited' || reason === 'signaled') && code !== 0;
   // Each failure of a split suite names its own node.
-  if (!hasFailed || isRouted !== true || node === ownName || 'tests' in run) return run;
-  const notice = `this failed on ${node}, not on this machine; auto_route false runs it here`;
-  return { ...run, notices: [notice, ...run.notices] };
+  if (!hasFailed || isRouted !== true || node === ownName || 'tests' in run) return [];
+  return [`this failed on ${node}, not on this machine; auto_route false runs it here`];
 }
 
-interface BatchPlan extends Pick<RunRequest, 'commands' | 'halt'> {
-  readonly template: JobTemplate;
-  /** When the call began, by `performance.now()`, and how long it waits from then on. */
-  readonly startedMs: number;
-  readonly waitMs: number;
-  readonly openFile: (name: string) => OutputFile;
+function missingDirectory({ error }: RunReport, { sync, target }: JobSpec): string[] {
+  const isMissingThere = error?.code === 'cwd_missing' && sync === null && target.kind === 'node';
+  return isMissingThere ? ['cwd "~" runs it in the home folder of that machine'] : [];
 }
 
-/**
- * Runs the commands of one tool call. When its wait is over, unfinished ones go on in the
- * background with an id. Aborting `signal` ends the commands, or leaves them in the background if
- * the call is out of time.
- */
-async function runBatch(api: DaemonApi, plan: BatchPlan, { signal, progress }: ToolContext) {
-  const { commands, halt, template, startedMs, waitMs, openFile } = plan;
-  const ended: BatchEntry[] = [];
-  let latest: CommandOutput | undefined;
-  let begun = 0;
-  let streamFiles = 0;
-  let timer: NodeJS.Timeout | undefined;
-  let isDetached = false;
-  let whyNotStarted = new MeshError(
-    'daemon_not_running',
-    'the daemon went away before this command; it was not run',
-  );
-  const leaveInBackground = (): void => {
-    if (isDetached) return;
-    isDetached = true;
-    batch.detach();
-  };
-  /**
-   * Sets when the commands are left in the background: in time to submit the rest, so that each
-   * gets an id.
-   */
-  const scheduleDetach = (): void => {
-    clearTimeout(timer);
-    const notBegun = Math.max(0, commands.length - begun - SUBMITTED_MAX);
-    const leftMs =
-      startedMs + waitMs - Math.min(waitMs / 2, notBegun * SUBMIT_EACH_MS) - performance.now();
-    // A call that waits at all gives its first command a moment, so that its first output is shown.
-    if (leftMs > 0 || (waitMs > 0 && begun === 1)) timer = setTimeout(leaveInBackground, leftMs);
-    else leaveInBackground();
-  };
-  const keptBytesMax = Math.min(
-    KEPT_BYTES_MAX,
-    Math.floor(BATCH_KEPT_BYTES_MAX / (2 * commands.length)),
-  );
-  const openOne = (name: string) => (++streamFiles > STREAM_FILES_MAX ? null : openFile(name));
-  const batch: Batch<Numbered, CommandOutput> = new Batch<Numbered, CommandOutput>(api, {
-    items: commands.entries(),
-    commandOf:
-      commands.length > 1
-        ? ([, command]) => (typeof command === 'string' ? command : '')
-        : undefined,
-    specOf: ([, command]) => {
-      begun += 1;
-      if (!isDetached) scheduleDetach();
-      const spec = { ...template, command: shellLineOf(command), durable: isDetached };
-      // Only ports that lead `back` here are tunnelled: another job of the batch may run here and
-      // need the others.
-      return commands.length > 1 ? { ...spec, ports: 'back' } : spec;
-    },
-    outputOf: () => (latest = new CommandOutput(keptBytesMax, openOne)),
-    cwd: template.cwd,
-    width: SUBMITTED_MAX,
-    halt,
-    onHalt: (failed) => {
-      const text = `not started: ${failed} had failed (halt ${halt?.when},fail=${halt?.failures})`;
-      whyNotStarted = new MeshError('cancelled', text);
-    },
-    print: async (job) =>
-      void (ended[job.item[0]] = entryOf(job.item, await job.ended, job.output)),
-  });
-  const cancel = (): void => {
-    whyNotStarted = new MeshError(
-      'cancelled',
-      'cancelled before it was submitted; nothing was run',
-    );
-    batch.stop(true);
-  };
-  const leave = (): void => (isOutOfTime(signal) ? leaveInBackground() : cancel());
-  signal.addEventListener('abort', leave, { once: true });
-  if (signal.aborted) cancel();
-  progress(() => progressText(latest?.describe() ?? '', commands.length, batch.progress));
-  await batch.run();
-  signal.removeEventListener('abort', leave);
-  clearTimeout(timer);
-  const entries = commands.map(
-    (command, at) => ended[at] ?? notStarted([at, command], whyNotStarted, template.cwd),
-  );
-  return { entries, batch };
-}
+/** A shell line can read a variable by `$NAME`, and list them by `env` or `printenv`. */
+const READS_VARIABLES = /\$|env\b/;
 
-type Numbered = readonly [index: number, command: unknown];
+async function lackingVariables(
+  entries: readonly BatchEntry[],
+  { daemon, template }: CallPlan,
+  { client, withheld }: ToolCall,
+): Promise<string[]> {
+  const ran = entries.filter(({ outcome }) => outcome.run.reason !== 'refused');
+  if (client.withholding === null || ran.length === 0) return [];
 
-/** An invalid command gets its own error, even if something else kept it from being started. */
-function notStarted(item: Numbered, why: unknown, cwd: string): BatchEntry {
-  try {
-    shellLineOf(item[1]);
-  } catch (error) {
-    why = error;
+  const lines = ran.map(({ command }) => command);
+  const hasFailed = ran.some(({ outcome }) => outcome.run.success === false);
+  const notice = await withheld.noticeFor(client.withholding, { lines, hasFailed });
+  if (notice === null) return [];
+  if (hasFailed || lines.some((line) => READS_VARIABLES.test(line))) return [notice];
+
+  // Commands such as `ls` and `echo` have passed as they would with the variables.
+  for (const line of lines) {
+    const spec = { ...template, command: shellLineOf(line) };
+    const classified = await daemon.api.call('classify', { spec }).catch(nullIfRefused);
+    if (classified?.class !== 'light') return [notice];
   }
-  return entryOf(item, refusalReport(why, cwd), new CommandOutput(0, () => null));
+  return [];
 }
 
-function entryOf(
-  [index, command]: Numbered,
-  run: RunReport,
-  { job, stdout, stderr }: CommandOutput,
-): BatchEntry {
-  // The daemon reports sizes only for finished commands, but job_output needs them to continue.
-  const sizes = { stdout_bytes: stdout.totalBytes, stderr_bytes: stderr.totalBytes };
-  const isWhole = run.state === 'finished' && run.job_id !== null;
-  const outcome = {
-    run: isWhole ? run : { ...run, job_id: run.job_id ?? job, ...sizes },
-    stdout,
-    stderr,
-  };
-  return {
-    index,
-    command: typeof command === 'string' ? command : JSON.stringify(command),
-    outcome,
-  };
-}
-
-function progressText(latest: string, all: number, { finished, failed }: Progress): string {
-  if (all === 1) return latest;
-  return [`${finished} of ${all} done${failed === 0 ? '' : `, ${failed} failed`}`, latest]
-    .filter(Boolean)
-    .join('; ');
-}
-
-/**
- * The job to submit for a single command, and a function that adds a split suite's report or
- * notices to its result.
- */
-interface Planned {
+/** The job to submit for a single command. */
+interface SingleJob {
   readonly spec: JobSpec;
+  /** Adds a split suite's report, or why it was not split, to the job's result. */
   readonly finish: (run: RunReport) => Promise<SplitReport>;
 }
 
-/**
- * Decides whether a command runs as a split test suite.
- * @param split if undefined, the project's settings decide
- */
-async function planJob(
+/** @param split if undefined, the project's settings decide */
+async function splitOrWhole(
   api: DaemonApi,
-  program: OwnProgram,
   spec: JobSpec,
-  split?: boolean,
-): Promise<Planned> {
-  const whole = (...why: string[]): Planned => ({
+  split: boolean | undefined,
+  { program, client }: ToolCall,
+): Promise<SingleJob> {
+  const whole = (...why: string[]): SingleJob => ({
     spec,
     finish: (run) => withSplitNotices(api, spec, run, why),
   });
   if (!(split ?? (await askSplitOffer(api, spec, null)).auto)) return whole();
+
   const job = await splitJobOf(api, spec, program);
   if (typeof job === 'string') return whole(job);
-  const finish: Planned['finish'] = async (run) => {
-    const facts = run.state === 'finished' ? await shortSplitFactsOf(program, job.batch) : null;
+
+  const finish: SingleJob['finish'] = async (run) => {
+    const facts =
+      run.state === 'finished'
+        ? await shortSplitFactsOf(program, job.batch, client.resultCharsMax)
+        : null;
     const { notices, tests, ...rest } = withSplitFacts(run, facts);
     return { notices, ...(tests && { tests }), ...rest };
   };

@@ -20,7 +20,10 @@ import {
 import { errorCodeOf, formatDuration, messageOf, MIB, VERSION } from '../util/index.ts';
 import { waitUpTo } from '../platform/pause.ts';
 import { jobResource, type JobResources } from './job-tools.ts';
-import { clip, resultText, escaped } from './shown-text.ts';
+import type { Caller } from './callers.ts';
+import type { Client } from './clients.ts';
+import { formForModels, resultText, withOptionalFields } from './short-forms.ts';
+import { clip, escaped } from './shown-text.ts';
 import type { Tool, ToolContext, ToolResult } from './tool.ts';
 
 /** Size limit of one message: thousands of commands fit, endless lines don't. */
@@ -52,10 +55,13 @@ const ROOTS_MS_MAX = 3000;
 interface ServeOptions {
   readonly resources: JobResources;
   /**
-   * The tool that the client's hooks call by name. It is left out of the tool list, so no model
-   * sees it.
+   * The tools that the client's hooks call, by name. They are left out of the tool list, so no model
+   * sees them.
    */
-  readonly hook: { readonly name: string; readonly answer: (args: unknown) => string };
+  readonly hooks: ReadonlyMap<string, (event: unknown) => string | void>;
+  readonly clientNamed: (name: string) => Client;
+  /** Tells who makes a call, from what the client has sent beside its arguments. */
+  readonly callerOf: (meta: unknown) => Caller;
   /**
    * Gets the URIs of the client's folders, and again when they change. If null, the client is not
    * asked.
@@ -78,11 +84,16 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions) 
   const ending = new AbortController();
   const calls = new Set<Promise<CallToolResult>>();
   let protocol = '';
-  server.setRequestHandler(ListToolsRequestSchema, () => ({ tools: tools.map(toListedTool) }));
+  let known: Client | undefined;
+  const client = (): Client =>
+    (known ??= options.clientNamed(server.getClientVersion()?.name ?? ''));
+  server.setRequestHandler(ListToolsRequestSchema, () => ({
+    tools: tools.map((tool) => toListedTool(tool, client())),
+  }));
   server.setRequestHandler(CallToolRequestSchema, (request, extra) => {
-    const { name, arguments: args } = request.params;
-    if (name === options.hook.name)
-      return { content: [{ type: 'text', text: options.hook.answer(args) }] };
+    const { name, arguments: args, _meta: meta } = request.params;
+    const hook = options.hooks.get(name);
+    if (hook !== undefined) return { content: [{ type: 'text', text: hook(args) ?? '' }] };
     const tool = tools.find((one) => one.name === name);
     if (tool === undefined)
       throw new McpError(ErrorCode.InvalidParams, `Unknown tool: ${clip(name, 100)}`);
@@ -91,8 +102,7 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions) 
         ErrorCode.InvalidRequest,
         `more than ${CALLS_MAX} calls at once; nothing was run`,
       );
-    // oxlint-disable-next-line no-underscore-dangle -- the protocol's name
-    const { progressToken } = request.params._meta ?? {};
+    const progressToken = meta?.progressToken;
     const notify = (message: string, progress: number): Promise<void> =>
       extra.sendNotification({
         method: 'notifications/progress',
@@ -100,7 +110,8 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions) 
       });
     const call = callTool(tool, args, {
       signal: AbortSignal.any([extra.signal, ending.signal]),
-      client: server.getClientVersion()?.name ?? '',
+      client: client(),
+      caller: options.callerOf(meta),
       notify: progressToken === undefined ? null : notify,
       readsStructure: protocol >= STRUCTURED_SINCE,
       warn: options.warn,
@@ -205,8 +216,11 @@ function serveResources(server: Server, resources: JobResources): void {
   );
 }
 
-function toListedTool(tool: Tool): ListedTool {
-  const { name, title, description, inputSchema, outputSchema, readOnly } = tool;
+function toListedTool(tool: Tool, client: Client): ListedTool {
+  const { name, title, description, inputSchema, readOnly } = tool;
+  const outputSchema = client.showsResultsToModel
+    ? withOptionalFields(tool.outputSchema)
+    : tool.outputSchema;
   return {
     name,
     title,
@@ -234,7 +248,7 @@ interface CallOptions extends Omit<ToolContext, 'progress'> {
 
 /** Runs a tool. Until it has ended, sends progress messages if the client wants them. */
 async function callTool(tool: Tool, args: unknown, options: CallOptions): Promise<CallToolResult> {
-  const { signal, client, notify } = options;
+  const { signal, client, caller, notify } = options;
   const startedMs = performance.now();
   let describe = (): string => 'starting';
   let notifiedMs = Number.NEGATIVE_INFINITY;
@@ -251,11 +265,23 @@ async function callTool(tool: Tool, args: unknown, options: CallOptions): Promis
   const timer = notify === null ? undefined : setInterval(tick, PROGRESS_MS);
   const progress: ToolContext['progress'] = (given) => void (describe = given);
   const result = await tool
-    .run(args, { signal, progress, client })
+    .run(args, { signal, progress, client, caller })
     .finally(() => clearInterval(timer));
   const sinceProgressMs = performance.now() - notifiedMs;
   if (sinceProgressMs < AFTER_PROGRESS_MS) await delay(AFTER_PROGRESS_MS - sinceProgressMs);
-  return toCallResult(result, options.readsStructure);
+  return client.showsResultsToModel
+    ? toResultForModel(result)
+    : toCallResult(result, options.readsStructure);
+}
+
+/** Some clients show only the text and others only the structured content, so both are short. */
+function toResultForModel({ document, summary, isError }: ToolResult): CallToolResult {
+  const short = formForModels(summary ?? document);
+  return {
+    content: [{ type: 'text', text: JSON.stringify(short) }],
+    structuredContent: { ...short },
+    isError,
+  };
 }
 
 /**
@@ -280,15 +306,15 @@ function toCallResult(
 }
 
 /** What the model reads about the server as a whole. Clients cut it off after 2,048 characters. */
-export const INSTRUCTIONS = `meshwork runs commands on the best capable machine of the user's own mesh, which may be this one, as if they ran here: same directory, files, exit code and output.
+export const INSTRUCTIONS = `meshwork runs commands on the best of the user's own machines, which may be this one, as if they ran here.
 
-Use cluster_bash for builds, tests, compilers, type checks and linters over about 5 s. Use the plain shell for git, docker, servers, watchers, package installs and quick commands. Use parallel_execute for many independent commands, offload_to where the user names a machine, cluster_status to see the machines, explain_route for why a command runs where it does.
+Use cluster_bash for builds, tests, compilers, type checks and linters over about 5 s, unless you were told that meshwork already routes your shell's commands: then type them as usual. Use the plain shell for git, docker, servers, watchers, package installs and quick commands. Use parallel_execute for many independent commands, offload_to where the user names a machine, cluster_status to see the machines.
 
-- Pass an absolute cwd inside the project; where the repository has several git work trees it is needed.
+- Pass an absolute cwd inside the project.
 - Shell state does not persist: cd, variables and functions last for one command. stdin is empty. What a command leaves running is ended when it exits.
 - A command leaves only for a machine of the same platform and tool versions. The project's files go along, uncommitted edits included, and what the command changes comes back. changes lists what returned, what is held back and what was left there (outputs brings it). job_diff shows it, job_undo takes it back.
 - Read notices before you trust a pass or a failure. executed_on and route say where it ran and why.
 - When a failure on another machine concerns missing tools, variables, files or localhost, run it again with auto_route false before you edit code.
-- state "running" or "queued": the command took longer than wait_s and goes on. Use job_output with its job_id; do not start it again. background true returns the id at once. A call that timed out at the client goes on, too: job_list finds its id. job_cancel ends a job.
+- state "running" or "queued": the command took longer than wait_s and goes on. Do not start it again: job_output with its job_id, until "end" and tail gives its exit code and last lines. background true returns the id at once. A call that timed out at the client goes on, too: job_list finds its id. job_cancel ends a job.
 - isError: meshwork refused or failed; a command that fails by itself has its return_code. reason "timeout": longer than timeout_s (default 3600, execution alone). reason "unknown" or "lost": it may have run; look before you run it again.
-- Long output keeps its beginning and end; a notice says from which offset job_output reads on.`;
+- Long output keeps its beginning and end. job_output with grep searches all of it.`;

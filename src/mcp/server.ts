@@ -3,9 +3,10 @@
 // An agent starts `meshwork mcp`, and talks to it on stdin and stdout. This file lists the tools.
 // `run-tools.ts` has those that run commands, `job-tools.ts` those about earlier jobs and their
 // changes, and `mesh-tools.ts` the status. Each asks the daemon through `src/client`, and `tool.ts`
-// checks what a model sends. A model pays for every word, so results are cut to a size, and long
-// output goes to files (`output-capture.ts`). `sdk-server.ts` is the only file that knows the MCP
-// library. docs/reference/mcp.md is the contract.
+// checks what a model sends. A model pays for every word, so results are cut to the size that
+// `clients.ts` names and shortened (`short-forms.ts`), and long output goes to files
+// (`output-capture.ts`). `sdk-server.ts` is the only file that knows the MCP library.
+// docs/reference/mcp.md is the contract.
 
 import { Console } from 'node:console';
 import { join } from 'node:path';
@@ -17,6 +18,8 @@ import { sessionOf } from '../client/job-spec.ts';
 import { answerClaude } from '../agents/claude-hook.ts';
 import { noteUnknown } from '../agents/hook-command.ts';
 import type { OwnProgram } from '../client/split/own-run.ts';
+import { Callers } from './callers.ts';
+import { clientNamed } from './clients.ts';
 import { DaemonConnection, type DaemonApi } from './daemon-connection.ts';
 import { jobCancel, jobDiff, jobList, jobOutput, JobResources, jobUndo } from './job-tools.ts';
 import { clusterStatus, explainRoute } from './mesh-tools.ts';
@@ -24,6 +27,7 @@ import { markingSeenEnds, type ToolParts } from './tool.ts';
 import { OutputFiles } from './output-capture.ts';
 import { clusterBash, offloadTo, parallelExecute } from './run-tools.ts';
 import { serveTools } from './sdk-server.ts';
+import { WithheldVariables } from './withheld-variables.ts';
 import { WorkingDirectory } from './working-directory.ts';
 import { STOP_SIGNALS } from '../platform/shared-signals.ts';
 
@@ -64,7 +68,9 @@ export async function runMcpServer(program: OwnProgram): Promise<number> {
   const projectDir = process.env['CLAUDE_PROJECT_DIR'] || null;
   const directory = new WorkingDirectory(projectDir ?? shownFolder());
   const files = new OutputFiles(join(program.home.jobs, 'mcp-output'));
-  const parts: ToolParts = { connection, directory, files, program, env: process.env, warn };
+  const { env } = process;
+  const withheld = new WithheldVariables(env);
+  const parts: ToolParts = { connection, directory, files, program, env, withheld, warn };
   const seen = process.env['CLAUDE_CODE_SESSION_ID']
     ? new SeenEnds(program.home, sessionOf(process.env, ''))
     : null;
@@ -73,12 +79,15 @@ export async function runMcpServer(program: OwnProgram): Promise<number> {
     seen === null ? tool(parts) : markingSeenEnds(tool(parts), seen),
   );
   const onUnknown = noteUnknown('Claude Code', program.home.agentsLog);
+  const callers = new Callers(process.env);
   const served = await serveTools(tools, {
     resources: new JobResources(parts),
-    hook: {
-      name: 'claude_hook',
-      answer: (args) => answerClaude(args, process.env, process.ppid, onUnknown),
-    },
+    hooks: new Map([
+      ['claude_hook', (event) => answerClaude(event, process.env, process.ppid, onUnknown)],
+      ['claude_caller', (event) => callers.announce(event)],
+    ]),
+    clientNamed: (name) => clientNamed(name, process.env),
+    callerOf: (meta) => callers.callerOf(meta),
     // Without CLAUDE_PROJECT_DIR the client is asked for its roots: editors start servers in the
     // home directory.
     onRoots: projectDir === null ? (uris) => directory.setClientRoots(uris) : null,

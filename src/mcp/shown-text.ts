@@ -1,6 +1,6 @@
 // Makes output safe and short enough for a model: escapes control characters, and cuts text to a
 // size within JSON.
-import { escapeControls, isTable, JOB_ID_CHARS } from '../util/index.ts';
+import { escapeControls } from '../util/index.ts';
 
 export type JsonDocument = Readonly<Record<string, unknown>>;
 
@@ -19,6 +19,7 @@ export const escaped = (text: string): string => escapeControls(text, KEPT_CONTR
 const TOOL_WORDS: Readonly<Record<string, string>> = {
   '--os any': 'requires_os="any"',
   '--out': 'the argument outputs',
+  '--no-sync': 'sync=false',
 };
 
 /**
@@ -26,7 +27,10 @@ const TOOL_WORDS: Readonly<Record<string, string>> = {
  * stay unchanged.
  */
 export const withToolArgs = (text: string): string =>
-  text.replaceAll(/`[^`]*`|--os any\b|--out(?![\w-])/g, (found) => TOOL_WORDS[found] ?? found);
+  text.replaceAll(
+    /`[^`]*`|--os any\b|--(?:out|no-sync)(?![\w-])/g,
+    (found) => TOOL_WORDS[found] ?? found,
+  );
 
 export const jsonChars = (value: unknown): number => (JSON.stringify(value) ?? '').length;
 
@@ -102,6 +106,12 @@ export const prefixWithin = (text: string, charsMax: number): string =>
     ? text
     : takeFrom(Array.from(text.slice(0, Math.max(0, charsMax))), charsMax).join('');
 
+/** As `prefixWithin`, but the longest end of the text. */
+export const suffixWithin = (text: string, charsMax: number): string =>
+  textCharsUpTo(text, charsMax) <= charsMax
+    ? text
+    : takeFrom(Array.from(text).toReversed(), charsMax).toReversed().join('');
+
 function takeFrom(characters: readonly string[], charsMax: number): string[] {
   let chars = 0;
   let count = 0;
@@ -160,66 +170,3 @@ export function textSlice(
   const [first = ''] = decode(bytes, isEnd);
   return { text: first, bytes: bytesOfText(bytes, first.length) };
 }
-
-const NODE_ID_CHARS = 10;
-const LONG_JOB_ID = /(?<=job_id ")[0-9A-Z]{26}(?=")/g;
-const SHOWN_MS_MIN = 1000;
-
-const always = (): boolean => true;
-const isShort = (value: unknown): boolean => Number(value) < SHOWN_MS_MIN;
-
-/**
- * Fields that `resultText` leaves out, and when: other fields say it better, or the value is the
- * expected one.
- */
-const OMITTED_FIELDS: Readonly<Record<string, (value: unknown) => boolean>> = {
-  mesh_id: always,
-  daemon_pid: always,
-  addresses: always,
-  age_ms: always,
-  executed_on_id: always,
-  would_run_on_id: always,
-  auto_routed: always,
-  stdout_bytes: always,
-  stderr_bytes: always,
-  queue_ms: isShort,
-  dispatch_ms: isShort,
-  sync_ms: isShort,
-  attempts: (count) => count === 1,
-  truncated: (isCut) => isCut === false,
-};
-
-/** The text of a result for a model: without empty and unimportant fields, and with short ids. */
-export const resultText = (document: JsonDocument): string => JSON.stringify(condensed(document));
-
-function condensed(document: JsonDocument): JsonDocument {
-  const entries = Object.entries(document)
-    .filter(([key, value]) => OMITTED_FIELDS[key]?.(value) !== true)
-    .map(([key, value]) => [key, condensedValue(key, value)] as const);
-  return Object.fromEntries(entries.filter(([, value]) => !isEmpty(value)));
-}
-
-/**
- * Shortens ids, and applies `condensed` to the documents within: those in lists, and a job's
- * changes.
- */
-function condensedValue(key: string, value: unknown): unknown {
-  if (key === 'changes' && isTable(value)) return condensed(value);
-  if (key === 'job_id' && typeof value === 'string') return value.slice(0, JOB_ID_CHARS);
-  if (key === 'local_node' || key === 'id') return String(value ?? '').slice(0, NODE_ID_CHARS);
-  if (key === 'next' || key === 'notices') return shortIds(value);
-  // All commands of a call run in the same directory.
-  if (key === 'results' && Array.isArray(value))
-    return value.map((run: JsonDocument) => condensed({ ...run, cwd: null }));
-  return Array.isArray(value)
-    ? value.map((item: unknown) => (isTable(item) ? condensed(item) : item))
-    : value;
-}
-
-const shortIds = (value: unknown): unknown =>
-  Array.isArray(value)
-    ? value.map(shortIds)
-    : String(value).replaceAll(LONG_JOB_ID, (id) => id.slice(0, JOB_ID_CHARS));
-
-const isEmpty = (value: unknown): boolean =>
-  value === null || value === '' || (typeof value === 'object' && Object.keys(value).length === 0);

@@ -1,34 +1,17 @@
-// How an MCP tool is declared, how its arguments are checked, and how they become a job.
+// How an MCP tool is declared, and how its arguments are checked.
 import { z } from 'zod';
-import {
-  ARCH_ALIASES,
-  DURATION_MS_MAX,
-  err,
-  isTable,
-  MeshError,
-  MS_PER_SECOND,
-  ok,
-  OS_ALIASES,
-  type Result,
-} from '../util/index.ts';
+import { err, isTable, MeshError, ok, type Result } from '../util/index.ts';
 import type { OwnProgram } from '../client/split/own-run.ts';
 import type { SeenEnds } from '../client/seen-ends.ts';
 import { refusalReport } from '../client/run-reports.ts';
-import type { DaemonConnection, DaemonSettings } from './daemon-connection.ts';
+import type { Caller } from './callers.ts';
+import type { Client } from './clients.ts';
+import type { DaemonConnection } from './daemon-connection.ts';
 import type { OutputFiles } from './output-capture.ts';
+import type { WithheldVariables } from './withheld-variables.ts';
 import type { WorkingDirectory } from './working-directory.ts';
 import type { JsonDocument } from './shown-text.ts';
 import { boundedRun } from './run-report.ts';
-import type { Command, Target } from '../client/types.ts';
-import {
-  environmentOf,
-  type JobTemplate,
-  jobTemplateOf,
-  checkedLocks,
-  sessionOf,
-} from '../client/job-spec.ts';
-import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../protocol/limits.ts';
-import { CAPABILITIES_MAX, PATH_CHARS_MAX } from '../protocol/job-spec.ts';
 
 /** What a tool's call gets from the server. Only sdk-server.ts knows the MCP library. */
 export interface ToolContext {
@@ -39,8 +22,8 @@ export interface ToolContext {
   readonly signal: AbortSignal;
   /** Sets the function that describes what is happening, for progress messages. */
   readonly progress: (describe: () => string) => void;
-  /** The name that the client gave itself; '' if none. */
-  readonly client: string;
+  readonly client: Client;
+  readonly caller: Caller;
 }
 
 /**
@@ -90,6 +73,7 @@ export interface ToolParts {
   readonly files: OutputFiles;
   readonly program: OwnProgram;
   readonly env: NodeJS.ProcessEnv;
+  readonly withheld: WithheldVariables;
   readonly warn: (text: string) => void;
 }
 
@@ -153,142 +137,7 @@ export function markingSeenEnds(tool: Tool, seen: SeenEnds): Tool {
   };
 }
 
-/**
- * A call must accept at least 1,000 commands. The limit bounds the memory for one call's results.
- */
-export const COMMANDS_MAX = 2000;
-const CAPABILITY_CHARS_MAX = 200;
-const VARIABLES_MAX = 256;
-const TIMEOUT_S_MAX = Math.floor(DURATION_MS_MAX / MS_PER_SECOND);
 const ISSUES_SHOWN_MAX = 5;
-
-/** One of the aliases, in any case: agents write "macOS" and "Linux". */
-const aliasOf = <T extends object>(aliases: T) =>
-  z.preprocess(
-    (given) => (typeof given === 'string' ? given.toLowerCase() : given),
-    z.enum(Object.keys(aliases) as [keyof T & string, ...(keyof T & string)[]]),
-  );
-
-const command = z.string().describe('A bash line.');
-export const cwdArgument = z
-  .string()
-  .min(1)
-  .max(PATH_CHARS_MAX)
-  .optional()
-  .describe('Absolute, inside the project.');
-
-const placementShape = {
-  cwd: cwdArgument,
-  env: z
-    .union(
-      [
-        z.record(z.string(), z.string()),
-        z.array(z.string()).max(VARIABLES_MAX).describe('NAME or NAME=VALUE'),
-      ],
-      {
-        error: 'give {"NAME": "value"} or a list of NAME and NAME=VALUE',
-      },
-    )
-    .optional()
-    .describe('More variables.'),
-  timeout_s: z
-    .number()
-    .positive()
-    .max(TIMEOUT_S_MAX)
-    .optional()
-    .describe('Limit of the run itself. Default 3600.'),
-  requires_os: aliasOf(OS_ALIASES).optional().describe('Default: as this machine.'),
-  requires_arch: aliasOf(ARCH_ALIASES).optional().describe('Default: as this machine.'),
-  requires: z
-    .array(z.string().min(1).max(CAPABILITY_CHARS_MAX))
-    .max(CAPABILITIES_MAX)
-    .optional()
-    .describe('Such as "tool:docker", "gpu", "label:KEY=VALUE".'),
-  lock: z
-    .string()
-    .optional()
-    .describe('A name, such as "db", that one job per machine holds at a time. Others wait.'),
-  outputs: z
-    .array(z.string().min(1).max(GLOB_CHARS_MAX))
-    .max(OUTPUT_GLOBS_MAX)
-    .optional()
-    .describe('Globs of git-ignored files to bring back whatever their size.'),
-};
-export type PlacementArguments = z.infer<z.ZodObject<typeof placementShape>>;
-
-export const seconds = z.number().min(0).max(TIMEOUT_S_MAX);
-
-const waitShape = {
-  wait_s: seconds.optional().describe('Then the call returns, and the command goes on.'),
-  background: z.boolean().default(false).describe('Return the job id at once.'),
-};
-export type WaitArguments = Partial<z.infer<z.ZodObject<typeof waitShape>>>;
-
-/**
- * Default waits stay below the clients' limits: 120 s for Claude Code, 60 s for others such as
- * Claude Desktop.
- */
-const CLAUDE_CODE = /^claude[- ]code/i;
-const CLAUDE_CODE_WAIT_S = 110;
-const OTHER_WAIT_S = 45;
-
-/**
- * How long a call waits for its commands, time in the queue included. `usualS` is the default
- * without arguments.
- */
-export function waitOf(
-  { wait_s, background }: WaitArguments,
-  settings: Pick<DaemonSettings, 'wait_s'>,
-  client: string,
-) {
-  const clientDefaultS = CLAUDE_CODE.test(client) ? CLAUDE_CODE_WAIT_S : OTHER_WAIT_S;
-  const usualS = settings.wait_s > 0 ? settings.wait_s : clientDefaultS;
-  return { waitMs: background === true ? 0 : (wait_s ?? usualS) * MS_PER_SECOND, usualS };
-}
-
-const autoRoute = z.boolean().default(true).describe('False: run on this machine.');
-
-const split = z
-  .boolean()
-  .optional()
-  .describe(
-    'true: spread a test suite (the result has `tests`) or C/C++ build over all machines. false: never split it.',
-  );
-
-export const bashArguments = z.strictObject({
-  command,
-  ...placementShape,
-  ...waitShape,
-  auto_route: autoRoute,
-  split,
-});
-export const offloadArguments = z.strictObject({
-  command,
-  node_id: z.string().min(1).max(256).describe('Name, or start of the id.'),
-  ...placementShape,
-  ...waitShape,
-});
-
-/** `parseHalt` accepts more; tools offer only these forms. */
-const HALT = /^(now|soon),fail=([1-9]\d{0,3})$/;
-
-export const batchArguments = z.strictObject({
-  commands: z
-    // The schema shows strings but accepts anything, so that a wrong value makes only its own entry
-    // fail.
-    .array(z.unknown().meta({ type: 'string' }))
-    .min(1)
-    .max(COMMANDS_MAX),
-  ...placementShape,
-  ...waitShape,
-  halt: z
-    .string()
-    .regex(HALT, { error: 'give "now,fail=N" or "soon,fail=N"' })
-    .optional()
-    .describe('"now,fail=N": after N failures end the rest. "soon,fail=N": start no more.'),
-});
-
-export const noArguments = z.strictObject({});
 
 /** Null counts as missing, because some clients send it for arguments that they leave out. */
 export function parseArguments<S extends z.ZodType>(
@@ -320,44 +169,4 @@ function issueText(issue: z.core.$ZodIssue): string {
 export function jsonSchemaOf(schema: z.ZodType, io: 'input' | 'output'): JsonDocument {
   const { $schema: _dialect, ...document } = z.toJSONSchema(schema, { target: 'draft-7', io });
   return document;
-}
-
-export function shellLineOf(line: unknown): Command {
-  const refusal = (what: string): MeshError =>
-    new MeshError('bad_command', `${what}; nothing was run`);
-  if (typeof line !== 'string') throw refusal('the command is not a string');
-  if (line.trim() === '') throw refusal('the command is empty');
-  if (line.includes('\0'))
-    throw refusal('the command holds a NUL byte, which no shell can be given');
-  return { kind: 'line', line };
-}
-
-/**
- * Turns a tool's arguments into a job without its command. Throws MeshError if it may not run in
- * that directory.
- */
-export async function requestedJob(
-  args: PlacementArguments,
-  target: Target,
-  from: {
-    readonly directory: WorkingDirectory;
-    readonly env: NodeJS.ProcessEnv;
-    readonly settings: DaemonSettings;
-  },
-): Promise<JobTemplate> {
-  const variables = environmentOf(args.env ?? [], from.env, 'env');
-  return jobTemplateOf({
-    cwd: await from.directory.resolve(args.cwd, from.settings.roots),
-    ...variables,
-    ...checkedLocks(args.lock === undefined ? [] : [args.lock], 'lock'),
-    submitter: sessionOf(from.env, `mcp:${process.pid}`),
-    target,
-    requires: {
-      os: args.requires_os === undefined ? null : OS_ALIASES[args.requires_os],
-      arch: args.requires_arch === undefined ? null : ARCH_ALIASES[args.requires_arch],
-      capabilities: args.requires ?? [],
-    },
-    timeout_ms: Math.ceil((args.timeout_s ?? from.settings.timeout_s) * MS_PER_SECOND),
-    sync: { outputs: args.outputs ?? [] },
-  });
 }

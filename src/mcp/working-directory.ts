@@ -5,14 +5,21 @@ import { fileURLToPath } from 'node:url';
 import { isAtOrBelow, MeshError, type ErrorCode } from '../util/index.ts';
 import { UNREADABLE, whenThere } from '../platform/if-there.ts';
 import { withParents } from '../platform/with-parents.ts';
+import type { Caller, CallersPlace } from './callers.ts';
+import type { Client } from './clients.ts';
 
 const WORKTREES_SHOWN_MAX = 20;
 const WORKTREES_MAX = 256;
 const LEVELS_UP_MAX = 64;
 const CLIENT_ROOTS_MAX = 64;
 
+interface Asker {
+  readonly client: Pick<Client, 'worksInOneFolder'>;
+  readonly caller: Pick<Caller, 'place'>;
+}
+
 /**
- * Decides where commands may run: in the client's project, the work trees of its repository, and
+ * Decides where commands may run: in the caller's project, the work trees of its repository, and
  * the folders of the setting `[mcp] roots`. This protects against the wrong checkout, and is no
  * security boundary.
  */
@@ -43,26 +50,26 @@ export class WorkingDirectory {
    * Checks the `cwd` of a call, or finds the default one. Commands may run in `roots`, too.
    * @throws MeshError
    */
-  async resolve(cwd: string | undefined, roots: readonly string[]): Promise<string> {
+  async resolve(cwd: string | undefined, roots: readonly string[], asker: Asker): Promise<string> {
     const clientRoots = await this.#clientRoots;
     // With several roots it is unclear which one is the project, so the server's own directory is
     // used.
     const project = (clientRoots.length === 1 ? clientRoots[0] : undefined) ?? this.#serverDir;
-    if (cwd === undefined) return defaultFolder(project);
+    const callers = await this.#directoryAt(asker.caller.place);
+    if (cwd === undefined) return defaultFolder(callers ?? project, asker);
     if (!isAbsolute(cwd))
       throw refusal('bad_argument', `cwd "${cwd}" is not absolute: give a path such as ${project}`);
+
     const path = resolve(cwd);
     const real = await folderAt(path);
     if (real === null)
       throw refusal('cwd_missing', `cwd ${path} is not a directory of this machine`);
-    const own = await folderAt(this.#serverDir);
-    if (real === own) return path;
-    const named = await realFolders([...clientRoots, ...roots]);
-    const projects = await Promise.all(
-      [own, ...(await realFolders(clientRoots))].map((base) => this.#project(base)),
-    );
-    const allowed = [...new Set([...projects.flat(), ...named])];
+
+    const own = await realFolders([this.#serverDir, ...(callers === null ? [] : [callers])]);
+    if (own.includes(real)) return path;
+    const allowed = await this.#allowedFolders(own, clientRoots, roots);
     if (allowed.some((folder) => isAtOrBelow(folder, real))) return path;
+
     const where =
       allowed.length === 0
         ? `${project} is no project of its own`
@@ -71,12 +78,30 @@ export class WorkingDirectory {
     throw refusal('cwd_not_allowed', `cwd ${path} lies outside the project (${where}): ${remedy}`);
   }
 
+  /** Within the caller's work tree, the server's own directory is the one where the user began. */
+  async #directoryAt(place: CallersPlace | null): Promise<string | null> {
+    if (place?.kind !== 'work tree') return place?.path ?? null;
+    const own = await folderAt(this.#serverDir);
+    const ownWorkTree = own === null ? null : (await repositoryAround(own))?.workTreeRoot;
+    return ownWorkTree === (await folderAt(place.path)) ? this.#serverDir : place.path;
+  }
+
+  async #allowedFolders(
+    own: readonly string[],
+    clientRoots: readonly string[],
+    roots: readonly string[],
+  ): Promise<string[]> {
+    const bases = [...own, ...(await realFolders(clientRoots))];
+    const projects = await Promise.all(bases.map((base) => this.#project(base)));
+    const named = await realFolders([...clientRoots, ...roots]);
+    return [...new Set([...projects.flat(), ...named])];
+  }
+
   /**
    * The folder and the work trees of its repository, but never the user's home or a folder above
    * it.
    */
-  async #project(base: string | null): Promise<string[]> {
-    if (base === null) return [];
+  async #project(base: string): Promise<string[]> {
     const repository = await repositoryAround(base);
     const home = (await folderAt(this.#userHome)) ?? this.#userHome;
     const isProject = (folder: string): boolean => !isAtOrBelow(folder, home);
@@ -85,11 +110,13 @@ export class WorkingDirectory {
   }
 }
 
-/** The project's folder, or a refusal if the repository has several work trees. */
-async function defaultFolder(project: string): Promise<string> {
+/** The project's folder, or a refusal if the caller may work in another of its work trees. */
+async function defaultFolder(project: string, { client, caller }: Asker): Promise<string> {
   const real = await folderAt(project);
   if (real === null)
     throw refusal('cwd_missing', `the project directory ${project} does not exist`);
+  if (caller.place !== null || client.worksInOneFolder) return project;
+
   const worktrees = (await repositoryAround(real))?.worktrees ?? [];
   if (worktrees.length <= 1) return project;
   const shown = worktrees.slice(0, WORKTREES_SHOWN_MAX).join(', ');

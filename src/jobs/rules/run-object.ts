@@ -79,3 +79,10 @@ const howToFollow = (job: string): string =>
 
 /** What a record shows as the command of `meshwork shell`. */
 export const SHELL_COMMAND = 'shell';
+
+/**
+ * The directory in which a job was submitted, or at least its work tree. The record's `cwd` is
+ * where it ran, which may be a path of another node.
+ */
+export const submittedIn = ({ again, project, cwd }: JobRecord): string | null =>
+  again?.cwd ?? project ?? cwd;

@@ -4,11 +4,12 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { batchDocument } from '../../../src/mcp/batch-report.ts';
 import { OutputFiles } from '../../../src/mcp/output-capture.ts';
-import { RESULT_CHARS_MAX, type BatchEntry } from '../../../src/mcp/run-report.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
+import type { BatchEntry } from '../../../src/mcp/run-report.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 import { RUN_KEYS } from '../../fixtures/job-record.ts';
-import { outcomeOf } from './fixtures.ts';
+import { outcomeOf, TERMS } from './fixtures.ts';
 
 const temporary = temporaryFolders();
 
@@ -27,6 +28,7 @@ function report(entries: readonly BatchEntry[]): {
 } {
   const folder = temporary();
   const document = batchDocument(entries, {
+    ...TERMS,
     wallMs: 12.3,
     openFile: () => new OutputFiles(folder).create('batch'),
   });
@@ -139,6 +141,7 @@ describe('the document of a batch', () => {
 
   it('the document of a batch says where the results could not be kept', () => {
     const document = batchDocument([passed(0, 'x'.repeat(60_000))], {
+      ...TERMS,
       wallMs: 1,
       openFile: () => {
         throw new Error('read-only file system');

@@ -1,10 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { bareEntry, batchDocument } from '../../../src/mcp/batch-report.ts';
-import { briefChanges, RESULT_CHARS_MAX, runDocument } from '../../../src/mcp/run-report.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
+import { briefChanges } from '../../../src/mcp/run-report.ts';
 import { INSTRUCTIONS } from '../../../src/mcp/sdk-server.ts';
 import { jsonChars } from '../../../src/mcp/shown-text.ts';
 import type { Changes } from '../../../src/client/types.ts';
-import { outcomeOf } from './fixtures.ts';
+import { documentOf, outcomeOf, TERMS } from './fixtures.ts';
 import { sized, thorough } from '../../fixtures/soak.ts';
 
 const NONE: Changes = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
@@ -40,7 +41,7 @@ describe('changes for a model', () => {
   it.runIf(thorough)(
     'changes for a model never make a result too long, and leave room for output',
     () => {
-      const document = runDocument(outcomeOf({ changes: HUGE }, { stdout: 'x'.repeat(60_000) }));
+      const document = documentOf(outcomeOf({ changes: HUGE }, { stdout: 'x'.repeat(60_000) }));
       expect(jsonChars(document)).toBeLessThanOrEqual(RESULT_CHARS_MAX);
       expect(String(document['stdout']).length).toBeGreaterThan(5000);
       const entries = Array.from({ length: sized(300, 40) }, (_, index) => ({
@@ -51,9 +52,9 @@ describe('changes for a model', () => {
       const openFile = () => {
         throw new Error('a full disk');
       };
-      expect(jsonChars(batchDocument(entries, { wallMs: 1, openFile }))).toBeLessThanOrEqual(
-        RESULT_CHARS_MAX,
-      );
+      expect(
+        jsonChars(batchDocument(entries, { ...TERMS, wallMs: 1, openFile })),
+      ).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     },
   );
 
@@ -69,7 +70,7 @@ describe('changes for a model', () => {
 
   it('changes for a model have a notice for what stayed there', () => {
     const changes = { ...NONE, left_there: [{ path: 'build/\n', files: 2, bytes: 2048 }] };
-    expect(runDocument(outcomeOf({ changes }))['notices']).toEqual([
+    expect(documentOf(outcomeOf({ changes }))['notices']).toEqual([
       'git-ignored products stayed on desk: build/\n (2 files, 2.0 KiB); outputs brings them',
     ]);
   });

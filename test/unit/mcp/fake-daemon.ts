@@ -1,5 +1,7 @@
 import { MeshError } from '../../../src/util/errors.ts';
 import { DaemonConnection, type DaemonApi } from '../../../src/mcp/daemon-connection.ts';
+import { UNKNOWN_CLIENT } from '../../../src/mcp/clients.ts';
+import { WithheldVariables } from '../../../src/mcp/withheld-variables.ts';
 import { OutputFiles } from '../../../src/mcp/output-capture.ts';
 import type { ToolContext, ToolParts } from '../../../src/mcp/tool.ts';
 import { homeAt } from '../../../src/settings/home-paths.ts';
@@ -43,6 +45,7 @@ export class FakeDaemon implements DaemonApi {
   readonly #answers: Answers;
   /** Settles the result of the jobs that wait when they are detached. */
   readonly onDetach: ((job: string) => void)[] = [];
+  mcpSettings = {};
   cancelled = 0;
   detached = 0;
   reads: LogsRequest[] = [];
@@ -56,7 +59,8 @@ export class FakeDaemon implements DaemonApi {
 
   call = (async (method: keyof ApiResults, params: never) => {
     this.calls.push({ method, params });
-    if (method === 'settings') return SETTINGS;
+    if (method === 'settings')
+      return { ...SETTINGS, mcp: { ...SETTINGS.mcp, ...this.mcpSettings } };
     if (method === 'estimate') throw new MeshError('later_stage', 'nobody knows');
     const answer = this.#answers[method];
     if (answer === undefined) throw new MeshError('lost', 'gone');
@@ -166,6 +170,7 @@ export function partsOf(open: () => Promise<DaemonApi>): ToolParts {
     files: new OutputFiles('/dev/null/never'),
     program: { home: homeAt('/dev/null/never'), cliPath: '/nonexistent/cli.js' },
     env: {},
+    withheld: new WithheldVariables({}),
     warn: () => undefined,
   };
 }
@@ -173,5 +178,6 @@ export const of = (daemon: FakeDaemon): ToolParts => partsOf(() => Promise.resol
 export const quiet = (signal = new AbortController().signal): ToolContext => ({
   signal,
   progress: () => undefined,
-  client: 'test',
+  client: UNKNOWN_CLIENT,
+  caller: { session: 'mcp:1', place: null },
 });

@@ -1,11 +1,15 @@
 import { realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { OutputCapture, type OutputFile } from '../../../src/mcp/output-capture.ts';
-import type { JobOutcome } from '../../../src/mcp/run-report.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
+import { type JobOutcome, runDocument } from '../../../src/mcp/run-report.ts';
 import { refusalReport, type RunReport } from '../../../src/client/run-reports.ts';
 
 /** A folder that is in no git repository, so that linked work trees of this one change nothing. */
 export const OUTSIDE_GIT = realpathSync(tmpdir());
+
+export const TERMS = { charsMax: RESULT_CHARS_MAX, waitS: 45 };
+export const documentOf = (outcome: JobOutcome) => runDocument(outcome, TERMS);
 
 /** A job that ended as its fields say, with outputs as a front would have captured them. */
 export function outcomeOf(

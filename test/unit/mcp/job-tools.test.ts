@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { MeshError } from '../../../src/util/errors.ts';
 import { JobResources, jobCancel, jobList, jobOutput } from '../../../src/mcp/job-tools.ts';
-import { RESULT_CHARS_MAX } from '../../../src/mcp/run-report.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
 import { FakeDaemon, FINISHED, logOf, of, quiet, recordOf } from './fake-daemon.ts';
 
 const ID = recordOf().job;
@@ -89,7 +89,7 @@ describe('job_output', () => {
       return_code: null,
     });
     expect(document['next']).toContain('do not start it again');
-    expect(document['next']).toContain('offset 13, until "end" and wait_s 45');
+    expect(document['next']).toContain('offset 13, until "end", tail 60 and wait_s 45');
   });
 
   it('job_output returns when its wait is over, with nothing new', async () => {

@@ -3,20 +3,21 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { refusalReport } from '../../../src/client/run-reports.ts';
 import { OutputFiles } from '../../../src/mcp/output-capture.ts';
-import { meshworkFailed, RESULT_CHARS_MAX, runDocument } from '../../../src/mcp/run-report.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
+import { meshworkFailed } from '../../../src/mcp/run-report.ts';
 import { escapeDeep } from '../../../src/mcp/shown-text.ts';
 import { MeshError } from '../../../src/util/errors.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 import { RUN_KEYS } from '../../fixtures/job-record.ts';
-import { outcomeOf } from './fixtures.ts';
+import { documentOf, outcomeOf } from './fixtures.ts';
 import { sized, thorough } from '../../fixtures/soak.ts';
 
 const temporary = temporaryFolders();
 
 describe('the run object of a tool', () => {
   it('the run object of a tool has the keys of docs/reference/json.md, in their order, with the output', () => {
-    const document = runDocument(outcomeOf({}, { stdout: 'out\n', stderr: 'err\n' }));
+    const document = documentOf(outcomeOf({}, { stdout: 'out\n', stderr: 'err\n' }));
     expect(Object.keys(document)).toEqual([...RUN_KEYS]);
     expect(document).toMatchObject({
       stdout: 'out\n',
@@ -32,7 +33,7 @@ describe('the run object of a tool', () => {
     const outcome = outcomeOf({}, { stdout: text, stderr: 'short\n' }, (name) =>
       files.create(name),
     );
-    const document = runDocument(outcome);
+    const document = documentOf(outcome);
     outcome.stdout.close();
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     expect(JSON.stringify(document).length).toBeGreaterThan(RESULT_CHARS_MAX - 2000);
@@ -47,7 +48,7 @@ describe('the run object of a tool', () => {
 
   it('the run object of a tool shares its room between two long streams', () => {
     const long = 'x'.repeat(60_000);
-    const document = runDocument(outcomeOf({}, { stdout: long, stderr: long }));
+    const document = documentOf(outcomeOf({}, { stdout: long, stderr: long }));
     const out = String(document['stdout']).length;
     const err = String(document['stderr']).length;
     expect(Math.abs(out - err)).toBeLessThan(100);
@@ -60,7 +61,7 @@ describe('the run object of a tool', () => {
       for (let spare = 0; spare < 24; spare += sized(1, 5)) {
         for (const unit of ['"', '\u001b', '\u009b"x\\', '\ufffd\u0007', 'x\u2028']) {
           const long = unit.repeat(Math.floor(70_000 / unit.length));
-          const document = runDocument(
+          const document = documentOf(
             outcomeOf({ route: 'r'.repeat(spare) }, { stdout: long, stderr: `y${long}` }),
           );
           expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
@@ -88,7 +89,7 @@ describe('the run object of a tool', () => {
             executed_on: 'desk\u001b',
             error: { code: 'refused', message },
           };
-          const document = runDocument(outcomeOf(fields, { stdout, stderr }));
+          const document = documentOf(outcomeOf(fields, { stdout, stderr }));
           expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
           expect(JSON.stringify(document)).toBe(JSON.stringify(escapeDeep(document)));
         },

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { RESULT_CHARS_MAX } from '../../../src/mcp/run-report.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
 import { jobDiff, jobUndo } from '../../../src/mcp/job-tools.ts';
 import type { DiffFile } from '../../../src/client/types.ts';
 import { FakeDaemon, of, quiet } from './fake-daemon.ts';

@@ -3,12 +3,11 @@ import {
   bashArguments,
   batchArguments,
   COMMANDS_MAX,
-  jsonSchemaOf,
   offloadArguments,
-  parseArguments,
-  requestedJob,
-} from '../../../src/mcp/tool.ts';
-import { WorkingDirectory } from '../../../src/mcp/working-directory.ts';
+} from '../../../src/mcp/run-arguments.ts';
+import { requestedJob } from '../../../src/mcp/requested-job.ts';
+import { jsonSchemaOf, parseArguments } from '../../../src/mcp/tool.ts';
+import { FakeDaemon, of, quiet } from './fake-daemon.ts';
 import { OUTSIDE_GIT } from './fixtures.ts';
 import { PLAIN_JOB, SHIPPED } from '../../fixtures/plain-spec.ts';
 
@@ -78,8 +77,8 @@ describe('halt', () => {
 
 describe('a job from the arguments', () => {
   const from = {
-    directory: new WorkingDirectory(OUTSIDE_GIT, '/nobody'),
-    settings: { timeout_s: 300, wait_s: 0, roots: [] },
+    ...of(new FakeDaemon()),
+    ...quiet(),
     env: {
       LANG: 'C.UTF-8',
       LC_ALL: 'C',
@@ -91,7 +90,7 @@ describe('a job from the arguments', () => {
     },
   };
   const template = (args: Parameters<typeof requestedJob>[0]) =>
-    requestedJob(args, { kind: 'bash' }, from);
+    requestedJob(args, { kind: 'bash' }, from, { timeout_s: 300, wait_s: 0, roots: [] });
   const inherited = { LANG: 'C.UTF-8', LC_ALL: 'C', TZ: 'UTC', NODE_ENV: 'test' };
 
   it('a job from the arguments has the defaults of docs/reference/mcp.md', async () => {
@@ -106,7 +105,7 @@ describe('a job from the arguments', () => {
       stdin: false,
       ...PLAIN_JOB,
       sync: SHIPPED,
-      submitter: `mcp:${process.pid}`,
+      submitter: from.caller.session,
     });
   });
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { MeshError } from '../../../src/util/errors.ts';
 import { clusterStatus, explainDocument, statusDocument } from '../../../src/mcp/mesh-tools.ts';
-import { RESULT_CHARS_MAX } from '../../../src/mcp/run-report.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
 import { clusterBash, parallelExecute } from '../../../src/mcp/run-tools.ts';
 import type {
   ExplainReport,
@@ -27,8 +27,31 @@ describe('cluster_bash', () => {
       stdin: false,
       ...PLAIN_JOB,
       sync: SHIPPED,
-      submitter: `mcp:${process.pid}`,
+      submitter: quiet().caller.session,
     });
+  });
+
+  it('cluster_bash submits what it is told to reserve, and the priority', async () => {
+    const daemon = new FakeDaemon();
+    const asked = { command: 'make', cpus: 4, mem: '2G', priority: -3 };
+    await clusterBash(of(daemon)).run(asked, quiet());
+    expect(daemon.specs[0]).toMatchObject({
+      requires: { cpus: 4, memory_bytes: 2 * 1024 ** 3 },
+      priority: -3,
+    });
+  });
+
+  it.each([
+    { mem: 512 },
+    { mem: 'much' },
+    { sync: false, outputs: ['a'] },
+    { cwd: '~', sync: false },
+  ])('cluster_bash refuses %j', async (asked) => {
+    const result = await clusterBash(of(new FakeDaemon())).run(
+      { command: 'make', ...asked },
+      quiet(),
+    );
+    expect(result.document).toMatchObject({ error: { code: 'bad_argument' } });
   });
 
   it('cluster_bash stays here where routing is off', async () => {
@@ -120,6 +143,19 @@ describe('parallel_execute', () => {
     expect(daemon.specs.every(({ target }) => target.kind === 'any')).toBe(true);
   });
 
+  it('parallel_execute submits no destructive command, and runs the others', async () => {
+    const daemon = new FakeDaemon();
+    await parallelExecute(of(daemon)).run({ commands: ['rm -rf ~', 'make'] }, quiet());
+    expect(daemon.specs.map(({ command }) => command)).toEqual([{ kind: 'line', line: 'make' }]);
+  });
+
+  it('parallel_execute submits a destructive command if the settings allow it', async () => {
+    const daemon = new FakeDaemon();
+    daemon.mcpSettings = { allow_destructive: true };
+    await parallelExecute(of(daemon)).run({ commands: ['mkfs.ext4 /dev/sdz9'] }, quiet());
+    expect(daemon.specs).toHaveLength(1);
+  });
+
   it('parallel_execute is an error where meshwork could run none of it', async () => {
     const daemon = new FakeDaemon(() => Promise.reject(new MeshError('no_capable_node', 'none')));
     expect(await parallelExecute(of(daemon)).run({ commands: ['a', 'b'] }, quiet())).toMatchObject({
@@ -176,14 +212,16 @@ const status = (count: number): StatusReport => ({
 
 describe('cluster_status', () => {
   it('cluster_status leaves out the names of machines that are not joined', () => {
-    const document = statusDocument(status(2));
+    const document = statusDocument(status(2), RESULT_CHARS_MAX);
     expect(document['nearby']).toEqual([{ address: '192.0.2.9:1' }]);
     expect(document).toMatchObject({ nodes: [{ capabilities: ['tool:git', 'tool:node'] }, {}] });
   });
 
   it('cluster_status leaves out capabilities above ten nodes', () => {
     const keys = (count: number): string[] =>
-      Object.keys((statusDocument(status(count))['nodes'] as NodeReport[])[0] ?? {});
+      Object.keys(
+        (statusDocument(status(count), RESULT_CHARS_MAX)['nodes'] as NodeReport[])[0] ?? {},
+      );
     expect(keys(10)).toContain('capabilities');
     expect(keys(11)).not.toContain('capabilities');
     expect(keys(11)).toContain('labels');
@@ -192,7 +230,7 @@ describe('cluster_status', () => {
   it('cluster_status is bounded, shows this node and reachable ones first, and says how many more there are', () => {
     const report = status(500);
     const nodes = report.nodes.map((one, at) => ({ ...one, reachable: at % 2 === 1 }));
-    const document = statusDocument({ ...report, nodes });
+    const document = statusDocument({ ...report, nodes }, RESULT_CHARS_MAX);
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     const shown = document['nodes'] as NodeReport[];
     expect(shown[0]?.id).toBe(report.local_node);
@@ -239,7 +277,7 @@ describe('explain_route', () => {
       })),
       error: { code: 'no_capable_node', message: 'none\n'.repeat(5000) },
     };
-    const document = explainDocument(report);
+    const document = explainDocument(report, RESULT_CHARS_MAX);
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     const shown = document['rejected'] as ExplainReport['rejected'];
     expect(shown.length).toBeGreaterThan(100);

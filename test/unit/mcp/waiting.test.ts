@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { MeshError } from '../../../src/util/errors.ts';
-import { RESULT_CHARS_MAX } from '../../../src/mcp/run-report.ts';
+import { clientNamed, RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
 import { clusterBash, parallelExecute } from '../../../src/mcp/run-tools.ts';
-import { waitOf } from '../../../src/mcp/tool.ts';
+import { waitOf } from '../../../src/mcp/run-arguments.ts';
 import type { JobSpec, RunObject } from '../../../src/client/types.ts';
 import type { JobIo } from '../../../src/client/job-session.ts';
 import { ENDED, FakeDaemon, of, quiet, recordOf, RUNNING } from './fake-daemon.ts';
@@ -32,11 +32,14 @@ afterEach(() => void vi.useRealTimers());
 
 describe('how long a call waits', () => {
   it('the time that a call waits is what was asked, else the setting, else as is usual for the client', () => {
-    expect(waitOf({ wait_s: 3 }, { wait_s: 9 }, 'claude-code').waitMs).toBe(3000);
-    expect(waitOf({}, { wait_s: 9 }, 'claude-code')).toEqual({ waitMs: 9000, usualS: 9 });
-    expect(waitOf({}, { wait_s: 0 }, 'claude-code').waitMs).toBe(110_000);
+    expect(waitOf({ wait_s: 3 }, { wait_s: 9 }, clientNamed('claude-code', {})).waitMs).toBe(3000);
+    expect(waitOf({}, { wait_s: 9 }, clientNamed('claude-code', {}))).toEqual({
+      waitMs: 9000,
+      usualS: 9,
+    });
+    expect(waitOf({}, { wait_s: 0 }, clientNamed('claude-code', {})).waitMs).toBe(110_000);
     for (const other of ['claude-ai', 'Claude Desktop', 'inspector', ''])
-      expect(waitOf({}, { wait_s: 0 }, other).waitMs).toBe(45_000);
+      expect(waitOf({}, { wait_s: 0 }, clientNamed(other, {})).waitMs).toBe(45_000);
   });
 });
 
@@ -62,16 +65,9 @@ describe('a call that waits no longer', () => {
         stderr_bytes: 5,
       },
     });
-    const next = String(result.document['next']);
-    for (const part of [
-      'do not start it again',
-      'job_output with job_id "JOB1"',
-      'offset 8',
-      'offset 5',
-      'wait_s 45',
-    ]) {
-      expect(next).toContain(part);
-    }
+    expect(result.document['next']).toContain(
+      'do not start it again. Call job_output with job_id "JOB1", until "end", tail 60 and wait_s 45',
+    );
     expect({ detached: daemon.detached, cancelled: daemon.cancelled }).toEqual({
       detached: 1,
       cancelled: 0,
@@ -126,7 +122,7 @@ describe('background', () => {
       job: 'JOB1',
       document: { state: 'running', job_id: 'JOB1' },
     });
-    expect(result.document['next']).toContain('offset 0');
+    expect(result.document['next']).toContain('job_output with job_id "JOB1"');
     expect(daemon.specs[0]?.durable).toBe(true);
   });
 

@@ -39,13 +39,16 @@ function repository(
   }
 }
 
+const UNKNOWN = { client: { worksInOneFolder: false }, caller: { place: null } };
+
 const resolved = async (
   base: string,
   cwd: string | undefined,
   roots: readonly string[] = [],
+  asker: Parameters<WorkingDirectory['resolve']>[2] = UNKNOWN,
 ): Promise<string> => {
   const result = await new WorkingDirectory(base, home)
-    .resolve(cwd, roots)
+    .resolve(cwd, roots, asker)
     .then(ok, (error: MeshError) => err(error));
   return result.ok ? result.value : result.error.code;
 };
@@ -122,7 +125,7 @@ describe('a repository with linked work trees', () => {
     repository(project, { linked });
     for (const base of [project, linked, join(project, 'src')]) {
       const result = await new WorkingDirectory(base, home)
-        .resolve(undefined, [])
+        .resolve(undefined, [], UNKNOWN)
         .then(ok, (error: MeshError) => err(error));
       expect(result).toMatchObject({ ok: false, error: { code: 'worktree_ambiguous' } });
       expect(result.ok ? '' : result.error.message).toContain(`${project}, ${linked}`);
@@ -137,20 +140,34 @@ describe('a repository with linked work trees', () => {
     const directory = new WorkingDirectory(home, home);
     directory.setClientRoots(Promise.resolve([pathToFileURL(project).href]));
     expect(
-      await directory.resolve(undefined, []).then(ok, (error: MeshError) => err(error)),
+      await directory.resolve(undefined, [], UNKNOWN).then(ok, (error: MeshError) => err(error)),
     ).toMatchObject({
       ok: false,
       error: { code: 'worktree_ambiguous' },
     });
-    expect(await directory.resolve(linked, []).then(ok, (error: MeshError) => err(error))).toEqual({
+    expect(
+      await directory.resolve(linked, [], UNKNOWN).then(ok, (error: MeshError) => err(error)),
+    ).toEqual({
       ok: true,
       value: linked,
     });
     expect(
       await directory
-        .resolve(join(root, 'elsewhere'), [])
+        .resolve(join(root, 'elsewhere'), [], UNKNOWN)
         .then(ok, (error: MeshError) => err(error)),
     ).toMatchObject({ ok: false });
+  });
+
+  it('a client whose agents all work in one folder needs no cwd beside linked work trees', async () => {
+    repository(project, { linked: join(root, 'linked') });
+    const asker = { ...UNKNOWN, client: { worksInOneFolder: true } };
+    expect(await resolved(project, undefined, [], asker)).toBe(project);
+  });
+
+  it('a caller in the work tree of the server works in the folder where the server began', async () => {
+    repository(project, { linked: join(root, 'linked') });
+    const asker = { ...UNKNOWN, caller: { place: { kind: 'work tree', path: project } as const } };
+    expect(await resolved(join(project, 'src'), undefined, [], asker)).toBe(join(project, 'src'));
   });
 
   it('the search for work trees forgets those whose folder is gone', async () => {

@@ -95,7 +95,7 @@ const isOfToolchain = matcherOf(TOOLCHAIN);
 export const fitsOnePlatform = (name: string, value: string): boolean =>
   (isOfToolchain(name) && !NO_PLATFORM.test(value)) || OF_ONE_PLATFORM.test(value);
 
-const isNamedLikeSecret = matcherOf(SECRET, 'i');
+export const isNamedLikeSecret = matcherOf(SECRET, 'i');
 /** An empty value, a digit or a word such as `true` is a switch, not a secret. */
 const SWITCH = /^(?:\d?|true|false|yes|no|on|off)$/i;
 

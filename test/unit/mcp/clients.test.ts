@@ -1,0 +1,71 @@
+import { expect, it } from 'vitest';
+import { Callers } from '../../../src/mcp/callers.ts';
+import { clientNamed } from '../../../src/mcp/clients.ts';
+import { waitOf } from '../../../src/mcp/run-arguments.ts';
+import { formForModels } from '../../../src/mcp/short-forms.ts';
+import { WithheldVariables } from '../../../src/mcp/withheld-variables.ts';
+import { outcomeOf } from './fixtures.ts';
+
+it.each([
+  { name: 'codex-mcp-client', env: { CODEX_HOME: '/dev/null/never' }, waitS: 280 },
+  { name: 'gemini-cli-mcp-client', env: {}, waitS: 580 },
+  { name: 'claude-code', env: { MCP_TOOL_TIMEOUT: '60000' }, waitS: 40 },
+  { name: 'claude-code', env: {}, waitS: 3000 },
+  { name: 'a program', env: {}, waitS: 3000 },
+])('a call of $name with $env that asks for 3000 s waits $waitS s', ({ name, env, waitS }) => {
+  const { waitMs } = waitOf({ wait_s: 3000 }, { wait_s: 0 }, clientNamed(name, env));
+  expect(waitMs).toBe(waitS * 1000);
+});
+
+it('a model reads the cause first', () => {
+  const error = { code: 'lost', message: 'tower has gone' };
+  const { run } = outcomeOf({ error, notices: ['it may have run'], reason: 'lost' });
+  expect(Object.keys(formForModels({ ...run })).slice(0, 2)).toEqual(['error', 'notices']);
+});
+
+it('a model reads that a command which exited with 0 was no success', () => {
+  expect(formForModels({ ...outcomeOf({ success: false }).run })).toMatchObject({ success: false });
+});
+
+it('a model reads the system of a node only if it is not that of this machine', () => {
+  const { run } = outcomeOf({ os: 'windows', arch: process.arch as 'x64' });
+  const { os, arch } = formForModels({ ...run });
+  expect({ os, arch }).toEqual({ os: 'windows', arch: undefined });
+});
+
+it('a placeholder that Claude Code has not filled names no subagent', () => {
+  const callers = new Callers({});
+  // oxlint-disable-next-line no-template-curly-in-string -- the placeholder of Claude Code's hooks
+  callers.announce({ tool_use_id: 't', cwd: '/work', session_id: 's', agent_id: '${agent_id}' });
+  expect(callers.callerOf({ 'claudecode/toolUseId': 't' }).session).toBe('claude:s');
+});
+
+it('the place of a call of Codex with several workspaces is not known', () => {
+  const meta = { threadId: 't', 'x-codex-turn-metadata': { workspaces: { '/a': {}, '/b': {} } } };
+  expect(new Callers({}).callerOf(meta)).toEqual({ session: 'codex:t', place: null });
+});
+
+const CODEX = { clientName: 'Codex', remedy: 'setup adds them' };
+const noticeOf = (entries: string, hasFailed = false): Promise<string | null> =>
+  new WithheldVariables({ PATH: '/bin' }, () => Promise.resolve(entries)).noticeFor(CODEX, {
+    lines: ['make'],
+    hasFailed,
+  });
+
+it.each([
+  { what: 'the server has', entries: '\0PATH=/bin\0' },
+  { what: 'describes a terminal', entries: '\0TMUX=1\0' },
+  { what: 'is a secret', entries: '\0NPM_TOKEN=abc\0' },
+])('a passing command gets no notice of a variable that $what', async ({ entries }) => {
+  expect(await noticeOf(entries)).toBeNull();
+});
+
+it("a failed command gets the name of a withheld secret, but not that of the agent's own key", async () => {
+  expect(await noticeOf('\0NPM_TOKEN=abc\0OPENAI_API_KEY=k\0', true)).toContain(
+    'variables NPM_TOKEN, so',
+  );
+});
+
+it("a command gets a general notice if the client's variables can't be read", async () => {
+  expect(await noticeOf('')).toContain('may lack some');
+});

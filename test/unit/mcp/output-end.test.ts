@@ -1,0 +1,91 @@
+import { expect, it } from 'vitest';
+import { MeshError } from '../../../src/util/errors.ts';
+import { sizeText } from '../../../src/protocol/job-query.ts';
+import { clientNamed } from '../../../src/mcp/clients.ts';
+import { jobOutput } from '../../../src/mcp/job-tools.ts';
+import { FakeDaemon, FINISHED, logOf, of, quiet, recordOf } from './fake-daemon.ts';
+
+const CODEX = clientNamed('codex-mcp-client', { CODEX_HOME: '/dev/null/never' });
+const numbered = (count: number, text = 'line'): string =>
+  Array.from({ length: count }, (_, at) => `${text} ${at}\n`).join('');
+
+async function read(output: string, args: object, { ended = true, client = quiet().client } = {}) {
+  const record = recordOf(ended ? FINISHED : {});
+  const daemon = new FakeDaemon(undefined, { job: () => record, wait: () => record });
+  const bytes = Buffer.from(output);
+  daemon.onLogs = (request, io) =>
+    request.offset > bytes.length
+      ? Promise.reject(new MeshError('offset_out_of_range', `it ${sizeText(bytes.length)}`))
+      : logOf(bytes, { ended })(request, io);
+  const asked = { job_id: record.job, ...args };
+  return (await jobOutput(of(daemon)).run(asked, { ...quiet(), client })).document;
+}
+
+it.each([
+  { what: 'the last lines', args: { tail: 2 }, output: 'b\nc\n', offset: 2 },
+  { what: 'all lines if there are fewer', args: { tail: 9 }, output: 'a\nb\nc\n', offset: 0 },
+  { what: 'nothing for 0', args: { tail: 0 }, output: '', offset: 6 },
+  { what: 'nothing before the offset', args: { tail: 9, offset: 4 }, output: 'c\n', offset: 4 },
+  {
+    what: 'whole lines within max_bytes',
+    args: { tail: 9, max_bytes: 3 },
+    output: 'c\n',
+    offset: 4,
+  },
+])('`tail` gives $what', async ({ args, output, offset }) => {
+  expect(await read('a\nb\nc\n', args)).toMatchObject({ output, offset, at_end: true });
+});
+
+it('`tail` keeps the end of lines that do not fit into a result', async () => {
+  const output = `${'\u001b'.repeat(100_000)}the cause\n`;
+  const document = await read(output, { tail: 5 }, { client: CODEX });
+  expect(document).toMatchObject({ output: expect.stringMatching(/the cause\n$/), at_end: true });
+  expect(JSON.stringify(document).length).toBeLessThanOrEqual(CODEX.resultCharsMax);
+});
+
+it('`tail` begins at a whole character', async () => {
+  expect(await read('€€€', { tail: 1, max_bytes: 5 })).toMatchObject({ output: '€', offset: 6 });
+});
+
+it('the advice after one stream of a running job names both streams, from no offset', async () => {
+  const { next } = await read('a\n', { stream: 'stdout' }, { ended: false });
+  expect(next).toMatch(/job_id "\w+", until "end", tail 60 and wait_s 45 /);
+});
+
+it('`grep` gives every match once if the caller goes on at next_offset', async () => {
+  const output = numbered(3000);
+  let found = '';
+  let document = await read(output, { grep: 'line', context: 0 }, { client: CODEX });
+  for (; document['at_end'] !== true;) {
+    found += String(document['output']);
+    const args = { grep: 'line', context: 0, offset: document['next_offset'] };
+    document = await read(output, args, { client: CODEX });
+  }
+  expect(`${found}${String(document['output'])}`.replaceAll(/^\d+:/gm, '')).toBe(output);
+});
+
+it('`grep` with `tail` searches only the last lines', async () => {
+  expect(await read('x\na\nx\n', { grep: 'x', tail: 2, context: 0 })).toMatchObject({
+    output: '4:x\n',
+  });
+});
+
+it('`grep` shows a long line around its match', async () => {
+  const { output } = await read(`${'a'.repeat(5000)}needle${'b'.repeat(5000)}\n`, {
+    grep: 'needle',
+  });
+  expect(output).toMatch(/^0:…a{100}needleb+…\n$/);
+});
+
+it('`grep` says that no line matches', async () => {
+  expect(await read('a\n', { grep: 'x' })).toMatchObject({
+    notices: ['no line matches between offsets 0 and 2'],
+  });
+});
+
+it('`grep` goes on in front of a line that a running job has not finished', async () => {
+  expect(await read('a\nx', { grep: 'x', context: 0 }, { ended: false })).toMatchObject({
+    output: '2:x\n',
+    next_offset: 2,
+  });
+});
