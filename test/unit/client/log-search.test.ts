@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { LogSearch, patternOf, prefixOf, textOfLine } from '../../../src/client/log-search.ts';
 import { thorough } from '../../fixtures/soak.ts';
