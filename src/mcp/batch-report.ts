@@ -37,11 +37,15 @@ const NODES_COUNTED_MAX = 32;
 const FITTING_TRIES_MAX = 12;
 const CUT_MARK = '\n[... cut ...]\n';
 
+type Shorten = (entry: JsonDocument) => JsonDocument;
+
 interface BatchOptions extends ResultTerms {
   readonly wallMs: number;
   /** Makes the file for all results if some are not shown completely. */
   readonly openFile: () => OutputFile;
   readonly notices?: readonly string[];
+  /** Makes the form in which the client gets an entry, so that only what it gets is counted. */
+  readonly shorten?: Shorten | undefined;
 }
 
 /**
@@ -53,7 +57,7 @@ export function batchDocument(entries: readonly BatchEntry[], options: BatchOpti
   let kept: string | null = null;
   let budget = options.charsMax;
   for (let tries = 1; ; tries++) {
-    const { results, cut } = resultsWithin(entries, budget - jsonChars(envelope));
+    const { results, cut } = resultsWithin(entries, budget - jsonChars(envelope), options.shorten);
     if (cut) kept ??= saveResults(entries, options.openFile);
     const leftOut = entries.length - results.length;
     const document = {
@@ -116,9 +120,10 @@ const emptyDraft = (entry: BatchEntry, withoutOutput: JsonDocument): Draft => ({
 function resultsWithin(
   entries: readonly BatchEntry[],
   charsMax: number,
+  shorten: Shorten = (entry) => entry,
 ): { results: JsonDocument[]; cut: boolean } {
   for (const form of BATCH_FORMS) {
-    const slots = entries.map((entry) => emptyDraft(entry, bareEntry(entry, form)));
+    const slots = entries.map((entry) => emptyDraft(entry, shorten(bareEntry(entry, form))));
     const bareChars = charsOf(slots);
     const charsLeft = charsMax - bareChars;
     const fits =
@@ -254,6 +259,8 @@ export function bareEntry(entry: BatchEntry, form: BatchForm): JsonDocument {
     stderr: '',
     ...changes,
     success,
+    // The output of a failure may be cut, and job_output needs the id.
+    ...(success === false && run.job_id !== null ? { job_id: run.job_id } : {}),
     ...outcome,
   };
 }

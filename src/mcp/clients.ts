@@ -43,18 +43,14 @@ export const UNKNOWN_CLIENT: Client = {
   withholding: null,
 };
 
-/** A model gets as much of a command's output as the shell tools of coding agents give it. */
 const CODING_AGENT: Client = {
   ...UNKNOWN_CLIENT,
   showsResultsToModel: true,
-  resultCharsMax: 30_000,
+  // A character may cost three. Codex and Gemini CLI cut at 40,000 characters, and at times show the
+  // text, escaped once more, beside the structured content. opencode cuts at 51,200 bytes.
+  resultCharsMax: 13_000,
 };
 
-/**
- * Codex and Gemini CLI cut at 40,000 characters, and at times show both the text, escaped once more,
- * and the structured content.
- */
-const SHOWN_TWICE_CHARS_MAX = 16_000;
 const CODEX_LIMIT_S = 300;
 const GEMINI_LIMIT_S = 600;
 /** The time that a call keeps in hand, to leave its commands in the background and to answer. */
@@ -73,6 +69,8 @@ function claudeCode(env: NodeJS.ProcessEnv): Client {
   const limitS = Number(env['MCP_TOOL_TIMEOUT']) / MS_PER_SECOND;
   return {
     ...CODING_AGENT,
+    // It takes 25,000 tokens, and a character of some scripts is a token.
+    resultCharsMax: 24_000,
     // After 120 s, Claude Code moves a call into the background itself.
     usualWaitS: 110,
     waitSMax: limitS > 0 ? waitWithin(limitS) : Infinity,
@@ -86,7 +84,6 @@ function claudeCode(env: NodeJS.ProcessEnv): Client {
 function codex(env: NodeJS.ProcessEnv): Client {
   return {
     ...CODING_AGENT,
-    resultCharsMax: SHOWN_TWICE_CHARS_MAX,
     waitSMax: waitWithin(codexLimitS(env)),
     withholding: { clientName: 'Codex', remedy: '`meshwork setup codex` adds them' },
   };
@@ -103,7 +100,6 @@ function codexLimitS(env: NodeJS.ProcessEnv): number {
 
 const gemini = (): Client => ({
   ...CODING_AGENT,
-  resultCharsMax: SHOWN_TWICE_CHARS_MAX,
   waitSMax: waitWithin(GEMINI_LIMIT_S),
   worksInOneFolder: true,
   withholding: { clientName: 'Gemini CLI', remedy: "`env` in the server's settings adds them" },

@@ -3,7 +3,6 @@
 import { hasCode, KIB, MeshError } from '../util/index.ts';
 import { readPartTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
 import type { OwnProgram } from '../client/split/own-run.ts';
-import { offsetOfTail } from '../client/log-tail.ts';
 import type { SearchTerms } from '../client/log-search.ts';
 import { gapText } from '../client/logs.ts';
 import type { JobRecord } from '../client/types.ts';
@@ -15,6 +14,7 @@ import {
   type ReadQuery,
   readTail,
   RECHECK_MS,
+  startOfTail,
 } from './output-reading.ts';
 import { searchOutput } from './output-search.ts';
 import { askingForEnd, type ResultTerms, USUAL_TAIL_LINES } from './run-report.ts';
@@ -61,15 +61,11 @@ export async function outputDocument(
   const record = await (hasEnded
     ? api.call('wait', { job, wait_ms: END_WAIT_MS_MAX })
     : api.call('job', { job }));
-  const facts = {
-    ...(await lastLinesBeside(api, reading, query)),
-    ...(await testsOf(record, program, query.charsMax)),
-    ...jobFacts(record),
-  };
+  const facts = { ...(await testsOf(record, program, query.charsMax)), ...jobFacts(record) };
 
-  const piece = reading.piece(
-    query.charsMax - jsonChars(facts) - jsonChars(jobNotices(record)) - SLACK_CHARS,
-  );
+  const charsLeft = query.charsMax - jsonChars(facts) - jsonChars(jobNotices(record)) - SLACK_CHARS;
+  const lastLines = await lastLinesAfter(api, reading.piece(charsLeft), query);
+  const piece = reading.piece(charsLeft - jsonChars(lastLines));
   const next = nextCall(record, piece, query);
   return {
     notices: jobNotices(record, pieceNotices(piece, query)),
@@ -78,35 +74,35 @@ export async function outputDocument(
     next_offset: piece.runAgain === null ? piece.nextOffset : 0,
     at_end: piece.isEnd,
     output: escaped(piece.text),
+    ...lastLines,
     ...facts,
     ...(next === null ? {} : { next }),
   };
 }
 
 async function read(api: DaemonApi, query: OutputQuery): Promise<Reading> {
-  const { job, stream, tail, search } = query;
+  const { tail, search } = query;
   // No character is shorter in a result than a byte, so more than this could not be shown.
   const shown = { ...query, bytesMax: Math.min(query.bytesMax, query.charsMax) };
   if (search === null) return tail === null ? readOutput(api, query) : readTail(api, shown, tail);
 
-  const start = tail === null ? 0 : await offsetOfTail(api, { job, stream }, tail);
-  return searchOutput(api, { ...shown, offset: Math.max(start, query.offset) }, search);
+  const offset = tail === null ? query.offset : await startOfTail(api, query, tail);
+  return searchOutput(api, { ...shown, offset }, search);
 }
 
 /**
  * Whoever waits for a job's end wants to know how its output ended, even if `output` has to stay an
  * earlier piece, for a program that reads on from it.
  */
-async function lastLinesBeside(
+async function lastLinesAfter(
   api: DaemonApi,
-  reading: Reading,
+  { isCut, offset }: Piece,
   query: OutputQuery,
 ): Promise<{ last_lines?: string }> {
-  if (!query.isUntilEnd || query.tail !== null || query.search !== null) return {};
-  const { isEnd, nextOffset } = reading.piece(query.charsMax / 2);
-  if (isEnd) return {};
+  const isPaging = query.tail === null && query.search === null;
+  if (!query.isUntilEnd || !isPaging || !isCut) return {};
 
-  const ofRest = { ...query, offset: nextOffset, bytesMax: LAST_LINES_BYTES_MAX, waitMs: 0 };
+  const ofRest = { ...query, offset, bytesMax: LAST_LINES_BYTES_MAX, waitMs: 0 };
   const { text } = (await readTail(api, ofRest, USUAL_TAIL_LINES)).piece(LAST_LINES_BYTES_MAX);
   return text === '' ? {} : { last_lines: escaped(text) };
 }
@@ -172,9 +168,18 @@ function pieceNotices(piece: Piece, query: OutputQuery): string[] {
   else if (attempt > 1)
     notices.push(`this is the output of attempt ${attempt}; offsets count within it`);
 
-  if (query.search !== null && piece.text === '')
-    notices.push(`no line matches between offsets ${piece.offset} and ${piece.nextOffset}`);
+  if (query.search !== null && piece.text === '') notices.push(noMatchText(piece, query.search));
   return notices;
+}
+
+/** Basic regular expressions, as grep has them by default, mean something else in JavaScript. */
+const SYNTAX_OF_GREP = /\\\||\[\[:/;
+
+function noMatchText({ offset, nextOffset }: Piece, { pattern }: SearchTerms): string {
+  if (offset === nextOffset) return 'there is no output to search';
+  const isMisread = SYNTAX_OF_GREP.test(pattern.source);
+  const hint = isMisread ? String.raw`. Write a|b for "or", and \d for a digit` : '';
+  return `no line matches between offsets ${offset} and ${nextOffset}${hint}`;
 }
 
 /** Says how to get the rest of the output; null if there is none. */
@@ -183,17 +188,16 @@ function nextCall(record: JobRecord, piece: Piece, query: OutputQuery): string |
   const call = `job_output with job_id "${record.job}"`;
   const offset = piece.runAgain === null ? piece.nextOffset : 0;
 
+  if (query.search !== null && piece.isCut)
+    return `There is more to search: ${call}${stream}, the same grep and offset ${offset}.`;
   if (record.state !== 'finished') {
     // The cause of a failure may be in the other stream, and offsets count within one.
     const isAllSeen = query.stream === 'merged' && query.search === null;
     const from = isAllSeen ? `, offset ${offset}` : '';
     return `It goes on; do not start it again. Call ${call}${from}, ${askingForEnd(query.waitS)}.`;
   }
-  if (!piece.isEnd && record.attempts > 0) {
-    return query.search === null
-      ? `There is more output: ${call}${stream}, offset ${offset}.`
-      : `There is more to search: ${call}${stream}, the same grep and offset ${offset}.`;
-  }
+  if (!piece.isEnd && record.attempts > 0)
+    return `There is more output: ${call}${stream}, offset ${offset}.`;
 
   const hasSkipped = query.tail !== null && query.search === null && piece.offset > query.offset;
   return hasSkipped

@@ -62,7 +62,7 @@ const outputArguments = z.strictObject({
   grep: z
     .string()
     .optional()
-    .describe('A regular expression. Only lines that match, as OFFSET:LINE.'),
+    .describe('A regular expression, such as "error|FAIL". Only lines that match, as OFFSET:LINE.'),
   context: z
     .int()
     .min(0)
@@ -74,7 +74,7 @@ const outputArguments = z.strictObject({
     .enum(['stdout', 'stderr', 'merged'])
     .default('merged')
     .describe('Offsets count within it.'),
-  wait_s: seconds.optional().describe('How long to wait for output or the end.'),
+  wait_s: seconds.optional().describe('How long to wait for output, a match or the end.'),
   max_bytes: z.int().min(1).max(READ_BYTES_MAX).default(DEFAULT_READ_BYTES),
 });
 
@@ -110,7 +110,9 @@ function outputQueryOf(
   const { grep, context: contextLines } = args;
   const search = grep === undefined ? null : { pattern: patternOf(grep, '`grep`'), contextLines };
 
-  const isUntilEnd = args.until === 'end';
+  // The last lines are there at once, so whoever asks for them and waits, waits for the end.
+  const waitsForTail = args.tail !== undefined && search === null && args.wait_s !== undefined;
+  const isUntilEnd = (args.until ?? (waitsForTail ? 'end' : 'output')) === 'end';
   const wait = isUntilEnd ? args : { wait_s: args.wait_s ?? 0 };
   const { waitMs, usualS } = waitOf(wait, settings, client);
   // A model that waits for the end wants the end. A program may read on from piece to piece.

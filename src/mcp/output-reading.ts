@@ -44,6 +44,8 @@ export interface Piece {
   readonly nextOffset: number;
   /** Nothing follows, and nothing will. */
   readonly isEnd: boolean;
+  /** More is there already than the piece shows. */
+  readonly isCut: boolean;
   readonly gaps: readonly Gap[];
   /** The number of the new attempt if the job was run again. Its output starts at offset 0. */
   readonly runAgain: number | null;
@@ -78,15 +80,21 @@ export async function readOutput(api: DaemonApi, query: ReadQuery): Promise<Outp
   return reading;
 }
 
-/** Reads the last lines of a job's output, but nothing before the query's offset. */
+/** Where the last lines of a job's output begin, but not before the query's offset. */
+export async function startOfTail(
+  api: DaemonApi,
+  { job, stream, offset }: ReadQuery,
+  lines: number,
+  bytesMax?: number,
+): Promise<number> {
+  // The read that follows refuses such an offset.
+  if (offset < 0) return offset;
+  return Math.max(offset, await offsetOfTail(api, { job, stream }, lines, bytesMax));
+}
+
 export async function readTail(api: DaemonApi, query: ReadQuery, lines: number): Promise<Reading> {
-  const start = await offsetOfTail(
-    api,
-    { job: query.job, stream: query.stream },
-    lines,
-    query.bytesMax,
-  );
-  const reading = await readOutput(api, { ...query, offset: Math.max(start, query.offset) });
+  const offset = await startOfTail(api, query, lines, query.bytesMax);
+  const reading = await readOutput(api, { ...query, offset });
   const { job, hasEnded } = reading;
   return { job, hasEnded, piece: (charsMax) => reading.lastPiece(charsMax) };
 }
@@ -205,6 +213,7 @@ class OutputRead implements Reading {
       text,
       nextOffset: isWhole && this.#behindGap !== null ? this.#behindGap : offset + bytes,
       isEnd: isWhole && this.#behindGap === null && hasEnded,
+      isCut: !isWhole,
       gaps,
       runAgain: isWhole ? this.runAgain : null,
     };

@@ -8,7 +8,13 @@ import {
   textOfLine,
 } from '../client/log-search.ts';
 import type { DaemonApi } from './daemon-connection.ts';
-import type { Gap, Piece, Reading, ReadQuery } from './output-reading.ts';
+import {
+  type Gap,
+  type Piece,
+  type Reading,
+  readOutput,
+  type ReadQuery,
+} from './output-reading.ts';
 import { clip, textChars } from './shown-text.ts';
 
 /** After this time a search returns what it has found, and where to go on. */
@@ -22,12 +28,37 @@ interface ShownLine {
   readonly text: string;
 }
 
-/** @throws MeshError as ApiClient.logs does, and `bad_argument` if the pattern takes too long */
+interface Searched extends Reading {
+  /** Null unless all output so far was searched in vain. */
+  readonly inVain: { readonly wholeLinesEnd: number; readonly outputEnd: number } | null;
+}
+
+/**
+ * Searches the output. If no line matches yet, waits up to `waitMs` for one that does.
+ * @throws MeshError as ApiClient.logs does, and `bad_argument` if the pattern takes too long
+ */
 export async function searchOutput(
+  api: DaemonApi,
+  query: ReadQuery,
+  terms: SearchTerms,
+): Promise<Reading> {
+  const deadlineMs = performance.now() + query.waitMs;
+  let searched = await searchOnce(api, query, terms);
+  while (searched.inVain !== null && !searched.hasEnded && performance.now() < deadlineMs) {
+    const { wholeLinesEnd, outputEnd } = searched.inVain;
+    await readOutput(api, { ...query, offset: outputEnd, waitMs: deadlineMs - performance.now() });
+    searched = await searchOnce(api, { ...query, offset: wholeLinesEnd }, terms);
+  }
+
+  const { job, hasEnded, piece } = searched;
+  return { job, hasEnded, piece: (charsMax) => ({ ...piece(charsMax), offset: query.offset }) };
+}
+
+async function searchOnce(
   api: DaemonApi,
   { job, stream, offset, bytesMax, signal }: ReadQuery,
   terms: SearchTerms,
-): Promise<Reading> {
+): Promise<Searched> {
   const search = new LogSearch(terms, offset);
   const lines: ShownLine[] = [];
   const gaps: Gap[] = [];
@@ -57,9 +88,9 @@ export async function searchOutput(
   // A running job may add to its last line, so the next search begins in front of that line.
   const isThrough = !enough.signal.aborted && !signal.aborted;
   const hasEnded = isThrough && read.ended;
-  const endOfWholeLines = search.searchedUpTo;
+  const wholeLinesEnd = search.searchedUpTo;
   if (isThrough) keep(search.finish());
-  const searchedUpTo = hasEnded ? search.searchedUpTo : endOfWholeLines;
+  const searchedUpTo = hasEnded ? search.searchedUpTo : wholeLinesEnd;
 
   const piece = (charsMax: number): Piece => {
     const count = countWithin(lines, Math.min(charsMax, bytesMax));
@@ -72,11 +103,14 @@ export async function searchOutput(
       text: shown.map(({ text }) => text).join(''),
       nextOffset: lines[count]?.offset ?? searchedUpTo,
       isEnd: hasEnded && count === lines.length,
+      isCut: !isThrough || count < lines.length,
       gaps,
       runAgain: null,
     };
   };
-  return { job: read.job, hasEnded, piece };
+  const isInVain = isThrough && lines.length === 0;
+  const inVain = isInVain ? { wholeLinesEnd, outputEnd: read.next_offset } : null;
+  return { job: read.job, hasEnded, piece, inVain };
 }
 
 function shownLine(line: FoundLine): ShownLine {

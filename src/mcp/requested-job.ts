@@ -42,13 +42,14 @@ export function shellLineOf(line: unknown): Extract<Command, { kind: 'line' }> {
  */
 export function allowedCommand(
   given: unknown,
-  { cwd }: Pick<JobTemplate, 'cwd'>,
+  { cwd, env }: Pick<JobTemplate, 'cwd' | 'env'>,
   settings: DaemonSettings,
 ): Command {
   const command = shellLineOf(given);
   if (settings.allow_destructive === true) return command;
 
-  const destruction = destructionOf(command.line, { cwd, home: homedir() });
+  const variables = { ...process.env, ...env };
+  const destruction = destructionOf(command.line, { cwd, home: homedir(), variables });
   if (destruction === null) return command;
   const remedy =
     'If it is meant, ask the user to run it, or to set `allow_destructive` under [mcp]';
@@ -83,8 +84,11 @@ export async function requestedJob(
   });
 }
 
-const startsInHome = ({ cwd, sync }: PlacementArguments, target: Target): boolean =>
-  cwd === HOME_THERE && sync === false && target.kind === 'node';
+function startsInHome({ cwd, sync }: PlacementArguments, target: Target): boolean {
+  if (cwd !== HOME_THERE) return false;
+  if (sync === false && target.kind === 'node') return true;
+  throw badArgument('cwd "~" is for offload_to with `sync` false; otherwise give an absolute path');
+}
 
 const requirementsOf = (args: PlacementArguments): Requirements => ({
   os: args.requires_os === undefined ? null : OS_ALIASES[args.requires_os],

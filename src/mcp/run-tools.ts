@@ -24,6 +24,7 @@ import {
   waitOf,
 } from './run-arguments.ts';
 import { type BatchEntry, meshworkFailed, type ResultTerms, runDocument } from './run-report.ts';
+import { entryForModels } from './short-forms.ts';
 import { shortSplitFactsOf } from './split-facts.ts';
 import { defineTool, type ToolCall, type ToolResult } from './tool.ts';
 
@@ -132,10 +133,11 @@ async function runBatch(
       ...(await lackingVariables(ran.entries, plan, call)),
     ];
     const wallMs = performance.now() - plan.startedMs;
+    const shorten = call.client.showsResultsToModel ? entryForModels : undefined;
     const openFile = () =>
       call.files.create(`batch-${Date.now().toString(36)}-${process.pid}-${++batches}.jsonl`);
     return {
-      document: batchDocument(ran.entries, { ...terms, notices, wallMs, openFile }),
+      document: batchDocument(ran.entries, { ...terms, shorten, notices, wallMs, openFile }),
       isError: ran.entries.every(({ outcome }) => meshworkFailed(outcome.run)),
     };
   } finally {
@@ -191,6 +193,8 @@ function missingDirectory({ error }: RunReport, { sync, target }: JobSpec): stri
 
 /** A shell line can read a variable by `$NAME`, and list them by `env` or `printenv`. */
 const READS_VARIABLES = /\$|env\b/;
+/** In the result of a longer batch, one notice more is not worth the questions to the daemon. */
+const CLASSIFIED_MAX = 20;
 
 async function lackingVariables(
   entries: readonly BatchEntry[],
@@ -202,17 +206,24 @@ async function lackingVariables(
 
   const lines = ran.map(({ command }) => command);
   const hasFailed = ran.some(({ outcome }) => outcome.run.success === false);
-  const notice = await withheld.noticeFor(client.withholding, { lines, hasFailed });
+  const notice = await withheld.noticeFor(client.withholding, {
+    lines,
+    given: template.env,
+    hasFailed,
+  });
   if (notice === null) return [];
-  if (hasFailed || lines.some((line) => READS_VARIABLES.test(line))) return [notice];
+  const mayBeAllLight =
+    !hasFailed &&
+    lines.length <= CLASSIFIED_MAX &&
+    !lines.some((line) => READS_VARIABLES.test(line));
+  if (!mayBeAllLight) return [notice];
 
   // Commands such as `ls` and `echo` have passed as they would with the variables.
-  for (const line of lines) {
-    const spec = { ...template, command: shellLineOf(line) };
-    const classified = await daemon.api.call('classify', { spec }).catch(nullIfRefused);
-    if (classified?.class !== 'light') return [notice];
-  }
-  return [];
+  const specs = lines.map((line) => ({ ...template, command: shellLineOf(line) }));
+  const classes = await Promise.all(
+    specs.map((spec) => daemon.api.call('classify', { spec }).catch(nullIfRefused)),
+  );
+  return classes.every((classified) => classified?.class === 'light') ? [] : [notice];
 }
 
 /** The job to submit for a single command. */

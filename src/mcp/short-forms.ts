@@ -62,6 +62,10 @@ export function formForModels(document: JsonDocument): JsonDocument {
   return { ...Object.fromEntries(first), ...short };
 }
 
+/** An entry of a batch, as `formForModels` will show it. */
+export const entryForModels = (run: JsonDocument): JsonDocument =>
+  formForModels({ ...run, cwd: null });
+
 /** The JSON Schema that the short forms of a schema's documents fit: any field may be missing. */
 export function withOptionalFields(schema: JsonDocument): JsonDocument {
   const loosened = (value: unknown): unknown => {

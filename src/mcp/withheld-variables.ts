@@ -12,36 +12,42 @@ import {
 import type { Withholding } from './clients.ts';
 
 const NAMED_MAX = 8;
+/** `npx` puts two processes between a client and its server. */
+const ANCESTORS_MAX = 4;
 const FOR_ONE_CALL = 'pass those that it needs in env';
 
 interface RanCommands {
   readonly lines: readonly string[];
+  /** The variables that the call has given them. */
+  readonly given: Readonly<Record<string, string>>;
   readonly hasFailed: boolean;
 }
 
 export class WithheldVariables {
   readonly #own: NodeJS.ProcessEnv;
-  readonly #readClients: () => Promise<string>;
+  readonly #readAncestors: () => Promise<readonly string[]>;
   #names: Promise<readonly string[] | null> | null = null;
 
   /**
    * @param own the server's variables
-   * @param readClients gives the client's, with a NUL before each; '' if they can't be read
+   * @param readAncestors gives those of its parent, of that one's parent and so on, with a NUL before
+   *   each variable; '' for a process whose variables can't be read
    */
-  constructor(own: NodeJS.ProcessEnv, readClients: () => Promise<string> = environmentOfParent) {
+  constructor(own: NodeJS.ProcessEnv, readAncestors = environmentsOfAncestors) {
     this.#own = own;
-    this.#readClients = readClients;
+    this.#readAncestors = readAncestors;
   }
 
   /** The notice for the result of a call; null if its commands lacked nothing. */
   async noticeFor(
     { clientName, remedy }: Withholding,
-    { lines, hasFailed }: RanCommands,
+    { lines, given, hasFailed }: RanCommands,
   ): Promise<string | null> {
-    const names = await (this.#names ??= this.#findNames());
-    if (names === null)
+    const withheld = await (this.#names ??= this.#findNames());
+    if (withheld === null)
       return `${clientName} does not pass on all of the user's variables, so a command may lack some: ${FOR_ONE_CALL}`;
 
+    const names = withheld.filter((name) => !(name in given));
     const isInLines = (name: string): boolean => lines.some((line) => line.includes(name));
     // Few commands need a secret, and a model should not be led to hand one on without need.
     const isWorthNaming = (name: string): boolean => hasFailed || !isNamedLikeSecret(name);
@@ -53,16 +59,31 @@ export class WithheldVariables {
     return `${clientName} does not pass on the user's variables ${listed}, so a command lacks them: ${FOR_ONE_CALL}; ${remedy} for later sessions`;
   }
 
+  /**
+   * A launcher such as `npx` has no variable that the server lacks. So the client is the first
+   * ancestor that has one, if only one that describes its terminal.
+   */
   async #findNames(): Promise<readonly string[] | null> {
-    const entries = await this.#readClients();
-    if (entries === '') return null;
-    const names = [...entries.matchAll(/\0([^\0=]+)=/g)].map(([, name = '']) => name);
-    return names.filter((name) => !(name in this.#own) && mayMatterToCommands(name));
+    for (const entries of await this.#readAncestors()) {
+      if (entries === '') return null;
+      const names = [...entries.matchAll(/\0([^\0=]+)=/g)].map(([, name = '']) => name);
+      const lacking = names.filter((name) => !(name in this.#own));
+      if (lacking.length > 0) return lacking.filter(mayMatterToCommands);
+    }
+    return [];
   }
 }
 
-const environmentOfParent = async (): Promise<string> =>
-  (await system.environments())(process.ppid);
+async function environmentsOfAncestors(): Promise<readonly string[]> {
+  const environmentOf = await system.environments();
+  const environments: string[] = [];
+  let pid = process.ppid;
+  while (pid > 1 && environments.length < ANCESTORS_MAX) {
+    environments.push(environmentOf(pid));
+    pid = system.process(pid)?.ppid ?? 0;
+  }
+  return environments;
+}
 
 const mayMatterToCommands = (name: string): boolean =>
   variableNameFault(name) === null &&

@@ -25,10 +25,13 @@ export type Destruction =
   /** The program is null for a redirection. */
   | { readonly kind: 'writes disk'; readonly program: string | null; readonly device: string };
 
-/** Where a line begins, and its user's home folder. Both are absolute. */
 interface Place {
+  /** Where the line begins, as an absolute path. */
   readonly cwd: string;
+  /** The absolute path of its user's home folder. */
   readonly home: string;
+  /** Those that the line begins with. */
+  readonly variables: Readonly<Record<string, string | undefined>>;
 }
 
 /** Lists the absolute paths that a word may name, as far as they are known. */
@@ -39,7 +42,11 @@ export function destructionOf(line: string, place: Place): Destruction | null {
   const { invocations, otherWords } = walkCommand({ kind: 'line', line }, { scripts: () => null });
   const ofCommands = invocations.flatMap((invocation) => {
     const locate: Locate = (word) =>
-      absolutePaths(withRealHome(word, otherWords), invocation, place);
+      absolutePaths(
+        withoutEmptyStart(withRealHome(word, otherWords), line, place),
+        invocation,
+        place,
+      );
     return [...removalsBy(invocation, locate, place), ...diskWritesBy(invocation, locate)];
   });
   const ofRedirections = otherWords
@@ -151,7 +158,7 @@ function absolutePaths(
   // An empty word names nothing, whereas it would resolve to the working directory.
   const paths = withOtherHome(word.text, pathsOf(word)).filter((path) => path !== '');
   // The walk has one mark for a glob and for a name such as a date. Only `*` stands for all names.
-  const anyName = word.text.includes('*') ? '*' : ELLIPSIS;
+  const anyName = ALL_NAMES.test(word.text) ? '*' : ELLIPSIS;
   return resolvePaths(withOtherHome(directory ?? '', folders), paths)
     .map((path) =>
       path
@@ -164,6 +171,7 @@ function absolutePaths(
     .map(normalised);
 }
 
+const ALL_NAMES = /(?:^|\/)\*+(?:\/|$)/;
 /** Stands in a path for a part that only the shell knows. */
 const ELLIPSIS = '…';
 
@@ -189,6 +197,21 @@ function withRealHome(word: CommandArg, otherWords: readonly OtherWord[]): Comma
   return isAffected
     ? { ...word, paths: [word.text.replace(BEGINS_WITH_HOME, PLACEHOLDER.home)] }
     : word;
+}
+
+const BEGINS_WITH_VARIABLE = /^\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)\})(\/\**)$/;
+/** The shell sets these itself. */
+const OF_SHELL = wordSet('HOME PWD OLDPWD');
+
+/** `rm -r "$BUILD"/*` removes all that is in / if nothing has set the variable. */
+function withoutEmptyStart(word: CommandArg, line: string, { variables }: Place): CommandArg {
+  const [, plain, inBraces, rest] = BEGINS_WITH_VARIABLE.exec(word.text) ?? [];
+  const name = plain ?? inBraces;
+  if (name === undefined || rest === undefined || OF_SHELL.has(name)) return word;
+
+  const maySetIt = new RegExp(String.raw`(?<![\w{$])${name}\b|(?:^|[\s;&|(])(?:source|eval|\.)\s`);
+  const isEmpty = (variables[name] ?? '') === '' && !maySetIt.test(line);
+  return isEmpty ? { ...word, paths: [rest] } : word;
 }
 
 /** Takes `.`, `..` and needless slashes out of an absolute path. */

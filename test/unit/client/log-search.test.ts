@@ -13,6 +13,12 @@ it.each([
   { what: 'offsets count bytes', text: 'é\nx\n', pattern: 'x', lines: ['3:x'] },
   { what: 'a last line needs no newline', text: 'a\nx', pattern: 'x$', lines: ['2:x'] },
   { what: 'a line ends before CR LF', text: 'x\r\n', pattern: 'x$', lines: ['0:x'] },
+  {
+    what: 'colours do not count',
+    text: '\u001b[31ma\u001b[0m: b',
+    pattern: 'a: b',
+    lines: ['0:a: b'],
+  },
   { what: 'case counts', text: 'Error\n', pattern: 'error', lines: [] },
   { what: '(?i) ignores case', text: 'Error\n', pattern: '(?i)error', lines: ['0:Error'] },
 ])('in a search of output, $what', ({ text, pattern, lines }) => {
@@ -47,6 +53,15 @@ it('a search goes on behind a gap, at the offsets of the output', () => {
   search.skipTo(100);
   expect(search.take(Buffer.from('x\n')).map(prefixOf)).toEqual(['100:']);
 });
+
+it.each([0, 1799, 1998, 3599, 5000])(
+  'a match at character %i of a long line is found there',
+  (at) => {
+    const search = new LogSearch({ pattern: /needle/, contextLines: 0 }, 0);
+    const line = Buffer.from(`${'a'.repeat(at)}needle${'a'.repeat(5000 - at)}\n`);
+    expect(search.take(line).map(({ matchAt }) => matchAt)).toEqual([at]);
+  },
+);
 
 it('a search keeps only a part of an endless line', () => {
   const search = new LogSearch({ pattern: /x/, contextLines: 0 }, 0);

@@ -46,14 +46,23 @@ it('the place of a call of Codex with several workspaces is not known', () => {
 });
 
 const CODEX = { clientName: 'Codex', remedy: 'setup adds them' };
-const noticeOf = (entries: string, hasFailed = false): Promise<string | null> =>
-  new WithheldVariables({ PATH: '/bin' }, () => Promise.resolve(entries)).noticeFor(CODEX, {
-    lines: ['make'],
-    hasFailed,
-  });
+const noticeOf = (entries: string | string[], hasFailed = false): Promise<string | null> =>
+  new WithheldVariables({ PATH: '/bin' }, () => Promise.resolve([entries].flat())).noticeFor(
+    CODEX,
+    {
+      lines: ['make'],
+      given: { GIVEN: '1' },
+      hasFailed,
+    },
+  );
+
+it('a notice names the variables of a client that has started the server through a launcher', async () => {
+  expect(await noticeOf(['\0PATH=/bin\0', '\0APP_MODE=1\0'])).toContain('variables APP_MODE, so');
+});
 
 it.each([
   { what: 'the server has', entries: '\0PATH=/bin\0' },
+  { what: 'the call has given', entries: '\0GIVEN=1\0' },
   { what: 'describes a terminal', entries: '\0TMUX=1\0' },
   { what: 'is a secret', entries: '\0NPM_TOKEN=abc\0' },
 ])('a passing command gets no notice of a variable that $what', async ({ entries }) => {

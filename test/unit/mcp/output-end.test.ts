@@ -89,3 +89,26 @@ it('`grep` goes on in front of a line that a running job has not finished', asyn
     next_offset: 2,
   });
 });
+
+it('a search of a running job says that there is more to search', async () => {
+  const { next } = await read(numbered(3000), { grep: 'line' }, { ended: false, client: CODEX });
+  expect(next).toContain('There is more to search');
+});
+
+it('a pattern in the syntax of grep that finds nothing gets a hint', async () => {
+  const { notices } = await read('a\n', { grep: String.raw`a\|b` });
+  expect(notices).toEqual([expect.stringContaining('Write a|b for "or"')]);
+});
+
+it('`grep` with `wait_s` waits for a line that matches', async () => {
+  const daemon = new FakeDaemon(undefined, { job: () => recordOf() });
+  let output = 'starting\n';
+  daemon.onLogs = (request, io) => {
+    if (request.follow) output = `starting\nready\n${'.'.repeat(100)}`;
+    return logOf(Buffer.from(output), { ended: false })(request, io);
+  };
+  const asked = { job_id: 'J', grep: 'ready', context: 0, wait_s: 600, max_bytes: 50 };
+  expect((await jobOutput(of(daemon)).run(asked, quiet())).document).toMatchObject({
+    output: '9:ready\n',
+  });
+});

@@ -7,7 +7,8 @@ import {
 
 const HOME = '/srv/people/me';
 const PROJECT = `${HOME}/project`;
-const judged = (line: string, cwd = PROJECT) => destructionOf(line, { cwd, home: HOME });
+const judged = (line: string, cwd = PROJECT) =>
+  destructionOf(line, { cwd, home: HOME, variables: { SET: 'build' } });
 
 test.each([
   'rm -rf /',
@@ -95,7 +96,7 @@ test.each([
   ['mkfs -t ext4 /dev/md0', '/dev/md0'],
   ['/sbin/mkfs.ext4 -F /dev/mapper/data', '/dev/mapper/data'],
   ['mkswap /dev/vg0/swap', '/dev/vg0/swap'],
-  ['wipefs -a /dev/sd*', '/dev/sd*'],
+  ['wipefs -a /dev/sd*', '/dev/sd…'],
   ['shred -n 1 /dev/hda', '/dev/hda'],
   ['blkdiscard /dev/nvme1n1p2', '/dev/nvme1n1p2'],
   ['sgdisk --zap-all /dev/sda', '/dev/sda'],
@@ -121,7 +122,7 @@ test.each([
   'rm -rf ~/project/dist ~/.cache/* ~/*.log ~/$(date +%F)',
   'rm -rf /tmp/build /home/ada/app /home/*/.cache ~ada/tmp /rootfs /homework',
   `rm -rf '~' "~"`,
-  'rm -rf "$OUT" "$OUT"/* "$(mktemp -d)"',
+  'rm -rf "$OUT" "$SET"/* "$(mktemp -d)"',
   'export HOME=$(mktemp -d); make test; rm -rf "$HOME"',
   'cd ~ && rm -rf "" build',
   'cd ~ && cd project && rm -rf *',
@@ -161,4 +162,21 @@ test.each([
 ])('what %j destroys is worded as "%s"', (line, clause) => {
   const destruction = judged(line);
   expect(destruction && describeDestruction(destruction)).toBe(clause);
+});
+
+test.each(['rm -rf "$UNSET"/*', 'rm -rf $UNSET/'])(
+  '%s removes / for want of its variable',
+  (line) => {
+    expect(judged(line)).toMatchObject({ kind: 'removes root' });
+  },
+);
+
+test.each([
+  'rm -rf "$SET"/*',
+  'OUT=$(mktemp -d); rm -rf "$OUT"/*',
+  '. ./env.sh && rm -rf "$OUT"/*',
+  'rm -rf ~/[0-9]*',
+  'rm -rf ~/$(date +%F)*',
+])('%s removes only a part', (line) => {
+  expect(judged(line)).toBeNull();
 });
