@@ -261,6 +261,9 @@ export function inOneLine(
   return `${wholeClauses(chars.join(''), chars.slice(0, charsMax - whereAll.length - 2).join('').length)}… ${whereAll}`;
 }
 
+/** Clauses that fill less of a line, such as "ran here", only lead up to what the reader needs. */
+const CLAUSES_SHARE_MIN = 0.2;
+
 /**
  * The text up to the last end of a clause that fits, or else of a word. A command in backquotes is
  * never cut.
@@ -269,8 +272,10 @@ function wholeClauses(text: string, lengthMax: number): string {
   const masked = text
     .replaceAll(/`[^`]*`/g, (command) => '`'.repeat(command.length))
     .slice(0, lengthMax + 1);
-  const [kept] = /^.+(?=[,;:.] )/.exec(masked) ?? /^.+(?= )/.exec(masked) ?? [];
-  return text.slice(0, kept?.length ?? lengthMax);
+  const [clauses = ''] = /^.+(?=[,;:.] )/.exec(masked) ?? [];
+  if (clauses.length >= lengthMax * CLAUSES_SHARE_MIN) return text.slice(0, clauses.length);
+  const [words] = /^.+(?= )/.exec(masked) ?? [];
+  return text.slice(0, words?.length ?? lengthMax);
 }
 
 /**

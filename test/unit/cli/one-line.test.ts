@@ -41,3 +41,7 @@ it.each([
     expect(inOneLine([remark], 'more', 40)).toBe(line);
   },
 );
+
+it('the one line of a shim keeps the start of a long reason, not only the words before it', () => {
+  expect(endLine(ended(), [`ran here: ${LONG}`])).toMatch(/^ran here: long long .*says more$/);
+});
