@@ -48,26 +48,12 @@ interface Settings {
  * A project's permission rules; null if they can't be known, as when Claude Code's sandbox applies
  * other rules.
  */
-export function readClaudeRules({
-  config,
-  state,
-  project,
-  managed,
-}: ClaudePaths): ClaudeRules | null {
+export function readClaudeRules(paths: ClaudePaths): ClaudeRules | null {
+  const { state, project } = paths;
   try {
-    if (ifThere(() => statSync(PROFILE)) !== null) return null;
-    const checkout = mainCheckout(project);
-    const ofUser = [readSettings(join(config, 'settings.json'))];
-    const ofProject = ['settings.json', 'settings.local.json'].map((name) =>
-      readSettings(join(project, '.claude', name)),
-    );
-    // Claude Code stores the user's permanent approvals in the main work tree of the repository.
-    if (checkout !== project)
-      ofProject.push(readSettings(join(checkout, '.claude/settings.local.json')));
-    const ofOrganization = [
-      join(config, 'remote-settings.json'),
-      ...managed.flatMap(settingsFiles),
-    ].map(readSettings);
+    const settings = readAllSettings(paths);
+    if (settings === null) return null;
+    const { ofUser, ofProject, ofOrganization, checkout } = settings;
     const all = [...ofUser, ...ofProject, ...ofOrganization];
     if (all.some(({ sandbox }) => sandbox?.enabled === true)) return null;
     const isManagedOnly = ofOrganization.some(
@@ -91,6 +77,42 @@ export function readClaudeRules({
   } catch {
     return null;
   }
+}
+
+/** Whether the settings files switch Claude Code's sandbox on; null if they can't be read. */
+export function hasClaudeSandbox(paths: ClaudePaths): boolean | null {
+  try {
+    const settings = readAllSettings(paths);
+    if (settings === null) return null;
+    const switches = [...settings.ofUser, ...settings.ofProject, ...settings.ofOrganization].map(
+      ({ sandbox }) => sandbox?.enabled,
+    );
+    return switches.findLast((enabled) => enabled !== undefined) === true;
+  } catch {
+    return null;
+  }
+}
+
+/**
+ * Reads each file of settings. Later ones override earlier ones. Null if a profile of macOS has
+ * settings, too.
+ * @throws if a file can't be read, or is no JSON
+ */
+function readAllSettings({ config, project, managed }: ClaudePaths) {
+  if (ifThere(() => statSync(PROFILE)) !== null) return null;
+  const checkout = mainCheckout(project);
+  const ofUser = [readSettings(join(config, 'settings.json'))];
+  const ofProject = ['settings.json', 'settings.local.json'].map((name) =>
+    readSettings(join(project, '.claude', name)),
+  );
+  // Claude Code stores the user's permanent approvals in the main work tree of the repository.
+  if (checkout !== project)
+    ofProject.push(readSettings(join(checkout, '.claude/settings.local.json')));
+  const ofOrganization = [
+    join(config, 'remote-settings.json'),
+    ...managed.flatMap(settingsFiles),
+  ].map(readSettings);
+  return { ofUser, ofProject, ofOrganization, checkout };
 }
 
 const readJson = (file: string): unknown =>

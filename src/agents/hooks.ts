@@ -10,12 +10,15 @@
 // has the user's view.
 
 import { answerClaude } from './claude-hook.ts';
+import { answerClaudeStart, isStartEvent } from './claude-start.ts';
 import { answerCodex } from './codex-hook.ts';
 import { type HookedAgent, hookCommand } from './hook-command.ts';
 
 export const answerHook = (agent: HookedAgent): Promise<number> =>
-  hookCommand(agent, (event, env, onUnknown) =>
-    agent === 'claude'
-      ? answerClaude(event, env, Number(env['CLAUDE_PID'] ?? process.ppid), onUnknown)
-      : answerCodex(event, env, onUnknown),
-  );
+  hookCommand(agent, (event, env, onUnknown) => {
+    if (agent === 'codex') return answerCodex(event, env, onUnknown);
+    const claudePid = Number(env['CLAUDE_PID'] ?? process.ppid);
+    return isStartEvent(event)
+      ? answerClaudeStart(event, env, claudePid)
+      : answerClaude(event, env, claudePid, onUnknown);
+  });

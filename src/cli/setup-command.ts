@@ -54,7 +54,8 @@ async function setupCommand(
   agent: Agent,
   options: SetupCommandOptions,
 ): Promise<void> {
-  const { agentClients, makeChanges, testHook } = await import('../agents/setup/setup.ts');
+  const { agentClients, describeSandbox, makeChanges, testHook } =
+    await import('../agents/setup/setup.ts');
   const { remove: isRemoval = false, statusLine: wantsStatusLine = false } = options;
   if (wantsStatusLine && agent !== 'claude') {
     throw new MeshError(
@@ -95,15 +96,23 @@ async function setupCommand(
     const undo = `\`${cliCommand(`setup ${agent} --remove`)}\` takes it out again`;
     throw new MeshError('refused', `${client.name} is set up, but ${fault.why}. ${undo}`);
   }
-  const removed =
-    changes.length > 0 ? 'no longer has anything of meshwork' : 'had nothing of setup';
-  const added = `is set up${changes.length > 0 ? '' : ' already'}, and a test shows that it works: heavy commands wait for a slot`;
   const todo = isRemoval ? null : client.todo();
+  const sandbox = client.sandbox();
+  const state = isRemoval
+    ? `${changes.length > 0 ? 'no longer has anything of meshwork' : 'had nothing of setup'} in its settings`
+    : `is set up${changes.length > 0 ? '' : ' already'}${whatWorks(todo, sandbox && describeSandbox(sandbox))}`;
   const all = [...notices, ...(todo === null ? [] : [todo])];
   printAnswer(context, { agent, changed: changes.map(({ path }) => path), notices: all }, [
-    `${client.name} ${isRemoval ? `${removed} in its settings` : added}`,
+    `${client.name} ${state}`,
     ...all.map((notice) => `! ${notice}`),
   ]);
+}
+
+/** The end of the sentence that an agent is set up. */
+function whatWorks(todo: string | null, underSandbox: string | null): string {
+  if (todo !== null) return ', but a step is left before its heavy commands wait for a slot';
+  if (underSandbox !== null) return `. It ${underSandbox}`;
+  return ', and a test shows that it works: heavy commands wait for a slot';
 }
 
 /**

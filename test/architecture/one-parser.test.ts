@@ -61,7 +61,7 @@ it('only known files have the path of .meshwork.toml or config.toml', () => {
 
 it("one file parses the TOML of meshwork's settings, and the others parse that of other programs", () => {
   const ofOthers = [
-    'agents/setup/codex.ts',
+    'agents/setup/codex-config.ts',
     'commands/tools/user-settings.ts',
     'sync/packages/python.ts',
   ];

@@ -55,7 +55,9 @@ describe.each(['claude', 'codex'])('setup %s', (agent) => {
   it('`setup --yes` changes the settings and tries the hook, and all can be taken out again', async () => {
     const before = readTree(home);
     expect(said(await setup(agent, '--yes'))).toMatch(
-      /^0: [^]* is set up, and a test shows that it works/,
+      agent === 'claude'
+        ? /^0: [^]* is set up, and a test shows that it works/
+        : /^0: [^]* is set up\. It keeps its shell's commands in a sandbox.*cluster_bash[^]*\n! Codex asks you before/,
     );
     expect(said(await setup(agent))).toMatch(/^0: .* is set up already/);
     const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
@@ -66,7 +68,7 @@ describe.each(['claude', 'codex'])('setup %s', (agent) => {
     expect(checks.filter((check) => check.name === name).map(({ found }) => found)).toEqual([
       agent === 'claude'
         ? 'has its heavy commands wait for a slot'
-        : 'Codex runs a new hook only once you trust it: type `/hooks` there',
+        : expect.stringMatching(/^keeps its shell's commands in a sandbox.*cluster_bash/),
     ]);
     // Neither of them started a node.
     expect(existsSync(join(home, 'node/identity'))).toBe(false);
@@ -104,6 +106,35 @@ it.each([
   expect(text).toMatch(steps);
   expect(readTree(home)).toEqual(before);
 });
+
+it('without a sandbox, `setup codex` says that the hook needs trust, and not that it works', async () => {
+  writeTree(home, { '.codex/config.toml': 'sandbox_mode = "danger-full-access"\n' });
+  expect(said(await setup('codex', '--yes'))).toMatch(
+    /^0: [^]*\nCodex is set up, but a step is left.*\n! Codex runs a new hook only once you trust it.*\n$/,
+  );
+});
+
+it('`setup codex` lists the names of exported variables, and never their values', async () => {
+  env['FLAVOUR'] = 'peppermint';
+  await setup('codex', '--yes');
+  const config = readFileSync(join(home, '.codex/config.toml'), 'utf8');
+  expect(config).toContain('"FLAVOUR"');
+  expect(config).not.toContain('peppermint');
+});
+
+it.each([
+  { exempt: [], works: /It keeps its shell's commands in a sandbox, so .* cluster_bash/ },
+  { exempt: ['meshwork *', 'make *'], works: /that its sandbox exempts \(meshwork \*, make \*\)/ },
+])(
+  '`setup claude` says what works in a sandbox that exempts $exempt',
+  async ({ exempt, works }) => {
+    const sandbox = { enabled: true, excludedCommands: exempt };
+    writeTree(home, { '.claude/settings.json': JSON.stringify({ sandbox }) });
+    const text = said(await setup('claude', '--yes'));
+    expect(text).toMatch(/^0: [^]*Claude Code is set up\. /);
+    expect(text).toMatch(works);
+  },
+);
 
 it('doctor says whether the shims come first', async () => {
   const shims = async (before: string): Promise<unknown> => {
@@ -146,13 +177,13 @@ it('the plugin is linked by a path that an upgrade keeps', async () => {
   );
 });
 
-it('the link of an earlier release needs no new setup, and its one hook runs when a session starts', async () => {
+it('the link of an earlier release needs no new setup, and its hook runs when a session starts', async () => {
   const link = join(home, '.claude/skills/meshwork');
   mkdirSync(join(home, '.claude/skills'), { recursive: true });
   symlinkSync(resolve('integrations/claude'), link);
   expect(
     Object.keys(JSON.parse(readFileSync(join(link, 'hooks/hooks.json'), 'utf8')).hooks),
-  ).toEqual(['SessionStart', 'PostToolUse', 'Stop']);
+  ).toEqual(['SubagentStart', 'SessionStart', 'PostToolUse', 'Stop']);
   const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
   expect(JSON.parse(stdout.toString()).checks).toContainEqual(
     expect.objectContaining({ name: 'Claude Code', ok: true }),
@@ -218,11 +249,6 @@ describe('bad input', () => {
   });
 
   it.each([
-    [
-      'a sandbox',
-      { '.claude/settings.json': '{"sandbox": {"enabled": true}}' },
-      /switches on the sandbox/,
-    ],
     [
       'a switch in a start file',
       { '.bashrc': 'export MESHWORK=off' },

@@ -22,6 +22,12 @@ interface Plan {
   readonly notices: readonly string[];
 }
 
+/** An agent's sandbox keeps the commands of its shell from meshwork. MCP tools run outside of it. */
+export interface Sandbox {
+  /** Patterns of the commands that the user has taken out of the sandbox, such as `make *`. */
+  readonly exempt: readonly string[];
+}
+
 export interface AgentClient {
   readonly name: string;
   readonly isSetUp: () => boolean;
@@ -30,9 +36,11 @@ export interface AgentClient {
    * @throws MeshError if setup is impossible; nothing is changed
    */
   readonly plan: (isRemoval: boolean) => Plan;
+  /** The sandbox that the user's own settings give to each session; null if they give none. */
+  readonly sandbox: () => Sandbox | null;
   /**
-   * What the user still has to do before the agent will run the hook; null if nothing is left to
-   * do.
+   * What the user still has to do before heavy commands of the agent reach meshwork; null if
+   * nothing is left to do.
    */
   readonly todo: () => string | null;
   /**

@@ -11,6 +11,9 @@ const BY_HAND = {
   opencode: { name: 'opencode', file: '~/.config/opencode/opencode.json' },
 } as const;
 
+const GEMINI_NOTE =
+  'Gemini CLI keeps variables whose names look secret from a server. If a command needs one, add "env":{"NAME":"$NAME"} beside "args".';
+
 export type AgentByHand = keyof typeof BY_HAND;
 export const AGENTS_BY_HAND = Object.keys(BY_HAND) as AgentByHand[];
 
@@ -71,7 +74,10 @@ export function stepsByHand(
     `  ${start.line}`,
     isRemoval ? `Take this out of ${file}:` : `For the MCP tools, add this to ${file}:`,
     `  ${JSON.stringify(server)}`,
-    ...(isOpencode ? ['In opencode 1 it is:', `  ${JSON.stringify({ mcp: local })}`] : []),
+    ...(isOpencode
+      ? ['If your opencode does not know `servers`, it is:', `  ${JSON.stringify({ mcp: local })}`]
+      : []),
+    ...(agent === 'gemini' && !isRemoval ? [GEMINI_NOTE] : []),
     ...(isRemoval
       ? []
       : [

@@ -15,7 +15,7 @@ import { execa } from 'execa';
 import { isShimFolder, isTable, MeshError, ok, quoteWord, withoutBom } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { claudePaths, realFolder, textOrEmpty } from '../claude-settings.ts';
-import { type AgentClient, type Change, TRIAL } from './agent-interface.ts';
+import { type AgentClient, type Change, type Sandbox, TRIAL } from './agent-interface.ts';
 import { type Entry, fileChange, unreadable } from './settings-file.ts';
 import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
 
@@ -86,8 +86,9 @@ export function claudeClient(
         notices: isRemoval ? [] : conflictNotices(settings, state, wantsStatusLine),
       };
     },
+    sandbox: () => sandboxIn(settings),
     todo: () => whyIgnored(settings, textOf(settings), 'Claude Code') ?? whyWithoutHooks(settings),
-    intercepts: async (command) => !isSandboxed(settings) && hitsShim(command, link, config, env),
+    intercepts: (command) => hitsShim(command, link, config, env),
   };
 }
 
@@ -97,14 +98,14 @@ function settingsIn(file: string): Readonly<Record<string, unknown>> {
   return read.ok ? read.value : {};
 }
 
-function isSandboxed(settingsFile: string): boolean {
+function sandboxIn(settingsFile: string): Sandbox | null {
   const { sandbox } = settingsIn(settingsFile);
-  return isTable(sandbox) && sandbox['enabled'] === true;
+  if (!isTable(sandbox) || sandbox['enabled'] !== true) return null;
+  const { excludedCommands } = sandbox;
+  return { exempt: Array.isArray(excludedCommands) ? excludedCommands.map(String) : [] };
 }
 
 function whyWithoutHooks(file: string): string | null {
-  if (isSandboxed(file))
-    return `${file} switches on the sandbox, which no command leaves through meshwork; the MCP tools work there`;
   return settingsIn(file)['disableAllHooks'] === true
     ? `disableAllHooks in ${file} switches its hooks off`
     : null;
@@ -202,8 +203,9 @@ async function hitsShim(
       CLAUDE_PLUGIN_ROOT: plugin,
       CLAUDE_ENV_FILE: written,
     };
-    const options = { ...TRIAL, env, cwd: folder, stdin: 'ignore' } as const;
-    const { exitCode, stderr } = await execa('/bin/sh', ['-c', hook], options);
+    const options = { ...TRIAL, env, cwd: folder };
+    const input = JSON.stringify({ hook_event_name: 'SessionStart', cwd: folder });
+    const { exitCode, stderr } = await execa('/bin/sh', ['-c', hook], { ...options, input });
     if (exitCode !== 0)
       throw new MeshError(
         'refused',
@@ -218,11 +220,10 @@ async function hitsShim(
       `PATH=${quoteWord(folder)}:$PATH`,
       `. ${quoteWord(written)}`,
     ];
-    const { stdout = '' } = await execa(
-      shell,
-      ['-lc', [...lines, PRINT_ENV, command].join('\n')],
-      options,
-    );
+    const { stdout = '' } = await execa(shell, ['-lc', [...lines, PRINT_ENV, command].join('\n')], {
+      ...options,
+      stdin: 'ignore',
+    });
     const [before, within] = stdout.matchAll(PRINTED_LINE);
     if (within?.[1] === 'off')
       throw new MeshError('refused', `MESHWORK=off is set in ${shell}, or in its start files`);

@@ -5,8 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import type { JSONPath } from 'jsonc-parser';
-import { isDeepStrictEqual } from 'node:util';
-import { parse, TomlError } from 'smol-toml';
 import {
   err,
   isTable,
@@ -19,12 +17,22 @@ import {
 import { codexHome } from '../codex-hook.ts';
 import { textOrEmpty } from '../claude-settings.ts';
 import { type AgentClient, TRIAL } from './agent-interface.ts';
+import {
+  type CodexSettings,
+  codexSettings,
+  serverEntry,
+  TABLE,
+  unlistedNames,
+} from './codex-config.ts';
+import { namesForShell } from './codex-variables.ts';
 import { type Entry, fileChange } from './settings-file.ts';
 import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
 
 /** Codex's default timeout for a hook. */
 const CODEX_TIMEOUT_S = 600;
 const PROGRAM = 'dist/codex-hook';
+const HOOK_IN_SANDBOX =
+  'the hook serves only sessions with `--sandbox danger-full-access`, and only once you trust it: type `/hooks` there';
 const isOwnProgram = (command: string): boolean =>
   command.replace(/'$/, '').endsWith(`/${PROGRAM}`);
 
@@ -41,19 +49,33 @@ export function codexClient(
   const configFile = join(home, 'config.toml');
   const hook = { matcher: '^Bash$', command: quoteWord(join(packageFolder, PROGRAM)) };
   const present = (): OwnHook | null => ownHook(textOrEmpty(hooksFile), isOwnProgram);
+  const settings = (): CodexSettings => codexSettings(textOrEmpty(configFile));
   return {
     name: 'Codex',
     isSetUp: () => present() !== null,
-    plan: (isRemoval) => ({
-      changes: [
+    plan: (isRemoval) => {
+      const variables = namesForShell(env, settings().shell_environment_policy);
+      const server = serverEntry(serverArgs, variables);
+      const changes = [
         fileChange(hooksFile, hookEntry(hook, isOwnProgram), isRemoval),
-        fileChange(configFile, serverEntry(serverArgs), isRemoval),
-      ].filter((change) => change !== null),
-      notices: isRemoval ? [] : otherHookNotices(hooksFile, textOrEmpty(hooksFile), isOwnProgram),
-    }),
+        fileChange(configFile, server, isRemoval),
+      ].filter((change) => change !== null);
+      if (isRemoval) return { changes, notices: [] };
+
+      const planned = server.add(withoutBom(textOrEmpty(configFile)));
+      const notices = [
+        ...(hasSandbox(settings()) ? [HOOK_IN_SANDBOX] : []),
+        ...otherHookNotices(hooksFile, textOrEmpty(hooksFile), isOwnProgram),
+        ...(planned.ok ? serverNotices(codexSettings(planned.value), variables, configFile) : []),
+      ];
+      return { changes, notices };
+    },
+    sandbox: () => (hasSandbox(settings()) ? { exempt: [] } : null),
     todo: () =>
-      whyIgnored(hooksFile, textOrEmpty(hooksFile), 'Codex') ??
-      whyNotRun(present(), hooksFile, textOrEmpty(configFile)),
+      hasSandbox(settings())
+        ? whyToolsFail(settings(), configFile)
+        : (whyIgnored(hooksFile, textOrEmpty(hooksFile), 'Codex') ??
+          whyNotRun(present(), hooksFile, settings())),
     intercepts: async (command) => {
       const folder = mkdtempSync(join(tmpdir(), 'meshwork-hook-'));
       try {
@@ -88,10 +110,61 @@ export function codexClient(
   };
 }
 
+/** Whether a session has a sandbox unless its options say otherwise. By default it has. */
+function hasSandbox({ sandbox_mode: mode, default_permissions: profile }: CodexSettings): boolean {
+  if (profile !== undefined) return profile !== ':danger-full-access';
+  return mode !== 'danger-full-access';
+}
+
+/** Setup never writes this line, since it lets the model run any command outside of the sandbox. */
+const approvalAdvice = (configFile: string): string =>
+  `To let it run any command outside of the sandbox unasked, add \`default_tools_approval_mode = "approve"\` to [${TABLE}] in ${configFile}`;
+
+function isApproved({ mcp_servers: servers }: CodexSettings): boolean {
+  const { tools, default_tools_approval_mode: usual } = servers?.['meshwork'] ?? {};
+  return (tools?.['cluster_bash']?.approval_mode ?? usual) === 'approve';
+}
+
+/** What keeps a session in the sandbox from calling cluster_bash; null if nothing does. */
+function whyToolsFail(settings: CodexSettings, configFile: string): string | null {
+  const server = settings.mcp_servers?.['meshwork'];
+  if (server === undefined)
+    return `${configFile} has no [${TABLE}]: \`meshwork setup codex\` adds it`;
+  if (server.enabled === false)
+    return `the MCP server is switched off: take \`enabled = false\` out of [${TABLE}] in ${configFile}`;
+  return settings.approval_policy === 'never' && !isApproved(settings)
+    ? `Codex refuses cluster_bash, since \`approval_policy = "never"\` keeps it from asking you. ${approvalAdvice(configFile)}`
+    : null;
+}
+
+/** What the user should know about the MCP tools under these settings. */
+function serverNotices(
+  settings: CodexSettings,
+  variables: readonly string[],
+  configFile: string,
+): string[] {
+  const notices: string[] = [];
+  if (hasSandbox(settings) && settings.approval_policy !== 'never' && !isApproved(settings))
+    notices.push(
+      `Codex asks you before it calls cluster_bash, and \`codex exec\` refuses the call. ${approvalAdvice(configFile)}`,
+    );
+
+  const unlisted = unlistedNames(settings, variables);
+  if (unlisted.length > 0)
+    notices.push(
+      `you wrote or changed [${TABLE}] in ${configFile}, so it stays as it is. Commands of the MCP tools get your variables if its \`env_vars\` names them: ${JSON.stringify(unlisted)}`,
+    );
+  return notices;
+}
+
 /** What the user still has to do before Codex runs the hook; null if nothing is left to do. */
-function whyNotRun(hook: OwnHook | null, hooksFile: string, config: string): string | null {
+function whyNotRun(
+  hook: OwnHook | null,
+  hooksFile: string,
+  settings: CodexSettings,
+): string | null {
   const key = [hooksFile, 'pre_tool_use', ...(hook?.place ?? [])].join(':');
-  const { trusted_hash: trusted, enabled } = hookState(withoutBom(config), key);
+  const { trusted_hash: trusted, enabled } = settings.hooks?.state?.[key] ?? {};
   if (hook === null || trusted === undefined)
     return 'Codex runs a new hook only once you trust it: type `/hooks` there';
   if (trusted !== hashOf(hook))
@@ -235,109 +308,4 @@ function readHooks(text: string): Result<HooksFile, string> {
     return err('has `hooks` of another shape than this version of meshwork knows');
   }
   return ok(read.value as HooksFile);
-}
-
-const TABLE = 'mcp_servers.meshwork';
-/** This line marks the table as written by setup. A table that the user wrote is left alone. */
-const NOTE = '# Added by `meshwork setup codex`; `meshwork setup codex --remove` takes it out.';
-
-interface HookState {
-  readonly trusted_hash?: string;
-  readonly enabled?: boolean;
-}
-
-interface Settings {
-  readonly mcp_servers?: Readonly<Record<string, unknown>>;
-  readonly hooks?: { readonly state?: Readonly<Record<string, HookState>> };
-}
-
-/** The line ends that put a blank line between `text` and what is appended to it. */
-function blankLineAfter(text: string, eol: string): string {
-  if (text === '') return '';
-  return text.endsWith('\n') ? eol : eol + eol;
-}
-
-/**
- * Adds or removes the table of meshwork's server in Codex's `config.toml`. The rest of the text is
- * not changed.
- */
-export function serverEntry(args: readonly string[]): Entry {
-  const lines = [NOTE, `[${TABLE}]`, 'command = "meshwork"', `args = ${JSON.stringify(args)}`, ''];
-  return {
-    add: (text) => {
-      const read = readToml(text);
-      if (!read.ok || read.value.mcp_servers?.['meshwork'] !== undefined)
-        return read.ok ? ok(text) : read;
-      const eol = text.includes('\r\n') ? '\r\n' : '\n';
-      const gap = blankLineAfter(text, eol);
-      const added = `${text}${gap}${lines.join(eol)}`;
-      return readToml(added).ok
-        ? ok(added)
-        : err(`has \`mcp_servers\` in one line, which takes no [${TABLE}]`);
-    },
-    remove: (text) => {
-      const read = readToml(text);
-      if (!read.ok || !text.includes(NOTE)) return read.ok ? ok(text) : read;
-      const rest = withoutTable(text);
-      const left = readToml(rest);
-      const isExact =
-        left.ok && isDeepStrictEqual(withoutOurServer(left.value), withoutOurServer(read.value));
-      return isExact
-        ? ok(rest)
-        : err(`has [${TABLE}] in a form that can't be taken out without harm to the rest`);
-    },
-  };
-}
-
-/**
- * Whether the user has trusted and enabled a hook.
- * @param key the hook's file, event and indexes, joined by colons
- */
-function hookState(configText: string, key: string): HookState {
-  const read = readToml(configText);
-  return (read.ok ? read.value.hooks?.state?.[key] : undefined) ?? {};
-}
-
-function readToml(text: string): Result<Settings, string> {
-  try {
-    return ok(parse(text) as Settings);
-  } catch (error) {
-    if (!(error instanceof TomlError)) throw error;
-    return err(
-      `is no TOML: line ${error.line}, column ${error.column}: ${error.message.split('\n')[0] ?? ''}`,
-    );
-  }
-}
-
-function withoutOurServer({ mcp_servers: servers = {}, ...rest }: Settings): object {
-  const { meshwork: _, ...others } = servers;
-  return { ...rest, others };
-}
-
-/**
- * Removes our TOML table and its subtables. Comments after its last key stay: they belong to the
- * next table.
- */
-function withoutTable(text: string): string {
-  const kept: string[] = [];
-  let isInside = false;
-  let behind: string[] = [];
-  for (const line of text.split('\n')) {
-    const header = /^\s*\[+\s*([^\]]+?)\s*\]/.exec(line)?.[1];
-    if (line.trim() === NOTE) {
-      // The empty line above was added together with the table.
-      if (kept.at(-1)?.trim() === '') kept.pop();
-      continue;
-    }
-    if (header !== undefined) {
-      const isOurs = header === TABLE || header.startsWith(`${TABLE}.`);
-      if (isInside && !isOurs) kept.push(...behind);
-      isInside = isOurs;
-      behind = [];
-    }
-    if (!isInside) kept.push(line);
-    else if (/^\s*(?:#|$)/.test(line)) behind.push(line);
-    else behind = [];
-  }
-  return [...kept, ...behind].join('\n');
 }

@@ -29,6 +29,8 @@ export interface Entry {
    */
   readonly add: (text: string) => Result<string, string>;
   readonly remove: (text: string) => Result<string, string>;
+  /** The text without what `add` writes anew each time, if there is such a part. */
+  readonly lastingPart?: (text: string) => string;
 }
 
 const NEW_FILE_MODE = 0o600;
@@ -56,13 +58,14 @@ export const unreadable = (file: string, error: string): string =>
  */
 export function fileChange(
   file: string,
-  { add, remove }: Entry,
+  { add, remove, lastingPart = (text) => text }: Entry,
   isRemoval: boolean,
 ): Change | null {
-  const entry = { add: keepingBom(add), remove: keepingBom(remove) };
+  const entry = { add: keepingBom(add), remove: keepingBom(remove), lastingPart };
   const before = textOf(file);
-  const original = isRemoval ? originalOf(file, before, entry) : null;
-  const changed = original === null ? entry[isRemoval ? 'remove' : 'add'](before) : ok(original);
+  const original = originalOf(file, before, entry);
+  const isRestored = isRemoval && original !== null;
+  const changed = isRestored ? ok(original) : entry[isRemoval ? 'remove' : 'add'](before);
   if (!changed.ok) {
     throw new MeshError('bad_config', unreadable(file, changed.error));
   }
@@ -78,7 +81,7 @@ export function fileChange(
       mkdirSync(dirname(file), { recursive: true });
       if (original === null && before !== '') copyFileSync(file, backupOf(file));
       writeOrDelete(file, after);
-      if (original !== null) rmSync(backupOf(file), { force: true });
+      if (isRestored) rmSync(backupOf(file), { force: true });
     },
     undo: () => writeOrDelete(file, before),
   };
@@ -87,13 +90,13 @@ export function fileChange(
 /**
  * The exact text of the file before setup changed it. Null if somebody has changed the file since.
  */
-function originalOf(file: string, text: string, { add, remove }: Entry): string | null {
+function originalOf(file: string, text: string, entry: Required<Entry>): string | null {
+  const { add, remove, lastingPart } = entry;
   const original = [textOf(backupOf(file)), ''].find((earlier) => {
     const added = add(earlier);
     const bare = remove(earlier);
-    return (
-      earlier !== text && added.ok && added.value === text && bare.ok && bare.value === earlier
-    );
+    const leadsToText = added.ok && lastingPart(added.value) === lastingPart(text);
+    return earlier !== text && leadsToText && bare.ok && bare.value === earlier;
   });
   return original ?? null;
 }

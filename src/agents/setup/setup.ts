@@ -9,7 +9,7 @@ import type { Check } from '../../client/types.ts';
 import { realFolder } from '../claude-settings.ts';
 import { neededByShims } from '../shims/folder.ts';
 import { claudeClient } from './claude.ts';
-import type { AgentClient, Change } from './agent-interface.ts';
+import type { AgentClient, Change, Sandbox } from './agent-interface.ts';
 import { codexClient } from './codex.ts';
 import { startLine } from './by-hand.ts';
 
@@ -132,6 +132,15 @@ export async function testHook({
   }
 }
 
+/** Says how the heavy commands of an agent with a sandbox reach meshwork. */
+export function describeSandbox({ exempt }: Sandbox): string {
+  const tool = 'the MCP tool cluster_bash, which runs them outside of the sandbox';
+  if (exempt.length === 0)
+    return `keeps its shell's commands in a sandbox, so its model is told to give heavy ones to ${tool}`;
+  const lines = `lines that its sandbox exempts (${exempt.join(', ')})`;
+  return `has heavy commands wait for a slot only in ${lines}, so its model is told to give them to ${tool}`;
+}
+
 /**
  * For `doctor`: whether the hook of each agent that is set up still works, and whether this shell
  * has the shims.
@@ -143,7 +152,10 @@ export async function agentFindings(options: SetupOptions): Promise<Omit<Check, 
     setUp.map(async ([word, client]) => {
       const fault = await testHook(client);
       const why = fault?.why ?? client.todo();
-      const found = why ?? 'has its heavy commands wait for a slot';
+      const sandbox = client.sandbox();
+      const found =
+        why ??
+        (sandbox === null ? 'has its heavy commands wait for a slot' : describeSandbox(sandbox));
       const remedy = fault?.isMended === true ? `meshwork setup ${word}` : null;
       return { name: client.name, ok: why === null, found, remedy };
     }),

@@ -11,8 +11,9 @@ import {
 import { join } from 'node:path';
 import { parse } from 'jsonc-parser';
 import { describe, expect, it } from 'vitest';
-import { hookEntry, otherHookNotices, serverEntry } from '../../../../src/agents/setup/codex.ts';
-import { type Entry, fileChange } from '../../../../src/agents/setup/settings-file.ts';
+import { codexSettings, serverEntry } from '../../../../src/agents/setup/codex-config.ts';
+import { hookEntry, otherHookNotices } from '../../../../src/agents/setup/codex.ts';
+import { backupOf, type Entry, fileChange } from '../../../../src/agents/setup/settings-file.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { whyIgnored } from '../../../../src/agents/setup/json-text.ts';
 
@@ -20,7 +21,7 @@ const folder = temporaryFolders();
 const HOOK = hookEntry({ matcher: '^Bash$', command: 'ours' }, (command) =>
   command.startsWith('our'),
 );
-const SERVER = serverEntry(['mcp']);
+const SERVER = serverEntry(['mcp'], ['CC', 'OLD']);
 
 /** A file with this text; '' for none. */
 function fileWith(text: string): string {
@@ -100,6 +101,38 @@ describe('what the user changed since stays', () => {
   it('a server that the user wrote stays when ours is removed', () => {
     const own = '[mcp_servers.meshwork]\ncommand = "meshwork"\nargs = ["mcp"]\n';
     expect([textOf(SERVER.add(own)), textOf(SERVER.remove(own))]).toEqual([own, own]);
+  });
+});
+
+describe('the variables of the server', () => {
+  const LATER = serverEntry(['mcp'], ['CC', 'NEW']);
+  const listed = (text: string): unknown => codexSettings(text).mcp_servers?.['meshwork']?.env_vars;
+  const withoutList = textOf(serverEntry(['mcp'], []).add(''));
+
+  it('a later `setup` replaces the names of an earlier one', () => {
+    expect(listed(textOf(LATER.add(textOf(SERVER.add('')))))).toEqual(['CC', 'NEW']);
+  });
+
+  it.each([
+    { own: '', after: ['CC', 'NEW'] },
+    { own: 'env_vars = ["MINE", "OLD"] # why', after: ['CC', 'NEW', 'MINE', 'OLD'] },
+    { own: 'env_vars = [\n  "CC",\n]', after: ['NEW', 'CC'] },
+    { own: 'env_vars = [{ name = "CC" }]', after: ['NEW', { name: 'CC' }] },
+    { own: '"env_vars" = ["MINE"]', after: ['MINE'] },
+    { own: '[mcp_servers.other]\nenv_vars = ["THEIRS"]', after: ['CC', 'NEW'] },
+  ])('what the user has listed stays through two runs of `setup`: $own', ({ own, after }) => {
+    const text = textOf(LATER.add(textOf(SERVER.add(`${withoutList}${own}\n`))));
+    expect(listed(text)).toEqual(after);
+    expect(textOf(LATER.add(text))).toBe(text);
+  });
+
+  it('a removal from a shell with other variables restores the file, and leaves no backup', () => {
+    const file = fileWith('model = "x"');
+    change(file, SERVER);
+    change(file, LATER);
+    change(file, serverEntry(['mcp'], []), true);
+    expect(read(file)).toBe('model = "x"');
+    expect(existsSync(backupOf(file))).toBe(false);
   });
 });
 
@@ -184,13 +217,17 @@ it.each([false, true])(
 
 it('`setup` shows what it changes as a diff', () => {
   expect(fileChange(fileWith('model = "x"\n'), SERVER, false)?.diff).toEqual([
-    '@@ -1,1 +1,6 @@',
+    '@@ -1,1 +1,10 @@',
     ' model = "x"',
     '+',
     expect.stringMatching(/^\+# Added by/),
     '+[mcp_servers.meshwork]',
     '+command = "meshwork"',
     '+args = ["mcp"]',
+    '+env_vars = [',
+    '+  "CC", # exported',
+    '+  "OLD", # exported',
+    '+]',
   ]);
 });
 
