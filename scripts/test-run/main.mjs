@@ -27,6 +27,7 @@ import {
   NEWEST_NODE_PACKAGE,
   NODE_NEWEST,
   NPM_TOOLS,
+  OPENCODE_PACKAGE,
 } from './tools.mjs';
 import { changedFiles, suitesTouchedBy } from './touched-suites.mjs';
 
@@ -143,6 +144,14 @@ async function runAgents(run) {
   const env = {
     MESHWORK_CLAUDE: join(claude, 'node_modules/@anthropic-ai/claude-code/cli-wrapper.cjs'),
     MESHWORK_CODEX: join(run.toolsFolder, 'codex/node_modules/@openai/codex/bin/codex.js'),
+    MESHWORK_GEMINI: join(
+      run.toolsFolder,
+      'gemini/node_modules/@google/gemini-cli/bundle/gemini.js',
+    ),
+    MESHWORK_OPENCODE: join(
+      run.toolsFolder,
+      `opencode/node_modules/${OPENCODE_PACKAGE}/bin/opencode`,
+    ),
   };
   const options = { env, workers: LONG_WORKERS };
   await run.steps.test('tests with coding agents', ['--project=agents'], options);

@@ -4,7 +4,7 @@ export const USAGE = `scripts/test                     the tests that work in on
 scripts/test --all               the static checks, and all tests but those of --agents and --arm64
 scripts/test --soak              the tests of --all that have a longer form, at full length
 scripts/test --changed[=COMMIT]  what a change touches: since COMMIT, else what is not committed, else the last commit
-scripts/test --agents            only the hooks of the real Claude Code and Codex (a gigabyte to fetch)
+scripts/test --agents            only the real Claude Code, Codex, Gemini CLI and opencode (over a gigabyte to fetch)
 scripts/test --arm64             only the packed product, under Node.js for arm64 in qemu
 
 --part I/N, with --all or --soak, runs the I-th of N shares of the test files.

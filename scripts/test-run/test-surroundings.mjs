@@ -8,7 +8,7 @@ const SEED_MAX = 1_000_000_000;
 
 /** The variables by which a person steers the tests. CONTRIBUTING.md describes them. */
 const OF_TESTS =
-  /^(TEST_\w+|RUNS|MESHWORK_(TEST_\w+|SEEDS?|FIRST_SEED|SOAK|CUT|CLAUDE|CODEX)|VITEST\w*)$/;
+  /^(TEST_\w+|RUNS|MESHWORK_(TEST_\w+|SEEDS?|FIRST_SEED|SOAK|CUT|CLAUDE|CODEX|GEMINI|OPENCODE)|VITEST\w*)$/;
 /** In a home, these tell package managers where their registries, caches and toolchains are. */
 const OF_PACKAGE_MANAGERS = ['.npmrc', '.npm', '.config/pip', '.cargo', '.rustup', '.m2'];
 

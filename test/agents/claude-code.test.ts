@@ -2,16 +2,12 @@ import { chmodSync, cpSync, existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { AgentMachine } from '../fixtures/agent-machine.ts';
-import { scriptedModel, type ToolCall, type ToolResult } from '../fixtures/messages-api.ts';
+import { CLAUDE, claudeSession } from '../fixtures/agent-sessions.ts';
 import { buildAt, hasCommit, SECOND_RELEASE } from '../fixtures/other-builds.ts';
+import type { ToolCall, ToolResult } from '../fixtures/scripted-model.ts';
 import { readTree, writeTree } from '../fixtures/temporary-folder.ts';
 
-/**
- * The real Claude Code with the plugin, and a model that asks for commands. `scripts/test --agents`
- * installs it.
- */
-const CLAUDE = process.env['MESHWORK_CLAUDE'] ?? '';
-const SESSION_MS_MAX = 200_000;
+// The real Claude Code with the plugin, and a model that asks for commands.
 
 const MODES = ['default', 'acceptEdits', 'bypassPermissions', 'auto'];
 
@@ -20,8 +16,11 @@ let machine: AgentMachine;
 /** What the lines give in a session without meshwork, but for the name of the node. */
 let withoutMeshwork: Outcome;
 
-/** Says on which node it runs, and leaves that in a file, too. */
-const TELL = 'echo "$1 on ${MESHWORK_HOME##*/}${FOO:+ with FOO=$FOO}" | tee -a told.txt';
+/**
+ * Says on which node it runs, and leaves that in a file, too. It takes a second, since a build that
+ * has always been quicker stays even on a busy machine.
+ */
+const TELL = 'sleep 1; echo "$1 on ${MESHWORK_HOME##*/}${FOO:+ with FOO=$FOO}" | tee -a told.txt';
 
 beforeAll(async () => {
   machine = await AgentMachine.start({ isUnprivileged: true });
@@ -84,42 +83,17 @@ async function call(
     on = machine,
   } = session;
   writeTree(on.home, { '.claude/settings.json': JSON.stringify({ permissions, hooks }) });
-  const model = await scriptedModel(
-    commands.map((command) =>
-      typeof command === 'string'
-        ? { name: 'Bash', input: { command, description: 'As asked' } }
-        : command,
-    ),
+  const calls = commands.map((command) =>
+    typeof command === 'string'
+      ? { name: 'Bash', input: { command, description: 'As asked' } }
+      : command,
   );
-  const words = [
-    '-p',
-    'Go on.',
-    '--output-format',
-    'stream-json',
-    '--verbose',
-    '--permission-mode',
-    mode,
-    ...flags,
-  ];
-  if (isPluginGiven) words.push('--plugin-dir', on.plugin);
-  const env = {
-    ANTHROPIC_BASE_URL: model.url,
-    ANTHROPIC_API_KEY: 'none',
-    CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC: '1',
-    CLAUDE_BASH_MAINTAIN_PROJECT_WORKING_DIR: '1',
-    // On a busy machine the first call would come before the MCP server has connected.
-    CLAUDE_CODE_MCP_STARTUP_WAIT_MS: String(SESSION_MS_MAX),
-    // Claude Code would leave its temporary files behind in the system's folder.
-    CLAUDE_CODE_TMPDIR: on.home,
-    ...session.env,
-  };
-  const options = { cwd: session.cwd ?? on.project, env, timeoutMs: SESSION_MS_MAX };
-  const { stdout, stderr } = await on
-    .run([process.execPath, CLAUDE, ...words], options)
-    .finally(model.close);
-  if (model.results.length < commands.length)
-    throw new Error(`Claude Code ran too little: ${stdout}${stderr}`);
-  expect(stdout.toString()).toContain(`"permissionMode":"${mode}"`);
+  const plugin = isPluginGiven ? ['--plugin-dir', on.plugin] : [];
+  const model = await claudeSession(on, calls, {
+    ...session,
+    flags: ['--permission-mode', mode, ...flags, ...plugin],
+  });
+  expect(model.stdout).toContain(`"permissionMode":"${mode}"`);
   return model.results;
 }
 
@@ -273,6 +247,35 @@ it('the MCP server of the plugin serves a call', async () => {
     permissions: { allow: [name] },
   });
   expect(ran).toEqual({ isError: false, text: expect.stringContaining('test on tower') });
+});
+
+it.each([
+  { sandbox: false, told: "meshwork already routes your shell's commands: builds" },
+  { sandbox: true, told: "meshwork can't route commands out of your shell's sandbox" },
+])('with sandbox $sandbox, the model reads: $told', async ({ sandbox, told }) => {
+  const settings = { sandbox: { enabled: sandbox, failIfUnavailable: false } };
+  writeTree(machine.home, { '.claude/settings.json': JSON.stringify(settings) });
+  const { requests } = await claudeSession(machine, [], {
+    flags: ['--plugin-dir', machine.plugin],
+  });
+  expect(requests.join('')).toContain(told);
+});
+
+it('a subagent reads that its commands are routed, too', async () => {
+  const task = { description: 'Help', prompt: 'Be the helper.', run_in_background: false };
+  // Without a shell, the subagent gets none of the script's calls.
+  const agents = {
+    helper: { description: 'Helps', prompt: 'You are a subagent.', tools: ['Read'] },
+  };
+  writeTree(machine.home, { '.claude/settings.json': '{}' });
+  const { requests } = await claudeSession(
+    machine,
+    [{ name: 'Agent', input: { ...task, subagent_type: 'helper' } }],
+    { flags: ['--plugin-dir', machine.plugin, '--agents', JSON.stringify(agents)] },
+  );
+  expect(requests.find((request) => request.includes('You are a subagent.'))).toContain(
+    "meshwork already routes your shell's commands: builds",
+  );
 });
 
 it.each(['bash', 'zsh'].filter((shell) => existsSync(`/bin/${shell}`)))(

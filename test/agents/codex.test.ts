@@ -1,12 +1,9 @@
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { AgentMachine } from '../fixtures/agent-machine.ts';
+import { codexSession } from '../fixtures/agent-sessions.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
-/** The real Codex, installed by `scripts/test --agents`. */
-const CODEX = process.env['MESHWORK_CODEX'] ?? '';
-/** A user who is not root needs a namespace of users for one of the network. */
-const ALONE = ['unshare', ...(process.getuid?.() === 0 ? [] : ['--map-root-user']), '--net'];
 const FULL_ACCESS = ['--sandbox', 'danger-full-access'];
 
 let machine: AgentMachine;
@@ -16,35 +13,17 @@ beforeAll(async () => {
 });
 afterAll(() => machine.stop());
 
-interface ReportedRecord {
-  readonly output: string;
-  readonly tools: readonly object[];
-}
+/** By default Codex answers its model after ten seconds, even if the command has not ended. */
+const SHELL_WAIT_MS = 120_000;
+const inShell = (cmd: string) => ({
+  name: 'exec_command',
+  input: { cmd, yield_time_ms: SHELL_WAIT_MS },
+});
 
-/**
- * Has Codex run one command.
- * @returns what its model was told of it, and the tools that it was offered
- */
-async function runSession(command: string, options: readonly string[]): Promise<ReportedRecord> {
-  const session = [
-    process.execPath,
-    resolve('test/fixtures/codex-session.mjs'),
-    CODEX,
-    command,
-    ...options,
-  ];
-  const words = [...ALONE, 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', ...session];
-  const { stdout, stderr } = await machine.run(words);
-  const { output, tools } = JSON.parse(stdout.toString()) as {
-    output: string | null;
-    tools: object[];
-  };
-  if (output === null) throw new Error(`Codex ran nothing: ${stderr}`);
-  return { output, tools };
+/** Has the real Codex run one command, and returns what its model was told of it. */
+async function call(cmd: string, flags: readonly string[]): Promise<string | undefined> {
+  return (await codexSession(machine, [inShell(cmd)], { flags })).results[0]?.text;
 }
-
-const call = async (command: string, options: readonly string[]): Promise<string> =>
-  (await runSession(command, options)).output;
 
 const needsLinux = it.skipIf(process.platform !== 'linux');
 
@@ -97,17 +76,51 @@ needsLinux('in the sandbox, the model reads of the sandbox and of the MCP tools'
   );
 });
 
+/** Codex waits only for a server that is required, and the scripted model calls at once. */
+const WAITING = ['-c', 'mcp_servers.meshwork.required=true'];
+const APPROVED = ['-c', 'mcp_servers.meshwork.default_tools_approval_mode="approve"'];
+const clusterBash = (command: string) => ({
+  name: 'mcp__meshwork.cluster_bash',
+  input: { command },
+});
+
 needsLinux(
-  'Codex connects to the MCP server, and offers its tools (in a namespace of Linux)',
+  'in the default sandbox, the model is told of cluster_bash, which reaches the idle node',
   async () => {
     await machine.setup('codex');
     onTestFinished(() => machine.setup('codex', '--remove'));
-    // Codex waits only for a server that is required.
-    const { tools } = await runSession('true', [
-      ...FULL_ACCESS,
-      '-c',
-      'mcp_servers.meshwork.required=true',
-    ]);
-    expect(JSON.stringify(tools)).toContain('"name":"cluster_bash"');
+    const flags = [...WAITING, ...APPROVED];
+    const { requests, results } = await codexSession(machine, [clusterBash('make check')], {
+      flags,
+    });
+    expect(requests[0]).toContain('Use cluster_bash for builds');
+    expect(results[0]?.text).toMatch(/in job \w{26} of tower/);
   },
 );
+
+needsLinux(
+  '`codex exec` refuses cluster_bash without the approval that `setup` names',
+  async () => {
+    await machine.setup('codex');
+    onTestFinished(() => machine.setup('codex', '--remove'));
+    const { results } = await codexSession(machine, [clusterBash('make check')], {
+      flags: WAITING,
+    });
+    expect(results[0]?.text).toContain('approval is unavailable');
+  },
+);
+
+needsLinux("cluster_bash gets the variables that Codex's shell gets, and no others", async () => {
+  const env = { FLAVOUR: 'mint', WITHHELD: 'no' };
+  writeTree(machine.home, {
+    '.codex/config.toml': '[shell_environment_policy]\nexclude = ["with*"]\n',
+  });
+  await machine.run(['meshwork', 'setup', 'codex', '--yes'], { env });
+  onTestFinished(() => machine.setup('codex', '--remove'));
+  const cmd = 'echo "[$FLAVOUR,$WITHHELD]"';
+  const { results } = await codexSession(machine, [inShell(cmd), clusterBash(cmd)], {
+    flags: [...FULL_ACCESS, ...WAITING, ...APPROVED],
+    env,
+  });
+  for (const { text } of results) expect(text).toContain('[mint,]');
+});
