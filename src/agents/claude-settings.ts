@@ -51,9 +51,9 @@ interface Settings {
 export function readClaudeRules(paths: ClaudePaths): ClaudeRules | null {
   const { state, project } = paths;
   try {
-    const settings = readAllSettings(paths);
-    if (settings === null) return null;
-    const { ofUser, ofProject, ofOrganization, checkout } = settings;
+    const files = readAllSettings(paths);
+    if (files === null) return null;
+    const { ofUser, ofProject, ofOrganization, checkout } = files;
     const all = [...ofUser, ...ofProject, ...ofOrganization];
     if (all.some(({ sandbox }) => sandbox?.enabled === true)) return null;
     const isManagedOnly = ofOrganization.some(
