@@ -183,7 +183,7 @@ it('the link of an earlier release needs no new setup, and its hook runs when a 
   symlinkSync(resolve('integrations/claude'), link);
   expect(
     Object.keys(JSON.parse(readFileSync(join(link, 'hooks/hooks.json'), 'utf8')).hooks),
-  ).toEqual(['SubagentStart', 'SessionStart', 'PostToolUse', 'Stop']);
+  ).toEqual(['SubagentStart', 'SessionStart', 'PreToolUse', 'PostToolUse', 'Stop']);
   const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
   expect(JSON.parse(stdout.toString()).checks).toContainEqual(
     expect.objectContaining({ name: 'Claude Code', ok: true }),
