@@ -84,6 +84,8 @@ function claudeCode(env: NodeJS.ProcessEnv): Client {
 function codex(env: NodeJS.ProcessEnv): Client {
   return {
     ...CODING_AGENT,
+    // For a model that it does not know, it cuts at 12,000 bytes.
+    resultCharsMax: 11_000,
     waitSMax: waitWithin(codexLimitS(env)),
     withholding: { clientName: 'Codex', remedy: '`meshwork setup codex` adds them' },
   };
