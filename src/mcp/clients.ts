@@ -1,9 +1,9 @@
 // What the server knows of the programs that call it: how long each waits for a result, and how
 // much of one it shows to its model. test/agents holds these facts against the real programs.
-import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { MS_PER_SECOND } from '../util/index.ts';
-import { readSettingsFile, valueAt } from '../settings/toml-file.ts';
+import { codexHome } from '../agents/codex-hook.ts';
+import { readSettingsFile, tableOf } from '../client/settings-file.ts';
 
 export interface Client {
   /**
@@ -92,11 +92,10 @@ function codex(env: NodeJS.ProcessEnv): Client {
 }
 
 function codexLimitS(env: NodeJS.ProcessEnv): number {
-  const folder = env['CODEX_HOME'] || join(env['HOME'] || homedir(), '.codex');
   // Codex does not start with settings that can't be read, so a faulty file is not the one in force.
-  const settings = readSettingsFile(join(folder, 'config.toml'));
-  const table = (settings.ok ? settings.value : null) ?? {};
-  const limitS = valueAt(table, ['mcp_servers', 'meshwork', 'tool_timeout_sec']);
+  const settings = readSettingsFile(join(codexHome(env), 'config.toml'));
+  const servers = tableOf(settings.ok ? settings.value?.['mcp_servers'] : null);
+  const limitS = tableOf(servers['meshwork'])['tool_timeout_sec'];
   return typeof limitS === 'number' && limitS > 0 ? limitS : CODEX_LIMIT_S;
 }
 

@@ -30,13 +30,12 @@ const OMITTED_IN_TEXT: Omissions = {
   truncated: (isCut) => isCut === false,
 };
 
-const isOfRun = (document: JsonDocument): boolean => 'executed_on' in document;
 const hasPassed = (_: unknown, run: JsonDocument): boolean => run['success'] === true;
 
 const OMITTED_FOR_MODELS: Omissions = {
   ...OMITTED_IN_TEXT,
-  os: (os, document) => isOfRun(document) && os === process.platform,
-  arch: (arch, document) => isOfRun(document) && arch === process.arch,
+  os: hasPassed,
+  arch: hasPassed,
   reason: (reason) => reason === 'exited',
   // A command that exits with 0 is no success if some of its output or changes were lost.
   success: (success, run) => success === (run['return_code'] === 0),

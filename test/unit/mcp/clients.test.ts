@@ -27,10 +27,9 @@ it('a model reads that a command which exited with 0 was no success', () => {
   expect(formForModels({ ...outcomeOf({ success: false }).run })).toMatchObject({ success: false });
 });
 
-it('a model reads the system of a node only if it is not that of this machine', () => {
-  const { run } = outcomeOf({ os: 'windows', arch: process.arch as 'x64' });
-  const { os, arch } = formForModels({ ...run });
-  expect({ os, arch }).toEqual({ os: 'windows', arch: undefined });
+it('a model reads on which system a command has failed', () => {
+  const { run } = outcomeOf({ os: 'darwin', return_code: 1, success: false });
+  expect(formForModels({ ...run })).toMatchObject({ os: 'darwin' });
 });
 
 it('a placeholder that Claude Code has not filled names no subagent', () => {
