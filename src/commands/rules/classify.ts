@@ -15,6 +15,7 @@ import {
 } from '../../settings/rules/command-pattern.ts';
 import { defaultClassTexts } from './default-class-patterns.ts';
 import { goalsOf } from './build-goals.ts';
+import { onlyChecksAndBuilds } from './checks-and-builds.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import { asksForHelpOrVersion, GOAL_TOOLS, type ClassWithReason } from './inner-commands.ts';
 import {
@@ -183,6 +184,11 @@ export interface Classification extends LineNeeds {
   /** A part of the command is a known server or watcher, whatever class the settings give it. */
   readonly servesOrWatches: boolean;
   readonly purpose: Purpose;
+  /**
+   * Every part is known to be a check or a build, or is light and harmless. So running the command
+   * a second time does no damage.
+   */
+  readonly isCheckOrBuild: boolean;
   /** Null if it runs no container tool, such as docker. */
   readonly containers: Containers | null;
 }
@@ -214,6 +220,7 @@ export function classify(command: Command, context: ClassContext): Classificatio
       strictest.class === 'bound' || strictest.class === 'light'
         ? 'other'
         : purposeOfWalk(walk, context),
+    isCheckOrBuild: strictest.class !== 'bound' && isCheckOrBuild(walk, context),
     containers: containersOf(walk, context),
   };
 }
@@ -225,6 +232,16 @@ function purposeOfWalk({ invocations }: Walk, { lists }: ClassContext): Purpose 
   const patternOf = ({ name, args }: Invocation): string | null =>
     matchClass(lists.builtIn, name, args)?.pattern ?? null;
   return purposeOfAll(working.map((one) => purposeOf(one, patternOf(one))));
+}
+
+function isCheckOrBuild(walk: Walk, { lists }: ClassContext): boolean {
+  const parts = walk.invocations.flatMap((invocation) => {
+    const found = classifyInvocation(invocation, lists, false);
+    if (found === null) return [];
+    const listed = matchClass(lists.builtIn, invocation.name, invocation.args);
+    return { invocation, class: found.class, listed };
+  });
+  return onlyChecksAndBuilds(walk, parts);
 }
 
 function containersOf(

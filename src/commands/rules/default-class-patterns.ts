@@ -280,17 +280,19 @@ const checks = [
     credo, dialyzer, elm-format, elm-test, buildifier, taplo, lint-staged, lefthook run, cloc, tokei, scc`),
 ];
 
+const compileSteps = list(`gcc, g++, cc, c++, clang, clang++, cpp, ld, lld, gold, mold, as, nasm
+  yasm, ar, icc, icx, nvcc, hipcc, emcc, em++, rustc, rustdoc, gfortran`);
+const fileSteps = list(`tar, zip, unzip, gzip, gunzip, pigz, unpigz, bzip2
+  bunzip2, pbzip2, lbzip2, xz, unxz, pixz, zstd, unzstd, lz4, lzma, brotli, cpio, rsync, dd, split, shred`);
+
 /**
  * Heavy programs that scripts such as `./configure` call hundreds of times, or within one pipe.
  * They get no shim.
  */
-export const smallSteps: readonly string[] =
-  list(`gcc, g++, cc, c++, clang, clang++, cpp, ld, lld, gold, mold, as, nasm
-  yasm, ar, icc, icx, nvcc, hipcc, emcc, em++, rustc, rustdoc, gfortran, tar, zip, unzip, gzip, gunzip, pigz, unpigz, bzip2
-  bunzip2, pbzip2, lbzip2, xz, unxz, pixz, zstd, unzstd, lz4, lzma, brotli, cpio, rsync, dd, split, shred`);
+export const smallSteps: readonly string[] = [...compileSteps, ...fileSteps];
 
-const heavy = [
-  ...smallSteps,
+const builds = [
+  ...compileSteps,
   // builds
   ...list(`make, ninja, samu, cmake, meson, ctest, cpack, scons, waf, bazel, bazelisk, buck, buck2, pants, please, tup
     xmake, premake, qmake, autoconf, automake, autoreconf, configure, bootstrap, ccmake, b2, bjam, gn, colcon, catkin_make
@@ -357,16 +359,22 @@ const heavy = [
     react-scripts build, react-scripts test --watchAll=false, composer test, jupyter nbconvert, craco build, eleventy, tsup, tsdown, unbuild, microbundle, ncc, pkgroll, rspack, rspack build
     rsbuild build, rolldown, storybook build, build-storybook, sass, lessc, postcss, tailwindcss, uglifyjs, terser
     cssnano, svgo, imagemin, workbox, snowpack build, expo export, metro build, wrangler types, api-extractor, ng-packagr`),
-  ...checks,
-  // benchmarks and measurements
-  ...list(`vitest bench, locust, asv, k6, artillery, autocannon, wrk, ab, hey, hyperfine, criterion, perf, benchmark
-    meson compile, meson setup, gcovr, lcov, genhtml`),
   // several packages at once
   ...list('turbo, turbo run, turbo build, turbo test, turbo lint'),
   ...list('nx, nx run, nx run-many, nx affected, nx build, nx test'),
   ...list(
     'nx lint, lerna run, lage, rush build, rush rebuild, rush test, wireit, moon run, moon check, moon ci',
   ),
+  ...list('meson compile, meson setup, gcovr, lcov, genhtml'),
+];
+
+const heavy = [
+  ...builds,
+  ...checks,
+  ...fileSteps,
+  // benchmarks and measurements
+  ...list(`vitest bench, locust, asv, k6, artillery, autocannon, wrk, ab, hey, hyperfine, criterion, perf
+    benchmark`),
   // bulk file work
   ...list(`7z, 7za, 7zz, 7zr, rar, unrar, mksquashfs, unsquashfs, genisoimage, mkisofs, xorriso, ffmpeg
     HandBrakeCLI, x264, x265, SvtAv1EncApp, sox, lame, flac, opusenc, magick, convert, mogrify, montage, gm, vips, cwebp
@@ -483,9 +491,10 @@ const asText = (patterns: readonly string[]): string => `\n${patterns.join('\n')
  * text search.
  */
 export const defaultClassTexts: Readonly<
-  Record<keyof typeof defaultClassPatterns | 'live' | 'checks', string>
+  Record<keyof typeof defaultClassPatterns | 'live' | 'checks' | 'builds', string>
 > = {
   checks: asText(checks),
+  builds: asText(builds),
   live: asText(live),
   bound: asText(bound),
   heavy: asText(heavy),

@@ -1,0 +1,139 @@
+// Finds the tasks that a call of make, just or one of their like asks for, and tells by a task's
+// name whether it is a check or a build. A task can do anything, so every other name is unknown.
+import {
+  canonicalName,
+  type CommandArg,
+  operandsOf,
+} from '../../settings/rules/command-pattern.ts';
+import type { Invocation } from './command-walk.ts';
+import { defaultClassTexts } from './default-class-patterns.ts';
+import { classOfScriptName } from './package-runner.ts';
+import { byNames, wordSet } from './word-lists.ts';
+
+/** Picks the tasks from a tool's words. None means its default task, and null another use of it. */
+type TaskReader = (tool: string, args: readonly CommandArg[]) => readonly string[] | null;
+
+const JOBS_OPTION = /^(?:-[A-Za-z]*[jl]|--jobs|--load-average)$/;
+
+/** The operands, without assignments such as `CC=gcc` and the number in `-j $(nproc)`. */
+const allOperands = (tool: string, args: readonly CommandArg[]): readonly string[] => {
+  const isCount = ({ dynamic }: CommandArg, at: number): boolean =>
+    dynamic && JOBS_OPTION.test(args[at - 1]?.text ?? '');
+  const counts = new Set(args.filter(isCount).map(({ text }) => text));
+  return operandsOf(tool, args).operands.filter(
+    (word) => !/^[\w.]+[+:?]?=|^[\d.]+$/.test(word) && !counts.has(word),
+  );
+};
+
+/** What follows `--` is for the task. */
+function beforeDashes(args: readonly CommandArg[]): readonly CommandArg[] {
+  const end = args.findIndex(({ text }) => text === '--');
+  return end < 0 ? args : args.slice(0, end);
+}
+
+/** Tasks that take arguments. After the first task, a path or an option's value is one of these. */
+function tasksAmongArguments(tool: string, args: readonly CommandArg[]): readonly string[] {
+  const own = beforeDashes(args);
+  const values = own.filter((_, at) => /^-[^=]+$/.test(own[at - 1]?.text ?? ''));
+  const isArgument = (word: string): boolean =>
+    /[./]/.test(word) || values.some(({ text }) => text === word);
+  return allOperands(tool, own).filter((word, at) => at === 0 || !isArgument(word));
+}
+
+const firstOperand: TaskReader = (tool, args) => allOperands(tool, args).slice(0, 1);
+
+/** For a tool that runs a task only after one of these subcommands. */
+const taskAfter =
+  (...subcommands: readonly string[]): TaskReader =>
+  (tool, args) => {
+    const [first = '', ...rest] = allOperands(tool, args);
+    return subcommands.includes(first) ? rest.slice(0, 1) : null;
+  };
+
+/** The values of an option that takes several: `-e a,b`, `-ea`, `--target=a`, `--target a b`. */
+function valuesOf(option: RegExp, args: readonly CommandArg[]): string[] {
+  const values: string[] = [];
+  let isWithin = false;
+  for (const { text } of beforeDashes(args)) {
+    if (text.startsWith('-')) isWithin = option.test(text);
+    if (isWithin) values.push(...text.replace(option, '').split(','));
+  }
+  return values.filter((value) => value !== '');
+}
+
+const CMAKE_TARGET = /^(?:--target(?:=|$)|-t)/;
+const NX_TARGET = /^(?:--targets?(?:=|$)|-t)/;
+const SESSION = /^(?:--(?:sessions?|tags|keywords)(?:=|$)|-[rRvx]*[esmftk])/;
+
+const TASK_READERS: ReadonlyMap<string, TaskReader> = byNames<TaskReader>({
+  'make ninja samu rake ant gradle mvn scons waf': allOperands,
+  'just task mage invoke inv lage': tasksAmongArguments,
+  'poe mill earthly bazel bazelisk buck buck2 pants': firstOperand,
+  'tox nox': (_, args) => valuesOf(SESSION, args),
+  sbt: (tool, args) =>
+    allOperands(tool, args).flatMap((line) => line.match(/(?<=(?:^|;)\s*)[^\s;]+/g) ?? []),
+  cmake: (_, args) =>
+    args.some(({ text }) => text === '--build') ? valuesOf(CMAKE_TARGET, args) : null,
+  turbo: (tool, args) => tasksAmongArguments(tool, args[0]?.text === 'run' ? args.slice(1) : args),
+  nx: (tool, args) => {
+    const targets = valuesOf(NX_TARGET, args);
+    return targets.length > 0
+      ? targets
+      : (taskAfter('run')(tool, args) ?? firstOperand(tool, args));
+  },
+  'lerna moon': taskAfter('run'),
+  mise: taskAfter('run', 'r'),
+  composer: taskAfter('run', 'run-script'),
+  deno: taskAfter('task'),
+  cargo: taskAfter('make', 'xtask'),
+});
+
+/** Stands for the tasks that `xargs make` gets from its input. */
+const FROM_INPUT = '…';
+
+/** The tasks that a call asks for: none for its default task, and null if it runs no tasks. */
+export function tasksOf({
+  name,
+  args,
+  pathsFromInput,
+}: Pick<Invocation, 'name' | 'args' | 'pathsFromInput'>): readonly string[] | null {
+  const tool = canonicalName(name);
+  const tasks = TASK_READERS.get(tool)?.(tool, args) ?? null;
+  return tasks?.length === 0 && pathsFromInput?.token === null ? [FROM_INPUT] : tasks;
+}
+
+/** These say what a task does if they begin or end its name: `test-api`, `spotlessCheck`. */
+const VERBS = wordSet(`test tests check checks lint typecheck spec unit integration e2e verify
+  validate coverage cov clippy vet analyze bench benchmark fmt format build rebuild compile assemble`);
+/** These say so only as the whole name, unlike in `reset-all` or `clean-db`. */
+const WHOLE_NAMES = wordSet(`all default ci types type-check dist distcheck unittests bundle package
+  jar classes docs doc html javadoc clean distclean`);
+/** In `build-release` or `test-server`, these say what is built or tested. */
+const VARIANTS = wordSet('release dev server android ios electron storybook');
+/** The environments of tox that run the tests with one Python: `py`, `py312-django5`, `3.12`. */
+const PYTHON_VERSION = /^(?:(?:py){1,2}[\d.]*|\d\.\d+)(?:-|$)/;
+
+const wordsOf = (name: string): string[] =>
+  name
+    .replaceAll(/(?<=[a-z]{2})(?=[A-Z])/g, '-')
+    .toLowerCase()
+    .match(/[a-z][a-z\d]*/g) ?? [];
+
+/** Whether the name of a task or of a package script says that it checks or builds, and no more. */
+export function namesCheckOrBuild(name: string): boolean {
+  if (/[$`]/.test(name)) return false;
+  // Gradle puts a project before the task, as in `:app:jar`.
+  const task = name.replace(/^:(?:.*:)?/, '');
+  const isChecker = defaultClassTexts.checks.includes(`\n${task}\n`);
+  if (isChecker || WHOLE_NAMES.has(task) || PYTHON_VERSION.test(task)) return true;
+
+  const words = wordsOf(task);
+  const acts = (word: string, at: number): boolean =>
+    classOfScriptName(word) === 'bound' && (at === 0 || !VARIANTS.has(word));
+  if (words.some(acts)) return false;
+
+  const steps = words.join(' ').split(' and ');
+  return steps
+    .map((step) => step.split(' '))
+    .every((step) => VERBS.has(step[0] ?? '') || VERBS.has(step.at(-1) ?? ''));
+}
