@@ -3,7 +3,7 @@
 import { resolve } from 'node:path';
 import { nodesOf, parseShellLine, readWord, type LineNode } from '../commands/rules/shell-line.ts';
 import { quoted } from '../util/index.ts';
-import { classOf, defaultClassLists } from '../commands/rules/classify.ts';
+import { commandMayBeHeavy, defaultClassLists } from '../commands/rules/classify.ts';
 import { takesLock } from './project-locks.ts';
 
 export interface PlainCommand {
@@ -200,4 +200,4 @@ const folderOf = (text: string, cwd: string): string =>
  * reads them later.
  */
 const isHeavy = (line: string): boolean =>
-  classOf({ kind: 'line', line }, { lists: defaultClassLists, scripts: () => null }) === 'heavy';
+  commandMayBeHeavy({ kind: 'line', line }, { lists: defaultClassLists, scripts: () => null });

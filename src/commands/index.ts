@@ -4,11 +4,11 @@
 // shell line, follows wrappers, package scripts and makefiles, and gives the command a class: a
 // heavy one such as `make` is worth sending, a bound one such as `git push` must stay. The files
 // beside `rules/` then look at this machine: which files outside the project the command names
-// (`outside-files.ts`), which tools and user settings it reads (`tools/`), and which servers on
-// localhost it talks to (`local-servers.ts`). The result is a `PlacementRequest`, by which
-// `src/jobs` chooses a node. `environment/` carries what a command inherits from its caller, such
-// as variables, limits and git's identity. An executor uses `rules/exec-policy.ts` to decide
-// whether it allows a command at all.
+// (`outside-files.ts`), which tools and user settings it reads (`tools/`), which servers on
+// localhost it talks to (`local-servers.ts`), and what its tasks do (`task-findings.ts`). The
+// result is a `PlacementRequest`, by which `src/jobs` chooses a node. `environment/` carries what a
+// command inherits from its caller, such as variables, limits and git's identity. An executor uses
+// `rules/exec-policy.ts` to decide whether it allows a command at all.
 // Begin with `rules/classify.ts`. docs/reference/placement.md has the user's view.
 
 export { IdentityFiles } from './environment/git-identity.ts';
@@ -34,6 +34,7 @@ export {
   whatItSurelyChanges,
 } from './outside-files.ts';
 export { gitReasonToStay } from './git-hook-variables.ts';
+export { examineTasks, type TaskFindings, whyTaskStays } from './task-findings.ts';
 export { callsOf, directoryFrom, readPins, readScripts } from './tools/tool-calls.ts';
 export {
   type Caller,

@@ -25,7 +25,7 @@ beforeAll(async () => {
     facts: { origin: facts, peer: { ...facts, cores: 64 } },
   });
   folder = mesh.folder('project');
-  writeFileSync(join(folder, 'Makefile'), 'quick:\n\t@true\nfails:\n\t@false\n');
+  writeFileSync(join(folder, 'Makefile'), 'test-quick:\n\t@true\ntest-fails:\n\t@false\n');
   session = await McpSession.start(origin().home, folder);
 });
 
@@ -39,7 +39,7 @@ const explain = async (command: string): Promise<Explained> =>
 
 describe('a heavy command', () => {
   it('a heavy command goes to the best node until it is known to be short, and then stays, which explain and route say', async () => {
-    const first = await session.call('cluster_bash', { command: 'make quick' });
+    const first = await session.call('cluster_bash', { command: 'make test-quick' });
     expect(first.document).toMatchObject({
       executed_on: wasPassedOver(first.document) ? 'origin' : 'peer',
       return_code: 0,
@@ -47,14 +47,14 @@ describe('a heavy command', () => {
     // On a machine that stands still for a moment the first run was not short: the median of some
     // is.
     const explained = await until('it is known to be short', async () => {
-      const known = await explain('make quick');
+      const known = await explain('make test-quick');
       expect(known.expected.source).toBe('history');
       if (known.expected.seconds_here < 1) return known;
-      await session.call('offload_to', { command: 'make quick', node_id: 'peer' });
+      await session.call('offload_to', { command: 'make test-quick', node_id: 'peer' });
       return null;
     });
     expect(explained).toMatchObject({ would_run_on: 'origin', class: 'heavy' });
-    const second = await session.call('cluster_bash', { command: "make  'quick'" });
+    const second = await session.call('cluster_bash', { command: "make  'test-quick'" });
     expect(second.document['executed_on']).toBe('origin');
     expect(second.document['route']).toMatch(
       /^here: `make` is heavy, but takes only about \d+ ms, so it stays here/,
@@ -62,8 +62,12 @@ describe('a heavy command', () => {
   });
 
   it('a heavy command is as new where it only failed, with other words, or in another directory', async () => {
-    await session.call('cluster_bash', { command: 'make fails' });
-    for (const command of ['make fails', 'make quick other', 'cd sub && make quick']) {
+    await session.call('cluster_bash', { command: 'make test-fails' });
+    for (const command of [
+      'make test-fails',
+      'make test-quick other',
+      'cd sub && make test-quick',
+    ]) {
       expect((await explain(command)).expected.source).toBe('class');
     }
   });
@@ -79,7 +83,7 @@ describe('a heavy command', () => {
       '--cwd',
       folder,
       '--',
-      'make quick',
+      'make test-quick',
     ])) as Explained;
     expect(again.expected.source).toBe('history');
   });

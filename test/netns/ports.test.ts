@@ -423,8 +423,10 @@ describe('ports', () => {
       'ready to accept connections',
     );
     const env = { DATABASE_URL: 'postgres://app@localhost:5432/postgres' };
+    // A recipe that called psql itself would keep the command here.
     const app = peer.project({
-      Makefile: `test:\n\t@psql -qtA "$$DATABASE_URL" -c 'create table t as select 42; table t'\n`,
+      Makefile: 'test:\n\t@perl test.pl\n',
+      'test.pl': `exec 'psql', '-qtA', $ENV{DATABASE_URL}, '-c', 'create table t as select 42; table t';`,
     });
     expect(await peer.run(app, 'make test', '--auto', { env })).toMatchObject({
       executed_on: 'tower',

@@ -14,7 +14,8 @@ export interface Part {
   readonly listed: { readonly pattern: string } | null;
 }
 
-export function onlyChecksAndBuilds(walk: Walk, parts: readonly Part[]): boolean {
+/** The tasks of make and their like pass here. Whether they are known is a question of its own. */
+export function onlyChecksBuildsAndTasks(walk: Walk, parts: readonly Part[]): boolean {
   if (walk.hasSyntaxError || parts.every((part) => part.class === 'light')) return false;
 
   const appends = walk.otherWords.some(
@@ -32,8 +33,7 @@ const isInKnownScript = (scripts: readonly string[]): boolean =>
 
 function checksOrBuilds({ invocation, listed }: Part): boolean {
   const { name, args, scripts } = invocation;
-  const tasks = tasksOf(invocation);
-  if (tasks !== null) return tasks.every(namesCheckOrBuild);
+  if (tasksOf(invocation) !== null) return true;
 
   const unreadScript = scriptCallOf(name, args);
   if (unreadScript !== null) return namesCheckOrBuild(unreadScript.name);

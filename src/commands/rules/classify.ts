@@ -15,7 +15,7 @@ import {
 } from '../../settings/rules/command-pattern.ts';
 import { defaultClassTexts } from './default-class-patterns.ts';
 import { goalsOf } from './build-goals.ts';
-import { onlyChecksAndBuilds } from './checks-and-builds.ts';
+import { onlyChecksBuildsAndTasks } from './checks-and-builds.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import { asksForHelpOrVersion, GOAL_TOOLS, type ClassWithReason } from './inner-commands.ts';
 import {
@@ -29,6 +29,7 @@ import {
 import { type LineNeeds, needsOf } from './line-needs.ts';
 import { scriptCallOf, servesByName } from './package-runner.ts';
 import { isContainerTool, makesImages, type Purpose, purposeOf, purposeOfAll } from './purpose.ts';
+import { namesCheckOrBuild, tasksOf } from './tasks.ts';
 
 export type { CommandClass };
 
@@ -189,8 +190,22 @@ export interface Classification extends LineNeeds {
    * a second time does no damage.
    */
   readonly isCheckOrBuild: boolean;
+  /** The same, if its tasks turn out to be checks or builds once their makefiles are read. */
+  readonly isCheckOrBuildButForTasks: boolean;
+  readonly taskCalls: readonly TaskCall[];
   /** Null if it runs no container tool, such as docker. */
   readonly containers: Containers | null;
+}
+
+/** A call of make, just or one of their like. */
+export interface TaskCall {
+  readonly invocation: Invocation;
+  /** The tasks whose names don't say that they check or build. */
+  readonly unknownTasks: readonly string[];
+  /** The tasks that `[classes]` names. */
+  readonly listedTasks: readonly string[];
+  /** `[classes]` names all of its tasks, so what they run does not count. */
+  readonly isClassedBySetting: boolean;
 }
 
 interface Containers {
@@ -209,6 +224,9 @@ interface Containers {
  */
 export function classify(command: Command, context: ClassContext): Classification {
   const { walk, strictest } = classifyWalk(command, context);
+  const taskCalls = taskCallsOf(walk, context);
+  const isCheckOrBuildButForTasks =
+    strictest.class !== 'bound' && areOtherPartsKnown(walk, context);
   return {
     class: strictest.class,
     reason: shorten(strictest.reason),
@@ -220,7 +238,10 @@ export function classify(command: Command, context: ClassContext): Classificatio
       strictest.class === 'bound' || strictest.class === 'light'
         ? 'other'
         : purposeOfWalk(walk, context),
-    isCheckOrBuild: strictest.class !== 'bound' && isCheckOrBuild(walk, context),
+    isCheckOrBuild:
+      isCheckOrBuildButForTasks && taskCalls.every(({ unknownTasks }) => unknownTasks.length === 0),
+    isCheckOrBuildButForTasks,
+    taskCalls,
     containers: containersOf(walk, context),
   };
 }
@@ -234,14 +255,46 @@ function purposeOfWalk({ invocations }: Walk, { lists }: ClassContext): Purpose 
   return purposeOfAll(working.map((one) => purposeOf(one, patternOf(one))));
 }
 
-function isCheckOrBuild(walk: Walk, { lists }: ClassContext): boolean {
+function taskCallsOf({ invocations }: Walk, { lists }: ClassContext): TaskCall[] {
+  return invocations.flatMap((invocation) => {
+    const { name, args } = invocation;
+    const tasks = tasksOf(invocation);
+    if (tasks === null || classifyInvocation(invocation, lists, false)?.class === 'light')
+      return [];
+
+    // A setting for `make a` must not let `make a b` go, so each task is looked up alone.
+    const isListed = (task?: string): boolean => {
+      const alone = args.filter(({ text }) => text === task || !tasks.includes(text));
+      return matchClass(lists.settings, name, alone) !== null;
+    };
+    return {
+      invocation,
+      unknownTasks: tasks.filter((task) => !namesCheckOrBuild(task)),
+      listedTasks: tasks.filter(isListed),
+      isClassedBySetting: tasks.length === 0 ? isListed() : tasks.every(isListed),
+    };
+  });
+}
+
+/** A task that nothing is known of may be heavy, whatever the class of its tool. */
+export const mayBeHeavy = ({
+  class: found,
+  taskCalls,
+}: Pick<Classification, 'class' | 'taskCalls'>): boolean =>
+  found === 'heavy' ||
+  (found === 'other' &&
+    taskCalls.some(({ unknownTasks, listedTasks }) =>
+      unknownTasks.some((task) => task !== 'help' && !listedTasks.includes(task)),
+    ));
+
+function areOtherPartsKnown(walk: Walk, { lists }: ClassContext): boolean {
   const parts = walk.invocations.flatMap((invocation) => {
     const found = classifyInvocation(invocation, lists, false);
     if (found === null) return [];
     const listed = matchClass(lists.builtIn, invocation.name, invocation.args);
     return { invocation, class: found.class, listed };
   });
-  return onlyChecksAndBuilds(walk, parts);
+  return onlyChecksBuildsAndTasks(walk, parts);
 }
 
 function containersOf(
@@ -263,9 +316,11 @@ function containersOf(
   };
 }
 
-/** Returns only the class, which is faster than `classify`. */
-export const classOf = (command: Command, context: ClassContext): CommandClass =>
-  classifyWalk(command, context).strictest.class;
+/** Like `mayBeHeavy`, and faster than `classify`. */
+export function commandMayBeHeavy(command: Command, context: ClassContext): boolean {
+  const { walk, strictest } = classifyWalk(command, context);
+  return mayBeHeavy({ class: strictest.class, taskCalls: taskCallsOf(walk, context) });
+}
 
 function classifyWalk(
   command: Command,
@@ -306,7 +361,7 @@ function stricterIfUnread(strictest: ClassWithReason, walk: Walk): ClassWithReas
  * Settings win over all else. Next comes its `classByArguments`, which the walk has derived from
  * its arguments.
  */
-function classifyInvocation(
+export function classifyInvocation(
   invocation: Invocation,
   lists: ClassLists,
   isAttended: boolean,
@@ -385,7 +440,7 @@ const watches = (name: string, args: readonly CommandArg[]): boolean =>
   operandsOf(name, args).options.has('--watch');
 
 /** Makes one short line without control characters, because the text holds words of the command. */
-function shorten(text: string): string {
+export function shorten(text: string): string {
   const oneLine = text.replace(/\s+/g, ' ');
   // The ASCII test comes first, because compiling the Unicode pattern takes a millisecond.
   const plain = /^[ -~]*$/.test(oneLine) ? oneLine : oneLine.replace(/[\p{C}]/gu, '?');

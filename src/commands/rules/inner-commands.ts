@@ -327,7 +327,7 @@ function classByOperands(name: string, args: readonly CommandArg[]): ClassWithRe
  * Tools that run named goals from a file of the project, with the subcommands that take such names.
  */
 export const GOAL_TOOLS: ReadonlyMap<string, readonly string[]> = byNames({
-  'turbo nx lage just task rake mage poe tox nox': [],
+  'turbo nx lage just task rake mage poe invoke inv tox nox': [],
   'lerna moon': ['run'],
   deno: ['task'],
   composer: ['run', 'run-script'],

@@ -46,7 +46,12 @@ export interface Recipes {
   readonly taken: ReadonlySet<string>;
   /** What the makefile and the operands add to the environment of these lines. */
   readonly exported: Variables;
+  /** What the makefile says of the goals. One for which it has no rule is absent. */
+  readonly goalKinds: ReadonlyMap<string, GoalKind>;
 }
+
+/** `unsure`: the goal has a rule, and only what its recipe writes can tell whether it is a file. */
+export type GoalKind = 'file' | 'phony' | 'unsure';
 
 /** Expands the variables of a makefile, with those of the environment as a fallback. */
 class MakeVariables {
@@ -121,6 +126,8 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
     [...byTarget.keys()].find((one) => !/^\.|%/.test(one)) ??
     '';
   const goals = operands.filter((operand) => !operand.includes('='));
+  // This comes first, because `linesFor` empties the rules.
+  const goalKinds = kindsOf(goals, byTarget);
   const found = linesFor(goals.length > 0 ? goals : [variables.expand(first).trim()], byTarget);
   const taken = new Set<string>();
   if (found.mayCompile) variables.expand('$(CC) $(CXX)', undefined, taken);
@@ -139,8 +146,44 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
         isPathSet && CONTAINER_CLIENTS.some((one) => line.includes(one)) ? `PATH=; ${line}` : line,
       ),
     taken,
+    goalKinds,
     exported: Object.fromEntries(exported.map((name) => [name, variables.expand(`$(${name})`)])),
   };
+}
+
+const EXTENSION = /\.\w+$/;
+
+function kindsOf(goals: readonly string[], byTarget: Map<string, Rule[]>): Map<string, GoalKind> {
+  const phony = new Set(byTarget.get('.PHONY')?.flatMap(({ needs }) => needs));
+  const kinds = new Map<string, GoalKind>();
+  for (const goal of goals) {
+    const rules = [...byTarget].flatMap(([target, own]) =>
+      target === goal || fitsPattern(target, goal) ? own : [],
+    );
+    if (phony.has(goal)) kinds.set(goal, 'phony');
+    else if (rules.some((rule) => makesFile(rule, goal))) kinds.set(goal, 'file');
+    else if (byTarget.has(goal)) kinds.set(goal, 'unsure');
+  }
+  return kinds;
+}
+
+/** `%` alone does not count: such a rule mostly hands any goal to another tool. */
+function fitsPattern(pattern: string, goal: string): boolean {
+  const [start = '', end] = pattern.split('%');
+  return end !== undefined && pattern !== '%' && goal.startsWith(start) && goal.endsWith(end);
+}
+
+/**
+ * Whether a rule links a program, or makes a file whose name is a path or has an extension. A plain
+ * name may be a mere argument, as in `migrate: ; ./manage.py $@`.
+ */
+function makesFile({ needs, lines }: Rule, goal: string): boolean {
+  if (lines.length === 0) return needs.some((one) => SOURCE.test(one));
+  if (!EXTENSION.test(goal) && !goal.includes('/')) return false;
+
+  const source = goal.replace(EXTENSION, '.');
+  const hasSource = needs.some((one) => one.startsWith(source) || one.includes('%.'));
+  return hasSource || lines.some((line) => line.includes('$@') || line.includes(goal));
 }
 
 /** The part of a pattern or a computed name before anything is filled in. */

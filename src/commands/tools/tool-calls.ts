@@ -36,6 +36,7 @@ export interface ToolCall {
    * What the call's makefile or shell script writes and removes. Relative paths begin at `folder`.
    */
   readonly changes?: readonly NamedFile[];
+  readonly goalKinds?: Recipes['goalKinds'];
   /**
    * The variables that the line, a makefile or the call's words set. What only a shell knows is
    * `${UNKNOWN}`.
@@ -110,7 +111,12 @@ export async function callsOf(
     calls.push(
       inner === null
         ? call
-        : { ...call, changes: inner.changes, taken: new Set([...taken, ...inner.taken]) },
+        : {
+            ...call,
+            changes: inner.changes,
+            goalKinds: inner.goalKinds,
+            taken: new Set([...taken, ...inner.taken]),
+          },
     );
     if (source === null || inner === null) continue;
     followed.add(source.key);
@@ -210,7 +216,9 @@ async function sourceOf(call: ToolCall, reader: SmallFileReader): Promise<Source
       ([, name = '']) => name,
     );
     const text = [own, ...(await read(included.slice(0, FILES_FOLLOWED_MAX)))].join('\n');
-    const goals = operands.filter((operand) => !/^\d+$/.test(operand));
+    const isJobCount = (word: string): boolean =>
+      /^\d+$/.test(word) || (/^[$`]/.test(word) && words[words.indexOf(word) - 1] === '-j');
+    const goals = operands.filter((operand) => !isJobCount(operand));
     return { key: `${folder} ${named} ${goals.join(' ')}`, text, goals };
   }
   // The wrapper scripts `mvnw` and `gradlew` count as Maven and Gradle themselves, so they are not
@@ -245,7 +253,7 @@ async function follow(
   };
   const { lines, ...rest } =
     goals === null
-      ? { lines: [text], taken: new Set<string>(), exported: {} }
+      ? { lines: [text], taken: new Set<string>(), exported: {}, goalKinds: new Map() }
       : recipesOf(text, goals, env);
   const walked = lines.map((line) => walkCommand({ kind: 'line', line }, context));
   const found = {

@@ -1,6 +1,13 @@
 // The first step of preparing a job: what its command says about where it can run.
 import { homedir } from 'node:os';
-import { type Caller, callsOf, type ServerAccess, viewNeedsOf } from '../../../commands/index.ts';
+import {
+  type Caller,
+  callsOf,
+  examineTasks,
+  type ServerAccess,
+  type TaskFindings,
+  viewNeedsOf,
+} from '../../../commands/index.ts';
 import type { Classification, ClassLists } from '../../../commands/rules/classify.ts';
 import { isUserPlaced, type MustLeave } from '../../../commands/rules/placement-request.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
@@ -79,6 +86,8 @@ export interface ExaminedCommand extends SubmittedCommand {
    */
   readonly caller: CallerInFolder;
   readonly viewNeeds: ViewNeeds;
+  /** Null if meshwork does not choose among nodes for the job. */
+  readonly tasks: TaskFindings | null;
 }
 
 export const mayRunElsewhere = (routing: Routing): boolean =>
@@ -112,7 +121,19 @@ export async function examineCommand(
   const required = requiredTools(spec.requires);
   const viewNeeds = viewNeedsOf(required, directInvocations, directAndNestedInvocations);
 
-  return { ...submitted, variables, classified, routing, caller, viewNeeds };
+  const isChosenByMeshwork = routing.mayLeaveAutomatically && !routing.isPlacedByUser;
+  const tasks = isChosenByMeshwork ? await examineTasks(classified, caller, context.lists) : null;
+  const isCheckOrBuild = tasks?.isCheckOrBuild ?? classified.isCheckOrBuild;
+
+  return {
+    ...submitted,
+    variables,
+    classified: { ...classified, isCheckOrBuild },
+    routing,
+    caller,
+    viewNeeds,
+    tasks,
+  };
 }
 
 function variablesOf({ spec, environment }: SubmittedCommand): ClientEnvironment {

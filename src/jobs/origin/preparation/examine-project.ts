@@ -11,6 +11,7 @@ import {
   whatItSurelyChanges,
   whatLocks,
   whatToolsChange,
+  whyTaskStays,
 } from '../../../commands/index.ts';
 import type { NamedPort } from '../../../commands/rules/environment/local-ports.ts';
 import { isChange } from '../../../commands/rules/line-needs.ts';
@@ -130,7 +131,7 @@ export async function examineFiles(
 }
 
 async function whyStayThoughSynced(
-  { classified, caller, environment }: ExaminedCommand,
+  { spec, classified, caller, environment, tasks }: ExaminedCommand,
   roots: readonly string[],
 ): Promise<ReasonToStay | null> {
   const folders = { roots, cwd: caller.cwd };
@@ -140,18 +141,22 @@ async function whyStayThoughSynced(
     (await whatItChanges(folders, classified)) ??
     (await whatToolsChange(folders, caller)) ??
     whatLocks(caller) ??
-    stayForMissing(await whatIsOutside(folders, readFiles, caller))
+    stayForMissing(await whatIsOutside(folders, readFiles, caller)) ??
+    whyTaskStays(tasks, spec)
   );
 }
 
 async function whyStayWithoutSync({
+  spec,
   classified,
   caller,
+  tasks,
 }: ExaminedCommand): Promise<ReasonToStay | null> {
   const folders = { roots: [caller.cwd], cwd: caller.cwd };
   return (
     (await whatItSurelyChanges(folders, classified.files)) ??
     (await whatToolsChange(folders, caller)) ??
-    whatLocks(caller)
+    whatLocks(caller) ??
+    whyTaskStays(tasks, spec)
   );
 }

@@ -1,5 +1,5 @@
 // Commands may run as a group only if that changes nothing for any of them.
-import { callsOf, type ReasonToStay } from '../../../commands/index.ts';
+import { callsOf, examineTasks, type ReasonToStay } from '../../../commands/index.ts';
 import type { ClassLists } from '../../../commands/rules/classify.ts';
 import type { Command } from '../../../protocol/job-spec.ts';
 import { MeshError } from '../../../util/index.ts';
@@ -48,7 +48,8 @@ async function isLikeGroup(
   const programsOfGroup = new Set(caller.calls.map(({ name }) => name));
   if (!calls.every(({ name }) => programsOfGroup.has(name))) return false;
 
-  const item = { ...group, classified, caller: { ...caller, calls } };
+  const tasks = group.tasks && (await examineTasks(classified, caller, lists));
+  const item = { ...group, classified, tasks, caller: { ...caller, calls } };
   const { reasonToStay } = await examineFiles(item, files.scope);
   return haveSameEffect(reasonToStay, files.reasonToStay);
 }

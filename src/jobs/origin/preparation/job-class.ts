@@ -4,6 +4,7 @@ import {
   type Classification,
   classify,
   type ClassLists,
+  mayBeHeavy,
 } from '../../../commands/rules/classify.ts';
 import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
 import { isParallelBuild } from '../../../commands/rules/parallel-builds.ts';
@@ -120,7 +121,8 @@ export async function classOf(
   const mustLeave = await whyItMustLeave(spec, classified, probe, LOGIN_ENVIRONMENT);
 
   const jobClass = classified.class;
-  const isLight = jobClass === 'light' || (jobClass === 'other' && !isOverloaded);
+  const isLight =
+    jobClass === 'light' || (jobClass === 'other' && !isOverloaded && !mayBeHeavy(classified));
   const belongsHere =
     jobClass === 'bound' ? mustLeave === undefined : isLight && !hasRequirements(spec.requires);
   // Only a job can hold a lock, or tell of a fault.

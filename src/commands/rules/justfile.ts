@@ -1,0 +1,29 @@
+// Rewrites a justfile as a makefile, so that `recipesOf` can read it. Imports and modules are not
+// followed, and every expression but a plain variable is unknown.
+
+const ALIAS = /^alias\s+([\w-]+)\s*:=\s*([\w-]+)/;
+const VARIABLE = /^(?:export\s+)?([\w-]+)\s*:=\s*(["'])([^"']*)\2\s*$/;
+/** A recipe's name, its parameters with their defaults, and the recipes that it depends on. */
+const HEAD = /^@?([\w-]+)(?:"[^"]*"|'[^']*'|[^:"'])*:(?!=)([^#]*)/;
+
+export function makefileOfJustfile(text: string): string {
+  const lines = text.split('\n');
+  // The aliases come last, since the first rule is the default.
+  const aliases = lines.flatMap((line) => ALIAS.exec(line)?.slice(1).join(': ') ?? []);
+  return [...lines.map(lineOfMakefile), ...aliases].join('\n');
+}
+
+function lineOfMakefile(line: string): string {
+  if (/^\s+\S/.test(line)) return `\t${withVariablesOfMake(line.trim())}`;
+
+  const [, variable, , value] = VARIABLE.exec(line) ?? [];
+  if (variable !== undefined) return `${variable} := ${value}`;
+
+  const [, recipe, needs = ''] = HEAD.exec(line) ?? [];
+  return recipe === undefined ? '' : `${recipe}: ${needs.replaceAll(/[^\w-]+/g, ' ')}`;
+}
+
+const withVariablesOfMake = (line: string): string =>
+  line
+    .replaceAll('$', () => '$$')
+    .replaceAll(/\{\{\s*(?:([\w-]+)|[^{}]*?)\s*\}\}/g, (_, name = 'UNKNOWN') => `$(${name})`);

@@ -1,0 +1,168 @@
+// Decides whether the tasks of make, just and their like may leave this machine. A task can act on
+// the machine that it runs on, so only a check or a build leaves without being asked to. No task
+// leaves if something that it is seen to run is bound.
+import { basename, dirname, join, resolve } from 'node:path';
+import { UNREADABLE, whenThere } from '../platform/if-there.ts';
+import type { SmallFileReader } from '../platform/small-file-reader.ts';
+import { userFiles } from '../platform/user-files.ts';
+import { withParents } from '../platform/with-parents.ts';
+import { type JobSpec, leavesOnlyIfWorthIt } from '../protocol/job-spec.ts';
+import type { Variables } from '../util/index.ts';
+import { type ReasonToStay, stayForMissing } from './outside-files.ts';
+import {
+  type Classification,
+  classifyInvocation,
+  type ClassLists,
+  shorten,
+  type TaskCall,
+} from './rules/classify.ts';
+import { type Invocation, walkCommand } from './rules/command-walk.ts';
+import { makefileOfJustfile } from './rules/justfile.ts';
+import { recipesOf } from './rules/makefile.ts';
+import { tasksOf } from './rules/tasks.ts';
+import { callsOf, readScripts, type ToolCall } from './tools/tool-calls.ts';
+
+/** What `[classes]` lets go counts neither as `bound` nor as `unknown`. */
+export interface TaskFindings {
+  /** The first call that runs something bound, and why that is bound. */
+  readonly bound: { readonly call: string; readonly reason: string } | null;
+  /** The first task that is not known to be a check or a build, with its tool: `make migrate`. */
+  readonly unknown: string | null;
+  /** `Classification.isCheckOrBuild`, corrected by what the recipes show. */
+  readonly isCheckOrBuild: boolean;
+}
+
+interface Surroundings {
+  readonly cwd: string;
+  readonly reader: SmallFileReader;
+  readonly env: Variables;
+}
+
+export async function examineTasks(
+  classified: Pick<Classification, 'taskCalls' | 'isCheckOrBuildButForTasks'>,
+  around: Surroundings,
+  lists: ClassLists,
+): Promise<TaskFindings> {
+  const all = await Promise.all(classified.taskCalls.map((one) => examineCall(one, around, lists)));
+  return {
+    bound: all.find(({ bound }) => bound !== null)?.bound ?? null,
+    unknown: all.find(({ unknown }) => unknown !== null)?.unknown ?? null,
+    isCheckOrBuild: classified.isCheckOrBuildButForTasks && all.every((one) => one.isCheckOrBuild),
+  };
+}
+
+/** @param findings null if the user has chosen the node */
+export function whyTaskStays(
+  findings: TaskFindings | null,
+  spec: Pick<JobSpec, 'target'>,
+): ReasonToStay | null {
+  const { bound = null, unknown = null } = findings ?? {};
+  const stay = (text: string) => stayForMissing({ code: 'files', text });
+  if (bound !== null) return stay(`of what \`${bound.call}\` runs: ${bound.reason}`);
+  if (unknown === null || !leavesOnlyIfWorthIt(spec)) return null;
+  return stay(
+    `\`${unknown}\` is not known to be a check or a build ([classes] in config.toml can let it go)`,
+  );
+}
+
+async function examineCall(
+  { invocation, unknownTasks, listedTasks, isClassedBySetting }: TaskCall,
+  around: Surroundings,
+  lists: ClassLists,
+): Promise<TaskFindings> {
+  const [own, ...inner] = await seenToRun(invocation, around);
+  const label = (tasks: readonly string[]): string =>
+    shorten([invocation.name, ...tasks].join(' '));
+
+  const reason = inner
+    .map((call) => classifyInvocation(call.invocation, lists, false))
+    .find((found) => found?.class === 'bound')?.reason;
+
+  const areFiles = await Promise.all(
+    unknownTasks.map(async (task) => own !== undefined && makesFile(own, task, around.reader)),
+  );
+  const stillUnknown = unknownTasks.filter((_, at) => areFiles[at] !== true);
+  const unknown = stillUnknown.find((task) => !listedTasks.includes(task));
+
+  const call = label(tasksOf(invocation) ?? []);
+  return {
+    bound: reason === undefined || isClassedBySetting ? null : { call, reason: shorten(reason) },
+    unknown: unknown === undefined ? null : label([unknown]),
+    isCheckOrBuild: reason === undefined && stillUnknown.length === 0,
+  };
+}
+
+const JUST_CALLS_MAX = 16;
+
+/** The call itself, and then what its recipes run, through further makefiles and scripts. */
+async function seenToRun(invocation: Invocation, around: Surroundings): Promise<ToolCall[]> {
+  const calls = await callsOf([invocation], around.cwd, around.reader, around.env);
+  let justCalls = 0;
+  for (const call of calls) {
+    if (call.program !== 'just' || justCalls >= JUST_CALLS_MAX) continue;
+    justCalls += 1;
+    calls.push(...(await callsOfJustfile(call, around)));
+  }
+  return calls;
+}
+
+const JUSTFILES = ['justfile', 'Justfile', '.justfile'];
+
+async function callsOfJustfile(call: ToolCall, { reader, env }: Surroundings): Promise<ToolCall[]> {
+  const named = valueAfter(call, '-f', '--justfile');
+  const paths =
+    named === undefined
+      ? withParents(call.folder).flatMap((folder) => JUSTFILES.map((name) => join(folder, name)))
+      : [resolve(call.folder, named)];
+
+  for (const path of paths) {
+    const text = await reader.text(path);
+    if (text === null) continue;
+
+    const scripts = new Map(Object.entries(await readScripts(dirname(path), reader)));
+    const context = { env, scripts: (name: string) => scripts.get(name) ?? null };
+    const { lines } = recipesOf(makefileOfJustfile(text), tasksOf(call.invocation) ?? []);
+    const walks = lines.map((line) => walkCommand({ kind: 'line', line }, context));
+    const invocations = walks.flatMap((walk) => walk.invocations);
+    return callsOf(invocations, dirname(path), reader, env);
+  }
+  return [];
+}
+
+const valueAfter = ({ words }: ToolCall, ...options: readonly string[]): string | undefined =>
+  words.find((_, at) => options.includes(words[at - 1] ?? ''));
+
+/** Whether a task makes the file of its name, and so is a build. */
+async function makesFile(call: ToolCall, task: string, reader: SmallFileReader): Promise<boolean> {
+  switch (call.program) {
+    case 'make':
+      return isFileOfMakefile(call, task, reader);
+    case 'ninja':
+    case 'cmake': {
+      // Their rules are generated and large, so an earlier build has to show it.
+      const path = resolve(call.folder, valueAfter(call, '-C', '--build') ?? '.', task);
+      return (await whenThere(userFiles.stat(path), UNREADABLE))?.isFile() === true;
+    }
+    default:
+      return false;
+  }
+}
+
+/** The sources from which make builds a program or an object by a rule of its own. */
+const SOURCE_EXTENSIONS = ['.c', '.cc', '.cpp'];
+
+async function isFileOfMakefile(
+  { folder, goalKinds, changes = [] }: ToolCall,
+  goal: string,
+  reader: SmallFileReader,
+): Promise<boolean> {
+  const kind = goalKinds?.get(goal);
+  const path = resolve(folder, goal);
+  if (kind === 'unsure')
+    return changes.some((file) => file.access === 'write' && resolve(folder, file.path) === path);
+  if (kind !== undefined) return kind === 'file';
+
+  const stem = join(dirname(path), basename(path, '.o'));
+  const sources = await Promise.all(SOURCE_EXTENSIONS.map((end) => reader.exists(stem + end)));
+  return sources.includes(true);
+}
