@@ -53,13 +53,13 @@ describe('what is not heavy', () => {
 });
 
 describe('a heavy command', () => {
-  it('a heavy command is a job, and adds nothing to its output in a pipe', async () => {
+  it('a heavy command is a job, and adds to its output in a pipe only that it ran elsewhere', async () => {
     const ran = told(await auto('make', { input: 'given' }));
     expect(ran).toMatchObject({
       code: 0,
       out: expect.stringMatching(/^made in job \w{26}\ngiven$/),
     });
-    expect(ran.said).toBe('');
+    expect(ran.said).toMatch(/^(?:meshwork: ran on tower\n)?$/);
     const failed = told(await auto('make', { cwd: project('failing', 'all:\n\t@exit 3\n') }));
     expect(failed).toMatchObject({
       code: 2,
@@ -91,7 +91,7 @@ describe('a heavy command', () => {
     writeFileSync(join(gate, 'go'), '');
     const { said } = told(await running);
     const line =
-      /^meshwork: 1 conflict and 1 change held back \(a\.txt, \.envrc\): `meshwork wait (\w+)` says more\n$/;
+      /^meshwork: ran on tower; 1 conflict and 1 change held back \(a\.txt, \.envrc\): `meshwork wait (\w+)` says more\n$/;
     expect(said).toMatch(line);
     expect(told(await desk.run(['wait', line.exec(said)?.[1] ?? ''])).said).toMatch(
       /^(?=[^]*a\.txt)(?=[^]*\.envrc)/,

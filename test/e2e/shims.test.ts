@@ -32,18 +32,18 @@ const FILES: Readonly<Record<string, string>> = {
   'sub/Makefile': 'all:\n\t@../where sub\n',
   Makefile: `all:\n\t@./where all
 test:\n\t@./where test | tee made.txt
-fails:\n\t@./where fails; exit 3
-reads:\n\t@./where "$$(cat)"
-marks:\n\t@./where marks >mark.txt; echo done
-endless:\n\t@while ./where endless; do sleep 0.05; done; exit 3
+test-fails:\n\t@./where fails; exit 3
+test-reads:\n\t@./where "$$(cat)"
+test-marks:\n\t@./where marks >mark.txt; echo done
+test-endless:\n\t@while ./where endless; do sleep 0.05; done; exit 3
 logs:\n\t@./where all >&3
-nested:\n\t@npm -s test
+test-nested:\n\t@npm -s test
 starts:\n\t@bash -c 'eval "$$("${process.execPath}" "${CLI}" shims bash)"; ./where "$$PATH"; make -s'
-path:\n\t@./where "$$PATH"
-mixes:\n\t@for n in 1 2 3 4; do echo out; echo error >&2; done; ./where mixes
-lasts:\n\t@./where lasts; until [ -e go ]; do sleep 0.1; done; echo ended
+test-path:\n\t@./where "$$PATH"
+test-mixes:\n\t@for n in 1 2 3 4; do echo out; echo error >&2; done; ./where mixes
+test-lasts:\n\t@./where lasts; until [ -e go ]; do sleep 0.1; done; echo ended
 # GNU make exits with 2, and not by the signal, if its child dies at the moment when the signal comes.
-waits:\n\t@trap 'sleep 1; exit 130' INT; ./where waits; while :; do sleep 0.1; done
+test-waits:\n\t@trap 'sleep 1; exit 130' INT; ./where waits; while :; do sleep 0.1; done
 `,
 };
 
@@ -100,7 +100,12 @@ describe.concurrent.each(SHELLS)('in %s', (shell) => {
   it.skipIf(!has(shell))(
     'heavy commands run on the other node, with their input and exit code',
     async () => {
-      const lines = ['FOO=1 npm -s test', 'bash -lc make', 'echo typed | make reads', 'make fails'];
+      const lines = [
+        'FOO=1 npm -s test',
+        'bash -lc make',
+        'echo typed | make test-reads',
+        'make test-fails',
+      ];
       const paths = shell === 'fish' ? [] : ['./gradlew build', '.venv/bin/pytest -q'];
       const names = [...paths.map((line) => line.split(' ')[1]), 'test1', 'all', 'typed', 'fails'];
       const out = names.map((name) => `${name} on tower\n`).join('');
@@ -130,7 +135,10 @@ describe('a heavy command', () => {
   it.each([
     ['cd sub && make 2>&1 | tail -5', 'sub on tower\n'],
     ['npm -s run build && npm -s test', 'build on tower\ntest on tower\n'],
-    ['! make fails && for i in 1 2; do make; done', 'fails on tower\nall on tower\nall on tower\n'],
+    [
+      '! make test-fails && for i in 1 2; do make; done',
+      'fails on tower\nall on tower\nall on tower\n',
+    ],
     ['timeout 60 make && timeout 60 ./gradlew build', 'all on tower\nbuild on tower\n'],
   ])('a heavy command behind a shim runs there in `%s`', async (line, out) => {
     expect(await typed(line)).toMatchObject({ code: 0, out: expect.stringContaining(out) });
@@ -142,20 +150,21 @@ describe('a heavy command', () => {
       expect(readFileSync(join(project, name), 'utf8')).toBe('test on tower\n');
   });
 
-  it.each(['make nested', "meshwork run --auto -- 'make nested'", 'meshwork run -- make starts'])(
-    'a heavy command behind a shim is one job in `%s`',
-    async (line) => {
-      const before = await jobCount();
-      const { out } = await typed(line);
-      expect(out).toMatch(/ on tower\n$/);
-      expect(out).not.toContain('meshwork-shims');
-      expect(await jobCount()).toBe(before + 1);
-    },
-  );
+  it.each([
+    'make test-nested',
+    "meshwork run --auto -- 'make test-nested'",
+    'meshwork run -- make starts',
+  ])('a heavy command behind a shim is one job in `%s`', async (line) => {
+    const before = await jobCount();
+    const { out } = await typed(line);
+    expect(out).toMatch(/ on tower\n$/);
+    expect(out).not.toContain('meshwork-shims');
+    expect(await jobCount()).toBe(before + 1);
+  });
 
   it('a heavy command behind a shim has no shims in its PATH', async () => {
     const { out } = await typed(
-      "make path; meshwork run --env PATH -- make path; meshwork run --auto -- 'echo $PATH'",
+      "make test-path; meshwork run --env PATH -- make test-path; meshwork run --auto -- 'echo $PATH'",
     );
     expect(out.match(/\/bin.*\n/g)).toHaveLength(3);
     expect(out).not.toContain('meshwork-shims');
@@ -185,27 +194,27 @@ describe('a heavy command', () => {
   );
 
   it('a heavy command behind a shim keeps the order of its two outputs where they are one', async () => {
-    expect((await typed('make mixes 2>&1 | cat')).out).toBe(
-      `${'out\nerror\n'.repeat(4)}mixes on tower\n`,
+    expect((await typed('make test-mixes 2>&1 | cat')).out).toBe(
+      `${'out\nerror\n'.repeat(4)}mixes on tower\nmeshwork: ran on tower\n`,
     );
   });
 
   it('a heavy command behind a shim does not succeed if its reader has gone, and its files come home', async () => {
     const line =
-      '{ until [ -e ../gone ]; do sleep 0.05; done; make marks; } | { exec <&-; touch ../gone; }';
+      '{ until [ -e ../gone ]; do sleep 0.05; done; make test-marks; } | { exec <&-; touch ../gone; }';
     expect((await typed(`${line}; echo "\${PIPESTATUS[0]}"`)).out).toBe('141\n');
     expect(readFileSync(join(project, 'mark.txt'), 'utf8')).toBe('marks on tower\n');
   });
 
   it('a heavy command behind a shim fails at its next write once its reader has gone', async () => {
-    const { out } = await typed('make endless | head -1; echo "${PIPESTATUS[0]}"');
+    const { out } = await typed('make test-endless | head -1; echo "${PIPESTATUS[0]}"');
     expect(out).toBe('endless on tower\n2\n');
   });
 
   it('a heavy command behind a shim outlasts a hangup under nohup', async () => {
     const hangUp = 'until [ -s ../log ]; do sleep 0.1; done; kill -HUP $!; touch go';
     const { out } = await typed(
-      `nohup make lasts >../log & ${hangUp}; wait $!; echo $?; cat ../log; rm go`,
+      `nohup make test-lasts >../log & ${hangUp}; wait $!; echo $?; cat ../log; rm go`,
     );
     expect(out).toBe('0\nlasts on tower\nended\n');
   });
@@ -215,8 +224,8 @@ describe('a heavy command', () => {
     async (shell) => {
       const loop =
         shell === 'fish'
-          ? 'for goal in waits all; make $goal; end'
-          : 'for goal in waits all; do make $goal; done';
+          ? 'for goal in test-waits all; make $goal; end'
+          : 'for goal in test-waits all; do make $goal; done';
       const words = { bash: 'bash --norc', zsh: 'zsh -f', fish: 'fish -N' }[shell];
       const env = environment({ TERM: 'dumb' });
       const { child, done, stdoutSoFar } = startProgram('script', ['-qec', words, '/dev/null'], {
@@ -340,7 +349,10 @@ describe('the line for a start file', () => {
       const line = `set -eu; ${startLine('bash')}; make`;
       const ran = await startProgram('dash', ['-c', line], { cwd: project, env: environment() })
         .done;
-      expect([ran.stdout.toString(), ran.stderr.toString()]).toEqual(['all on tower\n', '']);
+      expect([ran.stdout.toString(), ran.stderr.toString()]).toEqual([
+        'all on tower\n',
+        'meshwork: ran on tower\n',
+      ]);
     },
   );
 

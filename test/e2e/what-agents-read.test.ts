@@ -103,7 +103,7 @@ it('a server that a command leaves on another node is ended; the next run is her
   );
   onTestFinished(() => writeFileSync(join(cwd, 'stop'), ''));
   expect(await typed(cwd, 'make check')).toMatch(
-    /^meshwork: \d process(?:es)? that the command left running (?:was|were) ended; it leaves processes running, which end on tower, so it stays here from now on\n$/,
+    /^meshwork: ran on tower; \d process(?:es)? that the command left running (?:was|were) ended; it leaves processes running, which end on tower, so it stays here from now on\n$/,
   );
   expect(await typed(cwd, 'make check')).toMatch(/^(?:serves\n)*$/);
   writeFileSync(join(cwd, 'ask'), '');
@@ -142,7 +142,7 @@ it('job_output knows the ids of job_diff and job_undo, job_list has a limit, and
     notices: ['this is a batch of 2 commands: call job_output with a job_id from `jobs`'],
     jobs: [{ return_code: 0 }, { return_code: 0 }],
   });
-  expect(await call('cluster_bash', { command: 'make missing' })).toMatchObject({
+  expect(await call('cluster_bash', { command: 'make test-missing' })).toMatchObject({
     notices: ['this failed on tower, not on this machine; auto_route false runs it here'],
   });
   const listed = await call('job_list', { limit: 1 });

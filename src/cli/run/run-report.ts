@@ -116,13 +116,11 @@ export async function reportToPeople(
   if (isTerse(options) && result.reason !== 'refused') {
     const cancellation = isOwnEnd ? [] : cancellationOf(result);
     const left = leftLines(seen, folderInProject(spec.cwd, root));
-    const end = endLine(result, [
-      ...failureOf(result),
-      ...cancellation,
-      ...otherNotices(result),
-      ...left,
-    ]);
-    const line = [end, last].filter((part) => part !== null).join('; ');
+    const mishaps = [...failureOf(result), ...cancellation];
+    const end = endLine(result, [...mishaps, ...otherNotices(result), ...left]);
+    // The words on a failure name the node themselves.
+    const place = last === null && mishaps.length === 0 ? await ranThereText(api, result) : null;
+    const line = [place, end, last].filter((part) => part !== null).join('; ');
     if (line !== '') printError(line);
     return;
   }
@@ -178,6 +176,16 @@ const WAIT_MS_MIN = 1000;
  */
 export const ownNameOf = (api: ApiClient): Promise<string | null> =>
   api.call('settings', {}).then(({ name }) => name, nullIfRefused);
+
+/**
+ * Says where a command ran that nobody asked to send away; null if it ran here. Without this, what
+ * it did to that machine would be looked for on this one.
+ */
+async function ranThereText(api: ApiClient, result: RunObject): Promise<string | null> {
+  const { executed_on: node } = result;
+  if (node === null || node === (await ownNameOf(api))) return null;
+  return `ran on ${escapeControls(node)}`;
+}
 
 /**
  * The other node on which the command itself failed; null if it did not fail, ran on this node or
