@@ -27,7 +27,7 @@ const FILES: Readonly<Record<string, string>> = {
   gradlew: WHERE,
   '.venv/bin/pytest': WHERE,
   'package.json': JSON.stringify({
-    scripts: { build: './gradlew build', test: './gradlew test$FOO' },
+    scripts: { build: './gradlew build', test: '.venv/bin/pytest test$FOO' },
   }),
   'sub/Makefile': 'all:\n\t@../where sub\n',
   Makefile: `all:\n\t@./where all
