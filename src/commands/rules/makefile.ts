@@ -1,6 +1,7 @@
 // Finds the shell lines that a makefile may run. Every conditional branch counts, and make's
 // functions are unknown.
 import type { Variables } from '../../util/index.ts';
+import type { CommandArg } from '../../settings/rules/command-pattern.ts';
 import { CONTAINER_CLIENTS } from './environment/server-tools.ts';
 
 const EXPANSIONS_MAX = 4;
@@ -90,6 +91,15 @@ class MakeVariables {
     for (let i = 0; i < EXPANSIONS_MAX && now.includes('$'); i++) now = now.replace(VARIABLE, fill);
     return now;
   }
+}
+
+/** Flags of make, then `-C` or `-f`, then maybe its value, all in one word: `-sC`, `-Csub`. */
+const JOINED_OPTIONS = /^-[BbdeikLmnpqRrSstw]*([Cf])(.*)$/;
+
+export function splitMakeOption(arg: CommandArg): CommandArg[] {
+  const [, letter, value = ''] = JOINED_OPTIONS.exec(arg.text) ?? [];
+  if (letter === undefined) return [arg];
+  return [`-${letter}`, value].filter((text) => text !== '').map((text) => ({ ...arg, text }));
 }
 
 /** What `make` may run with these operands: its goals, and assignments such as `ENGINE=podman`. */

@@ -7,6 +7,7 @@ import {
 } from '../../settings/rules/command-pattern.ts';
 import type { Invocation } from './command-walk.ts';
 import { defaultClassTexts } from './default-class-patterns.ts';
+import { splitMakeOption } from './makefile.ts';
 import { classOfScriptName } from './package-runner.ts';
 import { byNames, wordSet } from './word-lists.ts';
 
@@ -66,7 +67,8 @@ const NX_TARGET = /^(?:--targets?(?:=|$)|-t)/;
 const SESSION = /^(?:--(?:sessions?|tags|keywords)(?:=|$)|-[rRvx]*[esmftk])/;
 
 const TASK_READERS: ReadonlyMap<string, TaskReader> = byNames<TaskReader>({
-  'make ninja samu rake ant gradle mvn scons waf': allOperands,
+  make: (tool, args) => allOperands(tool, args.flatMap(splitMakeOption)),
+  'ninja samu rake ant gradle mvn scons waf': allOperands,
   'just task mage invoke inv lage': tasksAmongArguments,
   'poe mill earthly bazel bazelisk buck buck2 pants': firstOperand,
   'tox nox': (_, args) => valuesOf(SESSION, args),

@@ -5,14 +5,10 @@ import { dirname, join, resolve } from 'node:path';
 import { z } from 'zod';
 import { parseJson, RecentMap, type Variables } from '../../util/index.ts';
 import { SHELLS } from '../rules/inner-commands.ts';
-import {
-  canonicalName,
-  type CommandArg,
-  operandsOf,
-} from '../../settings/rules/command-pattern.ts';
+import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
 import { type Invocation, walkCommand } from '../rules/command-walk.ts';
 import { isChange, type NamedFile, needsOf } from '../rules/line-needs.ts';
-import { type Recipes, recipesOf } from '../rules/makefile.ts';
+import { type Recipes, recipesOf, splitMakeOption } from '../rules/makefile.ts';
 import { PLACEHOLDER, pathsOf } from '../rules/word-paths.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { PIN_FILES, type PinFile } from '../rules/tools/compatible-versions.ts';
@@ -65,8 +61,6 @@ const SHELL_SCRIPT = /^#!.*\b(?:ba|da|z|k)?sh\b/;
 const SCRIPT_FOLDER = /\$\(dirname (?:-- )?"?\$\{?(?:0|BASH_SOURCE(?:\[0\])?)\}?"?\)/g;
 const FOLDER_OPTION = /^(?:-C|--directory|--prefix|--dir|--cwd|--project-dir|--project)$/;
 const MANIFEST_OPTION = /^(?:-f|--file|--manifest-path)$/;
-/** Flags of make, then `-C` or `-f`, then maybe its value, all in one word: `-sC`, `-Csub`. */
-const JOINED_OPTIONS = /^-[BbdeikLmnpqRrSstw]*([Cf])(.*)$/;
 /**
  * These programs take variables as words: `make CC=clang`, `cmake -DCMAKE_C_COMPILER:STRING=clang`.
  */
@@ -174,12 +168,6 @@ function callOf(
 export function directoryFrom(cwd: string, named: string): string {
   if (named === '~' || named.startsWith('~/')) return join(homedir(), named.slice(1));
   return resolve(cwd, named);
-}
-
-function splitMakeOption(arg: CommandArg): CommandArg[] {
-  const [, letter, value = ''] = JOINED_OPTIONS.exec(arg.text) ?? [];
-  if (letter === undefined) return [arg];
-  return [`-${letter}`, value].filter((text) => text !== '').map((text) => ({ ...arg, text }));
 }
 
 function valueOf(words: readonly string[], option: RegExp): string | undefined {

@@ -25,7 +25,7 @@ describe('checks and builds', () => {
     'npx eslint .',
     'make',
     'make -j $(nproc) CC=clang',
-    'make -C sub clean all',
+    'make -sC sub clean all',
     'make test-api 2>&1 | tee log',
     'make mypy > log',
     'mkdir -p build && cd build && cmake .. && cmake --build . --target all',
