@@ -36,7 +36,7 @@ beforeAll(async () => {
     tell: TELL,
     '.npmrc': 'loglevel=silent\n',
     'package.json': JSON.stringify({ scripts }),
-    Makefile: `all:\n\t@sh tell all\ntest:\n\t@sh tell test\nbroken:\n\t@sh tell broken; echo why >&2; exit 3\n${old}`,
+    Makefile: `all:\n\t@sh tell all\ntest:\n\t@sh tell test\ntest-broken:\n\t@sh tell broken; echo why >&2; exit 3\n${old}`,
     'sub/Makefile': 'all:\n\t@seq 5; cd .. && sh tell sub\n',
   });
   for (const name of Object.keys(programs)) chmodSync(join(project, name), 0o755);
@@ -103,14 +103,17 @@ const ALLOWED = { allow: ['Bash(npm test *)', 'Bash(make *)'] };
 const ON_TOWER = /^Exit code 2\nin job \w{26} of tower\n/;
 const HERE = /^Exit code 2\nin job {2}of desk\n/;
 
-/** Lines as agents type them, each with all that it prints. */
+const NO_OUTPUT = '(Bash completed with no output)';
+const RAN_THERE = 'meshwork: ran on tower';
+
+/** Lines as agents type them, each with all that it prints itself. */
 const LINES: Readonly<Record<string, string>> = {
   'make test': 'test on tower',
-  'cd sub && make 2>&1 | tail -5': '2\n3\n4\n5\nsub on tower',
+  'cd sub && make 2>&1 | tail -7': '1\n2\n3\n4\n5\nsub on tower',
   'FOO=1 npm test': 'test on tower with FOO=1',
   'npm run build && npm test': 'build on tower\ntest on tower',
   'bash -lc make': 'all on tower',
-  'make test > log.txt': '(Bash completed with no output)',
+  'make test > log.txt': NO_OUTPUT,
   '! make': 'Exit code 1\nall on tower',
   'for i in 1 2; do make; done': 'all on tower\nall on tower',
   'timeout 60 make': 'all on tower',
@@ -131,7 +134,15 @@ async function outcomeOf(lines: readonly string[], session: Session): Promise<Ou
 }
 
 async function expectOnTower(lines: readonly string[], session: Session): Promise<Outcome> {
-  const { results, files } = await outcomeOf(lines, session);
+  const { results: whole, files } = await outcomeOf(lines, session);
+  for (const { text } of whole) expect(text).toContain(RAN_THERE);
+
+  const ownText = (text: string): string =>
+    text
+      .split('\n')
+      .filter((line) => line !== RAN_THERE)
+      .join('\n') || NO_OUTPUT;
+  const results = whole.map((result) => ({ ...result, text: ownText(result.text) }));
   expect(results.map(({ text }, at) => [lines[at], text])).toEqual(
     lines.map((line) => [line, LINES[line]]),
   );
@@ -187,26 +198,32 @@ it('a failure keeps its exit code, and a switch keeps a command here', async () 
 
 it('a failure says what it says without meshwork, and one line of ours at most', async () => {
   const permissions = { allow: ['Bash'] };
-  const [here] = await call(['make broken 2>&1'], { permissions, isPluginGiven: false });
-  const [there] = await call(['make broken 2>&1'], { permissions });
+  const [here] = await call(['make test-broken 2>&1'], { permissions, isPluginGiven: false });
+  const [there] = await call(['make test-broken 2>&1'], { permissions });
   expect(here?.text).toMatch(/^Exit code 2\nbroken on desk\nwhy\n/);
   // The session has ANTHROPIC_API_KEY, which the line must not blame.
   const line =
-    'meshwork: this failed on tower, not on this machine; `MESHWORK=off make broken` runs it here';
+    'meshwork: this failed on tower, not on this machine; `MESHWORK=off make test-broken` runs it here';
   expect(there?.text).toBe(`${here?.text.replace('on desk', 'on tower')}\n${line}`);
 });
 
 it('the model reads that a command stays here from now on, and why', async () => {
   const cwd = join(machine.home, 'needs-desk');
   const tell = 'echo on $${MESHWORK_HOME##*/}';
-  const Makefile = `check:\n\t@${tell} | grep desk\nmock:\n\t@${tell}; nohup sleep 5 >/dev/null 2>&1 &\n`;
+  const Makefile = `check:\n\t@${tell} | grep desk\ntest-mock:\n\t@${tell}; nohup sleep 5 >/dev/null 2>&1 &\n`;
   writeTree(cwd, { '.meshwork.toml': '', Makefile });
-  const lines = ['make check', 'MESHWORK=off make check', 'make check', 'make mock', 'make mock'];
+  const lines = [
+    'make check',
+    'MESHWORK=off make check',
+    'make check',
+    'make test-mock',
+    'make test-mock',
+  ];
   const results = await call(lines, { permissions: { allow: ['Bash'] }, cwd });
   expect(results.slice(1).map(({ text }) => text)).toEqual([
     'on desk\nmeshwork: it failed on tower and passed here on the same files, so it stays here from now on',
     'on desk',
-    'on tower\nmeshwork: 1 process that the command left running was ended; it leaves processes running, which end on tower, so it stays here from now on',
+    'on tower\nmeshwork: ran on tower; 1 process that the command left running was ended; it leaves processes running, which end on tower, so it stays here from now on',
     'on desk',
   ]);
 });
@@ -318,7 +335,12 @@ it.each(MODES)(
       isError: true,
       text: expect.stringMatching(/^Permission to use Bash .* denied/),
     };
-    expect(results).toEqual([denied, denied, denied, { isError: false, text: 'build on tower' }]);
+    expect(results).toEqual([
+      denied,
+      denied,
+      denied,
+      { isError: false, text: `build on tower\n${RAN_THERE}` },
+    ]);
     expect(files['told.txt']).toBe('build on tower\n');
   },
 );
