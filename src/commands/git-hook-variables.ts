@@ -90,7 +90,10 @@ export async function gitReasonToStay(
 /**
  * The repository that git finds from a folder if no variable names one (gitrepository-layout(5)).
  */
-async function repositoryAt(cwd: string, reader: SmallFileReader): Promise<Repository | null> {
+export async function repositoryAt(
+  cwd: string,
+  reader: SmallFileReader,
+): Promise<Repository | null> {
   for (const workTreeRoot of withParents(await realPathOf(cwd))) {
     const mark = join(workTreeRoot, '.git');
     if (!(await reader.exists(mark))) continue;

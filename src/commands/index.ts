@@ -33,8 +33,8 @@ export {
   whatItChanges,
   whatItSurelyChanges,
 } from './outside-files.ts';
-export { gitReasonToStay } from './git-hook-variables.ts';
 export { examineTasks, type TaskFindings, whyTaskStays } from './task-findings.ts';
+export { gitReasonToStay, repositoryAt } from './git-hook-variables.ts';
 export { callsOf, directoryFrom, readPins, readScripts } from './tools/tool-calls.ts';
 export {
   type Caller,

@@ -58,6 +58,11 @@ export interface ServerAccess {
   readonly sent: (job: Pick<OutgoingJob, 'job' | 'spec' | 'environment'>) => ClientEnvironment;
   /** False only if a search has shown that no source of the project has this text, in any case. */
   readonly mayMention: (root: string, text: string) => Promise<boolean>;
+  /** Those of these ports at which the user has a server here. A test's own port is none. */
+  readonly serversAmong: (
+    ports: readonly number[],
+    job: Pick<OutgoingJob, 'job' | 'spec'>,
+  ) => Promise<ReadonlySet<number>>;
   /** Whether the node runs a release that can't tunnel ports back to the origin. */
   readonly isOlder: (node: NodeId) => boolean;
 }
@@ -159,8 +164,9 @@ export async function findLocalServers(
     ),
     ...(await portsInFiles(outgoing)),
   ];
+  const named = [...inherited, ...ofLine].map(({ port }) => port);
   const listening =
-    inherited.length + ofLine.length === 0 ? new Set() : await system.listeningPorts();
+    (await access?.serversAmong(named, outgoing)) ?? (await system.listeningPorts());
   const needed = [...inherited, ...ofLine].filter(({ port }) => listening.has(port));
   const silentPorts = [...inherited, ...ofLine].filter(({ port }) => !listening.has(port));
   const [first] = needed;

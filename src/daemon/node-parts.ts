@@ -3,6 +3,7 @@ import {
   DAY_MS,
   type LeaseId,
   messageOf,
+  type JobId,
   type NodeId,
   type Random,
   stackOf,
@@ -30,6 +31,7 @@ import { type ExplainBasis, ExplainService } from './control/explain.ts';
 import {
   AttemptJournal,
   checkJob,
+  shownCommand,
   steeringRefusal,
   CommandMarks,
   EnvironmentFilter,
@@ -55,7 +57,7 @@ import type { ServerAccess } from '../commands/index.ts';
 import { OwnLoad } from './own-load.ts';
 import { timingsOfConfig } from '../settings/config-schema.ts';
 import { MachineLoop, nowMs } from '../platform/machine-loop.ts';
-import { PortService } from '../ports/index.ts';
+import { type KnownJob, PortService } from '../ports/index.ts';
 import type { LocalDirectories } from '../platform/machine/directory-proofs.ts';
 import type { ClassLists } from '../commands/rules/classify.ts';
 import { SyncThread } from '../sync/index.ts';
@@ -184,7 +186,16 @@ export function buildParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeP
   parts.environments = new EnvironmentFilter({ ...parts, projects, secrets });
   parts.marks = new CommandMarks({ ...parts, projects });
   parts.accessRefusal = (origin) => steeringRefusal(parts, origin, origin);
-  parts.ports = new PortService({ ...parts, running: () => parts.executorJobs.processTrees });
+  parts.ports = new PortService({
+    ...parts,
+    running: () => parts.executorJobs.processTrees,
+    knownJob: (job) => knownJobOf(parts, job),
+    shownCommand,
+    ancestorsOf: (job) => {
+      const parent = parts.originJobs.parentOf(job);
+      return parent === null ? [] : [parent, ...parts.executor.ancestorsOf(parent)];
+    },
+  });
   const basis = { rules: TOOL_RULES, random, historyOf: history.of };
   parts.origin = newOrigin(parts, basis);
   const kept = {
@@ -205,11 +216,26 @@ export function buildParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeP
   return parts;
 }
 
+/** The origin's record knows more of a job, but jobs of other origins have none here. */
+function knownJobOf({ originJobs, attempts }: NodeParts, job: JobId): KnownJob | null {
+  const own = originJobs.isOpen(job) ? originJobs.record(job) : null;
+  if (own?.cwd != null) {
+    const { command, cwd, slotless, batch } = own;
+    return { command, cwd, isSlotless: slotless === true, isInBatch: batch !== undefined };
+  }
+
+  const attempt = attempts.records.running.find((one) => one.job === job);
+  if (attempt === undefined) return null;
+  const { command, cwd, grant } = attempt;
+  return { command, cwd, isSlotless: grant.slotless === true, isInBatch: false };
+}
+
 function preparationContext(parts: NodeParts): PreparationContext {
   const { environments, link, ports, projects } = parts;
   const servers: ServerAccess = {
     sent: (submitted) => environments.sent(submitted),
     mayMention: (root, text) => environments.mayMention(root, text),
+    serversAmong: (named, job) => ports.servers.among(named, job),
     // A linked node without a link for tunnels runs a release that can't lead ports back here.
     isOlder: (node) => link(node) !== null && ports.tunnels.linkTo(node) === null,
   };

@@ -15,6 +15,7 @@ export { AttemptJournal } from './executor/attempt-journal.ts';
 export type { ExecutorJobs } from './executor/executor-options.ts';
 export { ExecutorService } from './executor/executor-service.ts';
 export { checkJob, steeringRefusal } from './executor/job-check.ts';
+export { shownCommand } from './executor/job-end.ts';
 export { RunnerHost } from './executor/runner-host.ts';
 export { isForExecutor, JobLinks } from './job-links.ts';
 export type { OriginServiceOptions, ProjectSync } from './origin/origin-parts.ts';

@@ -153,6 +153,11 @@ export class ExecutorPorts {
     );
   }
 
+  /** The jobs for which a port leads back from here to their origin. */
+  jobsLedBackAt(port: number): JobId[] {
+    return [...(this.#back.get(port)?.jobs ?? [])];
+  }
+
   /**
    * An origin may reach only the ports on which its own job listens, or which that job forwards.
    */

@@ -6,7 +6,8 @@
 // (`job-listeners.ts`), and admits connections only to those (`executor-ports.ts`). The origin asks
 // for that list, and opens the ports on its own machine (`origin-ports.ts`). Each TCP connection is
 // a `Tunnel`: two streams over the link between the nodes. It keeps its last bytes, so that it
-// outlives a lost link.
+// outlives a lost link. `users-servers.ts` tells a server of the user's from a port that a test has
+// opened for itself, which does not lead back.
 // `taken-ports.ts` and `late-servers.ts` tell a user why a command could not open a port, or found
 // no server at one. Begin with `port-service.ts`. docs/ports.md has the user's view.
 
@@ -15,3 +16,4 @@ export { LateServers } from './late-servers.ts';
 export type { OriginPorts } from './origin-ports.ts';
 export { PortService } from './port-service.ts';
 export { TakenPorts } from './taken-ports.ts';
+export type { KnownJob } from './users-servers.ts';

@@ -66,30 +66,36 @@ export class JobListeners {
     const hasNewJob = this.#running().some((tree) => !this.#found.has(attemptName(tree)));
     if (mark !== '' && mark === this.#last.mark && !hasNewJob && ageMs < AGE_MS_MAX) return;
     const startMs = nowMs();
-    const [{ rows }, environmentOf] = await Promise.all([
-      system.processes(),
-      system.environments(),
-    ]);
-    const environments = new Map(rows.map(({ pid }) => [pid, environmentOf(pid)]));
-    const trees = this.#running().map((tree) => {
-      const members = membersOf(rows, tree.leaderPid, new Map(), ({ pid }) =>
-        carriesCookie(environments.get(pid) ?? '', tree),
-      );
-      return { name: attemptName(tree), pids: members.map(({ pid }) => pid) };
-    });
-    const listeners = (await system.listenersOf(trees.flatMap(({ pids }) => pids))).filter(
-      ({ pid, port }) =>
-        !NEVER_OPENED.includes(port) && !isServerOfView(pid, environments.get(pid) ?? ''),
-    );
+    const found = await searchListeners(this.#running());
     this.#found = new Map(
-      trees.map(({ name, pids }) => [
-        name,
-        portsOf(listeners.filter(({ pid }) => pids.includes(pid))),
-      ]),
+      found.map(({ tree, listeners }) => [attemptName(tree), portsOf(listeners)]),
     );
-    this.#servers = [...new Set(listeners.map(({ pid }) => pid))];
+    this.#servers = [...new Set(found.flatMap(({ listeners }) => listeners.map(({ pid }) => pid)))];
     this.#last = { mark, endMs: nowMs(), tookMs: nowMs() - startMs };
   }
+}
+
+/** Reads all processes, and finds what those of each attempt listen on now. */
+export async function searchListeners(
+  trees: readonly JobTree[],
+): Promise<{ readonly tree: JobTree; readonly listeners: readonly Listener[] }[]> {
+  const [{ rows }, environmentOf] = await Promise.all([system.processes(), system.environments()]);
+  const environments = new Map(rows.map(({ pid }) => [pid, environmentOf(pid)]));
+  const withPids = trees.map((tree) => {
+    const members = membersOf(rows, tree.leaderPid, new Map(), ({ pid }) =>
+      carriesCookie(environments.get(pid) ?? '', tree),
+    );
+    return { tree, pids: members.map(({ pid }) => pid) };
+  });
+
+  const all = (await system.listenersOf(withPids.flatMap(({ pids }) => pids))).filter(
+    ({ pid, port }) =>
+      !NEVER_OPENED.includes(port) && !isServerOfView(pid, environments.get(pid) ?? ''),
+  );
+  return withPids.map(({ tree, pids }) => ({
+    tree,
+    listeners: all.filter(({ pid }) => pids.includes(pid)),
+  }));
 }
 
 function portsOf(listeners: readonly Listener[]): Ports {

@@ -1,20 +1,21 @@
-// A port leads back here only if something listens on it when its job is submitted. A server that
+// A port leads back here only if a server listens on it when its job is submitted. A server that
 // comes up later is not led back: its port may be the one that the job is about to open for itself,
 // and each way back is announced before a command starts. So the user is told that the command
 // misses that server.
 import type { NamedPort } from '../commands/rules/environment/local-ports.ts';
-import { system } from '../platform/system/this-system.ts';
 import { escapeControls, type Logger, messageOf } from '../util/index.ts';
 
 const LOOK_EVERY_MS = 1000;
 
 interface Attempt {
-  /** The ports of localhost that the command names, and on which nothing listened here. */
+  /** The ports of localhost that the command names, and on which no server listened here. */
   readonly silent: readonly NamedPort[];
   /** The name of the node that runs the attempt. */
   readonly node: string;
   /** Whether the command finds a server of a job at this port of its own node. */
   readonly isServedThere: (port: number) => boolean;
+  /** Those of these ports at which the user has a server here. */
+  readonly serversAmong: (ports: readonly number[]) => Promise<ReadonlySet<number>>;
   readonly notify: (notice: string) => void;
   readonly log: Logger;
 }
@@ -58,12 +59,12 @@ export class LateServers {
   }
 
   async #look(): Promise<void> {
-    const { node, notify, log } = this.#attempt;
+    const { node, serversAmong, notify, log } = this.#attempt;
     try {
       // A job's port may open or close here during the look, and is no server of this machine in
       // either case.
       this.#dropServedThere();
-      const listening = await system.listeningPorts();
+      const listening = await serversAmong(this.#awaited.map(({ port }) => port));
       this.#dropServedThere();
       const late = new Map(
         this.#awaited.filter(({ port }) => listening.has(port)).map((one) => [one.port, one]),

@@ -2,10 +2,12 @@ import type { NodeId } from '../util/index.ts';
 import type { TunnelMessage } from '../protocol/ports.ts';
 import { ExecutorPorts, type ExecutorPortsOptions } from './executor-ports.ts';
 import { OriginPorts } from './origin-ports.ts';
+import { type Holder, PortHolders } from './port-holders.ts';
 import type { HeldPort } from './taken-ports.ts';
 import { type Destination, type TunnelLink, Tunnels } from './tunnels.ts';
+import { UsersServers, type UsersServersOptions } from './users-servers.ts';
 
-interface PortServiceOptions extends ExecutorPortsOptions {
+interface PortServiceOptions extends ExecutorPortsOptions, UsersServersOptions {
   readonly self: () => NodeId;
   readonly nameIfKnown: (node: NodeId) => string;
   readonly link: (node: NodeId) => TunnelLink | null;
@@ -19,6 +21,7 @@ export class PortService {
   readonly tunnels: Tunnels;
   readonly origin: OriginPorts;
   readonly executor: ExecutorPorts;
+  readonly servers: UsersServers;
   readonly #options: PortServiceOptions;
 
   constructor(options: PortServiceOptions) {
@@ -27,6 +30,16 @@ export class PortService {
     this.tunnels = new Tunnels({ ...options, admit });
     this.origin = new OriginPorts(this.tunnels, options.log);
     this.executor = new ExecutorPorts(options, this.tunnels);
+    const holders = new PortHolders({ ...options, tunnelAt: (port) => this.#tunnelAt(port) });
+    this.servers = new UsersServers(options, holders);
+  }
+
+  #tunnelAt(port: number): Holder | null {
+    const cameHere = this.origin.heldHere().find((held) => held.port === port);
+    if (cameHere !== undefined) return { kind: 'jobs', jobs: [cameHere.job] };
+
+    const jobs = this.executor.jobsLedBackAt(port);
+    return jobs.length === 0 ? null : { kind: 'way back', jobs };
   }
 
   receive(from: NodeId, message: TunnelMessage): void {

@@ -65,7 +65,7 @@ export interface OriginServiceOptions extends ThisNode {
   >;
   /** If missing, other nodes get only the variables that a job's spec names. */
   readonly environments?: Pick<EnvironmentFilter, 'forNode'>;
-  readonly ports?: Pick<PortService, 'heldOn'> & {
+  readonly ports?: Pick<PortService, 'heldOn' | 'servers'> & {
     readonly origin: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'isForwardedTo' | 'isServedAt'>;
   };
 }

@@ -62,6 +62,7 @@ function lateServersOf(
     silent: node === parts.self() ? [] : silentPorts,
     node: name,
     isServedThere: (port) => parts.ports.origin.isServedAt(node, job, port),
+    serversAmong: (ports) => parts.ports.servers.among(ports, active),
     notify: (notice) => {
       addResultNotice(active, notice);
       notifyFollowers(parts, active, notice);

@@ -158,6 +158,14 @@ export class Linux implements System {
     return new Set(openPortsInProc(await tcpTables()));
   }
 
+  /** Of several sockets on one port, the oldest stands for all, since workers come and go. */
+  async listeningSockets(): Promise<ReadonlyMap<number, string>> {
+    const newestFirst = listeningRows(await tcpTables()).toSorted(
+      (one, other) => Number(other.inode) - Number(one.inode),
+    );
+    return new Map(newestFirst.map(({ port, inode }) => [port, inode]));
+  }
+
   /**
    * Counts the TCP sockets in use. Listing them would take the kernel many milliseconds, however
    * few they are.

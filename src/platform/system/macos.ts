@@ -206,6 +206,10 @@ export class Macos implements System {
     return new Set(openPortsInNetstat((await this.#run('/usr/sbin/netstat', '-anp', 'tcp')) ?? ''));
   }
 
+  async listeningSockets(): Promise<ReadonlyMap<number, string>> {
+    return new Map([...(await this.listeningPorts())].map((port) => [port, '']));
+  }
+
   async listenersMark(): Promise<string> {
     return `ports ${[...(await this.listeningPorts())].toSorted((one, other) => one - other).join()}`;
   }

@@ -148,6 +148,11 @@ export interface System {
   /** The TCP ports on which programs listen here, found without connecting to them. */
   listeningPorts(): Promise<ReadonlySet<number>>;
   /**
+   * The same ports, each with a text that changes when it is closed and opened anew. On macOS that
+   * text is always ''.
+   */
+  listeningSockets(): Promise<ReadonlyMap<number, string>>;
+  /**
    * A cheap fingerprint that nearly always changes when a program starts or stops listening; '' if
    * it is unknown.
    * @param servers processes that are known to listen: the result also changes if a listener
