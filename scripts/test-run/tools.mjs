@@ -10,6 +10,7 @@ export const NPM_TOOLS = {
   'pnpm-12': ['pnpm@12.31.0'],
   // From version 12 on, npm skips install scripts that nobody has approved.
   npm: ['npm@12.2.3'],
+  'yarn-4': ['@yarnpkg/cli-dist@4.19.0'],
   jest: ['jest@30.5.2'],
   'jest-29': ['jest@29.0.0'],
   mocha: ['mocha@12.0.3'],
@@ -51,6 +52,7 @@ export const CONDA_TOOLS = {
   ],
   // conda-forge's syrupy does not go with pytest 9.
   syrupy: ['python=3.13', 'pytest=8.4.2', 'syrupy=5.1.0'],
+  poetry: ['python=3.13', 'poetry=2.4.1'],
   rust: ['rust=1.94.0', 'rust-std-aarch64-unknown-linux-gnu=1.94.0'],
   'cmake-321': ['cmake=3.21.3'],
   'cmake-4': ['cmake=4.4.4'],

@@ -1,5 +1,5 @@
 import { KeyedQueue, RecentMap } from '../../util/index.ts';
-import type { InstallRequest, PackageCache, ScannedInstall } from '../thread/executor-interface.ts';
+import type { InstallRequest, ScannedInstall } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
 
 const REMEMBERED_MAX = 32;
@@ -10,7 +10,9 @@ const REMEMBERED_MAX = 32;
  */
 export class InstallReader {
   readonly #files: Pick<ExecutorFiles, 'readInstall'>;
-  readonly #caches = new RecentMap<string, PackageCache>(REMEMBERED_MAX);
+  readonly #caches = new RecentMap<string, Pick<ScannedInstall, 'memory' | 'outside'>>(
+    REMEMBERED_MAX,
+  );
   readonly #queue = new KeyedQueue();
 
   constructor(files: Pick<ExecutorFiles, 'readInstall'>) {
@@ -20,8 +22,9 @@ export class InstallReader {
   read(request: InstallRequest): Promise<ScannedInstall> {
     const key = JSON.stringify([request.root, request.step.folder, request.step.tool]);
     return this.#queue.run(key, async () => {
-      const read = await this.#files.readInstall(request, this.#caches.get(key) ?? []);
-      this.#caches.set(key, read.memory);
+      const { memory = [], outside } = this.#caches.get(key) ?? {};
+      const read = await this.#files.readInstall({ ...request, outside }, memory);
+      this.#caches.set(key, { memory: read.memory, outside: read.outside });
       return read;
     });
   }

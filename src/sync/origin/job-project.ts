@@ -5,9 +5,18 @@ import type { Classification } from '../../commands/rules/classify.ts';
 import type { TypedParts } from '../../commands/rules/command-walk.ts';
 import { wordsWithoutTask } from '../../commands/rules/purpose.ts';
 import type { SyncSpec } from '../../protocol/job-spec.ts';
-import type { PrepareStep, ViewNeeds } from '../../protocol/sync/tree-session.ts';
+import {
+  PREPARE_STEPS_MAX,
+  type PrepareStep,
+  type ViewNeeds,
+} from '../../protocol/sync/tree-session.ts';
 import { isInProduct } from '../rules/newest-products.ts';
-import type { PrepareRefusal } from '../rules/prepare-steps.ts';
+import {
+  type PrepareRefusal,
+  type ProgramCall,
+  stepsCalledFor,
+  withoutTypedInstall,
+} from '../rules/prepare-steps.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
 import { type Receiver, type SendingPlan, sendingPlanOf } from '../rules/sent-dependencies.ts';
 import type { Project, ScanRequest } from '../thread/executor-interface.ts';
@@ -22,6 +31,8 @@ export interface JobProject extends Scanned {
   readonly folder: string;
   /** The words of the command, parsed. */
   readonly typed: TypedParts;
+  /** The programs that the command starts, also by way of scripts and recipes. */
+  readonly calls: readonly ProgramCall[];
   /** The files that the command names. */
   readonly files: Classification['files'];
   readonly sync: SyncSpec;
@@ -54,6 +65,8 @@ export interface JobProject extends Scanned {
    * node runs.
    */
   readonly installPlan: Result<readonly PrepareStep[], PrepareRefusal>;
+  /** Further steps, which run only for a command that calls their tool, on every node. */
+  readonly stepsOnDemand: readonly PrepareStep[];
   /** Globs of outputs relative to the root; those of the settings come first. */
   readonly outputs: readonly string[];
 }
@@ -94,6 +107,16 @@ export function dependenciesTo(
     ? installPlan.value.filter(({ makes }) => makes.some((path) => staying.includes(path)))
     : [];
   return { ...sending, prepare: ok(steps) };
+}
+
+/** The steps that a node runs before this job's command, given those that `dependenciesTo` tells. */
+export function stepsBeforeCommand(
+  { waitsForInstall, stepsOnDemand, calls, typed, folder }: JobProject,
+  needed: readonly PrepareStep[],
+): readonly PrepareStep[] {
+  const called = withoutTypedInstall(stepsCalledFor(stepsOnDemand, calls), typed, folder);
+  const steps = [...needed, ...called].slice(0, PREPARE_STEPS_MAX);
+  return waitsForInstall(steps) ? steps : [];
 }
 
 /**

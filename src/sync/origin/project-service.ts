@@ -43,8 +43,10 @@ import {
   needsDependencyInstall,
   planDependencyInstall,
 } from './installs/install-plan.ts';
+import { findOutsideInstalls } from './installs/outside-installs.ts';
+import type { ProgramCall } from '../rules/prepare-steps.ts';
 import { Installs } from './installs/installs.ts';
-import { dependenciesTo, type JobProject } from './job-project.ts';
+import { dependenciesTo, type JobProject, stepsBeforeCommand } from './job-project.ts';
 import { cannotBeSent, placementTermsOf, type Refusal } from './placement-terms.ts';
 import { ProducingJobs, staleProductsNotice } from './products-elsewhere.ts';
 import { decisionsOf, patternOf, rootsOf, settingsOf } from './project-parts.ts';
@@ -78,7 +80,10 @@ type ClassifiedCommand = Pick<Classification, 'class' | 'typed'> &
 
 type CommandFacts = ClassifiedCommand &
   Pick<Classification, 'invocations' | 'files' | 'servesOrWatches' | 'purpose' | 'containers'> &
-  Pick<JobProject, 'view'>;
+  Pick<JobProject, 'view'> & {
+    /** The folders of these calls are absolute paths. */
+    readonly calls?: readonly ProgramCall[];
+  };
 
 interface Submission {
   readonly spec: JobSpec;
@@ -93,7 +98,7 @@ interface Submission {
 /** What is known of a job's project before it is scanned. */
 type UnscannedProject = Omit<
   JobProject,
-  keyof Scanned | 'scan' | 'nodesWithTree' | 'installPlan' | 'outputs'
+  keyof Scanned | 'scan' | 'nodesWithTree' | 'installPlan' | 'stepsOnDemand' | 'outputs'
 >;
 
 export class ProjectService {
@@ -168,6 +173,11 @@ export class ProjectService {
       folder: await folderBelow(project, spec.cwd),
       settings: await settingsOf(project),
       typed: classified.typed,
+      calls: (classified.calls ?? []).map(({ program, operands, folder }) => ({
+        program,
+        operands,
+        folder: bytesOfText(relative(project.root, folder)),
+      })),
       files: classified.files,
       sync,
       item: spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs },
@@ -275,7 +285,7 @@ export class ProjectService {
     if (node === null || node === this.#options.self()) return report;
 
     const { prepare } = dependenciesTo(this.#options.receiverOf(node), scanned);
-    const steps = prepare.ok && scanned.waitsForInstall(prepare.value) ? prepare.value : [];
+    const steps = prepare.ok ? stepsBeforeCommand(scanned, prepare.value) : [];
     const announced = this.installNotices(scanned, node, report.would_run_on ?? node, steps);
     return { ...report, notices: [...report.notices, ...unsyncedNotices(scanned), ...announced] };
   }
@@ -448,9 +458,24 @@ export class ProjectService {
     const scanned = await this.#scans.scan(request, afterMs);
     if (!scanned.ok) return scanned;
 
-    const { survey } = scanned.value;
+    const found = scanned.value.survey;
+    const { trackedFiles, stepsOnDemand } = await findOutsideInstalls(
+      project.root,
+      found,
+      settings,
+    );
+    const dependencies = [...found.dependencies, ...trackedFiles.map((file) => ({ folder: file }))];
+    const survey = { ...found, dependencies };
     const installPlan = await planDependencyInstall(project.root, survey, settings, typed, folder);
-    const planned = { ...unscanned, ...scanned.value, scan, nodesWithTree, installPlan };
+    const planned = {
+      ...unscanned,
+      ...scanned.value,
+      survey,
+      scan,
+      nodesWithTree,
+      installPlan,
+      stepsOnDemand,
+    };
     // Dependencies that no node can install are no obstacle if they might be sent as files.
     if (!installPlan.ok && !dependenciesTo(BEST_RECEIVER, planned).prepare.ok) return installPlan;
 

@@ -7,6 +7,7 @@ import type { InstallRequest, PackageCache, ScannedInstall } from '../thread/exe
 import { NodeModules } from './node-modules.ts';
 import { NpmScripts } from './npm-scripts.ts';
 import { fingerprintOf } from './package-source.ts';
+import { findPoetryEnvironment } from './poetry.ts';
 import { pythonPackages, uvOptions } from './python.ts';
 
 /** Folders beside a lockfile from which patch-package, pnpm, bun and yarn take patches. */
@@ -29,13 +30,19 @@ export async function readInstall(
   const folders = step.makes.filter(isReadable);
   const inputs = step.inputs.filter(isReadable);
 
+  const isMissing = (folder: string): boolean => lstatOrNull(`${root}/${folder}`) === null;
+  const liesOutside = !isTree && step.tool === 'poetry' && folders.some(isMissing);
+  const outside = liesOutside ? await findPoetryEnvironment(request) : undefined;
+  const environments =
+    outside === undefined
+      ? folders.filter((folder) => nameOf(folder).endsWith('venv'))
+      : [posix.relative(root, outside.path)];
+
   const modules = new NodeModules(context, before, new TimeSlice());
   for (const folder of folders) if (nameOf(folder) === 'node_modules') await modules.read(folder);
   const found = [
     ...modules.packages(step.folder),
-    ...folders.flatMap((folder) =>
-      nameOf(folder).endsWith('venv') ? pythonPackages(folder, inputs, context) : [],
-    ),
+    ...environments.flatMap((folder) => pythonPackages(folder, inputs, context)),
   ].sort((one, other) =>
     `${one.name} ${one.version}` < `${other.name} ${other.version}` ? -1 : 1,
   );
@@ -55,7 +62,11 @@ export async function readInstall(
     print,
     inputs.map((input) => lstatOrNull(`${root}/${input}`)?.mtimeMs),
   ]);
-  const options = step.tool === 'uv' ? uvOptions(folders, context) : [];
+  const hasOwnPackage = found.some(({ kind, version }) => kind === 'link' && version === './');
+  const options = [
+    ...(step.tool === 'uv' ? uvOptions(folders, context) : []),
+    ...(outside === undefined || hasOwnPackage ? [] : ['--no-root']),
+  ];
   const run = npm?.installLine(step.run, packages) ?? [step.run, ...options].join(' ');
-  return { run, packages, print, changed, memory };
+  return { run, packages, print, changed, memory, outside };
 }

@@ -90,6 +90,8 @@ const YARN_2 = {
   inputs: ['package.json', 'yarn.lock', '.yarnrc.yml'],
   run: 'yarn install --immutable',
 };
+/** These files of Yarn hold paths to packages, mostly outside the project. */
+export const PLUG_N_PLAY_FILES = ['.pnp.cjs', '.pnp.loader.mjs', '.pnp.data.json'];
 /**
  * The project's imports also decide what is in `vendor`, so a change of its `modules.txt` causes a
  * new install.
@@ -110,6 +112,19 @@ const PYTHON = {
   leftOut: '.venv/',
 } as const;
 const PYTHON_PINS = ['pyproject.toml', '.python-version'];
+/**
+ * The node makes a `.venv` even if the environment lies in poetry's cache here, and `poetry run`
+ * finds it. So it goes when the tree does, and one that the node's own user has for a project at
+ * this path is left alone.
+ */
+export const POETRY = {
+  ...PYTHON,
+  tool: 'poetry',
+  locks: ['poetry.lock'],
+  inputs: ['poetry.lock', 'poetry.toml', ...PYTHON_PINS],
+  run: 'POETRY_VIRTUALENVS_IN_PROJECT=true poetry install --no-interaction',
+  installs: ['install', 'sync'],
+} as const;
 const PIP_LISTS =
   /^(?:requirements|(?:(?:dev|test|tests)[-_])requirements|requirements[-_](?:dev|test|tests))\.txt$/;
 const PIP_FILES = /^(?:[\w.-]+[-_])?(?:requirements|constraints)(?:[-_][\w.-]+)?\.(?:txt|in)$/;
@@ -132,8 +147,7 @@ export const RECIPES: readonly DependencyRecipe[] = [
   },
   {
     ...YARN_2,
-    // Files of Plug'n'Play hold paths to packages, mostly outside the project.
-    makes: ['.pnp.cjs', '.pnp.loader.mjs'],
+    makes: PLUG_N_PLAY_FILES,
     makesFiles: true,
     copy: 'is made again',
     leftOut: '/.pnp.*',
@@ -183,14 +197,7 @@ export const RECIPES: readonly DependencyRecipe[] = [
     run: (name) => `${name === '.venv' ? '' : `UV_PROJECT_ENVIRONMENT=${name} `}uv sync --frozen`,
     installs: ['sync'],
   },
-  {
-    ...PYTHON,
-    tool: 'poetry',
-    locks: ['poetry.lock'],
-    inputs: ['poetry.lock', 'poetry.toml', ...PYTHON_PINS],
-    run: 'POETRY_VIRTUALENVS_IN_PROJECT=true poetry install --no-interaction',
-    installs: ['install', 'sync'],
-  },
+  POETRY,
   {
     ...PYTHON,
     tool: 'pipenv',

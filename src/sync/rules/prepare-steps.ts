@@ -8,10 +8,11 @@ import {
   PREPARE_STEPS_MAX,
   type PrepareStep,
 } from '../../protocol/sync/tree-session.ts';
-import { err, namesOf, ok, type Result, textOfBytes } from '../../util/index.ts';
+import { err, isAtOrBelow, namesOf, ok, type Result, textOfBytes } from '../../util/index.ts';
 import {
   type DependencyRecipe,
   matchedSuffix,
+  POETRY,
   recipeOf,
   recipesFor,
 } from './dependency-recipes.ts';
@@ -107,6 +108,54 @@ export function withoutTypedInstall(
     step.tool === first.name &&
     recipeOf(step)?.installs?.includes(subcommand) === true;
   return steps.filter((step) => !isInstalled(step));
+}
+
+/**
+ * The step that makes the environment for the `poetry.lock` in a folder that has no `.venv` here.
+ * @param files as in `DependencyFacts`
+ * @param moreInputs those of the settings
+ */
+export function poetryStepOf(
+  folder: string,
+  files: readonly string[],
+  moreInputs: readonly string[],
+): PrepareStep {
+  const { tool, run, makes } = POETRY;
+  const beside = (name: string): string => childPath(folder, name);
+  const inputs = POETRY.inputs.map(beside).filter((path) => files.includes(path));
+  return {
+    folder,
+    run,
+    tool,
+    inputs: bounded([...moreInputs, ...inputs]),
+    makes: makes.map(beside),
+  };
+}
+
+/** A program that a command is seen to start. `folder` is relative to the root. */
+export interface ProgramCall {
+  readonly program: string;
+  readonly operands: readonly string[];
+  readonly folder: string;
+}
+
+/**
+ * Those of the steps whose tool runs something in what they make, as `poetry run` does. The nearest
+ * lockfile above a call counts. Other commands of the project don't need the tool on their node.
+ */
+export function stepsCalledFor(
+  steps: readonly PrepareStep[],
+  calls: readonly ProgramCall[],
+): readonly PrepareStep[] {
+  const innerFirst = steps.toSorted((one, other) => outerFirst(other.folder, one.folder));
+  const called = calls
+    .filter(({ operands }) => operands[0] === 'run')
+    .flatMap(({ program, folder }) => {
+      const serves = (step: PrepareStep): boolean =>
+        step.tool === program && isAtOrBelow(`/${step.folder}`, `/${folder}`);
+      return innerFirst.find(serves) ?? [];
+    });
+  return [...new Set(called)];
 }
 
 type Names = ReadonlyMap<string, ReadonlySet<string>>;

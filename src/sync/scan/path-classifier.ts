@@ -158,7 +158,9 @@ export class PathClassifier {
   file(scope: Scope, path: string, isLink = false): Treatment {
     if (scope.isAboveParts) return OUTSIDE_OF_PARTS;
 
-    const isInIndex = isTracked(scope, path, AS_FILE);
+    // A node's own `.pnp.cjs` is no source, even if git tracks the origin's.
+    const isNodesOwn = this.#installedByNode.has(path) && isInstalledFile(path);
+    const isInIndex = !isNodesOwn && isTracked(scope, path, AS_FILE);
     const gitIgnoredRoot = isInIndex ? null : gitIgnoredRootOf(scope, path, AS_FILE);
     const reasonOfExclude = this.#matchExclude(scope, path, AS_FILE);
     const isIncluded = this.#isIncluded(scope, path, AS_FILE);

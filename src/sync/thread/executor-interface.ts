@@ -193,6 +193,16 @@ export interface InstallRequest {
   readonly step: PrepareStep;
   /** The environment in which the package manager runs on this side. */
   readonly env: Readonly<Record<string, string>>;
+  /** What the last reading of this install has found. */
+  readonly outside?: OutsideEnvironment | undefined;
+}
+
+/** A virtual environment that a package manager keeps outside of the project. */
+export interface OutsideEnvironment {
+  /** An absolute path, as bytes. */
+  readonly path: string;
+  /** A hash of what decides which environment the package manager uses. */
+  readonly stamp: string;
 }
 
 export interface ScannedPackage {
@@ -223,4 +233,5 @@ export interface ScannedInstall {
   readonly print: string;
   readonly changed: string;
   readonly memory: PackageCache;
+  readonly outside?: OutsideEnvironment | undefined;
 }

@@ -91,7 +91,7 @@ async function scanProject(
   command: ExaminedCommand,
   { projects }: PreparationContext,
 ): Promise<{ readonly terms: WorkspaceTerms | null; readonly files: FileFindings }> {
-  const { job, spec, classified, routing, viewNeeds } = command;
+  const { job, spec, classified, routing, viewNeeds, caller } = command;
   let files: FileFindings = { scope: { kind: 'not examined' }, reasonToStay: null };
   if (routing.isTooShortToSend || projects === null) return { terms: null, files };
 
@@ -101,7 +101,12 @@ async function scanProject(
     files = await examineFiles(command, { kind: 'synced', roots });
     return files.reasonToStay?.reason ?? null;
   };
-  const needs = { ...classified, mustLeave: routing.mustLeave, view: viewNeeds };
+  const needs = {
+    ...classified,
+    mustLeave: routing.mustLeave,
+    view: viewNeeds,
+    calls: caller.calls,
+  };
   const terms = await projects.scanForPlacement(job, spec, needs, whyStay);
   return { terms, files };
 }

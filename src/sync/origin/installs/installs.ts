@@ -36,6 +36,8 @@ interface PastComparison {
   readonly steps: readonly PrepareStep[];
   /** A hash of the install here at that time, and of the times of its inputs. */
   readonly changeStamp: string;
+  /** The submitter's environment, by which a package manager finds the install here. */
+  readonly env: Variables;
   readonly batch: string | undefined;
   /** How the node's install differed or failed; null if it ran the job. */
   readonly difference: string | null;
@@ -89,6 +91,7 @@ export class Installs {
         planned,
         steps,
         changeStamp,
+        env,
         batch: item?.batch,
         difference,
         atMs: nowMs(),
@@ -122,9 +125,9 @@ export class Installs {
     if (!isRefusedOnDifference(job)) return found;
 
     const byNode = this.#pastComparisons.get(project.key) ?? [];
-    for (const [node, { planned, changeStamp, difference, atMs }] of byNode) {
+    for (const [node, { planned, changeStamp, env, difference, atMs }] of byNode) {
       if (difference === null || nowMs() - atMs > RECHECK_MS) continue;
-      const installsNow = await this.#read(project, planned, {});
+      const installsNow = await this.#read(project, planned, env);
       if (changeStampOf(installsNow) === changeStamp) found.set(node, difference);
     }
     return found;

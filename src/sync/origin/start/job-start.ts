@@ -37,7 +37,7 @@ import { reportRemoved } from '../gone-projects.ts';
 import { installFingerprint, unpreparedNotice } from '../installs/install-plan.ts';
 import type { Comparison } from '../installs/installs.ts';
 import { withSecretsHint } from '../installs/secrets-hint.ts';
-import { dependenciesTo, type JobProject } from '../job-project.ts';
+import { dependenciesTo, type JobProject, stepsBeforeCommand } from '../job-project.ts';
 import type { Demand } from '../round-request.ts';
 import { treeIdOf, type TreeJob } from '../tree-jobs.ts';
 import { unsyncedNotices } from '../unsynced-paths.ts';
@@ -325,8 +325,9 @@ export class JobStart {
     const neededSteps = stepsOrRefusal.value;
     // An older node runs the steps in any case, since it learns only from them which folders it has
     // to leave alone.
-    const mustRunSteps = scanned.waitsForInstall(neededSteps) || this.#isOldExecutor;
-    this.#installSteps = mustRunSteps ? neededSteps : [];
+    this.#installSteps = this.#isOldExecutor
+      ? neededSteps
+      : stepsBeforeCommand(scanned, neededSteps);
     this.#announceInstall(scanned, neededSteps);
 
     const isOtherPlatform = !this.#options.hasThisPlatform(node);
@@ -334,7 +335,7 @@ export class JobStart {
       grant,
       isOtherPlatform,
       sending,
-      steps: neededSteps,
+      steps: [...neededSteps, ...scanned.stepsOnDemand],
     });
     const notice = `${nodeName} has another platform, so it does not get what \`[ship] ignored\` names`;
     const withholdsIgnored = terms.scan.isForOtherPlatform === true;

@@ -7,6 +7,7 @@ import { bytesOfText } from '../../../util/index.ts';
 import { readPnpmStates, readUvRecords } from '../../endpoint/install-records.ts';
 import { clearOn } from '../../endpoint/only-copy.ts';
 import { filesOf, type MaybeEntry, pathsWhere } from '../../rules/round/path-states.ts';
+import { isInstalledFile } from '../../rules/dependency-recipes.ts';
 import { hasDependencyName, PNPM_STATE } from '../../rules/sent-dependencies.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
@@ -71,11 +72,17 @@ export function withoutUnsyncedDependencies(
     folder !== null &&
     here.isDependencyFolder(folder) &&
     (!travels(parts.request, folder) || ownInstallsThere.includes(folder));
+  // The scan takes a `.pnp.cjs` for a source if git tracks it.
+  const ownFilesThere = parts.request.prepared.filter(isInstalledFile);
+  const listedFiles = ownFilesThere.filter((path) => here.entries.has(path));
+  const unsyncedFolders = dependencyFoldersOf(here).filter(isUnsyncedDependency);
   return {
     ...here,
-    ...listsWithout(here, dependencyFoldersOf(here).filter(isUnsyncedDependency)),
+    ...listsWithout(here, [...unsyncedFolders, ...listedFiles]),
     leavesOut: (path, isFolder) =>
-      here.leavesOut(path, isFolder) || isUnsyncedDependency(here.ignoredRootOf(path, isFolder)),
+      here.leavesOut(path, isFolder) ||
+      ownFilesThere.includes(path) ||
+      isUnsyncedDependency(here.ignoredRootOf(path, isFolder)),
   };
 }
 
@@ -91,7 +98,7 @@ function listsWithout({ entries, excluded }: Lists, folders: readonly string[]):
   return lists;
 }
 
-/** Lists each of these ignored folders as excluded, in place of all that lies in it. */
+/** Lists each of these files and ignored folders as excluded, in place of all that lies in it. */
 function excludeFolders(scan: Lists, folders: ReadonlySet<string>): Lists {
   const isHidden = (entry: MaybeEntry): boolean => folders.has(ignoredRootOfEntry(entry) ?? '');
   const hasHiddenParent = (path: string): boolean => isHidden(scan.entries.get(folderOf(path)));
@@ -99,7 +106,7 @@ function excludeFolders(scan: Lists, folders: ReadonlySet<string>): Lists {
   const entries = new Map<string, Entry>();
   const excluded = new Map([...scan.excluded].filter(([path]) => !hasHiddenParent(path)));
   scan.entries.forEach((entry, path) => {
-    if (!isHidden(entry)) entries.set(path, entry);
+    if (!isHidden(entry) && !folders.has(path)) entries.set(path, entry);
     else if (!hasHiddenParent(path)) excluded.set(path, 'dependency');
   });
   return { entries, excluded };

@@ -1,0 +1,51 @@
+// Finds the dependencies that lie outside of the project, in a cache of their package manager. No
+// ignored folder shows them to the scan, and they can't be sent, so each node has to install them.
+import { join } from 'node:path';
+import { userFiles } from '../../../platform/user-files.ts';
+import { childPath, folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
+import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
+import { bytesOfText } from '../../../util/index.ts';
+import { PLUG_N_PLAY_FILES } from '../../rules/dependency-recipes.ts';
+import { poetryStepOf } from '../../rules/prepare-steps.ts';
+import type { ProjectFacts } from '../../thread/executor-interface.ts';
+import type { ProjectSettings } from '../project-settings.ts';
+
+/** How many lockfiles of each package manager are examined. */
+const LOCKFILES_MAX = 256;
+
+interface OutsideInstalls {
+  /**
+   * The files of Plug'n'Play that are sources, as text. They lead to Yarn's cache by its path on
+   * this machine, so they count as dependencies, of which each node has its own.
+   */
+  readonly trackedFiles: readonly string[];
+  /** The steps that make poetry's environments, each for the commands that `poetry run` in it. */
+  readonly stepsOnDemand: readonly PrepareStep[];
+}
+
+export async function findOutsideInstalls(
+  root: string,
+  { lockfiles, dependencies }: Pick<ProjectFacts, 'dependencies' | 'lockfiles'>,
+  { prepare }: Pick<ProjectSettings, 'prepare'>,
+): Promise<OutsideInstalls> {
+  if (prepare.run !== null) return { trackedFiles: [], stepsOnDemand: [] };
+
+  const has = (path: string): Promise<boolean> => userFiles.exists(join(root, path));
+  const foldersWithout = async (lockfile: string, installed: string): Promise<string[]> => {
+    const named = lockfiles.filter((file) => nameOf(file) === lockfile);
+    const folders = named.slice(0, LOCKFILES_MAX).map(folderOf);
+    const isInside = await Promise.all(folders.map((folder) => has(childPath(folder, installed))));
+    return folders.filter((_, at) => !isInside[at]);
+  };
+
+  const candidates = (await foldersWithout('yarn.lock', '.yarn/cache'))
+    .flatMap((folder) => PLUG_N_PLAY_FILES.map((name) => childPath(folder, name)))
+    .filter((file) => !dependencies.some(({ folder }) => folder === file));
+  const exists = await Promise.all(candidates.map(has));
+
+  const files = lockfiles.map(bytesOfText);
+  const stepsOnDemand = (await foldersWithout('poetry.lock', '.venv')).map((folder) =>
+    poetryStepOf(bytesOfText(folder), files, prepare.inputs.map(bytesOfText)),
+  );
+  return { trackedFiles: candidates.filter((_, at) => exists[at]), stepsOnDemand };
+}

@@ -1,0 +1,50 @@
+// Asks poetry where it keeps a project's virtual environment. That is mostly in its cache folder,
+// and depends on its settings, on `poetry env use` and on an environment that is active.
+import { execFile } from 'node:child_process';
+import { posix } from 'node:path';
+import { bytesOfText, textOfBytes } from '../../util/index.ts';
+import { lstatOrNull } from '../files/byte-files.ts';
+import type { InstallRequest, OutsideEnvironment } from '../thread/executor-interface.ts';
+import { fingerprintOf } from './package-source.ts';
+
+const ANSWER_MS_MAX = 30_000;
+/** The variables by which poetry is found, and by which it chooses an environment. */
+const CHOOSING = /^(?:POETRY_|CONDA_|XDG_|PYENV_|(?:VIRTUAL_ENV|HOME|PATH)$)/;
+
+/**
+ * Finds the environment of a step's folder; undefined if poetry names none. poetry takes about a
+ * second to answer, so the earlier answer serves while nothing has changed that it depends on.
+ */
+export async function findPoetryEnvironment({
+  root,
+  step,
+  env,
+  outside: earlier,
+}: InstallRequest): Promise<OutsideEnvironment | undefined> {
+  const variables = Object.entries(env).filter(([name]) => CHOOSING.test(name));
+  const inputs = step.inputs.map((input) => `${bytesOfText(root)}/${input}`);
+  const stampOf = (path: string): string => {
+    // poetry keeps all environments in one folder, with its record of `poetry env use`.
+    const ofPoetry = [path, posix.dirname(path), posix.join(path, '../envs.toml')];
+    const times = [...inputs, ...ofPoetry].map((file) => lstatOrNull(file)?.mtimeMs);
+    return fingerprintOf([variables, times]);
+  };
+  if (earlier !== undefined && earlier.stamp === stampOf(earlier.path)) return earlier;
+
+  const path = await askForPath(posix.join(root, textOfBytes(step.folder)), env);
+  return path === null ? undefined : { path, stamp: stampOf(path) };
+}
+
+/**
+ * poetry fails if there is no environment. Any other failure has the same effect: no package is
+ * known here, so the install of each node counts as different.
+ */
+function askForPath(cwd: string, env: InstallRequest['env']): Promise<string | null> {
+  const options = { cwd, env, timeout: ANSWER_MS_MAX, encoding: 'latin1' } as const;
+  return new Promise((resolve) => {
+    execFile('poetry', ['env', 'info', '--path', '--no-interaction'], options, (error, stdout) => {
+      const path = stdout.trimEnd().split('\n').at(-1) ?? '';
+      resolve(error === null && posix.isAbsolute(path) ? path : null);
+    });
+  });
+}

@@ -1,0 +1,158 @@
+/**
+ * poetry and Yarn keep what they install in the user's home, so a node makes its own. Each node has
+ * a home of its own, at another depth, and all packages lie in the project.
+ */
+import { mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
+import { startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { writeWheel } from '../fixtures/package-registry.ts';
+import { toolFolder } from '../fixtures/real-tools.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
+
+const poetry = toolFolder('poetry');
+const yarn = toolFolder('yarn-4');
+const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'mwo-')));
+const PATH = [yarn, barePath, poetry].filter((folder) => folder !== null).join(':');
+const loginOf = (home: string) => ({ HOME: join(scratch, home), SHELL: '/bin/sh', PATH });
+const HERE = loginOf('ada');
+const THERE = loginOf('staff/builder');
+const INSTALLS_MS_MAX = 300_000;
+let mesh: TestMesh;
+
+beforeAll(async () => {
+  for (const { HOME } of [HERE, THERE]) writeTree(HOME, { '.profile': `export PATH='${PATH}'\n` });
+  const tools = { ...MACHINE_TOOLS, poetry: '2.0.0', yarn: '4.0.0' };
+  mesh = await TestMesh.start(['origin', 'peer'], {
+    facts: { origin: { tools, cpu_percent: 99 }, peer: { tools } },
+    env: { origin: HERE, peer: THERE },
+  });
+});
+
+afterAll(async () => {
+  await mesh.stop();
+  rmSync(scratch, { recursive: true });
+});
+
+async function here(cwd: string, line: string): Promise<string> {
+  const options = { cwd, env: HERE, timeoutMs: INSTALLS_MS_MAX };
+  const ran = await startProgram('sh', ['-ec', line], options).done;
+  if (ran.code !== 0) throw new Error(`${line}: ${ran.stdout}${ran.stderr}`);
+  return ran.stdout.toString();
+}
+
+const COMMIT = 'git add -A; git -c user.name=a -c user.email=a@b commit -qm next';
+
+async function run(cwd: string, line: string) {
+  const options = { cwd, env: HERE, timeoutMs: INSTALLS_MS_MAX };
+  const ran = await mesh.node('origin').run(['run', '--json', '--', line], options);
+  const answer = JSON.parse(ran.stdout.toString()) as { readonly notices: readonly string[] };
+  return {
+    ...answer,
+    hasInstalled: answer.notices.some((notice) => notice.includes('prepared there')),
+  };
+}
+
+const passedThere = (stdout: string) => ({ executed_on: 'peer', return_code: 0, stdout });
+
+describe.skipIf(poetry === null)('poetry', { timeout: INSTALLS_MS_MAX }, () => {
+  const manifest = (version: string): string => `[tool.poetry]
+name = "app"
+version = "1.0"
+[tool.poetry.dependencies]
+python = "*"
+dep = { path = "wheels/dep-${version}-py3-none-any.whl" }
+[tool.poetry.group.more]
+optional = true
+[tool.poetry.group.more.dependencies]
+extra = { path = "wheels/extra-1.0-py3-none-any.whl" }
+`;
+  const TEST = 'poetry run python -B test.py';
+
+  it('a node makes the environment that poetry keeps in its cache here, once for each lockfile', async () => {
+    const root = mesh.folder('poetry');
+    writeTree(root, {
+      'pyproject.toml': manifest('1.0'),
+      'test.py': 'import dep; print(dep.version)\n',
+      Makefile: `test:\n\t@${TEST}\nlint:\n\t@echo clean\n`,
+    });
+    for (const [name, version] of [
+      ['dep', '1.0'],
+      ['dep', '2.0'],
+      ['extra', '1.0'],
+    ] as const)
+      writeWheel(join(root, 'wheels'), scratch, name, version);
+    // The project is no package, so only `--no-root` installs it.
+    await here(root, `git init -q; poetry install --no-root; ${COMMIT}`);
+
+    const withoutPoetry = await run(root, 'make lint');
+    expect(withoutPoetry).toMatchObject({ ...passedThere('clean\n'), hasInstalled: false });
+    expect(await run(root, TEST)).toMatchObject({ ...passedThere('1.0\n'), hasInstalled: true });
+    expect(await run(root, 'make lint')).toMatchObject({ ...passedThere('clean\n'), notices: [] });
+    expect(await run(root, TEST)).toMatchObject({ ...passedThere('1.0\n'), notices: [] });
+
+    writeTree(root, { 'pyproject.toml': manifest('2.0') });
+    await here(root, `rm poetry.lock; poetry install --no-root; ${COMMIT}`);
+    const byRecipe = await run(root, 'make test');
+    expect(byRecipe).toMatchObject({ ...passedThere('2.0\n'), hasInstalled: true });
+    expect(await here(root, 'git status --short --ignored')).toBe('');
+
+    // A test that needs this package would be skipped there.
+    await here(root, 'poetry install --no-root --with more');
+    expect(await run(root, TEST)).toMatchObject({
+      executed_on: 'origin',
+      route: expect.stringContaining('extra 1.0 is missing there'),
+    });
+  });
+});
+
+describe.skipIf(yarn === null)("Yarn's Plug'n'Play", { timeout: INSTALLS_MS_MAX }, () => {
+  const dependencyOn = (version: string) => ({
+    [`dep${version}/package.json`]: JSON.stringify({ name: 'dep', version: `${version}.0.0` }),
+    [`dep${version}/index.js`]: `module.exports = ${version};`,
+    'package.json': JSON.stringify({
+      name: 'app',
+      scripts: { test: `node -p "require('dep')"` },
+      dependencies: { dep: `file:./dep${version}` },
+    }),
+  });
+  /** Both homes are on one disk, where the node would find the cache of the origin. */
+  const HIDE_CACHE = 'rm -r "$HOME/.yarn/berry/cache"';
+  const INSTALL = `yarn install --no-immutable; ${COMMIT}`;
+
+  async function project(name: string, settings: string): Promise<string> {
+    const root = mesh.folder(name);
+    writeTree(root, {
+      ...dependencyOn('1'),
+      'yarn.lock': '',
+      '.yarnrc.yml': `enableTelemetry: false\nenableNetwork: false\n${settings}`,
+      '.gitignore': '.yarn/*\n',
+    });
+    await here(root, `git init -q; ${INSTALL}`);
+    return root;
+  }
+
+  it('a node installs its own .pnp.cjs in place of a tracked one that leads to the global cache, once for each lockfile', async () => {
+    const root = await project('global', '');
+    await here(root, HIDE_CACHE);
+    const first = await run(root, 'yarn test');
+    expect(first).toMatchObject({ ...passedThere('1\n'), hasInstalled: true });
+    expect(await run(root, 'yarn test')).toMatchObject({ ...passedThere('1\n'), notices: [] });
+
+    writeTree(root, dependencyOn('2'));
+    await here(root, `${INSTALL}; ${HIDE_CACHE}`);
+    const second = await run(root, 'yarn test');
+    expect(second).toMatchObject({ ...passedThere('2\n'), hasInstalled: true });
+    expect(await here(root, 'git status --short')).toBe('');
+    expect(readFileSync(join(root, '.pnp.cjs'), 'utf8')).toContain('/ada/');
+  });
+
+  it('a tracked .pnp.cjs goes as it is with an ignored cache in the project', async () => {
+    const root = await project('ignored', 'enableGlobalCache: false\n');
+
+    const ran = await run(root, 'yarn test');
+    expect(ran).toMatchObject({ ...passedThere('1\n'), hasInstalled: false });
+  });
+});
