@@ -99,8 +99,13 @@ extra = { path = "wheels/extra-1.0-py3-none-any.whl" }
     expect(byRecipe).toMatchObject({ ...passedThere('2.0\n'), hasInstalled: true });
     expect(await here(root, 'git status --short --ignored')).toBe('');
 
+    writeTree(root, { 'src/app/__init__.py': 'print("imported")\n' });
+    await here(root, 'poetry install');
+    const ownPackage = await run(root, 'poetry run python -B -c "import app"');
+    expect(ownPackage).toMatchObject(passedThere('imported\n'));
+
     // A test that needs this package would be skipped there.
-    await here(root, 'poetry install --no-root --with more');
+    await here(root, 'poetry install --with more');
     expect(await run(root, TEST)).toMatchObject({
       executed_on: 'origin',
       route: expect.stringContaining('extra 1.0 is missing there'),
@@ -154,5 +159,17 @@ describe.skipIf(yarn === null)("Yarn's Plug'n'Play", { timeout: INSTALLS_MS_MAX 
 
     const ran = await run(root, 'yarn test');
     expect(ran).toMatchObject({ ...passedThere('1\n'), hasInstalled: false });
+  });
+
+  it("a node's own .pnp.cjs does not come home when the project has moved its cache to and fro", async () => {
+    const root = await project('moved', 'enableGlobalCache: false\n');
+    await run(root, 'yarn test');
+
+    for (const isGlobal of [true, false]) {
+      const move = `rm -rf .yarn/cache; yarn config set enableGlobalCache ${isGlobal}`;
+      await here(root, `${move}; ${INSTALL}; ${isGlobal ? HIDE_CACHE : ''}`);
+      expect(await run(root, 'yarn test'), move).toMatchObject(passedThere('1\n'));
+      expect(await here(root, 'git status --short'), move).toBe('');
+    }
   });
 });
