@@ -11,6 +11,7 @@
 // `rules/exec-policy.ts` to decide whether it allows a command at all.
 // Begin with `rules/classify.ts`. docs/reference/placement.md has the user's view.
 
+export { neededOf } from './environment/equal-environments.ts';
 export { IdentityFiles } from './environment/git-identity.ts';
 export {
   type Applied,
@@ -24,7 +25,13 @@ export {
   lostContextPhrases,
   withZoneVariable,
 } from './environment/job-context.ts';
-export { environmentHere, jobEnvironment, maySet } from './environment/job-environment.ts';
+export {
+  environmentHere,
+  jobEnvironment,
+  loginNamesOf,
+  maySet,
+  variablesWithPlaces,
+} from './environment/job-environment.ts';
 export { NO_SERVERS, type ServerAccess, findLocalServers } from './local-servers.ts';
 export {
   stayForMissing,
@@ -35,6 +42,11 @@ export {
 } from './outside-files.ts';
 export { examineTasks, type TaskFindings, whyTaskStays } from './task-findings.ts';
 export { gitReasonToStay, repositoryAt } from './git-hook-variables.ts';
+export {
+  type EnvironmentNeeds,
+  findOutsideEnvironments,
+  NO_ENVIRONMENTS,
+} from './tools/outside-environments.ts';
 export { callsOf, directoryFrom, readPins, readScripts } from './tools/tool-calls.ts';
 export {
   type Caller,

@@ -1,6 +1,6 @@
 // Finds the servers on localhost that a command may need, such as a database. The command may run
 // elsewhere only if their ports can be "led back": tunnelled from the executor's localhost to this
-// machine.
+// machine. Nothing leads back to a server behind a Unix socket.
 import { relative, resolve } from 'node:path';
 import { escapeControls, isAtOrBelow, type JobId, KIB, type NodeId } from '../util/index.ts';
 import {
@@ -9,6 +9,12 @@ import {
   localPortsInWords,
   localPortsNamedBy,
 } from './rules/environment/local-ports.ts';
+import {
+  type NamedSocket,
+  socketsInFile,
+  socketsInWords,
+  socketsNamedBy,
+} from './rules/environment/local-sockets.ts';
 import { providerOf } from './rules/environment/variable-tables.ts';
 import type { StaysHere, WorkspaceTerms } from './rules/placement-request.ts';
 import { classifySecret } from './rules/secret-files.ts';
@@ -22,10 +28,13 @@ import {
 import { SmallFileReader } from '../platform/small-file-reader.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
-/**
- * Caches the ports that an environment or a list of files names. The jobs of a batch share both.
- */
-const portsCache = new WeakMap<object, NamedPort[]>();
+interface Addresses {
+  readonly ports: readonly NamedPort[];
+  readonly sockets: readonly NamedSocket[];
+}
+
+/** Caches what an environment or a list of files names. The jobs of a batch share both. */
+const addressCache = new WeakMap<object, Addresses>();
 /** Larger files hold data, not addresses that a command connects to. */
 const FILE_BYTES_MAX = 64 * KIB;
 const NAMED_FILES_MAX = 16;
@@ -54,7 +63,7 @@ interface OutgoingJob {
 }
 
 export interface ServerAccess {
-  /** The variables that another node would get. */
+  /** The variables that any node would get, whatever its own login sets. */
   readonly sent: (job: Pick<OutgoingJob, 'job' | 'spec' | 'environment'>) => ClientEnvironment;
   /** False only if a search has shown that no source of the project has this text, in any case. */
   readonly mayMention: (root: string, text: string) => Promise<boolean>;
@@ -73,7 +82,7 @@ interface ServerNeeds {
    */
   readonly workspace: WorkspaceTerms | null;
   /**
-   * Why the command should stay on this machine, if a port that it needs can't be tunnelled; else
+   * Why the command should stay on this machine, if no tunnel leads to a server that it needs; else
    * null.
    */
   readonly served: StaysHere | null;
@@ -88,16 +97,20 @@ const listenerText = ({ by, port }: NamedPort): string =>
   `${escapeControls(by)} names port ${port} of localhost, where something listens`;
 
 /**
- * The ports in the project's settings, and in the files of the project that the command's words
+ * The addresses in the project's settings, and in the files of the project that the command's words
  * name.
  */
-async function portsInFiles({ calls, sent }: OutgoingJob): Promise<NamedPort[]> {
+async function addressesInFiles({ calls, sent }: OutgoingJob): Promise<Addresses[]> {
   if (sent === null) return [];
   const { root, settings } = sent;
   const reader = new SmallFileReader();
-  const portsIn = async (paths: readonly string[]): Promise<NamedPort[]> => {
+  const addressesIn = async (paths: readonly string[]): Promise<Addresses> => {
     const texts = await Promise.all(paths.map((path) => reader.text(path, FILE_BYTES_MAX)));
-    return paths.flatMap((path, at) => localPortsInFile(relative(root, path), texts[at] ?? ''));
+    const files = paths.map((path, at) => [relative(root, path), texts[at] ?? ''] as const);
+    return {
+      ports: files.flatMap(([file, text]) => localPortsInFile(file, text)),
+      sockets: files.flatMap(([file, text]) => socketsInFile(file, text)),
+    };
   };
   const named = calls.flatMap(({ invocation: { argv }, folder }) =>
     argv.flatMap(({ text }) =>
@@ -108,9 +121,45 @@ async function portsInFiles({ calls, sent }: OutgoingJob): Promise<NamedPort[]> 
   const plain = [...new Set(named)].filter(
     (path) => isAtOrBelow(root, path) && classifySecret(path, true) === 'plain',
   );
-  const ofSettings = portsCache.get(settings) ?? (await portsIn(settings));
-  portsCache.set(settings, ofSettings);
-  return [...ofSettings, ...(await portsIn(plain.slice(0, NAMED_FILES_MAX)))];
+  const ofSettings = addressCache.get(settings) ?? (await addressesIn(settings));
+  addressCache.set(settings, ofSettings);
+  return [ofSettings, await addressesIn(plain.slice(0, NAMED_FILES_MAX))];
+}
+
+function addressesInVariables(variables: ClientEnvironment): Addresses {
+  const found = addressCache.get(variables) ?? {
+    ports: localPortsNamedBy(variables),
+    sockets: socketsNamedBy(variables),
+  };
+  addressCache.set(variables, found);
+  return found;
+}
+
+/**
+ * Unlike a port, a socket counts even if nothing listens on it: an address without a host does not
+ * say where the socket lies, and the node's server would answer in place of a missing one.
+ */
+async function stayForSocket(
+  { variables, calls }: OutgoingJob,
+  inFiles: readonly Addresses[],
+): Promise<StaysHere | null> {
+  const named = [
+    ...addressesInVariables(variables).sockets,
+    ...calls.flatMap((call) => [
+      ...socketsNamedBy(call.variables, variables),
+      ...socketsInWords(call.name, call.words, { ...variables, ...call.variables }),
+    ]),
+    ...inFiles.flatMap(({ sockets }) => sockets),
+  ];
+  const reader = new SmallFileReader();
+  for (const { by, onlyIfThere } of named) {
+    if (onlyIfThere !== undefined && !(await reader.exists(onlyIfThere))) continue;
+    return {
+      code: 'files',
+      text: `${escapeControls(by)} names a server by a socket of this machine`,
+    };
+  }
+  return null;
 }
 
 /**
@@ -140,9 +189,7 @@ async function inheritedPorts(
   outgoing: OutgoingJob,
   access: ServerAccess | undefined,
 ): Promise<NamedPort[]> {
-  const { variables } = outgoing;
-  const named = portsCache.get(variables) ?? localPortsNamedBy(variables);
-  portsCache.set(variables, named);
+  const named = addressesInVariables(outgoing.variables).ports;
   const isUsed = await Promise.all(named.map(({ by }) => mayUse(by, outgoing, access)));
   return named.filter((_, at) => isUsed[at]);
 }
@@ -155,6 +202,25 @@ export async function findLocalServers(
   outgoing: OutgoingJob,
   access: ServerAccess | undefined,
 ): Promise<ServerNeeds> {
+  const inFiles = await addressesInFiles(outgoing);
+  const ofPorts = await findListeners(outgoing, inFiles, access);
+  const ofSocket = await stayForSocket(outgoing, inFiles);
+  if (ofSocket === null) return ofPorts;
+
+  const { workspace, served } = ofPorts;
+  return {
+    ...ofPorts,
+    served: served ?? ofSocket,
+    workspace: workspace && { ...workspace, staysHere: workspace.staysHere ?? ofSocket },
+  };
+}
+
+/** Finds the named ports on which something listens, and picks those to tunnel. */
+async function findListeners(
+  outgoing: OutgoingJob,
+  inFiles: readonly Addresses[],
+  access: ServerAccess | undefined,
+): Promise<ServerNeeds> {
   const { spec, calls, classified, terms, isNamed } = outgoing;
   const inherited = await inheritedPorts(outgoing, access);
   const ofLine = [
@@ -162,7 +228,7 @@ export async function findLocalServers(
     ...calls.flatMap(({ name, words, invocation }) =>
       localPortsInWords(name, [...words, invocation.hereDoc ?? ''], classified.servesOrWatches),
     ),
-    ...(await portsInFiles(outgoing)),
+    ...inFiles.flatMap(({ ports }) => ports),
   ];
   const named = [...inherited, ...ofLine].map(({ port }) => port);
   const listening =
@@ -183,7 +249,7 @@ export async function findLocalServers(
   const back = [...new Set(usable.map(({ port }) => port))].slice(0, PORTS_MAX);
   const left = needed.find(({ port }) => !back.includes(port));
   const isUnsent = mayLead && !knownThere.some(({ port }) => port === left?.port);
-  const remedy = isUnsent ? `, and it is not sent along (\`--env ${left?.by}\` sends it)` : '';
+  const remedy = isUnsent ? `, and it may not go along (\`--env ${left?.by}\` sends it)` : '';
   const served =
     left === undefined
       ? null

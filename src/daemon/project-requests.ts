@@ -391,21 +391,19 @@ export class ProjectRequests {
   }
 
   /**
-   * Lists variables with a decision, and the submitter's that look secret and differ from the login
-   * environment.
+   * Lists variables with a decision, and the submitter's that look secret.
    */
   #variablesOf(
     { root }: Project,
     environment: ClientEnvironment,
   ): NonNullable<SecretsReport['variables']> {
-    const { projects, login } = this.#options;
+    const { projects } = this.#options;
     const decided = projects.secrets.variablesOf(root);
     const isSecret = (name: string): boolean =>
       ENV_NAME.test(name) &&
       looksSecret(name, environment[name] ?? '') &&
       !describesMachine(name) &&
-      !isAgentCredential(name, environment) &&
-      login.env[name] !== environment[name];
+      !isAgentCredential(name, environment);
     const names = new Set([...Object.keys(decided), ...Object.keys(environment).filter(isSecret)]);
     return [...names].toSorted().map((name) => ({ name, decision: decided[name] ?? null }));
   }

@@ -134,6 +134,27 @@ export const identitySchema = z.object({
 export const PORTS_MAX = 32;
 export const portSchema = z.int().min(1).max(PORT_MAX);
 
+export const ENVIRONMENTS_MAX = 8;
+export const ENVIRONMENT_PROGRAMS_MAX = 32;
+export const ENVIRONMENT_HASH_CHARS = 32;
+
+/** A virtualenv or a conda environment outside of the project, which a command uses. */
+const outsideEnvironmentSchema = z.object({
+  /** It begins with `~` if it lies below the submitter's home. */
+  folder: path,
+  /** Of the version of its Python, and of its packages with their versions. */
+  hash: z.string().length(ENVIRONMENT_HASH_CHARS),
+  /** The names and paths by which the command reaches it. */
+  programs: z.array(path).min(1).max(ENVIRONMENT_PROGRAMS_MAX),
+  /** False if only links and `#!` lines lead into it, as with the tools of pipx. */
+  in_path: z.boolean(),
+  /** The variable by which its activation has named it. */
+  variable: z.enum(['VIRTUAL_ENV', 'CONDA_PREFIX']).optional(),
+  /** It is active, but the command is not seen to use it. So no node is blamed for lacking it. */
+  optional: z.boolean().optional(),
+});
+export type OutsideEnvironment = z.infer<typeof outsideEnvironmentSchema>;
+
 /**
  * What a command inherits besides `env` and `umask`. See `ITEMS` in
  * src/commands/environment/job-context.ts.
@@ -172,6 +193,11 @@ const contextSchema = z
      * one refuses.
      */
     ports: z.object({ back: z.array(portSchema).max(PORTS_MAX), required: z.boolean() }),
+    /** A node gives the command equal ones. If `required`, a node that lacks one refuses. */
+    environments: z.object({
+      used: z.array(outsideEnvironmentSchema).max(ENVIRONMENTS_MAX),
+      required: z.boolean(),
+    }),
   })
   .partial();
 export type JobContext = z.infer<typeof contextSchema>;
@@ -356,6 +382,11 @@ export const attemptSpecSchema = z.object({
   path_first: z.array(path).max(PATH_FIRST_MAX).optional(),
   /** Variables with names that `env` does not allow, such as `app.mode`. */
   odd_env: variablesSchema(ANY_ENV_NAME).optional(),
+  /**
+   * Variables of the submitter's login that name places of the system, such as JAVA_HOME. The
+   * executor sets those whose places it has.
+   */
+  env_if_found: envSchema.optional(),
   /**
    * How long the command outlives the loss of its link, in place of the executor's own
    * `jobs.reconnect_s`.

@@ -174,6 +174,7 @@ export const attemptResultSchema = runResultSchema.extend({
 /** How many variable names `job.reserve` may carry. The executor does not check further ones. */
 export const VARIABLES_MAX = 256;
 export const VARIABLE_CHARS_MAX = 255;
+export const LOGIN_NAMES_MAX = 1024;
 
 /**
  * Limits for the settings of tools in a reservation: their files, and the words and keys of each.
@@ -270,6 +271,8 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
      * message.
      */
     differs: z.array(z.string().max(REASON_CHARS_MAX)).max(SETTINGS_MAX).optional(),
+    /** The variables that the executor's login sets. They win over those of the origin's login. */
+    login_names: z.array(z.string().max(VARIABLE_CHARS_MAX)).max(LOGIN_NAMES_MAX).optional(),
     load: loadSchema,
   }),
   /**

@@ -22,14 +22,17 @@ export interface ProtocolRange {
  * - 4: a tree counts its rounds and records what it places; renames and writes in place arrive as
  *   such.
  * - 5: a tree keeps a record of what was agreed, and answers the calls of `workspaces check`.
+ * - 6: an executor names the variables of its login, and compares environments outside of a project.
  */
-export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 5 };
+export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 6 };
 /**
  * Before version 4, nodes accept no `odd_env` and compare fewer tool settings. A link to itself has
  * no version.
  */
 export const isBeforeProtocol4 = (link: { readonly protocol?: number } | null): boolean =>
   (link?.protocol ?? 4) < 4;
+/** The first version whose nodes know `context.environments`, `login_names` and `env_if_found`. */
+export const ENVIRONMENTS_PROTOCOL = 6;
 const FIRST_RELEASE: ProtocolRange = { oldest: 1, newest: 1 };
 
 export const PROTOCOLS_HEADER = 'x-meshwork-protocols';
@@ -136,6 +139,11 @@ export const LATER_FIELDS: LaterFields = {
     'job.reserve': ['context.niceness'],
     'job.start': ['spec.context.niceness', 'spec.serves'],
     'query.answer': ['answer.records.away.restarting'],
+  },
+  6: {
+    'job.reserve': ['context.environments'],
+    'job.reserved': ['login_names'],
+    'job.start': ['spec.context.environments', 'spec.env_if_found'],
   },
 };
 

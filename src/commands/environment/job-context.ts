@@ -26,8 +26,15 @@ import {
   FUNCTIONS_CHARS_MAX,
   TERMINAL_TYPE,
 } from '../../protocol/job-spec.ts';
+import { ENVIRONMENTS_PROTOCOL } from '../../protocol/version.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import type { SmallFileReader } from '../../platform/small-file-reader.ts';
+import {
+  lacksEnvironment,
+  matchEnvironments,
+  missingPrograms,
+  neededOf,
+} from './equal-environments.ts';
 import { type IdentityFiles, identityOf } from './git-identity.ts';
 import { maySet } from './job-environment.ts';
 import { ruleOfZone, zoneOf } from './time-zone.ts';
@@ -40,6 +47,7 @@ interface ContextSource {
   /** What a login shell sets on the submitter's node. */
   readonly login: Variables;
   readonly ports?: JobContext['ports'];
+  readonly environments?: JobContext['environments'];
   readonly reader: SmallFileReader;
 }
 
@@ -50,6 +58,8 @@ export interface ContextTarget {
   readonly env: Variables;
   readonly exec: Pick<Config['exec'], 'mode' | 'deny' | 'env_allow'>;
   readonly reader: SmallFileReader;
+  /** The node is the command's origin, which must not refuse it for what no other node has. */
+  readonly isOrigin?: boolean;
   /**
    * Opens tunnels from these ports of localhost to the origin (during `check` it only tests them),
    * and returns the ports that failed. Absent if the command runs at its origin.
@@ -241,7 +251,39 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
     },
     lacking: ({ back }) => back.map((port) => `server at localhost:${port}`),
   },
+  environments: {
+    since: ENVIRONMENTS_PROTOCOL,
+    capture: ({ environments }) => environments,
+    async check({ used, required }, at) {
+      const { unmatched } = await matchEnvironments(used, accountOf(at));
+      const phrases = unmatched.map(lacksEnvironment);
+      if (at.isOrigin === true) return { notices: phrases };
+      if (required) return { refusals: phrases };
+
+      // Placement has not asked for these programs, since an equal environment would bring them.
+      const programs = unmatched.flatMap((one) => one.programs);
+      const missing = await missingPrograms(programs, at.env['PATH'] ?? '');
+      const isRefused = unmatched.some((one) =>
+        one.programs.every((name) => missing.includes(name)),
+      );
+      return isRefused ? { refusals: phrases } : { notices: phrases };
+    },
+    async apply({ used, required }, at) {
+      const { variables, unmatched } = await matchEnvironments(used, accountOf(at));
+      const [lacked] = unmatched;
+      if (required && lacked !== undefined && at.isOrigin !== true)
+        throw new Error(`it ${lacksEnvironment(lacked)}`);
+      return { variables };
+    },
+    lacking: ({ used }) => neededOf(used).map(({ folder }) => `environment ${folder}`),
+  },
 };
+
+const accountOf = ({ env, exec, reader }: ContextTarget) => ({
+  env,
+  reader,
+  maySet: (name: string) => maySet(name, exec),
+});
 
 /**
  * Without `-n`, every renice(1) takes its number as absolute. nice(1) would cost a command on macOS

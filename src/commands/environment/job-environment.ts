@@ -1,11 +1,14 @@
 // Builds the environment variables of a command, for jobs of other nodes and for jobs of this node.
-import type { JobId } from '../../util/index.ts';
+import type { JobId, Variables } from '../../util/index.ts';
 import {
   functionIn,
   isInheritedVariable,
   withoutWrappers,
 } from '../../protocol/inherited-variables.ts';
 import { withUsableLocales } from '../rules/environment/locales.ts';
+import { systemPathsIn } from '../rules/environment/named-paths.ts';
+import type { SmallFileReader } from '../../platform/small-file-reader.ts';
+import { LOGIN_NAMES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { AttemptSpec, ClientEnvironment } from '../../protocol/job-spec.ts';
 import type { Config } from '../../settings/config-schema.ts';
@@ -68,6 +71,33 @@ export function environmentHere(
     Object.entries({ ...own, ...spec.env }).filter(([name]) => !isOfMeshwork(name)),
   );
   return { ...env, PWD: submitter['PWD'] ?? place.cwd, ...meshworkVariables(place) };
+}
+
+/** Tells an origin which variables of its own login it need not send. */
+export const loginNamesOf = ({ env }: Pick<LoginEnvironment, 'env'>): string[] =>
+  Object.keys(env)
+    .filter((name) => name.length <= VARIABLE_CHARS_MAX)
+    .slice(0, LOGIN_NAMES_MAX);
+
+/**
+ * Of a job's `env_if_found`, the variables whose places exist here. A JAVA_HOME that leads nowhere
+ * would break the tools that work without it.
+ */
+export async function variablesWithPlaces(
+  offered: Variables,
+  at: {
+    readonly env: Variables;
+    readonly exec: EnvironmentRules;
+    readonly reader: SmallFileReader;
+  },
+): Promise<Variables> {
+  const found: Record<string, string> = {};
+  for (const [name, value] of Object.entries(offered)) {
+    if (Object.hasOwn(at.env, name) || isOfMeshwork(name) || !maySet(name, at.exec)) continue;
+    const isThere = await Promise.all(systemPathsIn(value).map((path) => at.reader.exists(path)));
+    if (!isThere.includes(false)) found[name] = value;
+  }
+  return found;
 }
 
 export const maySet = (name: string, rules: EnvironmentRules): boolean =>

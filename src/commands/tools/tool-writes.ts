@@ -2,7 +2,7 @@
 // TOOL_READS.
 import { dirname, join, relative, resolve } from 'node:path';
 import { isAtOrBelow, namesOf, type Variables } from '../../util/index.ts';
-import { fitsOnePlatform } from '../rules/environment/variable-tables.ts';
+import { fitsOnePlatform, loginFitsOnePlatform } from '../rules/environment/variable-tables.ts';
 import { walkCommand } from '../rules/command-walk.ts';
 import { toolsOf } from '../rules/tools/needed-tools.ts';
 import { COMPILERS, readsOf } from '../rules/tools/tool-reads.ts';
@@ -160,13 +160,13 @@ export async function programsChosen(
     const known = Object.entries(call.variables).filter(([, value]) => !value.includes('$'));
     const given = { ...named, ...Object.fromEntries(known) };
     const env = { ...asked.env, ...given };
-    const isSent = (name: string): boolean =>
-      Object.hasOwn(given, name) || (name in env && env[name] !== login[name]);
+    const isSent = (name: string): boolean => name in env;
     for (const choice of choices) {
       for (const { value, by } of await chosenFor(choice, call, { ...asked, env, roots }, isSent)) {
         if (by.startsWith('/') && !isIn(roots, by)) continue;
+        const fitsOne = env[by] === login[by] ? loginFitsOnePlatform : fitsOnePlatform;
         const isPlatformOnly =
-          !by.startsWith('/') && !Object.hasOwn(given, by) && fitsOnePlatform(by, value);
+          !by.startsWith('/') && !Object.hasOwn(given, by) && fitsOne(by, value);
         for (const tool of programsIn(value)) (isPlatformOnly ? ofPlatform : everywhere).add(tool);
       }
     }

@@ -79,7 +79,9 @@ export class AttemptStarter {
       return this.#runOrRefuse(pending, err({ code: 'denied', text: denial }));
     }
 
-    if (start.spec.context === undefined) return this.#runOrRefuse(pending, ok(NOTHING_APPLIED));
+    const { context, env_if_found: variablesToCheck } = start.spec;
+    if (context === undefined && variablesToCheck === undefined)
+      return this.#runOrRefuse(pending, ok(NOTHING_APPLIED));
     void contexts
       .apply(effect, environmentOf(this.#options, effect, effect.cwd))
       .then((applied) => this.#runOrRefuse(pending, applied));

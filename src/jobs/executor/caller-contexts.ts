@@ -16,6 +16,7 @@ import {
   checkContext,
   type ContextTarget,
   IdentityFiles,
+  variablesWithPlaces,
 } from '../../commands/index.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
 import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/answer-times.ts';
@@ -67,17 +68,18 @@ export class CallerContexts {
    */
   async #verify(
     checkResult: CheckResult,
-    { context, command }: JobMessageOf<'job.reserve'>,
+    { job, context, command }: JobMessageOf<'job.reserve'>,
     from: NodeId,
   ): Promise<CheckResult> {
     if (context === undefined || !checkResult.ok) return checkResult;
-    const { config, login } = this.#options;
+    const { config, login, probe, self } = this.#options;
     const { exec } = config;
     const at = {
       command,
       exec,
-      env: login.env,
+      env: probe.managers.loginFor(job, login).env,
       reader: new SmallFileReader(),
+      isOrigin: from === self(),
       openBackPorts: this.#openBackPorts(from, null),
     };
     const { notices, refusals } = await checkContext(context, at, this.#isHere(from));
@@ -108,15 +110,16 @@ export class CallerContexts {
       exec,
       reader: new SmallFileReader(),
       identities: this.#identities,
+      isOrigin: from === this.#options.self(),
     };
     try {
-      return ok(
-        await applyContext(
-          context,
-          { ...at, openBackPorts: this.#openBackPorts(from, job) },
-          this.#isHere(from),
-        ),
+      const { variables, lines } = await applyContext(
+        context,
+        { ...at, openBackPorts: this.#openBackPorts(from, job) },
+        this.#isHere(from),
       );
+      const ofLogin = await variablesWithPlaces(spec.env_if_found ?? {}, at);
+      return ok({ variables: { ...ofLogin, ...variables }, lines });
     } catch (error) {
       const text = `cannot give the command its caller's context: ${messageOf(error)}`;
       return err({ code: 'other', text: text.slice(0, REASON_CHARS_MAX) });

@@ -23,6 +23,7 @@ import type { ExecutorEffect, ExecutorInput } from '../rules/executor/executor-s
 import { AttemptRetention } from './attempt-retention.ts';
 import { AttemptStarter } from './attempt-starter.ts';
 import { refusalEntry } from './audited-command.ts';
+import { loginNamesOf } from '../../commands/index.ts';
 import { CallerContexts } from './caller-contexts.ts';
 import { CommandDeadlines } from './command-deadlines.ts';
 import type { ExecutorJobs, ExecutorServiceOptions } from './executor-options.ts';
@@ -295,6 +296,8 @@ export class ExecutorService implements ExecutorJobs {
   #send(to: NodeId, message: JobMessage): void {
     const link = this.#options.jobLinks.origin(to);
     if (message.t === 'job.ended') this.#streams.sendEnded(link, message);
+    else if (message.t === 'job.reserved')
+      link?.send({ ...message, login_names: loginNamesOf(this.#options.login) });
     else link?.send(message);
   }
 

@@ -10,6 +10,9 @@ import { endAsLost, isStillConnected, type OriginParts } from './origin-parts.ts
 
 export function receiveFromExecutor(parts: PartsWithEnds, from: NodeId, message: JobMessage): void {
   switch (message.t) {
+    case 'job.reserved':
+      parts.environments?.noteLogin(from, message.login_names);
+      return tellScheduler(parts, from, message);
     case 'job.started':
       return onStarted(parts, from, message);
     case 'job.attached':

@@ -64,7 +64,7 @@ export interface OriginServiceOptions extends ThisNode {
     'onFailedThere' | 'onBeginsHere' | 'onEndedHere' | 'onPassedThere' | 'onLeftRunning'
   >;
   /** If missing, other nodes get only the variables that a job's spec names. */
-  readonly environments?: Pick<EnvironmentFilter, 'forNode'>;
+  readonly environments?: Pick<EnvironmentFilter, 'forNode' | 'noteLogin'>;
   readonly ports?: Pick<PortService, 'heldOn' | 'servers'> & {
     readonly origin: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'isForwardedTo' | 'isServedAt'>;
   };

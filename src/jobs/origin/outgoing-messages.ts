@@ -1,5 +1,5 @@
 // Completes the scheduler's messages with what only the daemon knows, and sends them to executors.
-import { knowsContext, settingsForOlder } from '../../commands/index.ts';
+import { knowsContext, neededOf, settingsForOlder } from '../../commands/index.ts';
 import { namedFunctions } from '../../commands/rules/environment/shell-functions.ts';
 import type { JobContext } from '../../protocol/job-spec.ts';
 import {
@@ -8,7 +8,7 @@ import {
   TOOL_CHARS_MAX,
   TOOLS_WANTED_MAX,
 } from '../../protocol/jobs.ts';
-import { isBeforeProtocol4 } from '../../protocol/version.ts';
+import { ENVIRONMENTS_PROTOCOL, isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { NodeId } from '../../util/index.ts';
 import type { JobLink } from '../executor/executor-streams.ts';
 import type { OriginParts } from './origin-parts.ts';
@@ -55,9 +55,14 @@ function adaptedToRelease(
   const unsendableFunctions = knowsContext(link)
     ? []
     : Object.keys(namedFunctions(command, context?.functions ?? {}));
+  // Nor does it look for an equal environment, so its own PATH must have that one's programs.
+  const unmatchedPrograms =
+    (link.protocol ?? ENVIRONMENTS_PROTOCOL) < ENVIRONMENTS_PROTOCOL
+      ? neededOf(context?.environments?.used).flatMap(({ programs }) => programs)
+      : [];
   const tools = [
     ...reserve.tools,
-    ...unsendableFunctions.map((name) => name.slice(0, TOOL_CHARS_MAX)),
+    ...[...unsendableFunctions, ...unmatchedPrograms].map((name) => name.slice(0, TOOL_CHARS_MAX)),
   ];
 
   return {

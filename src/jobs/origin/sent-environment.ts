@@ -16,7 +16,12 @@ import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { type ProjectService, RepeatedNotices, type SecretDecisions } from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { ThisNode } from '../../mesh/index.ts';
-import { mayBeInProject, namesInProject, VariableMentions } from './variable-mentions.ts';
+import {
+  mayBeInProject,
+  namesInProject,
+  programsInProject,
+  VariableMentions,
+} from './variable-mentions.ts';
 
 const TOP_NAMES_MS = 1000;
 /**
@@ -28,6 +33,7 @@ const SEARCH_SHARED_MS = 60_000;
 const SEARCH_SHARED_DURATIONS = 1000;
 const SEARCH_SHARED_MS_MAX = 30 * SEARCH_SHARED_MS;
 const SEARCHES_MAX = 64;
+const LOGINS_KEPT_MAX = 1024;
 const ANY_SUCCESSFUL_JOB = '';
 
 export interface EnvironmentFilterOptions extends ThisNode {
@@ -43,7 +49,10 @@ interface SubmittedJob {
   readonly shownCwd?: string | null;
 }
 
-export type SentVariables = Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first' | 'named_locales'>;
+export type SentVariables = Pick<
+  AttemptSpec,
+  'env' | 'odd_env' | 'env_if_found' | 'path_first' | 'named_locales'
+>;
 
 export interface SentEnvironment {
   /**
@@ -89,6 +98,8 @@ export class EnvironmentFilter {
   readonly #searches = new RecentMap<string, { untilMs: number; readonly found: Promise<string> }>(
     SEARCHES_MAX,
   );
+  /** The variables that each node's login sets, as its last grant of a slot has named them. */
+  readonly #logins = new RecentMap<NodeId, Submitter['loginThere']>(LOGINS_KEPT_MAX);
   #topNames: ReadonlySet<string> = new Set();
   #topNamesReadAtMs = Number.NEGATIVE_INFINITY;
   /**
@@ -102,6 +113,10 @@ export class EnvironmentFilter {
 
   constructor(options: EnvironmentFilterOptions) {
     this.#options = options;
+  }
+
+  noteLogin(node: NodeId, names: Submitter['loginThere']): void {
+    this.#logins.set(node, names);
   }
 
   /**
@@ -124,6 +139,7 @@ export class EnvironmentFilter {
       variables: environment,
       named: spec.env,
       decisions,
+      loginThere: this.#logins.get(node),
       isOtherPlatform: !this.#options.hasThisPlatform(node),
     });
 
@@ -172,7 +188,7 @@ export class EnvironmentFilter {
   }
 
   /**
-   * The variables that a node of this platform would get, except those whose values have a path in
+   * The variables that any node of this platform would get, except those whose values have a path in
    * the project.
    */
   sent({ job, spec, environment }: SubmittedJob): ClientEnvironment {
@@ -183,6 +199,7 @@ export class EnvironmentFilter {
       variables: environment,
       named: spec.env,
       decisions,
+      loginThere: Object.keys(this.#options.login.env),
       isOtherPlatform: false,
     }).everywhere;
   }
@@ -191,6 +208,14 @@ export class EnvironmentFilter {
   async mayMention(root: string, text: string): Promise<boolean> {
     const found = await this.#sharedSearch([root, text], async (searchPath) =>
       (await mayBeInProject(root, text, searchPath)) ? text : '',
+    );
+    return found !== '';
+  }
+
+  /** False only if a recent search has shown that no unread source names one of these programs. */
+  async mayStart(root: string, programs: readonly string[]): Promise<boolean> {
+    const found = await this.#sharedSearch(['programs', root, ...programs], async (searchPath) =>
+      (await programsInProject(root, programs, searchPath)) ? 'found' : '',
     );
     return found !== '';
   }

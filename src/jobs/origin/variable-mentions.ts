@@ -95,6 +95,26 @@ export async function mayBeInProject(
   return end.kind !== 'exited' || end.code !== NOTHING_FOUND;
 }
 
+/**
+ * Prose and lockfiles start nothing. Python's files start nothing unless Python runs, and what
+ * makefiles and package scripts start is known from reading them.
+ */
+const STARTING_NOTHING_UNSEEN = [
+  ...['*.md', '*.rst', '*.txt', '*.lock', '*-lock.*', '*.py', '.git*', '.git*/**'],
+  ...['[Mm]akefile', 'GNUmakefile', 'package.json'],
+].map((files) => `:(exclude,glob)**/${files}`);
+
+/** Whether other sources name one of these programs. True also if git is missing or too slow. */
+export async function programsInProject(
+  root: string,
+  programs: readonly string[],
+  searchPath = '',
+): Promise<boolean> {
+  const options = ['-qw', ...programs.flatMap((program) => ['-e', program])];
+  const end = await runProgram(searchOfSources(root, options, STARTING_NOTHING_UNSEEN, searchPath));
+  return end.kind !== 'exited' || end.code !== NOTHING_FOUND;
+}
+
 /** A `git grep` for literal texts, which skips ignored files, binary files and dependencies. */
 function searchOfSources(
   root: string,

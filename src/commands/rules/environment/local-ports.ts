@@ -101,15 +101,23 @@ export function localPortsInWords(
 /** `NAME=value`, `name: value` and `"name": "value",`. */
 const SETTING = /^\s*(?:export |- )?["']?([\w.-]+)["']?\s*[=:]\s*["']?([^\s"',]*)/;
 
+/** The name and the value that a line sets; both are empty if it sets nothing. */
+export function settingIn(line: string): [name: string, value: string] {
+  const [, name = '', value = ''] = SETTING.exec(line) ?? [];
+  return [name, value];
+}
+
+/** The lines of a file without comments and blank ones. */
+export const settingLinesOf = (text: string): string[] =>
+  text.split('\n').filter((line) => !/^\s*(?:#|\/\/|;|$)/.test(line));
+
 /**
  * Finds local ports in a file, whose lines count as variables. A host pairs with the port that is
  * set next to it.
  */
 export function localPortsInFile(file: string, text: string): NamedPort[] {
-  const lines = MENTION.test(text)
-    ? text.split('\n').filter((line) => !/^\s*(?:#|\/\/|;|$)/.test(line))
-    : [];
-  const settings = lines.map((line) => SETTING.exec(line)?.slice(1) ?? []);
+  const lines = MENTION.test(text) ? settingLinesOf(text) : [];
+  const settings = lines.map(settingIn);
   const valuesOf = (some: string[][]): ClientEnvironment => Object.fromEntries(some);
   const found = lines.flatMap((line, at) => {
     if (!MENTION.test(line)) return [];

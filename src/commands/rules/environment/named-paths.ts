@@ -41,6 +41,9 @@ export function findOutsidePath(value: string, { roots, topNames }: PathContext)
   return { outside: null, isInProject };
 }
 
+export const systemPathsIn = (value: string): string[] =>
+  (value.match(PATH) ?? []).filter(isSystemPath);
+
 const hasDotDot = (path: string): boolean => /\/\.\.(?:\/|$)/.test(path);
 
 export function translatePaths(value: string, roots: readonly string[], tree: string): string {

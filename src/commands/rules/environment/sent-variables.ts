@@ -20,11 +20,14 @@ import {
   findOutsidePath,
   type OutsidePath,
   type PathContext,
+  systemPathsIn,
   translatePaths,
 } from './named-paths.ts';
 import {
+  describesLoginMachine,
   describesMachine,
   fitsOnePlatform,
+  loginFitsOnePlatform,
   isAgentCredential,
   namesToolFolder,
   looksSecret,
@@ -36,11 +39,13 @@ export const PASSED_CHARS_MAX = 256 * 1024;
 
 export interface Submitter extends PathContext {
   readonly variables: ClientEnvironment;
-  /**
-   * What a login shell sets at the submitter's node. The executor has its own values for these
-   * variables.
-   */
+  /** What a login shell sets at the submitter's node. */
   readonly login: Readonly<Record<string, string>>;
+  /**
+   * The variables that the executor's login sets, which win over those of `login`. Absent if its
+   * release does not tell, and then also takes no `env_if_found`.
+   */
+  readonly loginThere?: readonly string[] | undefined;
   /** The job's `env`, such as from `--env`: sent whatever the names and values are. */
   readonly named: Readonly<Record<string, string>>;
   readonly decisions: Readonly<Record<string, SecretDecision>>;
@@ -54,6 +59,8 @@ export interface PassedOn {
   readonly everywhere: Readonly<Record<string, string>>;
   /** Values that name places in the project, with their paths at this node. */
   readonly inProject: Readonly<Record<string, string>>;
+  /** Variables of the login that name places of the system, which the executor may lack. */
+  readonly ifFound: Readonly<Record<string, string>>;
   /**
    * Entries to put before the executor's PATH: the project's, then system folders that a login
    * shell lacks.
@@ -78,10 +85,11 @@ export interface PassedOn {
  * "Environment of a command").
  */
 export function filterEnv(submitter: Submitter): PassedOn {
-  const { login, named, decisions, roots } = submitter;
+  const { login, loginThere, named, decisions, roots } = submitter;
   const variables = withoutServers(submitter.variables);
   const everywhere: Record<string, string> = { ...named };
   const inProject: Record<string, string> = {};
+  const ifFound: Record<string, string> = {};
   const outside: { name: string; path: string }[] = [];
   const secrets: string[] = [];
   const tooMuch: string[] = [];
@@ -92,13 +100,17 @@ export function filterEnv(submitter: Submitter): PassedOn {
   );
   let namesLeft = ENV_NAMES_MAX - Object.keys(named).length;
   let charsLeft = PASSED_CHARS_MAX;
-  for (const name of Object.keys(variables).toSorted()) {
+  // If there is no room for all, those of the login give way.
+  const rankOf = (name: string): number => Number(login[name] === variables[name]);
+  const names = Object.keys(variables).toSorted();
+  for (const name of names.toSorted((one, other) => rankOf(one) - rankOf(other))) {
     const value = variables[name] ?? '';
     if (name === 'PATH' || Object.hasOwn(named, name) || functionIn(name) !== '') continue;
     const decision = Object.hasOwn(decisions, name) ? decisions[name] : undefined;
     // If a proxy variable is sent, NO_PROXY is sent with it, even if the login shell set NO_PROXY.
-    const isOfLogin = login[name] === value && !(hasOwnProxy && /^no_proxy$/i.test(name));
-    if (decision === 'skip' || (decision === undefined && isOfLogin)) continue;
+    const goesWithProxy = hasOwnProxy && isNoProxy(name);
+    const isOfLogin = decision === undefined && login[name] === value && !goesWithProxy;
+    if (decision === 'skip' || (isOfLogin && isLeftToNode(name, loginThere))) continue;
     if (decision === undefined && (describesMachine(name) || isProxyOnThisMachine(name, value))) {
       if (isProxy(name) || (mayBeUserSet(name) && findOutsidePath(value, submitter).isInProject))
         ofMachine.push(name);
@@ -112,13 +124,19 @@ export function filterEnv(submitter: Submitter): PassedOn {
       tooMuch.push(name);
       continue;
     }
-    if (decision === undefined && submitter.isOtherPlatform && fitsOnePlatform(name, value)) {
+    const isForOnePlatform = (isOfLogin ? loginFitsOnePlatform : fitsOnePlatform)(name, value);
+    if (decision === undefined && submitter.isOtherPlatform && isForOnePlatform) {
       if (!namesToolFolder(name)) ofPlatform.push(name);
       continue;
     }
     const sent = withoutOutsidePaths(name, value, submitter);
     if (sent.outside !== null && !namesToolFolder(name)) outside.push({ name, path: sent.outside });
     if (sent.value === null) continue;
+    const [place] = isOfLogin && !sent.isInProject ? systemPathsIn(sent.value) : [];
+    if (place !== undefined && (loginThere === undefined || !ENV_NAME.test(name))) {
+      if (sent.outside === null) outside.push({ name, path: place });
+      continue;
+    }
     const chars = name.length + sent.value.length;
     if (namesLeft <= 0 || chars > charsLeft) {
       tooMuch.push(name);
@@ -126,11 +144,23 @@ export function filterEnv(submitter: Submitter): PassedOn {
     }
     namesLeft -= 1;
     charsLeft -= chars;
-    (sent.isInProject ? inProject : everywhere)[name] = sent.value;
+    if (place === undefined) (sent.isInProject ? inProject : everywhere)[name] = sent.value;
+    else ifFound[name] = sent.value;
   }
   const path = Object.hasOwn(named, 'PATH') ? [] : pathFirst(submitter);
-  return { roots, everywhere, inProject, path, outside, secrets, tooMuch, ofPlatform, ofMachine };
+  const withheld = { outside, secrets, tooMuch, ofPlatform, ofMachine };
+  return { roots, everywhere, inProject, ifFound, path, ...withheld };
 }
+
+const isNoProxy = (name: string): boolean => /^no_proxy$/i.test(name);
+
+/** Whether the executor does without this variable of the submitter's login, or has its own. */
+const isLeftToNode = (name: string, loginThere: Submitter['loginThere']): boolean =>
+  loginThere?.includes(name) === true ||
+  describesMachine(name) ||
+  describesLoginMachine(name) ||
+  isProxy(name) ||
+  isNoProxy(name);
 
 type SentValue = OutsidePath & { readonly value: string | null };
 
@@ -184,9 +214,9 @@ function pathFirst({ variables, login, isOtherPlatform, ...ground }: Submitter):
  * they are here.
  */
 export function variablesThere(
-  { roots, everywhere, inProject, path }: PassedOn,
+  { roots, everywhere, inProject, ifFound, path }: PassedOn,
   tree: string | null,
-): Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first'> {
+): Pick<AttemptSpec, 'env' | 'odd_env' | 'env_if_found' | 'path_first'> {
   const there = (value: string): string =>
     tree === null ? value : translatePaths(value, roots, tree);
   const moved = Object.entries(inProject).map(([name, value]) => [name, there(value)]);
@@ -195,6 +225,7 @@ export function variablesThere(
   return {
     env: Object.fromEntries(all.filter(([name]) => ENV_NAME.test(name))),
     ...(odd.length > 0 && { odd_env: Object.fromEntries(odd) }),
+    ...(Object.keys(ifFound).length > 0 && { env_if_found: ifFound }),
     ...(path.length > 0 && { path_first: path.map(there) }),
   };
 }
@@ -204,11 +235,12 @@ const TOOLCHAIN_NAMES_SHOWN_MAX = 20;
 
 /** The variables that were not sent, and that the notices of a command may name. */
 export const withheldNames = (
-  { outside, tooMuch, secrets, ofPlatform, ofMachine }: PassedOn,
+  { outside, ifFound, tooMuch, secrets, ofPlatform, ofMachine }: PassedOn,
   hasFailed: boolean,
 ) =>
   [
     outside.map(({ name }) => name),
+    Object.keys(ifFound),
     tooMuch,
     ofMachine,
     secrets,
@@ -255,11 +287,14 @@ export function noticesOf(
   const shortened = `variables sent without their entries outside the project: ${brief(placesOf(true))}; ${option} sends one whole`;
   const plain = secrets.filter((name) => ENV_NAME.test(name)).slice(0, NAMES_SHOWN_MAX);
   const consent = `; \`${cliCommand(`secrets send ${plain.join(' ')}`)}\` lets them go along with this project, ${option} with one command, and \`secrets skip\` ends this notice`;
+  const ifFound = Object.keys(passed.ifFound).filter(isMentioned);
+  const unsure = `variables of your login that a node gets only if it has the places that they name: ${brief(ifFound)}${byOption}`;
   const foreign = 'they are for the toolchain of this platform and the command ran on another';
   return {
     notices: [
       ...notSent('they name places outside the project', placesOf(false)),
       ...(placesOf(true).length === 0 ? [] : [shortened]),
+      ...(ifFound.length === 0 ? [] : [unsure]),
       ...notSent('they are too long or too many', tooMuch, ''),
       ...notSent('each node has its own', ofMachine.filter(mayBeUserSet)),
       // A test may skip itself without its key, so a pass is no proof that the command did not need

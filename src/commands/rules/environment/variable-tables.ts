@@ -34,6 +34,19 @@ const TOOL_PLACES = [
 ].join(' ');
 
 /**
+ * If a login sets these, they say what its machine has: managers and their state, programs for the
+ * user, hardware, and the way to the network and to containers. `__X` marks a profile as read.
+ */
+const INSTALLED_HERE = [
+  '__* NVM_* CONDA_* _CONDA_* _CE_* MAMBA_* VIRTUAL_ENV* RUSTUP_* NODENV_* GOENV_* JENV_* rvm_* RUBY_VERSION NIX_* GUIX_*',
+  'MODULE* LOADEDMODULES LMOD_* _LMFILES_ _ModuleTable* EDITOR VISUAL *PAGER MOTD_SHOWN DEBUGINFOD_URLS',
+  '*_VISIBLE_DEVICES DOCKER_HOST DOCKER_CONTEXT CONTAINER_HOST BUILDKIT_HOST',
+].join(' ');
+
+/** These name programs that stand in for a compiler, or build for it. */
+const BUILD_HELPERS = 'RUSTC RUSTC_* CARGO_BUILD_RUSTC* CMAKE_*_LAUNCHER CMAKE_GENERATOR';
+
+/**
  * These choose compilers, their flags, their targets and their libraries, which are right for one
  * platform only.
  */
@@ -94,6 +107,16 @@ const NO_PLATFORM = /^(?:wasm\d+[\w-]*|[\w.-]+-none(?:-\w+)?)$/;
 const isOfToolchain = matcherOf(TOOLCHAIN);
 export const fitsOnePlatform = (name: string, value: string): boolean =>
   (isOfToolchain(name) && !NO_PLATFORM.test(value)) || OF_ONE_PLATFORM.test(value);
+
+const isOfInstallation = matcherOf(INSTALLED_HERE);
+/** Whether a variable that a login sets describes its machine. npm's are settings of the user. */
+export const describesLoginMachine = (name: string): boolean =>
+  isOfInstallation(name) || (namesToolFolder(name) && !name.startsWith('npm_config_'));
+
+const namesBuildHelper = matcherOf(BUILD_HELPERS);
+/** A login is written for its own machine, so less of it fits another platform. */
+export const loginFitsOnePlatform = (name: string, value: string): boolean =>
+  fitsOnePlatform(name, value) || namesBuildHelper(name);
 
 export const isNamedLikeSecret = matcherOf(SECRET, 'i');
 /** An empty value, a digit or a word such as `true` is a switch, not a secret. */

@@ -26,6 +26,7 @@ import { requiredTools } from '../../executor/job-check.ts';
 import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
 import type { CommandMarks } from '../history/command-marks.ts';
 import type { HistoryStore } from '../history/history-store.ts';
+import type { EnvironmentFilter } from '../sent-environment.ts';
 import { classifyInProject, whyItMustLeave } from './job-class.ts';
 import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
 
@@ -51,6 +52,7 @@ export interface PreparationContext
   readonly marks?: Pick<CommandMarks, 'whyHere'>;
   /** Without this, the command gets no tunnels back to servers on this machine. */
   readonly servers?: ServerAccess;
+  readonly environments?: Pick<EnvironmentFilter, 'mayStart'>;
 }
 
 export interface SubmittedCommand {

@@ -1,6 +1,7 @@
 // Turns a submitted job into what the scheduler needs to place it.
 import {
   captureContext,
+  type EnvironmentNeeds,
   gitReasonToStay,
   noticesThere,
   stayForMissing,
@@ -20,6 +21,7 @@ import { isBeforeProtocol4 } from '../../../protocol/version.ts';
 import type { JobId, NodeId } from '../../../util/index.ts';
 import type { Submission } from '../../rules/scheduling/origin-job.ts';
 import { checkCommand } from './check-command.ts';
+import { environmentNeedsOf, withEnvironments } from './environment-needs.ts';
 import {
   examineCommand,
   type ExaminedCommand,
@@ -41,6 +43,7 @@ export interface PreparedJob extends Submission {
 interface Findings {
   readonly command: ExaminedCommand;
   readonly project: ExaminedProject;
+  readonly environments: EnvironmentNeeds;
 }
 
 /**
@@ -62,7 +65,8 @@ export async function prepareJob(
   const project = await examineProject(command, context);
   if (group !== undefined) await checkItemsAreAlike(command, project, context.lists);
 
-  const findings = { command, project };
+  const environments = await environmentNeedsOf(command, project, context);
+  const findings = { command, project, environments };
   const { placement, settingsFault } = await requestForPlacement(findings, context);
   const cwd = await describeDirectory(findings, context);
   const notices = [...placementNotices(findings, context), ...faultNotices(settingsFault)];
@@ -73,7 +77,7 @@ export async function prepareJob(
     job,
     command: spec.command,
     cwd,
-    placement,
+    placement: withEnvironments(placement, environments, command, context),
     ...sentContext,
     ...(notices.length > 0 && { notices }),
     ...(project.silentPorts.length > 0 && { silentPorts: project.silentPorts }),
@@ -135,7 +139,10 @@ function whyMarkedToStay(
 }
 
 /** Null for a job whose files are sent: its reasons to stay are part of its `syncTerms`. */
-async function whyUnsyncedJobStays({ command, project }: Findings): Promise<StaysHere | null> {
+async function whyUnsyncedJobStays({
+  command,
+  project,
+}: Omit<Findings, 'environments'>): Promise<StaysHere | null> {
   const { spec, routing, caller, environment } = command;
   if (project.syncTerms !== null || !mayRunElsewhere(routing)) return null;
 
@@ -191,12 +198,13 @@ async function describeDirectory(
 
 /** Warns of what the command will miss on the user's chosen node, or of stale products here. */
 function placementNotices(
-  { command, project }: Findings,
+  { command, project, environments }: Findings,
   { projects }: PreparationContext,
 ): readonly string[] {
   const { spec, classified, routing } = command;
   const missedServer = project.syncTerms === null ? null : project.unreachableServer;
-  const reasonToStay = project.files.reasonToStay ?? stayForMissing(missedServer);
+  const reasonToStay =
+    project.files.reasonToStay ?? stayForMissing(missedServer ?? environments.staysHere);
 
   if (routing.isPlacedByUser && project.hasNodeToGoTo) {
     const node = spec.target.kind === 'node' ? spec.target.node : 'another node';
@@ -216,7 +224,7 @@ const faultNotices = (settingsFault: string | null): string[] =>
 
 /** The parts of the submitter's context that are sent with the request for a slot. */
 async function sentContextOf(
-  { command, project }: Findings,
+  { command, project, environments: { used } }: Findings,
   { login, user = null }: PreparationContext,
 ): Promise<Pick<Submission, 'settings' | 'variables' | 'context'>> {
   const { spec, caller, routing } = command;
@@ -230,6 +238,8 @@ async function sentContextOf(
     login: login?.env ?? {},
     reader: caller.reader,
     ports: project.tunnelledPorts,
+    environments:
+      used.length === 0 ? undefined : { used: [...used], required: !routing.isPlacedByUser },
   };
   const runsHereAsSubmitter = user === null && !mayRunElsewhere(routing);
   const [settings, jobContext] = await Promise.all([

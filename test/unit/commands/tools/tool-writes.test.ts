@@ -322,6 +322,11 @@ describe('programs that variables and settings name', () => {
     expect((await programsOf(line, MIXED)).ofPlatform).toEqual(['ccache', 'gcc']);
     expect((await programsOf(line, MIXED, { CC: CACHED.CC })).ofPlatform).toEqual([]);
     expect((await programsOf('make CC=clang', MIXED)).ofPlatform).toEqual([]);
-    expect((await programsOf(line, MIXED, {}, CACHED)).tools).toEqual([]);
+  });
+
+  it("programs that the login's variables name count only on nodes of this platform", async () => {
+    const { tools, ofPlatform } = await programsOf('make; cargo b', MIXED, {}, CACHED);
+    expect(tools.toSorted()).toEqual(['ccache', 'gcc', 'sccache']);
+    expect(ofPlatform).toEqual(tools);
   });
 });

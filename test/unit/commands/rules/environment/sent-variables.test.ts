@@ -21,6 +21,7 @@ const submitter = (
 ): Submitter => ({
   variables,
   login: { PATH: '/usr/local/bin:/usr/bin:/bin', LANG: 'C', EDITOR: 'vi' },
+  loginThere: ['PATH', 'LANG', 'EDITOR'],
   named: {},
   decisions: {},
   roots: [ROOT],
@@ -34,7 +35,7 @@ const sent = (variables: Record<string, string>, more: Partial<Submitter> = {}) 
 };
 
 describe('what goes to another node', () => {
-  test('the variables that are sent are those that the session has beyond its own login', () => {
+  test('the variables that are sent are those that the session has beyond the logins of both nodes', () => {
     expect(sent({ MODE: 'fast', LANG: 'C', EDITOR: 'emacs', EMPTY: '' })).toEqual({
       MODE: 'fast',
       EDITOR: 'emacs',
@@ -45,6 +46,7 @@ describe('what goes to another node', () => {
   test('a variable that a login shell sets is sent if somebody decided so', () => {
     const more = {
       login: { NPM_TOKEN: 'x', MODE: 'slow' },
+      loginThere: ['NPM_TOKEN', 'MODE'],
       decisions: { NPM_TOKEN: 'send' },
     } as const;
     expect(sent({ NPM_TOKEN: 'x', MODE: 'slow' }, more)).toEqual({ NPM_TOKEN: 'x' });
@@ -167,6 +169,77 @@ describe('what goes to another node', () => {
     const kept = Object.values(sent({ ...values, M: `${long}x`, S: 'short' }));
     expect(kept).toContain('short');
     expect(kept.join('').length).toBeLessThanOrEqual(PASSED_CHARS_MAX);
+  });
+});
+
+describe('the variables of the login', () => {
+  const ofLogin = (login: Record<string, string>, more: Partial<Submitter> = {}) =>
+    filterEnv(submitter(login, { login, ...more }));
+
+  test("a variable of the login is sent unless the node's login sets it", () => {
+    const passed = ofLogin({ APP_STRICT: '1', JOBS: '16' }, { loginThere: ['JOBS'] });
+    expect(passed.everywhere).toEqual({ APP_STRICT: '1' });
+  });
+
+  test('a variable of the login is sent to a node that does not say what its login sets', () => {
+    const passed = ofLogin({ APP_STRICT: '1' }, { loginThere: undefined });
+    expect(passed.everywhere).toEqual({ APP_STRICT: '1' });
+  });
+
+  test.each([
+    { name: 'NPM_TOKEN', value: 'hush' },
+    { name: 'DATA', value: '/srv/data' },
+  ])("the login's $name is not sent, and a notice says so", ({ name, value }) => {
+    const passed = ofLogin({ [name]: value });
+    expect(passed.everywhere).toEqual({});
+    expect(noticesOf(passed).notices).toEqual([expect.stringContaining(name)]);
+  });
+
+  test("no notice names a secret of the login if the node's login has its own", () => {
+    const passed = ofLogin({ NPM_TOKEN: 'hush' }, { loginThere: ['NPM_TOKEN'] });
+    expect(noticesOf(passed).notices).toEqual([]);
+  });
+
+  test.each([
+    ['HOMEBREW_PREFIX', '/opt/homebrew'],
+    ['NVM_CD_FLAGS', '-q'],
+    ['PYENV_VERSION', '3.11'],
+    ['CONDA_SHLVL', '1'],
+    ['__ETC_PROFILE_NIX_SOURCED', '1'],
+    ['DOCKER_HOST', 'unix:///Users/me/.colima/docker.sock'],
+    ['CUDA_VISIBLE_DEVICES', '1'],
+    ['PAGER', 'bat'],
+    ['https_proxy', 'http://proxy.example.org'],
+  ])("the login's %s describes its machine, and stays there", (name, value) => {
+    expect(variablesThere(ofLogin({ [name]: value }), null)).toEqual({ env: {} });
+  });
+
+  test.each([
+    ['LDFLAGS', '-L/opt/homebrew/lib'],
+    ['CC', 'clang'],
+    ['RUSTC_WRAPPER', 'sccache'],
+    ['DOTNET_ROOT', '/opt/homebrew/opt/dotnet'],
+  ])("the login's %s is not sent to another platform", (name, value) => {
+    const passed = ofLogin({ [name]: value }, { isOtherPlatform: true });
+    expect(variablesThere(passed, null)).toEqual({ env: {} });
+  });
+
+  const JAVA = { JAVA_HOME: '/usr/lib/jvm/17' };
+
+  test('a variable of the login that names a place of the system is only offered to the node', () => {
+    expect(variablesThere(ofLogin(JAVA), null)).toEqual({ env: {}, env_if_found: JAVA });
+  });
+
+  test("a variable of the login that names a place of the system is withheld from a node that can't look for it", () => {
+    expect(ofLogin(JAVA, { loginThere: undefined })).toMatchObject({
+      ifFound: {},
+      outside: [{ name: 'JAVA_HOME' }],
+    });
+  });
+
+  test("the login's variables leave room for those of the session", () => {
+    const login = Object.fromEntries(Array.from({ length: 300 }, (_, at) => [`A${at}`, 'x']));
+    expect(sent({ ...login, MODE: 'fast' }, { login })).toMatchObject({ MODE: 'fast' });
   });
 });
 

@@ -1,0 +1,248 @@
+// Finds the virtualenvs and conda environments outside of the project that a command uses. They are
+// not sent, and without one a test may skip itself and pass. So a node needs an equal one
+// (`../environment/equal-environments.ts`).
+import { basename, dirname, join, relative, resolve } from 'node:path';
+import { pathDirectories } from '../../platform/machine/path-scan.ts';
+import { realPathOf, type SmallFileReader } from '../../platform/small-file-reader.ts';
+import { VENV_VARIABLES } from '../../protocol/job-record.ts';
+import {
+  ENVIRONMENT_PROGRAMS_MAX,
+  ENVIRONMENTS_MAX,
+  type OutsideEnvironment,
+} from '../../protocol/job-spec.ts';
+import { escapeControls, isAtOrBelow } from '../../util/index.ts';
+import type { JobFolders } from '../outside-files.ts';
+import type { StaysHere } from '../rules/placement-request.ts';
+import { isSystemPath } from '../rules/system-paths.ts';
+import { isBuiltin } from '../rules/tools/needed-tools.ts';
+import { wordSet } from '../rules/word-lists.ts';
+import { PLACEHOLDER, pathsOf } from '../rules/word-paths.ts';
+import {
+  contentsOf,
+  isVirtualenv,
+  type ProgramSearch,
+  type WayIntoEnvironment,
+  wayIntoEnvironment,
+} from './environment-folders.ts';
+import type { ToolCall } from './tool-calls.ts';
+import type { Caller } from './tool-needs.ts';
+
+export interface EnvironmentNeeds {
+  readonly used: readonly OutsideEnvironment[];
+  /** Set if the command uses an environment that no node could prove to have. */
+  readonly staysHere: StaysHere | null;
+  /** Set if an environment imports from the project, and so finds it only at its own path. */
+  readonly needsOwnPath: string | null;
+}
+
+export const NO_ENVIRONMENTS: EnvironmentNeeds = { used: [], staysHere: null, needsOwnPath: null };
+
+/** Decides about an active environment into which none of the command's known calls leads. */
+interface Doubts {
+  /**
+   * The user has chosen the node. It uses an equal environment, as the parts of a split run need,
+   * but says nothing if it has none.
+   */
+  readonly isNamed: boolean;
+  /** Whether the command may start one of these programs without being seen to. */
+  readonly mayStartUnseen: (programs: readonly string[]) => Promise<boolean>;
+}
+
+/** What these run gets an environment that they make from the project's files, on any node. */
+const MAKE_ENVIRONMENT = wordSet(
+  'poetry pipenv uv uvx pdm hatch rye pixi pipx nix nix-shell guix devbox flox devenv',
+);
+/** These take an environment from a store of the user's, by a name. */
+const CHOOSES_ENVIRONMENT =
+  /^(?:(?:conda|mamba|micromamba) (?:run|activate)|pyenv activate|workon)\b/;
+const INTERPRETERS = ['python3', 'python'];
+
+export async function findOutsideEnvironments(
+  place: JobFolders,
+  caller: Caller,
+  { isNamed, mayStartUnseen }: Doubts,
+): Promise<EnvironmentNeeds> {
+  const chooser = await callThatChooses(place, caller);
+  if (chooser !== null) return staying(`\`${chooser}\` uses an environment outside the project`);
+
+  const { seen, hasOwn } = await waysOutside(place, caller);
+  const active = hasOwn ? null : await wayIntoActiveEnvironment(place, caller);
+  const folders = [...new Set([...seen, ...(active ? [active] : [])].map(({ folder }) => folder))];
+  if (folders.length > ENVIRONMENTS_MAX)
+    return staying(`it uses more than ${ENVIRONMENTS_MAX} environments outside the project`);
+
+  const needsFor = async (folder: string): Promise<EnvironmentNeeds> => {
+    const into = [...seen, ...(active ? [active] : [])].filter((way) => way.folder === folder);
+    const isSeen = seen.some((way) => way.folder === folder);
+    if (!isSeen && isNamed) return asOptional(await needsOf(folder, into, place, caller));
+
+    const isUsed = isSeen || (await mayStartUnseen(await programsIn(folder, caller.reader)));
+    return isUsed ? needsOf(folder, into, place, caller) : NO_ENVIRONMENTS;
+  };
+  const each = await Promise.all(folders.map(needsFor));
+  return {
+    used: each.flatMap(({ used }) => used),
+    staysHere: each.find(({ staysHere }) => staysHere !== null)?.staysHere ?? null,
+    needsOwnPath: each.find(({ needsOwnPath }) => needsOwnPath !== null)?.needsOwnPath ?? null,
+  };
+}
+
+const asOptional = ({ used }: EnvironmentNeeds): EnvironmentNeeds => ({
+  ...NO_ENVIRONMENTS,
+  used: used.map((one) => ({ ...one, optional: true })),
+});
+
+const staying = (text: string): EnvironmentNeeds => ({
+  ...NO_ENVIRONMENTS,
+  staysHere: { code: 'files', text: escapeControls(text) },
+});
+
+const isInProject = ({ roots }: JobFolders, path: string): boolean =>
+  roots.some((root) => isAtOrBelow(root, path));
+
+/** The words of a call that enters an environment which only that tool could find; else null. */
+async function callThatChooses(
+  place: JobFolders,
+  { calls, reader }: Caller,
+): Promise<string | null> {
+  for (const { program, words } of calls) {
+    const start = `${program} ${words[0] ?? ''}`;
+    if (CHOOSES_ENVIRONMENT.test(start)) return start;
+    if (start !== 'pipenv run') continue;
+
+    const own = [place.cwd, ...place.roots].map((folder) =>
+      isVirtualenv(join(folder, '.venv'), reader),
+    );
+    if (!(await Promise.all(own)).includes(true)) return start;
+  }
+  return null;
+}
+
+/**
+ * The ways by which the command's calls lead into environments outside of the project. `hasOwn`: it
+ * also uses an environment of the project.
+ */
+async function waysOutside(
+  place: JobFolders,
+  caller: Caller,
+): Promise<{ readonly seen: WayIntoEnvironment[]; readonly hasOwn: boolean }> {
+  const makesEnvironment = ({ program, invocation }: ToolCall): boolean =>
+    invocation.onlyRunsOthers && MAKE_ENVIRONMENT.has(program);
+  const follow = async (call: ToolCall) => {
+    const program = programOf(call, caller);
+    const way = program === null ? null : await cachedWay(program, searchOf(call, caller));
+    return way === null
+      ? []
+      : [{ call, way, isOwn: isInProject(place, await realPathOf(way.folder)) }];
+  };
+  const followed = caller.calls.filter((call) => !makesEnvironment(call)).map(follow);
+  const found = (await Promise.all(followed)).flat();
+
+  // In `poetry run pytest` and `.venv/bin/python -m pytest`, the PATH's pytest is not meant.
+  const hasOwn = caller.calls.some(makesEnvironment) || found.some(({ isOwn }) => isOwn);
+  const seen = found
+    .filter(({ isOwn }) => !isOwn)
+    .filter(({ call }) => !hasOwn || call.invocation.onPath || isCalledByPath(call))
+    .map(({ way }) => way);
+  return { seen, hasOwn };
+}
+
+/**
+ * An active environment has the PATH's Python. Tests start that one too, and so may the recipes of
+ * task runners that nobody has read.
+ */
+async function wayIntoActiveEnvironment(
+  place: JobFolders,
+  caller: Caller,
+): Promise<WayIntoEnvironment | null> {
+  const search = searchOf({ folder: place.cwd, variables: {} }, caller);
+  const ways = await Promise.all(INTERPRETERS.map((name) => cachedWay(name, search)));
+  const way = ways.find((one) => one !== null);
+  return way === undefined || isInProject(place, await realPathOf(way.folder)) ? null : way;
+}
+
+/** conda's `bin` also has programs such as `clear` and `reset`, which are words of any project. */
+async function programsIn(folder: string, reader: SmallFileReader): Promise<readonly string[]> {
+  if (!(await isVirtualenv(folder, reader))) return INTERPRETERS;
+  return (await reader.names(join(folder, 'bin'))).filter(
+    (name) => !/^(?:de)?activate/i.test(name),
+  );
+}
+
+const isCalledByPath = ({ invocation }: ToolCall): boolean =>
+  invocation.argv[0]?.text.includes('/') === true;
+
+/** The name or absolute path that a call runs. For `source X/bin/activate` that is X's Python. */
+function programOf(call: ToolCall, { env }: Caller): string | null {
+  const isSourced = call.name === 'source' || call.name === '.';
+  const word = call.invocation.argv[isSourced ? 1 : 0];
+  const written = (word === undefined ? '' : (pathsOf(word).at(-1) ?? word.text))
+    .replace(PLACEHOLDER.home, () => env['HOME'] ?? '')
+    .replace(PLACEHOLDER.start, '.')
+    .replaceAll(PLACEHOLDER.ofCaller, '');
+  if (written === '' || written.includes('\0')) return null;
+
+  const path = resolve(call.folder, written);
+  if (isSourced) return basename(path) === 'activate' ? join(dirname(path), 'python') : null;
+  if (written.includes('/')) return path;
+  return isBuiltin(written) ? null : written;
+}
+
+function searchOf(
+  { folder, variables }: Pick<ToolCall, 'folder' | 'variables'>,
+  { env, reader }: Caller,
+): ProgramSearch {
+  const entries = [variables['PATH'], env['PATH']].flatMap((path) => path?.split(':') ?? []);
+  const path = entries.map((entry) => resolve(folder, entry)).join(':');
+  const PYENV_VERSION = variables['PYENV_VERSION'] ?? env['PYENV_VERSION'] ?? '';
+  return { path, reader, pyenv: { env: { PYENV_VERSION }, cwd: folder } };
+}
+
+/** Recipes call the same programs again and again, and the items of a batch share a reader. */
+const knownWays = new WeakMap<SmallFileReader, Map<string, Promise<WayIntoEnvironment | null>>>();
+
+function cachedWay(program: string, search: ProgramSearch): Promise<WayIntoEnvironment | null> {
+  const known =
+    knownWays.get(search.reader) ?? new Map<string, Promise<WayIntoEnvironment | null>>();
+  const key = JSON.stringify([program, search.path, search.pyenv]);
+  const way = known.get(key) ?? wayIntoEnvironment(program, search);
+  knownWays.set(search.reader, known.set(key, way));
+  return way;
+}
+
+/** Describes one environment so that another node can look for its like. */
+async function needsOf(
+  folder: string,
+  ways: readonly WayIntoEnvironment[],
+  place: JobFolders,
+  { env, reader }: Caller,
+): Promise<EnvironmentNeeds> {
+  const home = env['HOME'] ?? '/';
+  const shown =
+    home !== '/' && isAtOrBelow(home, folder) ? join('~', relative(home, folder)) : folder;
+
+  // The project's scripts and links go along, so the node is asked for what they lead to.
+  const entries = ways.map(({ steps }) => steps.find(({ file }) => !isInProject(place, file)));
+  const isFoundAnywhere = (program: string): boolean =>
+    !program.includes('/') || isSystemPath(program);
+  const programs = [...new Set(entries.map((step) => step?.program ?? folder))];
+  if (!programs.every(isFoundAnywhere) || programs.length > ENVIRONMENT_PROGRAMS_MAX)
+    return staying(`it runs programs of the environment ${shown}, outside the project`);
+
+  const { hash, linkedFolders } = await contentsOf(folder, reader);
+  const linked = await Promise.all(linkedFolders.map(realPathOf));
+  const unsent = linked.find((path) => !isInProject(place, path));
+  if (unsent !== undefined)
+    return staying(`its environment ${shown} imports from ${unsent}, outside the project`);
+
+  const variable = VENV_VARIABLES.find((name) => env[name] === folder);
+  const isInPath =
+    pathDirectories(env['PATH'] ?? '').includes(join(folder, 'bin')) ||
+    ways.some(({ steps }) => steps.at(-1)?.program.includes('/') === false);
+  return {
+    used: [{ folder: shown, hash, programs, in_path: isInPath, ...(variable && { variable }) }],
+    staysHere: null,
+    needsOwnPath:
+      linked.length === 0 ? null : escapeControls(`the environment ${shown} imports from its path`),
+  };
+}
