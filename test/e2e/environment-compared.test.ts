@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -32,13 +33,18 @@ function writeLogin(home: string, variables: Variables): void {
   writeTree(home, { '.profile': text, '.zshenv': text, '.config/fish/config.fish': text });
 }
 
-beforeAll(async () => {
-  writeLogin(homes.desk, OF_LOGIN);
-  writeLogin(homes.tower, { APP_SIZE: 'large' });
+async function startMesh(builds: Variables = {}): Promise<void> {
   mesh = await TestMesh.start(['desk', 'tower'], {
     facts: { desk: { cpu_percent: 95 } },
     env: { desk: { HOME: homes.desk }, tower: { HOME: homes.tower } },
+    builds,
   });
+}
+
+beforeAll(async () => {
+  writeLogin(homes.desk, OF_LOGIN);
+  writeLogin(homes.tower, { APP_SIZE: 'large' });
+  await startMesh();
 });
 afterAll(() => mesh.stop());
 
@@ -77,18 +83,18 @@ async function clusterBash(cwd: string, env: Variables): Promise<unknown> {
   }
 }
 
+/** @returns the variables that activate it */
+function makeVenv(home: string, name: string, modules: Variables): Variables {
+  const venv = join(home, '.virtualenvs', name);
+  execFileSync('python3', ['-m', 'venv', '--without-pip', venv]);
+  const [python = ''] = readdirSync(join(venv, 'lib'));
+  writeTree(join(venv, 'lib', python, 'site-packages'), modules);
+  return { VIRTUAL_ENV: venv, PATH: `${venv}/bin:${barePath}` };
+}
+
 describe.skipIf(!hasVenv)('an environment outside of the project', () => {
   /** Like a test that is skipped without an optional package, and fails with it. */
   const TEST = 'import importlib.util, sys\nsys.exit(bool(importlib.util.find_spec("extra")))\n';
-
-  /** @returns the variables that activate it */
-  function makeVenv(home: string, name: string, modules: Variables): Variables {
-    const venv = join(home, '.virtualenvs', name);
-    execFileSync('python3', ['-m', 'venv', '--without-pip', venv]);
-    const [python = ''] = readdirSync(join(venv, 'lib'));
-    writeTree(join(venv, 'lib', python, 'site-packages'), modules);
-    return { VIRTUAL_ENV: venv, PATH: `${venv}/bin:${barePath}` };
-  }
 
   let cwd: string;
   let unequal: Variables;
@@ -188,5 +194,28 @@ describe('a server behind a socket', () => {
       'true',
     );
     expect(notices).toEqual([expect.stringMatching(/by a socket of this machine: on tower/)]);
+  });
+});
+
+describe.runIf(hasCommit(FOURTH_RELEASE))('a node of an earlier release', () => {
+  beforeAll(async () => {
+    await mesh.stop();
+    await startMesh({ tower: buildAt(FOURTH_RELEASE).cli });
+  });
+
+  it('a node of an earlier release gets the variables of the login', async () => {
+    const cwd = project('strict', 'echo "strict: $$APP_STRICT"');
+    expect(await run(cwd, OF_LOGIN, '--', 'make test')).toMatchObject({
+      executed_on: 'tower',
+      stdout: 'strict: 1\n',
+    });
+  });
+
+  it.skipIf(!hasVenv)('a node of an earlier release counts as lacking an environment', async () => {
+    const active = makeVenv(homes.desk, 'uncompared', {});
+    expect(await run(project('python', 'python3 -V'), active, '--', 'make test')).toMatchObject({
+      executed_on: 'desk',
+      route: expect.stringContaining("can't compare your environment ~/.virtualenvs/uncompared"),
+    });
   });
 });

@@ -288,7 +288,7 @@ export function noticesOf(
   const plain = secrets.filter((name) => ENV_NAME.test(name)).slice(0, NAMES_SHOWN_MAX);
   const consent = `; \`${cliCommand(`secrets send ${plain.join(' ')}`)}\` lets them go along with this project, ${option} with one command, and \`secrets skip\` ends this notice`;
   const ifFound = Object.keys(passed.ifFound).filter(isMentioned);
-  const unsure = `variables of your login that a node gets only if it has the places that they name: ${brief(ifFound)}${byOption}`;
+  const unsure = `variables sent only if the node has the places that they name: ${brief(ifFound)}${byOption}`;
   const foreign = 'they are for the toolchain of this platform and the command ran on another';
   return {
     notices: [
