@@ -112,7 +112,7 @@ async function interpreterOf(file: string): Promise<string | null> {
 interface EnvironmentContents {
   /** Equal for environments with the same Python, in major and minor version, and packages. */
   readonly hash: string;
-  /** The folders of its editable installs, whose contents the hash does not cover. */
+  /** The real paths of its editable installs, whose contents the hash does not cover. */
   readonly linkedFolders: readonly string[];
 }
 
@@ -137,14 +137,19 @@ export async function contentsOf(
     .map((name) => name.replace(/-[^-]*$/, ''))
     .toSorted();
 
-  const evidence = JSON.stringify([pythons, ofConda, packages]).replaceAll(folder, '');
+  // Files of an environment name its own folder, which may be reached through a link.
+  const realFolder = await realPathOf(folder);
+  const evidence = JSON.stringify([pythons, ofConda, packages])
+    .replaceAll(realFolder, '')
+    .replaceAll(folder, '');
   const named = packages
     .flat()
     .filter(({ name }) => LINKS_FOLDERS.test(name))
     .flatMap(({ text }) => text?.match(/(?<=^|['"])\/[^'"\n]+/gm) ?? []);
+  const linked = await Promise.all(named.filter((path) => !isSystemPath(path)).map(realPathOf));
   return {
     hash: createHash('sha256').update(evidence).digest('hex').slice(0, ENVIRONMENT_HASH_CHARS),
-    linkedFolders: named.filter((path) => !isAtOrBelow(folder, path) && !isSystemPath(path)),
+    linkedFolders: linked.filter((path) => !isAtOrBelow(realFolder, path)),
   };
 }
 

@@ -230,8 +230,7 @@ async function needsOf(
     return staying(`it runs programs of the environment ${shown}, outside the project`);
 
   const { hash, linkedFolders } = await contentsOf(folder, reader);
-  const linked = await Promise.all(linkedFolders.map(realPathOf));
-  const unsent = linked.find((path) => !isInProject(place, path));
+  const unsent = linkedFolders.find((path) => !isInProject(place, path));
   if (unsent !== undefined)
     return staying(`its environment ${shown} imports from ${unsent}, outside the project`);
 
@@ -243,6 +242,8 @@ async function needsOf(
     used: [{ folder: shown, hash, programs, in_path: isInPath, ...(variable && { variable }) }],
     staysHere: null,
     needsOwnPath:
-      linked.length === 0 ? null : escapeControls(`the environment ${shown} imports from its path`),
+      linkedFolders.length === 0
+        ? null
+        : escapeControls(`the environment ${shown} imports from its path`),
   };
 }

@@ -100,8 +100,17 @@ export async function mayBeInProject(
  * makefiles and package scripts start is known from reading them.
  */
 const STARTING_NOTHING_UNSEEN = [
-  ...['*.md', '*.rst', '*.txt', '*.lock', '*-lock.*', '*.py', '.git*', '.git*/**'],
-  ...['[Mm]akefile', 'GNUmakefile', 'package.json'],
+  '*.md',
+  '*.rst',
+  '*.txt',
+  '*.lock',
+  '*-lock.*',
+  '*.py',
+  '.git*',
+  '.git*/**',
+  '[Mm]akefile',
+  'GNUmakefile',
+  'package.json',
 ].map((files) => `:(exclude,glob)**/${files}`);
 
 /** Whether other sources name one of these programs. True also if git is missing or too slow. */

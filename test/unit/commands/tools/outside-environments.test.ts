@@ -118,6 +118,15 @@ describe('at the origin', () => {
     expect((await needsOf({ line: 'pytest' })).staysHere?.text).toContain(`from ${base}/lib`);
   });
 
+  it('an environment that is reached through a link may import from its own real path', async () => {
+    writeVenv(`here/${VENV}`, { [`${SITE}/own.pth`]: `${base}/here/${VENV}/lib\n` });
+    symlinkSync(VENV, join(base, 'here/linked'));
+    expect(await needsOf({ line: 'pytest', first: 'linked/bin' })).toMatchObject({
+      used: [{ folder: '~/linked' }],
+      staysHere: null,
+    });
+  });
+
   it("an environment that imports from the project needs the project's own path", async () => {
     writeVenv(`here/${VENV}`, { [`${SITE}/app.pth`]: `${base}/app/src\n` });
     expect((await needsOf({ line: 'pytest' })).needsOwnPath).toContain(VENV);
