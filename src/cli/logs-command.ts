@@ -1,10 +1,12 @@
 // `meshwork logs`: prints the output of a job, as it was written or as JSON Lines.
 import { MeshError, cliCommand } from '../util/index.ts';
-import type { ApiClient, LogStream } from '../client/types.ts';
+import type { ApiClient, JobRecord, LogStream } from '../client/types.ts';
 import { withApi, type CliContext } from './command-context.ts';
 import { printError } from './output.ts';
 import { withLiveNotices } from './run/live-notices.ts';
 import { outputExitCode } from './run/run-report.ts';
+import { waitForVerdict } from '../client/counting-output.ts';
+import { stdoutWaitsNotices } from '../jobs/rules/tries/try-texts.ts';
 import { offsetOfTail } from '../client/log-tail.ts';
 import {
   CONTEXT_LINES_MAX,
@@ -12,7 +14,7 @@ import {
   type SearchTerms,
   USUAL_CONTEXT_LINES,
 } from '../client/log-search.ts';
-import { foundLines, jsonLines, plainOutput } from './log-printers.ts';
+import { foundLines, jsonLines, type LogPrinter, plainOutput } from './log-printers.ts';
 import { stateText } from './jobs-view.ts';
 
 export interface LogsOptions {
@@ -39,13 +41,20 @@ export async function logsCommand(
   const search = searchOf(options);
   return withApi(connect, async (api) => {
     const job = typed ?? (await lastJob(api));
-    const offset = tail === null ? since : await offsetOfTail(api, { job, stream }, tail);
-    const request = { job, stream, offset, follow: options.follow === true };
+    if (!json && process.stderr.isTTY) await printWaitReason(api, job);
+
+    const follow = options.follow === true;
+    const showsEveryTry = (process.stdout.isTTY && !json) || stream === 'stderr' || since > 0;
+    const waiting = showsEveryTry ? null : await recordIfStdoutWaits(api, job, { follow, json });
+
+    const needsTail = tail !== null && waiting === null;
+    const offset = needsTail ? await offsetOfTail(api, { job, stream }, tail) : since;
+    const request = { job, stream, offset, follow };
     const printAll = json ? jsonLines : plainOutput;
     const printer =
       search === null ? printAll(stream, offset) : foundLines(search, { stream, offset, json });
     try {
-      if (!json && process.stderr.isTTY) await printWaitReason(api, job);
+      if (waiting !== null) return printNothingYet(waiting, printer);
       const reading = api.logs(request, printer);
       const read = await (request.follow
         ? withLiveNotices(api, job, reading, json ? 'notices' : undefined)
@@ -55,6 +64,25 @@ export async function logsCommand(
       return outputExitCode(error);
     }
   });
+}
+
+/** With `follow`, waits until the stdout of a first try may be shown, and so returns null. */
+async function recordIfStdoutWaits(
+  api: ApiClient,
+  job: string,
+  { follow, json }: { readonly follow: boolean; readonly json: boolean },
+): Promise<JobRecord | null> {
+  const waiting = await waitForVerdict(api, job, { waitMs: 0 });
+  if (waiting === null || !follow) return waiting;
+
+  const verdict = waitForVerdict(api, job, { waitMs: Infinity });
+  return withLiveNotices(api, job, verdict, json ? 'notices' : undefined);
+}
+
+function printNothingYet(record: JobRecord, printer: LogPrinter): number {
+  for (const notice of stdoutWaitsNotices(record)) printError(notice);
+  const { job, attempt } = record;
+  return printer.end({ job, attempt, from: 0, next_offset: 0, ended: false, run_again: null });
 }
 
 /** If the job's command has not begun, says on stderr why there is no output yet. */

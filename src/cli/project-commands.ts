@@ -46,7 +46,7 @@ export function addProjectCommands(program: CliCommand): void {
   program
     .subcommand(
       'unmark',
-      'let a command leave again that stays here since it failed, or left processes, on another node',
+      'let a command go again to nodes on which it has failed, or has left processes running',
     )
     .argument('<id>', 'the mark, as `explain` names it')
     .example('meshwork unmark 3f9c0a17d2b4e865')

@@ -25,6 +25,7 @@ import {
   reportRemoved,
   RoundQueue,
   SecretDecisions,
+  settingsOf,
   type ShelfTerms,
   TemporaryProjects,
   TreeJobs,
@@ -274,6 +275,23 @@ export class LocalProjects implements ProjectSync {
       });
     });
     this.returns.finished(job);
+  }
+
+  async takeBack(job: JobId, beforeMs: number): Promise<readonly string[]> {
+    const { files, log } = this.#options;
+    try {
+      const [shelved] = await files.findShelved(job);
+      if (shelved === undefined) return [];
+
+      const scan = this.service.scanRequest(shelved.project, await settingsOf(shelved.project));
+      const request = { job, direction: 'undo', paths: null, onlyOwnBeforeMs: beforeMs } as const;
+      const taken = await files.take({ ...request, scan, shelf: this.shelfTerms });
+      this.service.noteApplied(shelved.project);
+      return taken.ok ? [...taken.value.changes.returned, ...taken.value.changes.deleted] : [];
+    } catch (error) {
+      log.warn('the changes of a failed try cannot be undone', { job, error: messageOf(error) });
+      return [];
+    }
   }
 
   nodesWithTreeOf(project: Project): readonly NodeId[] {

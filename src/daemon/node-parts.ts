@@ -46,6 +46,7 @@ import {
   type PreparationContext,
   prepareJob,
   ToolSearch,
+  TrackStore,
   RunnerHost,
 } from '../jobs/index.ts';
 import { DrainControl } from './drain-control.ts';
@@ -108,6 +109,8 @@ export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
   views: PathViews;
   projects: LocalProjects;
   environments: EnvironmentFilter;
+  /** Remembers where commands have passed, and where they have failed wrongly. */
+  track: TrackStore;
   /** Remembers the commands that proved to need this machine, so that they stay here. */
   marks: CommandMarks;
   ports: PortService;
@@ -184,6 +187,7 @@ export function buildParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeP
   parts.projects = new LocalProjects(parts);
   const { service: projects, secrets } = parts.projects;
   parts.environments = new EnvironmentFilter({ ...parts, projects, secrets });
+  parts.track = new TrackStore({ ...parts, projects });
   parts.marks = new CommandMarks({ ...parts, projects });
   parts.accessRefusal = (origin) => steeringRefusal(parts, origin, origin);
   parts.ports = new PortService({

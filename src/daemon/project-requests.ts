@@ -39,7 +39,7 @@ import { type OnlyCopies, onlyCopiesText } from '../protocol/sync/only-copies.ts
 import { onlyCopiesAtStake, type OnlyCopiesOptions } from './data-left-behind.ts';
 import { findTreeRoot, type TreeRootOptions } from './tree-root.ts';
 import { checkWorkspaces } from './workspace-check.ts';
-import type { AttemptJournal, CommandMarks, OriginService } from '../jobs/index.ts';
+import type { AttemptJournal, CommandMarks, OriginService, TrackStore } from '../jobs/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 
 export interface ProjectRequestsOptions extends ThisNode {
@@ -47,6 +47,7 @@ export interface ProjectRequestsOptions extends ThisNode {
   readonly jobs: OnlyCopiesOptions['jobs'] & TreeRootOptions['jobs'];
   readonly projects: LocalProjects;
   readonly marks: CommandMarks;
+  readonly track: Pick<TrackStore, 'circumstances'>;
   readonly attempts: AttemptJournal;
   readonly originJobs: Pick<OriginService, 'find' | 'noteApplied' | 'records'>;
 }
@@ -77,13 +78,14 @@ export class ProjectRequests {
     tree_root: (params) => findTreeRoot(this.#options, params),
     secrets: (params, _signal, environment) => this.secrets(params, environment),
     // A command runs here without a job; the code is null at its start. If it failed elsewhere and
-    // now passes on the same files, it gets a mark, which keeps it on this machine until `unmark`.
+    // now passes on the same files, that node is left out for it.
     run_in_place: async ({ spec, exit_code: code }) => {
       if (code !== null)
         return { notices: this.#options.marks.onEndedHere(spec, { hasPassed: code === 0 }) };
       await this.#options.marks.onBeginsHere(spec);
       return { notices: [] };
     },
+    circumstances: ({ spec }) => this.#options.track.circumstances(spec),
     unmark: ({ id }) => {
       this.#options.marks.unmark(id);
       return { unmarked: id };

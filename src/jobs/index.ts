@@ -24,6 +24,7 @@ export type { PreparationContext } from './origin/preparation/examine-command.ts
 export { classOf } from './origin/preparation/job-class.ts';
 export { type PreparedJob, prepareJob } from './origin/preparation/job-preparation.ts';
 export { CommandMarks } from './origin/history/command-marks.ts';
+export { TrackStore } from './origin/history/track-store.ts';
 export { HistoryStore } from './origin/history/history-store.ts';
 export { JobStore } from './origin/journal/job-store.ts';
 export {

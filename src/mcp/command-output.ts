@@ -2,36 +2,48 @@
 import { awayText, awayAfter } from '../jobs/rules/node-away-text.ts';
 import type { NodeAway, JobEvent } from '../client/types.ts';
 import type { JobOutput } from '../client/batch/batch-job.ts';
+import { CountingOutput } from '../client/counting-output.ts';
 import { OutputCapture, type OutputFile } from './output-capture.ts';
+
+type Output = CountingOutput<OutputCapture>;
 
 /**
  * Takes a command's output, and says for progress messages what it does, or that its node is out of
  * reach.
  */
 export class CommandOutput implements JobOutput {
-  readonly stdout: OutputCapture;
-  readonly stderr: OutputCapture;
   job: string | null = null;
-  #latest: OutputCapture;
+  readonly #stdout: Output;
+  readonly #stderr: Output;
+  #latest: Output;
   #doing = 'submitted';
   #lost: { readonly away: NodeAway; readonly sinceMs: number } | null = null;
 
   constructor(keptBytesMax: number, openFile: (name: string) => OutputFile | null) {
     const captureOf = (stream: 'stdout' | 'stderr'): OutputCapture =>
       new OutputCapture(keptBytesMax, () => openFile(`${this.job ?? 'job'}.${stream}`));
-    this.stdout = captureOf('stdout');
-    this.stderr = captureOf('stderr');
-    this.#latest = this.stdout;
+    this.#stdout = new CountingOutput(() => captureOf('stdout'));
+    this.#stderr = new CountingOutput(() => captureOf('stderr'));
+    this.#latest = this.#stdout;
   }
 
-  readonly onStdout = (bytes: Uint8Array): void => this.#pushAsLatest(this.stdout, bytes);
-  readonly onStderr = (bytes: Uint8Array): void => this.#pushAsLatest(this.stderr, bytes);
+  get stdout(): OutputCapture {
+    return this.#stdout.collected;
+  }
+
+  get stderr(): OutputCapture {
+    return this.#stderr.collected;
+  }
+
+  readonly onStdout = (bytes: Uint8Array): void => this.#pushAsLatest(this.#stdout, bytes);
+  readonly onStderr = (bytes: Uint8Array): void => this.#pushAsLatest(this.#stderr, bytes);
 
   readonly onEvent = (event: JobEvent): void => {
     if (event.kind === 'accepted') this.job = event.job;
     else if (event.away !== undefined)
       this.#lost = event.away && { away: event.away, sinceMs: performance.now() };
     else {
+      if (event.starts_over !== undefined) this.#startOver(event.starts_over);
       // A job that waits again is on its way to another node.
       if (event.state === 'queued') this.#lost = null;
       // For a running command, `detail` only says why it runs there. `describe` adds its last line
@@ -45,12 +57,19 @@ export class CommandOutput implements JobOutput {
   describe(): string {
     if (this.#lost !== null)
       return awayText(awayAfter(this.#lost.away, performance.now() - this.#lost.sinceMs));
-    const line = this.#latest.lastLine();
+    const line = this.#latest.collected.lastLine();
     return line === '' ? this.#doing : `${this.#doing}: ${line}`;
   }
 
-  #pushAsLatest(capture: OutputCapture, bytes: Uint8Array): void {
-    capture.push(bytes);
-    this.#latest = capture;
+  #startOver(earlierBytes: { readonly stdout: number; readonly stderr: number }): void {
+    const isWhole = false;
+    for (const capture of [this.stdout, this.stderr]) capture.close(isWhole);
+    this.#stdout.startOver(earlierBytes.stdout);
+    this.#stderr.startOver(earlierBytes.stderr);
+  }
+
+  #pushAsLatest(output: Output, bytes: Uint8Array): void {
+    output.push(bytes);
+    this.#latest = output;
   }
 }

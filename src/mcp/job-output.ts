@@ -3,11 +3,14 @@
 import { hasCode, KIB, MeshError } from '../util/index.ts';
 import { readPartTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
 import type { OwnProgram } from '../client/split/own-run.ts';
+import { stdoutWaitsNotices } from '../jobs/rules/tries/try-texts.ts';
+import { waitForVerdict } from '../client/counting-output.ts';
 import type { SearchTerms } from '../client/log-search.ts';
 import { gapText } from '../client/logs.ts';
 import type { JobRecord } from '../client/types.ts';
 import type { DaemonApi } from './daemon-connection.ts';
 import {
+  nothingRead,
   type Piece,
   type Reading,
   readOutput,
@@ -55,7 +58,12 @@ export async function outputDocument(
   program: OwnProgram,
 ): Promise<JsonDocument> {
   if (query.isUntilEnd) await waitForEnd(api, query);
-  const reading = await read(api, query.isUntilEnd ? { ...query, waitMs: 0 } : query);
+  const readUntilMs = performance.now() + (query.isUntilEnd ? 0 : query.waitMs);
+  const withWaitLeft = () => ({ ...query, waitMs: Math.max(0, readUntilMs - performance.now()) });
+
+  const needsVerdict = query.stream !== 'stderr' && query.offset === 0;
+  const waiting = needsVerdict ? await waitForVerdict(api, query.job, withWaitLeft()) : null;
+  const reading = waiting === null ? await read(api, withWaitLeft()) : nothingRead(waiting);
 
   const { job, hasEnded } = reading;
   const record = await (hasEnded
@@ -64,11 +72,15 @@ export async function outputDocument(
   const facts = { ...(await testsOf(record, program, query.charsMax)), ...jobFacts(record) };
 
   const charsLeft = query.charsMax - jsonChars(facts) - jsonChars(jobNotices(record)) - SLACK_CHARS;
-  const lastLines = await lastLinesAfter(api, reading.piece(charsLeft), query);
+  const lastLines =
+    waiting === null ? await lastLinesAfter(api, reading.piece(charsLeft), query) : {};
   const piece = reading.piece(charsLeft - jsonChars(lastLines));
   const next = nextCall(record, piece, query);
   return {
-    notices: jobNotices(record, pieceNotices(piece, query)),
+    notices: jobNotices(
+      record,
+      waiting === null ? pieceNotices(piece, query) : stdoutWaitsNotices(waiting),
+    ),
     stream: query.stream,
     offset: piece.offset,
     next_offset: piece.runAgain === null ? piece.nextOffset : 0,

@@ -62,6 +62,8 @@ export type JobEvent =
       readonly notice?: string;
       /** Present if the event says that `node` is out of reach or, with null, that it is back. */
       readonly away?: NodeAway | null;
+      /** Present if a second try follows: how many bytes of each output belong to the first. */
+      readonly starts_over?: { readonly stdout: number; readonly stderr: number };
     };
 
 /**
@@ -423,6 +425,12 @@ export interface ApiResults {
     readonly job: string;
   };
   readonly run_in_place: { readonly notices: readonly string[] };
+  /** By the id of each other node; null if `jobs.second_try` is off. */
+  readonly circumstances: {
+    readonly by_node: Readonly<
+      Record<string, { readonly tools: Record<string, string>; readonly lockfiles: string }>
+    > | null;
+  };
   readonly unmark: { readonly unmarked: string };
   readonly attach: RunObject;
   readonly detach: { readonly detached: boolean };

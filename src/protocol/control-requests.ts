@@ -89,9 +89,11 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('run_in_place', { spec: jobSpecSchema, exit_code: z.int().nullable() }),
   /**
    * Removes the mark that keeps a command on this machine (jobs/origin/history/command-marks.ts),
-   * so it can be sent again.
+   * and forgets its failures, so it can be sent again.
    */
   request('unmark', { id: z.string().max(64) }),
+  /** Asks for the tools of other nodes and a hash of the lockfiles of the job's project. */
+  request('circumstances', { spec: jobSpecSchema }),
   request('cancel', { job: jobName }),
   /**
    * Sent before `cancel`: the first signal that the command gets. A daemon of the first release

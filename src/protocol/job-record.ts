@@ -202,6 +202,11 @@ export const jobRecordSchema = z.object({
     .optional(),
   /** Ctrl-Z has stopped its command. Only its executor knows that. */
   stopped: z.literal(true).optional(),
+  /**
+   * Present while the job is or may become a first try, which another attempt follows if it fails.
+   * With `holds_stdout`, only a terminal is to be shown the stdout of its log.
+   */
+  first_try: z.object({ holds_stdout: z.boolean() }).optional(),
   /** Absent while its node is in reach. */
   away: awaySchema.optional(),
   /**

@@ -16,6 +16,7 @@ import {
   attemptShape,
   jobIdSchema,
   leaseIdSchema,
+  outcomeSchema,
 } from './jobs.ts';
 import { meshIdSchema, nodeIdSchema } from './trust.ts';
 
@@ -45,6 +46,19 @@ const placeEntrySchema = z.strictObject({
 });
 export type PlaceEntry = z.infer<typeof placeEntrySchema>;
 
+/** A first try that has failed on another node, so that its job runs here again. */
+const failedTrySchema = z.strictObject({
+  attempt: attemptShape.attempt,
+  node: nodeIdSchema,
+  name: z.string().max(63),
+  outcome: outcomeSchema,
+  /** A hash of the project's lockfiles at that time. */
+  lockfiles: z.string().max(64),
+  /** Names the paths that came home while it ran and were not taken back; null if there are none. */
+  kept: z.string().max(4096).nullable(),
+});
+export type FailedTry = z.infer<typeof failedTrySchema>;
+
 /** The schema of an entry of kind `e` about one attempt, with these further fields. */
 const ofAttempt = <E extends string, Shape extends z.ZodRawShape>(e: E, shape: Shape) =>
   z.strictObject({ e: z.literal(e), ...attemptShape, ...shape });
@@ -68,6 +82,7 @@ export const originEntrySchema = z.discriminatedUnion('e', [
     avoided: z.array(nodeIdSchema).max(ATTEMPTS_MAX),
     /** The place of the last of them. */
     lost_at: placeEntrySchema.nullable(),
+    failed_try: failedTrySchema.optional(),
     notices: texts,
     cancel_asked: z.boolean(),
     /** Size of stdin, once its end was handed over; null before. */
@@ -88,6 +103,14 @@ export const originEntrySchema = z.discriminatedUnion('e', [
     /** The executor said that no outcome will come. */
     over: z.boolean(),
     text: z.string().max(4096),
+    stdout_before: count,
+    stderr_before: count,
+  }),
+  /** A first try has failed, and the job waits for its second try. */
+  z.strictObject({
+    e: z.literal('tried'),
+    job: jobIdSchema,
+    failed_try: failedTrySchema,
     stdout_before: count,
     stderr_before: count,
   }),

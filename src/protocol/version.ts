@@ -138,7 +138,7 @@ export const LATER_FIELDS: LaterFields = {
   5: {
     'job.reserve': ['context.niceness'],
     'job.start': ['spec.context.niceness', 'spec.serves'],
-    'query.answer': ['answer.records.away.restarting'],
+    'query.answer': ['answer.records.away.restarting', 'answer.records.first_try'],
   },
   6: {
     'job.reserve': ['context.environments'],

@@ -262,6 +262,7 @@ const sections = {
     ),
     keep_days: integer(1, 3650, 7, 'days'),
     keep_max: integer(10, 100_000, 10_000, 'jobs that have ended'),
+    second_try: flag(true),
   }),
   sync: section({
     ignored_bytes_max: integer(0, 1024 * GIB, 256 * MIB, 'bytes of ignored files for one command'),

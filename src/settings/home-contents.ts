@@ -49,6 +49,7 @@ const NODE_FILES = new Set([
   'jobs/history.json',
   'jobs/load',
   'jobs/marks.json',
+  'jobs/track-record.json',
   'members.json',
   'runner-groups',
   'runner.key',

@@ -199,12 +199,12 @@ it('a failure keeps its exit code, and a switch keeps a command here', async () 
 it('a failure says what it says without meshwork, and one line of ours at most', async () => {
   const permissions = { allow: ['Bash'] };
   const [here] = await call(['make test-broken 2>&1'], { permissions, isPluginGiven: false });
-  const [there] = await call(['make test-broken 2>&1'], { permissions });
+  const [tried] = await call(['make test-broken 2>&1'], { permissions });
   expect(here?.text).toMatch(/^Exit code 2\nbroken on desk\nwhy\n/);
   // The session has ANTHROPIC_API_KEY, which the line must not blame.
   const line =
-    'meshwork: this failed on tower, not on this machine; `MESHWORK=off make test-broken` runs it here';
-  expect(there?.text).toBe(`${here?.text.replace('on desk', 'on tower')}\n${line}`);
+    'meshwork: it failed on tower (exit 2) and then here too, so it stays here until it has passed once';
+  expect(tried?.text).toBe(`${here?.text}\n${line}`);
 });
 
 it('the model reads that a command stays here from now on, and why', async () => {
@@ -212,16 +212,10 @@ it('the model reads that a command stays here from now on, and why', async () =>
   const tell = 'echo on $${MESHWORK_HOME##*/}';
   const Makefile = `check:\n\t@${tell} | grep desk\ntest-mock:\n\t@${tell}; nohup sleep 5 >/dev/null 2>&1 &\n`;
   writeTree(cwd, { '.meshwork.toml': '', Makefile });
-  const lines = [
-    'make check',
-    'MESHWORK=off make check',
-    'make check',
-    'make test-mock',
-    'make test-mock',
-  ];
+  const lines = ['make check', 'make check', 'make test-mock', 'make test-mock'];
   const results = await call(lines, { permissions: { allow: ['Bash'] }, cwd });
-  expect(results.slice(1).map(({ text }) => text)).toEqual([
-    'on desk\nmeshwork: it failed on tower and passed here on the same files, so it stays here from now on',
+  expect(results.map(({ text }) => text)).toEqual([
+    "on desk\nmeshwork: it failed on tower (exit 2) and passed here, so tower is left out for this command until its tools or the project's lockfiles change",
     'on desk',
     'on tower\nmeshwork: ran on tower; 1 process that the command left running was ended; it leaves processes running, which end on tower, so it stays here from now on',
     'on desk',

@@ -47,28 +47,22 @@ needsLinux(
   },
 );
 
-needsLinux(
-  'the model reads where a command failed, and that it stays here once it has passed here',
-  async () => {
-    await machine.setup('codex');
-    onTestFinished(() => machine.setup('codex', '--remove'));
-    writeTree(machine.project, {
-      'desk/Makefile': 'all:\n\t@echo on $${MESHWORK_HOME##*/} | grep desk\n',
-    });
-    const options = [
-      ...FULL_ACCESS,
-      '--dangerously-bypass-hook-trust',
-      '--cd',
-      join(machine.project, 'desk'),
-    ];
-    expect(await call('make', options)).toMatch(
-      /Error 1\nmeshwork: this failed on tower, not on this machine; `MESHWORK=off make` runs it here\n$/,
-    );
-    expect(await call('MESHWORK=off make', options)).toMatch(
-      /\non desk\nmeshwork: it failed on tower and passed here on the same files, so it stays here from now on\n$/,
-    );
-  },
-);
+needsLinux('the model reads where a command failed, and that it has passed here', async () => {
+  await machine.setup('codex');
+  onTestFinished(() => machine.setup('codex', '--remove'));
+  writeTree(machine.project, {
+    'desk/Makefile': 'all:\n\t@echo on $${MESHWORK_HOME##*/} | grep desk\n',
+  });
+  const options = [
+    ...FULL_ACCESS,
+    '--dangerously-bypass-hook-trust',
+    '--cd',
+    join(machine.project, 'desk'),
+  ];
+  expect(await call('make', options)).toMatch(
+    /\non desk\nmeshwork: it failed on tower \(exit 2\) and passed here, so tower is left out .*\n$/,
+  );
+});
 
 needsLinux('in the sandbox, the model reads of the sandbox and of the MCP tools', async () => {
   expect(await call('meshwork jobs', ['--sandbox', 'workspace-write'])).toContain(

@@ -63,7 +63,9 @@ describe('a heavy command', () => {
     const failed = told(await auto('make', { cwd: project('failing', 'all:\n\t@exit 3\n') }));
     expect(failed).toMatchObject({
       code: 2,
-      said: expect.stringMatching(/^make: .*Error 3\n(?:meshwork: this failed on tower.*\n)?$/),
+      said: expect.stringMatching(
+        /^make: .*Error 3\n(?:make: .*Error 3\nmeshwork: it failed on tower .* and then here too.*\n)?$/,
+      ),
     });
   });
 

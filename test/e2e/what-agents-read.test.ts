@@ -45,31 +45,47 @@ const typed = async (...words: Parameters<typeof start>): Promise<string> =>
 
 const FAILED = 'this failed on tower, not on this machine; `MESHWORK=off make check` runs it here';
 
-it('a failure says where it ran; once it has passed here on the same files, it stays here until `unmark`', async () => {
+it('a failure on a node that has passed the command says where it ran; once it has passed here on the same files, that node is left out until `unmark`', async () => {
   const cwd = project(
     'needs-desk',
-    'echo "on $${MESHWORK_HOME##*/}"; test $${MESHWORK_HOME##*/} = desk',
+    'echo "on $${MESHWORK_HOME##*/}"; test ! -e strict -o $${MESHWORK_HOME##*/} = desk',
   );
+  await typed(cwd, 'meshwork run --on tower -- make check; echo >strict');
   const there = `on tower\nmeshwork: ${FAILED}\n`;
   // An edit may have mended the command.
   expect(await typed(cwd, 'make check; echo >edited; MESHWORK=off make check')).toBe(
     `${there}on desk\n`,
   );
-  const why = 'it failed on tower and passed here on the same files';
+  const leftOut =
+    "it failed on tower and passed here on the same files, so tower is left out for this command until its tools or the project's lockfiles change";
   expect(await typed(cwd, 'make check; MESHWORK=off make check; make check')).toBe(
-    `${there}on desk\nmeshwork: ${why}, so it stays here from now on\non desk\n`,
+    `${there}on desk\nmeshwork: ${leftOut}\non desk\n`,
   );
   const { route } = (await mesh.node('desk').json(['explain', '--', 'make', 'check'], { cwd })) as {
     route: string;
   };
   const [id] = /(?<=unmark )\w+/.exec(route) ?? [];
-  expect(route.replace(/ --home [^`]*/, '')).toContain(
-    `stays here because ${why} (\`meshwork unmark ${id}\` lets it go)`,
-  );
-  expect(readFileSync(join(mesh.node('desk').home, 'jobs/marks.json'), 'utf8')).toContain(id);
+  expect(route).toContain('tower has failed this command, which then passed here');
   expect(await typed(cwd, `meshwork unmark ${id}; meshwork explain -- make check`)).toMatch(
     /^the command may run on other nodes again\n[^]*runs on +tower/,
   );
+});
+
+it('a mark of an earlier release keeps its command here until `unmark`', async () => {
+  const desk = mesh.node('desk');
+  const cwd = project('marked', 'test $${MESHWORK_HOME##*/} = desk');
+  const explain = () => typed(cwd, 'meshwork explain -- make check');
+  await typed(cwd, 'make check');
+  const [id = ''] = /(?<=unmark )\w+/.exec(await explain()) ?? [];
+
+  const why = 'it failed on tower and passed here on the same files';
+  writeFileSync(join(desk.home, 'jobs/marks.json'), JSON.stringify({ [id]: why }));
+  await desk.must(['restart']);
+  await mesh.linked();
+  expect(await explain()).toContain(`stays here because ${why}`);
+
+  await desk.must(['unmark', id]);
+  expect(await explain()).toMatch(/runs on +tower/);
 });
 
 it("a failed command names the withheld variables that the output or the project mentions, and never an agent's key", async () => {
@@ -142,7 +158,8 @@ it('job_output knows the ids of job_diff and job_undo, job_list has a limit, and
     notices: ['this is a batch of 2 commands: call job_output with a job_id from `jobs`'],
     jobs: [{ return_code: 0 }, { return_code: 0 }],
   });
-  expect(await call('cluster_bash', { command: 'make test-missing' })).toMatchObject({
+  writeFileSync(join(cwd, 'Makefile'), 'check:\n\t@false\n');
+  expect(await call('cluster_bash', { command: 'make check' })).toMatchObject({
     notices: ['this failed on tower, not on this machine; auto_route false runs it here'],
   });
   const listed = await call('job_list', { limit: 1 });

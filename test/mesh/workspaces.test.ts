@@ -313,7 +313,8 @@ describe('automatic routing', () => {
       expect(sent.out).toContain('-rw-------');
       await node('a').call('secrets', { cwd: root, decision: 'skip', files: ['.env'] });
       const skipped = await answered('make -s && cat .env', root);
-      expect(skipped).toMatchObject({ executed_on: 'b', return_code: 1 });
+      expect(skipped).toMatchObject({ executed_on: 'a', return_code: 0, attempts: 2 });
+      expect(skipped.notices.join()).toContain('it failed on b (exit 1) and passed here');
       expect(skipped.notices.join()).not.toContain('.env');
     } finally {
       node('a').setFacts({});

@@ -309,6 +309,7 @@ export class BatchWorld {
     return {
       sync: { openChannelTo: nothing, begin: nothing, abort: nothing },
       finished: nothing,
+      takeBack: () => Promise.resolve([]),
       returns: {
         nodeOf: ({ job }) => this.#machines[this.#ledger.nodes.get(job) ?? -1]?.id ?? null,
         bringBack: round,

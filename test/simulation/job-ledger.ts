@@ -15,6 +15,8 @@ export interface JobFacts {
   /** It runs beside the slots, and has none to lend. */
   readonly slotless?: boolean;
   readonly locks?: readonly string[] | undefined;
+  /** The name of the check that it is, if it is one. */
+  readonly check?: string | undefined;
 }
 
 /** How a job ended, as its origin tells it. */
@@ -38,11 +40,17 @@ interface Execution extends AttemptKey {
   mayBeLost: boolean;
 }
 
+const exitCodeOf = ({ result }: Execution): number | null =>
+  result?.outcome.kind === 'exited' ? result.outcome.code : null;
+
+const hasFailed = (execution: Execution): boolean => (exitCodeOf(execution) ?? 0) !== 0;
+
 /**
  * What really happened, seen from above, against what was told: each rule that is broken becomes a
  * violation, with the time at which it was.
  *
- * L1 An attempt is executed at most once, and a job at most `1 + retries` times.
+ * L1 An attempt is executed at most once, and a job at most `1 + retries` times. A check that
+ *    has failed on another node may be executed once more, at its origin, and then nowhere else.
  * L2 Two attempts of one job never run at once, unless `retries` allowed it and the first's outcome
  *    was not known.
  * L3 A job has one outcome. `unknown` may become one late result.
@@ -53,6 +61,8 @@ interface Execution extends AttemptKey {
  * L8 Of two jobs that run on a node with the same lock, the later one is nested in the other.
  * L6 Once everything is repaired, an end that somebody knows is told: nothing stays unknown without
  *    need.
+ * L9 Unless it was given up, a check is told to have failed on another node only if it has passed
+ *    there before.
  */
 export class JobLedger {
   readonly jobs = new Map<JobId, JobFacts>();
@@ -93,7 +103,8 @@ export class JobLedger {
     if (facts === undefined) this.#violation(`${job} was started and never submitted`);
     if (before.some((other) => other.attempt === attempt))
       this.#violation(`${job}/${attempt} was executed twice`);
-    if (before.length > retries)
+    const isSecondTry = node === facts?.origin && this.#hasFailedElsewhere(job);
+    if (before.length > retries + Number(isSecondTry))
       this.#violation(`${job} was executed ${before.length + 1} times, retries ${retries}`);
     const alive = before.filter(({ endMs }) => endMs === null);
     if (alive.length > 0 && retries === 0) this.#violation(`${job} runs twice at once`);
@@ -168,7 +179,8 @@ export class JobLedger {
     // A job that waited to be run again had been run; one whose origin lost its power may not know
     // that it was.
     const mayHaveRun = (this.jobs.get(job)?.retries ?? 0) > 0 || this.#forgetful.has(job);
-    if (told.kind !== 'unknown' && this.executionsOf(job).length > 0 && !mayHaveRun) {
+    const failedTries = Number(this.#hasFailedElsewhere(job));
+    if (told.kind !== 'unknown' && this.executionsOf(job).length > failedTries && !mayHaveRun) {
       this.#violation(`${job} is ${told.kind} and ran`);
     }
   }
@@ -187,6 +199,30 @@ export class JobLedger {
       const { kind } = last.result.outcome;
       return kind === 'unknown' ? [] : [`${job} is told to be unknown, and ended by ${kind}`];
     });
+  }
+
+  /** L9, for a world in which nobody cancels: the checks whose failure should not have counted. */
+  failuresWithoutPass(): string[] {
+    return [...this.outcomes].flatMap(([job, told]) => {
+      const facts = this.jobs.get(job);
+      if (facts?.check === undefined || told.kind !== 'ended' || told.late) return [];
+      const counted = this.executionsOf(job).find(({ attempt }) => attempt === told.attempt);
+      if (counted === undefined || counted.node === facts.origin || !hasFailed(counted)) return [];
+
+      const hasPassedThere = this.executions.some(
+        (other) =>
+          other.node === counted.node &&
+          exitCodeOf(other) === 0 &&
+          this.jobs.get(other.job)?.check === facts.check,
+      );
+      return hasPassedThere ? [] : [`${job} has failed on node ${counted.node}, and that counted`];
+    });
+  }
+
+  #hasFailedElsewhere(job: JobId): boolean {
+    const facts = this.jobs.get(job);
+    if (facts?.check === undefined) return false;
+    return this.executionsOf(job).some((one) => one.node !== facts.origin && hasFailed(one));
   }
 
   #isWithin(job: JobId, other: JobId): boolean {

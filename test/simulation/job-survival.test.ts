@@ -26,7 +26,7 @@ function randomJob(world: JobWorld): JobSetup {
   const { random } = world;
   const locks = [['db'], ['gpu'], ['db', 'gpu']][Math.floor(random.next() * 12)];
   const plain = { durable: false, retries: 0, cpus: null, locks };
-  return {
+  const job: JobSetup = {
     locks,
     durationMs: random.next() < 0.1 ? 20_000 + random.next() * 40_000 : random.next() * 6000,
     durable: random.next() < 0.5,
@@ -37,7 +37,50 @@ function randomJob(world: JobWorld): JobSetup {
     submitter: `shell-${Math.floor(random.next() * 3)}`,
     ...(random.next() < 0.1 ? { child: { durationMs: random.next() * 3000, ...plain } } : {}),
   };
+  const isCheck = job.child === undefined && job.isShell !== true && random.next() < 0.4;
+  return isCheck ? { ...job, check: randomCheck(world) } : job;
 }
+
+/** One of a few checks. Each time it fails on other machines, as if the project had been edited. */
+function randomCheck({ random, machines }: JobWorld): JobSetup['check'] {
+  return {
+    name: `check-${Math.floor(random.next() * 6)}`,
+    failsOn: machines.flatMap(({ index }) => (random.next() < 0.5 ? [index] : [])),
+  };
+}
+
+describe('second tries', () => {
+  test.each(shareOfSeeds(0.2))(
+    'through cuts and restarts, a failure elsewhere counts only on a node that has passed the check (seed %i)',
+    (seed) => {
+      const world = new JobWorld({ seed, nodes: [1, 3, 3].map((slots) => ({ slots, cores: 4 })) });
+      const { random, clock, ledger } = world;
+      const anyTime = (): number => 1000 + random.next() * FAULTS_END_MS;
+      for (let count = 0; count < 40; count++) {
+        const job = { durationMs: random.next() * 4000, durable: true, retries: 0, cpus: null };
+        const files = random.next() < 0.5;
+        clock.at(anyTime(), () => world.submit(0, { ...job, files, check: randomCheck(world) }));
+      }
+      for (const node of [0, 0, 0, 1, 2]) {
+        clock.at(anyTime(), () => {
+          world.killDaemon(node);
+          clock.after(500 + random.next() * 3000, () => world.start(node));
+        });
+      }
+      for (const node of [1, 2]) {
+        clock.at(anyTime(), () => {
+          world.cut(0, node);
+          clock.after(random.next() * 8000, () => world.heal(0, node));
+        });
+      }
+
+      clock.run(FAULTS_END_MS + QUIET_MS);
+      expectSound(world, seed);
+      expect(ledger.failuresWithoutPass(), `seed ${seed}`).toEqual([]);
+      expect(ledger.executions.length, 'some checks ran twice').toBeGreaterThan(ledger.jobs.size);
+    },
+  );
+});
 
 describe.runIf(thorough)('crashes, cuts and restarts with real journals', () => {
   test.each(shareOfSeeds(0.4))(

@@ -53,6 +53,8 @@ export interface JobSetup {
   readonly files?: boolean;
   /** Its process submits this as a foreground job, and ends with it: instead of `durationMs`. */
   readonly child?: JobSetup;
+  /** It is the check of this name, which passes on all machines but these. */
+  readonly check?: { readonly name: string; readonly failsOn: readonly number[] } | undefined;
 }
 
 type Message = WorldMessage | { readonly t: 'load'; readonly load: Load };
@@ -115,6 +117,7 @@ export class JobWorld {
   readonly #slowShare: number;
   readonly #keptMax: number;
   readonly #programs = new Map<JobId, Program>();
+  readonly #checks = new Map<JobId, NonNullable<JobSetup['check']>>();
   readonly #children = new Map<JobId, JobSetup>();
   readonly #accepted = new Set<JobId>();
   /** A power cut may have taken what their origins knew of them. */
@@ -175,6 +178,7 @@ export class JobWorld {
     this.#programs.set(job, { durationMs, exitCode: Math.floor(this.random.next() * 256) });
     const slotless = setup.isShell === true && cpus === null;
     if (child !== undefined) this.#children.set(job, child);
+    if (setup.check !== undefined) this.#checks.set(job, setup.check);
     this.ledger.onSubmitted(job, {
       origin: index,
       retries,
@@ -183,6 +187,7 @@ export class JobWorld {
       parent,
       slotless,
       locks: setup.locks,
+      check: setup.check?.name,
     });
     if (!durable) clients.set(job, { job, goneMs: null });
     const spec = specOf(setup);
@@ -378,6 +383,7 @@ export class JobWorld {
         self: machine.id,
         nodes,
         prepare: submissionOf,
+        isCheck: (job) => this.#checks.has(job),
         onOutcome,
         ancestorsOf: (job) => executor.machine.ancestorsOf(job),
       },
@@ -436,7 +442,10 @@ export class JobWorld {
     const programOf = ({ job }: AttemptKey): Program => {
       const program = this.#programs.get(job);
       assert(program !== undefined, 'a job without a program');
-      return program;
+      const failsOn = this.#checks.get(job)?.failsOn;
+      return failsOn === undefined
+        ? program
+        : { ...program, exitCode: Number(failsOn.includes(index)) };
     };
     return new SimulatedRunner(
       `runner-${this.#runners}`,
@@ -618,10 +627,11 @@ function specOf({
   isShell,
   locks,
   target,
+  check,
 }: JobSetup): JobSpec {
   return {
     locks,
-    command: { kind: 'line', line: 'make' },
+    command: { kind: 'line', line: check === undefined ? 'make' : `make ${check.name}` },
     cwd: '/work',
     env: {},
     umask: 0o022,

@@ -11,8 +11,15 @@ import type {
   Submission,
   UnresolvedAttempt,
 } from '../../src/jobs/rules/scheduling/origin-job.ts';
+import type { EndedResult } from '../../src/jobs/origin/groups.ts';
 import { JobStore } from '../../src/jobs/origin/journal/job-store.ts';
 import { recordOf } from '../../src/jobs/origin/records/job-records.ts';
+import {
+  hasPassed,
+  mayGetSecondTry,
+  needsSecondTry,
+} from '../../src/jobs/rules/tries/first-try.ts';
+import { TrackRecord } from '../../src/jobs/rules/tries/track-record.ts';
 import type { JobSpec } from '../../src/protocol/job-spec.ts';
 import type { JobMessage } from '../../src/protocol/jobs.ts';
 import { PLAIN_ATTEMPT } from '../fixtures/plain-spec.ts';
@@ -36,6 +43,7 @@ export interface OriginSurroundings {
   readonly ancestorsOf?: (job: JobId) => readonly JobId[];
   readonly nodes: () => readonly NodeView[];
   readonly prepare: (job: JobId, spec: JobSpec) => Submission;
+  readonly isCheck?: (job: JobId) => boolean;
   /** A number that changes with each link to that node. */
   readonly linkTo: (peer: NodeId) => number | null;
   readonly send: (to: NodeId, message: WorldMessage) => void;
@@ -46,6 +54,8 @@ export interface OriginSurroundings {
 
 const SLOW_MS = 14_000;
 const SYNC_MS_MAX = 5;
+/** So long it may take to hold the changes of a failed try. Any fault may come meanwhile. */
+const TAKE_BACK_MS_MAX = 3000;
 /** So long a foreground job waits for its client after a start of the daemon. */
 const CLIENT_GRACE_MS = 15_000;
 const RULES = { compatible: () => true, pinSatisfied: () => true, isCatalogued: () => true };
@@ -63,6 +73,8 @@ export class SimulatedOrigin {
   readonly #waiting = new Set<JobId>();
   /** Jobs of a damaged journal that may have been started although nothing says so. */
   readonly #uncertain = new Set<JobId>();
+  /** Each life begins without one, which is the worst that a crash can do to its file. */
+  readonly #track = new TrackRecord();
   #isOver = false;
   #wakeMs = Number.POSITIVE_INFINITY;
 
@@ -164,10 +176,10 @@ export class SimulatedOrigin {
     if (message.t === 'job.ended') {
       const { job, attempt } = message;
       const { open, finished } = this.#book;
+      const isOver = !open.has(job) && !this.#book.isUnresolved(job, attempt) && finished.has(job);
       // It did not hear that its end is known.
-      if (!open.has(job) && !this.#book.isUnresolved(job, attempt) && finished.has(job)) {
+      if (isOver || open.get(job)?.failed_try?.attempt === attempt)
         return this.#around.send(from, { t: 'job.ack', job, attempt });
-      }
     }
     this.step({ kind: 'message', from, message });
   }
@@ -219,8 +231,47 @@ export class SimulatedOrigin {
         });
         return;
       case 'finish':
-        return this.#finish(effect.job, effect.result);
+        return this.#finishOrTryHere(effect.job, effect.result);
     }
+  }
+
+  #finishOrTryHere(job: JobId, result: JobResult): void {
+    if (result.kind !== 'ended' || !this.#needsSecondTry(job, result))
+      return this.#finish(job, result);
+
+    this.#later(this.#around.random.next() * TAKE_BACK_MS_MAX, () => {
+      if (this.#book.open.get(job)?.cancel_asked === true) this.#finish(job, result);
+      else this.#queueSecondTry(job, result);
+    });
+  }
+
+  #needsSecondTry(job: JobId, { place, ended }: EndedResult): boolean {
+    const { self, prepare, isCheck } = this.#around;
+    const open = this.#book.open.get(job);
+    if (open === undefined || open.failed_try !== undefined || place.node === self) return false;
+    if (this.#track.hasPassedOn(keyOf(open.spec), place.node)) return false;
+
+    const { placement } = prepare(job, open.spec);
+    const isFirstTry =
+      mayGetSecondTry(open.spec, placement, { isCheckOrBuild: isCheck?.(job) === true }) &&
+      this.machine.canRunHere(placement);
+    const circumstances = {
+      mayHaveTakenInput: false,
+      isGivenUp: open.cancel_asked,
+      mayHaveHadSecondTry: this.#book.mayHaveLostStart(job),
+    };
+    return isFirstTry && needsSecondTry({ ...ended, ...circumstances });
+  }
+
+  #queueSecondTry(job: JobId, { place, ended: { attempt, outcome } }: EndedResult): void {
+    const { node, name } = place;
+    const failed_try = { attempt, node, name, outcome, lockfiles: '', kept: null };
+    this.#book.note({ e: 'tried', job, failed_try, stdout_before: 0, stderr_before: 0 });
+    this.#acknowledge({ job, attempt, place });
+
+    const open = this.#book.open.get(job);
+    if (open !== undefined)
+      this.step({ kind: 'restore', job: restoredOf(open, this.#around.prepare(job, open.spec)) });
   }
 
   /**
@@ -238,7 +289,7 @@ export class SimulatedOrigin {
       const open = this.#book.open.get(job);
       if (open?.attempt !== attempt) return;
       if (linkTo(place.node) === link)
-        send(place.node, startMessage(job, attempt, place, open.spec.durable));
+        send(place.node, startMessage(job, attempt, place, open.spec));
       else notWritten();
     };
     if (this.#book.open.get(job)?.spec.durable === true) this.#synced(write);
@@ -296,6 +347,8 @@ export class SimulatedOrigin {
       const unwanted = open.cancel_asked || !open.spec.durable;
       this.#book.note({ e: 'loose', job, attempt, place: placeEntryOf(place), unwanted });
     }
+    if (result.kind === 'ended' && hasPassed(result.ended.outcome))
+      this.#track.notePassThere(keyOf(open.spec), result.place.node);
     this.#book.note({ e: 'finished', record });
     this.#around.onOutcome(job, toldOf(result));
     if (result.kind === 'ended')
@@ -364,6 +417,8 @@ export class SimulatedOrigin {
   }
 }
 
+const keyOf = ({ command }: JobSpec): string => JSON.stringify(command);
+
 function toldOf(result: JobResult): ToldOutcome {
   switch (result.kind) {
     case 'ended': {
@@ -382,7 +437,7 @@ function startMessage(
   job: JobId,
   attempt: number,
   place: AttemptPlace,
-  durable: boolean,
+  { command, durable }: JobSpec,
 ): JobMessage {
   return {
     t: 'job.start',
@@ -390,7 +445,7 @@ function startMessage(
     attempt,
     lease: place.lease,
     spec: {
-      command: { kind: 'line', line: 'make' },
+      command,
       env: {},
       umask: 18,
       timeout_ms: null,

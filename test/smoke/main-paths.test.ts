@@ -112,6 +112,20 @@ it('cluster_bash sends the tests of a busy node to the idle one', async () => {
   expect(document).toMatchObject({ return_code: 0, executed_on: node });
 });
 
+it('a test that fails only on the idle node runs here again, and only that run counts', async () => {
+  await setLoadOfDesk(BUSY);
+  const needsDesk = "require('node:assert').match(process.env.MESHWORK_HOME, /desk$/);\n";
+  const cwd = project('tried', { 'a.test.js': needsDesk });
+  const { document } = await agent.call('cluster_bash', { command: 'node --test', cwd });
+  expect(document).toMatchObject({
+    return_code: 0,
+    executed_on: 'desk',
+    stdout: expect.not.stringContaining('AssertionError'),
+    // On a machine with too much to do, tower may not answer in time, and gets no try.
+    ...(!wasPassedOver(document) && { attempts: 2 }),
+  });
+});
+
 it('cluster_status names both nodes', async () => {
   const { document } = await agent.call('cluster_status', {});
   const names = (document['nodes'] as { name: string }[]).map(({ name }) => name);

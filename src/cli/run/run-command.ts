@@ -10,6 +10,7 @@ import {
   withSplitFacts,
   withSplitNotices,
 } from '../../client/split/own-run.ts';
+import { CountingOutput } from '../../client/counting-output.ts';
 import type { ApiClient, JobHandle, JobSpec, RunObject } from '../../client/types.ts';
 import { shownFolder } from '../../platform/current-folder.ts';
 import { isStdinNull } from '../../platform/shared-streams.ts';
@@ -205,8 +206,8 @@ async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<numb
   const spec = inForeground(jobSpecOf(words, options, stdin !== null), options, terminal);
   const api = await connect();
   const planned = await planJob(api, spec, call, terminal !== null).catch(closing(api));
-  const stdout = new JsonOutput();
-  const stderr = new JsonOutput();
+  const stdout = new CountingOutput(() => new JsonOutput());
+  const stderr = new CountingOutput(() => new JsonOutput());
   const waitLine = new WaitLine(process.stderr, printError);
   // If an output's reader goes away, the command gets SIGPIPE as it would locally, so its changes
   // still come back.
@@ -215,10 +216,14 @@ async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<numb
   });
   const job: JobHandle = api.submit(planned.spec, {
     stdin,
-    onStdout: json ? (bytes) => stdout.push(bytes) : output.stdout,
-    onStderr: json ? (bytes) => stderr.push(bytes) : output.stderr,
+    onStdout: json ? stdout.push : output.stdout,
+    onStderr: json ? stderr.push : output.stderr,
     onEvent: (event) => {
       terminal?.onEvent(event);
+      if (event.kind === 'state' && event.starts_over !== undefined) {
+        stdout.startOver(event.starts_over.stdout);
+        stderr.startOver(event.starts_over.stderr);
+      }
       if (event.kind === 'state' && event.notice !== undefined) showNotice(event.notice);
       else if (!json) waitLine[isTerse(options) ? 'onEventBriefly' : 'onEvent'](event);
     },
@@ -258,7 +263,15 @@ async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<numb
     }
     const isOwnEnd =
       interrupted() !== null || output.isReaderGone() || terminal?.hasEndedJob === true;
-    if (json) printJson(await documentOf(api, call, planned, withOutput(result, stdout, stderr)));
+    if (json)
+      printJson(
+        await documentOf(
+          api,
+          call,
+          planned,
+          withOutput(result, stdout.collected, stderr.collected),
+        ),
+      );
     else if (planned.splitId !== null) {
       printSplitSummary(await readSplitFacts(call.home, planned.splitId), spec);
       reportEnd(result, isOwnEnd);

@@ -3,7 +3,7 @@ import { isNodeId } from '../../util/index.ts';
 import type { BatchApi } from '../batch/batch-job.ts';
 import { REQUIRES_NOTHING } from '../job-spec.ts';
 import { nullIfRefused } from '../run-reports.ts';
-import type { ExplainReport, JobSpec, SecretsReport, StatusReport } from '../types.ts';
+import type { ApiResults, ExplainReport, JobSpec, SecretsReport, StatusReport } from '../types.ts';
 import type { Place } from './call-result.ts';
 import { rulesOutThisNode } from './own-run.ts';
 
@@ -12,6 +12,8 @@ export class CallNodes {
   readonly status: StatusReport;
   /** What the project holds and does not send; null outside of a project. */
   readonly secrets: SecretsReport | null;
+  /** Null if a failure counts on every node. */
+  readonly circumstances: ApiResults['circumstances']['by_node'];
   readonly #spec: JobSpec;
 
   /**
@@ -22,12 +24,14 @@ export class CallNodes {
     // Automatic routing has chosen to split, so the class of this one call no longer matters.
     const target = spec.target.kind === 'bash' ? ({ kind: 'any' } as const) : spec.target;
     const routed: JobSpec = { ...spec, target, locks: undefined, command: { kind: 'line', line } };
-    const [explained, status, secrets] = await Promise.all([
+    const [explained, status, secrets, circumstances] = await Promise.all([
       api.call('explain', { spec: routed }),
       api.call('status', {}),
       api.call('secrets', { cwd: spec.cwd, decision: 'ask', files: [] }).catch(nullIfRefused),
+      // A daemon that is older than this program has no such request.
+      api.call('circumstances', { spec: routed }).catch(nullIfRefused),
     ]);
-    return new CallNodes(spec, explained, status, secrets);
+    return new CallNodes(spec, explained, status, secrets, circumstances?.by_node ?? null);
   }
 
   private constructor(
@@ -35,11 +39,13 @@ export class CallNodes {
     explained: ExplainReport,
     status: StatusReport,
     secrets: SecretsReport | null,
+    circumstances: CallNodes['circumstances'],
   ) {
     this.#spec = spec;
     this.explained = explained;
     this.status = status;
     this.secrets = secrets;
+    this.circumstances = circumstances;
   }
 
   get here(): Place {

@@ -22,6 +22,7 @@ import { CannotSplit, type Report, type Runner, type RunnerCall, type Suite } fr
 import { shellWords } from './shell-lines.ts';
 import { type CallHistory, callHistory, type HistoryFile } from './suite-history.ts';
 import { type CallStreams, type ChildPrograms } from './this-machine.ts';
+import { UnitTries } from './unit-tries.ts';
 import { failureOf, hasFailure } from './verdict.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 
@@ -48,6 +49,7 @@ interface Prepared {
   readonly suite: Suite;
   readonly plan: Plan;
   readonly known: KnownHere;
+  readonly tries: UnitTries;
   readonly history: CallHistory;
 }
 
@@ -183,10 +185,12 @@ export class CaughtCall {
     if (nodes.length === 0) throw new CannotSplit(needsSamePaths);
     const route = nodes.length < explained.candidates.length ? needsSamePaths : explained.route;
     const known = new KnownHere(call, suite, history, secrets);
-    const inputs = { suite, cwd: call.cwd, nodes, history, known, listingMs, route };
+    const tries = new UnitTries(history.track, this.#nodes.circumstances);
+    const inputs = { suite, cwd: call.cwd, nodes, history, known, tries, listingMs, route };
     return {
       suite,
       known,
+      tries,
       history,
       plan: planOf({ ...inputs, holdsLock: spec.locks !== undefined }),
     };
@@ -258,8 +262,10 @@ export class CaughtCall {
     this.#partReports.push({ ...part, duration_ms: tookMs });
     if (report === null || single === null || report.ran.size < units) return verdict;
     lanes.note(single.node, pieces, tookMs, report.ran);
-    for (const result of [...resultsOf(pieces, report).values()].flat())
+    for (const result of [...resultsOf(pieces, report).values()].flat()) {
       prepared.known.note(result);
+      prepared.tries.noteHere(result);
+    }
     const longestMs = [...report.ran.values()].reduce((most, ms) => Math.max(most, ms), 0);
     await this.#learn(prepared, verdict.cases ?? [], longestMs);
     return verdict;
@@ -325,7 +331,7 @@ export class CaughtCall {
   }
 
   #learn(
-    { suite, plan, known, history }: Prepared,
+    { suite, plan, known, tries, history }: Prepared,
     cases: readonly JudgedCase[],
     longestMs: number,
   ): Promise<void> {
@@ -342,6 +348,7 @@ export class CaughtCall {
       ],
       longest_ms: longestMs,
       seen_here: known.toStore(suite.units),
+      track: tries.snapshot(),
     });
   }
 

@@ -26,6 +26,7 @@ import type { PartJobs, PartOutput } from './part-jobs.ts';
 import type { Plan } from './plan.ts';
 import type { EndedPart, Report, Suite, TestCase } from './runner.ts';
 import { type CallStreams } from './this-machine.ts';
+import type { UnitTries } from './unit-tries.ts';
 import { countsOf, hasFailure, judgePart } from './verdict.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 
@@ -41,6 +42,7 @@ export interface PartsOptions {
   readonly suite: Suite;
   readonly plan: Plan;
   readonly known: KnownHere;
+  readonly tries: UnitTries;
   readonly streams: CallStreams;
   /** What pins a job to a node. */
   readonly specOn: (node: Node) => Partial<JobSpec>;
@@ -138,7 +140,8 @@ export class Parts {
       });
     const taken = new Set(pieces);
     this.#pending = this.#pending.filter((piece) => !taken.has(piece));
-    const live = ids.length === suite.units.length ? streams.write : null;
+    const isWhole = ids.length === suite.units.length;
+    const live = isWhole && !this.#hasFirstTries(node, pieces) ? streams.write : null;
     const started = jobs.start({
       what: `part ${++this.#startedParts}, ${units}`,
       text,
@@ -146,6 +149,11 @@ export class Parts {
       spec: specOn(node),
     });
     node.part = { ...started, pieces, submittedMs: performance.now() };
+  }
+
+  #hasFirstTries(node: Node, pieces: readonly Piece[]): boolean {
+    const { tries } = this.#options;
+    return this.#mayDoubt(node) && unitsOf(pieces).some((unit) => tries.isFirstTry(unit, node.id));
   }
 
   /**
@@ -242,8 +250,10 @@ export class Parts {
       this.#lanes.note(node, pieces, run.duration_ms, report.ran);
     for (const ms of report.ran.values()) this.longestUnitMs = Math.max(this.longestUnitMs, ms);
     await output.add('stdout', Buffer.from(report.text ?? ''));
-    if (hasFailure(report.cases)) this.#failedOutputs.push(this.#headed(node, part));
-    else await this.#print(this.#headed(node, part));
+    const headed = this.#headed(node, part);
+    if (hasFailure(cases)) this.#failedOutputs.push(headed);
+    else if (hasFailure(report.cases)) await this.#printAsFailedTry(headed);
+    else await this.#print(headed);
   }
 
   #count(
@@ -253,7 +263,12 @@ export class Parts {
     cases: readonly TestCase[],
   ): void {
     for (const one of cases) this.cases.push({ ...one, node: node.name });
-    if (node.isHere) for (const result of results) this.#options.known.note(result);
+    const { known, tries } = this.#options;
+    for (const result of results) {
+      if (node.isHere) known.note(result);
+      if (node.isHere) tries.noteHere(result);
+      else tries.noteThere(result, node.id);
+    }
     if (results.length > 0) this.countedRuns.set(node, run);
     if (hasFailure(cases)) this.exitCode ||= exitCodeOf(run);
     this.#judgedUnits += results.length;
@@ -262,10 +277,20 @@ export class Parts {
   /**
    * If the user has ruled this node out, the other nodes' results are the ones that were asked for.
    */
+  #mayDoubt(node: Node): boolean {
+    return !node.isHere && this.#lanes.all.some(({ isHere }) => isHere);
+  }
+
   #isInDoubt(node: Node, results: readonly UnitResult[]): boolean {
-    if (node.isHere || !this.#lanes.all.some(({ isHere }) => isHere)) return false;
-    const whyOf = (result: UnitResult): string | null =>
-      this.#options.known.whyInDoubt(result) ?? whyFailureMayLackBuild(node, result);
+    if (!this.#mayDoubt(node)) return false;
+
+    const { known, tries } = this.#options;
+    const whyOf = (result: UnitResult): string | null => {
+      const whyTried = tries.takeFailedTry(result, node.id)
+        ? 'failed what it has never passed'
+        : null;
+      return known.whyInDoubt(result) ?? whyFailureMayLackBuild(node, result) ?? whyTried;
+    };
     const why = results.map(whyOf).find((one) => one !== null);
     if (why === undefined) return false;
     for (const { unit } of results) append(this.#doubted, `${node.name} ${why}`, unit.id);
@@ -315,6 +340,14 @@ export class Parts {
     if (output.isEmpty) return;
     streams.announce(heading);
     await output.print(streams.write);
+  }
+
+  /** None of the part's failures counts, so its output is kept off stdout. */
+  async #printAsFailedTry({ heading, output }: HeadedOutput): Promise<void> {
+    const { streams } = this.#options;
+    if (output.isEmpty) return;
+    streams.announce(`${heading} what failed there runs here again`);
+    await output.print((_, bytes) => streams.write('stderr', bytes));
   }
 
   #progress(): string {

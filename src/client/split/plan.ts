@@ -8,6 +8,7 @@ import type { KnownHere } from './known-here.ts';
 import { byPriority, groupsOf, Lanes, listOfNames, type Node, type Piece } from './lanes.ts';
 import type { Suite, Unit } from './runner.ts';
 import type { CallHistory } from './suite-history.ts';
+import type { UnitTries } from './unit-tries.ts';
 
 /** The assumed duration of a suite that has never run. */
 const UNKNOWN_SUITE_MS = 60 * MS_PER_SECOND;
@@ -25,6 +26,7 @@ export interface PlanInputs {
   readonly nodes: readonly Node[];
   readonly history: CallHistory;
   readonly known: KnownHere;
+  readonly tries: Pick<UnitTries, 'keepsHere'>;
   readonly listingMs: number;
   readonly holdsLock: boolean;
   /** Why routing offers no more nodes than these. */
@@ -39,12 +41,12 @@ export interface Plan {
 }
 
 export function planOf(inputs: PlanInputs): Plan {
-  const { suite, nodes, history, known, listingMs } = inputs;
+  const { suite, nodes, history, known, tries, listingMs } = inputs;
   const { costOf, areCostsKnown } = costsOf(inputs);
   const failed = new Set(history.failed);
   const isHereAmongNodes = nodes.some(({ isHere }) => isHere);
   const belongsHere = (unit: Unit): boolean =>
-    known.needsThisMachine(unit) || known.hasOutdatedSkips(unit);
+    known.needsThisMachine(unit) || known.hasOutdatedSkips(unit) || tries.keepsHere(unit);
   const pieces = byPriority(
     groupsOf(suite.units).map((units) => ({
       units,
@@ -101,7 +103,7 @@ function singleNodeOf(inputs: PlanInputs, lanes: Lanes, pieces: readonly Piece[]
   if (pieces.every(({ staysHere }) => staysHere))
     return {
       node,
-      why: `its ${suite.noun}s name variables that are not sent, or may skip tests elsewhere`,
+      why: `its ${suite.noun}s name variables that are not sent, or may skip or fail tests elsewhere`,
     };
   const cold = lanes.all.filter(
     (other) => other !== node && lanes.laneOf(other).freeInMs > GAIN_MS_MIN,

@@ -5,6 +5,7 @@ import { hash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { z } from 'zod';
 import { parseJson } from '../../util/index.ts';
+import { trackSnapshotSchema } from '../../jobs/rules/tries/track-record.ts';
 import type { Home } from '../types.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
@@ -38,6 +39,8 @@ const callSchema = z.object({
   longest_ms: z.number().default(0),
   /** By unit, what it did when it last ran on this machine. */
   seen_here: z.array(z.tuple([z.string(), seenHereSchema])).default([]),
+  /** Where each unit has passed, and which have failed wrongly or here. */
+  track: trackSnapshotSchema.optional(),
   /** Why the call runs whole for as long as the hash of its settings is this one. */
   stays_whole: z.object({ settings: z.string(), why: z.string() }).optional(),
 });

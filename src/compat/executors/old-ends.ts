@@ -142,7 +142,7 @@ export class AllJobEnds extends JobEnds {
 
   async #bringBack(
     shipped: ShippedJob,
-    { changes: pack = null, outcome, isNodeDown }: JobEnd,
+    { changes: pack = null, outcome, isNodeDown, isFailedTry }: JobEnd,
   ): Promise<ReturnResult> {
     const { job, node_name: name, withheld, bound_here: boundHere, asked } = shipped;
     const terms = await this.#termsOf(shipped);
@@ -154,7 +154,8 @@ export class AllJobEnds extends JobEnds {
     const isWhole = endedByItself(outcome);
     const problem = pack?.problem == null ? null : `${name}: ${pack.problem}`;
     if (pack !== null) this.#noteProducts(terms, shipped.outputs, pack);
-    const why = isWhole ? null : whyInterrupted(outcome, isNodeDown);
+    const whyWholeIsHeld = isFailedTry === true ? 'it was to run here again' : null;
+    const why = isWhole ? whyWholeIsHeld : whyInterrupted(outcome, isNodeDown);
     // A batch's duplicate of a slow job is cut off when the first copy wins, and nobody wants its
     // changes then.
     const held = terms.isSecondCopy && !isWhole ? null : this.#withPack(shipped, pack, why);

@@ -94,11 +94,11 @@ export class ExplainService {
       });
     const isFinal = (placement: Placement): boolean =>
       placement.kind === 'candidates' || !this.#origin.mayChangeWithLinks(placement, nowMs());
-    const first = decide(new Map());
+    const refusals = new Map(submission.leftOut);
+    const first = decide(refusals);
     if (!isFinal(first)) return null;
-    const refusals = new Map<NodeId, readonly Reason[]>();
     const keep = (id: NodeId, reasons: readonly Reason[]): void => {
-      if (reasons.length > 0) refusals.set(id, reasons);
+      if (reasons.length > 0) refusals.set(id, [...(refusals.get(id) ?? []), ...reasons]);
     };
     // A `bound` command takes its project along only to a named node, so a missing directory there
     // is irrelevant, unless this machine lacks what the job requires (`mustLeave`): then automatic

@@ -400,6 +400,7 @@ const QUERY_METHODS = [
   'explain',
   'classify',
   'split_offer',
+  'circumstances',
   'estimate',
 ];
 const JOB_METHODS = [

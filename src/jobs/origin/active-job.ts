@@ -10,6 +10,7 @@ import type { OpenEntry } from '../../protocol/journal-entries.ts';
 import type { StreamMux } from '../../protocol/stream-mux.ts';
 import type { JobId, NodeId } from '../../util/index.ts';
 import type { OriginStreams } from './origin-streams.ts';
+import type { PreparedJob } from './preparation/job-preparation.ts';
 import type { StepTimes } from './records/job-trace.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 
@@ -58,6 +59,15 @@ export type JobStage =
    * The job is in the journal. If it is cancelled now, it ends just before it would be examined.
    */
   { readonly at: 'accepted' } | ExaminingStage | ScheduledStage | ReturningStage;
+
+/** An attempt on a node that has never passed the command, see `job-tries.ts`. */
+interface FirstTry {
+  /** An earlier daemon has started it. */
+  readonly isTakenOver: boolean;
+  holdsStdout: boolean;
+  /** Ends the wait of its stdout. */
+  readonly timer: NodeJS.Timeout;
+}
 
 export type EndRequest =
   /** A client has asked for the end. */
@@ -115,6 +125,10 @@ export interface ActiveJob {
   /** The latest notices for those who follow the unfinished job. They are not in its result. */
   liveNotices: readonly string[];
   stage: JobStage;
+  /** What was found out for placement; null until the job has been examined. */
+  prepared: PreparedJob | null;
+  /** Null unless the present attempt is a first try. */
+  firstTry: FirstTry | null;
   /** Null for a job of an earlier daemon, because the times of its first steps were not stored. */
   readonly stepTimes: StepTimes | null;
 }
@@ -137,6 +151,8 @@ export const activeJobOf = (
   resultNotices: entry.notices,
   liveNotices: [],
   stage: { at: 'accepted' },
+  prepared: null,
+  firstTry: null,
   stepTimes,
 });
 
@@ -171,6 +187,13 @@ export const isFromEarlierDaemon = ({ stepTimes }: ActiveJob): boolean => stepTi
 /** The ports of this machine that the command is to reach through tunnels from another node. */
 export const portsTunnelledBack = (active: ActiveJob): readonly number[] =>
   scheduledStageOf(active)?.context?.ports?.back ?? [];
+
+export function hadPipedInput({ spec, streams, entry }: ActiveJob): boolean {
+  if (spec.terminal !== null) return false;
+  if (streams?.hasStdin === true) return streams.hasReceivedInput;
+  // Without a client, as after a restart, only the journal can tell that the input was empty.
+  return spec.stdin && entry.stdin_bytes !== 0;
+}
 
 export function addResultNotice(active: ActiveJob, notice: string): void {
   active.resultNotices = [...active.resultNotices, notice];

@@ -20,6 +20,7 @@ import type { JobLink } from '../executor/executor-streams.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
 import type { ActiveJob, ConnectedAttempt, ScheduledStage } from './active-job.ts';
 import { notifyClient } from './client-answers.ts';
+import { beginFirstTry } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { longWaitMsAt, noticesForNewShell } from './long-waits.ts';
 import { isStillConnected, type OriginParts } from './origin-parts.ts';
@@ -78,6 +79,7 @@ function startOverLink(parts: OriginParts, linked: LinkedAttempt): void {
   watchOutput(active, stage.sentEnvironment);
 
   journalStart(parts, linked);
+  beginFirstTry(parts, active, { node: place.node, isTakenOver: false });
   const connected = connectAttempt(parts, linked, 'start');
   announceStart(parts, linked);
   // No tunnel leads to a server here unless the user has been told of it.
@@ -259,6 +261,9 @@ export function attachAttempt(
   // The job may have gone to the background since it was sent. Saying so twice does no harm.
   if (active !== undefined && runsInBackground(active.spec))
     link.send({ t: 'job.detach', job, attempt });
+
+  const isTakenOver = active?.entry.place?.lease === place.lease;
+  if (isTakenOver) beginFirstTry(parts, active, { node: place.node, isTakenOver });
 
   const received = active?.streams?.received ?? NO_OUTPUT;
   const streams = active?.streams?.open(link.mux) ?? null;

@@ -5,12 +5,14 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import { waitUpTo } from '../../platform/pause.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-reports.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
+import { runsInBackground } from '../../protocol/job-spec.ts';
 import { cliCommand, type JobId, MeshError } from '../../util/index.ts';
 import { awayText } from '../rules/node-away-text.ts';
 import { runObjectOf } from '../rules/run-object.ts';
 import type { JobStatus } from '../rules/scheduling/origin-job.ts';
 import type { Origin } from '../rules/scheduling/origin.ts';
 import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/answer-times.ts';
+import { stdoutWaitsNotices } from '../rules/tries/try-texts.ts';
 import {
   type ActiveJob,
   connectedAttemptOf,
@@ -20,6 +22,7 @@ import {
 } from './active-job.ts';
 import { statusFromJournal, withEarlierRunTime } from './earlier-jobs.ts';
 import { itemOf } from './groups.ts';
+import { firstTryForReaders } from './job-tries.ts';
 import { factsOfJob, type OriginServiceOptions } from './origin-parts.ts';
 import type { OutputBytes } from './origin-streams.ts';
 import { liveRecordOf } from './records/job-records.ts';
@@ -35,7 +38,9 @@ export function recordOfActive(
   active: ActiveJob,
   atMs = nowMs(),
 ): JobRecord {
-  const record = withEarlierRunTime(recordOfStage(parts, active, atMs), active.entry);
+  const ofStage = withEarlierRunTime(recordOfStage(parts, active, atMs), active.entry);
+  const firstTry = firstTryForReaders(parts, active, ofStage);
+  const record = firstTry === undefined ? ofStage : { ...ofStage, first_try: firstTry };
   const away = parts.origin.awayOf(active.job, atMs);
   return away === null ? record : { ...record, detail: awayText(away), away };
 }
@@ -114,12 +119,15 @@ const timeOfDay = (): string => new Date().toTimeString().slice(0, 'hh:mm:ss'.le
 
 /** Answers the client's `submit` with the job's present state. The client gets no more events. */
 export function answerUnfinished(parts: OriginServiceOptions, active: ActiveJob): void {
-  const run = runObjectOf(recordOfActive(parts, active));
+  const record = recordOfActive(parts, active);
+  const run = runObjectOf(record);
   // Tunnels are announced when the job is sent. A client that leaves before would miss that.
   const unannouncedPorts = connectedAttemptOf(active) === null ? portsTunnelledBack(active) : [];
   const tunnelNotices = unannouncedPorts.length === 0 ? [] : [earlyTunnelNotice(unannouncedPorts)];
+  // A client that has submitted a background job expects no output.
+  const waitNotices = runsInBackground(active.entry.spec) ? [] : stdoutWaitsNotices(record);
 
-  active.client?.resolve({ ...run, notices: [...run.notices, ...tunnelNotices] });
+  active.client?.resolve({ ...run, notices: [...run.notices, ...tunnelNotices, ...waitNotices] });
   active.client = null;
 }
 

@@ -5,8 +5,9 @@ import type { JobRecord } from '../../protocol/job-record.ts';
 import { type JobSpec, runsInBackground } from '../../protocol/job-spec.ts';
 import { runObjectOf } from '../rules/run-object.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
-import type { ActiveJob } from './active-job.ts';
+import { type ActiveJob, hadPipedInput } from './active-job.ts';
 import { type EndedResult, itemOf } from './groups.ts';
+import { endFirstTry, learnFromTries } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { takeLateResultNotices } from './late-ends.ts';
 import type { OriginParts } from './origin-parts.ts';
@@ -24,6 +25,7 @@ export function closeJob(
   const record = completeRecord(parts, active, draft, result);
 
   parts.jobs.delete(job);
+  endFirstTry(active);
   if (result.kind === 'unknown') keepAttemptUnresolved(parts, active, record.attempt, result.place);
   parts.store.note({ e: 'finished', record });
 
@@ -58,7 +60,7 @@ export function closeItems(
 
 /**
  * Adds the last notices and the trace. Call it only once: it takes the unreported late results of
- * the project, and may give the command a mark.
+ * the project, and adds to what is known of the command.
  */
 function completeRecord(
   parts: OriginParts,
@@ -69,20 +71,14 @@ function completeRecord(
   const hasRun = result.kind === 'ended';
   const lateNotices =
     hasRun && active.client !== null ? takeLateResultNotices(draft.project, parts.store) : [];
+  const tryNotices = learnFromTries(parts, active, result);
   const markNotices = hasRun ? learnWhetherToStay(parts, active.spec, draft, result) : [];
 
   const record = {
-    ...withNotices(draft, [...markNotices, ...lateNotices]),
+    ...withNotices(draft, [...tryNotices, ...markNotices, ...lateNotices]),
     trace: active.stepTimes?.trace(nowMs()),
   };
   return hadPipedInput(active) ? withoutRepeatInfo(record) : record;
-}
-
-function hadPipedInput({ spec, streams, entry }: ActiveJob): boolean {
-  if (spec.terminal !== null) return false;
-  if (streams?.hasStdin === true) return streams.hasReceivedInput;
-  // Without a client, as after a restart, only the journal can tell that the input was empty.
-  return spec.stdin && entry.stdin_bytes !== 0;
 }
 
 /**

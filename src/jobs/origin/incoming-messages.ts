@@ -97,6 +97,7 @@ function onEnded(parts: PartsWithEnds, from: NodeId, ended: JobEnded): void {
 }
 
 function isAlreadyRecorded({ jobs, store }: OriginParts, { job, attempt }: AttemptKey): boolean {
+  if (store.open.get(job)?.failed_try?.attempt === attempt) return true;
   return !jobs.has(job) && !store.isUnresolved(job, attempt) && store.finished.has(job);
 }
 

@@ -93,6 +93,7 @@ function reportSlowDisk(parts: OriginParts, active: ActiveJob, detail: string): 
 
 function submitToScheduler(parts: OriginParts, active: ActiveJob, prepared: PreparedJob): void {
   const { notices = [], silentPorts, ...submission } = prepared;
+  active.prepared = prepared;
   for (const notice of notices) addResultNotice(active, notice);
   active.silentPorts = silentPorts;
   active.stage = newScheduledStage({

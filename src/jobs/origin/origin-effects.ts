@@ -7,6 +7,7 @@ import type { JobStatus, OriginEffect, ReportedState } from '../rules/scheduling
 import { addResultNotice, newScheduledStage } from './active-job.ts';
 import { attachAttempt, startAttempt } from './attempt-start.ts';
 import type { ClientState } from './client-answers.ts';
+import { endFirstTry } from './job-tries.ts';
 import { recordLateEnd } from './late-ends.ts';
 import type { PartsWithEnds } from './origin-ends.ts';
 import { endAsLost, type OriginParts } from './origin-parts.ts';
@@ -119,7 +120,7 @@ function onAttemptLost(parts: OriginParts, effect: EffectOf<'rerun'>): void {
   const { over: hasExecutorReportedEnd, text: reason } = effect;
   const { job, attempt, place } = effect.unresolved;
   const active = parts.jobs.get(job);
-  const { stdout, stderr } = active?.streams?.receivedOfAllAttempts ?? NO_OUTPUT;
+  const { stdout, stderr } = active?.streams?.passedOnOfAllAttempts ?? NO_OUTPUT;
 
   parts.store.note({
     e: 'rerun',
@@ -146,6 +147,7 @@ function forgetAttempt({ ports, jobs }: OriginParts, job: JobId): void {
   if (active?.stage.at !== 'scheduled') return;
 
   active.stage = newScheduledStage(active.stage);
+  endFirstTry(active);
   endPortAdvice(active);
   active.streams?.dropAttempt();
 }

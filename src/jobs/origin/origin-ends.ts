@@ -9,6 +9,7 @@ import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
 import { type AttemptKey, cliCommand, type JobId } from '../../util/index.ts';
 import { shownCommand } from '../executor/job-end.ts';
 import { endedByShutdown } from '../rules/node-away-text.ts';
+import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
 import { type ActiveJob, noticesOf, scheduledStageOf } from './active-job.ts';
 import { closeItems, closeJob } from './close-job.ts';
@@ -21,6 +22,7 @@ import {
   outcomeForChanges,
   resultOfEarlierItem,
 } from './groups.ts';
+import { endFirstTry, isDueForSecondTry, queueSecondTry, takeBackFirstTry } from './job-tries.ts';
 import { factsOfJob, type OriginParts, type ProjectSync } from './origin-parts.ts';
 import { recordOf, returningRecordOf, withChanges } from './records/job-records.ts';
 import { withNotices } from './records/record-notices.ts';
@@ -65,7 +67,9 @@ export class OriginEnds {
     if (result.kind !== 'ended') return this.#closeWithoutChanges(active, result, drafts);
 
     const returns = this.#returnsIfRanInTree(result.ended, result.place);
-    if (returns === null) this.#closeWithoutChanges(active, result, drafts);
+    if (isDueForSecondTry(this.#parts, active, result))
+      void this.#takeBackAndRunHere(active, result, drafts, returns);
+    else if (returns === null) this.#closeWithoutChanges(active, result, drafts);
     else this.#bringChangesBack(active, result, drafts, returns);
   }
 
@@ -154,6 +158,8 @@ export class OriginEnds {
   ): void {
     const sentEnvironment = scheduledStageOf(active)?.sentEnvironment ?? null;
     enterReturningStage(active, drafts.job, result.place.name);
+    endFirstTry(active);
+    active.streams?.finish();
 
     const outcome =
       outcomeForChanges(this.#unrecordedItems(active, result)) ?? result.ended.outcome;
@@ -164,6 +170,28 @@ export class OriginEnds {
     void draftsAndChanges.then(([records, returned]) =>
       this.#closeWithChanges(active, result, records, returned),
     );
+  }
+
+  /**
+   * Follows a failed first try with a second one. If the job is cancelled before that, the first
+   * one's result stands. If this daemon is ending, the next one learns of the failure anew.
+   */
+  async #takeBackAndRunHere(
+    active: ActiveJob,
+    result: EndedResult,
+    { job: draft }: DraftRecords,
+    returns: Returns | null,
+  ): Promise<void> {
+    const endedMs = Date.now();
+    enterReturningStage(active, draft, result.place.name);
+    active.streams?.awaitNextAttempt();
+
+    const returned = (await returns?.bringBack({ ...result.ended, isFailedTry: true })) ?? null;
+    const failed = await takeBackFirstTry(this.#parts, active, result, { returned, endedMs });
+    if (this.#parts.isDaemonEnding()) return;
+
+    if (active.endRequest === null) return queueSecondTry(this.#parts, active, failed);
+    closeJob(this.#parts, active, returned === null ? draft : withChanges(draft, returned), result);
   }
 
   /** The items of a group that have started, except those that `finishEarlierItems` has closed. */
@@ -186,8 +214,8 @@ export class OriginEnds {
     const draft = drafts.job;
 
     const hasExitedWithError = draft.reason === 'exited' && draft.return_code !== 0;
-    if (hasExitedWithError && leavesOnlyIfWorthIt(active.spec))
-      await marks?.onFailedThere(active.spec, draft.executed_on ?? '');
+    if (hasExitedWithError && mayBeRepeatedByHand(active))
+      await marks?.onFailedThere(active.spec, result.place);
     if (isDaemonEnding()) return;
 
     const items = drafts.items.map((item) => withChanges(item, returned));
@@ -242,7 +270,12 @@ function enterReturningStage(active: ActiveJob, draft: JobRecord, nodeName: stri
 
   active.client?.onEvent({ kind: 'state', state: 'syncing', node: nodeName, detail });
   active.stepTimes?.enter('returning', nowMs());
-  active.streams?.finish();
+}
+
+/** Whether a run of the same command here could show that meshwork chose its node wrongly. */
+function mayBeRepeatedByHand({ spec, prepared }: ActiveJob): boolean {
+  const isSingleCheck = prepared?.isCheckOrBuild === true && spec.batch === undefined;
+  return leavesOnlyIfWorthIt(spec) || (isSingleCheck && isAutomatic(spec));
 }
 
 function possibleCausesOfFailure(active: ActiveJob): string[] {

@@ -17,6 +17,7 @@ import {
 } from './active-job.ts';
 import type { CommandMarks } from './history/command-marks.ts';
 import type { HistoryStore } from './history/history-store.ts';
+import type { TrackStore } from './history/track-store.ts';
 import type { JobStore } from './journal/job-store.ts';
 import type { PreparedJob } from './preparation/job-preparation.ts';
 import type { JobFacts } from './records/record-context.ts';
@@ -40,6 +41,11 @@ export interface ProjectSync {
    * @param ranOn the node that ran it; null if none did
    */
   finished(job: JobId, ranOn: NodeId | null): void;
+  /**
+   * Undoes what came home before that time, by the wall clock, from this job alone. Never throws.
+   * @returns the paths that are as before again
+   */
+  takeBack(job: JobId, beforeMs: number): Promise<readonly string[]>;
 }
 
 export interface OriginServiceOptions extends ThisNode {
@@ -58,6 +64,17 @@ export interface OriginServiceOptions extends ThisNode {
     environment: ClientEnvironment | null,
   ) => Promise<PreparedJob>;
   readonly projects?: ProjectSync;
+  /** Knows where commands have passed. Without it, every failure counts. */
+  readonly track?: Pick<
+    TrackStore,
+    | 'isRuleOn'
+    | 'hasPassedOn'
+    | 'hashOfLockfiles'
+    | 'notePass'
+    | 'noteWrongFailure'
+    | 'noteFailureHere'
+    | 'close'
+  >;
   /** Learns which commands must stay on this machine. */
   readonly marks?: Pick<
     CommandMarks,

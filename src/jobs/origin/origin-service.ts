@@ -337,6 +337,7 @@ export class OriginService {
   async release(): Promise<void> {
     this.#isDaemonEnding = true;
     clearInterval(this.#compaction);
+    this.#parts.track?.close();
     await this.#parts.store.close();
   }
 

@@ -61,11 +61,13 @@ interface Output {
   bytesOfAttempt: number;
   bytesOfEarlierAttempts: number;
   /**
-   * Bytes that came before `fromExecutor` was opened, and are still queued for the client.
-   * `fromExecutor` gets no credit for them.
+   * Bytes that are still queued for the client, and for which `fromExecutor` gets no credit: they
+   * came before it was opened, or were held.
    */
-  queuedBytesOfEarlierStreams: number;
+  queuedBytesWithoutCredit: number;
   hasClientStoppedReading: boolean;
+  /** The beginning of the present attempt's output, while it is not passed on; else null. */
+  held: { readonly chunks: Uint8Array[]; readonly bytesMax: number } | null;
 }
 
 /**
@@ -108,8 +110,9 @@ export class OriginStreams {
       expectsMore: false,
       bytesOfAttempt: Math.max(0, received[name] - fromEarlierAttempts[name]),
       bytesOfEarlierAttempts: fromEarlierAttempts[name],
-      queuedBytesOfEarlierStreams: 0,
+      queuedBytesWithoutCredit: 0,
       hasClientStoppedReading: false,
+      held: null,
     };
     return output;
   }
@@ -134,9 +137,25 @@ export class OriginStreams {
     return { stdout: this.#stdout.bytesOfAttempt, stderr: this.#stderr.bytesOfAttempt };
   }
 
-  get receivedOfAllAttempts(): OutputBytes {
-    const total = (output: Output): number => output.bytesOfEarlierAttempts + output.bytesOfAttempt;
-    return { stdout: total(this.#stdout), stderr: total(this.#stderr) };
+  get passedOnOfAllAttempts(): OutputBytes {
+    return { stdout: passedOnBytes(this.#stdout), stderr: passedOnBytes(this.#stderr) };
+  }
+
+  /**
+   * Keeps the attempt's stdout from the client, unless it has begun to flow. It is passed on once it
+   * exceeds `bytesMax`, and by `releaseStdout` and `finish`. It is dropped with the attempt.
+   */
+  holdStdout(bytesMax: number): void {
+    if (this.#stdout.bytesOfAttempt === 0) this.#stdout.held = { chunks: [], bytesMax };
+  }
+
+  releaseStdout(): void {
+    release(this.#stdout);
+  }
+
+  /** Lets stdin stay open for another attempt, if this one ends without having got any of it. */
+  keepUnusedStdin(): void {
+    this.#stdin?.keepIfUnused();
   }
 
   /** The outputs that the client has stopped reading, as in `run … | head`. */
@@ -186,7 +205,7 @@ export class OriginStreams {
     });
 
     output.fromExecutor = stream;
-    output.queuedBytesOfEarlierStreams = output.toClient.queuedBytes;
+    output.queuedBytesWithoutCredit = output.toClient.queuedBytes;
     // On a dead link the stream is aborted while it is being opened.
     if (stream.closed) this.#expectNoMore(output);
     return id;
@@ -196,6 +215,7 @@ export class OriginStreams {
     output.bytesOfAttempt += bytes.byteLength;
     this.onOutput(bytes);
 
+    if (output.held !== null) return hold(output, output.held, bytes);
     // If the client has gone, credit returns nevertheless, so that the executor does not stall.
     if (output.toClient.closed) output.fromExecutor?.consumed(bytes.byteLength);
     else output.toClient.write(bytes);
@@ -240,14 +260,21 @@ export class OriginStreams {
   dropAttempt(): void {
     this.#dropAttemptStreams('abort');
     for (const output of this.#outputs) {
-      output.bytesOfEarlierAttempts += output.bytesOfAttempt;
+      output.bytesOfEarlierAttempts = passedOnBytes(output);
       output.bytesOfAttempt = 0;
+      output.held = null;
     }
+  }
+
+  /** Aborts the streams of an attempt that has ended, while those of the client stay open. */
+  awaitNextAttempt(): void {
+    this.#dropAttemptStreams('abort');
   }
 
   /** Aborts the streams to the executor, and ends those of the client. */
   finish(): void {
     this.#dropAttemptStreams('abort');
+    this.releaseStdout();
     this.#endClientStreams();
   }
 
@@ -273,10 +300,30 @@ export class OriginStreams {
   }
 }
 
+const passedOnBytes = ({ bytesOfEarlierAttempts, bytesOfAttempt, held }: Output): number =>
+  bytesOfEarlierAttempts + (held === null ? bytesOfAttempt : 0);
+
+/** Credit returns at once, since the command could not end otherwise. */
+function hold(output: Output, held: NonNullable<Output['held']>, bytes: Uint8Array): void {
+  held.chunks.push(Uint8Array.from(bytes));
+  output.fromExecutor?.consumed(bytes.byteLength);
+  if (output.bytesOfAttempt > held.bytesMax) release(output);
+}
+
+function release(output: Output): void {
+  const chunks = output.held?.chunks ?? [];
+  output.held = null;
+  for (const chunk of chunks) {
+    if (output.toClient.closed) return;
+    output.queuedBytesWithoutCredit += chunk.byteLength;
+    output.toClient.write(chunk);
+  }
+}
+
 /** Lets the executor send as much again as the client has taken of the present stream. */
 function returnCredit(output: Output, sentBytes: number): void {
-  const earlierBytes = Math.min(sentBytes, output.queuedBytesOfEarlierStreams);
-  output.queuedBytesOfEarlierStreams -= earlierBytes;
+  const earlierBytes = Math.min(sentBytes, output.queuedBytesWithoutCredit);
+  output.queuedBytesWithoutCredit -= earlierBytes;
   output.fromExecutor?.consumed(sentBytes - earlierBytes);
 }
 

@@ -5,7 +5,6 @@ import type { JobRecord } from '../../protocol/job-record.ts';
 import { asBackgroundJob, runsInBackground } from '../../protocol/job-spec.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';
 import { errorCodeOf, type JobId, messageOf } from '../../util/index.ts';
-import type { Submission } from '../rules/scheduling/origin-job.ts';
 import {
   type ActiveJob,
   activeJobOf,
@@ -145,6 +144,7 @@ export class OriginRestore {
   }
 
   #schedule(active: ActiveJob, prepared: PreparedJob): void {
+    active.prepared = prepared;
     active.silentPorts = prepared.silentPorts;
     active.stage = newScheduledStage({ context: prepared.context, staysHere: null });
 
@@ -171,7 +171,8 @@ export class OriginRestore {
   }
 
   #endForLackOfClient(entry: OpenEntry): void {
-    const consequence = wasSent(entry) ? 'it ran in part and was ended' : 'nothing was run';
+    const unsent = entry.failed_try === undefined ? 'nothing was run' : 'it was not run here';
+    const consequence = wasSent(entry) ? 'it ran in part and was ended' : unsent;
     const reason = `its client did not come back after the daemon of this node had started again: ${consequence}`;
     this.#endJob(entry, { kind: 'lost', reason });
   }
@@ -185,7 +186,7 @@ export class OriginRestore {
 }
 
 /** Stands in for the submission of a running job whose project cannot be read any more. */
-function bareSubmission(job: JobId, spec: OpenEntry['spec']): Submission {
+function bareSubmission(job: JobId, spec: OpenEntry['spec']): PreparedJob {
   const noEvidence = {
     home_relative: null,
     boot_id: null,

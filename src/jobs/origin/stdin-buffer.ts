@@ -54,6 +54,7 @@ export class StdinBuffer {
   #input: 'open' | 'ended' | 'aborted' = 'open';
   /** The process exists, so bytes go to the present sink as they come. */
   #isFlowing = false;
+  #isKeptIfUnused = false;
 
   constructor(source: StdinSource, onEnded: (bytes: number) => void) {
     this.#onEnded = onEnded;
@@ -87,6 +88,11 @@ export class StdinBuffer {
     return this.#keptFrom === 0 && this.#input !== 'aborted';
   }
 
+  /** From now on, a command that closes its stdin before any byte has come does not end the input. */
+  keepIfUnused(): void {
+    this.#isKeptIfUnused = true;
+  }
+
   /** Opens the stream to an attempt. No bytes are sent before `sendFrom`. */
   open(peer: StreamMux): number {
     this.drop('leave open');
@@ -100,7 +106,7 @@ export class StdinBuffer {
       onAbort: () => {
         // Neither a lost link nor an attempt lost before its start means that the command has
         // closed its stdin.
-        if (this.#sink === sink && !peer.isDead && this.#isFlowing) this.#stopReading();
+        if (this.#sink === sink && !peer.isDead && this.#isFlowing) this.#onCommandClosed();
       },
     });
     this.#sink = sink;
@@ -124,7 +130,7 @@ export class StdinBuffer {
     // it.
     const needsNoMore = sink.closed || (offset === 0 && this.#keptFrom > 0);
     if (needsNoMore) {
-      this.#stopReading();
+      this.#onCommandClosed();
       return true;
     }
 
@@ -216,6 +222,11 @@ export class StdinBuffer {
       this.#chunks.shift();
       this.#keptFrom = oldestEnd;
     }
+  }
+
+  #onCommandClosed(): void {
+    if (this.#isKeptIfUnused && this.#receivedBytes === 0) this.drop('abort');
+    else this.#stopReading();
   }
 
   /** The command reads no more, so the client stops sending and nothing is kept. */

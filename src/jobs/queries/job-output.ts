@@ -71,6 +71,8 @@ export class JobOutput {
         const from = position === offset ? read.from : offset;
         const reached = Math.max(position, read.from) + sink.bytes - before;
         const isGap = read.next_offset > reached || read.from > position;
+        const next = follow && read.ended ? await this.#attemptAfter(record, signal) : null;
+        if (next !== null) return { ...read, from, ended: false, ...where, run_again: next };
         if (read.ended || !follow || isGap) return { ...read, from, ...where };
       }
       position += sink.bytes - before;
@@ -98,6 +100,16 @@ export class JobOutput {
       // The record stays as it is if no node in reach knows the job.
       record = (await directory.find(record.job, signal).catch(nullOn('job_unknown'))) ?? record;
     }
+  }
+
+  /** Waits for the verdict on a first try that has ended. Null if no other attempt follows. */
+  async #attemptAfter(record: JobRecord, signal: AbortSignal): Promise<number | null> {
+    if (record.first_try === undefined) return null;
+
+    let current = record;
+    while (current.attempt <= record.attempt && current.state !== 'finished' && !signal.aborted)
+      current = await this.#options.directory.wait(current.job, RECHECK_MS, signal);
+    return current.attempt > record.attempt ? current.attempt : null;
   }
 
   /** Waits until an attempt has begun or the job has ended without one. */

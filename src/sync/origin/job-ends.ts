@@ -49,6 +49,8 @@ export interface JobEnd
   extends Pick<JobEnded, 'job' | 'attempt' | 'outcome'>, Partial<Pick<JobEnded, 'changes'>> {
   /** The command was ended because a node was shut down. Its `outcome` says `cancelled` then. */
   readonly isNodeDown?: boolean;
+  /** The job runs here again, so its changes are held, unless other jobs have made some of them. */
+  readonly isFailedTry?: boolean;
 }
 
 export interface ReturnResult {
@@ -93,12 +95,13 @@ export class JobEnds {
    * Brings home the changes of a job that has ended. Waits CHANGES_WAIT_MS for a lost node. Never
    * throws.
    */
-  async bringBack({ outcome, isNodeDown, ...key }: JobEnd): Promise<ReturnResult> {
+  async bringBack({ outcome, isNodeDown, isFailedTry, ...key }: JobEnd): Promise<ReturnResult> {
     const beforeEnd = this.#jobs.get(key);
     if (beforeEnd === null) return { changes: NO_CHANGES, notices: [], missing: null };
     if (hadFinalRound(beforeEnd.stage)) return resultSoFar(beforeEnd, outcome);
 
     this.#noteEnd(beforeEnd, outcome, isNodeDown);
+    if (isFailedTry === true) this.#jobs.update(key, { isFailedTry });
     if (!beforeEnd.returns) return resultSoFar(beforeEnd, outcome);
 
     const round = await this.#roundUnlessGivenUp(

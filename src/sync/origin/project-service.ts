@@ -34,7 +34,7 @@ import type { Budget } from '../rules/round/carried-products.ts';
 import { BEST_RECEIVER, type Receiver } from '../rules/sent-dependencies.ts';
 import type { Project, ScanRefusal, ScanRequest } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
-import type { SurveyRequest } from '../thread/origin-interface.ts';
+import type { Survey, SurveyRequest } from '../thread/origin-interface.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
 import { requestEarlyScans, wakeNamedNodeWithoutTree } from './early-scans.ts';
 import {
@@ -47,6 +47,7 @@ import { findOutsideInstalls } from './installs/outside-installs.ts';
 import type { ProgramCall } from '../rules/prepare-steps.ts';
 import { Installs } from './installs/installs.ts';
 import { dependenciesTo, type JobProject, stepsBeforeCommand } from './job-project.ts';
+import { hashOfFiles } from './lockfile-hash.ts';
 import { cannotBeSent, placementTermsOf, type Refusal } from './placement-terms.ts';
 import { ProducingJobs, staleProductsNotice } from './products-elsewhere.ts';
 import { decisionsOf, patternOf, rootsOf, settingsOf } from './project-parts.ts';
@@ -314,21 +315,31 @@ export class ProjectService {
    * A hash that changes whenever a source of the command's project does; null if no project can be
    * scanned.
    */
-  async scanForStamp({ cwd, sync }: JobSpec): Promise<string | null> {
+  async scanForStamp(spec: JobSpec): Promise<string | null> {
+    const surveyed = await this.#surveyAround(spec, { isBusy: false, wantsStamp: true });
+    return surveyed?.survey.stamp ?? null;
+  }
+
+  /** A hash of the lockfiles of the command's project; '' if no project can be scanned. */
+  async hashOfLockfiles(spec: JobSpec): Promise<string> {
+    // The files are read anew, so the file watcher is good enough for finding them.
+    const surveyed = await this.#surveyAround(spec, { isBusy: true, wantsAllLockfiles: true });
+    if (surveyed === null) return '';
+    return hashOfFiles(surveyed.project.root, surveyed.survey.allLockfiles ?? []);
+  }
+
+  async #surveyAround(
+    { cwd, sync }: JobSpec,
+    wanted: Pick<SurveyRequest, 'isBusy' | 'wantsStamp' | 'wantsAllLockfiles'>,
+  ): Promise<{ readonly project: Project; readonly survey: Survey } | null> {
     try {
       const found = await this.#options.files.findProject(cwd, sync?.root ?? null);
       if (!found.ok || found.value === null) return null;
 
       const scan = this.scanRequest(found.value, await settingsOf(found.value));
-      const request: SurveyRequest = {
-        scan,
-        isBusy: false,
-        budget: null,
-        nodesWithTree: [],
-        wantsStamp: true,
-      };
+      const request = { ...wanted, scan, budget: null, nodesWithTree: [] };
       const scanned = await this.#options.files.survey(request);
-      return scanned.ok ? (scanned.value.stamp ?? null) : null;
+      return scanned.ok ? { project: found.value, survey: scanned.value } : null;
     } catch (error) {
       this.#options.log.warn('a project cannot be scanned', { cwd, error: messageOf(error) });
       return null;

@@ -133,6 +133,7 @@ export class RoundRecords {
   /** Automatic routing sends later jobs to the node with products too large to come home. */
   #noteProductsLeftThere({ terms, request, outcome }: FinishedRound): void {
     if (request.kind !== 'full' || request.budget === null || terms.tree !== SHARED_TREE) return;
+    if (request.jobs.length > 0 && request.jobs.every(({ isFailedTry }) => isFailedTry)) return;
     const products = outcome.overBudget.filter(pinsProject).map(({ path }) => path);
     this.#options.registry.noteProducts(terms, products);
   }

@@ -31,6 +31,7 @@ import {
   ignoredFileSetsOf,
   setsOverBudget,
 } from '../rules/round/carried-products.ts';
+import { isLockfile } from '../rules/round/merge-kinds.ts';
 import {
   pathsWhere,
   seemsTheSame,
@@ -101,6 +102,7 @@ function surveyOfScan(store: ProjectStore, request: SurveyRequest, scan: ScanHer
     ...scan.facts,
     ...summary,
     ...(request.wantsStamp && { stamp: stampOf(scan.entries) }),
+    ...(request.wantsAllLockfiles && { allLockfiles: allLockfilesOf(scan) }),
     sharedGit: sharedGitOf(project),
     home: homeOf(project.root),
     workTrees: workTreesIn(scan),
@@ -119,6 +121,13 @@ function sharedTreeOn(store: ProjectStore, node: NodeId): TreeState {
 function isInBuild({ entries }: ScanHere, { builds }: ScanSummary, path: string): boolean {
   const ignoredRoot = ignoredRootOfEntry(entries.get(path));
   return ignoredRoot !== null && builds.has(ignoredRoot);
+}
+
+function allLockfilesOf({ entries, facts }: ScanHere): string[] {
+  const byName = [...entries]
+    .filter(([path, entry]) => entry.kind === 'file' && !isProductEntry(entry) && isLockfile(path))
+    .map(([path]) => path);
+  return [...new Set([...facts.lockfiles.map(bytesOfText), ...byName])].toSorted();
 }
 
 /** A hash that changes whenever a source does. No file is read for it. */

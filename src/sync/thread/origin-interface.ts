@@ -17,6 +17,7 @@ export interface SurveyRequest {
   readonly budget: Budget | null;
   readonly nodesWithTree: readonly NodeId[];
   readonly wantsStamp?: true;
+  readonly wantsAllLockfiles?: true;
   /** No command waits, so there is time to prepare the first round with each of those nodes. */
   readonly isAheadOfCommand?: true;
 }
@@ -42,6 +43,8 @@ export interface SendCosts {
 export interface Survey extends ProjectFacts {
   /** With `wantsStamp`: a hash of the names, sizes and times of all sources. */
   readonly stamp?: string;
+  /** With `wantsAllLockfiles`: also those of tools whose installs meshwork does not run, as bytes. */
+  readonly allLockfiles?: readonly string[];
   /**
    * The user's home directory, with symbolic links resolved if the project's real path needs that
    * to lie below it.
@@ -283,6 +286,8 @@ export interface UndoRequest {
    * been warned yet.
    */
   readonly unwarnedSinceMs?: number | undefined;
+  /** If set, only the sets count that were shelved before then, and that no other job shares. */
+  readonly onlyOwnBeforeMs?: number;
   /**
    * A round has just brought changes of the job, so no notice is needed if nothing is left to
    * apply.

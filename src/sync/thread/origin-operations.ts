@@ -406,12 +406,14 @@ const nameOf = ({ root, key }: Project): string =>
 
 /**
  * Whether a set waits for `apply`. Changes that came home and were undone don't: the user has
- * rejected them.
+ * rejected them. Nor do those of a failed try.
  */
-const isWaiting = (set: ShelfSet): boolean => set.why !== 'came home' && !isUndoOnly(set);
+const isWaiting = (set: ShelfSet): boolean =>
+  set.why !== 'came home' && set.why !== 'failed try' && !isUndoOnly(set);
 
 const changesFiles = ({ why, jobs, files, git }: ShelfSet): boolean =>
   why !== 'no job' &&
+  why !== 'failed try' &&
   jobs.length > 0 &&
   (git.length > 0 ||
     files.some(

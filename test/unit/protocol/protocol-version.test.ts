@@ -80,6 +80,7 @@ const LATER_METHODS = new Set<unknown>([
   'classify',
   'run_in_place',
   'unmark',
+  'circumstances',
   'split_offer',
   'environment',
   'doctor',

@@ -1,6 +1,6 @@
-// No built-in list knows all commands that need this machine. So a command gets a "mark", which
-// keeps it here, once it has failed on another node and then passed here on the same files, or once
-// it has left processes running there.
+// What is learned of commands without a second try. One that has left processes running on another
+// node gets a "mark", which keeps it here. If a failure there has counted, and the user then runs
+// the command here on the same files and it passes, the track record takes that for a second try.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
@@ -10,7 +10,10 @@ import type { StaysHere } from '../../../commands/rules/placement-request.ts';
 import type { JobSpec } from '../../../protocol/job-spec.ts';
 import type { Home } from '../../../settings/home-paths.ts';
 import type { ProjectService } from '../../../sync/index.ts';
+import type { AttemptPlace } from '../../rules/scheduling/origin-job.ts';
+import { leftOutText } from '../../rules/tries/try-texts.ts';
 import type { HistoryStore } from './history-store.ts';
+import type { TrackStore } from './track-store.ts';
 
 const MARKS_MAX = 1024;
 const FAILURES_MAX = 64;
@@ -22,16 +25,19 @@ interface CommandMarksOptions {
   readonly log: Logger;
   readonly history: Pick<HistoryStore, 'idOf'>;
   readonly projects: Pick<ProjectService, 'scanForStamp'>;
+  readonly track: Pick<
+    TrackStore,
+    'isRuleOn' | 'hashOfLockfiles' | 'noteWrongFailure' | 'forgetFailures'
+  >;
 }
 
-interface Failure {
-  readonly node: string;
+interface Failure extends Pick<AttemptPlace, 'node' | 'name'> {
   /** The folder and the words of the command, by which a shim recognises it. */
   readonly line: string;
   /** A fingerprint of the project's sources after the failure. */
   readonly fingerprint: string | null;
-  /** The command has been started here since, and the sources still had that fingerprint. */
-  isRetriedOnSameFiles: boolean;
+  /** A hash of the project's lockfiles, once the command has been started here on the same files. */
+  lockfilesOfRetry: string | null;
 }
 
 export class CommandMarks {
@@ -68,15 +74,18 @@ export class CommandMarks {
       : { code: 'files', text: `${why} (\`${cliCommand(`unmark ${id}`)}\` lets it go)` };
   }
 
-  async onFailedThere(spec: JobSpec, node: string): Promise<void> {
+  async onFailedThere(spec: JobSpec, { node, name }: AttemptPlace): Promise<void> {
+    if (!this.#options.track.isRuleOn) return;
+
     const { command, cwd } = spec;
     const line = `${cwd} ${command.kind === 'line' ? command.line : command.argv.join(' ')}`;
     const fingerprint = await this.#options.projects.scanForStamp(spec);
     this.#failures.set(this.#options.history.idOf(spec), {
       node,
+      name,
       line,
       fingerprint,
-      isRetriedOnSameFiles: false,
+      lockfilesOfRetry: null,
     });
     this.#writeFailedList();
   }
@@ -90,15 +99,20 @@ export class CommandMarks {
     if (failure === undefined || failure.fingerprint === null) return;
 
     const fingerprint = await this.#options.projects.scanForStamp(spec);
-    failure.isRetriedOnSameFiles = fingerprint === failure.fingerprint;
+    const isOnSameFiles = fingerprint === failure.fingerprint;
+    failure.lockfilesOfRetry = isOnSameFiles
+      ? await this.#options.track.hashOfLockfiles(spec)
+      : null;
   }
 
-  /** @returns a notice if the command got a mark */
+  /** @returns a notice if a node is left out from now on */
   onEndedHere(spec: JobSpec, { hasPassed }: { readonly hasPassed: boolean }): string[] {
-    const id = this.#options.history.idOf(spec);
-    const failure = this.#takeFailure(id);
-    if (failure?.isRetriedOnSameFiles !== true || !hasPassed) return [];
-    return this.#mark(id, `it failed on ${failure.node} and passed here on the same files`);
+    const failure = this.#takeFailure(this.#options.history.idOf(spec));
+    if (failure === undefined || failure.lockfilesOfRetry === null || !hasPassed) return [];
+
+    const { node, name, lockfilesOfRetry } = failure;
+    this.#options.track.noteWrongFailure(spec, node, lockfilesOfRetry);
+    return [`it failed on ${name} and passed here on the same files, so ${leftOutText(name)}`];
   }
 
   onPassedThere(spec: JobSpec): void {
@@ -120,15 +134,22 @@ export class CommandMarks {
    * @returns the notice for the user
    */
   onLeftRunning(spec: JobSpec, node: string): string[] {
-    return this.#mark(
-      this.#options.history.idOf(spec),
-      `it leaves processes running, which end on ${node}`,
+    const why = `it leaves processes running, which end on ${node}`;
+    this.#marks.set(this.#options.history.idOf(spec), why);
+    this.#writeOrWarn(() =>
+      writeJsonFile(this.#path, Object.fromEntries(this.#marks), { makesFolder: true }),
     );
+    return [`${why}, so it stays here from now on`];
   }
 
-  /** @throws MeshError `bad_argument`, and the file system's error */
+  /**
+   * Removes the command's mark, and forgets its failures.
+   * @throws MeshError `bad_argument`, and the file system's error
+   */
   unmark(id: string): void {
+    const hadFailures = this.#options.track.forgetFailures(id);
     if (!this.#marks.has(id)) {
+      if (hadFailures) return;
       const remedy = `\`${cliCommand('explain -- COMMAND')}\` names the mark of a command`;
       throw new MeshError('bad_argument', `there is no such mark: ${remedy}; nothing was changed`);
     }
@@ -136,14 +157,6 @@ export class CommandMarks {
     const otherMarks = [...this.#marks].filter(([markId]) => markId !== id);
     writeJsonFile(this.#path, Object.fromEntries(otherMarks));
     this.#marks.delete(id);
-  }
-
-  #mark(id: string, why: string): string[] {
-    this.#marks.set(id, why);
-    this.#writeOrWarn(() =>
-      writeJsonFile(this.#path, Object.fromEntries(this.#marks), { makesFolder: true }),
-    );
-    return [`${why}, so it stays here from now on`];
   }
 
   /**

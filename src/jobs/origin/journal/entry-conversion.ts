@@ -9,6 +9,7 @@ import type {
   Submission,
   UnresolvedAttempt,
 } from '../../rules/scheduling/origin-job.ts';
+import { placementOfSecondTry } from '../../rules/tries/first-try.ts';
 import type { UnresolvedEntry } from './job-store-state.ts';
 
 const STORED_ROUTE_CHARS_MAX = 8192;
@@ -89,9 +90,11 @@ export const termsOf = ({ spec, parent }: OpenEntry): JobTerms => ({
 });
 
 export function restoredOf(entry: OpenEntry, prepared: Omit<Submission, 'terms'>): RestoredJob {
-  const { place: placeOfRunningAttempt, lost_at: placeOfLostAttempt } = entry;
+  const { place: placeOfRunningAttempt, lost_at: placeOfLostAttempt, failed_try: failed } = entry;
+  const placement =
+    failed === undefined ? prepared.placement : placementOfSecondTry(prepared.placement, failed);
   return {
-    submission: { ...prepared, terms: termsOf(entry) },
+    submission: { ...prepared, placement, terms: termsOf(entry) },
     attempt: entry.attempt,
     place: placeOfRunningAttempt && placeOf(placeOfRunningAttempt),
     cancelAsked: entry.cancel_asked,

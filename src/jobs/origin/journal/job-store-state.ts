@@ -141,7 +141,7 @@ export class JobStoreState {
 
 type Change = Extract<
   OriginEntry,
-  { e: 'started' | 'requeued' | 'rerun' | 'cancel' | 'detached' | 'stdin_ended' }
+  { e: 'started' | 'requeued' | 'rerun' | 'tried' | 'cancel' | 'detached' | 'stdin_ended' }
 >;
 
 function withChange(open: OpenEntry, change: Change): OpenEntry {
@@ -152,6 +152,8 @@ function withChange(open: OpenEntry, change: Change): OpenEntry {
       return queuedAfter(open, change.attempt);
     case 'rerun':
       return queuedAfterLostAttempt(open, change);
+    case 'tried':
+      return queuedAfterFailedTry(open, change);
     case 'cancel':
       return { ...open, cancel_asked: true };
     case 'detached':
@@ -178,6 +180,18 @@ function queuedAfterLostAttempt(
     avoided: isFirstLossOnNode ? [...avoided, place.node] : avoided,
     stdout_before: rerun.stdout_before,
     stderr_before: rerun.stderr_before,
+  };
+}
+
+function queuedAfterFailedTry(open: OpenEntry, tried: Extract<Change, { e: 'tried' }>): OpenEntry {
+  const { failed_try, stdout_before, stderr_before } = tried;
+  return {
+    ...queuedAfter(open, failed_try.attempt),
+    // The first try has taken no input. So if stdin has ended, it is empty for the second one, too.
+    stdin_bytes: open.stdin_bytes,
+    failed_try,
+    stdout_before,
+    stderr_before,
   };
 }
 

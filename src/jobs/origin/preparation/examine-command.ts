@@ -26,6 +26,7 @@ import { requiredTools } from '../../executor/job-check.ts';
 import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
 import type { CommandMarks } from '../history/command-marks.ts';
 import type { HistoryStore } from '../history/history-store.ts';
+import type { TrackStore } from '../history/track-store.ts';
 import type { EnvironmentFilter } from '../sent-environment.ts';
 import { classifyInProject, whyItMustLeave } from './job-class.ts';
 import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
@@ -50,6 +51,7 @@ export interface PreparationContext
   > | null;
   readonly history?: Pick<HistoryStore, 'loadProject' | 'memoryOf' | 'estimate' | 'longestS'>;
   readonly marks?: Pick<CommandMarks, 'whyHere'>;
+  readonly track?: Pick<TrackStore, 'whyHere' | 'leftOutNodes' | 'nodesUnfitForGroup'>;
   /** Without this, the command gets no tunnels back to servers on this machine. */
   readonly servers?: ServerAccess;
   readonly environments?: Pick<EnvironmentFilter, 'mayStart'>;

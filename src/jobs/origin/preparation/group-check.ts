@@ -1,9 +1,10 @@
 // Commands may run as a group only if that changes nothing for any of them.
 import { callsOf, examineTasks, type ReasonToStay } from '../../../commands/index.ts';
-import type { ClassLists } from '../../../commands/rules/classify.ts';
+import type { Classification, ClassLists } from '../../../commands/rules/classify.ts';
 import type { Command } from '../../../protocol/job-spec.ts';
 import { MeshError } from '../../../util/index.ts';
-import type { ExaminedCommand } from './examine-command.ts';
+import type { Refusals } from '../../rules/scheduling/origin-job.ts';
+import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
 import { type ExaminedProject, examineFiles } from './examine-project.ts';
 import { classifyInProject } from './job-class.ts';
 
@@ -13,31 +14,44 @@ const notAlike = (): MeshError =>
 /**
  * Checks that each item, submitted alone, would be placed like its group. One item may constrain
  * all others, and the bounded analysis of the whole group could miss a late item.
+ * @returns the items that are checks or builds
  * @throws MeshError `refused`
  */
 export async function checkItemsAreAlike(
   group: ExaminedCommand,
   project: ExaminedProject,
   lists: ClassLists,
-): Promise<void> {
-  const items = group.spec.group?.commands ?? [];
-  const answers = await Promise.all(items.map((item) => isLikeGroup(item, group, project, lists)));
-  if (answers.includes(false)) throw notAlike();
+): Promise<Command[]> {
+  const { spec, environment, caller } = group;
+  const checkItem = async (command: Command): Promise<Command[]> => {
+    const item = { ...spec, command };
+    const classified = await classifyInProject(item, lists, environment, caller.reader);
+    if (!(await isLikeGroup(classified, group, project))) throw notAlike();
+    return classified.isCheckOrBuild ? [command] : [];
+  };
+  return (await Promise.all((spec.group?.commands ?? []).map(checkItem))).flat();
+}
+
+/**
+ * The nodes that automatic routing leaves out for a group with these checks and builds.
+ * @throws MeshError `refused` if they have yet to be tried singly
+ */
+export function nodesUnfitForGroup(
+  { spec: { cwd } }: ExaminedCommand,
+  checks: readonly Command[],
+  { track }: PreparationContext,
+): Refusals {
+  const unfit = track?.nodesUnfitForGroup(checks.map((command) => ({ cwd, command })));
+  if (unfit === null) throw notAlike();
+  return unfit ?? new Map();
 }
 
 async function isLikeGroup(
-  command: Command,
+  classified: Classification,
   group: ExaminedCommand,
   { files }: ExaminedProject,
-  lists: ClassLists,
 ): Promise<boolean> {
-  const { spec, environment, caller } = group;
-  const classified = await classifyInProject(
-    { ...spec, command },
-    lists,
-    environment,
-    caller.reader,
-  );
+  const { caller } = group;
   if (classified.class !== group.classified.class) return false;
   if (!classified.tools.every((tool) => group.classified.tools.includes(tool))) return false;
 

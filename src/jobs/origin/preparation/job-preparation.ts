@@ -9,17 +9,22 @@ import {
 } from '../../../commands/index.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
 import { isSlotless } from '../../../commands/rules/lasting-jobs.ts';
-import type { PlacementRequest, StaysHere } from '../../../commands/rules/placement-request.ts';
+import {
+  type PlacementRequest,
+  type StaysHere,
+  whatKeepsHere,
+} from '../../../commands/rules/placement-request.ts';
 import { isInheritedVariable } from '../../../protocol/inherited-variables.ts';
 import {
   type ClientEnvironment,
+  type Command,
   type JobSpec,
   runsInBackground,
 } from '../../../protocol/job-spec.ts';
 import { VARIABLE_CHARS_MAX, VARIABLES_MAX } from '../../../protocol/jobs.ts';
 import { isBeforeProtocol4 } from '../../../protocol/version.ts';
 import type { JobId, NodeId } from '../../../util/index.ts';
-import type { Submission } from '../../rules/scheduling/origin-job.ts';
+import type { Refusals, Submission } from '../../rules/scheduling/origin-job.ts';
 import { checkCommand } from './check-command.ts';
 import { environmentNeedsOf, withEnvironments } from './environment-needs.ts';
 import {
@@ -29,7 +34,7 @@ import {
   type PreparationContext,
 } from './examine-command.ts';
 import { type ExaminedProject, examineProject } from './examine-project.ts';
-import { checkItemsAreAlike, checkItemsAreIndependent } from './group-check.ts';
+import { checkItemsAreAlike, checkItemsAreIndependent, nodesUnfitForGroup } from './group-check.ts';
 import { classifyInProject } from './job-class.ts';
 import { locksOf } from './job-locks.ts';
 import { toolNeedsOf } from './tool-needs.ts';
@@ -38,6 +43,7 @@ export interface PreparedJob extends Submission {
   /** Notices for the user that apply wherever the job runs. */
   readonly notices?: readonly string[];
   readonly silentPorts?: ExaminedProject['silentPorts'];
+  readonly isCheckOrBuild?: boolean;
 }
 
 interface Findings {
@@ -63,11 +69,13 @@ export async function prepareJob(
 
   const command = await examineCommand({ job, spec, environment }, context);
   const project = await examineProject(command, context);
-  if (group !== undefined) await checkItemsAreAlike(command, project, context.lists);
+  const checksOfGroup =
+    group === undefined ? [] : await checkItemsAreAlike(command, project, context.lists);
 
   const environments = await environmentNeedsOf(command, project, context);
   const findings = { command, project, environments };
   const { placement, settingsFault } = await requestForPlacement(findings, context);
+  const leftOut = await leftOutNodes(command, placement, checksOfGroup, context);
   const cwd = await describeDirectory(findings, context);
   const notices = [...placementNotices(findings, context), ...faultNotices(settingsFault)];
   const sentContext = await sentContextOf(findings, context);
@@ -79,6 +87,8 @@ export async function prepareJob(
     cwd,
     placement: withEnvironments(placement, environments, command, context),
     ...sentContext,
+    ...(command.classified.isCheckOrBuild && { isCheckOrBuild: true }),
+    ...(leftOut.size > 0 && { leftOut }),
     ...(notices.length > 0 && { notices }),
     ...(project.silentPorts.length > 0 && { silentPorts: project.silentPorts }),
     ...(group !== undefined && { group }),
@@ -132,10 +142,25 @@ const placementByWords = (spec: JobSpec, classified: Classification) => ({
 /** What earlier runs have shown to keep the command here. Only automatic routing heeds it. */
 function whyMarkedToStay(
   { spec, routing }: ExaminedCommand,
-  { marks }: PreparationContext,
+  { marks, track }: PreparationContext,
 ): StaysHere | null {
   if (!routing.mayLeaveAutomatically || routing.mustLeave !== undefined) return null;
-  return marks?.whyHere(spec) ?? null;
+  return marks?.whyHere(spec) ?? track?.whyHere(spec) ?? null;
+}
+
+/** The nodes that earlier runs speak against. Only automatic routing heeds that. */
+async function leftOutNodes(
+  command: ExaminedCommand,
+  placement: PlacementRequest,
+  checksOfGroup: readonly Command[],
+  context: PreparationContext,
+): Promise<Refusals> {
+  const { spec, routing } = command;
+  const isFreeToChoose = routing.mayLeaveAutomatically && routing.mustLeave === undefined;
+  if (!isFreeToChoose || whatKeepsHere(placement) !== null) return new Map();
+
+  if (spec.group !== undefined) return nodesUnfitForGroup(command, checksOfGroup, context);
+  return (await context.track?.leftOutNodes(spec)) ?? new Map();
 }
 
 /** Null for a job whose files are sent: its reasons to stay are part of its `syncTerms`. */

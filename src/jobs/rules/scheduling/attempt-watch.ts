@@ -29,7 +29,7 @@ interface SentOriginJob {
  * it running, it is `resumed`: the job's outcome is no longer reported as unknown, until it ends or
  * its node is lost again.
  *
- * O1 A command never runs twice unasked. It is started again only if `job.start` was never written
+ * O1 The scheduler never runs a command twice unasked. It starts it again only if `job.start` was never written
  *    to the link, if its node says that it did not start it (over the link that carried
  *    `job.start`, or from the same runner instance), or if the submitter allowed a re-run and
  *    either nobody knows how it ended or its node ended it by going down.

@@ -2,7 +2,7 @@
 import type { LeaseKey, SyncInput, SyncPhase } from '../../../sync/rules/sync-events.ts';
 import type { AttemptKey, ErrorCode, JobId, LeaseId, NodeId } from '../../../util/index.ts';
 import type { NodeAway } from '../../../protocol/job-record.ts';
-import type { JobEnded, JobMessage, JobMessageOf } from '../../../protocol/jobs.ts';
+import type { JobEnded, JobMessage, JobMessageOf, Reason } from '../../../protocol/jobs.ts';
 import type { Command, CwdEvidence } from '../../../protocol/job-spec.ts';
 import type { Rejection } from './candidate.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
@@ -24,6 +24,9 @@ export interface JobTerms {
 
 export const PLAIN_TERMS: JobTerms = { retries: 0, priority: 0, submitter: '', parent: null };
 
+/** By node, the reasons why it is not to get a job. */
+export type Refusals = ReadonlyMap<NodeId, readonly Reason[]>;
+
 /** A job as its origin's scheduler sees it, without environment and streams. */
 export interface Submission {
   readonly job: JobId;
@@ -35,6 +38,8 @@ export interface Submission {
   readonly context?: JobMessageOf<'job.reserve'>['context'];
   readonly group?: JobMessageOf<'job.reserve'>['group'];
   readonly terms?: JobTerms;
+  /** The nodes that are not even asked, because of how the command has fared there before. */
+  readonly leftOut?: Refusals;
 }
 
 /** Where an attempt has got its slot. */

@@ -1,9 +1,11 @@
 import { assert, type JobId, type NodeId, unreachable } from '../../../util/index.ts';
+import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import type { NodeAway } from '../../../protocol/job-record.ts';
 import type { JobMessage } from '../../../protocol/jobs.ts';
 import { CHANGES_WAIT_MS, LINK_CLOSED_MS_MAX } from '../../../protocol/timings.ts';
 import { AttemptWatch } from './attempt-watch.ts';
 import type { Candidate, UnseenMember } from './candidate.ts';
+import { assessNode, reasonsOf } from './node-objections.ts';
 import type { JobStatus, OriginEffect, OriginInput } from './origin-job.ts';
 import { OriginState, type OriginOptions } from './origin-state.ts';
 import { type AwayForecast, ReachWatch } from './reach-watch.ts';
@@ -24,6 +26,7 @@ import { SyncWatch } from './sync-watch.ts';
  * O6 (file transfers) in `sync-watch.ts`, and O7 (silent nodes) in `reach-watch.ts`.
  * O2 Every submitted job gets exactly one `finish` effect (JobTable.remove asserts this). If its
  *    outcome was unknown then, and the executor reports it afterwards, one `late` effect follows.
+ *    A job that gets a second try (`../tries/first-try.ts`) is restored after that, and has another.
  */
 export class Origin {
   readonly #shared: OriginState;
@@ -65,6 +68,15 @@ export class Origin {
   /** How many queued jobs could run only on that node, and so would be stuck if it were drained. */
   countStrandedBy(node: NodeId, nowMs: number): number {
     return this.#search.countStrandedBy(node, nowMs);
+  }
+
+  /** Whether this node takes such a job, and has its programs. */
+  canRunHere(request: PlacementRequest): boolean {
+    const { rules, random } = this.#shared.options;
+    const nodes = this.candidates();
+    const self = nodes.find(({ isSelf }) => isSelf);
+    if (self === undefined) return false;
+    return reasonsOf(assessNode(self, self, request, { nodes, rules, random })).length === 0;
   }
 
   statusOf(job: JobId, nowMs: number): JobStatus | null {

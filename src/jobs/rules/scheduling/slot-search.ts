@@ -82,7 +82,7 @@ export class SlotSearch {
       submittedAtMs: nowMs,
       state: { kind: 'queued' },
       attempt: 1,
-      refusals: new Map(),
+      refusals: submission.leftOut ?? new Map(),
       syncFailures: new Map(),
       avoided: [],
       reruns: [],

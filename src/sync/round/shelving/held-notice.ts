@@ -25,6 +25,9 @@ export function describeHeldChanges(
     'cut off':
       `what it changed on ${node} (${namesOfPaths(paths, CUT_OFF_NAMES_MAX)}) is held, ` +
       `since ${whyInterrupted}: ${apply} applies it here`,
+    'failed try':
+      `what it changed on ${node} (${namesOfPaths(paths, CUT_OFF_NAMES_MAX)}) is held, ` +
+      `since it was to run here again: ${apply} applies it here`,
     'no job':
       `the project's tree on ${node} was changed while no command ran in it for this folder ` +
       `(${names}); it is like here again, and ${apply} brings those changes here`,

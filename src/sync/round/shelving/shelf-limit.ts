@@ -127,10 +127,13 @@ class Eviction {
     return { evicted: this.#evicted, atRisk: this.#atRisk };
   }
 
-  /** The newest round's sets, and those with unapplied changes, never go without a warning. */
+  /**
+   * The newest round's sets, and those with unapplied changes, never go without a warning. What a
+   * failed try has made may, since its command has run again.
+   */
   #isValuable(set: ShelfSet): boolean {
     const [, newest] = this.#newestFirst[0] ?? [];
-    return set.atMs === newest?.atMs || !isUndoOnly(set);
+    return set.atMs === newest?.atMs || (!isUndoOnly(set) && set.why !== 'failed try');
   }
 
   #keepOrEvict(id: string, set: ShelfSet, allowedBytes: number): void {

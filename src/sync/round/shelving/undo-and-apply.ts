@@ -77,9 +77,12 @@ function awaitsWarning({ unwarnedSinceMs = Infinity }: UndoRequest, set: ShelfSe
  * The job's sets in which anything is due. `apply` begins with the oldest, `undo` with the newest.
  */
 function dueSets(unshelving: Unshelving): DueSet[] {
-  const { store, job, isUndo } = unshelving;
+  const { store, job, isUndo, onlyOwnBeforeMs } = unshelving;
+  const counts = ({ jobs, atMs }: ShelfSet): boolean =>
+    onlyOwnBeforeMs === undefined || (jobs.length === 1 && atMs < onlyOwnBeforeMs);
   const sets = store.shelf
     .of(job)
+    .filter(([, set]) => counts(set))
     .map(([id, set]) => ({ id, set, files: dueFiles(unshelving, set) }));
   const ordered = isUndo ? sets.toReversed() : withoutSupersededFiles(sets);
   return ordered.filter(

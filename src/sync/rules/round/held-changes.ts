@@ -1,6 +1,6 @@
 // Decides which changes of a node are held on the shelf instead of coming home. Either their cause
-// is doubtful (no job ran, the job was cut off, the agreed state is unknown), or they are
-// dangerous: they make programs here run things, let secrets be sent, or delete most sources.
+// is doubtful (no job ran, the job was cut off or runs here again, the agreed state is unknown), or
+// they are dangerous: they make programs here run things, let secrets be sent, or delete most sources.
 import { isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import { isProtected, isWithin } from '../../../protocol/sync/tree-path.ts';
 import {
@@ -23,6 +23,7 @@ export type HoldReason =
   | 'in doubt'
   | 'no job'
   | 'cut off'
+  | 'failed try'
   | 'rebase'
   | 'another branch'
   | 'runs things'
@@ -39,15 +40,18 @@ export interface JobInTree {
   /** A job is interrupted if it was cancelled, timed out or lost. */
   readonly stage: 'running' | 'done' | 'interrupted';
   readonly isLive: boolean;
+  /** The job has failed, and runs again at its origin, which is to be as it was before. */
+  readonly isFailedTry?: boolean | undefined;
 }
 
 /**
  * Why all changes in a tree are held; null if they come home. A `--live` job is never held as cut
  * off.
  */
-export function whyAllHeld(jobs: readonly JobInTree[]): 'no job' | 'cut off' | null {
+export function whyAllHeld(jobs: readonly JobInTree[]): 'no job' | 'cut off' | 'failed try' | null {
   const [only, ...others] = jobs;
   if (only === undefined) return 'no job';
+  if (jobs.every(({ isFailedTry }) => isFailedTry === true)) return 'failed try';
   return others.length === 0 && only.stage === 'interrupted' && !only.isLive ? 'cut off' : null;
 }
 
@@ -134,7 +138,8 @@ function doubtAboutCause(states: States, rules: HoldRules, path: string): HoldRe
     return reasonToHoldAll === 'restored' ? 'restored' : 'in doubt';
 
   if (reasonToHoldAll !== null && !isWithin(path, rules.pending)) {
-    const coversProducts = reasonToHoldAll === 'no job';
+    // A build tool here would take the products of a failed try for up to date.
+    const coversProducts = reasonToHoldAll === 'no job' || reasonToHoldAll === 'failed try';
     if (coversProducts || isSource(states, path)) return reasonToHoldAll;
   }
   return rules.isOnOtherBranch && isSource(states, path) ? 'another branch' : null;

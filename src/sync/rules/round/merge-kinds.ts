@@ -12,6 +12,8 @@ const LOCKFILE =
   /(?:^|\/)(?:package-lock\.json|npm-shrinkwrap\.json|pnpm-lock\.yaml|go\.sum|[^/]*\.lockb?)$/;
 const MADE_OF_LINES = /\.(?:txt|log|csv|tsv|jsonl|ndjson|out)$/;
 
+export const isLockfile = (path: string): boolean => LOCKFILE.test(path);
+
 export const isText = (content: Uint8Array): boolean =>
   content.length <= TEXT_BYTES_MAX && !content.includes(0);
 
@@ -48,7 +50,7 @@ export function mergeKindOf(
   const versions = [fileOf(states.here.get(path)), fileOf(states.there.get(path))];
   const role = roleOf(states, path);
   if (versions.some((one) => one === undefined || one.size > TEXT_BYTES_MAX)) return null;
-  if (role === 'product' || LOCKFILE.test(path)) return null;
+  if (role === 'product' || isLockfile(path)) return null;
   if (states.agreed.get(path)?.kind === 'file') return role === 'log' ? 'ends' : 'lines';
   return writing.there === 'appended' || MADE_OF_LINES.test(path) ? 'ends' : null;
 }

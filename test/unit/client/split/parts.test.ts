@@ -10,6 +10,7 @@ import {
 import { Parts } from '../../../../src/client/split/parts.ts';
 import { planOf } from '../../../../src/client/split/plan.ts';
 import { reportOfCases, type Suite } from '../../../../src/client/split/runner.ts';
+import { UnitTries } from '../../../../src/client/split/unit-tries.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
 const HISTORY = { costs_ms: [], speeds: {}, failed: [], longest_ms: 0, seen_here: [] };
@@ -71,6 +72,7 @@ async function runOnTwoNodes(suite: Suite, slowNode: string | null) {
     .fn()
     .mockImplementation(async (_, { job }: { job: string }) => cancellers.get(job)?.());
   const known = new KnownHere(CALL, suite, HISTORY, null);
+  const tries = new UnitTries(undefined, null);
   const nodes = [nodeOf('here'), nodeOf('there')];
   const plan = planOf({
     suite,
@@ -78,13 +80,23 @@ async function runOnTwoNodes(suite: Suite, slowNode: string | null) {
     nodes,
     history: HISTORY,
     known,
+    tries,
     listingMs: 0,
     holdsLock: false,
     route: '',
   });
   const jobs = { start, stop: () => Promise.resolve() };
   const specOn = ({ name }: Node) => ({ cwd: name });
-  const parts = new Parts({ api: { call }, jobs, suite, plan, known, streams: STREAMS, specOn });
+  const parts = new Parts({
+    api: { call },
+    jobs,
+    suite,
+    plan,
+    known,
+    tries,
+    streams: STREAMS,
+    specOn,
+  });
   const ended = parts.run();
   await vi.advanceTimersByTimeAsync(2 * WAIT_MS);
   return { end: await ended, parts };

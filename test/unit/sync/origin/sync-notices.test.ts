@@ -25,6 +25,7 @@ function carrier(isShipped: boolean, notStarted: string[] = []): ProjectSync {
       giveUp: ignore,
     },
     finished: ignore,
+    takeBack: () => Promise.resolve([]),
   };
 }
 

@@ -1,0 +1,187 @@
+// Keeps the track record of this node's commands in `jobs/track-record.json`, by hashes of the
+// commands, and tells placement what follows from it.
+import { join } from 'node:path';
+import type { StaysHere } from '../../../commands/rules/placement-request.ts';
+import type { ThisNode } from '../../../mesh/index.ts';
+import { readJsonFile, writeJsonFile } from '../../../platform/json-file.ts';
+import type { ApiResults } from '../../../protocol/control-reports.ts';
+import type { JobSpec } from '../../../protocol/job-spec.ts';
+import { reasonOf } from '../../../protocol/refusal-reasons.ts';
+import type { ProjectService } from '../../../sync/index.ts';
+import { isNodeId, type NodeId, tryOrWarn } from '../../../util/index.ts';
+import type { Refusals } from '../../rules/scheduling/origin-job.ts';
+import {
+  type Circumstances,
+  NO_TRACK,
+  TrackRecord,
+  trackSnapshotSchema,
+} from '../../rules/tries/track-record.ts';
+import { whyFailingStays, whyLeftOut } from '../../rules/tries/try-texts.ts';
+import type { HistoryStore } from './history-store.ts';
+
+/** A batch may bring hundreds of first passes in a second. They share one write in this time. */
+const WRITE_INTERVAL_MS = 1000;
+
+const NOT_PASSED_ALL = reasonOf('other', 'has not passed all commands of this group yet');
+
+interface TrackStoreOptions extends Pick<
+  ThisNode,
+  'home' | 'config' | 'log' | 'self' | 'mesh' | 'link' | 'factsOf' | 'hasThisPlatform'
+> {
+  readonly history: Pick<HistoryStore, 'idOf'>;
+  readonly projects: Pick<ProjectService, 'hashOfLockfiles'>;
+}
+
+type CommandInFolder = Pick<JobSpec, 'cwd' | 'command'>;
+
+export class TrackStore {
+  readonly #options: TrackStoreOptions;
+  readonly #path: string;
+  readonly #record: TrackRecord;
+  #writeTimer: NodeJS.Timeout | null = null;
+  #hasUnwrittenNews = false;
+
+  /** Starts empty if the file is unusable. */
+  constructor(options: TrackStoreOptions) {
+    this.#options = options;
+    this.#path = join(options.home.jobs, 'track-record.json');
+
+    const read = readJsonFile(this.#path, trackSnapshotSchema);
+    if (!read.ok) {
+      const details = { path: this.#path, error: read.error.what };
+      options.log.warn('the record of where commands have passed begins anew', details);
+    }
+    this.#record = new TrackRecord((read.ok ? read.value : null) ?? NO_TRACK);
+  }
+
+  /** If not, a failure counts wherever it happens, and earlier ones keep nothing from a node. */
+  get isRuleOn(): boolean {
+    return this.#options.config.jobs.second_try;
+  }
+
+  hasPassedOn(spec: CommandInFolder, node: NodeId): boolean {
+    return this.#record.hasPassedOn(this.#idOf(spec), node);
+  }
+
+  /** Why automatic routing keeps the command here; null if its failures give no reason. */
+  whyHere(spec: CommandInFolder): StaysHere | null {
+    const id = this.#idOf(spec);
+    if (!this.isRuleOn || !this.#record.failsHere(id)) return null;
+    return { code: 'files', text: whyFailingStays(id) };
+  }
+
+  /** The nodes that automatic routing leaves out for the command, each with the reason. */
+  async leftOutNodes(spec: JobSpec): Promise<Refusals> {
+    const id = this.#idOf(spec);
+    if (!this.isRuleOn || !this.#record.hasWrongFailures(id)) return new Map();
+
+    const lockfiles = await this.hashOfLockfiles(spec);
+    const nodes = this.#record.leftOutNodes(id, (node) => this.#circumstancesOf(node, lockfiles));
+    const reasons = [reasonOf('other', whyLeftOut(id))];
+    return new Map(nodes.filter(isNodeId).map((node) => [node, reasons]));
+  }
+
+  /**
+   * The items of a group share one attempt, so none of them could get a second try. Therefore a
+   * group may go only to nodes that have passed all of its checks and builds.
+   * @returns the other nodes; null if the items should be submitted singly, to get their first tries
+   */
+  nodesUnfitForGroup(checks: readonly CommandInFolder[]): Refusals | null {
+    if (!this.isRuleOn || checks.length === 0) return new Map();
+    if (checks.some((item) => this.whyHere(item) !== null)) return null;
+
+    const { link, hasThisPlatform } = this.#options;
+    const hasPassedAll = (node: NodeId): boolean =>
+      checks.every((item) => this.hasPassedOn(item, node));
+    const likelyNodes = this.#otherNodes.filter(
+      (node) => link(node) !== null && hasThisPlatform(node),
+    );
+    if (likelyNodes.length > 0 && !likelyNodes.some(hasPassedAll)) return null;
+
+    const unfit = this.#otherNodes.filter((node) => !hasPassedAll(node));
+    return new Map(unfit.map((node) => [node, [NOT_PASSED_ALL]]));
+  }
+
+  hashOfLockfiles(spec: JobSpec): Promise<string> {
+    return this.#options.projects.hashOfLockfiles(spec);
+  }
+
+  /** For a split run, which keeps a track record of its own units. */
+  async circumstances(spec: JobSpec): Promise<ApiResults['circumstances']> {
+    if (!this.isRuleOn) return { by_node: null };
+
+    const lockfiles = await this.hashOfLockfiles(spec);
+    const known = this.#otherNodes.flatMap((node) => {
+      const circumstances = this.#circumstancesOf(node, lockfiles);
+      return circumstances === null ? [] : [[node, circumstances] as const];
+    });
+    return { by_node: Object.fromEntries(known) };
+  }
+
+  notePass(spec: CommandInFolder, node: NodeId): void {
+    const id = this.#idOf(spec);
+    const isNews =
+      node === this.#options.self()
+        ? this.#record.notePassHere(id)
+        : this.#record.notePassThere(id, node);
+    if (isNews) this.#writeSoon();
+  }
+
+  /** @param lockfiles their hash at the time of the failure */
+  noteWrongFailure(spec: CommandInFolder, node: NodeId, lockfiles: string): void {
+    const circumstances = this.#circumstancesOf(node, lockfiles) ?? { tools: {}, lockfiles };
+    this.#record.noteWrongFailure(this.#idOf(spec), node, circumstances);
+    this.#write();
+  }
+
+  noteFailureHere(spec: CommandInFolder): void {
+    this.#record.noteFailureHere(this.#idOf(spec));
+    this.#write();
+  }
+
+  /** @returns false if no failure kept the command from any node */
+  forgetFailures(id: string): boolean {
+    const hadFailures = this.#record.forgetFailures(id);
+    if (hadFailures) this.#write();
+    return hadFailures;
+  }
+
+  close(): void {
+    clearTimeout(this.#writeTimer ?? undefined);
+    this.#writeTimer = null;
+    if (this.#hasUnwrittenNews) this.#write();
+  }
+
+  get #otherNodes(): NodeId[] {
+    const { mesh, self } = this.#options;
+    return [...mesh().trust.members.keys()].filter((node) => node !== self());
+  }
+
+  #idOf(spec: CommandInFolder): string {
+    return this.#options.history.idOf(spec);
+  }
+
+  #circumstancesOf(node: string, lockfiles: string): Circumstances | null {
+    const facts = isNodeId(node) ? this.#options.factsOf(node) : null;
+    return facts === null ? null : { tools: facts.tools, lockfiles };
+  }
+
+  #writeSoon(): void {
+    this.#hasUnwrittenNews = true;
+    if (this.#writeTimer !== null) return;
+
+    this.#write();
+    this.#writeTimer = setTimeout(() => {
+      this.#writeTimer = null;
+      if (this.#hasUnwrittenNews) this.#writeSoon();
+    }, WRITE_INTERVAL_MS).unref();
+  }
+
+  /** A failed write is only logged, since a job's result must not depend on this file. */
+  #write(): void {
+    this.#hasUnwrittenNews = false;
+    tryOrWarn(this.#options.log, 'where commands have passed cannot be written', {}, () =>
+      writeJsonFile(this.#path, this.#record.snapshot(), { makesFolder: true }),
+    );
+  }
+}

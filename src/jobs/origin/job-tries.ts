@@ -1,0 +1,197 @@
+// Takes a job from a first try on another node to its second try here, and notes what both have
+// shown. The rules are in `src/jobs/rules/tries`.
+import type { JobRecord } from '../../protocol/job-record.ts';
+import type { FailedTry } from '../../protocol/journal-entries.ts';
+import type { ReturnResult } from '../../sync/index.ts';
+import { assert, bounded, namesOf, type NodeId } from '../../util/index.ts';
+import { isAutomatic } from '../rules/scheduling/node-objections.ts';
+import type { JobResult } from '../rules/scheduling/origin-job.ts';
+import {
+  hasPassed,
+  mayGetSecondTry,
+  needsSecondTry,
+  STDOUT_WAIT_BYTES_MAX,
+  STDOUT_WAIT_MS_MAX,
+  verdictOf,
+} from '../rules/tries/first-try.ts';
+import {
+  betweenTriesText,
+  failsHereTooText,
+  noVerdictText,
+  wrongFailureText,
+} from '../rules/tries/try-texts.ts';
+import { type ActiveJob, hadPipedInput, newScheduledStage } from './active-job.ts';
+import type { EndedResult } from './groups.ts';
+import { restoredOf } from './journal/entry-conversion.ts';
+import type { OriginParts, OriginServiceOptions } from './origin-parts.ts';
+import { NO_OUTPUT } from './origin-streams.ts';
+import { endPortAdvice } from './port-advice.ts';
+
+const KEPT_NAMES_MAX = 3;
+const KEPT_CHARS_MAX = 300;
+
+const failedTryOf = ({ store }: OriginServiceOptions, { job }: ActiveJob): FailedTry | undefined =>
+  store.open.get(job)?.failed_try;
+
+/** Whether an attempt of the job would be a first try on a node that has never passed it. */
+function mayHaveFirstTry(parts: OriginServiceOptions, active: ActiveJob): boolean {
+  const { spec, prepared } = active;
+  if (parts.track?.isRuleOn !== true || prepared === null) return false;
+  return (
+    failedTryOf(parts, active) === undefined && mayGetSecondTry(spec, prepared.placement, prepared)
+  );
+}
+
+/**
+ * Notes that an attempt is a first try, if it is, and makes its stdout wait. Call this before its
+ * streams are opened.
+ */
+export function beginFirstTry(
+  parts: OriginParts,
+  active: ActiveJob,
+  { node, isTakenOver }: { readonly node: NodeId; readonly isTakenOver: boolean },
+): void {
+  const { spec, prepared, streams } = active;
+  if (active.firstTry !== null || prepared === null || node === parts.self()) return;
+  if (!mayHaveFirstTry(parts, active) || parts.track?.hasPassedOn(spec, node) === true) return;
+  if (!parts.origin.canRunHere(prepared.placement)) return;
+
+  const endWait = (): void => {
+    firstTry.holdsStdout = false;
+    active.streams?.releaseStdout();
+  };
+  const timer = setTimeout(endWait, STDOUT_WAIT_MS_MAX).unref();
+  const firstTry = { isTakenOver, holdsStdout: true, timer };
+  active.firstTry = firstTry;
+
+  streams?.keepUnusedStdin();
+  if (spec.terminal === null) streams?.holdStdout(STDOUT_WAIT_BYTES_MAX);
+}
+
+/** Call this when an attempt is over, or did not start. */
+export function endFirstTry(active: ActiveJob): void {
+  clearTimeout(active.firstTry?.timer);
+  active.firstTry = null;
+}
+
+/** What the record of an unfinished job tells the readers of its log. */
+export function firstTryForReaders(
+  parts: OriginServiceOptions,
+  active: ActiveJob,
+  { state }: JobRecord,
+): JobRecord['first_try'] {
+  const { firstTry, stage, spec } = active;
+  if (firstTry !== null) return { holds_stdout: firstTry.holdsStdout };
+  if (stage.at === 'returning' || state === 'running') return undefined;
+
+  const mayBecomeOne =
+    stage.at === 'scheduled' ? mayHaveFirstTry(parts, active) : isAutomatic(spec);
+  return mayBecomeOne ? { holds_stdout: true } : undefined;
+}
+
+export function isDueForSecondTry(
+  { store }: OriginParts,
+  active: ActiveJob,
+  { ended }: EndedResult,
+): boolean {
+  const { job, firstTry, endRequest, streams } = active;
+  if (firstTry === null) return false;
+
+  return needsSecondTry({
+    attempt: ended.attempt,
+    outcome: ended.outcome,
+    mayHaveTakenInput: mayHaveTakenInput(active),
+    isGivenUp: endRequest !== null || (streams?.unread.length ?? 0) > 0,
+    mayHaveHadSecondTry: store.mayHaveLostStart(job),
+  });
+}
+
+function mayHaveTakenInput(active: ActiveJob): boolean {
+  const { spec, streams, firstTry } = active;
+  if (spec.terminal === null) return hadPipedInput(active);
+  // This daemon has not seen the keys that went through `attach`, or through an earlier daemon.
+  return streams === null || streams.hasReceivedInput || firstTry?.isTakenOver === true;
+}
+
+/**
+ * Takes back what a failed first try has brought home while it ran. Its last round has held the rest.
+ * @param returned null if it ran in no tree
+ * @param endedMs when its end was reported, by the wall clock
+ */
+export async function takeBackFirstTry(
+  { projects, track }: OriginParts,
+  { job, spec }: ActiveJob,
+  { place, ended }: EndedResult,
+  { returned, endedMs }: { readonly returned: ReturnResult | null; readonly endedMs: number },
+): Promise<FailedTry> {
+  const cameHome = [...(returned?.changes.returned ?? []), ...(returned?.changes.deleted ?? [])];
+  const takenBack = cameHome.length === 0 ? [] : ((await projects?.takeBack(job, endedMs)) ?? []);
+  const kept = cameHome.filter((path) => !takenBack.includes(path));
+  const keptNames = bounded(namesOf(kept, kept.length, KEPT_NAMES_MAX), KEPT_CHARS_MAX);
+
+  return {
+    attempt: ended.attempt,
+    node: place.node,
+    name: place.name,
+    outcome: ended.outcome,
+    lockfiles: (await track?.hashOfLockfiles(spec)) ?? '',
+    kept: kept.length === 0 ? null : keptNames,
+  };
+}
+
+/** Journals the failed try, and gives the job to the scheduler again, as after a restart. */
+export function queueSecondTry(parts: OriginParts, active: ActiveJob, failed: FailedTry): void {
+  const { job, streams, prepared } = active;
+  endFirstTry(active);
+  endPortAdvice(active);
+  streams?.dropAttempt();
+
+  const shown = streams?.passedOnOfAllAttempts ?? NO_OUTPUT;
+  const before = { stdout_before: shown.stdout, stderr_before: shown.stderr };
+  parts.store.note({ e: 'tried', job, failed_try: failed, ...before });
+  parts.acks.sendOnceJournalIsOnDisk(failed.node, { job, attempt: failed.attempt });
+
+  const line = betweenTriesText(failed);
+  active.client?.onEvent({
+    kind: 'state',
+    state: 'queued',
+    node: null,
+    detail: line,
+    starts_over: shown,
+    ...((shown.stdout > 0 || active.spec.terminal !== null) && { notice: line }),
+  });
+
+  const entry = parts.store.open.get(job);
+  assert(entry !== undefined && prepared !== null, 'a job that was tried is not open');
+  active.stage = newScheduledStage({ context: prepared.context, staysHere: null });
+  parts.post({ kind: 'restore', job: restoredOf(entry, prepared) });
+}
+
+/**
+ * Adds a job's end to the track record.
+ * @returns the notice about its two tries, if it had them
+ */
+export function learnFromTries(parts: OriginParts, active: ActiveJob, result: JobResult): string[] {
+  const { track } = parts;
+  const { spec, prepared } = active;
+  const outcome = result.kind === 'ended' ? result.ended.outcome : null;
+
+  const failed = failedTryOf(parts, active);
+  if (failed === undefined) {
+    const isTracked = prepared?.isCheckOrBuild === true && spec.group === undefined;
+    if (isTracked && result.kind === 'ended' && hasPassed(result.ended.outcome))
+      track?.notePass(spec, result.place.node);
+    return [];
+  }
+
+  switch (verdictOf(outcome)) {
+    case 'wrong failure':
+      track?.noteWrongFailure(spec, failed.node, failed.lockfiles);
+      return [wrongFailureText(failed)];
+    case 'fails here too':
+      track?.noteFailureHere(spec);
+      return [failsHereTooText(failed)];
+    case 'none':
+      return [noVerdictText(failed)];
+  }
+}

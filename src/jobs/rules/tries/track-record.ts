@@ -1,0 +1,136 @@
+// What experience has shown of commands: where each has passed, which nodes have failed it wrongly,
+// and whether it fails here. A command is known by a key, which may also stand for a unit of a suite.
+import { z } from 'zod';
+import { RecentMap } from '../../../util/index.ts';
+
+/** Beyond these limits the oldest entries go. That costs at most one more try for each. */
+export const PASSED_KEYS_MAX = 8192;
+export const LEFT_OUT_MAX = 512;
+export const FAILING_KEYS_MAX = 1024;
+const NODES_PER_KEY_MAX = 32;
+
+/** What a wrong failure on a node may be due to, as far as the origin can see it. */
+const circumstancesSchema = z.object({
+  /** The node's tools with their versions. A version that is not known yet is ''. */
+  tools: z.record(z.string(), z.string()),
+  /** A hash of the project's lockfiles. */
+  lockfiles: z.string(),
+});
+export type Circumstances = z.infer<typeof circumstancesSchema>;
+
+const leftOutSchema = circumstancesSchema.extend({ key: z.string(), node: z.string() });
+type LeftOut = z.infer<typeof leftOutSchema>;
+
+/** Each list has its oldest entry first. */
+export const trackSnapshotSchema = z.object({
+  passed: z.array(z.tuple([z.string(), z.array(z.string())])),
+  left_out: z.array(leftOutSchema),
+  failing: z.array(z.string()),
+});
+export type TrackSnapshot = z.infer<typeof trackSnapshotSchema>;
+
+export const NO_TRACK: TrackSnapshot = { passed: [], left_out: [], failing: [] };
+
+export class TrackRecord {
+  /** By key, the other nodes on which the command has passed. */
+  readonly #passed = new RecentMap<string, readonly string[]>(PASSED_KEYS_MAX);
+  /** The commands that have failed both on another node and here, and have not passed since. */
+  readonly #failing = new RecentMap<string, true>(FAILING_KEYS_MAX);
+  #leftOut: readonly LeftOut[];
+
+  constructor({ passed, left_out: leftOut, failing }: TrackSnapshot = NO_TRACK) {
+    for (const [key, nodes] of passed) this.#passed.set(key, nodes);
+    for (const key of failing) this.#failing.set(key, true);
+    this.#leftOut = leftOut.slice(-LEFT_OUT_MAX);
+  }
+
+  hasPassedOn(key: string, node: string): boolean {
+    return this.#passed.get(key)?.includes(node) === true;
+  }
+
+  failsHere(key: string): boolean {
+    return this.#failing.has(key);
+  }
+
+  /** Whether `leftOutNodes` could name a node, so that the circumstances are worth finding out. */
+  hasWrongFailures(key: string): boolean {
+    return this.#leftOut.some((entry) => entry.key === key);
+  }
+
+  /**
+   * The nodes that have failed the command wrongly, in circumstances that still hold.
+   * @param circumstancesOf returns null for a node that is not known any more
+   */
+  leftOutNodes(key: string, circumstancesOf: (node: string) => Circumstances | null): string[] {
+    return this.#leftOut
+      .filter((entry) => entry.key === key && areUnchanged(entry, circumstancesOf(entry.node)))
+      .map(({ node }) => node);
+  }
+
+  /** @returns whether that was news */
+  notePassThere(key: string, node: string): boolean {
+    const wasKnown = this.hasPassedOn(key, node);
+    const others = this.#othersThatPassed(key, node);
+    this.#passed.set(key, [...others, node].slice(-NODES_PER_KEY_MAX));
+    if (!wasKnown) this.#letTryAgain(key, node);
+
+    const wasFailing = this.#failing.delete(key);
+    return wasFailing || !wasKnown;
+  }
+
+  /** @returns whether that was news */
+  notePassHere(key: string): boolean {
+    return this.#failing.delete(key);
+  }
+
+  /** The command has failed on the node, and then passed here. Earlier passes there are void. */
+  noteWrongFailure(key: string, node: string, { tools, lockfiles }: Circumstances): void {
+    if (this.hasPassedOn(key, node)) this.#passed.set(key, this.#othersThatPassed(key, node));
+    this.#letTryAgain(key, node);
+    this.#leftOut = [...this.#leftOut, { key, node, tools, lockfiles }].slice(-LEFT_OUT_MAX);
+    this.#failing.delete(key);
+  }
+
+  /** The command has failed on another node, and then here too. */
+  noteFailureHere(key: string): void {
+    this.#failing.set(key, true);
+  }
+
+  /**
+   * Forgets all that keeps the command from other nodes.
+   * @returns false if nothing did
+   */
+  forgetFailures(key: string): boolean {
+    const hadWrongFailures = this.hasWrongFailures(key);
+    this.#leftOut = this.#leftOut.filter((entry) => entry.key !== key);
+    return this.#failing.delete(key) || hadWrongFailures;
+  }
+
+  snapshot(): TrackSnapshot {
+    return {
+      passed: [...this.#passed].map(([key, nodes]) => [key, [...nodes]]),
+      left_out: [...this.#leftOut],
+      failing: [...this.#failing.keys()],
+    };
+  }
+
+  #othersThatPassed(key: string, node: string): string[] {
+    return (this.#passed.get(key) ?? []).filter((other) => other !== node);
+  }
+
+  #letTryAgain(key: string, node: string): void {
+    this.#leftOut = this.#leftOut.filter((entry) => entry.key !== key || entry.node !== node);
+  }
+}
+
+function areUnchanged(before: Circumstances, now: Circumstances | null): boolean {
+  if (now?.lockfiles !== before.lockfiles) return false;
+
+  const toolsBefore = Object.entries(before.tools);
+  if (toolsBefore.length !== Object.keys(now.tools).length) return false;
+  // A node that has just started lists its tools before it knows their versions.
+  return toolsBefore.every(([tool, version]) => {
+    const versionNow = now.tools[tool];
+    return versionNow !== undefined && (version === versionNow || !version || !versionNow);
+  });
+}

@@ -1,0 +1,58 @@
+// Words what users read about first and second tries.
+import type { JobRecord } from '../../../protocol/job-record.ts';
+import type { Outcome } from '../../../protocol/jobs.ts';
+import type { FailedTry } from '../../../protocol/journal-entries.ts';
+import { cliCommand } from '../../../util/index.ts';
+
+const UNTIL_CHANGE = "until its tools or the project's lockfiles change";
+
+const unmarkHint = (id: string): string => `(\`${cliCommand(`unmark ${id}`)}\` ends that)`;
+
+function endText(outcome: Outcome): string {
+  if (outcome.kind === 'exited') return `exit ${outcome.code}`;
+  return outcome.kind === 'signaled' ? outcome.signal : 'it could not be started';
+}
+
+const failureText = ({ name, outcome }: FailedTry): string =>
+  `it failed on ${name} (${endText(outcome)})`;
+
+/** Completes "stays here because". */
+export const whySecondTryStays = (failed: FailedTry): string =>
+  `${failureText(failed)}, where it has never passed`;
+
+/** The line between the outputs of both tries. */
+export const betweenTriesText = (failed: FailedTry): string =>
+  `${whySecondTryStays(failed)}, so it runs here again; only what follows counts`;
+
+export const wrongFailureText = (failed: FailedTry): string =>
+  `${failureText(failed)} and passed here, so ${leftOutText(failed.name)}${keptText(failed)}`;
+
+export const failsHereTooText = (failed: FailedTry): string =>
+  `${failureText(failed)} and then here too, so it stays here until it has passed once${keptText(failed)}`;
+
+export const noVerdictText = (failed: FailedTry): string =>
+  `${whySecondTryStays(failed)}, so only a run here counts${keptText(failed)}`;
+
+function keptText({ name, kept }: FailedTry): string {
+  if (kept === null) return '';
+  return `. Some of what came home from ${name} meanwhile was not taken back, such as logs and the work of other commands: ${kept}`;
+}
+
+export const leftOutText = (name: string): string =>
+  `${name} is left out for this command ${UNTIL_CHANGE}`;
+
+/** Follows the name of a node. */
+export const whyLeftOut = (id: string): string =>
+  `has failed this command, which then passed here, and is left out ${UNTIL_CHANGE} ${unmarkHint(id)}`;
+
+/** Completes "stays here because". */
+export const whyFailingStays = (id: string): string =>
+  `it has failed both on another node and here, and has not passed since ${unmarkHint(id)}`;
+
+/** Says why a job that runs shows no stdout, if its first try is the reason. */
+export function stdoutWaitsNotices({ state, executed_on: name, first_try }: JobRecord): string[] {
+  if (state !== 'running' || first_try?.holds_stdout !== true) return [];
+  return [
+    `it has never passed on ${name}, and runs here again if it fails there: so its stdout is held back for now`,
+  ];
+}

@@ -1,0 +1,382 @@
+/**
+ * A failure on another node counts only if that node has passed the command. `desk` is busy, so
+ * whatever may leave runs on `tower` first.
+ */
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { join } from 'node:path';
+import { spawn } from '@lydell/node-pty';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { STDOUT_WAIT_BYTES_MAX } from '../../src/jobs/rules/tries/first-try.ts';
+import type { ExplainReport, RunObject } from '../../src/protocol/control-reports.ts';
+import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
+import { McpSession } from '../fixtures/mcp-client.ts';
+import { cleanEnv, CLI, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { ownPort } from '../fixtures/own-port.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
+import { until } from '../fixtures/until.ts';
+
+const TOWER = { cpu_percent: 1 };
+const LEFT_OUT =
+  "it failed on tower (exit 2) and passed here, so tower is left out for this command until its tools or the project's lockfiles change";
+
+let mesh: TestMesh;
+let desk: TestNode;
+let agent: McpSession;
+let shims: string;
+/** The user's PATH has programs that the login of `tower` lacks. */
+let env: Record<string, string>;
+let projects = 0;
+
+beforeAll(async () => {
+  mesh = await TestMesh.start(['desk', 'tower'], {
+    facts: { desk: { cpu_percent: 99 }, tower: TOWER },
+  });
+  desk = mesh.node('desk');
+
+  const bin = mesh.folder('bin');
+  for (const name of ['own-linter', 'cargo-own-test', 'git-lfs']) {
+    writeFileSync(join(bin, name), '#!/bin/sh\n');
+    chmodSync(join(bin, name), 0o755);
+  }
+  env = { PATH: `${bin}:${barePath}` };
+  shims = await desk.must(['shims', 'bash'], { env });
+  agent = await McpSession.start(desk.home, mesh.folder('projects'));
+});
+
+afterAll(async () => {
+  await agent.close();
+  await mesh.stop();
+});
+
+/** What every `check.cjs` begins with. It says where it runs, and notes that outside of the project. */
+const prelude = (notes: string): string => `
+const fs = require('node:fs');
+const { execFileSync, execSync } = require('node:child_process');
+const node = /tower$/.test(process.env.MESHWORK_HOME ?? '') ? 'tower' : 'desk';
+const notes = ${JSON.stringify(notes)};
+const fail = () => process.exit(1);
+const waitFor = (name) => { while (!fs.existsSync(notes + '/' + name)) execSync('sleep 0.05'); };
+fs.appendFileSync(notes + '/ran', node + '\\n');
+fs.writeSync(1, 'on ' + node + '\\n');
+`;
+const FAILS_ON_TOWER = "if (node === 'tower') fail();";
+
+/** A project whose `make check` runs this program, and then this line. */
+function project(program: string, files: Readonly<Record<string, string>> = {}, line = 'true') {
+  const cwd = mesh.folder(`projects/${++projects}`);
+  const notes = mesh.folder(`notes/${projects}`);
+  const Makefile = `check lint:\n\t@node check.cjs\n\t@${line}\n`;
+  writeTree(cwd, { Makefile, 'check.cjs': prelude(notes) + program, ...files });
+  execFileSync('git', ['init', '-q'], { cwd });
+
+  const options = { cwd, env };
+  const ran = (): string[] =>
+    existsSync(join(notes, 'ran'))
+      ? readFileSync(join(notes, 'ran'), 'utf8').trim().split('\n')
+      : [];
+  return {
+    cwd,
+    options,
+    /** The nodes on which the program has begun, in their order. */
+    ran,
+    untilRan: (count: number) => until(`try ${count} has begun`, () => ran().length >= count),
+    signal: (name: string): void => writeFileSync(join(notes, name), ''),
+    text: (path: string): string => readFileSync(join(cwd, path), 'utf8'),
+    run: async (...flags: string[]): Promise<RunObject> => {
+      const { stdout } = await desk.run(['run', '--json', ...flags, '--', 'make check'], options);
+      return JSON.parse(stdout.toString()) as RunObject;
+    },
+    explain: () => desk.json(['explain', '--', 'make check'], options) as Promise<ExplainReport>,
+  };
+}
+type Project = ReturnType<typeof project>;
+
+const WAYS = {
+  run: async ({ options }: Project) => {
+    const { code, stdout } = await desk.run(['run', '--', 'make', 'check'], options);
+    return { code, stdout: stdout.toString() };
+  },
+  'a shim': async ({ cwd }: Project) => {
+    const options = { cwd, env: { ...env, MESHWORK_HOME: desk.home } };
+    const { code, stdout } = await startProgram('bash', ['-c', `${shims}\nmake check`], options)
+      .done;
+    return { code, stdout: stdout.toString() };
+  },
+  cluster_bash: async ({ cwd }: Project) => {
+    const { document } = await agent.call('cluster_bash', { command: 'make check', cwd });
+    return { code: document['return_code'], stdout: document['stdout'] };
+  },
+};
+
+/** Both nodes are one machine. So each has a folder that stands for what its user's home holds. */
+function withFileOnlyHere(path: string, program: string): Project {
+  const homes = mesh.folder(`homes/${projects}`);
+  writeTree(homes, { [`desk/${path}`]: '' });
+  return project(`const file = ${JSON.stringify(homes)} + '/' + node + '/${path}';\n${program}`);
+}
+
+/** Both nodes have one localhost. So `tower` tries a port on which nothing listens. */
+async function withServerOnlyHere(): Promise<Project> {
+  const server = createServer((socket) => socket.end()).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  const ports = { desk: (server.address() as AddressInfo).port, tower: await ownPort() };
+  return project(
+    `require('node:net').connect(${JSON.stringify(ports)}[node], '127.0.0.1').resume();`,
+  );
+}
+
+describe('what only this machine has', () => {
+  it.each<{ lack: string; way: keyof typeof WAYS; make: () => Project | Promise<Project> }>([
+    { lack: 'a linter', way: 'a shim', make: () => project('', {}, 'own-linter') },
+    {
+      lack: 'a subcommand of cargo',
+      way: 'run',
+      make: () => project("execFileSync('cargo-own-test');"),
+    },
+    {
+      lack: 'a browser in ~/.cache',
+      way: 'cluster_bash',
+      make: () => withFileOnlyHere('.cache/browser', 'fs.accessSync(file);'),
+    },
+    { lack: 'a server at its default port', way: 'cluster_bash', make: withServerOnlyHere },
+    { lack: 'git-lfs', way: 'run', make: () => project("execFileSync('git-lfs', ['stand-in']);") },
+    {
+      lack: 'a library, and crashes',
+      way: 'a shim',
+      make: () =>
+        withFileOnlyHere(
+          'lib.so',
+          "if (!fs.existsSync(file)) process.kill(process.pid, 'SIGKILL');",
+        ),
+    },
+    {
+      lack: 'a secret that is not sent',
+      way: 'run',
+      make: () => {
+        const made = project('if (!process.env.OWN_API_TOKEN) fail();');
+        return { ...made, options: { ...made.options, env: { ...env, OWN_API_TOKEN: 'hush' } } };
+      },
+    },
+  ])('a check whose node lacks $lack ends through $way as it does here', async ({ way, make }) => {
+    const made = await make();
+    expect(await WAYS[way](made)).toEqual({ code: 0, stdout: 'on desk\n' });
+    expect(made.ran()).toEqual(['tower', 'desk']);
+  });
+});
+
+describe('what is learned', () => {
+  it('a node that has failed a check wrongly is left out, also after a restart, until a lockfile, its tools or `unmark` end that', async () => {
+    const made = project(FAILS_ON_TOWER, { 'Cargo.lock': 'one\n' });
+    const chosen = async () => (await made.explain()).would_run_on;
+    expect(await made.run()).toMatchObject({
+      notices: [LEFT_OUT],
+      return_code: 0,
+      executed_on: 'desk',
+      attempts: 2,
+      stdout: 'on desk\n',
+      stderr: '',
+    });
+
+    await desk.must(['restart']);
+    await mesh.linked();
+    expect(await made.run()).toMatchObject({ notices: [], executed_on: 'desk', attempts: 1 });
+    const why = (await made.explain()).rejected[0]?.reasons[0]?.text ?? '';
+    expect(why).toMatch(/^has failed this command, which then passed here, and is left out until/);
+    expect(readFileSync(join(desk.home, 'jobs/track-record.json'), 'utf8')).not.toContain(
+      'make check',
+    );
+
+    writeFileSync(join(made.cwd, 'Cargo.lock'), 'two\n');
+    expect(await chosen(), 'with another lockfile').toBe('tower');
+    writeFileSync(join(made.cwd, 'Cargo.lock'), 'one\n');
+
+    mesh.node('tower').setFacts({ ...TOWER, tools: { ...MACHINE_TOOLS, ruff: '1.0.0' } });
+    await until('tower is asked with its new tool', async () => (await chosen()) === 'tower');
+    mesh.node('tower').setFacts(TOWER);
+    await until('tower is left out again', async () => (await chosen()) === 'desk');
+
+    await desk.must(['unmark', /(?<=unmark )\w+/.exec(why)?.[0] ?? '']);
+    expect(await chosen(), 'after unmark').toBe('tower');
+  });
+
+  it('a check that fails here too stays here until it has passed, and later fails where it has passed', async () => {
+    const made = project("if (fs.readFileSync('state', 'utf8') === 'red') fail();", {
+      state: 'red',
+    });
+    expect(await made.run()).toMatchObject({
+      return_code: 2,
+      notices: [
+        'it failed on tower (exit 2) and then here too, so it stays here until it has passed once',
+      ],
+    });
+    await made.run();
+    expect(made.ran()).toEqual(['tower', 'desk', 'desk']);
+
+    writeFileSync(join(made.cwd, 'state'), 'green');
+    expect(await made.run()).toMatchObject({ return_code: 0, executed_on: 'desk' });
+    expect(await made.run()).toMatchObject({ return_code: 0, stdout: 'on tower\n' });
+
+    writeFileSync(join(made.cwd, 'state'), 'red');
+    expect(await made.run()).toMatchObject({ return_code: 2, executed_on: 'tower', attempts: 1 });
+  });
+});
+
+describe('the changes of a failed try', () => {
+  it("the second try finds no source, product or commit of the first, and keeps the user's edit", async () => {
+    const program = `
+if (node === 'tower') {
+  fs.mkdirSync('out');
+  for (const file of ['a.txt', 'new.txt', 'out/stamp']) fs.writeFileSync(file, 'of tower');
+  execSync('git add a.txt && git -c user.name=t -c user.email=t@example.com commit -qm tower');
+  fs.appendFileSync('run.log', 'of tower\\n');
+  waitFor('go');
+  fail();
+}
+console.log(fs.readdirSync('.').sort().join(' '), execSync('git log --all --oneline').length);`;
+    const made = project(program, { '.gitignore': 'out\n', 'a.txt': 'mine', 'b.txt': 'old' });
+    const running = made.run();
+    await until('the log has come home', () => existsSync(join(made.cwd, 'run.log')));
+    writeFileSync(join(made.cwd, 'b.txt'), 'edited');
+    made.signal('go');
+
+    const run = await running;
+    expect(run).toMatchObject({
+      notices: [LEFT_OUT],
+      stdout: 'on desk\n.git .gitignore Makefile a.txt b.txt check.cjs 0\n',
+      changes: { returned: [], held_back: [] },
+    });
+    expect([made.text('a.txt'), made.text('b.txt')]).toEqual(['mine', 'edited']);
+
+    await desk.must(['apply', run.job_id, 'new.txt'], made.options);
+    expect(made.text('new.txt')).toBe('of tower');
+  });
+});
+
+describe('what never runs twice', () => {
+  it.each([
+    { what: 'on a named node', words: ['--on', 'tower', '--', 'make check'] },
+    { what: 'that is no check or build', words: ['--', 'node check.cjs'] },
+    { what: 'that has taken input', words: ['--', 'make check'], input: 'given' },
+    { what: 'whose changes are not wanted', words: ['--no-return', '--', 'make check'] },
+  ])('a command $what fails where it ran', async ({ words, input }) => {
+    const made = project('fs.readFileSync(0); fail();');
+    const ran = await desk.run(['run', ...words], { ...made.options, input: input ?? '' });
+    expect({ stdout: ran.stdout.toString(), ran: made.ran() }).toEqual({
+      stdout: 'on tower\n',
+      ran: ['tower'],
+    });
+  });
+
+  it('a first try that is cancelled gives its stdout, and is the only one', async () => {
+    const made = project("waitFor('never');");
+    const running = desk.start(['run', '--', 'make check'], made.options);
+    await made.untilRan(1);
+    running.child.kill('SIGTERM');
+    expect((await running.done).stdout.toString()).toBe('on tower\n');
+    expect(made.ran()).toEqual(['tower']);
+  });
+});
+
+describe('who sees which try', () => {
+  it('a terminal shows both tries, with a line between them', async () => {
+    const { cwd } = project(FAILS_ON_TOWER);
+    const words = [CLI, '--home', desk.home, 'run', '--', 'make check'];
+    const terminal = spawn(process.execPath, words, { cwd, env: cleanEnv(env), cols: 200 });
+    let shown = '';
+    terminal.onData((text) => (shown += text));
+    await until('the notice is shown', () => shown.includes('is left out'));
+    expect(shown).toMatch(/on tower\r\n[^]*so it runs here again[^]*on desk\r\n/);
+  });
+
+  it('stdout that exceeds the bound flows before the verdict, and the second try follows it', async () => {
+    const flood = `process.stdout.write('x'.repeat(${STDOUT_WAIT_BYTES_MAX}), () => { waitFor('go'); fail(); });`;
+    const made = project(`if (node === 'tower') ${flood}`);
+    const running = desk.start(['run', '--', 'make check'], made.options);
+    await until('stdout flows', () => running.stdoutSoFar().length > 0);
+    made.signal('go');
+
+    const { code, stdout, stderr } = await running.done;
+    expect({ code, stdout: stdout.toString().replace(/x+/, (all) => `${all.length}`) }).toEqual({
+      code: 0,
+      stdout: `on tower\n${STDOUT_WAIT_BYTES_MAX}on desk\n`,
+    });
+    expect(stderr.toString()).toContain('only what follows counts');
+  });
+
+  it('input that comes only after the first try goes to the second', async () => {
+    const made = project(`${FAILS_ON_TOWER} fs.writeSync(1, execSync('cat', { stdio: [0] }));`);
+    const running = desk.start(['run', '--', 'make check'], { ...made.options, input: 'pipe' });
+    await made.untilRan(2);
+    running.child.stdin?.end('late');
+    expect((await running.done).stdout.toString()).toBe('on desk\nlate');
+  });
+
+  it('`map` prints the stdout of only the tries that count', async () => {
+    const { options } = project(FAILS_ON_TOWER);
+    const printed = await desk.must(['map', '--', 'make', '{}', ':::', 'check', 'lint'], options);
+    expect(printed).toBe('on desk\non desk\n');
+  });
+
+  it('a call that stops waiting, `job_output` and `logs` give the stdout of only the try that counts', async () => {
+    const made = project(`waitFor('go'); ${FAILS_ON_TOWER}`);
+    const call = async (name: string, args: object) =>
+      (await agent.call(name, { ...args })).document;
+    const left = await call('cluster_bash', { command: 'make check', cwd: made.cwd, wait_s: 2 });
+    const job_id = String(left['job_id']);
+    await made.untilRan(1);
+    const followed = desk.start(['logs', '-f', job_id]);
+
+    expect(left['stdout']).toBe('');
+    expect(await desk.must(['logs', job_id])).toBe('');
+    expect(await call('job_output', { job_id, wait_s: 0 })).toMatchObject({
+      output: '',
+      notices: [expect.stringContaining('its stdout is held back')],
+    });
+
+    made.signal('go');
+    expect((await followed.done).stdout.toString()).toBe('on desk\n');
+    expect(await call('job_output', { job_id, until: 'end' })).toMatchObject({
+      output: 'on desk\n',
+      return_code: 0,
+    });
+  });
+});
+
+describe('restarts and settings', () => {
+  it('a job gets one second try, although its origin restarts during both tries', async () => {
+    const made = project(`waitFor(node); ${FAILS_ON_TOWER}`);
+    const running = desk.start(['run', '--', 'make check'], made.options);
+    for (const [at, node] of ['tower', 'desk'].entries()) {
+      await made.untilRan(at + 1);
+      await desk.must(['restart']);
+      made.signal(node);
+    }
+
+    const { code, stdout, stderr } = await running.done;
+    expect({ code, stdout: stdout.toString(), ran: made.ran() }).toEqual({
+      code: 0,
+      stdout: 'on desk\n',
+      ran: ['tower', 'desk'],
+    });
+    expect(stderr.toString()).toContain('tower is left out');
+    await mesh.linked();
+  });
+
+  it('with jobs.second_try off, a failure counts wherever it happens', async () => {
+    const restartWith = async (settings: string): Promise<void> => {
+      writeFileSync(join(desk.home, 'config.toml'), settings);
+      await desk.must(['restart']);
+      await mesh.linked();
+    };
+    await restartWith('[jobs]\nsecond_try = false\n');
+    onTestFinished(() => restartWith(''));
+    expect(await project(FAILS_ON_TOWER).run()).toMatchObject({
+      return_code: 2,
+      executed_on: 'tower',
+    });
+  });
+});

@@ -1,0 +1,77 @@
+/** A unit of `run --split` that fails on a node where it has never passed runs here again. */
+import { resolve } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { type Files, nodesOf, SPLIT_MS_MAX, SplitMesh } from '../fixtures/split-mesh.ts';
+
+const mesh = new SplitMesh({ hasSecondTries: true, env: { NO_COLOR: '1' } });
+
+/** Every unit fails on `there`, and with RED here too. */
+const OWN_RUNNER: Files = {
+  '.meshwork.toml': '[split]\nlist = "cat units"\nrun = "./test.sh {}"\n',
+  units: 'a\nb\n',
+  'test.sh': `#!/bin/sh
+[ $# = 0 ] && set -- a b
+for unit; do
+  ./hook "$unit"
+  case $MESHWORK_HOME in */there) echo "$unit fails there"; exit 1 ;; esac
+  [ -z "$RED" ] || exit 1
+done\n`,
+};
+
+const FAILS_THERE = `test('works', () => {
+  if (/there$/.test(process.env.MESHWORK_HOME ?? '')) throw new Error('only there');
+});\n`;
+const NODE_TEST = `const { test } = require('node:test');\n${FAILS_THERE}`;
+
+const RUNNERS: readonly { runner: string; command: string; files: Files }[] = [
+  { runner: "a project's own", command: './test.sh', files: OWN_RUNNER },
+  {
+    runner: 'node --test',
+    command: 'node --test',
+    files: { 'a.test.js': NODE_TEST, 'b.test.js': NODE_TEST },
+  },
+  {
+    runner: 'vitest',
+    command: 'node_modules/.bin/vitest run --globals',
+    files: {
+      'node_modules/.bin/vitest': `#!/bin/sh\nexec node '${resolve('node_modules/vitest/vitest.mjs')}' "$@"\n`,
+      'package.json': '{ "type": "module" }',
+      'a.test.js': FAILS_THERE,
+      'b.test.js': FAILS_THERE,
+    },
+  },
+];
+
+describe('second tries of units', { timeout: SPLIT_MS_MAX }, () => {
+  it.each(RUNNERS)(
+    'with the runner $runner, a unit that fails only on another node passes, and its failure is not on stdout',
+    async ({ command, files }) => {
+      const split = await mesh.project(files).split(command);
+      expect(split).toMatchObject({ code: 0, tests: { passed: 2, failed: 0 } });
+      expect(split.stdout).not.toMatch(/fails there|only there/);
+      expect(split.notices).toContainEqual(
+        expect.stringContaining('ran here again, since there failed what it has never passed'),
+      );
+    },
+  );
+
+  it.each([
+    { fate: 'has passed here', env: {}, code: 0 },
+    { fate: 'has failed here too', env: { RED: '1' }, code: 1 },
+  ])(
+    'a unit that has failed on another node and $fate does not go there again',
+    async ({ env, code }) => {
+      const project = mesh.project(OWN_RUNNER);
+      const first = await project.split('./test.sh', { env });
+      expect({ code: first.code, nodes: nodesOf(first) }).toEqual({
+        code,
+        nodes: ['here', 'there'],
+      });
+      const [tried = ''] = project.ran.filter((line) => line.endsWith(' there'));
+
+      project.forgetWhatRan();
+      expect((await project.split('./test.sh', { env })).code).toBe(code);
+      expect(project.ran).not.toContain(tried);
+    },
+  );
+});
