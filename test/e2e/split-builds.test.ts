@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { OTHER_ARCH } from '../fixtures/other-platform.ts';
 import { nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from '../fixtures/split-mesh.ts';
 
-const mesh = new SplitMesh({ factsThere: { arch: OTHER_ARCH } });
+const mesh = new SplitMesh({ factsThere: { arch: OTHER_ARCH }, hasSecondTries: true });
 const ANY_PLATFORM = { options: ['--os', 'any'] };
 const BUILD_AND_TEST = './build.sh && cd test && node --test';
 
@@ -44,7 +44,7 @@ describe('a split suite whose build does not travel', { timeout: SPLIT_MS_MAX },
       tests: { passed: 2, failed: 0 },
     });
     expect(split.notices.join()).toContain(
-      'ran here again, since there had failed tests, and lacks ../build',
+      'ran here again, since there failed what it has never passed',
     );
   });
 

@@ -30,7 +30,7 @@ const lacksChromium = isLacking(
   existsSync(CHROMIUM) ? null : 'install the package chromium',
 );
 
-const mesh = new SplitMesh();
+const mesh = new SplitMesh({ hasSecondTries: true });
 const IS_THERE = "String(process.env.MESHWORK_HOME).endsWith('/there')";
 
 /** The test `works` calls the hook, and leaves a file in its output folder. */
@@ -98,7 +98,9 @@ test.describe('a group', () => test('fails (1+1)', async ({}, info) => {
         });
         expect(split).toMatchObject({ code: 1, tests: { passed: 2, failed: 2, skipped: 2 } });
         expect(noticesOf(split)).toEqual([
-          expect.stringContaining('1 file ran here again, since there had failed tests'),
+          expect.stringContaining(
+            '1 file ran here again, since there failed what it has never passed',
+          ),
         ]);
         expect(JSON.parse(project.text('all.json'))).toMatchObject({
           stats: { expected: 2, unexpected: 2, skipped: 2 },

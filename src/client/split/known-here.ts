@@ -9,7 +9,6 @@ import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import type { SecretsReport } from '../types.ts';
 import type { RunnerCall, Suite, TestCase, Unit } from './runner.ts';
 import type { CallHistory, SeenHere } from './suite-history.ts';
-import { hasFailure } from './verdict.ts';
 
 /**
  * A skip may depend on what no hash covers, such as a server that runs here, so it is checked again
@@ -35,7 +34,6 @@ const skipsIn = (cases: readonly TestCase[]): string[] =>
 export class KnownHere {
   readonly #cwd: string;
   readonly #hasFiles: boolean;
-  readonly #failsOnlyHere: boolean;
   readonly #seen: Map<string, SeenHere>;
   readonly #withheldVariables: readonly string[];
   /**
@@ -48,7 +46,6 @@ export class KnownHere {
   constructor(call: RunnerCall, suite: Suite, history: CallHistory, secrets: SecretsReport | null) {
     this.#cwd = call.cwd;
     this.#hasFiles = suite.noun === 'file';
-    this.#failsOnlyHere = suite.failsOnlyHere === true;
     this.#seen = new Map(history.seen_here);
     this.#withheldVariables = (secrets?.variables ?? [])
       .filter(({ decision }) => decision !== 'send')
@@ -90,7 +87,6 @@ export class KnownHere {
   whyInDoubt({ unit, cases, makeup, isCutShort }: UnitResult): string | null {
     if (cases.some(({ status, name }) => status === 'failed' && name === ''))
       return 'could not run them';
-    if (this.#failsOnlyHere && hasFailure(cases)) return 'had failed tests';
     const known = new Set([...(unit.skips ?? []), ...(this.#current(unit)?.skips ?? [])]);
     if (skipsIn(cases).some((name) => !known.has(name))) return 'skipped tests';
     if (unit.makeup !== undefined && makeup !== undefined && makeup !== unit.makeup)

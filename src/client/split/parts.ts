@@ -289,7 +289,7 @@ export class Parts {
       const whyTried = tries.takeFailedTry(result, node.id)
         ? 'failed what it has never passed'
         : null;
-      return known.whyInDoubt(result) ?? whyFailureMayLackBuild(node, result) ?? whyTried;
+      return known.whyInDoubt(result) ?? whyTried;
     };
     const why = results.map(whyOf).find((one) => one !== null);
     if (why === undefined) return false;
@@ -377,11 +377,6 @@ function lineAgainstOwnBuild(build: string): string {
   const why = `it has its own ${build}, which may be older than the one here. If the tests do without it, list it in .meshworkignore`;
   return `[ ! -e ${quoteWord(build)} ] || { printf %s ${quoteWord(why)} >"$mw/out/unfit"; exit 1; }`;
 }
-
-const whyFailureMayLackBuild = ({ lackedBuilds }: Node, { cases }: UnitResult): string | null =>
-  lackedBuilds.length > 0 && hasFailure(cases)
-    ? `had failed tests, and lacks ${namesOf(lackedBuilds)}`
-    : null;
 
 /** @returns null if the part ran to its end on a node that suits it */
 function whyNodeDropsOut({ isTakenBack, output }: Part, run: RunReport): string | null {

@@ -167,11 +167,6 @@ export interface Suite {
   read(files: ResultFiles, ids: readonly string[]): Report;
   readonly merge?: Merge | undefined;
   /**
-   * Its tests often fail only because of the machine, so a unit that fails on another node runs
-   * here again.
-   */
-  readonly failsOnlyHere?: boolean;
-  /**
    * Each part brings its node's own build up to date, so the build here need not reach that node.
    */
   readonly buildsOnEachNode?: boolean;

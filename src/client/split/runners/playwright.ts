@@ -98,7 +98,6 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
     units: unitsOf(listing),
     isParallel: settings.workers > 1,
     settings: JSON.stringify(settings),
-    failsOnlyHere: true,
     partLine: (ids, isHere) =>
       isHere ? runLine(call, settings, ids, true) : lineElsewhere(call, here, settings, ids),
     read: (files) => resultsOf(parseReport(files.report())),
