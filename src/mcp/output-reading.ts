@@ -82,8 +82,9 @@ export async function readOutput(api: DaemonApi, query: ReadQuery): Promise<Outp
 
 /** Stands for a read of output that may not be shown yet. */
 export function nothingRead({ job, attempt }: Pick<Piece, 'job' | 'attempt'>): Reading {
-  const empty = { offset: 0, text: '', nextOffset: 0, isEnd: false, gaps: [], runAgain: null };
-  return { job, hasEnded: false, piece: () => ({ job, attempt, hasEnded: false, ...empty }) };
+  const flags = { hasEnded: false, isEnd: false, isCut: false };
+  const empty = { offset: 0, text: '', nextOffset: 0, gaps: [], runAgain: null };
+  return { job, hasEnded: false, piece: () => ({ job, attempt, ...flags, ...empty }) };
 }
 
 /** Where the last lines of a job's output begin, but not before the query's offset. */

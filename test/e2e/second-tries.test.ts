@@ -254,6 +254,18 @@ console.log(fs.readdirSync('.').sort().join(' '), execSync('git log --all --onel
     await desk.must(['apply', run.job_id, 'new.txt'], made.options);
     expect(made.text('new.txt')).toBe('of tower');
   });
+
+  it("a failed try that has shared its tree takes back no other job's edit, and says so", async () => {
+    const other = "require('node:fs').writeFileSync('other.txt', 'of another job');";
+    const made = project(`waitFor('go'); ${FAILS_ON_TOWER}`, { 'other.cjs': other });
+    const running = made.run();
+    await made.untilRan(1);
+    await desk.must(['run', '--on', 'tower', '--', 'node other.cjs'], made.options);
+    made.signal('go');
+
+    expect((await running).notices).toEqual([expect.stringMatching(/not taken back.*other\.txt$/)]);
+    expect(made.text('other.txt')).toBe('of another job');
+  });
 });
 
 describe('what never runs twice', () => {

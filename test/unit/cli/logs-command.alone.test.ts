@@ -48,6 +48,7 @@ const logs = (options: LogsOptions, json: boolean): Promise<number> =>
       json,
       connect: () =>
         Promise.resolve({
+          call: async () => ({ job: 'WHOLE-ID', state: 'finished' }),
           logs: async (request: LogsRequest, io: LogsIo) => {
             asked.push(request);
             await play(io);

@@ -122,7 +122,7 @@ describe('job_output', () => {
       state: 'finished',
       return_code: 3,
     });
-    expect(daemon.calls.map(({ method }) => method)).toEqual(['settings', 'wait']);
+    expect(daemon.calls.map(({ method }) => method)).toEqual(['settings', 'job', 'wait']);
   });
 
   it('job_output says where a job stands in the queue, and why one was refused', async () => {

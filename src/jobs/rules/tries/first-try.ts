@@ -57,7 +57,7 @@ export function needsSecondTry(ended: EndedTry): boolean {
 export const hasPassed = (outcome: Outcome): boolean =>
   outcome.kind === 'exited' && outcome.code === 0;
 
-export function hasFailedByItself(outcome: Outcome): boolean {
+function hasFailedByItself(outcome: Outcome): boolean {
   switch (outcome.kind) {
     case 'exited':
       return outcome.code !== 0;
@@ -73,7 +73,7 @@ export function hasFailedByItself(outcome: Outcome): boolean {
 }
 
 /** What a second try has shown of the node on which the first one failed. */
-export type Verdict = 'wrong failure' | 'fails here too' | 'none';
+type Verdict = 'wrong failure' | 'fails here too' | 'none';
 
 /** @param outcome null if the second try did not run, or if nobody knows how it ended */
 export function verdictOf(outcome: Outcome | null): Verdict {

@@ -6,7 +6,7 @@ import { RecentMap } from '../../../util/index.ts';
 /** Beyond these limits the oldest entries go. That costs at most one more try for each. */
 export const PASSED_KEYS_MAX = 8192;
 export const LEFT_OUT_MAX = 512;
-export const FAILING_KEYS_MAX = 1024;
+const FAILING_KEYS_MAX = 1024;
 const NODES_PER_KEY_MAX = 32;
 
 /** What a wrong failure on a node may be due to, as far as the origin can see it. */

@@ -1,0 +1,67 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { TrackStore } from '../../../../src/jobs/origin/history/track-store.ts';
+import type { JobSpec } from '../../../../src/protocol/job-spec.ts';
+import { type NodeId, silentLogger } from '../../../../src/util/index.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { fakeNode } from '../../../fixtures/this-node.ts';
+
+const folder = temporaryFolders();
+const [DESK, TOWER, ATTIC] = ['desk', 'tower', 'attic'] as [NodeId, NodeId, NodeId];
+
+const commandOf = (line: string): Pick<JobSpec, 'cwd' | 'command'> => ({
+  cwd: '/',
+  command: { kind: 'line', line },
+});
+const CHECKS = [commandOf('make check'), commandOf('make lint')] as const;
+
+function storeIn(jobs: string): TrackStore {
+  return new TrackStore({
+    ...fakeNode({
+      home: { jobs },
+      config: { jobs: { second_try: true } },
+      log: silentLogger,
+      self: () => DESK,
+      mesh: () => ({ trust: { members: new Map([DESK, TOWER, ATTIC].map((id) => [id, {}])) } }),
+      link: () => ({}),
+      hasThisPlatform: () => true,
+    }),
+    history: { idOf: ({ command }) => JSON.stringify(command) },
+    projects: { hashOfLockfiles: async () => '' },
+  });
+}
+
+function withPasses(node: NodeId, checks: readonly (typeof CHECKS)[number][]): TrackStore {
+  const store = storeIn(folder());
+  for (const check of checks) store.notePass(check, node);
+  store.close();
+  return store;
+}
+
+it('checks that no other node has all passed form no group', () => {
+  expect(withPasses(TOWER, CHECKS.slice(1)).nodesUnfitForGroup(CHECKS)).toBeNull();
+});
+
+it('a group of checks goes only to the nodes that have passed them all', () => {
+  const unfit = withPasses(TOWER, CHECKS).nodesUnfitForGroup(CHECKS);
+  expect([...(unfit?.keys() ?? [])]).toEqual([ATTIC]);
+});
+
+it('a group without checks goes to any node', () => {
+  expect(storeIn(folder()).nodesUnfitForGroup([])).toEqual(new Map());
+});
+
+it('passes that came in quick succession are all known to the next daemon', () => {
+  const jobs = folder();
+  const earlier = storeIn(jobs);
+  for (const check of CHECKS) earlier.notePass(check, TOWER);
+  earlier.close();
+  expect(CHECKS.filter((check) => storeIn(jobs).hasPassedOn(check, TOWER))).toEqual(CHECKS);
+});
+
+it('a damaged track record counts as empty, so that every node gets a first try again', () => {
+  const jobs = folder();
+  writeFileSync(join(jobs, 'track-record.json'), '{"passed": 7');
+  expect(storeIn(jobs).hasPassedOn(CHECKS[0], TOWER)).toBe(false);
+});
