@@ -25,7 +25,6 @@ import type { EndedResult } from './groups.ts';
 import { restoredOf } from './journal/entry-conversion.ts';
 import type { OriginParts, OriginServiceOptions } from './origin-parts.ts';
 import { NO_OUTPUT } from './origin-streams.ts';
-import { endPortAdvice } from './port-advice.ts';
 
 const KEPT_NAMES_MAX = 3;
 const KEPT_CHARS_MAX = 300;
@@ -143,7 +142,6 @@ export async function takeBackFirstTry(
 export function queueSecondTry(parts: OriginParts, active: ActiveJob, failed: FailedTry): void {
   const { job, streams, prepared } = active;
   endFirstTry(active);
-  endPortAdvice(active);
   streams?.dropAttempt();
 
   const shown = streams?.passedOnOfAllAttempts ?? NO_OUTPUT;
@@ -167,20 +165,28 @@ export function queueSecondTry(parts: OriginParts, active: ActiveJob, failed: Fa
   parts.post({ kind: 'restore', job: restoredOf(entry, prepared) });
 }
 
+function noteIfPassed(
+  { track, self }: OriginParts,
+  { spec, prepared }: ActiveJob,
+  { place, ended }: EndedResult,
+): void {
+  if (!hasPassed(ended.outcome) || spec.group !== undefined) return;
+  // A pass here adds no entry. It counts in any case, since makefiles are not read for `--local`.
+  if (place.node === self() || prepared?.isCheckOrBuild === true) track?.notePass(spec, place.node);
+}
+
 /**
  * Adds a job's end to the track record.
  * @returns the notice about its two tries, if it had them
  */
 export function learnFromTries(parts: OriginParts, active: ActiveJob, result: JobResult): string[] {
   const { track } = parts;
-  const { spec, prepared } = active;
+  const { spec } = active;
   const outcome = result.kind === 'ended' ? result.ended.outcome : null;
 
   const failed = failedTryOf(parts, active);
   if (failed === undefined) {
-    const isTracked = prepared?.isCheckOrBuild === true && spec.group === undefined;
-    if (isTracked && result.kind === 'ended' && hasPassed(result.ended.outcome))
-      track?.notePass(spec, result.place.node);
+    if (result.kind === 'ended') noteIfPassed(parts, active, result);
     return [];
   }
 

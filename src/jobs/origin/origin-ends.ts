@@ -24,6 +24,7 @@ import {
 } from './groups.ts';
 import { endFirstTry, isDueForSecondTry, queueSecondTry, takeBackFirstTry } from './job-tries.ts';
 import { factsOfJob, type OriginParts, type ProjectSync } from './origin-parts.ts';
+import { endPortAdvice } from './port-advice.ts';
 import { recordOf, returningRecordOf, withChanges } from './records/job-records.ts';
 import { withNotices } from './records/record-notices.ts';
 import type { SentEnvironment } from './sent-environment.ts';
@@ -185,6 +186,7 @@ export class OriginEnds {
     const endedMs = Date.now();
     enterReturningStage(active, draft, result.place.name);
     active.streams?.awaitNextAttempt();
+    endPortAdvice(active);
 
     const returned = (await returns?.bringBack({ ...result.ended, isFailedTry: true })) ?? null;
     const failed = await takeBackFirstTry(this.#parts, active, result, { returned, endedMs });

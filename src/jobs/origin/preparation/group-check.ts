@@ -1,6 +1,6 @@
 // Commands may run as a group only if that changes nothing for any of them.
 import { callsOf, examineTasks, type ReasonToStay } from '../../../commands/index.ts';
-import type { Classification, ClassLists } from '../../../commands/rules/classify.ts';
+import type { ClassLists } from '../../../commands/rules/classify.ts';
 import type { Command } from '../../../protocol/job-spec.ts';
 import { MeshError } from '../../../util/index.ts';
 import type { Refusals } from '../../rules/scheduling/origin-job.ts';
@@ -26,8 +26,9 @@ export async function checkItemsAreAlike(
   const checkItem = async (command: Command): Promise<Command[]> => {
     const item = { ...spec, command };
     const classified = await classifyInProject(item, lists, environment, caller.reader);
-    if (!(await isLikeGroup(classified, group, project))) throw notAlike();
-    return classified.isCheckOrBuild ? [command] : [];
+    const tasks = group.tasks && (await examineTasks(classified, caller, lists));
+    if (!(await isLikeGroup({ classified, tasks }, group, project))) throw notAlike();
+    return (tasks ?? classified).isCheckOrBuild ? [command] : [];
   };
   return (await Promise.all((spec.group?.commands ?? []).map(checkItem))).flat();
 }
@@ -47,7 +48,7 @@ export function nodesUnfitForGroup(
 }
 
 async function isLikeGroup(
-  classified: Classification,
+  { classified, tasks }: Pick<ExaminedCommand, 'classified' | 'tasks'>,
   group: ExaminedCommand,
   { files }: ExaminedProject,
 ): Promise<boolean> {
@@ -62,7 +63,6 @@ async function isLikeGroup(
   const programsOfGroup = new Set(caller.calls.map(({ name }) => name));
   if (!calls.every(({ name }) => programsOfGroup.has(name))) return false;
 
-  const tasks = group.tasks && (await examineTasks(classified, caller, lists));
   const item = { ...group, classified, tasks, caller: { ...caller, calls } };
   const { reasonToStay } = await examineFiles(item, files.scope);
   return haveSameEffect(reasonToStay, files.reasonToStay);
