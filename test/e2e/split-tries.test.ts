@@ -1,9 +1,22 @@
 /** A unit of `run --split` that fails on a node where it has never passed runs here again. */
-import { resolve } from 'node:path';
+import { existsSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { isLacking, lacks } from '../fixtures/needs.ts';
+import { toolFolder } from '../fixtures/real-tools.ts';
 import { type Files, nodesOf, SPLIT_MS_MAX, SplitMesh } from '../fixtures/split-mesh.ts';
 
-const mesh = new SplitMesh({ hasSecondTries: true, env: { NO_COLOR: '1' } });
+const MOCHA = toolFolder('mocha');
+const PYTEST = toolFolder('pytest-9');
+const JEST = join(process.env['TEST_TOOLS'] ?? '', 'jest/node_modules/jest/bin/jest.js');
+const lacksJest = isLacking('jest', existsSync(JEST) ? null : 'run `scripts/test --all`');
+
+const mesh = new SplitMesh({
+  hasSecondTries: true,
+  path: [MOCHA, PYTEST].filter((folder) => folder !== null),
+  tools: { mocha: '1.0.0', pytest: '1.0.0' },
+  env: { NO_COLOR: '1' },
+});
 
 /** Every unit fails on `there`, and with RED here too. */
 const OWN_RUNNER: Files = {
@@ -23,7 +36,13 @@ const FAILS_THERE = `test('works', () => {
 });\n`;
 const NODE_TEST = `const { test } = require('node:test');\n${FAILS_THERE}`;
 
-const RUNNERS: readonly { runner: string; command: string; files: Files }[] = [
+const PYTHON_TEST = `import os
+def test_it():
+    if os.environ.get("MESHWORK_HOME", "").endswith("there"): raise Exception("only there")\n`;
+const ctestOf = (name: string): string =>
+  `add_test(${name} sh -c [=[case $MESHWORK_HOME in */there) exit 1 ;; esac]=])\n`;
+
+const RUNNERS: readonly { runner: string; command: string; files: Files; isMissing?: boolean }[] = [
   { runner: "a project's own", command: './test.sh', files: OWN_RUNNER },
   {
     runner: 'node --test',
@@ -40,10 +59,39 @@ const RUNNERS: readonly { runner: string; command: string; files: Files }[] = [
       'b.test.js': FAILS_THERE,
     },
   },
+  {
+    runner: 'jest',
+    isMissing: lacksJest,
+    command: './jest',
+    files: {
+      jest: `#!/bin/sh\nexec node '${JEST}' "$@"\n`,
+      'package.json': '{ "jest": { "watchman": false, "maxWorkers": 1, "transform": {} } }',
+      'a.test.js': FAILS_THERE,
+      'b.test.js': FAILS_THERE,
+    },
+  },
+  {
+    runner: 'mocha',
+    isMissing: MOCHA === null,
+    command: 'mocha --ui tdd',
+    files: { 'test/a.js': FAILS_THERE, 'test/b.js': FAILS_THERE },
+  },
+  {
+    runner: 'pytest',
+    isMissing: PYTEST === null,
+    command: 'pytest',
+    files: { 'test_a.py': PYTHON_TEST, 'test_b.py': PYTHON_TEST },
+  },
+  {
+    runner: 'ctest',
+    isMissing: lacks('ctest'),
+    command: 'ctest --test-dir checks',
+    files: { 'checks/CTestTestfile.cmake': ctestOf('a') + ctestOf('b') },
+  },
 ];
 
 describe('second tries of units', { timeout: SPLIT_MS_MAX }, () => {
-  it.each(RUNNERS)(
+  it.each(RUNNERS.filter(({ isMissing }) => isMissing !== true))(
     'with the runner $runner, a unit that fails only on another node passes, and its failure is not on stdout',
     async ({ command, files }) => {
       const split = await mesh.project(files).split(command);
