@@ -1,6 +1,6 @@
 // Decides whether the tasks of make, just and their like may leave this machine. A task can act on
 // the machine that it runs on, so only a check or a build leaves without being asked to. No task
-// leaves if something that it is seen to run is bound.
+// or shell script leaves if something that it is seen to run is bound.
 import { basename, dirname, join, resolve } from 'node:path';
 import { UNREADABLE, whenThere } from '../platform/if-there.ts';
 import type { SmallFileReader } from '../platform/small-file-reader.ts';
@@ -13,6 +13,7 @@ import {
   type Classification,
   classifyInvocation,
   type ClassLists,
+  matchClass,
   shorten,
   type TaskCall,
 } from './rules/classify.ts';
@@ -39,11 +40,16 @@ interface Surroundings {
 }
 
 export async function examineTasks(
-  classified: Pick<Classification, 'taskCalls' | 'isCheckOrBuildButForTasks'>,
+  classified: Pick<Classification, 'invocations' | 'taskCalls' | 'isCheckOrBuildButForTasks'>,
   around: Surroundings,
   lists: ClassLists,
 ): Promise<TaskFindings> {
-  const all = await Promise.all(classified.taskCalls.map((one) => examineCall(one, around, lists)));
+  const { invocations, taskCalls } = classified;
+  const others = invocations.filter((one) => !taskCalls.some((call) => call.invocation === one));
+  const all = await Promise.all([
+    ...taskCalls.map((call) => examineCall(call, around, lists)),
+    ...others.map((invocation) => examineScript(invocation, around, lists)),
+  ]);
   return {
     bound: all.find(({ bound }) => bound !== null)?.bound ?? null,
     unknown: all.find(({ unknown }) => unknown !== null)?.unknown ?? null,
@@ -74,9 +80,7 @@ async function examineCall(
   const label = (tasks: readonly string[]): string =>
     shorten([invocation.name, ...tasks].join(' '));
 
-  const reason = inner
-    .map((call) => classifyInvocation(call.invocation, lists, false))
-    .find((found) => found?.class === 'bound')?.reason;
+  const reason = whyBound(inner, lists);
 
   const areFiles = await Promise.all(
     unknownTasks.map(async (task) => own !== undefined && makesFile(own, task, around.reader)),
@@ -91,6 +95,29 @@ async function examineCall(
     isCheckOrBuild: reason === undefined && stillUnknown.length === 0,
   };
 }
+
+/** A shell script is read as it is behind a recipe. Any other program is seen to run nothing. */
+async function examineScript(
+  invocation: Invocation,
+  around: Surroundings,
+  lists: ClassLists,
+): Promise<TaskFindings> {
+  const [, ...inner] = await seenToRun(invocation, around);
+  const reason = whyBound(inner, lists);
+
+  const { name, args } = invocation;
+  const mayGo = reason === undefined || matchClass(lists.settings, name, args) !== null;
+  return {
+    bound: mayGo ? null : { call: shorten(name), reason: shorten(reason) },
+    unknown: null,
+    isCheckOrBuild: reason === undefined,
+  };
+}
+
+const whyBound = (calls: readonly ToolCall[], lists: ClassLists): string | undefined =>
+  calls
+    .map((call) => classifyInvocation(call.invocation, lists, false))
+    .find((found) => found?.class === 'bound')?.reason;
 
 const JUST_CALLS_MAX = 16;
 

@@ -129,7 +129,7 @@ interface ClassMatch {
  * The class that a table gives a command, by the strictest of its goals (`make all install`). Null
  * if none fits.
  */
-function matchClass(
+export function matchClass(
   table: PatternTable,
   name: string,
   args: readonly CommandArg[],

@@ -79,11 +79,18 @@ beforeAll(() => {
     'db.mk': 'migrate:\n\tpsql app -f schema.sql\n',
     'sub/Makefile': 'all:\n\tsudo true\n',
     'with-database.sh': 'psql app\n',
+    'plain.sh': "./server & pid=$!\ntrap 'kill $pid' EXIT\npytest\nkill $pid\n",
+    'go.sh': 'make migrate\n',
     justfile: JUSTFILE,
     'hello.c': '',
     'build/tool': '',
     'package.json': JSON.stringify({
-      scripts: { check: 'make test', ci: 'make report', tables: 'make migrate' },
+      scripts: {
+        check: 'make test',
+        ci: 'make report',
+        tables: 'make migrate',
+        test: 'sh with-database.sh',
+      },
     }),
   });
 });
@@ -191,5 +198,23 @@ describe('tasks', () => {
   ])('whether `$line` needs a slot is $needsSlot', ({ line, needsSlot }) => {
     const context = { lists: defaultClassLists, scripts: () => null };
     expect(commandMayBeHeavy({ kind: 'line', line }, context)).toBe(needsSlot);
+  });
+});
+
+describe('shell scripts', () => {
+  it.each(['./with-database.sh', './go.sh', 'npm test'])(
+    '`%s` is seen to run psql, so it stays and never runs twice',
+    async (line) => {
+      const reason = expect.stringContaining('psql');
+      expect(await judged(line)).toEqual({ unasked: reason, byRun: reason, mayRepeat: false });
+    },
+  );
+
+  it('a script that ends its own server may leave', async () => {
+    expect(await judged('./plain.sh')).toMatchObject({ byRun: null });
+  });
+
+  it('`[classes]` lets a script go', async () => {
+    expect(await judged('./with-database.sh', ['with-database.sh'])).toMatchObject({ byRun: null });
   });
 });
