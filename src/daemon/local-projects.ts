@@ -43,6 +43,7 @@ import {
 import type { ExecutorService, OriginService, ProjectSync } from '../jobs/index.ts';
 import type { Executor } from '../jobs/rules/executor/executor.ts';
 import { nowMs } from '../platform/machine-loop.ts';
+import type { JobSpec } from '../protocol/job-spec.ts';
 import type { ThisNode } from '../mesh/index.ts';
 
 const SWEEP_MS = HOUR_MS;
@@ -82,6 +83,8 @@ export class LocalProjects implements ProjectSync {
   /** Sends files to executors whose release has no rounds, by way of a stand-in tree here. */
   readonly #oldStarts: OldStarts;
   readonly #options: LocalProjectsOptions;
+  /** For each job whose second try runs beside files that were dated back for it. */
+  readonly #timeRestorers = new Map<JobId, () => Promise<void>>();
   readonly #registry: ProjectRegistry;
   readonly #jobs: TreeJobs;
   readonly #liveRounds: LiveRounds;
@@ -275,6 +278,31 @@ export class LocalProjects implements ProjectSync {
       });
     });
     this.returns.finished(job);
+
+    const restoring = this.#timeRestorers.get(job)?.();
+    this.#timeRestorers.delete(job);
+    restoring?.catch((error: unknown) =>
+      this.#options.log.warn('files that were dated back keep that time', {
+        job,
+        error: messageOf(error),
+      }),
+    );
+  }
+
+  async outdateUntilEnd(job: JobId, spec: JobSpec, paths: readonly string[]): Promise<boolean> {
+    const { files, log } = this.#options;
+    try {
+      const found = await files.findProject(spec.cwd, spec.sync?.root ?? null);
+      const project = found.ok ? found.value : null;
+      if (project === null) return false;
+
+      const outdated = await files.outdate(project, job, paths);
+      this.#timeRestorers.set(job, () => files.restoreTimes(project, outdated));
+      return true;
+    } catch (error) {
+      log.warn('the files of a failed try cannot be dated back', { job, error: messageOf(error) });
+      return false;
+    }
   }
 
   async takeBack(job: JobId, beforeMs: number): Promise<readonly string[]> {

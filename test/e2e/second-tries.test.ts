@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { spawn } from '@lydell/node-pty';
@@ -266,6 +266,36 @@ console.log(fs.readdirSync('.').sort().join(' '), execSync('git log --all --onel
 
     expect((await running).notices).toEqual([expect.stringMatching(/not taken back.*other\.txt$/)]);
     expect(made.text('other.txt')).toBe('of another job');
+  });
+
+  /** Has `make check` fail on tower with half a target, while another job makes a file there. */
+  async function failBesideOtherJob(ignored: string) {
+    const made = project("waitFor('go'); fail();", {
+      Makefile: 'check: report\nreport: check.cjs\n\t@node check.cjs > report\n',
+      '.gitignore': ignored,
+    });
+    const running = made.run();
+    await made.untilRan(1);
+    await desk.must(['run', '--on', 'tower', '--', 'echo made > other'], made.options);
+    made.signal('go');
+    return { made, result: await running };
+  }
+
+  it.each([
+    { what: 'an ignored', ignored: 'report\n' },
+    { what: 'a new', ignored: '' },
+  ])('$what target that a failed try has left does not let the second try pass', async (row) => {
+    const { made, result } = await failBesideOtherJob(row.ignored);
+    expect({ code: result.return_code, ran: made.ran() }).toEqual({
+      code: 2,
+      ran: ['tower', 'desk'],
+    });
+  });
+
+  it("another job's file has its own time again after the second try", async () => {
+    const { made } = await failBesideOtherJob('');
+    const timeOf = (name: string): number => statSync(join(made.cwd, name)).mtimeMs;
+    await expect.poll(() => timeOf('other')).toBeGreaterThanOrEqual(timeOf('Makefile'));
   });
 });
 

@@ -310,6 +310,7 @@ export class BatchWorld {
       sync: { openChannelTo: nothing, begin: nothing, abort: nothing },
       finished: nothing,
       takeBack: () => Promise.resolve([]),
+      outdateUntilEnd: () => Promise.resolve(true),
       returns: {
         nodeOf: ({ job }) => this.#machines[this.#ledger.nodes.get(job) ?? -1]?.id ?? null,
         bringBack: round,

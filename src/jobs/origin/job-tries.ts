@@ -116,17 +116,19 @@ function mayHaveTakenInput(active: ActiveJob): boolean {
  * Takes back what a failed first try has brought home while it ran. Its last round has held the rest.
  * @param returned null if it ran in no tree
  * @param endedMs when its end was reported, by the wall clock
+ * @returns null if a second try might pass only because of what the first one has left
  */
 export async function takeBackFirstTry(
   { projects, track }: OriginParts,
   { job, spec }: ActiveJob,
   { place, ended }: EndedResult,
   { returned, endedMs }: { readonly returned: ReturnResult | null; readonly endedMs: number },
-): Promise<FailedTry> {
+): Promise<FailedTry | null> {
   const cameHome = [...(returned?.changes.returned ?? []), ...(returned?.changes.deleted ?? [])];
   const takenBack = cameHome.length === 0 ? [] : ((await projects?.takeBack(job, endedMs)) ?? []);
   const kept = cameHome.filter((path) => !takenBack.includes(path));
   const keptNames = bounded(namesOf(kept, kept.length, KEPT_NAMES_MAX), KEPT_CHARS_MAX);
+  if (kept.length > 0 && (await projects?.outdateUntilEnd(job, spec, kept)) !== true) return null;
 
   return {
     attempt: ended.attempt,

@@ -174,8 +174,8 @@ export class OriginEnds {
   }
 
   /**
-   * Follows a failed first try with a second one. If the job is cancelled before that, the first
-   * one's result stands. If this daemon is ending, the next one learns of the failure anew.
+   * Follows a failed first try with a second one. If the job is cancelled before that, or its
+   * files can't be set aside, the first one's result stands. If this daemon is ending, the next one learns of the failure anew.
    */
   async #takeBackAndRunHere(
     active: ActiveJob,
@@ -192,7 +192,8 @@ export class OriginEnds {
     const failed = await takeBackFirstTry(this.#parts, active, result, { returned, endedMs });
     if (this.#parts.isDaemonEnding()) return;
 
-    if (active.endRequest === null) return queueSecondTry(this.#parts, active, failed);
+    if (failed !== null && active.endRequest === null)
+      return queueSecondTry(this.#parts, active, failed);
     closeJob(this.#parts, active, returned === null ? draft : withChanges(draft, returned), result);
   }
 

@@ -46,6 +46,11 @@ export interface ProjectSync {
    * @returns the paths that are as before again
    */
   takeBack(job: JobId, beforeMs: number): Promise<readonly string[]>;
+  /**
+   * Makes build tools take these files for out of date, until the job has finished. Never throws.
+   * @returns false if that has failed
+   */
+  outdateUntilEnd(job: JobId, spec: JobSpec, paths: readonly string[]): Promise<boolean>;
 }
 
 export interface OriginServiceOptions extends ThisNode {

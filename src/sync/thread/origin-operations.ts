@@ -32,6 +32,7 @@ import { identitiesIn, ProjectStore, SHELF_FILE } from '../round/state/project-s
 import { quotedCommand } from '../round/notices/report.ts';
 import { runRound } from '../round/round.ts';
 import { keepWithinLimit } from '../round/shelving/shelf-limit.ts';
+import { outdate, type OutdatedFile, restoreTimes } from '../round/shelving/outdated-files.ts';
 import { survey } from '../round/survey.ts';
 import { undoOrApply } from '../round/shelving/undo-and-apply.ts';
 import { isUndoOnly, Shelf, type ShelfSet } from '../shelf/shelf.ts';
@@ -145,6 +146,16 @@ export class OriginOperations {
       if (!taken.ok || request.shelf === undefined) return taken;
       return ok(await keepWithinLimit(store, request.shelf, taken.value));
     });
+  }
+
+  outdate(project: Project, job: string, paths: readonly string[]): Promise<OutdatedFile[]> {
+    return this.enqueue(project, async (store) =>
+      outdate(store, { root: project.root, job, paths }),
+    );
+  }
+
+  restoreTimes(project: Project, files: readonly OutdatedFile[]): Promise<void> {
+    return this.enqueue(project, async () => restoreTimes(files));
   }
 
   /**

@@ -26,6 +26,7 @@ function carrier(isShipped: boolean, notStarted: string[] = []): ProjectSync {
     },
     finished: ignore,
     takeBack: () => Promise.resolve([]),
+    outdateUntilEnd: () => Promise.resolve(true),
   };
 }
 
