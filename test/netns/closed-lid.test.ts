@@ -181,10 +181,10 @@ it.skipIf(lacks('chromium'))(
     }
 
     editor.enter(':s/$/ and after/ | w');
+    await editor.shows(/^unsaved and after\n~/);
     await expect
       .poll(() => readFileSync(join(root, 'note.txt'), 'utf8'), POLL)
       .toBe('unsaved and after\n');
-    await editor.shows(/^unsaved and after\n~/);
     expect(editor.screen).not.toContain('meshwork:');
     // The page reloads by itself once it reaches Vite again. An edit during that reload would go
     // unnoticed, so another page waits for the edit.
