@@ -203,9 +203,10 @@ function nextCall(record: JobRecord, piece: Piece, query: OutputQuery): string |
   if (query.search !== null && piece.isCut)
     return `There is more to search: ${call}${stream}, the same grep and offset ${offset}.`;
   if (record.state !== 'finished') {
-    // The cause of a failure may be in the other stream, and offsets count within one.
+    // An offset counts within one stream of one attempt. The cause of a failure may be in the other
+    // stream, and a first try may be followed by a second.
     const isAllSeen = query.stream === 'merged' && query.search === null;
-    const from = isAllSeen ? `, offset ${offset}` : '';
+    const from = isAllSeen && record.first_try === undefined ? `, offset ${offset}` : '';
     return `It goes on; do not start it again. Call ${call}${from}, ${askingForEnd(query.waitS)}.`;
   }
   if (!piece.isEnd && record.attempts > 0)

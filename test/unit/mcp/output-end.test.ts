@@ -112,3 +112,11 @@ it('`grep` with `wait_s` waits for a line that matches', async () => {
     output: '9:ready\n',
   });
 });
+
+it('the advice during a first try names no offset, which a second try would not have', async () => {
+  const record = recordOf({ first_try: { holds_stdout: false } });
+  const daemon = new FakeDaemon(undefined, { job: () => record });
+  daemon.onLogs = logOf(Buffer.from('a\n'), { ended: false });
+  const { document } = await jobOutput(of(daemon)).run({ job_id: record.job }, quiet());
+  expect(document['next']).toMatch(/job_id "\w+", until "end"/);
+});
