@@ -106,7 +106,9 @@ function excludeFolders(scan: Lists, folders: ReadonlySet<string>): Lists {
   const entries = new Map<string, Entry>();
   const excluded = new Map([...scan.excluded].filter(([path]) => !hasHiddenParent(path)));
   scan.entries.forEach((entry, path) => {
-    if (!isHidden(entry) && !folders.has(path)) entries.set(path, entry);
+    // A listed folder that holds tracked files stays in the list, for the sake of those.
+    const isListedFile = entry.kind === 'file' && folders.has(path);
+    if (!isHidden(entry) && !isListedFile) entries.set(path, entry);
     else if (!hasHiddenParent(path)) excluded.set(path, 'dependency');
   });
   return { entries, excluded };
