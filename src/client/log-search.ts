@@ -1,6 +1,6 @@
 // Searches the output of a job, as `grep --byte-offset --context` searches a file.
 import { stripVTControlCharacters } from 'node:util';
-import { createContext, Script } from 'node:vm';
+import { createContext, runInContext } from 'node:vm';
 import { KIB, MeshError, messageOf, NEWLINE, systemCodeOf } from '../util/index.ts';
 
 export const PATTERN_CHARS_MAX = 1000;
@@ -25,7 +25,7 @@ const MATCHING_MS_MAX = 3000;
 const ANY_CASE = '(?i)';
 
 /** Only a script that runs in a context can be ended after a time, even within a pattern. */
-const MATCHING = new Script('texts.map((text) => text.search(pattern))');
+const MATCHING = 'texts.map((text) => text.search(pattern))';
 
 export interface SearchTerms {
   readonly pattern: RegExp;
@@ -181,7 +181,7 @@ export class LogSearch {
   #positionsIn(stretch: readonly Window[]): readonly number[] {
     this.#globals.texts = stretch.map(({ text }) => text);
     try {
-      return MATCHING.runInContext(this.#globals, { timeout: MATCHING_MS_MAX }) as number[];
+      return runInContext(MATCHING, this.#globals, { timeout: MATCHING_MS_MAX }) as number[];
     } catch (error) {
       if (systemCodeOf(error) !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error;
       const text = `the pattern takes too long for the lines from offset ${stretch[0]?.line.offset} on, so the search was given up. Give one with fewer repetitions such as + and *`;
