@@ -4,13 +4,17 @@ import { TestMesh } from '../fixtures/nodes.ts';
 
 /** What MCP clients may rely on (docs/reference/mcp.md): names, arguments, shapes. */
 const PLACEMENT = [
+  'cpus',
   'cwd',
   'env',
   'lock',
+  'mem',
   'outputs',
+  'priority',
   'requires',
   'requires_arch',
   'requires_os',
+  'sync',
   'timeout_s',
 ];
 const WAIT = ['background', 'wait_s'];
@@ -29,7 +33,7 @@ const ARGUMENTS: Record<
   },
   parallel_execute: { all: ['commands', 'halt', ...PLACEMENT, ...WAIT], required: ['commands'] },
   job_output: {
-    all: ['job_id', 'max_bytes', 'offset', 'stream', 'until', 'wait_s'],
+    all: ['context', 'grep', 'job_id', 'max_bytes', 'offset', 'stream', 'tail', 'until', 'wait_s'],
     required: ['job_id'],
   },
   job_cancel: { all: ['job_id'], required: ['job_id'] },
