@@ -9,6 +9,7 @@ let machine: AgentMachine;
 
 beforeAll(async () => {
   machine = await AgentMachine.start();
+  await machine.passOnTower();
 });
 afterAll(() => machine.stop());
 

@@ -40,6 +40,7 @@ beforeAll(async () => {
     'sub/Makefile': 'all:\n\t@seq 5; cd .. && sh tell sub\n',
   });
   for (const name of Object.keys(programs)) chmodSync(join(project, name), 0o755);
+  await machine.passOnTower();
   const cwd = join(machine.home, 'copy');
   cpSync(project, cwd, { recursive: true });
   const plain = await outcomeOf(Object.keys(LINES), {
@@ -383,6 +384,7 @@ it.runIf(hasCommit(SECOND_RELEASE))(
     expect(await check({ permissions: ALLOWED })).toMatch(ON_TOWER);
     for (const node of on.mesh.nodes) await node.must(['restart']);
     await on.mesh.linked();
+    await on.passOnTower();
     // The released plugin left a command here that no rule allowed.
     expect(await check({ mode: 'auto' })).toMatch(ON_TOWER);
   },
