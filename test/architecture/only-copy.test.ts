@@ -19,7 +19,7 @@ const MAY_DESTROY: Record<string, string> = {
   'whole trees, by the limits of their node': 'sync/trees/tree-registry',
   'mirrors, which are copies of trees on older nodes': 'compat/executors/thread/*',
   'records, contents and staged files in MESHWORK_HOME': `sync/thread/origin-operations sync/files/stored-map sync/files/chunk-lists
-    sync/scan/hash-cache sync/shelf/* sync/trees/tree sync/trees/scan-request-file sync/round/contents/fetcher sync/endpoint/receipts sync/round/contents/merge-texts sync/round/state/project-store sync/round/shelving/conflict-copies
+    sync/scan/hash-cache sync/shelf/* sync/trees/tree sync/trees/replaced-dependencies sync/trees/scan-request-file sync/round/contents/fetcher sync/endpoint/receipts sync/round/contents/merge-texts sync/round/state/project-store sync/round/shelving/conflict-copies
     compat/origins/thread/object-spool compat/origins/thread/collect compat/origins/thread/tree-state compat/origins/thread/earlier-records compat/origins/thread/old-trees`,
   'a file of their own, to learn about the disk': 'sync/scan/disk-facts',
   'a file that their caller names, who is checked in turn':

@@ -1,12 +1,13 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
-import { cleanEnv, TestMesh } from '../fixtures/nodes.ts';
+import { cleanEnv, sleepWords, TestMesh } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
+import { until } from '../fixtures/until.ts';
 
 /**
  * Dependencies go to a node of this platform as they are installed. `peer` sees none of the folders
@@ -49,6 +50,18 @@ async function run(cwd: string, line: string, node: string | null = 'peer'): Pro
   ) as RunObject;
 }
 
+/** Starts a job on `peer` that runs this line, and then goes on until the test ends. */
+async function startServer(cwd: string, line: string): Promise<void> {
+  const stop = new AbortController();
+  const words = ['run', '--on', 'peer', '--', `${line}; echo serving; ${sleepWords()}`];
+  const server = mesh.node('origin').start(words, { cwd, env: { PATH }, signal: stop.signal });
+  onTestFinished(async () => {
+    stop.abort();
+    await server.done;
+  });
+  await until('the server runs', () => server.stdoutSoFar().includes('serving'));
+}
+
 const PRINTS = `node -p "require('dep')"`;
 const ELF = '\u007FELF\u0002\u0001\u0001';
 const json = (value: object): string => JSON.stringify(value);
@@ -58,7 +71,7 @@ const prepared = ({ notices }: RunObject): readonly string[] =>
 function project(name: string, files: Readonly<Record<string, string>>): string {
   const root = join(mesh.folder(name), 'app');
   mkdirSync(root);
-  writeTree(root, { '.gitignore': 'node_modules\n', ...files });
+  writeTree(root, { '.gitignore': 'node_modules\n*.log\n', ...files });
   here(root, 'git init -q');
   return root;
 }
@@ -188,10 +201,39 @@ describe('node_modules', () => {
     here(root, 'rm node_modules/dep/addon.node');
     expect(await run(root, 'ls node_modules', 'musl')).toMatchObject({
       stdout: 'dep\n',
-      notices: [],
+      notices: [expect.stringMatching(/node_modules\/there.*meshwork apply/)],
     });
     expect(existsSync(join(root, 'node_modules/there'))).toBe(false);
   });
+
+  it('a new install of npm reaches a node on which a server keeps a cache in the old one', async () => {
+    const root = installed('beside', 'npm install');
+    await startServer(root, 'mkdir -p node_modules/.vite; echo 1 > node_modules/.vite/deps');
+    here(root, 'rm -rf node_modules');
+    await run(root, 'true');
+    here(root, 'npm install');
+    expect((await run(root, PRINTS)).stdout).toBe('published\n');
+  });
+
+  it('an install of npm there comes home although a tool here has made a cache meanwhile', async () => {
+    const root = installed('meanwhile', 'true', {}, 'dep.tgz');
+    const waits = 'until [ -e go ]; do sleep 0.05; done';
+    const install = run(root, `npm install; echo > begun.log; ${waits}`);
+    await until('npm has ended there', () => existsSync(join(root, 'begun.log')));
+    here(root, 'mkdir -p node_modules/.cache; echo 1 > node_modules/.cache/a; touch go');
+    await install;
+    expect(here(root, PRINTS)).toBe('published\n');
+  });
+
+  it.each(pnpm === null ? ['npm'] : ['npm', 'pnpm'])(
+    'what a command installs with %s into a folder that stays there is not taken for its result',
+    async (manager) => {
+      const stays = { '.meshworkignore': 'node_modules\n' };
+      const root = installed(`typed-${manager}`, `${manager} install`, stays, 'dep.tgz');
+      const ran = await run(root, `${manager} install; echo 1 > node_modules/result`);
+      expect(ran.changes?.left_there).toEqual([{ path: 'node_modules', files: 1, bytes: 2 }]);
+    },
+  );
 
   it.skipIf(pnpm === null)(
     'node_modules of a pnpm workspace goes with its links, and no round writes into the store',
@@ -287,6 +329,41 @@ describe.skipIf(python === null)('a virtual environment', () => {
       executed_on: expect.not.stringMatching('peer'),
     });
   });
+
+  const UV_PROJECT = {
+    'pyproject.toml': `[project]
+name = "app"
+version = "1"
+requires-python = ">=3.8"
+[build-system]
+requires = ["uv_build"]
+build-backend = "uv_build"
+[tool.uv]
+offline = true
+`,
+    'src/app/__init__.py': 'WORD = "app"\n',
+  };
+  const IMPORTS = '.venv/bin/python -c "import app; print(app.WORD)"';
+
+  it.skipIf(uv === null)(
+    'the first environment that uv makes here reaches a node on which a job runs',
+    async () => {
+      const root = project('first', UV_PROJECT);
+      await startServer(root, 'true');
+      here(root, 'uv sync');
+      expect(await run(root, IMPORTS)).toMatchObject({ return_code: 0, stdout: 'app\n' });
+    },
+  );
+
+  it.skipIf(uv === null)(
+    'an environment that uv has made there gives way to one from here, and nothing is held',
+    async () => {
+      const root = project('gives-way', UV_PROJECT);
+      expect((await run(root, `uv sync; ${IMPORTS}`)).changes?.left_there).toEqual([]);
+      here(root, 'uv sync; touch .venv/mine');
+      expect(await run(root, 'ls .venv/mine')).toMatchObject({ return_code: 0, notices: [] });
+    },
+  );
 
   it.skipIf(uv === null)(
     'a virtual environment of uv has its extras, and is built again only if it would be here',

@@ -214,6 +214,20 @@ export const treeCallSchema = z.discriminatedUnion('op', [
    * out.
    */
   z.object({ op: z.literal('written'), paths: shortList(filePathSchema), sinceMs: count }),
+  /**
+   * Since version 6. Like `written`, for folders of dependencies that do not travel. Caches and
+   * what an install has made don't count. The tree records who has made each file.
+   */
+  z.object({
+    op: z.literal('writtenInDependencies'),
+    folders: shortList(filePathSchema),
+    sinceMs: count,
+  }),
+  /**
+   * Since version 6. Removes from these folders what the tree's records prove to be a copy, or the
+   * work of an install.
+   */
+  z.object({ op: z.literal('removeDependencies'), folders: shortList(filePathSchema) }),
   /** Removes these paths with all that is in them. */
   z.object({ op: z.literal('clear'), paths: longList(filePathSchema) }),
   z.object({
@@ -321,6 +335,11 @@ export const TREE_ANSWERS = {
      */
     agreedVersion: agreedVersionSchema.nullable().optional(),
     /**
+     * Since version 6: the folders of dependencies that were made in the tree while they did not
+     * travel, by the installer or by a command.
+     */
+    recordedDependencies: longList(anyPath).optional(),
+    /**
      * Only in a scan sent at a job's end: a hash of the request that it answers, see
      * `TreeList.requestHashOf`.
      */
@@ -340,6 +359,9 @@ export const TREE_ANSWERS = {
   written: shortList(
     z.object({ files: count, bytes: count, isPartial: z.literal(true).optional() }),
   ),
+  writtenInDependencies: shortList(z.object({ files: count, bytes: count })),
+  /** For each folder, whether it is gone. */
+  removeDependencies: shortList(z.boolean()),
   clear: z.null(),
   uv: z.null(),
   rename: shortList(z.boolean()),

@@ -50,6 +50,10 @@ export class TreeList {
       if (results[at] === true) this.#placed.set(path, entry ?? null);
   }
 
+  has(path: string): boolean {
+    return this.#placed.has(path) ? this.#placed.get(path) !== null : this.#seen.has(path);
+  }
+
   differenceTo(now: Entries): Difference {
     const sinceScan = this.#seen === now ? [] : findDifferences(now, this.#seen);
     return [...new Set([...sinceScan, ...this.#placed.keys()])].flatMap((path): Difference => {

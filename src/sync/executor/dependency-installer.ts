@@ -27,7 +27,12 @@ import {
   differencesText,
   isIdentical,
 } from '../rules/package-differences.ts';
-import type { OpenedTree, SiblingTree, TreeRefusal } from '../thread/executor-interface.ts';
+import type {
+  CopiesBeside,
+  OpenedTree,
+  SiblingTree,
+  TreeRefusal,
+} from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 import type {
@@ -67,7 +72,13 @@ export interface DependencyInstallerOptions extends Pick<
 > {
   readonly files: Pick<
     ExecutorFiles,
-    'digest' | 'readNote' | 'writeNote' | 'siblings' | 'readInstall'
+    | 'digest'
+    | 'beforeInstall'
+    | 'afterInstall'
+    | 'readNote'
+    | 'writeNote'
+    | 'siblings'
+    | 'readInstall'
   >;
   readonly probe: Pick<NodeProbe, 'facts' | 'whenProbed' | 'hasTool'> &
     Partial<Pick<NodeProbe, 'managers'>>;
@@ -343,10 +354,31 @@ class Preparation {
     )
       return err({ code: 'needs_prepare', message: `needs ${step.tool}, which this node has not` });
 
+    const copies = await files.beforeInstall(openedTree.id, step.makes);
+    const made = await this.#make(step, { stamp, known, isMade, wasCutOff });
+    const inputs = step.inputs.map((path, at) => [path, digests[at] ?? null] as const);
+    const install = { folders: step.makes, inputs: made.ok ? inputs : null, copies };
+    const kept = await files.afterInstall(openedTree.id, install);
+
+    if (kept === null) return made;
+    const notice = keptText(kept, this.#tree);
+    if (made.ok) return ok([...made.value, notice]);
+    return err({ ...made.error, message: `${made.error.message}\n${notice}` });
+  }
+
+  /**
+   * Copies what a step would make from another tree, or else runs it.
+   * @returns notices
+   */
+  async #make(
+    step: PrepareStep,
+    { stamp, known, isMade, wasCutOff }: EarlierRun,
+  ): Prepared<readonly string[]> {
+    const { place, signal } = this.#context;
     let stale: readonly string[] = [];
     // Remove the folders first: package managers skip a package of the right version, even if its
     // files differ.
-    if (isMade) stale = known.made.filter((path) => recipesFor(path).length > 0);
+    if (isMade) stale = known?.made.filter((path) => recipesFor(path).length > 0) ?? [];
     else if (recipeOf(step)?.copy === 'works') {
       const source = await this.#findCopySource(step, stamp);
       const copied = source && (await this.#copy(step, stamp, source));
@@ -508,6 +540,16 @@ class Preparation {
     lstatOrNull(`${bytesOfText(this.#tree)}/${path}`) !== null;
 }
 
+/** What the tree's note says of a step that has to run. */
+interface EarlierRun {
+  /** The step's stamp now. */
+  readonly stamp: string;
+  readonly known: PrepareNote['entries'][number] | undefined;
+  /** The step has run with this stamp, and its result is outdated all the same. */
+  readonly isMade: boolean;
+  readonly wasCutOff: boolean;
+}
+
 interface CopySource {
   readonly tree: string;
   readonly made: string[];
@@ -524,3 +566,6 @@ const shortList = (paths: readonly string[]): string =>
 
 const copiedText = (paths: readonly string[], tookMs: number): string =>
   `copied there from another work tree: ${shortList(paths)} (${formatDuration(tookMs)})`;
+
+const keptText = ({ folder, paths }: CopiesBeside, tree: string): string =>
+  `the install has replaced what commands had written there (${shortList(paths)}); it is kept in ${join(tree, '..', folder)} until you delete it`;

@@ -145,7 +145,7 @@ function batchOf({ jobs, demands }: DueRound): TreeTerms['batch'] {
 
 /**
  * Jobs that share a tree get the largest of their limits for ignored files. The node keeps the
- * dependencies that it installs for any of them, and is sent those that all of them send.
+ * dependencies that it installs for any of them, and is sent all others that any of them sends.
  */
 function joinedProductTerms(
   terms: TreeTerms,
@@ -154,12 +154,11 @@ function joinedProductTerms(
   const largestFirst = all
     .flatMap(({ budget }) => budget ?? [])
     .sort((one, other) => other.bytesMax - one.bytesMax);
-  const isSentByAll = (name: string): boolean =>
-    all.every(({ installed }) => installed?.includes(name));
+  const sentByAny = new Set(all.flatMap(({ installed }) => installed ?? []));
   return {
     budget: largestFirst[0] ?? null,
     prepared: [...new Set(all.flatMap(({ prepared }) => prepared))],
-    installed: terms.installed?.filter(isSentByAll),
+    installed: terms.installed && [...sentByAny].toSorted(),
   };
 }
 

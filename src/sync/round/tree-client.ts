@@ -57,6 +57,7 @@ const CALLS_THAT_OUTDATE_CONTENTS = new Set<TreeCall['op']>([
   'place',
   'rename',
   'clear',
+  'removeDependencies',
   'uv',
 ]);
 
@@ -269,6 +270,23 @@ export class TreeClient implements Endpoint {
   countWritten(paths: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
     return this.#callInBatches(paths, (batch) =>
       this.#call({ op: 'written', paths: batch, sinceMs }),
+    );
+  }
+
+  /** Like `countWritten`, but leaves out caches and what an install has made. */
+  countWrittenInDependencies(
+    folders: readonly string[],
+    sinceMs: number,
+  ): Promise<TreeAnswer<'written'>> {
+    return this.#callInBatches(folders, (batch) =>
+      this.#call({ op: 'writtenInDependencies', folders: batch, sinceMs }),
+    );
+  }
+
+  /** @returns for each folder whether it is gone. A file that may be an only copy stays */
+  removeDependencies(folders: readonly string[]): Promise<readonly boolean[]> {
+    return this.#callInBatches(folders, (batch) =>
+      this.#call({ op: 'removeDependencies', folders: batch }),
     );
   }
 

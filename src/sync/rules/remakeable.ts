@@ -1,7 +1,7 @@
 // Says which of the paths that a tree's scan leaves out may go with the tree, since a tool makes
 // them again.
 import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
-import { isOnlyNamedLikeDependencies } from './dependency-recipes.ts';
+import { isBuildFolder, isOnlyNamedLikeDependencies } from './dependency-recipes.ts';
 import { isRemadeByTool } from './round/left-there.ts';
 import { pathsWhere } from './round/path-states.ts';
 
@@ -10,7 +10,22 @@ interface TreeScan {
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
 }
 
-/** @param prepared the folders that the node has installed itself */
+/**
+ * The left-out dependencies of which the tree's own record says who has made each file. Nothing is
+ * presumed of these. A node before protocol 6 has no such record.
+ */
+export function dependenciesForRecord({
+  excluded,
+  recordedDependencies,
+}: TreeScan & { readonly recordedDependencies?: readonly string[] | undefined }): string[] {
+  if (recordedDependencies === undefined) return [];
+  return pathsWhere(excluded, (why, path) => why === 'dependency' && !isBuildFolder(path));
+}
+
+/**
+ * Caches, left-out builds and, for the trees of earlier releases, dependencies.
+ * @param prepared the folders that the node has installed itself
+ */
 export function remakeableLeftOut(
   { entries, excluded }: TreeScan,
   prepared: readonly string[],

@@ -76,3 +76,7 @@ export const isAboutProducts = (record: string): boolean => nameOf(record) !== '
 /** The folders in which tools of any kind keep their records within a folder of dependencies. */
 export const recordFoldersIn = (dependencies: string): string[] =>
   nameOf(dependencies) === 'node_modules' ? [`${dependencies}/.cache`, `${dependencies}/.tmp`] : [];
+
+/** Whether a path in a folder of dependencies is a cache or a tool's record, and no result. */
+export const isCacheOfDependencies = (path: string, dependencies: string): boolean =>
+  isSelfChecking(path) || recordOf(path) !== null || recordFoldersIn(dependencies).includes(path);

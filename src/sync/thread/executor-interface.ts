@@ -140,6 +140,22 @@ export interface OpenedTree {
   readonly name: string;
 }
 
+/** Copies of files of a tree. Each lies at its own path in a folder beside the tree's root. */
+export interface CopiesBeside {
+  /** The name of that folder. */
+  readonly folder: string;
+  readonly paths: readonly string[];
+}
+
+export interface FinishedInstall {
+  /** The paths that the step was to make. */
+  readonly folders: readonly string[];
+  /** The digests of the step's inputs, by path. Null if it has failed. */
+  readonly inputs: readonly (readonly [path: string, digest: string | null])[] | null;
+  /** What `beforeInstall` has returned. */
+  readonly copies: CopiesBeside | null;
+}
+
 export interface SiblingTree {
   readonly tree: string;
   readonly note: string | null;

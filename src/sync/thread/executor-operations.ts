@@ -10,6 +10,8 @@ import {
   ok,
 } from '../../util/index.ts';
 import type {
+  CopiesBeside,
+  FinishedInstall,
   TreeRemoval,
   TreeSummary,
   OpenedTree,
@@ -223,6 +225,21 @@ export class ExecutorOperations {
    */
   async digest(id: string, paths: readonly string[]): Promise<readonly (string | null)[]> {
     return digestsOf(this.treeOf(id).root, paths);
+  }
+
+  /** Call this before a step that makes these paths. It copies what commands wrote into them. */
+  async beforeInstall(id: string, folders: readonly string[]): Promise<CopiesBeside | null> {
+    const tree = this.treeOf(id);
+    return this.queue.run(tree.id, () => this.#serverOf(tree).dependencies.beforeInstall(folders));
+  }
+
+  /**
+   * Call this after the step, however it has ended. It records which files the step has made.
+   * @returns the copies of the files that it has replaced or removed
+   */
+  async afterInstall(id: string, install: FinishedInstall): Promise<CopiesBeside | null> {
+    const tree = this.treeOf(id);
+    return this.queue.run(tree.id, () => this.#serverOf(tree).dependencies.afterInstall(install));
   }
 
   /**

@@ -30,6 +30,7 @@ import { recoverHere } from '../round/state/intentions.ts';
 import { confirmCount } from '../round/state/round-counts.ts';
 import { identitiesIn, ProjectStore, SHELF_FILE } from '../round/state/project-store.ts';
 import { quotedCommand } from '../round/notices/report.ts';
+import { withDependenciesSentSince } from '../round/steps/kept-dependencies.ts';
 import { runRound } from '../round/round.ts';
 import { keepWithinLimit } from '../round/shelving/shelf-limit.ts';
 import { outdate, type OutdatedFile, restoreTimes } from '../round/shelving/outdated-files.ts';
@@ -102,10 +103,12 @@ export class OriginOperations {
    * Runs one round between a project and a tree. Rounds, `take` and `sweepProjects` of a project
    * never overlap.
    */
-  round(request: RoundRequest, ask: CallTree): Promise<RoundOutcome> {
-    return this.enqueue(request.scan.project, async (store) => {
+  round(asked: RoundRequest, ask: CallTree): Promise<RoundOutcome> {
+    return this.enqueue(asked.scan.project, async (store) => {
+      const syncState = store.syncState(asked.node, asked.tree);
+      const request = withDependenciesSentSince(asked, syncState.facts.lastTerms);
       if (request.starting.length > 0) store.touch();
-      store.syncState(request.node, request.tree).noteTerms(request);
+      syncState.noteTerms(request);
       if (request.isRetry === true) store.git.lastEventMs.clear();
       const onCounted = (count: string | null): void => this.#confirm(request, count);
       const outcome = await runRound(

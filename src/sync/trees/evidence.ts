@@ -19,14 +19,15 @@ import { isSameStamp } from '../scan/disk-facts.ts';
 import { HashCache } from '../scan/hash-cache.ts';
 import { scannerThere } from '../scan/scanners.ts';
 import { AgreedRecord } from './agreed-record.ts';
+import { DependencyRecord } from './dependency-record.ts';
 import type { Tree } from './tree.ts';
 import { Repositories } from '../repository/repositories.ts';
 
 export type FoundContent = Extract<Found, { readonly kind: 'file' | 'link' }>;
 
 export interface Evidence {
-  /** Whether this path, with all below it, lies in a dependency folder, a cache or a build. */
-  isRemakeable(path: string): boolean;
+  /** Whether this path, with all below it, is the work of an install, a cache or a build. */
+  isRemakeable(found: Found): boolean;
   /** Whether the origin has had this content at this path. */
   isCopy(found: FoundContent): Promise<boolean>;
   /** Whether the origin has the repository in this folder, as far as git can tell. */
@@ -55,6 +56,7 @@ export async function evidenceOf(
   if (record.version === null) return evidenceOfHashCache(tree);
   return evidenceOfRecord(
     record,
+    new DependencyRecord(tree),
     new Repositories({ root: tree.root, scratch: tree.meta, env, side: 'there' }),
   );
 }
@@ -65,14 +67,30 @@ async function hasOneOf(contents: readonly string[], found: FoundContent): Promi
   return content !== null && contents.includes(content);
 }
 
-function evidenceOfRecord(record: AgreedRecord, repositories: Repositories): Evidence {
+/** What a tree's two records prove of its files, those of git aside. */
+export function evidenceOfFiles(
+  record: AgreedRecord,
+  dependencies: DependencyRecord,
+): Pick<Evidence, 'isRemakeable' | 'isCopy'> {
   const remakeable = new Set(record.remakeable);
   // Sources may lie in a build folder that git does not ignore.
   const withAgreed = foldersAboveAll(record.paths.map((path) => `${path}/`));
+  return {
+    isRemakeable: (found) =>
+      (isWithin(found.path, remakeable) && !withAgreed.has(found.path)) ||
+      dependencies.isRemakeable(found),
+    isCopy: (found) => hasOneOf(record.contentsAt(found.path), found),
+  };
+}
+
+function evidenceOfRecord(
+  record: AgreedRecord,
+  dependencies: DependencyRecord,
+  repositories: Repositories,
+): Evidence {
   const agreedRepositories = new Map(record.repositories.map((agreed) => [agreed.folder, agreed]));
   return {
-    isRemakeable: (path) => isWithin(path, remakeable) && !withAgreed.has(path),
-    isCopy: (found) => hasOneOf(record.contentsAt(found.path), found),
+    ...evidenceOfFiles(record, dependencies),
     isCopiedRepository: async (folder) => {
       const agreed = agreedRepositories.get(folder);
       const repository = repositories.find(folder);
@@ -121,7 +139,7 @@ async function evidenceOfHashCache(tree: Tree): Promise<Evidence> {
   const cache = new HashCache(join(tree.meta, 'look'));
   const { settledMs } = tree;
   return {
-    isRemakeable: (path) => isWithin(path, remakeable),
+    isRemakeable: ({ path }) => isWithin(path, remakeable),
     isCopy: async (found) => {
       if (found.kind === 'link') return found.stat.ctimeMs <= settledMs;
       const cached = cache.get(found.path);
@@ -150,7 +168,7 @@ async function evidenceOfOldOrigin(
     return hasOneOf(content === undefined ? [] : [content], found);
   };
   return {
-    isRemakeable: (path) => isWithin(path, remakeable),
+    isRemakeable: ({ path }) => isWithin(path, remakeable),
     isCopy,
     isCopiedRepository: () => Promise.resolve(true),
     // Reflogs were not sent. Of them, only that of the stashes keeps commits that no ref names.

@@ -74,7 +74,7 @@ class Proof {
     if (nameOf(path) === '.git') return this.#visitRepository(found);
     const inGit = IN_GIT.exec(path)?.[1];
     if (inGit !== undefined) return this.#visitInGit(found, inGit);
-    if (this.#evidence.isRemakeable(path) || isSelfChecking(path) || recordOf(path) !== null)
+    if (this.#evidence.isRemakeable(found) || isSelfChecking(path) || recordOf(path) !== null)
       return 'skip';
     return this.#visitContent(found);
   }

@@ -47,6 +47,7 @@ import {
 } from './files-ahead.ts';
 import { ScanRequestFile, type TreeScanRequest } from './scan-request-file.ts';
 import { noteSentSecrets } from './sent-secrets.ts';
+import { TreeDependencies } from './tree-dependencies.ts';
 import type { TreeQuota } from './tree-quota.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 import { countRound, type Tree } from './tree.ts';
@@ -89,6 +90,7 @@ interface ScanStart extends Pick<Tree, 'running' | 'isUnsettled'> {
 export class TreeServer {
   readonly scanner: Scanner<RulesThere, Scan>;
   readonly endpoint: FolderEndpoint;
+  readonly dependencies: TreeDependencies;
   readonly #tree: Tree;
   readonly #context: ServerContext;
   readonly #git: GitEndpoint;
@@ -96,6 +98,8 @@ export class TreeServer {
   readonly #scanRequest: ScanRequestFile;
   /** The list of files that was last sent to the origin. */
   #sentList: TreeList | null = null;
+  /** What the last scan has listed, also if nobody had asked for it. */
+  #scanned: Entries = new Map();
   #repositories: readonly string[] = [];
   #clones: readonly string[] = [];
   #lastScanCall: TreeCallOf<'look'> | null = null;
@@ -123,6 +127,13 @@ export class TreeServer {
       memory: this.scanner,
       owner,
       isQuiet,
+    });
+    this.dependencies = new TreeDependencies({
+      tree,
+      owner,
+      endpoint: this.endpoint,
+      agreed: this.#agreed,
+      isListed: (path) => this.#scanned.has(path) || this.#sentList?.has(path) === true,
     });
     this.#git = new GitEndpoint({
       root,
@@ -174,6 +185,10 @@ export class TreeServer {
         return withoutBody(await endpoint.stagedBytes(call.name));
       case 'written':
         return withoutBody(await endpoint.countWritten(call.paths, call.sinceMs));
+      case 'writtenInDependencies':
+        return withoutBody(await this.dependencies.countWritten(call.folders, call.sinceMs));
+      case 'removeDependencies':
+        return withoutBody(await this.dependencies.remove(call.folders));
       case 'clear':
         await endpoint.clear(call.paths);
         return withoutBody(null);
@@ -290,6 +305,7 @@ export class TreeServer {
     if (!scanned.ok) return err({ code: 'io', message: scanned.error.message });
     const { identity, entries, excluded, repositories, foldsNames } = scanned.value;
     const marks = this.#noteAndFingerprintRepositories(call, scanned.value);
+    this.#scanned = entries;
 
     const sentList = this.#sentList?.version === call.version ? this.#sentList : null;
     const version = randomUUID();
@@ -314,6 +330,7 @@ export class TreeServer {
       running: start.running.map((attempt) => attempt.split('.')[0] as JobId),
       isUnsettled: start.isUnsettled,
       agreedVersion: this.#agreed.version,
+      recordedDependencies: this.dependencies.recorded,
       newer: identity === call.identity || !isAsked ? [] : await this.#changedSinceSync(entries),
       count: call.counts && countRound(tree.meta, call.counts),
       receipts: isAsked ? this.endpoint.receipts.readAndPrune(call.open ?? []) : [],

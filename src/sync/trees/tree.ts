@@ -238,6 +238,11 @@ export class Tree {
     return ifThere(() => readFileSync(this.#noteFile(name), 'utf8'));
   }
 
+  /** When a note was last changed; 0 if there is none. */
+  noteWrittenMs(name: string): number {
+    return statSync(this.#noteFile(name), { throwIfNoEntry: false })?.mtimeMs ?? 0;
+  }
+
   writeNote(name: string, text: string): void {
     if (this.readNote(name) === text) return;
     mkdirSync(join(this.meta, 'notes'), { recursive: true, mode: PRIVATE_FOLDER_MODE });

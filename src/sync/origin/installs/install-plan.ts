@@ -6,7 +6,7 @@ import type { TypedParts } from '../../../commands/rules/command-walk.ts';
 import { UNREADABLE, whenThere } from '../../../platform/if-there.ts';
 import { userFiles } from '../../../platform/user-files.ts';
 import type { Command } from '../../../protocol/job-spec.ts';
-import { childPath, folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
+import { childPath, folderOf, nameOf, shownPath } from '../../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
 import { labelOf } from '../../executor/dependency-installer.ts';
 import { hashOf } from '../../files/file-content.ts';
@@ -17,6 +17,7 @@ import {
   withoutTypedInstall,
 } from '../../rules/prepare-steps.ts';
 import type { ProjectFacts } from '../../thread/executor-interface.ts';
+import type { TreeTerms } from '../../thread/origin-interface.ts';
 import type { ProjectSettings } from '../project-settings.ts';
 
 const HEADER_BYTES_MAX = 512;
@@ -117,6 +118,26 @@ export function installNotice(
 export function unpreparedNotice(nodeName: string, steps: readonly PrepareStep[]): string {
   const labels = steps.map((step) => labelOf(step, STEP_CHARS_MAX));
   return `${nodeName} has not installed the project's dependencies yet, and a shell does not wait for that: if you need them, run ${namesOf(labels, labels.length, STEPS_NAMED_MAX)}`;
+}
+
+/**
+ * Tells a starting job which of its dependencies were not sent, since the node keeps its own install
+ * of them for the jobs that run there.
+ */
+export function keptInstallNotices(
+  { nodeName, prepared, installed = [] }: TreeTerms,
+  others: readonly { readonly terms: TreeTerms }[],
+): string[] {
+  const keptForOthers = new Set(others.flatMap(({ terms }) => terms.prepared));
+  const unsent = [...keptForOthers].filter(
+    (folder) => installed.includes(nameOf(folder)) && !prepared.includes(folder),
+  );
+  if (unsent.length === 0) return [];
+
+  const names = namesOf(unsent.map(shownPath));
+  return [
+    `${nodeName} keeps its own install of ${names} while an earlier command uses it: commands that start after that one has ended get yours`,
+  ];
 }
 
 /**

@@ -34,7 +34,11 @@ import {
   wantedAhead,
 } from '../../thread/origin-interface.ts';
 import { reportRemoved } from '../gone-projects.ts';
-import { installFingerprint, unpreparedNotice } from '../installs/install-plan.ts';
+import {
+  installFingerprint,
+  keptInstallNotices,
+  unpreparedNotice,
+} from '../installs/install-plan.ts';
 import type { Comparison } from '../installs/installs.ts';
 import { withSecretsHint } from '../installs/secrets-hint.ts';
 import { dependenciesTo, type JobProject, stepsBeforeCommand } from '../job-project.ts';
@@ -416,6 +420,7 @@ export class JobStart {
 
     const isAloneInTree = rounds.jobsIn(terms).length === 0;
     this.#notices.push(...olderFilesNotices(terms, outcome), ...outcome.startNotices);
+    this.#notices.push(...keptInstallNotices(terms, rounds.jobsIn(terms)));
     if (isAloneInTree) this.#notices.push(...outcome.notices);
     this.#sent = outcome.sent;
 

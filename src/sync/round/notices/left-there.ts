@@ -3,9 +3,11 @@
 // the user of it.
 import type { Entries, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { filePathProblem } from '../../../protocol/sync/tree-path.ts';
+import { dependenciesForRecord } from '../../rules/remakeable.ts';
 import {
   isRemadeByTool,
   type LeftFiles,
+  rootAmong,
   summedUp,
   writtenAndPassedOver,
 } from '../../rules/round/left-there.ts';
@@ -92,14 +94,22 @@ export async function findLeft(
   };
 
   const listed = writtenListed(situation, start, outputs);
-  const unlisted = await writtenUnlisted(parts, scans, start);
+  const [unlisted, inDependencies] = await Promise.all([
+    writtenUnlisted(parts, scans, start),
+    writtenInDependencies(parts, situation, start),
+  ]);
   // While other jobs run, what is still being written counts as theirs, and is named when the last
   // of them ends.
   const postponed = ended.length === jobs.length ? postponedWrites(parts, situation, decided) : [];
   const excluded = await withPreciseReasons(parts, scans, summedUp([...listed, ...unlisted.left]));
 
   return {
-    left: summedUp([...outputsBelowLinks(scans, outputs), ...excluded, ...postponed]),
+    left: summedUp([
+      ...outputsBelowLinks(scans, outputs),
+      ...excluded,
+      ...inDependencies,
+      ...postponed,
+    ]),
     unsearchedForWrites: unlisted.unsearchedForWrites,
   };
 }
@@ -151,6 +161,31 @@ async function writtenUnlisted(
     else if (isPartial || why === 'unreadable') unsearchedForWrites.push(path);
   }
   return { left, unsearchedForWrites };
+}
+
+/** Asks the tree what the jobs wrote into dependencies that do not travel, except by an install. */
+async function writtenInDependencies(
+  { tree, request }: RoundParts,
+  { scans: { here, there }, jobs }: Situation,
+  start: JobsStart,
+): Promise<LeftFiles[]> {
+  // `--clean` drops ignored files, and an install that still runs has not claimed its own yet.
+  const isInstalling = jobs.some(({ stage, isPreparing }) => stage === 'running' && isPreparing);
+  if (request.budget === null || isInstalling) return [];
+
+  // If git tracks a file in such a folder, or `--out` names one, the scan leaves out its neighbours.
+  const prepared = new Set(request.prepared);
+  const wholeFolderOf = (path: string): string =>
+    rootAmong(path, prepared) ?? here.ignoredRootOf(path, true) ?? path;
+  const folders = [...new Set(dependenciesForRecord(there).map(wholeFolderOf))].filter(
+    (folder) => filePathProblem(folder) === null,
+  );
+
+  const counts = await tree.countWrittenInDependencies(folders, start.sinceMs);
+  return folders.flatMap((path, at): LeftFiles[] => {
+    const { files = 0, bytes = 0 } = counts[at] ?? {};
+    return files === 0 ? [] : [{ path, why: 'dependency', files, bytes }];
+  });
 }
 
 /**

@@ -63,6 +63,7 @@ function wordReasonAndWay(
     case 'unknown':
       return `since rounds pass ${it} over: ${ways.out}`;
     case 'ignore_file':
+    case 'dependency':
     case 'over budget':
     case 'postponed':
       return null;

@@ -16,7 +16,7 @@ import { OutputGlobs } from '../../patterns/output-globs.ts';
 import { AgreedStates } from '../../repository/agreed-states.ts';
 import { tipsOf } from '../../rules/git-state.ts';
 import { differenceSearch, noteChange } from '../../rules/related-maps.ts';
-import { remakeableLeftOut } from '../../rules/remakeable.ts';
+import { dependenciesForRecord, remakeableLeftOut } from '../../rules/remakeable.ts';
 import { overBudgetThere } from '../../rules/round/carried-products.ts';
 import { isRemadeByTool } from '../../rules/round/left-there.ts';
 import {
@@ -120,8 +120,9 @@ async function takeNextUpdate(
  * are not listed.
  */
 function remakeableIn({ request }: RoundParts, { scans, states }: Situation): string[] {
+  const judgedByTree = new Set(dependenciesForRecord(scans.there));
   const leftOut = remakeableLeftOut(scans.there, request.prepared).filter(
-    (path) => !isSelfChecking(path),
+    (path) => !isSelfChecking(path) && !judgedByTree.has(path),
   );
   const sent = ignoredRootsIn(scans.there.entries).filter((path) =>
     scans.here.isDependencyFolder(path),
@@ -138,10 +139,11 @@ function remakeableIn({ request }: RoundParts, { scans, states }: Situation): st
 function productsOfCleanRun({ request }: RoundParts, { scans: { there } }: Situation): string[] {
   if (request.budget !== null || request.tree === SHARED_TREE) return [];
   const withLeftOut = foldersAboveAll(pathsWhere(there.excluded, (why) => !isRemadeByTool(why)));
-  return pathsWhere(
+  const listed = pathsWhere(
     there.entries,
     (entry, path) => ignoredRootOfEntry(entry) === path && !withLeftOut.has(path),
   );
+  return [...listed, ...dependenciesForRecord(there)];
 }
 
 /**

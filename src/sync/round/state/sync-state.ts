@@ -63,8 +63,8 @@ export interface SyncFacts {
     | { readonly on: EndpointName; readonly renames: readonly Rename[] }
     | undefined;
   /**
-   * The folders of dependencies that the node installed in the tree. They may be deleted along with
-   * their parent.
+   * The folders of dependencies that were left to the node's installer. It stands in for the tree's
+   * own record, which a node before protocol 6 lacks.
    */
   readonly prepared?: readonly string[];
   /** An audit explains differences by the terms of the last round. Release 1.0.0 stored none. */

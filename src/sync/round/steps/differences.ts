@@ -97,11 +97,7 @@ function resetAgreedState({ request, syncState }: RoundParts, { here, there }: S
   syncState.startAnew();
   syncState.update({ unfinishedFirstRound: identities });
 
-  // The executor may have installed dependencies itself, so they don't count as changes of a job.
-  const isDependency = (path: string): boolean =>
-    here.isDependencyFolder(ignoredRootOfEntry(there.entries.get(path)) ?? '');
-  const changedSinceLastReturn = keepsChangesThere ? there.newer : [];
-  const changedByJobs = new Set(changedSinceLastReturn.filter((path) => !isDependency(path)));
+  const changedByJobs = new Set(keepsChangesThere ? there.newer : []);
   // The origin remembers of which ignored folders the tree has the newest version.
   const foldersNewerThere = new Set(keepsChangesThere ? request.foldersNewerThere : []);
 

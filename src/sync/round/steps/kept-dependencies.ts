@@ -1,6 +1,6 @@
-// A folder of dependencies, such as `node_modules`, is either synced file by file or installed by
-// the node itself, never both. The scan here lists all such folders; this file hides from a round
-// those that its tree installs itself.
+// A folder of dependencies, such as `node_modules`, is either synced file by file like any other
+// ignored folder, or installed by the node itself, never both. The scan here lists all such folders;
+// this file hides from a round those that do not travel, and makes the switch between the two ways.
 import { type Entries, type Entry, ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
 import { childPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { bytesOfText } from '../../../util/index.ts';
@@ -12,6 +12,7 @@ import { hasDependencyName, PNPM_STATE } from '../../rules/sent-dependencies.ts'
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { RoundParts } from '../situation.ts';
+import type { LastTerms } from '../state/sync-state.ts';
 import type { ScanThere } from '../tree-client.ts';
 
 /** The protocol from which a node takes pnpm's state files. */
@@ -34,28 +35,60 @@ function travels(request: RoundRequest, folder: string): boolean {
   return syncedNames.includes(nameOf(folder)) && !installedByNode.includes(folder);
 }
 
+/**
+ * Only the start of a job changes which dependencies travel. So a job that outlasts a later one
+ * keeps in step with what that one was sent, such as the project's first `.venv`.
+ */
+export function withDependenciesSentSince(
+  request: RoundRequest,
+  last: LastTerms | undefined,
+): RoundRequest {
+  if (request.starting.length > 0 || request.installed === undefined || last === undefined)
+    return request;
+
+  const joined = (one: readonly string[], other: readonly string[] = []): string[] => [
+    ...new Set([...other, ...one]),
+  ];
+  return {
+    ...request,
+    installed: joined(request.installed, last.installed),
+    prepared: joined(request.prepared, last.prepared),
+  };
+}
+
 const dependencyFoldersOf = (here: ScanHere): string[] =>
   here.facts.dependencies
     .map(({ folder }) => bytesOfText(folder))
     .filter((folder) => here.isDependencyFolder(folder));
 
 /**
- * The folders of dependencies that the tree installed itself. Syncing them file by file would mix
- * two installs.
+ * The folders that were installed in the tree, by the tree's record. A node before protocol 6 has
+ * none, so the origin remembers which folders it has left to that node's installer.
  */
-function installedThere(
-  { request, syncState }: RoundParts,
-  here: ScanHere,
-  there: ScanThere,
-): string[] {
-  const lacksAgreedState =
-    request.kind === 'overwrite' || syncState.facts.identities?.there !== there.identity;
-  if (lacksAgreedState) return [];
+export function installedThere({ request, syncState }: RoundParts, there: ScanThere): string[] {
+  if (there.recordedDependencies !== undefined) return [...there.recordedDependencies];
 
-  return dependencyFoldersOf(here).filter(
-    (folder) =>
-      ignoredRootOfEntry(there.entries.get(folder)) === folder && !syncState.agreed.all.has(folder),
-  );
+  const leftToInstaller = new Set([...(syncState.facts.prepared ?? []), ...request.prepared]);
+  const exists = (folder: string): boolean =>
+    there.entries.has(folder) || there.excluded.get(folder) === 'dependency';
+  return [...leftToInstaller].filter((one) => exists(one) && !syncState.agreed.all.has(one));
+}
+
+/**
+ * Removes installs from the tree. Since protocol 6, what commands have written into them stays.
+ * @returns the folders that are still there
+ */
+export async function removeInstalls(
+  { tree }: RoundParts,
+  there: ScanThere,
+  folders: readonly string[],
+): Promise<string[]> {
+  if (there.recordedDependencies === undefined) {
+    await clearOn(tree, folders, () => 'remakeable');
+    return [];
+  }
+  const areGone = await tree.removeDependencies(folders);
+  return folders.filter((_, at) => areGone[at] !== true);
 }
 
 /**
@@ -67,7 +100,10 @@ export function withoutUnsyncedDependencies(
   here: ScanHere,
   there: ScanThere,
 ): ScanHere {
-  const ownInstallsThere = installedThere(parts, here, there);
+  // Syncing one of these file by file would mix two installs. The next job's round removes it.
+  const ownInstallsThere = installedThere(parts, there).filter(
+    (folder) => !parts.syncState.agreed.all.has(folder),
+  );
   const isUnsyncedDependency = (folder: string | null): boolean =>
     folder !== null &&
     here.isDependencyFolder(folder) &&
@@ -115,8 +151,8 @@ function excludeFolders(scan: Lists, folders: ReadonlySet<string>): Lists {
 }
 
 /**
- * Before a job starts in an idle tree, removes dependency folders there that switch between synced
- * and installed.
+ * Before a job starts, removes the dependencies there that switch between synced and installed.
+ * Other jobs may run: in one folder they would see the new install, too.
  * @returns whether there was such a folder
  */
 export async function clearOtherInstalls(
@@ -124,24 +160,30 @@ export async function clearOtherInstalls(
   here: ScanHere,
   there: ScanThere,
 ): Promise<boolean> {
-  const { request, syncState, tree } = parts;
-  const hasOtherJobs = request.jobs.length > 0 || there.running.length > 0;
-  if (request.starting.length === 0 || hasOtherJobs) return false;
+  const { request, syncState } = parts;
+  if (request.starting.length === 0) return false;
 
+  const wasInstalledButTravelsNow = (folder: string): boolean =>
+    here.isDependencyFolder(folder) && travels(request, folder);
   const wasSentButIsExcludedNow = (why: string, folder: string): boolean =>
     why === 'dependency' &&
     ignoredRootOfEntry(syncState.agreed.get(folder)) === folder &&
     hasDependencyName(folder);
   const folders = new Set([
-    ...installedThere(parts, here, there),
+    ...installedThere(parts, there).filter(wasInstalledButTravelsNow),
     ...pathsWhere(there.excluded, wasSentButIsExcludedNow),
   ]);
   if (folders.size === 0) return false;
 
+  // Otherwise a later round could take the removal for a job's, and repeat it here.
   const agreedInFolders = pathsWhere(syncState.agreed.all, (_, path) => isWithin(path, folders));
   for (const path of agreedInFolders) syncState.agreed.delete(path);
   syncState.agreed.flush();
-  await clearOn(tree, [...folders], () => 'remakeable');
+
+  await removeInstalls(parts, there, [...folders]);
+  syncState.update({
+    prepared: syncState.facts.prepared?.filter((one) => !folders.has(one)) ?? [],
+  });
   return true;
 }
 

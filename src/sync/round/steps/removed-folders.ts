@@ -18,6 +18,7 @@ import type { Scan } from '../../scan/scan-types.ts';
 import { namesOfPaths, quotedCommand } from '../notices/report.ts';
 import { firstStartMs, type RoundParts, type Situation } from '../situation.ts';
 import { RoundError } from '../tree-client.ts';
+import { installedThere, removeInstalls } from './kept-dependencies.ts';
 
 /**
  * Tools make these caches again from the files beside them. Other caches, such as `.tox`, may hold
@@ -99,25 +100,32 @@ export async function clearRemovedHere(
  * @throws RoundError if a job would start with such a folder in the place of a file
  */
 export async function clearRemovedThere(
-  { tree, syncState, report, request }: RoundParts,
-  { scans }: Situation,
+  parts: RoundParts,
+  { scans: { there } }: Situation,
   plan: Plan,
 ): Promise<void> {
+  const { tree, report, request } = parts;
   const isOverwrite = request.kind === 'overwrite';
-  const installedByNode = new Set([...(syncState.facts.prepared ?? []), ...request.prepared]);
-  const mayDelete: MayDelete = (path, why) =>
-    isOverwrite ? why !== 'special' : why === 'dependency' && installedByNode.has(path);
-
-  const { toDelete, toKeep } = findLeftovers(scans.there, plan, mayDelete);
+  const mayDelete: MayDelete = (_, why) => isOverwrite && why !== 'special';
+  const { toDelete, toKeep } = findLeftovers(there, plan, mayDelete);
   await clearOn(tree, toDelete, () => (isOverwrite ? 'unwanted' : 'remakeable'));
 
-  const isWantedOrPresent = (path: string): boolean =>
-    request.prepared.includes(path) || scans.there.excluded.has(path);
-  syncState.update({ prepared: [...installedByNode].filter(isWantedOrPresent) });
+  const installed = new Set(installedThere(parts, there));
+  const installs = toKeep.filter((path) => installed.has(path));
+  const staying = [
+    ...toKeep.filter((path) => !installed.has(path)),
+    ...(await removeInstalls(parts, there, installs)),
+  ];
+  noteLeftToInstaller(parts, there.excluded);
 
-  if (request.starting.length > 0) refuseIfInTheWayOfFile(toKeep, plan, request.nodeName);
+  if (request.starting.length > 0) refuseIfInTheWayOfFile(staying, plan, request.nodeName);
   const kept = `what had not come from ${request.nodeName} is still there`;
-  report.notifyIfAny(toKeep, (names) => `a folder is gone here, but ${kept}: ${names}`);
+  report.notifyIfAny(staying, (names) => `a folder is gone here, but ${kept}: ${names}`);
+}
+
+function noteLeftToInstaller({ syncState, request }: RoundParts, excluded: Scan['excluded']): void {
+  const stillPresent = (syncState.facts.prepared ?? []).filter((path) => excluded.has(path));
+  syncState.update({ prepared: [...new Set([...stillPresent, ...request.prepared])] });
 }
 
 function refuseIfInTheWayOfFile(leftovers: readonly string[], plan: Plan, node: string): void {

@@ -1,6 +1,6 @@
 // Finds the files that jobs wrote in a tree, that its scan lists, and that a round did not bring
-// home. Every such file counts, whatever kept it there. Only caches and the dependencies that a
-// node installs itself are passed over.
+// home. Every such file counts, whatever kept it there. Only caches and the records of
+// tools are passed over.
 import {
   type Entries,
   type Entry,
@@ -20,7 +20,7 @@ import {
   sizeOf,
 } from './path-states.ts';
 
-/** The reasons of exclusion that prove that a tool makes a path again. */
+/** The reasons of exclusion by which each machine has its own version of a path. */
 type Remade = 'cache' | 'dependency';
 
 export const isRemadeByTool = (why: ExclusionReason): why is Remade =>
@@ -28,7 +28,7 @@ export const isRemadeByTool = (why: ExclusionReason): why is Remade =>
 
 export type WhyLeft =
   /** A scan leaves the path out. */
-  | Exclude<ExclusionReason, Remade>
+  | Exclude<ExclusionReason, 'cache'>
   /** It is a build that works only at its own place. */
   | 'unportable'
   | 'over budget'
@@ -50,7 +50,6 @@ export interface LeftFiles {
 interface RulesHere {
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
   leavesOut(path: string, isFolder: boolean): boolean;
-  isDependencyFolder(ignoredRoot: string): boolean;
 }
 
 /** What tells the writes of jobs from older files. */
@@ -112,7 +111,7 @@ function reasonFinder(
   return (path, entry) => {
     const excludedRoot = rootAmong(path, rules.excluded) ?? path;
     const why = rules.excluded.get(excludedRoot);
-    if (why !== undefined) return isRemadeByTool(why) ? null : { path: excludedRoot, why };
+    if (why !== undefined) return why === 'cache' ? null : { path: excludedRoot, why };
 
     const build = scope.unportableRootOf(path, entry);
     if (build !== undefined) return { path: build, why: 'unportable' };
@@ -124,7 +123,7 @@ function reasonFinder(
     if (collidingName !== undefined) return { path: collidingName, why: 'folded' };
 
     const isToolsOwn = recordOf(path) !== null || path.endsWith(PNPM_STATE);
-    if (ignoredRoot !== null && (isToolsOwn || rules.isDependencyFolder(ignoredRoot))) return null;
+    if (ignoredRoot !== null && isToolsOwn) return null;
     return { path, why: rules.leavesOut(path, false) ? 'ignore_file' : 'unknown' };
   };
 }

@@ -134,6 +134,8 @@ function run(steps: readonly PrepareStep[] = [STEP], asked: Asked = {}, deny: st
           ),
         ),
       readInstall,
+      beforeInstall: () => Promise.resolve(null),
+      afterInstall: () => Promise.resolve(null),
       readNote: () => Promise.resolve(note),
       writeNote: (_, __, text) => {
         note = text;

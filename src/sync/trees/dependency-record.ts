@@ -1,0 +1,238 @@
+// Says who made each file in those dependency folders of a tree that do not travel. No round lists
+// these files, so only this record tells what an install can make again from what a command wrote.
+import { lstatSync, type Stats } from 'node:fs';
+import { join } from 'node:path';
+import { z } from 'zod';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { isWithin } from '../../protocol/sync/tree-path.ts';
+import { append, bytesOfText, parseJson } from '../../util/index.ts';
+import { type Found, walkAfresh } from '../audit/fresh-walk.ts';
+import { NOTE, parseNote } from '../executor/prepare-stamps.ts';
+import { nativePath } from '../files/byte-files.ts';
+import { StoredMap } from '../files/stored-map.ts';
+import { isWrittenLastByInstall } from '../rules/dependency-recipes.ts';
+import { rootAmong } from '../rules/round/left-there.ts';
+import { foldersAboveAll, pathsWhere } from '../rules/round/path-states.ts';
+import { isCacheOfDependencies } from '../rules/tool-caches.ts';
+import type { Tree } from './tree.ts';
+
+const FOLDERS_NOTE = 'dependencies';
+/**
+ * Folders with more paths are walked after a command only if a name in them has come or gone, or a
+ * file of an earlier command has changed. Whatever is about to remove them still checks every file.
+ */
+const ALWAYS_WALKED_PATHS_MAX = 5000;
+
+const folderNoteSchema = z.discriminatedUnion('maker', [
+  z.object({
+    maker: z.literal('installer'),
+    /** The digests of lockfiles and the like, by path. Null if the install has failed. */
+    inputs: z
+      .array(z.tuple([z.string(), z.string().nullable()]).readonly())
+      .readonly()
+      .nullable(),
+  }),
+  /** An installer of a release that listed no files. It has made those up to this time. */
+  z.object({ maker: z.literal('earlier installer'), untilMs: z.number() }),
+  z.object({ maker: z.literal('command') }),
+]);
+export type FolderNote = z.infer<typeof folderNoteSchema>;
+const foldersSchema = z.array(z.tuple([z.string(), folderNoteSchema]));
+
+/** What a fresh walk can read. */
+export type FoundPath = Extract<Found, { readonly stat: Stats }>;
+
+interface PathNote {
+  readonly stamp: string;
+  /** An install is a package manager's run, by the installer or by a command. */
+  readonly kind: 'installed' | 'written by a command' | 'folder';
+}
+
+/** The change time is no part of it: pnpm and uv move that whenever they link a file elsewhere. */
+const stampOf = ({ size, mtimeMs }: Stats): string => `${size} ${mtimeMs}`;
+
+export class DependencyRecord {
+  readonly #tree: Tree;
+  readonly #isListed: (path: string) => boolean;
+  #loadedPaths: StoredMap<PathNote> | null = null;
+  #loadedFolders: Map<string, FolderNote> | null = null;
+
+  /** @param isListed says whether rounds see to a file, as to one that git tracks */
+  constructor(tree: Tree, isListed: (path: string) => boolean = () => false) {
+    this.#tree = tree;
+    this.#isListed = isListed;
+  }
+
+  get folders(): ReadonlyMap<string, FolderNote> {
+    return this.#folders;
+  }
+
+  /** Whether this is a cache in a recorded folder, or a file that is as an install has left it. */
+  isRemakeable(found: Found): boolean {
+    const folder = rootAmong(found.path, this.#folders);
+    if (folder === undefined || found.kind === 'unreadable') return false;
+    if (isCacheOfDependencies(found.path, folder)) return true;
+    if (found.kind === 'folder') return false;
+
+    const note = this.#paths.get(found.path);
+    if (note !== undefined) return note.kind === 'installed' && note.stamp === stampOf(found.stat);
+    const folderNote = this.#folders.get(folder);
+    return folderNote?.maker === 'earlier installer' && found.stat.mtimeMs <= folderNote.untilMs;
+  }
+
+  /**
+   * Notes what commands have done in these folders, as far as that is cheap to see.
+   * @returns the files in them that no install has made; none if the folders seem unchanged
+   */
+  async reviewAfterCommands(folders: readonly string[]): Promise<FoundPath[]> {
+    if (this.#seemUnchanged(folders)) return [];
+    // A command that still runs may be amid an install, which has yet to claim its files.
+    return this.#review(folders, { isFinal: this.#tree.running.length === 0 });
+  }
+
+  /** @returns the files in these folders that no install has made */
+  reviewBeforeInstall(folders: readonly string[]): Promise<FoundPath[]> {
+    return this.#review(folders, { isFinal: true });
+  }
+
+  /** Notes that the installer has made all in these folders that is new since the last review. */
+  async noteInstall(folders: readonly string[], note: FolderNote): Promise<void> {
+    const found = await this.#walk(folders);
+    for (const one of found) if (!this.#isAsNoted(one)) this.#note(one, 'installed');
+    this.#save(folders, found, () => note);
+  }
+
+  /** Call this once these folders are no install any more. The installer will then run again. */
+  forget(folders: readonly string[]): void {
+    this.#save(folders, [], () => null);
+
+    const steps = parseNote(this.#tree.readNote(NOTE));
+    if (steps === null || steps.entries.length === 0) return;
+    const entries = steps.entries.filter(({ made }) => !made.some((one) => folders.includes(one)));
+    this.#tree.writeNote(NOTE, JSON.stringify({ ...steps, entries }));
+  }
+
+  async #review(folders: readonly string[], { isFinal }: { isFinal: boolean }) {
+    const found = await this.#walk(folders);
+    const changed = found.filter((one) => !this.#isAsNoted(one));
+    const isInstalledByCommand = installMatcher(changed, new Set(folders));
+
+    for (const one of changed) {
+      if (this.isRemakeable(one) || isInstalledByCommand(one)) this.#note(one, 'installed');
+      else if (isFinal || one.kind === 'folder') this.#note(one, 'written by a command');
+      else this.#paths.delete(one.path);
+    }
+    this.#save(folders, found, (folder) => this.#folders.get(folder) ?? { maker: 'command' });
+
+    return found.filter(
+      ({ kind, path }) => kind !== 'folder' && this.#paths.get(path)?.kind !== 'installed',
+    );
+  }
+
+  #seemUnchanged(folders: readonly string[]): boolean {
+    if (!folders.every((folder) => this.#folders.has(folder))) return false;
+    const asked = new Set(folders);
+    const noted = [...this.#paths.all].filter(([path]) => isWithin(path, asked));
+    if (noted.length <= ALWAYS_WALKED_PATHS_MAX) return false;
+
+    const root = bytesOfText(this.#tree.root);
+    return noted.every(([path, { kind, stamp }]) => {
+      if (kind === 'installed') return true;
+      const stat = ifThere(() => lstatSync(nativePath(`${root}/${path}`)), NO_ACCESS);
+      return stat !== null && stampOf(stat) === stamp;
+    });
+  }
+
+  /** Finds the folders, files and links that the record is about. */
+  async #walk(folders: readonly string[]): Promise<FoundPath[]> {
+    const found: FoundPath[] = [];
+    await walkBelow(this.#tree.root, folders, (one, folder) => {
+      if (one.kind === 'unreadable' || one.kind === 'special') return 'skip';
+      if (isCacheOfDependencies(one.path, folder)) return 'skip';
+      if (one.kind === 'folder' || !this.#isListed(one.path)) found.push(one);
+      return 'go on';
+    });
+    return found;
+  }
+
+  #isAsNoted({ path, stat }: FoundPath): boolean {
+    return this.#paths.get(path)?.stamp === stampOf(stat);
+  }
+
+  #note(found: FoundPath, kindOfFile: PathNote['kind']): void {
+    const kind = found.kind === 'folder' ? 'folder' : kindOfFile;
+    this.#paths.set(found.path, { kind, stamp: stampOf(found.stat) });
+  }
+
+  /** Drops what the walk of these folders has not found, and writes the record. */
+  #save(
+    folders: readonly string[],
+    found: readonly FoundPath[],
+    noteOf: (folder: string) => FolderNote | null,
+  ): void {
+    const walked = new Set(folders);
+    const present = new Set(found.map(({ path }) => path));
+    // A file that `--out` names is listed for one round only.
+    const isGone = (path: string): boolean =>
+      !present.has(path) && !(found.length > 0 && this.#isListed(path));
+    for (const path of pathsWhere(this.#paths.all, (_, one) => isWithin(one, walked)))
+      if (isGone(path)) this.#paths.delete(path);
+    this.#paths.flush();
+
+    for (const folder of folders) {
+      const note = present.has(folder) ? noteOf(folder) : null;
+      if (note === null) this.#folders.delete(folder);
+      else this.#folders.set(folder, note);
+    }
+    this.#tree.writeNote(FOLDERS_NOTE, JSON.stringify([...this.#folders]));
+  }
+
+  get #paths(): StoredMap<PathNote> {
+    return (this.#loadedPaths ??= new StoredMap(join(this.#tree.meta, 'dependencies')));
+  }
+
+  get #folders(): Map<string, FolderNote> {
+    return (this.#loadedFolders ??= readFolders(this.#tree));
+  }
+}
+
+/** A damaged note names no folder, so that nothing counts as installed. */
+function readFolders(tree: Tree): Map<string, FolderNote> {
+  const text = tree.readNote(FOLDERS_NOTE);
+  if (text !== null) return new Map(foldersSchema.safeParse(parseJson(text)).data);
+
+  const madeEarlier = parseNote(tree.readNote(NOTE))?.entries.flatMap(({ made }) => made) ?? [];
+  const untilMs = tree.noteWrittenMs(NOTE);
+  return new Map(madeEarlier.map((folder) => [folder, { maker: 'earlier installer', untilMs }]));
+}
+
+/**
+ * A command may run a package manager itself, as `npm ci && npm test` does. The manager ends by
+ * writing a record of its own, so the changed files of that folder up to then are its work.
+ */
+function installMatcher(
+  changed: readonly FoundPath[],
+  folders: ReadonlySet<string>,
+): (found: FoundPath) => boolean {
+  const endsByFolder = new Map<string | undefined, number[]>();
+  for (const { path, stat } of changed)
+    if (isWrittenLastByInstall(path)) append(endsByFolder, rootAmong(path, folders), stat.ctimeMs);
+
+  return ({ path, stat }) =>
+    endsByFolder.get(rootAmong(path, folders))?.some((endMs) => stat.ctimeMs <= endMs) === true;
+}
+
+/** Walks afresh what lies at and below these paths of a tree. */
+export function walkBelow(
+  root: string,
+  folders: readonly string[],
+  visit: (found: Found, folder: string) => 'go on' | 'skip' | Promise<'go on' | 'skip'>,
+): Promise<void> {
+  const wanted = new Set(folders);
+  const onTheWay = foldersAboveAll(folders);
+  return walkAfresh(root, 'tree', (found) => {
+    const folder = rootAmong(found.path, wanted);
+    if (folder !== undefined) return visit(found, folder);
+    return onTheWay.has(found.path) ? 'go on' : 'skip';
+  });
+}

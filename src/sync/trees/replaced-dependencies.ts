@@ -1,0 +1,122 @@
+// An install such as `npm ci` empties its folders, with all that commands have written into them.
+// Those files exist nowhere else, so they are copied to a folder beside the tree first. There they
+// count as only copies.
+import {
+  constants,
+  fchownSync,
+  lchownSync,
+  openSync,
+  rmdirSync,
+  symlinkSync,
+  unlinkSync,
+} from 'node:fs';
+import { closingAsync, readAt } from '../../platform/descriptors.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { contentOfLink } from '../../protocol/sync/agreed-update.ts';
+import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
+import { MIB } from '../../util/index.ts';
+import type { Found } from '../audit/fresh-walk.ts';
+import { bufferOf } from '../files/byte-files.ts';
+import { openRegular } from '../files/file-content.ts';
+import { writeWithHoles } from '../files/sparse-files.ts';
+import { TimeSlice } from '../files/time-slice.ts';
+import { pathIn, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
+import { foldersAboveAll } from '../rules/round/path-states.ts';
+import type { CopiesBeside } from '../thread/executor-interface.ts';
+import { type FoundPath, walkBelow } from './dependency-record.ts';
+import type { Tree } from './tree.ts';
+
+const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
+const COPIED_BYTES = MIB;
+const PERMISSION_BITS = 0o777;
+
+/** @throws the system's error, as for a full disk. The install must not run then */
+export async function copyBesideTree(
+  tree: Tree,
+  owner: TreeOwner,
+  files: readonly FoundPath[],
+): Promise<CopiesBeside> {
+  const folder = `replaced-${new Date().toISOString().replaceAll(':', '')}`;
+
+  await closingAsync(new TreeFolders(tree.root, owner), (sources) =>
+    closingAsync(new TreeFolders(tree.parentFolder, owner), async (targets) => {
+      for (const file of files) {
+        const prefix = targets.make(folderOf(`${folder}/${file.path}`), () => undefined);
+        const target = pathIn(prefix, nameOf(file.path));
+        if (file.kind === 'link') copyLink(file.target, target, owner);
+        else await copyContent(sources.find(file.path), target, owner);
+      }
+    }),
+  );
+  return { folder, paths: files.map(({ path }) => path) };
+}
+
+function copyLink(linkTarget: string, target: Buffer, owner: TreeOwner): void {
+  symlinkSync(bufferOf(linkTarget), target);
+  if (owner !== null) lchownSync(target, owner.uid, owner.gid);
+}
+
+async function copyContent(source: Buffer | null, target: Buffer, owner: TreeOwner): Promise<void> {
+  const file = source === null ? null : openRegular(source);
+  if (file === null) return;
+
+  await closingAsync(file, async ({ fd, stat }) => {
+    // Another account's job could hard-link a file that it may not read. That has another name.
+    if (owner !== null && stat.uid !== owner.uid) return;
+
+    await closingAsync(openSync(target, CREATE, stat.mode & PERMISSION_BITS), async (copy) => {
+      if (owner !== null) fchownSync(copy, owner.uid, owner.gid);
+      const slice = new TimeSlice();
+      for (let at = 0; at < stat.size; at += COPIED_BYTES) {
+        writeWithHoles(copy, readAt(fd, at, Math.min(COPIED_BYTES, stat.size - at)), at);
+        if (slice.isOver()) await slice.pause();
+      }
+    });
+  });
+}
+
+/**
+ * Removes the copies whose content the tree has, since the install has left it alone or made it
+ * again.
+ * @returns the other copies
+ */
+export async function dropNeedlessCopies(
+  tree: Tree,
+  owner: TreeOwner,
+  { folder, paths }: CopiesBeside,
+): Promise<CopiesBeside> {
+  const copyOf = (path: string): string => `${folder}/${path}`;
+  const inTree = await contentsAt(tree.root, paths);
+  const inCopies = await contentsAt(tree.parentFolder, paths.map(copyOf));
+  const isNeedless = (path: string): boolean =>
+    inTree.has(path) && inTree.get(path) === inCopies.get(copyOf(path));
+
+  const needless = paths.filter(isNeedless).map(copyOf);
+  const innermostFirst = [...foldersAboveAll(paths.map(copyOf))].toSorted().toReversed();
+  await closingAsync(new TreeFolders(tree.parentFolder, owner), (folders) => {
+    const remove = (path: string, call: (diskPath: Buffer) => void): void => {
+      const diskPath = folders.find(path);
+      if (diskPath !== null) ifThere(() => call(diskPath), ['ENOENT', 'ENOTEMPTY', 'EEXIST']);
+    };
+    for (const path of needless) remove(path, unlinkSync);
+    for (const path of innermostFirst) remove(path, rmdirSync);
+  });
+
+  return { folder, paths: paths.filter((path) => inCopies.has(copyOf(path)) && !isNeedless(path)) };
+}
+
+/** The hashes of those of the paths that are files, and the targets of those that are links. */
+async function contentsAt(root: string, paths: readonly string[]): Promise<Map<string, string>> {
+  const contents = new Map<string, string>();
+  await walkBelow(root, paths, async (found) => {
+    const content = await contentOfFound(found);
+    if (content !== null) contents.set(found.path, content);
+    return 'skip' as const;
+  });
+  return contents;
+}
+
+async function contentOfFound(found: Found): Promise<string | null> {
+  if (found.kind === 'link') return contentOfLink(found.target);
+  return found.kind === 'file' ? found.hash() : null;
+}

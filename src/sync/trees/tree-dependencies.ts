@@ -1,0 +1,101 @@
+// All that happens to the dependency folders of a tree while they do not travel: the installer
+// makes them, commands write into them, and they go when the origin's own are to be sent.
+import { TICK_MS } from '../../platform/disk-clock.ts';
+import type { TreeAnswer } from '../../protocol/sync/tree-calls.ts';
+import { isWithin } from '../../protocol/sync/tree-path.ts';
+import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
+import type { Endpoint } from '../endpoint/folder-endpoint.ts';
+import { clearOn, removeIfEmpty } from '../endpoint/only-copy.ts';
+import type { TreeOwner } from '../files/tree-folders.ts';
+import { isCacheOfDependencies } from '../rules/tool-caches.ts';
+import type { CopiesBeside, FinishedInstall } from '../thread/executor-interface.ts';
+import type { AgreedRecord } from './agreed-record.ts';
+import { DependencyRecord, walkBelow } from './dependency-record.ts';
+import { evidenceOfFiles } from './evidence.ts';
+import { copyBesideTree, dropNeedlessCopies } from './replaced-dependencies.ts';
+import type { Tree } from './tree.ts';
+
+interface TreeDependenciesOptions {
+  readonly tree: Tree;
+  readonly owner: TreeOwner;
+  readonly endpoint: Endpoint;
+  readonly agreed: AgreedRecord;
+  /** Whether the tree's last scan lists a file, or a round has placed it since. */
+  readonly isListed: (path: string) => boolean;
+}
+
+export class TreeDependencies {
+  readonly #options: TreeDependenciesOptions;
+  readonly #record: DependencyRecord;
+
+  constructor(options: TreeDependenciesOptions) {
+    this.#options = options;
+    this.#record = new DependencyRecord(options.tree, options.isListed);
+  }
+
+  /** The folders of which the record says who has made them. */
+  get recorded(): string[] {
+    return [...this.#record.folders.keys()];
+  }
+
+  /** Counts for each folder the files that commands have written since then, but for installs. */
+  async countWritten(folders: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
+    const files = await this.#record.reviewAfterCommands(folders);
+    const recent = files.filter(({ stat }) => stat.ctimeMs >= sinceMs - TICK_MS);
+
+    return folders.map((folder) => {
+      const root = new Set([folder]);
+      const own = recent.filter(({ path }) => isWithin(path, root));
+      return { files: own.length, bytes: own.reduce((sum, { stat }) => sum + stat.size, 0) };
+    });
+  }
+
+  /** Copies what commands have written into these folders, since the install may remove it. */
+  async beforeInstall(folders: readonly string[]): Promise<CopiesBeside | null> {
+    const { tree, owner } = this.#options;
+    const written = await this.#record.reviewBeforeInstall(folders);
+    // A private tree is used again only if nobody wants what it holds.
+    if (written.length === 0 || tree.name !== SHARED_TREE) return null;
+    return copyBesideTree(tree, owner, written);
+  }
+
+  /** @returns the copies of files that the install has replaced or removed; null if there is none */
+  async afterInstall({ folders, inputs, copies }: FinishedInstall): Promise<CopiesBeside | null> {
+    const { tree, owner } = this.#options;
+    await this.#record.noteInstall(folders, { maker: 'installer', inputs });
+
+    const kept = copies === null ? null : await dropNeedlessCopies(tree, owner, copies);
+    return kept?.paths.length === 0 ? null : kept;
+  }
+
+  /**
+   * Removes from these folders what an install has made, what the origin has had, and caches. Any
+   * other file stays, and is from then on a file like all others.
+   * @returns for each folder whether it is gone
+   */
+  async remove(folders: readonly string[]): Promise<boolean[]> {
+    const { tree, endpoint, agreed } = this.#options;
+    const evidence = evidenceOfFiles(agreed, this.#record);
+    const going: string[] = [];
+    const entered: string[] = [];
+    const withFilesLeft = new Set<string>();
+
+    await walkBelow(tree.root, folders, async (found, folder) => {
+      const isRemakeable =
+        isCacheOfDependencies(found.path, folder) || evidence.isRemakeable(found);
+      if (found.kind === 'folder' && !isRemakeable) {
+        entered.push(found.path);
+        return 'go on';
+      }
+      const hasContent = found.kind === 'file' || found.kind === 'link';
+      if (isRemakeable || (hasContent && (await evidence.isCopy(found)))) going.push(found.path);
+      else withFilesLeft.add(folder);
+      return 'skip';
+    });
+
+    await clearOn(endpoint, going, () => 'remakeable');
+    await removeIfEmpty(endpoint, entered);
+    this.#record.forget(folders);
+    return folders.map((folder) => !withFilesLeft.has(folder));
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * A folder of dependencies is a node's own install only by the record of who has made it. All
+ * others follow the rules of any ignored folder.
+ */
+import { describe, expect, it } from 'vitest';
+import type { NodeName, PlayedProject } from '../fixtures/played-project.ts';
+import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
+
+const inProcess = new RoundsInProcess();
+const IGNORED = { '.gitignore': 'vendor\nnode_modules\n.venv\n' };
+
+const writes = (path: string, text: string): string =>
+  `mkdir -p "$(dirname ${path})"; echo ${text} > ${path}`;
+
+/** Asks the node to remove its spare trees, and gives what has kept the project's. */
+async function onlyCopiesOn(stage: RoundsInProcess | RoundsMesh, node: NodeName, p: PlayedProject) {
+  await stage.node(node).call('workspaces_rm', { names: [] });
+  const { workspaces } = await stage.node(node).call('workspaces', {});
+  const kept = workspaces.find(({ root }) => root === p.root);
+  return kept === undefined ? [] : kept.only_copies;
+}
+
+describe('dependencies that travel', () => {
+  it.each(['vendor', 'node_modules', 'pk/a/node_modules'])(
+    'what overlapping jobs on two nodes write into a new %s all comes home',
+    async (folder) => {
+      const p = await inProcess.project(IGNORED);
+      const first = await p.start('n1');
+      const second = await p.start('n2');
+      await first.line(writes(`${folder}/lib1/x`, 'one'));
+      await second.line(writes(`${folder}/lib2/x`, 'two'));
+      await first.end();
+      await second.end();
+      await p.expectOneFolder();
+    },
+  );
+
+  it('a new install here reaches a node where a server keeps a cache in the old one', async () => {
+    const p = await inProcess.project({ ...IGNORED, 'node_modules/dep/index.js': 'old\n' });
+    const server = await p.start('n1');
+    await server.only(writes('node_modules/.vite/deps', 'cache'));
+    await p.here.only('rm -rf node_modules');
+    await server.round();
+    await p.here.only(writes('node_modules/dep/index.js', 'new'));
+    expect((await p.play('n1', 'cat node_modules/dep/index.js')).stdout).toBe('new\n');
+  });
+
+  it("a package's first install reaches a busy node that has only a cache in that folder", async () => {
+    const p = await inProcess.project({ ...IGNORED, 'pk/a/package.json': '{}' });
+    await p.play('n1', writes('pk/a/node_modules/.vite/results', 'cache'));
+    await p.start('n1');
+    await p.here.only(writes('pk/a/node_modules/dep/version', '2'));
+    expect((await p.play('n1', 'cat pk/a/node_modules/dep/version')).stdout).toBe('2\n');
+  });
+
+  it("a project's first .venv reaches a node on which a job runs", async () => {
+    const p = await inProcess.project(IGNORED);
+    await p.start('n1');
+    await p.here.only(writes('.venv/bin/tool', 'new'));
+    expect((await p.play('n1', 'cat .venv/bin/tool')).stdout).toBe('new\n');
+  });
+
+  it('a job that began before the first .venv brings home what it writes into that', async () => {
+    const p = await inProcess.project(IGNORED);
+    const older = await p.start('n1');
+    await p.here.line(writes('.venv/bin/tool', 'new'));
+    await p.run('n1', 'true');
+    await older.line(writes('.venv/lib/added', 'there'));
+    await older.end();
+    expect(p.text('.venv/lib/added')).toBe('there\n');
+  });
+
+  it('an install there comes home although a tool here has made a cache in its folder', async () => {
+    const p = await inProcess.project(IGNORED);
+    const install = await p.start('n1');
+    await install.line(writes('node_modules/dep/index.js', 'there'));
+    await p.here.line(writes('node_modules/.cache/tool/a', 'here'));
+    await install.end();
+    await p.expectOneFolder();
+  });
+
+  it('a .venv that is deleted here goes there, too, with its caches', async () => {
+    const p = await inProcess.project({ ...IGNORED, '.venv/lib/a.py': '' });
+    await p.run('n1', writes('.venv/lib/__pycache__/a.pyc', 'cache'));
+    await p.here.only('rm -r .venv');
+    expect((await p.play('n1', 'ls -A')).stdout).not.toContain('.venv');
+  });
+});
+
+describe('dependencies that stay on their node', () => {
+  const NPM_CI = `${writes('node_modules/dep/index.js', 'dep')}; echo {} > node_modules/.package-lock.json`;
+
+  it.each(['vendor/lib/x', 'node_modules/result', '.venv/result'])(
+    'the result of a command names what it has written to %s',
+    async (path) => {
+      const p = await inProcess.project(IGNORED);
+      const { changes } = await p.run('mac', writes(path, 'four'));
+      expect(changes?.left_there).toEqual([{ path: path.split('/')[0], files: 1, bytes: 5 }]);
+    },
+  );
+
+  it('what a command has written there keeps its tree, also beside a lockfile', async () => {
+    const p = await inProcess.project({ ...IGNORED, 'composer.json': '{}', 'composer.lock': '{}' });
+    await p.run('mac', writes('vendor/result', 'only'));
+    expect(await onlyCopiesOn(inProcess, 'mac', p)).toEqual(['vendor']);
+  });
+
+  it('what the package manager of a command has installed does not keep its tree', async () => {
+    const p = await inProcess.project(IGNORED);
+    await p.run('mac', `${NPM_CI}; ${writes('node_modules/.cache/a', 'cache')}`);
+    expect(await onlyCopiesOn(inProcess, 'mac', p)).toEqual([]);
+  });
+
+  it('the package manager of a later command does not make an earlier result its own', async () => {
+    const p = await inProcess.project(IGNORED);
+    await p.run('mac', writes('node_modules/result', 'only'));
+    await p.run('mac', NPM_CI);
+    const { changes } = await p.run('mac', 'true');
+    expect(changes?.left_there).toEqual([]);
+    expect(await onlyCopiesOn(inProcess, 'mac', p)).toEqual(['node_modules']);
+  });
+
+  it('what a command has written into a .venv there is held when one from here takes its place', async () => {
+    const p = await inProcess.project(IGNORED);
+    await p.run(
+      'n1',
+      `${writes('.venv/lib/old.py', 'old')}; ${writes('.venv/lib/old.dist-info/RECORD', 'old')}`,
+    );
+    await p.run('n1', writes('.venv/result', 'only'));
+    await p.here.only(writes('.venv/lib/new.py', 'new'));
+    const next = await p.play('n1', 'find .venv -type f');
+    expect(next.stdout).toBe('.venv/lib/new.py\n');
+
+    for (const job of p.jobsToApply) await p.moveSet('apply', job);
+    expect(p.text('.venv/result')).toBe('only\n');
+    expect(p.text('.venv/lib/old.py')).toBeNull();
+  });
+});
+
+describe("a node's own install", () => {
+  const mesh = new RoundsMesh(['mac']);
+  const INSTALL = `rm -rf node_modules; ${writes('node_modules/dep/version', '$(cat lock)')}`;
+  const PREPARED = {
+    ...IGNORED,
+    lock: '1\n',
+    '.meshwork.toml': `[prepare]\nrun = '''${INSTALL}'''\ninputs = ["lock"]\nmakes = ["node_modules"]\n`,
+  };
+  const USES = 'cat node_modules/dep/version';
+
+  it('an install that no command has written to goes with its tree', async () => {
+    const p = await mesh.project(PREPARED);
+    expect(await p.play('mac', USES)).toMatchObject({ stdout: '1\n', changes: { left_there: [] } });
+    expect(await onlyCopiesOn(mesh, 'mac', p)).toEqual([]);
+  });
+
+  it.each(['node_modules/result', 'node_modules/dep/version'])(
+    'an install in which a command has written %s keeps its tree',
+    async (path) => {
+      const p = await mesh.project(PREPARED);
+      await p.play('mac', `${USES}; echo only >> ${path}`);
+      expect(await onlyCopiesOn(mesh, 'mac', p)).toHaveLength(1);
+    },
+  );
+
+  it('the next install keeps what a command has written, and says where', async () => {
+    const p = await mesh.project(PREPARED);
+    await p.play('mac', `${USES}; echo only > node_modules/result`);
+    await p.here.only('echo 2 > lock');
+    const { stdout, notices } = await p.play('mac', `${USES}; ls node_modules`);
+    expect(stdout).toBe('2\ndep\n');
+
+    const kept = /\(node_modules\/result\); it is kept in (.*) until/.exec(notices.join('\n'))?.[1];
+    expect((await p.play('mac', `cat '${kept}/node_modules/result'`)).stdout).toBe('only\n');
+  });
+});
