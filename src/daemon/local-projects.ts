@@ -15,6 +15,7 @@ import { whenResponsive } from '../platform/user-files.ts';
 import {
   DependencyInstaller,
   type ExecutorFiles,
+  FirstCopies,
   JobStarts,
   LiveRounds,
   type Project,
@@ -75,6 +76,8 @@ export class LocalProjects implements ProjectSync {
   readonly preparer: DependencyInstaller;
   /** Fills a tree on another node before a job. */
   readonly sync: JobStarts;
+  /** Fills a tree for later jobs, while a job that would have gone there runs here. */
+  readonly firstCopies: FirstCopies;
   readonly rounds: RoundQueue;
   /** Brings a job's changes home. */
   readonly returns: AllJobEnds;
@@ -136,6 +139,12 @@ export class LocalProjects implements ProjectSync {
       announce: (job, notice) => options.originJobs.announce(job, notice),
       pathForSubmitter: (job, path) => this.placeOfParent(job)?.fromTree(path) ?? path,
       onStarted: () => this.#liveRounds.wake(),
+    });
+    this.firstCopies = new FirstCopies({
+      ...shared,
+      projects,
+      rounds,
+      isRunningCommands: () => options.executorJobs.runningJobs.length > 0,
     });
     this.preparer = new DependencyInstaller(shared);
     this.#oldOrigins = new OldOrigins({ ...shared, folder: home.workspaces });
@@ -237,6 +246,7 @@ export class LocalProjects implements ProjectSync {
       case 'ws.failed':
         this.#oldStarts.receive(from, message);
         this.returns.receive(from, message);
+        this.firstCopies.receive(from, message);
         return this.sync.receive(from, message);
       case 'ws.base':
       case 'ws.want':

@@ -236,7 +236,8 @@ export class ProjectRequests {
         ? null
         : await Promise.all(named.map((path) => pathInProject(shelved, path)));
     const scan = projects.service.scanRequest(shelved.project, await settingsOf(shelved.project));
-    const taken = await files.take({ ...request, scan, paths, shelf: projects.shelfTerms });
+    const taking = files.take({ ...request, scan, paths, shelf: projects.shelfTerms });
+    const taken = await projects.rounds.rightOfWay.claimFor(taking);
     if (!taken.ok) throw new MeshError('no_project', `${taken.error.message} Nothing was changed`);
     projects.service.noteApplied(shelved.project);
     return taken.value;

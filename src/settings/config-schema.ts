@@ -267,6 +267,7 @@ const sections = {
   sync: section({
     ignored_bytes_max: integer(0, 1024 * GIB, 256 * MIB, 'bytes of ignored files for one command'),
     ignored_files_max: integer(0, 1_000_000, 20_000, 'ignored files for one command'),
+    send_ahead: flag(true),
   }),
   workspaces: section({
     files_max: integer(1, 1_000_000, 200_000, 'files of a project'),

@@ -16,6 +16,7 @@ export type { ProjectPlace } from './executor/project-path.ts';
 export { type AttemptTrees, TreeSessions } from './executor/tree-sessions.ts';
 export { reportRemoved, TemporaryProjects } from './origin/gone-projects.ts';
 export type { JobEnds, ReturnResult } from './origin/job-ends.ts';
+export { type CopyLease, FirstCopies } from './origin/start/first-copies.ts';
 export { JobStarts } from './origin/start/job-starts.ts';
 export type { SentFiles } from './origin/start/start-types.ts';
 export { LiveRounds } from './origin/live-rounds.ts';

@@ -308,6 +308,7 @@ export class BatchWorld {
       );
     return {
       sync: { openChannelTo: nothing, begin: nothing, abort: nothing },
+      firstCopies: { send: () => Promise.resolve() },
       finished: nothing,
       takeBack: () => Promise.resolve([]),
       outdateUntilEnd: () => Promise.resolve(true),

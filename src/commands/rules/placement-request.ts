@@ -142,6 +142,8 @@ export interface WorkspaceTerms {
   readonly refusedBy?: (node: NodeId) => WorkspaceTerms['refused'];
   /** Bytes of the project's files that a node lacks. */
   readonly bytesTo: (node: NodeId) => number;
+  /** Whether a node would be sent the whole project, and not only changes. */
+  readonly lacksCopy: (node: NodeId) => boolean;
   /**
    * Why automatic routing avoids a node, such as for large files that it lacks; null if it need
    * not.
@@ -180,6 +182,7 @@ export const SENT_ANYWHERE: WorkspaceTerms = {
   needsOwnPath: null,
   refused: null,
   bytesTo: () => 0,
+  lacksCopy: () => false,
   whyAvoided: () => null,
   productsAt: null,
   imagesAt: null,

@@ -9,6 +9,8 @@ import type { PartsWithEnds } from './origin-ends.ts';
 import { endAsLost, isStillConnected, type OriginParts } from './origin-parts.ts';
 
 export function receiveFromExecutor(parts: PartsWithEnds, from: NodeId, message: JobMessage): void {
+  if (parts.copyLeases.receive(from, message)) return;
+
   switch (message.t) {
     case 'job.reserved':
       parts.environments?.noteLogin(from, message.login_names);

@@ -40,6 +40,8 @@ export function carryOutEffect(parts: PartsWithEnds, effect: OriginEffect): void
       return beginSendingFiles(parts, effect);
     case 'sync_abort':
       return parts.projects?.sync.abort(effect);
+    case 'send_ahead':
+      return sendProjectAhead(parts, effect);
     case 'start':
       return startAttempt(parts, effect);
     case 'attach': {
@@ -94,6 +96,18 @@ function beginSendingFiles(parts: OriginParts, { job, attempt, place }: EffectOf
     { ...active.spec, env },
     active.environment ?? {},
   );
+}
+
+function sendProjectAhead(parts: OriginParts, { job, copies }: EffectOf<'send_ahead'>): void {
+  const active = parts.jobs.get(job);
+  if (active === undefined) return;
+
+  const targets = copies.map(({ node, name, reserve }) => ({
+    node,
+    name,
+    requestLease: (signal: AbortSignal) => parts.copyLeases.request(node, reserve, signal),
+  }));
+  void parts.projects?.firstCopies.send(job, active.spec, targets);
 }
 
 function onLinkLost({ jobs }: OriginParts, job: JobId): void {

@@ -3,7 +3,7 @@ import type { ThisNode } from '../../mesh/index.ts';
 import type { OriginPorts, PortService } from '../../ports/index.ts';
 import type { ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';
-import type { JobEnds, JobStarts } from '../../sync/index.ts';
+import type { FirstCopies, JobEnds, JobStarts } from '../../sync/index.ts';
 import type { JobId, NodeId } from '../../util/index.ts';
 import type { JobLinks } from '../job-links.ts';
 import type { OriginInput } from '../rules/scheduling/origin-job.ts';
@@ -15,6 +15,7 @@ import {
   connectedAttemptOf,
   requestEnd,
 } from './active-job.ts';
+import type { CopyLeases } from './copy-leases.ts';
 import type { CommandMarks } from './history/command-marks.ts';
 import type { HistoryStore } from './history/history-store.ts';
 import type { TrackStore } from './history/track-store.ts';
@@ -26,6 +27,7 @@ import type { EnvironmentFilter } from './sent-environment.ts';
 /** Sends projects' files to executors, and brings changes back. */
 export interface ProjectSync {
   readonly sync: Pick<JobStarts, 'openChannelTo' | 'begin' | 'abort'>;
+  readonly firstCopies: Pick<FirstCopies, 'send'>;
   readonly returns: Pick<
     JobEnds,
     | 'nodeOf'
@@ -97,6 +99,7 @@ export interface OriginParts extends OriginServiceOptions {
   /** The unfinished jobs. */
   readonly jobs: Map<JobId, ActiveJob>;
   readonly acks: Acknowledgements;
+  readonly copyLeases: CopyLeases;
   /** Gives an input to the scheduler. */
   readonly post: (input: OriginInput) => void;
   /**

@@ -35,6 +35,7 @@ import {
   type OnEvent,
 } from './active-job.ts';
 import { answerUnfinished, lateAnswer, notifyFollowers, recordOfActive } from './client-answers.ts';
+import { CopyLeases } from './copy-leases.ts';
 import { endJob } from './end-requests.ts';
 import { asSubmitted, eventsOfEnded } from './groups.ts';
 import { receiveFromExecutor } from './incoming-messages.ts';
@@ -91,6 +92,7 @@ export class OriginService {
       ...options,
       jobs: this.#jobs,
       acks: new Acknowledgements(options),
+      copyLeases: new CopyLeases(this.send, newJobId),
       post: this.post,
       isDaemonEnding: () => this.#isDaemonEnding,
       answerWaits: (job) => this.#answerWaits(job),

@@ -130,6 +130,10 @@ export function namedPaths({ invocations }: TypedParts, root: string, cwd: strin
   return names.map((name) => relative(root, resolve(cwd, name)));
 }
 
+/** The repository's git folder, if the project is one of its linked work trees. */
+export const linkedRepositoryOf = ({ sharedGit }: JobProject['survey']): string | undefined =>
+  sharedGit?.isLinked === true ? sharedGit.folder : undefined;
+
 /** The build folders here that a command names or runs in. */
 export function buildsNamedBy({ project: { root }, typed, folder, survey }: JobProject): string[] {
   const named =

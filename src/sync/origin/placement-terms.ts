@@ -55,6 +55,7 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
     refused: null,
     refusedBy: (node) => refusalOfDependencies(facts, node),
     bytesTo: (node) => transferTo(facts, node).bytes + dependencyBytesTo(facts, node),
+    lacksCopy: (node) => lacksCopy(scanned, node),
     whyAvoided: (node) => whyAvoided(facts, node, neededBuild),
     productsAt,
     imagesAt,
@@ -81,6 +82,10 @@ function costsOf({ survey, nodesWithTree }: JobProject, node: NodeId): SendCosts
   const { costsWithTree: withTree, costsWithoutTree: withoutTree } = survey;
   return withTree[nodesWithTree.indexOf(node)] ?? withoutTree;
 }
+
+/** The costs decide, since a node stays among those with a tree after that tree has expired. */
+const lacksCopy = (scanned: JobProject, node: NodeId): boolean =>
+  costsOf(scanned, node).withBuilds.bytes === scanned.survey.costsWithoutTree.withBuilds.bytes;
 
 function transferTo({ scanned, canUseBuilds }: PlacementFacts, node: NodeId): Transfer {
   const { withBuilds, withoutBuilds } = costsOf(scanned, node);

@@ -245,6 +245,11 @@ export class ProjectService {
     return err({ code: code === 'needs_prepare' ? 'unstable' : code, message });
   }
 
+  /** The job's project as of its last scan; null if placement found none to send. */
+  scannedFor(job: JobId): JobProject | null {
+    return this.#jobs.get(job) ?? null;
+  }
+
   /** A scan that began at this moment or earlier is too old to send files by. */
   #outdatedUntilMs({ project, scanTookMs }: JobProject): number {
     const ageMaxMs = Math.max(SCAN_AGE_MS_MAX, SCAN_AGE_PER_DURATION * scanTookMs);

@@ -16,6 +16,7 @@ import type {
 import type { ProjectFiles } from '../thread/origin-operations.ts';
 import { isWorthCompressing, TreeChannel, type TreeLink } from '../thread/tree-channel.ts';
 import { downgradedText, isOldExecutor } from './old-executors.ts';
+import { RightOfWay } from './right-of-way.ts';
 import {
   type FinishedRound,
   hasSettledTree,
@@ -27,7 +28,7 @@ import { type Demand, type DueRound, roundJobOf, roundRequestOf } from './round-
 import type { SecretDecisions } from './secret-decisions.ts';
 import { hadFinalRound, projectKeyOf, treeIdOf, type TreeJob, type TreeName } from './tree-jobs.ts';
 
-/** How long a node may be silent in a round before a job's start. */
+/** How long a node may be silent in a round before a job's start, or for a first copy. */
 const START_ROUND_TIMEOUT_MS = 30_000;
 /** How long it may be silent in the other rounds, which are retried. */
 const RETRIED_ROUND_TIMEOUT_MS = 2000;
@@ -66,6 +67,8 @@ export class RoundQueue {
    * batch.
    */
   readonly needingClosingRound = new Map<string, TreeTerms>();
+  /** A first copy gives way to the rounds of all projects, since they share thread and links. */
+  readonly rightOfWay = new RightOfWay();
   readonly #options: RoundQueueOptions;
   readonly #waiting = new Set<QueuedDemand>();
   /** The keys of the projects that have a round now. */
@@ -84,6 +87,11 @@ export class RoundQueue {
    * Never rejects.
    */
   run(demand: Demand): Promise<RoundOutcome> {
+    const outcome = this.#enqueue(demand);
+    return isAwaited(demand) ? this.rightOfWay.claimFor(outcome) : outcome;
+  }
+
+  #enqueue(demand: Demand): Promise<RoundOutcome> {
     const { terms, lingersMs = 0 } = demand;
     return new Promise((resolve) => {
       const waiting = { ...demand, resolve, isLingering: lingersMs > 0 };
@@ -225,7 +233,7 @@ export class RoundQueue {
       return emptyOutcome({ code: 'refused', message: downgradedText(terms.nodeName) });
 
     const channel = this.openChannel(link);
-    if (channel.isSilent && !demands.some(holdsUpStart))
+    if (channel.isSilent && !demands.some(isPatient))
       return emptyOutcome({ code: 'away', message: 'it does not answer' });
 
     const { waiting, running } = this.#jobCounts(terms.scan.project);
@@ -292,7 +300,11 @@ export class RoundQueue {
 
 const isGivenUp = ({ signal }: Demand): boolean => signal?.aborted === true;
 
-const holdsUpStart = ({ why }: Demand): boolean => why === 'start' || why === 'installed';
+const isAwaited = ({ why }: Demand): boolean => why !== 'tick' && why !== 'first copy';
+
+/** Whether the round waits long for a silent node, since no retry follows soon. */
+const isPatient = ({ why }: Demand): boolean =>
+  why === 'start' || why === 'installed' || why === 'first copy';
 
 /**
  * Makes the function by which the sync thread calls the tree during a round. After a job that ran
@@ -302,7 +314,8 @@ function treeCallerFor(
   { demands, jobs }: DueRound,
   channel: TreeChannel,
 ): { readonly callTree: CallTree; readonly hasScanAhead: boolean } {
-  const timeoutMs = demands.some(holdsUpStart) ? START_ROUND_TIMEOUT_MS : RETRIED_ROUND_TIMEOUT_MS;
+  const timeoutMs = demands.some(isPatient) ? START_ROUND_TIMEOUT_MS : RETRIED_ROUND_TIMEOUT_MS;
+  const pace = demands.find((demand) => demand.pace !== undefined)?.pace;
   const onlyJob = jobs.length === 1 ? jobs[0] : undefined;
   const scanAhead =
     onlyJob?.stage === 'done' ? channel.takeExpected(attemptName(onlyJob), timeoutMs) : null;
@@ -312,7 +325,8 @@ function treeCallerFor(
     if (progress !== null) for (const { starting } of demands) starting?.onProgress(progress);
 
     const wantsScanAhead = scanAhead !== null && call.length === 0;
-    const answer = await (wantsScanAhead ? scanAhead() : channel.call(call, timeoutMs));
+    const answering = wantsScanAhead ? scanAhead() : channel.call(call, timeoutMs);
+    const answer = await (pace?.(answering) ?? answering);
 
     for (const { starting } of demands) {
       const isWrongGuess = (await starting?.confirmGuess?.()) === false;

@@ -26,6 +26,8 @@ type RoundReason =
   | 'start'
   /** A job is about to start in another tree, and needs what was written in this one. */
   | 'start elsewhere'
+  /** A node gets the project although no job is about to start there. Nobody waits for that. */
+  | 'first copy'
   /** The node has installed dependencies, and a job is about to start. */
   | 'installed'
   /** Jobs run in the tree, and it is time for their periodic round. */
@@ -63,6 +65,8 @@ export interface Demand {
   readonly lingersMs?: number;
   /** Aborts the round, unless another request shares it. */
   readonly signal?: AbortSignal;
+  /** Stands between the node's answers and the round, so that it can slow the round or end it. */
+  readonly pace?: (answering: Promise<Uint8Array>) => Promise<Uint8Array>;
 }
 
 /** A round that is about to run. */

@@ -5,6 +5,7 @@ import {
   type ProjectRequestsOptions,
 } from '../../../src/daemon/project-requests.ts';
 import { NO_CHANGES } from '../../../src/protocol/sync/changes.ts';
+import { RightOfWay } from '../../../src/sync/origin/right-of-way.ts';
 import { jobId } from '../jobs/rules/scheduling/origin-world.ts';
 
 const JOB = jobId(1);
@@ -19,6 +20,7 @@ test('apply drops the advice that it has just followed, and tells what still has
       take: async () => ok({ changes: { ...NO_CHANGES, returned: ['a.c'] }, notices: [] }),
     },
     projects: {
+      rounds: { rightOfWay: new RightOfWay() },
       returns: { catchUp: async () => late },
       service: { scanRequest: () => ({}), noteApplied: () => undefined },
     },

@@ -76,6 +76,13 @@ export interface AttemptPlace {
   readonly syncMs: number;
 }
 
+/** A node that is to get the project of a job that stays here, and the request for its lease. */
+export interface CopyRequest {
+  readonly node: NodeId;
+  readonly name: string;
+  readonly reserve: JobMessageOf<'job.reserve'>;
+}
+
 export type OriginJobState =
   | { readonly kind: 'queued' }
   | {
@@ -87,6 +94,8 @@ export type OriginJobState =
       readonly differs: readonly string[];
       readonly loadFactor: number;
       readonly runsInTree: boolean;
+      /** Empty unless this node was asked, and only because those nodes lack the project. */
+      readonly copies: readonly CopyRequest[];
       readonly tried: readonly NodeId[];
       readonly askedAtMs: number;
       readonly deadlineMs: number;
@@ -238,6 +247,8 @@ export type OriginEffect =
       readonly place: AttemptPlace;
     }
   | (LeaseKey & { readonly kind: 'sync_abort'; readonly node: NodeId })
+  /** The job starts here. Send its project to one of these nodes meanwhile; the best comes first. */
+  | { readonly kind: 'send_ahead'; readonly job: JobId; readonly copies: readonly CopyRequest[] }
   /** Write the attempt to the journal, open the streams and send `job.start`. */
   | {
       readonly kind: 'start';

@@ -12,6 +12,7 @@ import {
 import { type Candidate, isDrained, type Rejection, type UnseenMember } from './candidate.ts';
 import { chooseNodes } from './eligible-nodes.ts';
 import { fitVersions } from './fitting-versions.ts';
+import { findMissingCopies } from './missing-copies.ts';
 import {
   assessNode,
   type Assessment,
@@ -60,6 +61,8 @@ export type Placement =
       readonly route: string;
       readonly expected: Expectation;
       readonly passedOver: readonly PassedOver[];
+      /** Those of `ordered` that come after this node only because they lack the project. */
+      readonly missingCopies: readonly RankedCandidate[];
     }
   | {
       readonly kind: 'impossible';
@@ -152,6 +155,7 @@ function placeOn(
     route: routeOf(ordered),
     expected,
     passedOver: [],
+    missingCopies: [],
   };
 }
 
@@ -183,10 +187,12 @@ function placeAutomatically(
   const scored = rank(request.jobClass, choice.nodes, expected, context.random);
   const slow = context.backlog === undefined ? [] : findPassedOver(scored, context.backlog);
   const taken = scored.filter(({ node }) => !slow.some((item) => item.node.id === node.id));
+  const missingCopies = findMissingCopies(request, taken, expected);
   const sentenceFor = routeSentences({
     request,
     choice,
     ranked: taken,
+    missingCopies,
     rejected,
     nodes: context.nodes,
     expected,
@@ -200,6 +206,7 @@ function placeAutomatically(
     route: routeOf(ordered),
     expected,
     passedOver: slow,
+    missingCopies: ordered.filter(({ id }) => missingCopies.some(({ node }) => node.id === id)),
   };
 }
 

@@ -12,7 +12,7 @@ export interface Scored {
  * Scores that differ less than this from the best count as equal, because estimates are not more
  * exact.
  */
-const TIE_SHARE = 0.1;
+export const TIE_SHARE = 0.1;
 /** Ties are resolved only for this many top ranks, since no job asks more nodes in one go. */
 const TIE_PLACES_MAX = 8;
 

@@ -51,6 +51,24 @@ export function reserveMessage(
 }
 
 /**
+ * Asks a node whether it would take the command, for a lease under which it only gets the files.
+ * That lease holds no slot, lock, cores or memory, so that no job has to wait for it.
+ */
+export function reserveForCopy(
+  submission: Submission,
+  { installed, spared }: Pick<ReserveOptions, 'installed' | 'spared'>,
+): JobMessageOf<'job.reserve'> {
+  const options = { attempt: 1, dryRun: false, isSelf: false, installed, spared };
+  const {
+    locks: _locks,
+    memory_peak_bytes: _peak,
+    ...reserve
+  } = reserveMessage(submission, options);
+  const requires = { ...reserve.requires, cpus: null, memory_bytes: null };
+  return { ...reserve, requires, slotless: true };
+}
+
+/**
  * The programs that the executor must have. If the user named the executor, those missing here too
  * are left out.
  */

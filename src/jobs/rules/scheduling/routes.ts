@@ -17,6 +17,8 @@ export interface Findings {
    * slow.
    */
   readonly ranked: readonly Scored[];
+  /** The ranked nodes that come after this one only because they lack the project. */
+  readonly missingCopies: readonly Scored[];
   readonly rejected: readonly Rejection[];
   readonly expected: Expectation;
 }
@@ -72,11 +74,15 @@ function whyLeftOut({ request, nodes, rejected }: Findings, hasProductsNote: boo
  * Why the job goes to this one of several capable nodes. The estimate is named only if it has
  * decided.
  */
-function whyPreferred(item: Scored, { choice, ranked, expected }: Findings): string {
+function whyPreferred(item: Scored, findings: Findings): string {
+  const { choice, ranked, missingCopies, expected } = findings;
   const place = item.node.isSelf ? 'here' : 'there';
   const [best] = ranked;
   if (best !== undefined && best !== item)
     return `runs ${place} since ${calledInRoute(best.node)}, the first choice, could not start it at once`;
+  const [withoutCopy] = missingCopies;
+  if (withoutCopy !== undefined)
+    return `runs here since ${withoutCopy.node.name}, which would be faster, has no copy of the project yet`;
   // This node is named even if its estimate is worse, since some commands leave it only because it
   // is overloaded.
   const rivals = ranked.filter(

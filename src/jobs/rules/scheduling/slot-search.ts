@@ -7,10 +7,10 @@ import { assert, type JobId, type NodeId, RecentMap } from '../../../util/index.
 import { AnswerTimes } from './answer-times.ts';
 import { type Candidate, freeSlots, type Rejection } from './candidate.ts';
 import { type OriginJob, termsOf, withRefusal, withSignature } from './job-table.ts';
-import type { AttemptPlace, OriginJobState, Submission } from './origin-job.ts';
+import type { AttemptPlace, CopyRequest, OriginJobState, Submission } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
 import { place, type Placement, type RankedCandidate } from './placement.ts';
-import { reserveMessage, sendsProject } from './reserve-message.ts';
+import { reserveForCopy, reserveMessage, sendsProject } from './reserve-message.ts';
 import { whyWaitingText } from './wait-text.ts';
 
 export const QUEUED_JOBS_MAX = 4096;
@@ -155,6 +155,8 @@ export class SlotSearch {
       };
       if (runsInTree) this.#shared.beginSync(job, at, nowMs);
       else this.#shared.start(job, at, nowMs);
+      if (state.copies.length > 0)
+        this.#shared.emit({ kind: 'send_ahead', job: message.job, copies: state.copies });
       return;
     }
     const inUse =
@@ -326,7 +328,7 @@ export class SlotSearch {
     const next = open.find(({ id }) => id === own?.id);
     if (next === undefined) return false;
     replies.noteLendAsked(job.submission.job, nowMs);
-    this.#requestSlot(placeable, next, [], nowMs);
+    this.#requestSlot(placeable, next, { tried: [], copies: [] }, nowMs);
     return true;
   }
 
@@ -383,7 +385,8 @@ export class SlotSearch {
       this.#noteWait(placeable, placement.passedOver.length > 0, open.length > 0, nowMs);
       return false;
     }
-    this.#requestSlot(placeable, next, tried, nowMs);
+    const copies = next.isSelf ? copyRequestsOf(job, placement.missingCopies) : [];
+    this.#requestSlot(placeable, next, { tried, copies }, nowMs);
     return true;
   }
 
@@ -408,7 +411,7 @@ export class SlotSearch {
   #requestSlot(
     job: OriginJob,
     next: RankedCandidate,
-    tried: readonly NodeId[],
+    { tried, copies }: Pick<ReservingState, 'tried' | 'copies'>,
     nowMs: number,
   ): void {
     const { submission, attempt } = job;
@@ -423,6 +426,7 @@ export class SlotSearch {
       loadFactor: score.loadFactor,
       runsInTree,
       tried,
+      copies,
       askedAtMs: nowMs,
     };
     this.#answerTimes.noteRequest(node, submission.job, nowMs);
@@ -555,6 +559,20 @@ export class SlotSearch {
  */
 const waitsForRestart = (job: OriginJob): boolean =>
   termsOf(job).isOfBatch === true || job.reruns.length > 0;
+
+/**
+ * A batch takes its project to other nodes by itself, once the slots here are taken. The project of
+ * a nested job may be a tree that belongs to another node.
+ */
+function copyRequestsOf(job: OriginJob, nodes: readonly RankedCandidate[]): CopyRequest[] {
+  const { isOfBatch, parent } = termsOf(job);
+  if (isOfBatch === true || parent !== null) return [];
+  return nodes.map((ranked) => ({
+    node: ranked.id,
+    name: ranked.name,
+    reserve: reserveForCopy(job.submission, ranked),
+  }));
+}
 
 const waitsForUndrainOf = (id: NodeId, placement: Placement): boolean =>
   placement.kind === 'impossible' &&

@@ -41,7 +41,12 @@ import {
 } from '../installs/install-plan.ts';
 import type { Comparison } from '../installs/installs.ts';
 import { withSecretsHint } from '../installs/secrets-hint.ts';
-import { dependenciesTo, type JobProject, stepsBeforeCommand } from '../job-project.ts';
+import {
+  dependenciesTo,
+  type JobProject,
+  linkedRepositoryOf,
+  stepsBeforeCommand,
+} from '../job-project.ts';
 import type { Demand } from '../round-request.ts';
 import { treeIdOf, type TreeJob } from '../tree-jobs.ts';
 import { unsyncedNotices } from '../unsynced-paths.ts';
@@ -58,6 +63,7 @@ import type {
   TreeGrant,
 } from './start-types.ts';
 import {
+  asGranted,
   buildsToCopy,
   isSameGrant,
   needsPrivateTree,
@@ -253,9 +259,8 @@ export class JobStart {
   }
 
   /** Describes the executor, if it can be sent installed dependencies as files. */
-  #receiverOf({ is_own_path: isOwnPath, programs = {} }: TreeGrant): Receiver | null {
-    const receiver = this.#options.receiverOf(this.job.node);
-    return receiver === null ? null : { ...receiver, isOwnPath, programs };
+  #receiverOf(grant: TreeGrant): Receiver | null {
+    return asGranted(this.#options.receiverOf(this.job.node), grant);
   }
 
   #onGranted(grant: TreeGrant): void {
@@ -547,11 +552,10 @@ export class JobStart {
     return [...survey.notices, ...recurring, ...unsyncedNotices(scanned)];
   }
 
-  #updateRegistry({ project, survey: { sharedGit }, containers }: JobProject): void {
+  #updateRegistry({ project, survey, containers }: JobProject): void {
     const { node } = this.job;
     const { registry } = this.#options;
-    const repository = sharedGit?.isLinked === true ? sharedGit.folder : undefined;
-    registry.noteSent(project, node, repository);
+    registry.noteSent(project, node, linkedRepositoryOf(survey));
     if (this.#installSteps.length > 0)
       registry.notePrepared(project, installFingerprint(node, this.#installSteps));
     if (containers !== null) registry.noteContainers(project, node, containers);

@@ -12,7 +12,7 @@ import {
 } from '../../../protocol/sync/tree-session.ts';
 import { isBeforeProtocol4 } from '../../../protocol/version.ts';
 import { hashOf } from '../../files/file-content.ts';
-import type { SendingPlan } from '../../rules/sent-dependencies.ts';
+import type { Receiver, SendingPlan } from '../../rules/sent-dependencies.ts';
 import type { RoundOutcome, TreeTerms } from '../../thread/origin-interface.ts';
 import type { TreeLink } from '../../thread/tree-channel.ts';
 import { missingBuilds } from '../installs/copied-builds.ts';
@@ -115,6 +115,12 @@ const grantKeyOf = ({ tree, is_own_path: isOwnPath, programs = {} }: TreeGrant):
 /** Whether both answers lead to the same round. */
 export const isSameGrant = (one: TreeGrant, other: TreeGrant): boolean =>
   grantKeyOf(one) === grantKeyOf(other);
+
+/** Completes what is known of a node that can be sent installed dependencies, by its grant. */
+export const asGranted = (
+  receiver: Receiver | null,
+  { is_own_path: isOwnPath, programs = {} }: TreeGrant,
+): Receiver | null => (receiver === null ? null : { ...receiver, isOwnPath, programs });
 
 interface Destination {
   readonly grant: TreeGrant;

@@ -199,6 +199,17 @@ test('a large build folder counts only for nodes to which it passes, and a pause
   expect([terms?.bytesTo(COLD), terms?.whyAvoided(COLD)]).toEqual([3000, null]);
 });
 
+test.each([
+  { whose: 'has no tree', node: COLD, lackedBytes: 7, lacksCopy: true },
+  { whose: 'has a tree that lacks changes', node: WARM, lackedBytes: 7, lacksCopy: false },
+  { whose: 'had a tree that has expired', node: WARM, lackedBytes: 3000, lacksCopy: true },
+])('a node that $whose lacks a copy: $lacksCopy', async ({ node, lackedBytes, lacksCopy }) => {
+  const rig = new Rig();
+  rig.scan = ok({ ...SURVEY, costsWithTree: [lacking(lackedBytes)] });
+  rig.registry.noteSent(rig.project, WARM);
+  expect((await rig.terms())?.lacksCopy(node)).toBe(lacksCopy);
+});
+
 test('the bytes to send are those that a node lacks, and the node with the products is reported', async () => {
   const rig = new Rig();
   rig.scan = ok({ ...SURVEY, costsWithTree: [lacking(7)] });

@@ -5,11 +5,13 @@ import { readInstall } from '../../../../src/sync/packages/read-install.ts';
 import { messageOf } from '../../../../src/util/errors.ts';
 import type { JobId, LeaseId, NodeId } from '../../../../src/util/ids.ts';
 import { silentLogger as log } from '../../../../src/util/log.ts';
-import { ok } from '../../../../src/util/result.ts';
+import { err, ok } from '../../../../src/util/result.ts';
 import type { SyncInput } from '../../../../src/sync/rules/sync-events.ts';
 import { ProjectRegistry } from '../../../../src/sync/origin/project-registry.ts';
 import { JobEnds, type ReturnResult } from '../../../../src/sync/origin/job-ends.ts';
+import { FirstCopies } from '../../../../src/sync/origin/start/first-copies.ts';
 import { JobStarts } from '../../../../src/sync/origin/start/job-starts.ts';
+import type { StartMessage } from '../../../../src/sync/origin/start/start-types.ts';
 import { RoundQueue } from '../../../../src/sync/origin/round-queue.ts';
 import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
 import { ProjectService } from '../../../../src/sync/origin/project-service.ts';
@@ -24,7 +26,7 @@ import type {
   RoundRequest,
 } from '../../../../src/sync/thread/origin-interface.ts';
 import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
-import type { SyncSpec } from '../../../../src/protocol/job-spec.ts';
+import type { JobSpec, SyncSpec } from '../../../../src/protocol/job-spec.ts';
 import type { Outcome } from '../../../../src/protocol/jobs.ts';
 import { SHARED_TREE, type TreeMessage } from '../../../../src/protocol/sync/tree-session.ts';
 import { lineSpec, SHIPPED } from '../../../fixtures/plain-spec.ts';
@@ -38,8 +40,9 @@ import { fakeNode } from '../../../fixtures/this-node.ts';
 
 export const LEASE = 'a'.repeat(26) as LeaseId;
 export const EXITED: Outcome = { kind: 'exited', code: 0 };
+const COPY_IDS_FROM = 10_000;
 const CONFIG = {
-  sync: { ignored_bytes_max: 1e9, ignored_files_max: 1e5 },
+  sync: { ignored_bytes_max: 1e9, ignored_files_max: 1e5, send_ahead: true },
   workspaces: {
     files_max: 100,
     project_bytes_max: 1000,
@@ -48,6 +51,8 @@ const CONFIG = {
     keep_days: 1,
   },
 };
+
+type BareLink = Omit<TreeLink, 'protocol'>;
 
 /** What a round tells that has brought these files. */
 export const bringing = (...returned: string[]): Partial<RoundOutcome> => ({
@@ -96,6 +101,9 @@ export class RoundsRig {
   readonly home: string;
   readonly jobs: TreeJobs;
   readonly starts: JobStarts;
+  readonly firstCopies: FirstCopies;
+  readonly registry: ProjectRegistry;
+  readonly config = structuredClone(CONFIG);
   readonly ends: JobEnds;
   readonly ticker: LiveRounds;
   readonly requests: RoundRequest[] = [];
@@ -108,6 +116,12 @@ export class RoundsRig {
   /** The names of nodes without a link, and of those that have one but answer no call. */
   readonly away = new Set<string>();
   readonly silent = new Set<string>();
+  /** The names of nodes that grant no lease for a first copy. */
+  readonly refusing = new Set<string>();
+  /** What became of the leases for first copies, such as `asked beta` and `released beta`. */
+  readonly copyLeases: string[] = [];
+  protocol = 3;
+  isRunningCommands = false;
   roundMs = 10;
   /** The batch of the jobs that are submitted from now on. */
   batch: JobId | undefined;
@@ -115,7 +129,7 @@ export class RoundsRig {
   /** The most rounds that have run at the same time. */
   mostAtOnce = 0;
   readonly #service: ProjectService;
-  readonly #links = new Map<NodeId, { readonly name: string; readonly link: TreeLink }>();
+  readonly #links = new Map<NodeId, { readonly name: string; readonly link: BareLink }>();
   readonly #onPosted = new Map<JobId, (input: SyncInput) => void>();
   #running = 0;
 
@@ -125,7 +139,8 @@ export class RoundsRig {
       this.#links.set(idOf(name), { name, link: this.#linkTo(idOf(name)) });
     const link = (node: NodeId): TreeLink | null => {
       const known = this.#links.get(node);
-      return known === undefined || this.away.has(known.name) ? null : known.link;
+      if (known === undefined || this.away.has(known.name)) return null;
+      return { ...known.link, protocol: this.protocol };
     };
     const jobs = new TreeJobs(join(home, 'jobs'), log);
     const registry = new ProjectRegistry(join(home, 'projects.json'), log);
@@ -135,7 +150,7 @@ export class RoundsRig {
       ...fakeNode({
         log,
         link,
-        config: CONFIG,
+        config: this.config,
         home: { conflicts: join(home, 'conflicts') },
         self: () => idOf('here'),
         name: 'here',
@@ -171,6 +186,14 @@ export class RoundsRig {
       isAboutToStart: (job) => this.aboutToStart.has(job),
     });
     this.ends = new JobEnds(rounds, jobs);
+    this.registry = registry;
+    this.firstCopies = new FirstCopies({
+      ...shared,
+      projects,
+      rounds,
+      receiverOf: () => null,
+      isRunningCommands: () => this.isRunningCommands,
+    });
     this.starts = new JobStarts({
       ...shared,
       projects,
@@ -197,22 +220,7 @@ export class RoundsRig {
     sync: Partial<SyncSpec> = {},
   ): Promise<() => Promise<SyncInput>> {
     const job = jobId(number);
-    const spec = lineSpec('make', {
-      cwd: this.home,
-      target: { kind: 'node', node: name },
-      sync: { ...SHIPPED, ...sync },
-      batch: this.batch,
-    });
-    this.open.add(job);
-    await this.#service.scanForPlacement(job, spec, {
-      class: 'heavy',
-      typed: typed(spec.command),
-      invocations: [],
-      files: [],
-      servesOrWatches: false,
-      purpose: 'other',
-      containers: null,
-    });
+    const spec = await this.#examine(job, { kind: 'node', node: name }, sync);
     const place = {
       node: idOf(name),
       name,
@@ -235,6 +243,23 @@ export class RoundsRig {
     return awaited((await this.submit(number, name, sync))());
   }
 
+  /** A job stays here although these nodes would be faster. Resolves when its copy is over. */
+  async stayHere(number: number, names = ['beta'], sync: Partial<SyncSpec> = {}): Promise<void> {
+    const job = jobId(number);
+    const spec = await this.#examine(job, { kind: 'any' }, sync);
+    const key = { job: jobId(COPY_IDS_FROM + number), attempt: 1, lease: LEASE };
+    const targets = names.map((name) => ({
+      node: idOf(name),
+      name,
+      requestLease: async () => {
+        this.copyLeases.push(`asked ${name}`);
+        const release = (): void => void this.copyLeases.push(`released ${name}`);
+        return this.refusing.has(name) ? err('is on battery') : ok({ key, release });
+      },
+    }));
+    await this.firstCopies.send(job, spec, targets);
+  }
+
   /** The command has ended. Its changes are brought, and the job finishes. */
   async end(number: number, outcome: Outcome = EXITED): Promise<ReturnResult> {
     const returned = await this.ends.bringBack({ job: jobId(number), attempt: 1, outcome });
@@ -249,12 +274,31 @@ export class RoundsRig {
     this.ends.finished(job);
   }
 
-  #linkTo(node: NodeId): TreeLink {
+  async #examine(job: JobId, target: JobSpec['target'], sync: Partial<SyncSpec>): Promise<JobSpec> {
+    const spec = lineSpec('make', {
+      cwd: this.home,
+      target,
+      sync: { ...SHIPPED, ...sync },
+      batch: this.batch,
+    });
+    this.open.add(job);
+    await this.#service.scanForPlacement(job, spec, {
+      class: 'heavy',
+      typed: typed(spec.command),
+      invocations: [],
+      files: [],
+      servesOrWatches: false,
+      purpose: 'other',
+      containers: null,
+    });
+    return spec;
+  }
+
+  #linkTo(node: NodeId): BareLink {
     const answer = (message: TreeMessage): void => {
       if (message.t !== 'ws.tree' && message.t !== 'ws.filled') return;
       const { job, attempt } = message;
-      this.starts.receive(
-        node,
+      const reply: StartMessage =
         message.t === 'ws.tree'
           ? {
               t: 'ws.taken',
@@ -263,14 +307,15 @@ export class RoundsRig {
               tree: message.is_private ? '2' : SHARED_TREE,
               is_own_path: true,
             }
-          : { t: 'ws.ready', job, attempt, cwd: '/there', notices: [], prepare_ms: 0 },
-      );
+          : { t: 'ws.ready', job, attempt, cwd: '/there', notices: [], prepare_ms: 0 };
+      this.starts.receive(node, reply);
+      this.firstCopies.receive(node, reply);
     };
     const send = (message: TreeMessage): boolean => {
       queueMicrotask(() => answer(message));
       return this.sent.push(message) > 0;
     };
-    return { mux: new JoinedMuxes().first, protocol: 3, isHere: false, ownPaths: true, send };
+    return { mux: new JoinedMuxes().first, isHere: false, ownPaths: true, send };
   }
 
   async #round(request: RoundRequest, ask: CallTree): Promise<RoundOutcome> {

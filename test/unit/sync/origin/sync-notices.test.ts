@@ -24,6 +24,7 @@ function carrier(isShipped: boolean, notStarted: string[] = []): ProjectSync {
       noticesOnUnknownOutcome: () => [],
       giveUp: ignore,
     },
+    firstCopies: { send: () => Promise.resolve() },
     finished: ignore,
     takeBack: () => Promise.resolve([]),
     outdateUntilEnd: () => Promise.resolve(true),

@@ -134,6 +134,7 @@ function summary(effects: readonly OriginEffect[]): string {
         return `${effect.kind} #${effect.unresolved.attempt}`;
       case 'state':
       case 'probe':
+      case 'send_ahead':
       case 'reach':
         return [];
       case 'finish':

@@ -1,0 +1,68 @@
+/** A node that loses a command only because it lacks the project is sent that project meanwhile. */
+import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { RunObject } from '../../src/client/types.ts';
+import type { ExplainReport } from '../../src/protocol/control-reports.ts';
+import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { until } from '../fixtures/until.ts';
+
+/** By its cores, tower would end a new build 4 s sooner. This much makes that a tie, which desk wins. */
+const DATA_BYTES = 70_000_000;
+
+let mesh: TestMesh;
+const desk = (): TestNode => mesh.node('desk');
+const tower = (): TestNode => mesh.node('tower');
+
+beforeAll(async () => {
+  mesh = await TestMesh.start(['desk', 'tower'], {
+    facts: { desk: { cores: 4 }, tower: { cores: 6 } },
+    env: { tower: { MESHWORK_EXEC_DENY: 'make test-denied' } },
+  });
+});
+
+afterAll(() => mesh.stop());
+
+function largeProject(name: string): string {
+  const root = mesh.folder(name);
+  writeFileSync(join(root, '.meshworkignore'), '');
+  writeFileSync(join(root, 'Makefile'), 'test-first test-later test-denied:\n\t@ls -l data\n');
+  writeFileSync(join(root, 'data'), '');
+  truncateSync(join(root, 'data'), DATA_BYTES);
+  return root;
+}
+
+const run = async (cwd: string, line: string): Promise<RunObject> =>
+  (await desk().json(['run', '--', line], { cwd })) as RunObject;
+
+const logLineAbout = (root: string, words: string): Promise<string> =>
+  until(`desk logs "${words}"`, () =>
+    readFileSync(join(desk().home, 'daemon.log'), 'utf8')
+      .split('\n')
+      .find((line) => line.includes(words) && line.includes(root)),
+  );
+
+it('a project reaches the faster node while its command runs here, so that the next one goes there', async () => {
+  const cwd = largeProject('sent');
+  const first = await run(cwd, 'make test-first');
+  expect(first).toMatchObject({ executed_on: 'desk', return_code: 0, notices: [] });
+  expect(first.route).toContain('tower, which would be faster, has no copy of the project yet');
+
+  await logLineAbout(cwd, 'project sent ahead');
+  const jobs = await tower().must(['jobs', '--all']);
+  expect(jobs.match(/make test-first/g)).toHaveLength(1);
+  expect(await desk().must(['workspaces', 'check'], { cwd })).toContain('no difference');
+
+  const later = (await desk().json(['explain', '--', 'make test-later'], { cwd })) as ExplainReport;
+  expect(later.candidates).toMatchObject([{ name: 'tower', sync_bytes: 0 }, { name: 'desk' }]);
+  const there = await desk().json(['run', '--on', 'tower', '--', 'make test-later'], { cwd });
+  expect(there).toMatchObject({ stdout: expect.stringContaining(`${DATA_BYTES}`), notices: [] });
+});
+
+it('a node that would refuse the command gets no copy', async () => {
+  const cwd = largeProject('denied');
+  await run(cwd, 'make test-denied');
+
+  expect(await logLineAbout(cwd, 'project not sent ahead')).toContain('exec.deny');
+  expect(await tower().must(['workspaces'])).not.toContain('denied');
+});

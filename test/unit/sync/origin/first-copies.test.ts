@@ -1,0 +1,143 @@
+import { expect, test, vi } from 'vitest';
+import {
+  FIRST_WAIT_MS,
+  PERIOD_MS,
+  WAIT_FACTOR,
+  WORK_MS,
+} from '../../../../src/sync/origin/start/first-copies.ts';
+import { TreeChannel } from '../../../../src/sync/thread/tree-channel.ts';
+import { idOf } from '../../jobs/rules/scheduling/nodes.ts';
+import { awaited, type RoundsRig, roundsRigs } from './rounds-rig.ts';
+
+const rigs = roundsRigs();
+
+function newRig(): RoundsRig {
+  const rig = rigs();
+  rig.protocol = 5;
+  return rig;
+}
+
+test('a first copy is one round that no job follows, and then tree and lease are given back', async () => {
+  const rig = newRig();
+  await awaited(rig.stayHere(1));
+
+  expect(rig.requests).toMatchObject([{ nodeName: 'beta', kind: 'full', starting: [], jobs: [] }]);
+  expect(rig.sent.map(({ t }) => t)).toEqual(['ws.tree', 'ws.channel', 'ws.close']);
+  expect(rig.copyLeases).toEqual(['asked beta', 'released beta']);
+  expect({ jobs: rig.jobs.all, posted: rig.posted }).toEqual({ jobs: [], posted: [] });
+});
+
+test('a node counts as having a tree once its first copy is whole', async () => {
+  const rig = newRig();
+  await awaited(rig.stayHere(1));
+  expect(rig.registry.nodes).toEqual([idOf('beta')]);
+});
+
+test('a node does not count as having a tree if its first copy has failed', async () => {
+  const rig = newRig();
+  rig.tell = () => ({ fault: { code: 'quota', message: 'no room' } });
+  await awaited(rig.stayHere(1));
+  expect(rig.registry.nodes).toEqual([]);
+});
+
+test.each<{ when: string; arrange: (rig: RoundsRig) => unknown }>([
+  { when: 'sync.send_ahead is off', arrange: (rig) => (rig.config.sync.send_ahead = false) },
+  { when: 'the node speaks protocol 4', arrange: (rig) => (rig.protocol = 4) },
+  { when: 'the node has no link', arrange: (rig) => rig.away.add('beta') },
+  { when: 'a job of the project runs elsewhere', arrange: (rig) => rig.start(9, 'gamma') },
+])('no node is asked to take a first copy when $when', async ({ arrange }) => {
+  const rig = newRig();
+  await arrange(rig);
+  await awaited(rig.stayHere(1));
+  expect(rig.copyLeases).toEqual([]);
+});
+
+test.each([{ clean: true }, { returns: false }])(
+  'no first copy is sent for a command with %o, which would not use the shared tree',
+  async (sync) => {
+    const rig = newRig();
+    await awaited(rig.stayHere(1, ['beta'], sync));
+    expect(rig.copyLeases).toEqual([]);
+  },
+);
+
+test('only one first copy is under way at a time', async () => {
+  const rig = newRig();
+  await awaited(Promise.all([rig.stayHere(1, ['beta']), rig.stayHere(2, ['gamma'])]));
+  expect(rig.copyLeases).toEqual(['asked beta', 'released beta']);
+});
+
+test('a node that refuses gets no file, and the next command turns to the next node', async () => {
+  const rig = newRig();
+  rig.refusing.add('beta');
+  await awaited(rig.stayHere(1, ['beta', 'gamma']));
+  await awaited(rig.stayHere(2, ['beta', 'gamma']));
+  expect(rig.requests).toMatchObject([{ nodeName: 'gamma' }]);
+});
+
+test('the wait before a project that cannot be sent is tried again grows with each try', async () => {
+  const rig = newRig();
+  rig.roundMs = 0;
+  rig.tell = () => ({ fault: { code: 'quota', message: 'no room' } });
+  const triedAt: number[] = [];
+
+  for (let waits = 0; waits < 30; waits++) {
+    const triesBefore = rig.requests.length;
+    await awaited(rig.stayHere(waits));
+    if (rig.requests.length > triesBefore) triedAt.push(waits);
+    await vi.advanceTimersByTimeAsync(FIRST_WAIT_MS);
+  }
+
+  expect(triedAt).toEqual([0, 1, 1 + WAIT_FACTOR, 1 + WAIT_FACTOR + WAIT_FACTOR ** 2]);
+});
+
+/** A first copy waits for the answer of a silent node, when a job starts on another one. */
+async function interruptCopy(rig: RoundsRig): Promise<{ readonly startTookMs: number }> {
+  rig.silent.add('beta');
+  const copy = rig.stayHere(1);
+  await vi.advanceTimersByTimeAsync(100);
+
+  const beganMs = Date.now();
+  await rig.start(2, 'gamma');
+  const startTookMs = Date.now() - beganMs;
+  await copy;
+  return { startTookMs };
+}
+
+test('a first copy gives way to a job at once, even if its node is silent', async () => {
+  const rig = newRig();
+  const { startTookMs } = await interruptCopy(rig);
+  // The clock is virtual. Waiting for the silent node would take 30 s of it.
+  expect(startTookMs).toBeLessThan(10 * rig.roundMs);
+  expect(rig.copyLeases).toEqual(['asked beta', 'released beta']);
+});
+
+test('a first copy that has given way is resumed by the next command that stays here', async () => {
+  const rig = newRig();
+  await interruptCopy(rig);
+  await awaited(rig.end(2));
+  await vi.advanceTimersByTimeAsync(5000);
+  rig.silent.clear();
+
+  await awaited(rig.stayHere(3));
+  expect(rig.registry.nodes).toContain(idOf('beta'));
+});
+
+test.each([
+  { isRunningCommands: true, restsMs: PERIOD_MS - WORK_MS },
+  { isRunningCommands: false, restsMs: 0 },
+])(
+  'a first copy rests for $restsMs ms after its share of time, if commands run here: $isRunningCommands',
+  async ({ isRunningCommands, restsMs }) => {
+    const rig = newRig();
+    rig.isRunningCommands = isRunningCommands;
+    // The rig's round makes a call only to a silent node, which is given a voice here.
+    rig.silent.add('beta');
+    vi.spyOn(TreeChannel.prototype, 'call').mockResolvedValue(new Uint8Array(1));
+    await vi.advanceTimersByTimeAsync(PERIOD_MS - (performance.now() % PERIOD_MS) + WORK_MS);
+
+    const beganMs = Date.now();
+    await awaited(rig.stayHere(1));
+    expect(Date.now() - beganMs).toBe(restsMs + rig.roundMs);
+  },
+);
