@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connectDaemon } from '../../src/client/api-client.ts';
 import { isRunning, resolveHome } from '../../src/client/daemon-control.ts';
 import { NEW_SESSION } from '../fixtures/new-session.ts';
-import { processesNamed, sleepWords, TestMesh, type Ran } from '../fixtures/nodes.ts';
+import { PATIENT, processesNamed, sleepWords, TestMesh, type Ran } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 import { endOf, jobsAt, logOf } from '../fixtures/side-steps.ts';
@@ -16,7 +16,7 @@ let folder: string;
 const NODES = ['origin', 'peer', 'third'] as const;
 
 beforeAll(async () => {
-  mesh = await TestMesh.start([...NODES]);
+  mesh = await TestMesh.start([...NODES], { env: { origin: PATIENT, third: PATIENT } });
   folder = mesh.folder('ground');
 });
 

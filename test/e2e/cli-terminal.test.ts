@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { spawn } from '@lydell/node-pty';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { CLI, startProgram, TestMesh, type Ran, type Running } from '../fixtures/nodes.ts';
+import { CLI, PATIENT, startProgram, TestMesh, type Ran, type Running } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 
 /**
@@ -16,6 +16,7 @@ let folder: string;
 
 beforeAll(async () => {
   mesh = await TestMesh.start(['origin', 'peer', 'bare'], {
+    env: { origin: PATIENT },
     builds: { bare: buildWithoutTerminals() },
   });
   folder = mesh.folder('ground');

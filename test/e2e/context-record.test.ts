@@ -1,11 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { ForeignPeer, type Routed } from '../fixtures/foreign-peer.ts';
+import { PATIENT } from '../fixtures/nodes.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
  * What a command inherits besides variables goes along with it, to the tower and with `--local`.
  */
-const machines = new ForeignPeer({ upFlags: { tower: ['--slots', '1'] } });
+const machines = new ForeignPeer({ env: PATIENT, upFlags: { tower: ['--slots', '1'] } });
 const PLACES = ['--on tower', '--local'];
 
 const typed = async (line: string, root = machines.project({})) =>

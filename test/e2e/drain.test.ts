@@ -1,14 +1,17 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { PATIENT, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 
 let mesh: TestMesh;
 let folder: string;
 
 beforeAll(async () => {
-  mesh = await TestMesh.start(['admin', 'desk', 'third'], { upFlags: { desk: ['--slots', '1'] } });
+  mesh = await TestMesh.start(['admin', 'desk', 'third'], {
+    env: { third: PATIENT },
+    upFlags: { desk: ['--slots', '1'] },
+  });
   folder = mesh.folder('drain');
 });
 afterAll(() => mesh.stop());

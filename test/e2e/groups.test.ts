@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { GroupEvent, JobRecord, RunObject } from '../../src/client/types.ts';
-import { type RunOptions, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { PATIENT, type RunOptions, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { PLAIN_JOB } from '../fixtures/plain-spec.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
@@ -20,7 +20,7 @@ describe('short items of a batch go in groups', () => {
   let root: string;
   let projects = 0;
   beforeAll(async () => {
-    const env = { peer: { MESHWORK_EXEC_DENY: 'rmdir' } };
+    const env = { desk: PATIENT, peer: { MESHWORK_EXEC_DENY: 'rmdir' } };
     mesh = await TestMesh.start(['desk', 'peer'], { env, upFlags: { peer: ['--slots', '2'] } });
   });
   afterAll(() => mesh.stop());

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import type { RunObject } from '../../src/client/types.ts';
 import { runInProject } from '../fixtures/handed-jobs.ts';
 import { InProcessMesh } from '../fixtures/in-process-mesh.ts';
-import { cleanEnv, isAlive, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { cleanEnv, isAlive, PATIENT, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 
@@ -49,7 +49,9 @@ beforeAll(async () => {
     join(home, '.gitconfig'),
     '[user]\nname = U\nemail = u@example.invalid\n[core]\neditor = true\n',
   );
-  mesh = await TestMesh.start(['desk', 'n1'], { env: { desk: login(), n1: login() } });
+  mesh = await TestMesh.start(['desk', 'n1'], {
+    env: { desk: { ...login(), ...PATIENT }, n1: login() },
+  });
 });
 beforeEach(() => {
   desk = mesh.node('desk');

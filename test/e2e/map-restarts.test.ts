@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
-import { CLI, isAlive, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { CLI, isAlive, PATIENT, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
 import { someOf } from '../fixtures/soak.ts';
@@ -9,10 +9,8 @@ import { someOf } from '../fixtures/soak.ts';
 let mesh: TestMesh;
 let count = 0;
 beforeAll(async () => {
-  // On a busy machine a daemon may take longer to start than jobs wait by default.
-  const patient = { MESHWORK_JOBS_RECONNECT_S: '600' };
   mesh = await TestMesh.start(['desk', 'peer'], {
-    env: { desk: patient, peer: patient },
+    env: { desk: PATIENT, peer: PATIENT },
     upFlags: { peer: ['--slots', '2'] },
   });
 });

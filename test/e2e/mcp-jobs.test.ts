@@ -2,7 +2,13 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
-import { processesNamed, sleepWords, TestMesh, TREE_GONE_MS_MAX } from '../fixtures/nodes.ts';
+import {
+  PATIENT,
+  processesNamed,
+  sleepWords,
+  TestMesh,
+  TREE_GONE_MS_MAX,
+} from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 
 /** Jobs that outlive their call, over the official client library, on two real nodes. */
@@ -22,7 +28,7 @@ let folder: string;
 let session: McpSession;
 
 beforeAll(async () => {
-  mesh = await TestMesh.start(['origin', 'peer']);
+  mesh = await TestMesh.start(['origin', 'peer'], { env: { origin: PATIENT } });
   folder = mesh.folder('project');
   session = await McpSession.start(mesh.node('origin').home, folder);
 });

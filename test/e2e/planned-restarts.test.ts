@@ -6,7 +6,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { JobRecord } from '../../src/client/types.ts';
-import { isAlive, TestMesh } from '../fixtures/nodes.ts';
+import { isAlive, PATIENT, TestMesh } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 
 /** Times are compared once they are this long, so that one that begins anew is shorter. */
@@ -15,7 +15,7 @@ let mesh: TestMesh;
 let cwd: string;
 
 beforeAll(async () => {
-  mesh = await TestMesh.start(['desk', 'tower']);
+  mesh = await TestMesh.start(['desk', 'tower'], { env: { desk: PATIENT } });
   cwd = mesh.folder('work');
 });
 afterAll(() => mesh.stop());

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { isLacking } from '../fixtures/needs.ts';
 import {
+  PATIENT,
   PATIENT_LIMIT_S,
   cleanEnv,
   TestMesh,
@@ -21,7 +22,7 @@ let mesh: TestMesh;
 let installed: string;
 
 beforeAll(async () => {
-  mesh = await TestMesh.start(['origin', 'peer']);
+  mesh = await TestMesh.start(['origin', 'peer'], { env: { origin: PATIENT } });
   installed = installProject();
 });
 

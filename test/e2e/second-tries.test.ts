@@ -13,7 +13,14 @@ import { STDOUT_WAIT_BYTES_MAX } from '../../src/jobs/rules/tries/first-try.ts';
 import type { ExplainReport, RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
-import { cleanEnv, CLI, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import {
+  cleanEnv,
+  CLI,
+  PATIENT,
+  startProgram,
+  TestMesh,
+  type TestNode,
+} from '../fixtures/nodes.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
@@ -33,6 +40,7 @@ let projects = 0;
 
 beforeAll(async () => {
   mesh = await TestMesh.start(['desk', 'tower'], {
+    env: { desk: PATIENT },
     facts: { desk: { cpu_percent: 99 }, tower: TOWER },
   });
   desk = mesh.node('desk');

@@ -12,7 +12,15 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { LAUNCH_FILES } from '../../src/protocol/launch-files.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { CLI, run, type RunOptions, startProgram, TestMesh, TestNode } from '../fixtures/nodes.ts';
+import {
+  CLI,
+  PATIENT,
+  run,
+  type RunOptions,
+  startProgram,
+  TestMesh,
+  TestNode,
+} from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
 import { TestSlurm } from '../fixtures/slurm.ts';
@@ -31,6 +39,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     await slurm.start();
     mesh = await TestMesh.start(['desk', 'hpc'], {
       env: {
+        desk: PATIENT,
         hpc: {
           ...slurm.nodeEnv,
           MESHWORK_EXEC_LAUNCHER_OPTIONS: '--partition=short,--mem-per-cpu=10M',

@@ -8,7 +8,7 @@ import {
   submit,
 } from '../fixtures/job-rig.ts';
 import { rowOf, runnerPid } from '../fixtures/node-probes.ts';
-import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { PATIENT, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { someOf } from '../fixtures/soak.ts';
 import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
@@ -27,7 +27,8 @@ let mesh: TestMesh;
 const node = (name: string): TestNode => mesh.node(name);
 
 beforeAll(async () => {
-  mesh = await TestMesh.start(['a', 'b', 'c']);
+  // Jobs that are to survive come from `a`, and those that are to be given up from `c`.
+  mesh = await TestMesh.start(['a', 'b', 'c'], { env: { a: PATIENT } });
 });
 afterAll(() => mesh.stop());
 
@@ -127,13 +128,13 @@ describe("the executor's daemon is killed", () => {
 
 describe("the executor's daemon and runner are killed", () => {
   it("if the executor's daemon and runner are killed, the outcome is unknown, and nothing is left once they are back", async () => {
-    const a = node('a');
     const b = node('b');
+    const c = node('c');
     const command = new GatedCommand(mesh.root);
-    const job = await background(a, jobSpec(command.line(0), 'b'));
+    const job = await background(c, jobSpec(command.line(0), 'b'));
     await command.started();
     await killWithRunner(b);
-    expect(await finished(a, job, END_MS_MAX)).toMatchObject({
+    expect(await finished(c, job, END_MS_MAX)).toMatchObject({
       reason: 'unknown',
       return_code: null,
     });
@@ -144,8 +145,8 @@ describe("the executor's daemon and runner are killed", () => {
   });
 
   it("a job with --retry 1 runs once more elsewhere if its executor's daemon and runner are killed", async () => {
-    const a = node('a');
     const b = node('b');
+    const c = node('c');
     const command = new GatedCommand(mesh.root);
     const spec = jobSpec(command.line(0), 'b', {
       retries: 1,
@@ -154,23 +155,23 @@ describe("the executor's daemon and runner are killed", () => {
     });
     b.setFacts({ labels: { role: 'away' } });
     await until(
-      'a knows the label',
-      async () => (await rowOf(a, b))?.capabilities.includes('label:role=away') ?? false,
+      'c knows the label',
+      async () => (await rowOf(c, b))?.capabilities.includes('label:role=away') ?? false,
     );
-    const job = await background(a, spec);
+    const job = await background(c, spec);
     await command.started();
-    node('c').setFacts({ labels: { role: 'away' } });
+    node('a').setFacts({ labels: { role: 'away' } });
     await killWithRunner(b);
     // That b is dead, and that nobody listens there, takes its time.
     await command.started(2, END_MS_MAX);
     command.open();
-    expect(await finished(a, job, END_MS_MAX)).toMatchObject({
+    expect(await finished(c, job, END_MS_MAX)).toMatchObject({
       reason: 'exited',
       return_code: 0,
-      executed_on: 'c',
+      executed_on: 'a',
       attempts: 2,
     });
-    expect(await readLog(a, job)).toBe('one\ntwo\n');
+    expect(await readLog(c, job)).toBe('one\ntwo\n');
     await backUp(b);
     await command.gone(WAIT_MS_MAX);
     expect(command.runs).toBe(2);

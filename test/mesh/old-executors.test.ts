@@ -12,7 +12,14 @@ import {
 import { basename, dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
-import { CLI, PATIENT_LIMIT_S, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import {
+  CLI,
+  PATIENT,
+  PATIENT_LIMIT_S,
+  startProgram,
+  TestMesh,
+  type TestNode,
+} from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
 import { drawBytes } from '../fixtures/seed.ts';
@@ -86,6 +93,7 @@ async function cancelled(line: string): Promise<string> {
 async function startMesh(builds: Readonly<Record<string, string>>): Promise<void> {
   mesh = await TestMesh.start(['desk', 'old'], {
     builds,
+    env: { desk: PATIENT },
     upFlags: { old: ['--label', 'age=old'] },
   });
   desk = mesh.node('desk');

@@ -14,7 +14,7 @@ import {
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
-import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { PATIENT, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
 import { isNewer } from '../fixtures/portable-lines.ts';
@@ -89,9 +89,24 @@ class Project {
   }
 }
 
-async function upgrade(mesh: TestMesh, name: string): Promise<void> {
-  mesh.node(name).install(null);
-  await mesh.node(name).must(['restart']);
+async function upgradeDesk(mesh: TestMesh): Promise<void> {
+  mesh.node('desk').install(null);
+  await mesh.node('desk').must(['restart']);
+  await mesh.linked();
+}
+
+/**
+ * Restarts the daemon of `tower` while jobs of `desk` run there. No setting makes the first release
+ * wait longer than 10 s for that, so it stands still meanwhile, and its wait begins afterwards.
+ */
+async function restartUnderJobs(mesh: TestMesh, releaseOfDesk: string): Promise<void> {
+  const frozen = releaseOfDesk === RELEASED ? mesh.node('desk').pid : null;
+  if (frozen !== null) process.kill(frozen, 'SIGSTOP');
+  try {
+    await mesh.node('tower').must(['restart']);
+  } finally {
+    if (frozen !== null) process.kill(frozen, 'SIGCONT');
+  }
   await mesh.linked();
 }
 
@@ -100,7 +115,10 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
   let mesh: TestMesh;
 
   beforeAll(async () => {
-    mesh = await TestMesh.start(['desk', 'tower'], { builds: { desk: buildAt(release).cli } });
+    mesh = await TestMesh.start(['desk', 'tower'], {
+      builds: { desk: buildAt(release).cli },
+      env: { desk: PATIENT },
+    });
   });
   afterAll(() => mesh.stop());
 
@@ -311,8 +329,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
   it('an origin of an earlier release gets the changes of a job during which the executor was restarted', async () => {
     const project = new Project(mesh, 'restart');
     const job = await project.begin('echo before > before', 'echo after > a.txt');
-    await mesh.node('tower').must(['restart']);
-    await mesh.linked();
+    await restartUnderJobs(mesh, release);
     await job.end();
     expect(['before', 'a.txt'].map(project.read)).toEqual(['before\n', 'after\n']);
   });
@@ -321,7 +338,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     const project = new Project(mesh, 'upgraded');
     await project.run('echo job > a.txt; echo made > made');
     const job = await project.cancelled('echo half > half');
-    await upgrade(mesh, 'desk');
+    await upgradeDesk(mesh);
     project.write('a.txt', 'edited\n');
     for (const path of ['made', 'b.txt']) rmSync(join(project.root, path));
     const list = 'ls; cat a.txt; git status --short; git log --format=%s';
@@ -335,7 +352,10 @@ describe.each(RELEASES)('an executor of the release %s that is upgraded', (relea
 
   beforeAll(async () => {
     const { cli } = buildAt(release);
-    mesh = await TestMesh.start(['desk', 'tower'], { builds: { desk: cli, tower: cli } });
+    mesh = await TestMesh.start(['desk', 'tower'], {
+      builds: { desk: cli, tower: cli },
+      env: { desk: PATIENT },
+    });
   });
   afterAll(() => mesh.stop());
 
@@ -351,7 +371,8 @@ describe.each(RELEASES)('an executor of the release %s that is upgraded', (relea
     );
     await project.run('echo told > told');
     project.write('told', 'edited\n');
-    await upgrade(mesh, 'tower');
+    mesh.node('tower').install(null);
+    await restartUnderJobs(mesh, release);
     await first.end();
     await second.end();
     await mesh.node('desk').must(['apply', held]);
@@ -374,7 +395,7 @@ describe.each(RELEASES)('an executor of the release %s that is upgraded', (relea
     }).map(String);
     expect(records.filter((path) => /\/1\.slot\/(manifest-|state|told)/.test(path))).toEqual([]);
 
-    await upgrade(mesh, 'desk');
+    await upgradeDesk(mesh);
     other.write('c.txt', 'edited\n');
     await both.end();
     expect(other.read('a.txt')).toBe('job\n');

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { background, jobSpec, submit } from '../fixtures/job-rig.ts';
 import { daemonPid } from '../fixtures/node-probes.ts';
-import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { PATIENT, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { someOf } from '../fixtures/soak.ts';
 import { until } from '../fixtures/until.ts';
 
@@ -14,7 +14,7 @@ let mesh: TestMesh;
 let gates = 0;
 
 beforeAll(async () => {
-  mesh = await TestMesh.start(['a', 'b', 'c']);
+  mesh = await TestMesh.start(['a', 'b', 'c'], { env: { a: PATIENT } });
 });
 afterAll(() => mesh.stop());
 

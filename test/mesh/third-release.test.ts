@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
-import { CLI, processesAt, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { CLI, PATIENT, processesAt, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { buildAt, hasCommit, THIRD_RELEASE } from '../fixtures/other-builds.ts';
 
@@ -33,7 +33,10 @@ describe.runIf(hasCommit(THIRD_RELEASE))('nodes and homes of the third release',
 
   beforeAll(async () => {
     released = buildAt(THIRD_RELEASE).cli;
-    mesh = await TestMesh.start(['desk', 'tower'], { builds: { desk: released, tower: released } });
+    mesh = await TestMesh.start(['desk', 'tower'], {
+      builds: { desk: released, tower: released },
+      env: { desk: PATIENT },
+    });
     desk = mesh.node('desk');
     project = mesh.folder('project');
     writeFileSync(join(project, 'lines'), `${lines.join('\n')}\n`);
@@ -65,7 +68,6 @@ describe.runIf(hasCommit(THIRD_RELEASE))('nodes and homes of the third release',
     await until("the job's line is here", () => here('cat lines || true').includes(`there${step}`));
 
     const node = mesh.node(name);
-    // An executor restarts in order: after a crash on a slow machine, its job would count as lost.
     if (node === desk) await node.crash();
     here(`mv ours${last} ours${step}; echo here${step} >> lines`);
     node.install(isUpdate ? null : released);

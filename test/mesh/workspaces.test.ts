@@ -24,7 +24,7 @@ import {
   submit,
 } from '../fixtures/job-rig.ts';
 import { rowOf } from '../fixtures/node-probes.ts';
-import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { PATIENT, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 import { filesBelow } from '../fixtures/temporary-folder.ts';
@@ -46,7 +46,7 @@ let projects = 0;
 let gates = 0;
 
 beforeAll(async () => {
-  mesh = await TestMesh.start(['a', 'b']);
+  mesh = await TestMesh.start(['a', 'b'], { env: { a: PATIENT } });
 });
 afterAll(() => mesh.stop());
 

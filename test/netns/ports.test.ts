@@ -15,7 +15,7 @@ import { TUNNEL_WINDOW_BYTES } from '../../src/protocol/ports.ts';
 import { ForeignPeer, type Machine } from '../fixtures/foreign-peer.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
-import type { RunOptions } from '../fixtures/nodes.ts';
+import { PATIENT, type RunOptions } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { sized } from '../fixtures/soak.ts';
 
@@ -37,7 +37,7 @@ const STALLED_MB = 30;
 const LOAD_MS_MAX = 150_000;
 
 describe('ports', () => {
-  const peer = new ForeignPeer({ hasLan: true });
+  const peer = new ForeignPeer({ hasLan: true, env: PATIENT });
   let shared: string | undefined;
   const root = (): string =>
     (shared ??= peer.project({ 'p.mjs': readFileSync('test/fixtures/port-programs.mjs', 'utf8') }));
