@@ -15,9 +15,29 @@ async function startMesh(names: readonly string[], slots: number): Promise<TestM
   const mesh = await TestMesh.start(names, {
     facts: Object.fromEntries(names.map((name) => [name, { cores: 4 }])),
     upFlags: Object.fromEntries(names.map((name) => [name, ['--slots', String(slots)]])),
+    pair: false,
   });
   onTestFinished(() => mesh.stop());
+  await growOneByOne(mesh);
   return mesh;
+}
+
+/**
+ * A node joins only when the one before it has all its links. Twenty nodes make 190 links on the
+ * cores of one machine, and `join` waits only 10 s for its own among them.
+ */
+async function growOneByOne(mesh: TestMesh): Promise<void> {
+  const [inviter = expect.unreachable(), ...newcomers] = mesh.nodes;
+  const members = [inviter];
+  for (const newcomer of newcomers) {
+    await newcomer.enter(inviter);
+    members.push(newcomer);
+    await newcomer.sees(
+      'all members',
+      ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === members.length,
+    );
+  }
+  await mesh.linked();
 }
 
 const countBy = (items: readonly string[]): Record<string, number> => {
