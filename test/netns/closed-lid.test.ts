@@ -7,6 +7,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { ifThere } from '../../src/platform/if-there.ts';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { lasted } from '../fixtures/lan-pair.ts';
 import { until } from '../fixtures/until.ts';
@@ -32,36 +33,40 @@ let browser: Browser | undefined;
 let project: string | undefined;
 afterAll(() => browser?.close());
 
+/** Short-lived processes may be gone by now. */
+function signal(name: 'SIGSTOP' | 'SIGCONT', pids: readonly number[]): void {
+  for (const pid of pids) ifThere(() => process.kill(pid, name), ['ESRCH']);
+}
+
+/** Whether the process has stopped or ended. */
+function standsStill(pid: number): boolean {
+  const status = ifThere(() => readFileSync(`/proc/${pid}/status`, 'utf8'), ['ENOENT', 'ESRCH']);
+  return status === null || /^State:\s+[TZ]/m.test(status);
+}
+
 /**
- * Stops all processes of the desk. Neither tmux nor bash may see its child stop, so they stop first
- * and go on last.
+ * Stops all processes of the desk. A bash that sees its child stop takes the terminal, and with it
+ * the keys. It may see that until it stands still itself, which is some time after the signal. So
+ * tmux and then bash stop first, and go on last.
+ * @returns a function that lets them go on
  */
-function freezeDesk(): () => void {
+async function freezeDesk(): Promise<() => void> {
   const listed = execFileSync('ip', ['netns', 'pids', peer.lan.host(0).namespace], {
     encoding: 'utf8',
   });
-  const rows = execFileSync('ps', ['-o', 'pid=,comm=', '-p', listed.trim().split('\n').join(',')], {
-    encoding: 'utf8',
-  });
-  const rank = (row: string): number => {
-    if (row.includes('tmux')) return 0;
-    return row.includes('bash') ? 1 : 2;
-  };
-  const sorted = rows
-    .trim()
-    .split('\n')
-    .toSorted((one, other) => rank(one) - rank(other));
-  const pids = sorted.map((row) => row.trim().split(' ')[0] ?? '');
-  // Short-lived processes may be gone by now.
-  const signal = (name: string, some: string[]): void =>
-    void execFileSync('sh', [
-      '-c',
-      `for pid; do kill -${name} $pid 2>/dev/null; done; true`,
-      'sh',
-      ...some,
-    ]);
-  signal('STOP', pids);
-  return () => signal('CONT', pids.toReversed());
+  const pids = listed.trim().split('\n').map(Number);
+  const nameOf = (pid: number): string | null =>
+    ifThere(() => readFileSync(`/proc/${pid}/comm`, 'utf8'), ['ENOENT', 'ESRCH']);
+  const terminals = pids.filter((pid) => nameOf(pid)?.startsWith('tmux'));
+  const shells = pids.filter((pid) => nameOf(pid)?.startsWith('bash'));
+  const others = pids.filter((pid) => !terminals.includes(pid) && !shells.includes(pid));
+
+  for (const parents of [terminals, shells]) {
+    signal('SIGSTOP', parents);
+    await until('they stand still', () => parents.every(standsStill));
+  }
+  signal('SIGSTOP', others);
+  return () => signal('SIGCONT', [...others, ...shells, ...terminals]);
 }
 
 function startBrowserAtDesk(): Promise<Browser> {
@@ -160,7 +165,7 @@ it.skipIf(lacks('chromium'))(
     await until('the script has begun', () => script.stdoutSoFar().includes('begun'));
 
     const closedAtMs = performance.now();
-    const thaw = freezeDesk();
+    const thaw = await freezeDesk();
     try {
       peer.lan.partition([peer.lan.host(0)]);
       // The tower would otherwise take 20 s to notice the silence.
