@@ -72,6 +72,16 @@ async function expectRefused(
   expect(trustOf(name)).toBe(before);
 }
 
+/** Takes in the nodes that no earlier test has let join, as admins. */
+async function completeMesh(): Promise<void> {
+  const { mesh_id: id } = await node('admin').status();
+  for (const one of mesh.nodes) {
+    if ((await one.status()).mesh_id === id) continue;
+    await one.must(['join', await node('admin').token(['--admin'])]);
+  }
+  await mesh.linked();
+}
+
 describe('strangers', () => {
   it('strangers see nobody and run nothing elsewhere', async () => {
     const status = await node('second').status();
@@ -215,6 +225,7 @@ describe('join', () => {
   });
 
   it('`join` starts the daemon where none runs', async () => {
+    await completeMesh();
     const home = join(mesh.root, 'fifth');
     mkdirSync(home, { mode: 0o700 });
     writeFileSync(
