@@ -16,7 +16,6 @@ import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, isAlive, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
-import { someOf } from '../fixtures/soak.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -92,7 +91,7 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     ['MiB free', 'SIGINT', 130],
     ['copied', 'SIGTERM', 143],
   ] as const;
-  it.each(someOf(SIGNALS, 1))(
+  it.each(SIGNALS)(
     '`add` undoes what was done where a signal comes after it said "%s"',
     async (step, signal, code) => {
       const before = (await made.desk.status()).nodes.length;

@@ -2,7 +2,6 @@ import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
-import { someOf } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -172,7 +171,7 @@ describe('a command on a node that can make no namespaces', () => {
       'make -s -C "$PROJECT/sub" TOP=$PROJECT',
       'make -s -C sub TOP="$PWD"',
     ];
-    it.each(someOf(lines, 2))('a command works on a node without namespaces: %s', async (line) => {
+    it.each(lines)('a command works on a node without namespaces: %s', async (line) => {
       const ran = await run(['run', '--on', node, '--', line.replaceAll('$PROJECT', project)]);
       expect([ran.code, ran.stdout.toString(), ran.stderr.toString()]).toEqual([
         0,

@@ -28,7 +28,6 @@ import {
   Sqlite,
   VERSIONED,
 } from '../fixtures/small-projects.ts';
-import { sized } from '../fixtures/soak.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2']);
 const inProcess = new RoundsInProcess();
@@ -162,7 +161,7 @@ describe('commands at the same time', () => {
   it('commands at the same time keep every line that they append to a new file on two nodes', async () => {
     const p = await mesh.project(LETTERS);
     const lines: string[] = [];
-    for (let batch = 0; batch < sized(3, 2); batch += 1) {
+    for (let batch = 0; batch < 3; batch += 1) {
       const jobs = [...(await onBothNodes(p)), ...(await onBothNodes(p))];
       for (const job of jobs) {
         lines.push(`line${lines.length}`);

@@ -16,7 +16,6 @@ import { ownPort } from '../fixtures/own-port.ts';
 import type { PlayedProject, ProjectFiles } from '../fixtures/played-project.ts';
 import { RoundsInProcess, RoundsMesh, type Stage } from '../fixtures/rounds-mesh.ts';
 import { LETTERS, rowsAt, Sqlite } from '../fixtures/small-projects.ts';
-import { someOf } from '../fixtures/soak.ts';
 import { quoted } from '../fixtures/step-shell.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac', 'apart']);
@@ -54,7 +53,7 @@ describe('builds', () => {
     },
   );
 
-  it.for(someOf(['here', 'mac'] as const, 1))(
+  it.for(['here', 'mac'] as const)(
     'builds of two platforms stay apart and warm, if %s builds first',
     async (first, { skip }) => {
       skip(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64', 'gcc', 'a precise make'));
@@ -298,18 +297,15 @@ describe('`undo`', () => {
     return p;
   }
 
-  it.each(someOf(JOBS, 1))(
-    '`undo` after %s leaves the project as it was, here and there',
-    async (_, line) => {
-      const p = await withWork(mesh);
-      const before = await p.stateOf(p.root);
-      await p.run('n1', line);
-      expect(await p.stateOf(p.root)).not.toEqual(before);
-      await p.must('undo');
-      expect(await p.stateOf(p.root)).toEqual(before);
-      await p.expectAlike();
-    },
-  );
+  it.each(JOBS)('`undo` after %s leaves the project as it was, here and there', async (_, line) => {
+    const p = await withWork(mesh);
+    const before = await p.stateOf(p.root);
+    await p.run('n1', line);
+    expect(await p.stateOf(p.root)).not.toEqual(before);
+    await p.must('undo');
+    expect(await p.stateOf(p.root)).toEqual(before);
+    await p.expectAlike();
+  });
 
   it.each(JOBS)('`undo` after %s and an edit here keeps that edit', async (_, line) => {
     const p = await withWork(inProcess);
@@ -493,7 +489,7 @@ describe('what a command on a node cannot do to this machine', () => {
     expect([p.text('Makefile'), p.text('package.json')]).toEqual(['# there\n', '{}\n']);
   });
 
-  it.each(someOf(UNLESS_NAMED, 1))(
+  it.each(UNLESS_NAMED)(
     'the protected file %s comes home if the command names it',
     async (path) => {
       const p = await inProcess.project(LETTERS);

@@ -4,7 +4,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { run, TestMesh, type Ran, type RunOptions } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { jobsAt } from '../fixtures/side-steps.ts';
-import { sized } from '../fixtures/soak.ts';
 
 /** `run --auto`, as a coding agent's hook calls it. */
 const SLOTS = 2;
@@ -128,7 +127,7 @@ describe('a heavy command', () => {
     const seen = mesh.folder('seen');
     mkdirSync(seen, { recursive: true });
     // Each leaves how many there were on its node when it began, itself included.
-    const line = `f=${seen}/$$(basename "$$MESHWORK_HOME"); mkdir -p $$f; echo $$$$ > $$f/$$$$.on; ls $$f | grep -c on > ${seen}/count.$$$$; sleep ${sized(10, 0.3)}; rm $$f/$$$$.on`;
+    const line = `f=${seen}/$$(basename "$$MESHWORK_HOME"); mkdir -p $$f; echo $$$$ > $$f/$$$$.on; ls $$f | grep -c on > ${seen}/count.$$$$; sleep 1; rm $$f/$$$$.on`;
     const suite = project('suite', `test:\n\t@${line}\n`);
     const all = await Promise.all(
       Array.from({ length: 12 }, (_, at) =>

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
-import { sized } from '../fixtures/soak.ts';
 
 /** What `run` keeps of the output of a command, and how it explains a refusal or a wait. */
 const LOG_BYTES_MAX = 2 * 1024 * 1024;
@@ -56,7 +55,7 @@ it('what still writes when the command has ended is not cut off', async () => {
 });
 
 it('the bound of a log holds for a command in the foreground, too', async () => {
-  const written = sized(10, 4) * LOG_BYTES_MAX;
+  const written = 4 * LOG_BYTES_MAX;
   const ran = await run('run', '--on', 'there', '--', `head -c ${written} /dev/zero`);
   expect([ran.code, ran.stdout.byteLength]).toEqual([0, written]);
   const jobs = join(mesh.node('there').home, 'jobs');

@@ -25,7 +25,6 @@ import { until } from '../fixtures/until.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
 import { TestSlurm } from '../fixtures/slurm.ts';
 import { drawBytes } from '../fixtures/seed.ts';
-import { someOf } from '../fixtures/soak.ts';
 
 const ON = ['--on', 'hpc'];
 const FILES = { 'a.txt': 'one\n', 'sub/b.txt': 'two\n' };
@@ -96,18 +95,13 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     expect(hpc?.capabilities).toContain('gpu');
   });
 
-  it.each(
-    someOf(
-      [
-        `mw 'echo out; echo err >&2; printf "no end"; exit 3'`,
-        `mw 'cat a.txt > c.txt; rm sub/b.txt; sleep 0.1 & wait'; mw no-such-program x 2>/dev/null; echo $?`,
-        `f() { echo "f $1"; }; export -f f; umask 027; ulimit -Sn 300; export TZ=Asia/Tokyo V="it's"$'\\n' SLURM_NTASKS=3
+  it.each([
+    `mw 'echo out; echo err >&2; printf "no end"; exit 3'`,
+    `mw 'cat a.txt > c.txt; rm sub/b.txt; sleep 0.1 & wait'; mw no-such-program x 2>/dev/null; echo $?`,
+    `f() { echo "f $1"; }; export -f f; umask 027; ulimit -Sn 300; export TZ=Asia/Tokyo V="it's"$'\\n' SLURM_NTASKS=3
      mw 'f "$V"; umask; ulimit -Sn; date +%Z'`,
-        `mw yes | head -n 1`,
-      ],
-      2,
-    ),
-  )('a Slurm node gives what a shell gives: %s', async (line) => {
+    `mw yes | head -n 1`,
+  ])('a Slurm node gives what a shell gives: %s', async (line) => {
     expect(await project.play(line, ON)).toEqual(await project.play(line, null));
   });
 
@@ -421,17 +415,12 @@ describe('another launcher', () => {
     ]);
   });
 
-  it.each(
-    someOf(
-      [
-        ['launcher_options = ["--partition=short"]', 'without exec.launcher'],
-        ['launcher = "pbs"', 'exec.launcher'],
-        ['launcher = []', 'exec.launcher'],
-        ['launcher = "slurm"\nuser = "nobody"', 'exec.'],
-      ],
-      1,
-    ),
-  )('a node with another launcher does not start with %s', async (lines, named) => {
+  it.each([
+    ['launcher_options = ["--partition=short"]', 'without exec.launcher'],
+    ['launcher = "pbs"', 'exec.launcher'],
+    ['launcher = []', 'exec.launcher'],
+    ['launcher = "slurm"\nuser = "nobody"', 'exec.'],
+  ])('a node with another launcher does not start with %s', async (lines, named) => {
     const home = mesh.folder('bad');
     writeFileSync(join(home, 'config.toml'), `[exec]\n${lines}\n`);
     const ran = await run(home, ['up', '--no-mdns', '--listen', '127.0.0.1:0']);

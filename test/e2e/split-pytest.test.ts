@@ -7,7 +7,6 @@ import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { sized } from '../fixtures/soak.ts';
 import {
   type Files,
   nodesOf,
@@ -193,7 +192,7 @@ describe.skipIf(NEWEST === null)(
     );
 
     it('a split run of pytest splits a suite that runs in workers of pytest-xdist, with its coverage', async () => {
-      const command = `pytest -n ${sized(2, 1)} --cov=lib --cov-fail-under=100`;
+      const command = 'pytest -n 2 --cov=lib --cov-fail-under=100';
       const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });
       expectSplit(split, { passed: 2, failed: 0 });
     });

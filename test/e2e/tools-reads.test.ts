@@ -8,7 +8,6 @@ import { barePath, MACHINE_TOOLS, PROFILE_FOR_OWN_NODE } from '../fixtures/bare-
 import { cleanEnv, TestMesh } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { someOf } from '../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../fixtures/temporary-folder.ts';
 
 type Files = Readonly<Record<string, string>>;
@@ -161,27 +160,17 @@ it('routing lets npm go only to a node with the settings that may change its res
   expect(await run(cwd, 'npm test')).toMatchObject(ranOn('peer', '\nalone'));
 });
 
-it.each(
-  someOf(
-    [
-      ['npm test', '.npmrc', 'never-heard-of=1', '~/.npmrc (never-heard-of)'],
-      [
-        'make wheel',
-        '.config/pip/pip.conf',
-        '[wheel]\nno-deps = true',
-        'pip/pip.conf (wheel.no-deps)',
-      ],
-      ['make wheel', '.pip/pip.conf', '[global]\npre: yes', '~/.pip/pip.conf (global.pre)'],
-      [
-        'cargo build',
-        '.cargo/config.toml',
-        '[build]\nwarnings = "deny"',
-        'config.toml (build.warnings)',
-      ],
-    ],
-    1,
-  ),
-)('routing compares for `%s` the file ~/%s', async (line, file, text, reason) => {
+it.each([
+  ['npm test', '.npmrc', 'never-heard-of=1', '~/.npmrc (never-heard-of)'],
+  ['make wheel', '.config/pip/pip.conf', '[wheel]\nno-deps = true', 'pip/pip.conf (wheel.no-deps)'],
+  ['make wheel', '.pip/pip.conf', '[global]\npre: yes', '~/.pip/pip.conf (global.pre)'],
+  [
+    'cargo build',
+    '.cargo/config.toml',
+    '[build]\nwarnings = "deny"',
+    'config.toml (build.warnings)',
+  ],
+])('routing compares for `%s` the file ~/%s', async (line, file, text, reason) => {
   writeTree(homes.here, { [file]: text });
   const cwd = project({ 'app/Makefile': 'wheel:\n\tpython3 -m pip wheel .\n' });
   const explained = await mesh.node('here').run(['explain', '--', line], { cwd, env: envHere() });

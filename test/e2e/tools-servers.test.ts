@@ -13,7 +13,6 @@ import { CLI, isAlive, TestMesh } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
-import { someOf } from '../fixtures/soak.ts';
 import { readTree, writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 type Files = Readonly<Record<string, string>>;
@@ -169,15 +168,10 @@ it('a node keeps other tools from servers outside, unless the submitter says oth
   expect(await said(root, 'command -v nerdctl || :')).toBe('');
 });
 
-it.each(
-  someOf(
-    [
-      ['2.5.4', 'false\n'],
-      ['2.11.0', '\n'],
-    ],
-    1,
-  ),
-)(
+it.each([
+  ['2.5.4', 'false\n'],
+  ['2.11.0', '\n'],
+])(
   'a node turns the daemon of turbo %s off only if it has one, since it would warn of that',
   async (version, value) => {
     const root = project({ 'node_modules/turbo/package.json': JSON.stringify({ version }) });

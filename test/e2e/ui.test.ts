@@ -19,7 +19,6 @@ import { lacks } from '../fixtures/needs.ts';
 import { CLI, type Running, type RunOptions, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { endOf, logOf } from '../fixtures/side-steps.ts';
-import { sized } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -28,7 +27,7 @@ import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
  */
 const SERVER_MS_MAX = 3_600_000;
 /** In so many steps the long list is scrolled to its end. */
-const FRAMES = sized(100, 5);
+const FRAMES = 5;
 /** The page asks its server every 400 ms, and each look at it makes the browser work. */
 const LOOK = { interval: 200 };
 const MARKUP = '<img src=x onerror=alert(1)>';

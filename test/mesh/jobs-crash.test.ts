@@ -9,7 +9,6 @@ import {
 } from '../fixtures/job-rig.ts';
 import { rowOf, runnerPid } from '../fixtures/node-probes.ts';
 import { PATIENT, TestMesh, type TestNode } from '../fixtures/nodes.ts';
-import { someOf } from '../fixtures/soak.ts';
 import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
 const END_MS_MAX = 60_000;
@@ -47,7 +46,7 @@ async function backUp(victim: TestNode): Promise<void> {
 }
 
 describe("the origin's daemon is killed during a background job", () => {
-  it.each(someOf(['a', 'b'], 1))(
+  it.each(['a', 'b'])(
     "a background job on %s outlives its origin's daemon, and the next one tells status, output and exit code",
     async (where) => {
       const a = node('a');

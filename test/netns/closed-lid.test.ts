@@ -18,9 +18,9 @@ import { CHROMIUM, startBrowser } from '../fixtures/browser.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
 import { lacks } from '../fixtures/needs.ts';
 
-const CLOSED_MS = sized(300_000, 1000);
 /** A shorter sleep is noticed only if the test resets the link and lowers `jobs.reconnect_s`. */
 const NOTICED_MS_MIN = 120_000;
+const CLOSED_MS = sized(NOTICED_MS_MIN, 1000);
 const IS_BRIEF = CLOSED_MS < NOTICED_MS_MIN;
 const POLL = { timeout: 90_000, interval: 200 };
 const source = (word: string): string => `document.body.textContent = '${word}';\n`;

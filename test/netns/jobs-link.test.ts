@@ -24,7 +24,9 @@ const END_MS_MAX = 120_000;
 const MEMORY_POLL_MS = 50;
 /** `seq` of this many lines writes 200 MB, or 46 MB. */
 const LINES = sized(23_500_000, 6_000_000);
-const ROUNDS = sized(20, 1);
+/** Each round cuts the output at another of so many places. */
+const PLACES = 7;
+const ROUNDS = sized(PLACES, 1);
 
 const pair = new LanPair();
 
@@ -68,8 +70,8 @@ describe('the link is cut for 5 s in the middle of much output', () => {
         onStdout: (chunk) => {
           hash.update(chunk);
           bytes += chunk.length;
-          // In another place each time.
-          if (bytes > (expected.bytes * (1 + (round % 7))) / 9) healed ??= pair.silenceFor(CUT_MS);
+          if (bytes > (expected.bytes * (1 + (round % PLACES))) / (PLACES + 2))
+            healed ??= pair.silenceFor(CUT_MS);
         },
         onStderr: () => undefined,
       });
