@@ -6,7 +6,8 @@ import { TestMesh } from '../fixtures/nodes.ts';
 import { lineSpec } from '../fixtures/plain-spec.ts';
 import { sized } from '../fixtures/soak.ts';
 
-const ORIGINS = sized(20, 4);
+/** Each is a daemon and a runner, and links grow by the square. The simulation has more. */
+const ORIGINS = sized(8, 4);
 const JOBS_PER_ORIGIN = sized(50, 12);
 const SLOTS = 2;
 
@@ -23,8 +24,8 @@ async function startMesh(names: readonly string[], slots: number): Promise<TestM
 }
 
 /**
- * A node joins only when the one before it has all its links. Twenty nodes make 190 links on the
- * cores of one machine, and `join` waits only 10 s for its own among them.
+ * A node joins only when the one before it has all its links. They are all made on the cores of one
+ * machine, and `join` waits only 10 s for its own among them.
  */
 async function growOneByOne(mesh: TestMesh): Promise<void> {
   const [inviter = expect.unreachable(), ...newcomers] = mesh.nodes;
