@@ -23,6 +23,7 @@ export interface ProtocolRange {
  *   such.
  * - 5: a tree keeps a record of what was agreed, and answers the calls of `workspaces check`.
  * - 6: an executor names the variables of its login, and compares environments outside of a project.
+ *   A tree lists what was written at left-out paths.
  *   A tree records who has made its dependencies.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 6 };

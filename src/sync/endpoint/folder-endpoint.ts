@@ -28,7 +28,7 @@ import {
   type TreeAnswer,
   BODY_BYTES_MAX,
 } from '../../protocol/sync/tree-calls.ts';
-import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
+import { filePathProblem, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { Chunker } from '../files/chunker.ts';
 import { CLOCK_SKEW_MS_MAX, waitForDiskClock } from '../../platform/disk-clock.ts';
 import { hashSteps, openRegular, withReadable } from '../files/file-content.ts';
@@ -54,6 +54,7 @@ const FILES_PER_SLICE_CHECK = 32;
  */
 const RESUMABLE = 'part-';
 const RESUMABLE_MS_MAX = HOUR_MS;
+const LISTED_FILES_MAX = 20_000;
 /**
  * A shared read buffer. Every user consumes its bytes before yielding, so one buffer serves all.
  */
@@ -334,6 +335,16 @@ export class FolderEndpoint implements Endpoint {
   /** Counts the files at and below each path that were written since `sinceMs`. */
   async countWritten(paths: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
     return this.#withFolders((folders) => countWritten(folders, paths, sinceMs));
+  }
+
+  /** Lists the files that `countWritten` counts, up to a limit. */
+  async listWritten(paths: readonly string[], sinceMs: number): Promise<[string, Entry][]> {
+    const written: string[] = [];
+    const note = (path: string): void => {
+      if (written.length < LISTED_FILES_MAX && filePathProblem(path) === null) written.push(path);
+    };
+    await this.#withFolders((folders) => countWritten(folders, paths, sinceMs, note));
+    return [...(await this.entriesAt(written))];
   }
 
   async hashOfStaged(name: string): Promise<string> {

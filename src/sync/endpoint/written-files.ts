@@ -25,11 +25,15 @@ interface Visit {
   readonly isMoved: boolean;
 }
 
-/** Counts, for each path, all but folders that was written or moved there since `sinceMs`. */
+/**
+ * Counts, for each path, all but folders that was written or moved there since `sinceMs`.
+ * @param onFile gets the path of each
+ */
 export async function countWritten(
   folders: TreeFolders,
   paths: readonly string[],
   sinceMs: number,
+  onFile?: (path: string) => void,
 ): Promise<Count[]> {
   const slice = new TimeSlice();
   const isSince = (timeMs: number): boolean => timeMs >= sinceMs - TICK_MS;
@@ -54,6 +58,7 @@ export async function countWritten(
       } else if (isChanged) {
         sum.files += 1;
         sum.bytes += stat.size;
+        onFile?.(path);
       }
     };
     look({ path: start, isMoved: false });

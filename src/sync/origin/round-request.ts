@@ -106,6 +106,9 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
     jobs: kind === 'overwrite' ? [] : jobs.map(roundJobOf),
     followsInstall: isDemandedFor(due, 'installed'),
     starting: demands.flatMap(({ starting }) => starting?.job ?? []),
+    includedByStarting: demands.flatMap((demand) =>
+      demand.starting === undefined ? [] : (demand.terms.scan.typedInclude ?? []),
+    ),
     batch: batchOf(due),
     foldersNewerThere: registry.productsOn(scan.project, node).map(bytesOfText),
     bytesMax: config.workspaces.quota_bytes,
@@ -168,15 +171,18 @@ function joinedProductTerms(
 
 /**
  * Merges the scan requests of jobs that share a tree: it gets what any includes, and omits what all
- * exclude.
+ * exclude. It also omits what any of them hands over as a result: that is no file of the project.
  */
 function joinedScan(scan: ScanRequest, all: readonly TreeTerms[]): ScanRequest {
   const scans = all.map((terms) => terms.scan);
   const typedInclude = [...new Set(scans.flatMap((request) => request.typedInclude ?? []))];
   const isWantedByAnother = (glob: string): boolean =>
     hasTypedExclude(scan, glob) && scans.some((request) => !hasTypedExclude(request, glob));
-  const stillExcluded = (globs: readonly string[] = []): string[] =>
-    globs.filter((glob) => !isWantedByAnother(glob));
+  const handedOver = [...new Set(scans.flatMap((request) => request.handedOver ?? []))];
+  const stillExcluded = (globs: readonly string[] = []): string[] => [
+    ...globs.filter((glob) => !isWantedByAnother(glob) && !handedOver.includes(glob)),
+    ...handedOver,
+  ];
 
   const addedInclude = typedInclude.filter((glob) => !scan.ship.include.includes(glob));
   const ship = {
@@ -184,7 +190,13 @@ function joinedScan(scan: ScanRequest, all: readonly TreeTerms[]): ScanRequest {
     include: [...scan.ship.include, ...addedInclude],
     exclude: stillExcluded(scan.ship.exclude),
   };
-  return { ...scan, ship, typedInclude, typedExclude: stillExcluded(scan.typedExclude) };
+  return {
+    ...scan,
+    ship,
+    typedInclude,
+    handedOver,
+    typedExclude: stillExcluded(scan.typedExclude),
+  };
 }
 
 const hasTypedExclude = ({ typedExclude = [] }: ScanRequest, glob: string): boolean =>
@@ -204,6 +216,7 @@ export function roundJobOf(job: TreeJob): RoundJob {
     redirected: job.redirected,
     outputs: job.isFailedTry === true ? [] : job.outputs,
     asked: job.asked,
+    included: job.terms.scan.typedInclude,
     isPreparing: job.isPreparing,
     stage: hadFinalRound(job.stage) ? 'done' : job.stage,
   };

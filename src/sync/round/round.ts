@@ -1,11 +1,12 @@
 // Runs a round: one pass through its six steps, and further passes if files change meanwhile.
 import { fullDiskFault } from '../../platform/file-fault.ts';
 import { MeshError, messageOf, systemCodeOf } from '../../util/index.ts';
-import type {
-  CallTree,
-  RoundFault,
-  RoundOutcome,
-  RoundRequest,
+import {
+  type CallTree,
+  preventsStart,
+  type RoundFault,
+  type RoundOutcome,
+  type RoundRequest,
 } from '../thread/origin-interface.ts';
 import { namesOfPaths } from './notices/report.ts';
 import {
@@ -26,6 +27,7 @@ import { bringGitObjects, moveGitRefs } from './steps/git-steps.ts';
 import { CHANGED_MEANWHILE } from './steps/place-there.ts';
 import { placeFiles } from './steps/place.ts';
 import { shelveChanges } from './steps/shelve-changes.ts';
+import { withdrawSecrets } from './steps/withdraw-secrets.ts';
 import { RoundError } from './tree-client.ts';
 
 /**
@@ -51,7 +53,7 @@ export async function runRound(
   let fault: RoundFault | null = null;
   try {
     try {
-      for await (const latest of runPasses(round)) conclusion = latest;
+      for await (const latest of runToEnd(round)) conclusion = latest;
     } finally {
       await endRound(round);
       conclusion = handOutRestoreNotice(round, conclusion);
@@ -62,6 +64,23 @@ export async function runRound(
 
   void round.tree.confirmedCount?.then(onCounted);
   return outcomeOf(round, conclusion, fault);
+}
+
+/** Runs the passes, and then withdraws secrets. Jobs also start while rounds pause. */
+async function* runToEnd(round: Round): AsyncGenerator<Conclusion> {
+  let conclusion = NOTHING_CONCLUDED;
+  let pause: RoundError | null = null;
+  try {
+    for await (conclusion of runPasses(round)) yield conclusion;
+  } catch (error) {
+    const isPause = error instanceof RoundError && !preventsStart(error.fault);
+    if (!isPause || round.request.starting.length === 0) throw error;
+    pause = error;
+  }
+
+  const notices = await withdrawSecrets(round);
+  yield { ...conclusion, startNotices: [...conclusion.startNotices, ...notices] };
+  if (pause !== null) throw pause;
 }
 
 /** Yields each conclusion at once, since it still holds if a later step fails. */

@@ -290,6 +290,16 @@ export class TreeClient implements Endpoint {
     );
   }
 
+  /** Lists the files that `countWritten` would count. The tree may leave some out. */
+  async listWritten(
+    paths: readonly string[],
+    sinceMs: number,
+  ): Promise<TreeAnswer<'written_files'>> {
+    if (paths.length === 0) return [];
+    const asked = paths.slice(0, PATHS_PER_CALL_MAX);
+    return (await this.#call({ op: 'written_files', paths: asked, sinceMs })).value;
+  }
+
   async audit(question: Omit<TreeCallOf<'audit'>, 'op'>): Promise<TreeAnswer<'audit'>> {
     return (await this.#call({ op: 'audit', ...question })).value;
   }

@@ -9,6 +9,7 @@ import {
   holdsSecret,
   classifySecret,
   mayHoldLogin,
+  type SecretDecision,
 } from '../../commands/rules/secret-files.ts';
 import { editableFolderOf } from '../rules/sent-dependencies.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
@@ -34,10 +35,32 @@ const LINES_WITH_PATH = /^[/.](?:.*\S)?/gm;
 /** Lets `classifySecret` take a key among test data for a secret, as it does in ignored files. */
 const AS_IF_IGNORED = true;
 
+/** Which untracked secrets the user lets travel, by decisions and by `--include`. Paths are bytes. */
+export class SecretConsent {
+  readonly #decided: DecidedSecrets;
+  readonly #typedIncludes: ReadonlySet<string>;
+
+  constructor(decided: DecidedSecrets, typedInclude: readonly string[]) {
+    this.#decided = decided;
+    this.#typedIncludes = new Set(
+      typedInclude.map((pattern) => bytesOfText(pattern).replace(/^\//, '')),
+    );
+  }
+
+  decisionAbout(path: string): SecretDecision | null {
+    return this.#decided.ofName(path) ?? this.#decided.ofFolders(path);
+  }
+
+  sends(path: string): boolean {
+    const decision = this.decisionAbout(path);
+    return decision === null ? this.#typedIncludes.has(path) : decision === 'send';
+  }
+}
+
 export class SecretFilter {
   readonly #decided: DecidedSecrets;
   readonly #root: string;
-  readonly #typedIncludes: ReadonlySet<string>;
+  readonly #consent: SecretConsent;
   readonly #shippedIgnored: Patterns | null;
   /** The absolute paths of the project's folders, each with a slash at its end. */
   readonly #projectFolders: readonly string[];
@@ -52,9 +75,7 @@ export class SecretFilter {
       posix.join(root, bytesOfText(folder), '/'),
     );
     this.#decided = decided;
-    this.#typedIncludes = new Set(
-      typedInclude.map((pattern) => bytesOfText(pattern).replace(/^\//, '')),
-    );
+    this.#consent = new SecretConsent(decided, typedInclude);
     this.#shippedIgnored = patternsOf(ship.ignored.map(bytesOfText));
   }
 
@@ -124,7 +145,7 @@ export class SecretFilter {
 
   #checkUntracked(scope: Scope, path: string, treatment: Treatment): Listing {
     const ownDecision = this.#decided.ofName(path);
-    const decision = ownDecision ?? this.#decided.ofFolders(path);
+    const decision = this.#consent.decisionAbout(path);
     // A file about which the user has decided by name counts as a secret, whatever it holds.
     if (ownDecision === null) {
       if (decision !== 'skip' && belongsToPackage(scope, path)) return treatment;
@@ -132,8 +153,8 @@ export class SecretFilter {
       if (!this.#isSecret(path, isIgnored)) return treatment;
     }
 
-    const isSent = decision === 'send' || (decision === null && this.#typedIncludes.has(path));
-    if (isSent) return { excluded: null, ignoredRoot: null, remark: 'sent secret' };
+    if (this.#consent.sends(path))
+      return { excluded: null, ignoredRoot: null, remark: 'sent secret' };
 
     const isInIgnoredFolder = this.#isInIgnoredFolder(path, treatment);
     if (decision === 'skip')

@@ -113,6 +113,8 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
    * Those of the `outputs` that the job itself named. The others come from the project's settings.
    */
   readonly asked?: readonly string[] | undefined;
+  /** The globs of the job's own `--include`. */
+  readonly included?: readonly string[] | undefined;
   /** The job's command has not begun, and its node may be installing dependencies. */
   readonly isPreparing?: boolean | undefined;
 }
@@ -212,6 +214,8 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
   readonly followsInstall?: boolean;
   /** The jobs that start after this round. */
   readonly starting: readonly JobId[];
+  /** The globs of their own `--include`. Absent: those of `scan`. */
+  readonly includedByStarting?: readonly string[];
   /** The ignored folders, as bytes, of which the node is known to have the newest version. */
   readonly foldersNewerThere: readonly string[];
   /** The limit for what one round takes from a node. */
@@ -230,6 +234,13 @@ export interface RoundFault {
   readonly code: WsFailure | ScanRefusal['code'] | 'away' | 'locked' | 'paused' | 'gone';
   readonly message: string;
 }
+
+/**
+ * Only two faults allow the start: if rounds pause or git is busy, the job runs on older files,
+ * with a notice.
+ */
+export const preventsStart = (fault: RoundFault | null): boolean =>
+  fault !== null && !['paused', 'locked'].includes(fault.code);
 
 export interface RoundOutcome {
   /**

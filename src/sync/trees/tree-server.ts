@@ -189,6 +189,8 @@ export class TreeServer {
         return withoutBody(await this.dependencies.countWritten(call.folders, call.sinceMs));
       case 'removeDependencies':
         return withoutBody(await this.dependencies.remove(call.folders));
+      case 'written_files':
+        return withoutBody(await endpoint.listWritten(call.paths, call.sinceMs));
       case 'clear':
         await endpoint.clear(call.paths);
         return withoutBody(null);

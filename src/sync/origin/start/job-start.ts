@@ -28,6 +28,7 @@ import { isBeforeProtocol4 } from '../../../protocol/version.ts';
 import type { PrepareRefusal } from '../../rules/prepare-steps.ts';
 import type { Receiver } from '../../rules/sent-dependencies.ts';
 import {
+  preventsStart,
   type RoundFault,
   type RoundOutcome,
   type TreeTerms,
@@ -605,13 +606,6 @@ export class JobStart {
     }
   }
 }
-
-/**
- * Only two faults allow the start: if rounds pause or git is busy, the job runs on older files,
- * with a notice.
- */
-const preventsStart = (fault: RoundFault | null): boolean =>
-  fault !== null && !['paused', 'locked'].includes(fault.code);
 
 const olderFilesNotices = ({ nodeName }: TreeTerms, { fault }: RoundOutcome): string[] =>
   fault === null

@@ -10,6 +10,7 @@ import {
   seemsTheSame,
 } from '../../rules/round/path-states.ts';
 import type { RoundParts, Scans, Situation } from '../situation.ts';
+import { secretsToWithdraw } from '../state/secrets-record.ts';
 import { handedOverMatcher } from './handed-over.ts';
 import { pluralize, quotedCommand, Report } from './report.ts';
 
@@ -62,20 +63,20 @@ function noticesOf(
 /**
  * The files that the tree once got and may still have, each with the left-out path at or above it.
  */
-function sentAndLeftOut(
-  { syncState, request }: RoundParts,
-  { states, scans }: Situation,
-): Map<string, string> {
+function sentAndLeftOut(parts: RoundParts, { states, scans }: Situation): Map<string, string> {
+  const { syncState, request } = parts;
   const leftOutRootByFile = new Map<string, string>();
   if (states.passedOver.length === 0) return leftOutRootByFile;
   const remadeByTools = new Set(
     [scans.here, scans.there].flatMap(({ excluded }) => pathsWhere(excluded, isRemadeByTool)),
   );
   const isHandedOver = handedOverMatcher(request);
+  const secrets = new Set(secretsToWithdraw(parts));
 
   for (const path of states.passedOver) {
     const wasSent = isFileOrLink(syncState.agreed.get(path));
     if (!wasSent || isWithin(path, remadeByTools) || isHandedOver(path)) continue;
+    if (secrets.has(path)) continue;
 
     const root = findLeftOutRoot(scans, path);
     if (root !== undefined) leftOutRootByFile.set(path, root);

@@ -8,6 +8,7 @@ import type { Decided } from '../steps/decide.ts';
 import { handedOverMatcher } from './handed-over.ts';
 import { findLeft } from './left-there.ts';
 import type { Outputs } from '../steps/out-files.ts';
+import { secretsToWithdraw } from '../state/secrets-record.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import { namesOfPaths, quotedCommand, pluralize } from './report.ts';
 import { leftNotices } from './ways-home.ts';
@@ -38,9 +39,12 @@ export async function reportAndNoteLeft(
   reportInterruptedAmongOthers(parts, situation);
 }
 
-function reportLeftFiles({ request, report }: RoundParts, left: readonly LeftFiles[]): void {
+function reportLeftFiles(parts: RoundParts, left: readonly LeftFiles[]): void {
+  const { request, report } = parts;
   const isHandedOver = handedOverMatcher(request);
-  const missed = left.filter(({ path }) => !isHandedOver(path));
+  // These do not stay there: the round's end puts them on the shelf.
+  const secrets = secretsToWithdraw(parts);
+  const missed = left.filter(({ path }) => !isHandedOver(path) && !secrets.includes(path));
   report.leftThere = missed.map(({ path, files, bytes }) => ({ path, files, bytes }));
   for (const notice of leftNotices(request, missed)) report.notify(notice);
 }

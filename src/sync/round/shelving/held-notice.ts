@@ -55,6 +55,12 @@ export function describeHeldChanges(
       `${areHeld}, since files of git-lfs are gone on ${node} or mere pointers, ` +
       `as git leaves them without .git/lfs of this machine: ${names}; ` +
       `run the command here, or if you meant that, ${remedy}`,
+    'moved away':
+      `what was moved on ${node} to a place that does not travel (${names}) is still ` +
+      `at its old path here, and so there again: ${apply} deletes it`,
+    secret:
+      `what was written on ${node} into a secret that is not sent any more (${names}) is held, ` +
+      `since the file had to leave that node: ${apply} applies it here`,
     'mass deletion': `${areHeld}, since most of the project's files were deleted: ${names}; ${remedy}`,
   };
   return notices[why];

@@ -4,6 +4,7 @@ import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { SourceTimes } from '../../rules/round/file-times.ts';
 import { isEquivalent, isFileOrLink, isSource } from '../../rules/round/path-states.ts';
 import type { RoundOutcome } from '../../thread/origin-interface.ts';
+import { handedOverMatcher } from '../notices/handed-over.ts';
 import type { Round } from '../running-round.ts';
 import { firstStartMs, type Situation } from '../situation.ts';
 import type { Decided } from '../steps/decide.ts';
@@ -27,6 +28,7 @@ export function recordPass(round: Round, pass: CompletedPass): Pick<RoundOutcome
   if (request.kind === 'outward') return { hasPending: false };
 
   forgetSentBeforeRunningJobs(syncState, pass.situation);
+  forgetHandedOver(round, pass.situation);
   const hasPostponedChanges = recordPendingChanges(syncState, pass);
   recordFullRound(round, pass);
   return { hasPending: hasPostponedChanges || syncState.facts.hasPendingGitChanges };
@@ -84,6 +86,20 @@ function forgetSentBeforeRunningJobs({ sentDuringJobs }: SyncState, situation: S
   for (const [path, sentMs] of sentDuringJobs.all) {
     if (sentMs <= jobsSinceMs) sentDuringJobs.delete(path);
   }
+}
+
+/**
+ * A part of a split suite takes its report out of the tree, and with it any earlier file at that
+ * path. No later round may take that for a deletion, since a part here may have its report there.
+ */
+function forgetHandedOver({ request, syncState }: Round, { scans, states }: Situation): void {
+  const isHandedOver = handedOverMatcher(request);
+  const handedOver = states.passedOver.filter(isHandedOver);
+  if (handedOver.length === 0) return;
+
+  const unlistedThere = new Set(scans.there.excluded.keys());
+  for (const path of handedOver)
+    if (!states.there.has(path) && !isWithin(path, unlistedThere)) syncState.agreed.delete(path);
 }
 
 /**

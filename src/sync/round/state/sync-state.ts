@@ -67,6 +67,8 @@ export interface SyncFacts {
    * own record, which a node before protocol 6 lacks.
    */
   readonly prepared?: readonly string[];
+  /** `sentSecrets` covers all that is agreed. Release 1.1.0 kept no such record. */
+  readonly hasRecordOfSecrets?: true;
   /** An audit explains differences by the terms of the last round. Release 1.0.0 stored none. */
   readonly lastTerms?: LastTerms | undefined;
 }
@@ -134,6 +136,11 @@ export class SyncState {
   readonly timesToRaise: StoredMap<true>;
   /** When each source was sent to the tree while jobs ran in it. */
   readonly sentDuringJobs: StoredMap<number>;
+  /**
+   * The secrets that the tree may have got, each with how the last scan here has treated it
+   * (`secrets-record.ts`). It outlasts `startAnew`, since the files do.
+   */
+  readonly sentSecrets: StoredMap<'sent' | 'withheld'>;
   /** The tree as its node last listed it. */
   list: TreeList | null = null;
   /** The dependencies that only the tree had when a job last ended. Each is reported once. */
@@ -149,6 +156,7 @@ export class SyncState {
     this.pending = new StoredMap(join(folder, 'owed'));
     this.timesToRaise = new StoredMap(join(folder, 'renewed'));
     this.sentDuringJobs = new StoredMap(join(folder, 'arrived'));
+    this.sentSecrets = new StoredMap(join(folder, 'secrets'));
     this.#facts = openFacts(folder);
   }
 
@@ -170,7 +178,7 @@ export class SyncState {
   }
 
   flush(): void {
-    for (const map of [...this.#maps, this.#facts]) map.flush();
+    for (const map of [...this.#maps, this.sentSecrets, this.#facts]) map.flush();
   }
 
   /**

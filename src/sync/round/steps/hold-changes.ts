@@ -24,6 +24,7 @@ import { type Compared, firstStartMs, type RoundParts, type Situation } from '..
 import type { ProjectStore } from '../state/project-store.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import { checkContents } from './check-contents.ts';
+import { findMovedAway } from './moved-away.ts';
 
 export async function findHeldChanges(
   parts: RoundParts,
@@ -39,6 +40,7 @@ export async function findHeldChanges(
     ...(await checkContents(parts, situation, fetcher)),
     units,
     lostByLfs: await lostByLfs(parts, states, fetcher),
+    movedAway: await findMovedAway(parts, situation),
   };
   const held = heldChanges(states, rules);
 

@@ -35,7 +35,7 @@ import { currentEntry, type FileToSend, stageLargeFile } from './stage-there.ts'
 const READS_MAX = 3;
 
 /** The protocol from which a node keeps a receipt of each call that places files. */
-const RECEIPTS_PROTOCOL = 4;
+export const RECEIPTS_PROTOCOL = 4;
 
 /**
  * The buffer in which all calls have their body. Sharing it is safe, since a call copies its body

@@ -6,9 +6,10 @@ import {
   ignoredRootOfEntry,
 } from '../../../protocol/sync/file-entry.ts';
 import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
-import { fileOf, isSame, pathsWhere, type Plan } from '../../rules/round/path-states.ts';
+import { isSame, pathsWhere, type Plan } from '../../rules/round/path-states.ts';
 import type { Round } from '../running-round.ts';
 import { type Compared, isTreeIdle, type Situation } from '../situation.ts';
+import { recordSecrets } from '../state/secrets-record.ts';
 import { RoundError } from '../tree-client.ts';
 import type { Decided } from './decide.ts';
 import { whyExpendableInRound } from './expendable.ts';
@@ -38,6 +39,7 @@ export async function placeFiles(
   const { plan, postponed } = decided;
   const renamed = await renameFiles(round, beforeRenames, plan);
   const afterRenames = { ...beforeRenames, states: renamed.states };
+  recordSecrets(round, afterRenames);
 
   const unplacedHere = await placeHere(round, afterRenames, decided);
   round.shelfWriter.removeFromUndoSet(new Set(unplacedHere.keys()));
@@ -115,9 +117,7 @@ function newlyExcluded(round: Round, situation: Situation): Entries {
 
   const { agreed, there } = situation.states;
   const roots = new Set(
-    pathsWhere(situation.scans.here.excluded, (why, path) =>
-      mustLeaveTree(round, situation, path, why),
-    ),
+    pathsWhere(situation.scans.here.excluded, (why, path) => mustLeaveTree(situation, path, why)),
   );
   if (roots.size === 0) return new Map();
 
@@ -128,20 +128,9 @@ function newlyExcluded(round: Round, situation: Situation): Entries {
   );
 }
 
-function mustLeaveTree(
-  { store }: Round,
-  situation: Situation,
-  path: string,
-  whyExcluded: ExclusionReason,
-): boolean {
+function mustLeaveTree(situation: Situation, path: string, whyExcluded: ExclusionReason): boolean {
   const sent = situation.states.agreed.get(path);
   if (sent === undefined) return false;
-
-  if (whyExcluded === 'secret') {
-    const provenance = store.provenance.get(path);
-    const wasMadeByJob = provenance !== undefined && provenance.hash === fileOf(sent)?.hash;
-    return !wasMadeByJob;
-  }
 
   const isExcludedByOption = whyExcluded === 'option';
   // After `npm link`, the published package must not stand in for the linked one.

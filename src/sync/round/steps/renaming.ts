@@ -107,6 +107,7 @@ function recordRenames({ store, syncState }: RoundParts, renames: readonly Renam
     syncState.pending,
     syncState.timesToRaise,
     syncState.sentDuringJobs,
+    syncState.sentSecrets,
     store.provenance,
   ])
     rekey<unknown>(map);

@@ -40,7 +40,10 @@ type ToShelve = Pick<
   'plan' | 'holdReasons' | 'losers' | 'fetcher' | 'units' | 'postponed'
 >;
 
-/** Which replaced files are kept for `undo`: those that somebody may have made here, or all. */
+/**
+ * Which replaced files are kept for `undo`: those that somebody may have made here and those that
+ * are deleted, or all.
+ */
 type KeptForUndo = 'own work' | 'all';
 
 /**
@@ -80,11 +83,12 @@ function pathsForUndo(
   { plan, units }: ToShelve,
   kept: KeptForUndo,
 ): Set<string> {
+  const lastCopies = deletedLastCopies(states, plan);
   const replaced = pathsWhere(plan, (planned, path) => {
     const entryHere = states.here.get(path);
     if (isEquivalent(planned, entryHere)) return false;
     if (kept === 'all' && isFileOrLink(entryHere)) return true;
-    return mayReplaceOwnWork(parts, states, planned, path);
+    return lastCopies.has(path) || mayReplaceOwnWork(parts, states, planned, path);
   });
 
   const inDatabases = replaced.filter((path) => units.get(path)?.kind === 'database');
@@ -93,6 +97,36 @@ function pathsForUndo(
     ...withWholeUnits(inDatabases, units),
     ...inTheWayOfUndo(plan, replaced, states.here),
   ]);
+}
+
+/**
+ * The products that the plan deletes, and puts at no other path. Whoever made them, a job may only
+ * have moved them to where no round sees them. Records of tools don't count. Neither do large files
+ * of a build folder that gets new ones at the same time, since each build would fill the shelf.
+ */
+function deletedLastCopies(states: Compared, plan: ToShelve['plan']): Set<string> {
+  const { here, builds, ignoredRootOf } = states;
+  const deleted = pathsWhere(
+    plan,
+    (planned, path) =>
+      !isFileOrLink(planned) && isFileOrLink(here.get(path)) && recordOf(path) === null,
+  );
+  if (deleted.length === 0) return new Set();
+
+  const written = filesOf(plan, plan.keys()).filter(
+    ({ path, entry }) => !hasSameContent(entry, here.get(path)),
+  );
+  const arrivingHashes = new Set(written.flatMap(({ entry }) => entry.hash ?? []));
+  const writtenRoots = new Set(written.map(({ path }) => ignoredRootOf(path)));
+  const isOutdatedBuild = (path: string): boolean => {
+    const root = ignoredRootOf(path);
+    const isRebuilt = root !== null && builds.has(root) && writtenRoots.has(root);
+    return isRebuilt && sizeOf(here.get(path)) > TEXT_BYTES_MAX;
+  };
+
+  const arrivesElsewhere = (path: string): boolean =>
+    arrivingHashes.has(fileOf(here.get(path))?.hash ?? '');
+  return new Set(deleted.filter((path) => !arrivesElsewhere(path) && !isOutdatedBuild(path)));
 }
 
 /**

@@ -1,6 +1,7 @@
 // Decides which changes of a node are held on the shelf instead of coming home. Either their cause
 // is doubtful (no job ran, the job was cut off or runs here again, the agreed state is unknown), or
 // they are dangerous: they make programs here run things, let secrets be sent, or delete most sources.
+// The deletion of a file that was moved to a place that does not travel is held, too.
 import { isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import { isProtected, isWithin } from '../../../protocol/sync/tree-path.ts';
 import {
@@ -29,7 +30,9 @@ export type HoldReason =
   | 'runs things'
   | 'sends more'
   | 'mass deletion'
-  | 'lfs';
+  | 'lfs'
+  | 'moved away'
+  | 'secret';
 
 /** `apply` leaves such changes on the shelf until somebody has been warned of them. */
 export const needsWarning = (why: string): boolean =>
@@ -79,6 +82,8 @@ export interface HoldRules extends RunRules {
    * their content.
    */
   readonly lostByLfs?: ReadonlySet<string>;
+  /** Files that are gone there since they were moved to a place that does not travel. */
+  readonly movedAway?: readonly string[];
   /**
    * What the changes of ignore files, settings and lockfiles would let travel.
    */
@@ -129,7 +134,10 @@ export function heldChanges(states: States, rules: HoldRules): HeldChanges {
   holdWhatRunsThings(holdReasons, states, rules, changes);
   holdWhatSendsMore(holdReasons, rules);
   holdOldPathsOfMoves(holdReasons, states);
-  return { holdReasons, deleted: isMassDeletion ? [] : deleted };
+  holdMovedAway(holdReasons, states, rules);
+
+  const comeHome = deleted.filter((path) => holdReasons.get(path) !== 'moved away');
+  return { holdReasons, deleted: isMassDeletion ? [] : comeHome };
 }
 
 function doubtAboutCause(states: States, rules: HoldRules, path: string): HoldReason | null {
@@ -217,6 +225,15 @@ function holdWhatSendsMore(held: HoldReasons, { exposures, committed }: HoldRule
 function holdOldPathsOfMoves(held: HoldReasons, states: States): void {
   for (const [oldPath, newPath] of deletionsByMove(states, held.keys())) {
     if (!held.has(oldPath)) held.set(oldPath, held.get(newPath) ?? 'cut off');
+  }
+}
+
+/** Holds the deletion of each such file, and of the folders that went with it. */
+function holdMovedAway(held: HoldReasons, { there, changed }: States, rules: HoldRules): void {
+  for (const file of rules.movedAway ?? []) {
+    for (const path of [file, ...foldersAbove(file)]) {
+      if (changed.has(path) && !there.has(path) && !held.has(path)) held.set(path, 'moved away');
+    }
   }
 }
 

@@ -151,7 +151,7 @@ export function deletionsByMove(
 }
 
 /** A move keeps a file's size and time, and both are known before the file is read. */
-function keptByMove(entry: MaybeEntry): string | null {
+export function keptByMove(entry: MaybeEntry): string | null {
   if (entry?.kind === 'file') return `${entry.size} ${entry.timeUs}`;
   return entry?.kind === 'link' ? entry.target : null;
 }

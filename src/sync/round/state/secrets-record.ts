@@ -1,0 +1,88 @@
+// The origin's record of the secrets that a tree may have got. A path enters it before it is sent,
+// and leaves it only when the tree is seen without it. So it does not matter what becomes of the
+// file meanwhile, or of the agreed state. `steps/withdraw-secrets.ts` acts on the record.
+import { DecidedSecrets } from '../../../commands/rules/secret-files.ts';
+import { isProductEntry } from '../../../protocol/sync/file-entry.ts';
+import { isWithin } from '../../../protocol/sync/tree-path.ts';
+import { fileOf, isFileOrLink, pathsWhere } from '../../rules/round/path-states.ts';
+import { SecretConsent } from '../../scan/secret-filter.ts';
+import type { RoundParts, Situation } from '../situation.ts';
+import { SECRET_MODE } from '../steps/differences.ts';
+
+/** Brings the record up to date with a pass's scans. Call it before anything is sent. */
+export function recordSecrets(parts: RoundParts, { scans, states }: Situation): void {
+  const { syncState } = parts;
+  const { sentSecrets } = syncState;
+  const { here, there } = scans;
+  const isWithheld = (path: string): boolean => here.excluded.get(path) === 'secret';
+
+  const unlistedThere = new Set(sentSecrets.all.size === 0 ? [] : there.excluded.keys());
+  for (const path of sentSecrets.all.keys()) {
+    if (here.secrets.has(path)) continue;
+    const isOrdinaryNow = states.here.has(path);
+    const mayBeThere =
+      states.there.has(path) || states.agreed.has(path) || isWithin(path, unlistedThere);
+    if (isOrdinaryNow || !mayBeThere) sentSecrets.delete(path);
+    else sentSecrets.set(path, isWithheld(path) ? 'withheld' : 'sent');
+  }
+
+  for (const path of here.secrets) sentSecrets.set(path, 'sent');
+  // A file may have travelled before it became a secret, as an `.npmrc` does that gains a token.
+  for (const path of pathsWhere(here.excluded, (_, one) => isWithheld(one)))
+    if (cameFromHere(parts, path)) sentSecrets.set(path, 'withheld');
+
+  sentSecrets.flush();
+  if (syncState.facts.hasRecordOfSecrets !== true) syncState.update({ hasRecordOfSecrets: true });
+}
+
+/** Whether the agreed file at this path was sent to the tree, and not made by a job. */
+function cameFromHere({ store, syncState }: RoundParts, path: string): boolean {
+  const agreed = syncState.agreed.get(path);
+  if (!isFileOrLink(agreed)) return false;
+
+  const file = fileOf(agreed);
+  const wasWrittenByJob = file !== undefined && store.provenance.get(path)?.hash === file.hash;
+  // Without a record, only its entry tells a sent secret that a job has changed from a job's own.
+  const looksSent = file?.mode === SECRET_MODE && !isProductEntry(file);
+  return !wasWrittenByJob || (looksSent && syncState.facts.hasRecordOfSecrets !== true);
+}
+
+/**
+ * The recorded secrets that have to leave the tree in this round. Before a start, these are all that
+ * neither a decision nor the `--include` of a starting or running job lets be there. Other rounds
+ * take out only what the user has skipped: the next item of a batch starts without a round of its
+ * own, and needs what the batch includes.
+ */
+export function secretsToWithdraw(parts: RoundParts): string[] {
+  const { request, syncState, report } = parts;
+  const recorded = syncState.sentSecrets.all;
+  if (recorded.size === 0 || request.isPeriodic) return [];
+
+  const running = request.jobs.filter(
+    ({ job, stage }) => stage === 'running' || report.runningJobs.includes(job),
+  );
+  const consent = consentOf(
+    parts,
+    running.flatMap(({ included = [] }) => included),
+  );
+  if (request.starting.length === 0)
+    return pathsWhere(recorded, (_, path) => consent.decisionAbout(path) === 'skip');
+  return pathsWhere(recorded, (state, path) => state === 'withheld' || !consent.sends(path));
+}
+
+/** The recorded secrets that the starting jobs were not to get. */
+export function secretsOfOtherJobs(parts: RoundParts): string[] {
+  const recorded = parts.syncState.sentSecrets.all;
+  if (recorded.size === 0) return [];
+
+  const consent = consentOf(parts, []);
+  return pathsWhere(recorded, (_, path) => !consent.sends(path));
+}
+
+function consentOf({ request }: RoundParts, includedByOthers: readonly string[]): SecretConsent {
+  const { scan, includedByStarting = scan.typedInclude ?? [] } = request;
+  return new SecretConsent(new DecidedSecrets(scan.secrets), [
+    ...includedByStarting,
+    ...includedByOthers,
+  ]);
+}
