@@ -278,6 +278,34 @@ describe('node_modules', () => {
       expect([again.return_code, existsSync(join(root, '.pnpm-store'))]).toEqual([0, false]);
     },
   );
+
+  it.skipIf(pnpm === null).each([
+    { dependencies: 'are sent', node: 'peer' },
+    { dependencies: 'the node installs', node: 'musl' },
+  ])(
+    'a `file:` package of pnpm follows writes to its source, in dependencies that $dependencies',
+    async ({ node }) => {
+      const root = project(`pnpm-file-${node}`, {
+        '.npmrc': 'offline=true\nupdate-notifier=false\n',
+        'package.json': json({ name: 'app', dependencies: { dep: 'file:packages/dep' } }),
+        'packages/dep/package.json': json({ name: 'dep', version: '1.0.0' }),
+        'packages/dep/index.js': 'module.exports = "installed";\n',
+        // Machine code keeps the dependencies from a node with another C library.
+        'packages/dep/addon.node': ELF,
+      });
+      const write = (word: string): string =>
+        `echo 'module.exports = "${word}";' > packages/dep/index.js`;
+      here(root, 'pnpm install --package-import-method hardlink');
+      expect((await run(root, PRINTS, node)).stdout).toBe('installed\n');
+
+      here(root, write('edited here'));
+      const edited = await run(root, `${PRINTS}; ${write('written there')}`, node);
+      expect([edited.stdout, prepared(edited)]).toEqual(['edited here\n', []]);
+      expect(here(root, `${PRINTS}; ${write('edited again')}; ${PRINTS}`)).toBe(
+        'written there\nedited again\n',
+      );
+    },
+  );
 });
 
 describe.skipIf(python === null)('a virtual environment', () => {

@@ -47,7 +47,7 @@ const fileEntrySchema = z.object({
   hash: contentHashSchema.nullable(),
   /**
    * For a hard link: the project's first path, in byte order, that names the same file. That first
-   * path has none.
+   * path has none. Paths in dependencies come last, and have none before protocol 6.
    */
   twin: filePathSchema.optional(),
   /**

@@ -41,6 +41,7 @@ import { ReplacedFiles } from './replaced-files.ts';
 import { type ScanCache, Placer } from './placer.ts';
 import { Receipts } from './receipts.ts';
 import { InPlaceWriter } from './in-place-writer.ts';
+import { InstalledNames } from './installed-names.ts';
 import { countWritten } from './written-files.ts';
 
 const READ_BYTES = MIB;
@@ -124,6 +125,7 @@ export class FolderEndpoint implements Endpoint {
   readonly #options: FolderEndpointOptions;
   readonly #replacedFiles: ReplacedFiles;
   readonly #inPlaceWriter: InPlaceWriter;
+  readonly #installedNames = new InstalledNames();
   readonly #staging: string;
   /**
    * Running hashes of staged files that reuse local pieces, so that those can be verified without a
@@ -404,6 +406,7 @@ export class FolderEndpoint implements Endpoint {
           ...own,
           staged: this.stagedPath,
           folders,
+          linkedToInstalls: await this.#linkedToInstalls(folders, placings),
           isQuiet,
           latestUs,
         });
@@ -431,6 +434,22 @@ export class FolderEndpoint implements Endpoint {
       },
       isQuiet && this.#options.owner === null,
     );
+  }
+
+  /** Of the files to be written in place, finds those that only unlisted dependencies share. */
+  #linkedToInstalls(folders: TreeFolders, placings: readonly Placing[]): Promise<Set<number>> {
+    const { memory } = this.#options;
+    const files = new Map<string, Stats>();
+    for (const { path, seen, entry, content } of placings) {
+      const isRewritten = entry?.kind === 'file' && entry.isRewritten === true;
+      if (!isRewritten || seen === undefined || content === undefined) continue;
+      const stat = ifThere(() => folders.lstat(path), NO_ACCESS);
+      if (stat?.isFile() !== true || stat.nlink === 1) continue;
+      if (memory.otherNamesOf(path, stat) === 'unknown') files.set(path, stat);
+    }
+
+    const installs = files.size === 0 ? [] : memory.unlistedDependencies();
+    return this.#installedNames.withAllOtherNamesIn(folders, installs, files);
   }
 
   /**

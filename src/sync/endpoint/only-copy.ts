@@ -14,6 +14,8 @@ export type Expendable =
   /** The merged text that replaces it contains its changes. */
   | 'merged'
   | 'on the shelf'
+  /** It is another name of a file that was just replaced for one of these reasons. */
+  | 'other name'
   /** A tool can make the content again from files that stay. */
   | 'remakeable'
   /** The user has asked for it to be deleted, as by `--clean`. */

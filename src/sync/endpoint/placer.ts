@@ -68,7 +68,12 @@ const OWN_CONTENT = { isOwnContent: true };
 
 export type ScanCache = Pick<
   Scanner<never, never>,
-  'entryIfUnchanged' | 'expectReads' | 'noteHash' | 'noteFolderMode'
+  | 'entryIfUnchanged'
+  | 'otherNamesOf'
+  | 'unlistedDependencies'
+  | 'expectReads'
+  | 'noteHash'
+  | 'noteFolderMode'
 >;
 
 export interface PlacerOptions {
@@ -81,6 +86,8 @@ export interface PlacerOptions {
   readonly owner: TreeOwner;
   /** The path of a staged file of that name, or of a new one. */
   readonly staged: (name?: string) => string;
+  /** The inode numbers of files whose other names all lie in dependencies that no scan lists. */
+  readonly linkedToInstalls: ReadonlySet<number>;
   /** No job runs in the tree, so nobody reads or writes what is placed. */
   readonly isQuiet: boolean;
   /**
@@ -278,10 +285,15 @@ export class Placer {
     const partsFromOthers = wouldShareMode
       ? ((dest.stat?.mode ?? 0) & 0o777) !== entry.mode
       : entry.twin === undefined && this.#isLinkedTo(dest, seen.twin);
-    // A package's file is hard-linked into the store of pnpm or uv and other projects, which must
-    // not change.
-    const isInPackageStore = hasOtherNames && hasDependencyName(ignoredRootOfEntry(seen) ?? '');
-    return partsFromOthers || isInPackageStore;
+    return partsFromOthers || this.#mayBeInStore(dest, seen);
+  }
+
+  /** The store of pnpm or uv shares its files with other projects, and must not change. */
+  #mayBeInStore({ path, stat }: TargetPath, seen: FileEntry): boolean {
+    if (stat === undefined || stat.nlink === 1) return false;
+    const otherNames = this.#options.memory.otherNamesOf(path, stat);
+    if (otherNames === 'unknown') return hasDependencyName(ignoredRootOfEntry(seen) ?? '');
+    return otherNames === 'store';
   }
 
   /**
@@ -310,8 +322,8 @@ export class Placer {
   /**
    * A text that was changed in place at the other endpoint (`isRewritten`) is written in place. Any
    * other content may be a database, whose readers rely on locks that a round does not take, so it
-   * is replaced whole. So is a file with another name: that may lie outside of the project, or be
-   * one that must not change.
+   * is replaced whole. So is a file with another name, which may lie outside of the project or be
+   * one that must not change, unless that name is the file as an installed package has it.
    */
   #mayRewrite(
     dest: TargetPath,
@@ -322,7 +334,8 @@ export class Placer {
     const { stat, diskPath } = dest;
     if (entry.isRewritten !== true || content === undefined || stat?.isFile() !== true)
       return false;
-    if (stat.nlink > 1 || entry.twin !== undefined || !this.#canSetTime(stat)) return false;
+    const mayChangeOthers = stat.nlink > 1 && !this.#options.linkedToInstalls.has(stat.ino);
+    if (mayChangeOthers || entry.twin !== undefined || !this.#canSetTime(stat)) return false;
     const isNewText =
       bytes === null
         ? beginsAsText(Buffer.from(this.#options.staged(String(content))))
@@ -451,8 +464,8 @@ export class Placer {
   }
 
   /**
-   * Makes a staged hard link to the entry's twin. Null if there is no twin, or the path is linked
-   * to it already.
+   * Makes a staged hard link to the entry's twin, or a copy if that is a file of a package store.
+   * Null if there is no twin, or the path is linked to it already.
    */
   #stageHardLink(path: string, entry: FileEntry): string | null {
     const { folders, memory, staged, owner, replacedFiles } = this.#options;
@@ -471,10 +484,12 @@ export class Placer {
         () => linkSync(folders.find(entry.twin ?? '') ?? '', to),
         [...NO_LINKS, OTHER_DISK, 'EACCES'],
       ) !== null;
-    if (isLinked(name)) return name;
-    // Staged files may lie on another disk. The root stays open while other folders are entered.
-    const near = replacedFiles.temporaryBeside('', pathIn(root, ''));
-    if (isLinked(near)) return near.toString();
+    if (memory.otherNamesOf(entry.twin, stat) !== 'store') {
+      if (isLinked(name)) return name;
+      // Staged files may lie on another disk. The root stays open while other folders are entered.
+      const near = replacedFiles.temporaryBeside('', pathIn(root, ''));
+      if (isLinked(near)) return near.toString();
+    }
     copyWithHoles(folders.find(entry.twin) ?? '', name);
     return name;
   }

@@ -80,7 +80,7 @@ export async function countWritten(
   return counts;
 }
 
-function pathsIn(folders: TreeFolders, folder: string): string[] {
+export function pathsIn(folders: TreeFolders, folder: string): string[] {
   const prefix = ifThere(() => folders.enter(folder), NO_ACCESS);
   return prefix === null ? [] : listNames(prefix).map((name) => `${folder}/${name}`);
 }

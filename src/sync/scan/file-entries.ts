@@ -9,6 +9,7 @@ import { bufferOf, nativePath } from '../files/byte-files.ts';
 import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
 import { inodeOf, isSameStamp, type Stamp, timeUsOf } from './disk-facts.ts';
+import { HardLinks, type OtherNames } from './hard-links.ts';
 import { HashCache, type CachedFile } from './hash-cache.ts';
 import { HashProofs, type ScannedFile } from './hash-proofs.ts';
 import { isShallowEqual, SnapshotMap } from './snapshot-map.ts';
@@ -58,17 +59,11 @@ interface BuildCandidates {
 
 export class FileEntries {
   readonly entries = new SnapshotMap<Entry>();
-  /**
-   * This scan has found a new hard link. The file watcher does not report that for the file's first
-   * path.
-   */
-  hasNewHardLink = false;
+  readonly hardLinks = new HardLinks();
   readonly #root: string;
   readonly #scannedPaths: ReadonlyMap<string, ScannedPath>;
   readonly #hashCache: HashCache;
   readonly #proofs: HashProofs;
-  /** The inodes of the files that have several hard links. */
-  readonly #hardLinked = new Map<ScannedPath, string>();
   readonly #candidatesByRoot = new Map<string, BuildCandidates>();
   /** The ignored roots whose candidates have changed in this scan. */
   readonly #changedRoots = new Set<string>();
@@ -106,7 +101,6 @@ export class FileEntries {
     this.#doubtedHashes.clear();
     this.#scanMs = scanMs;
     this.#lastTime = { mtimeMs: 0, timeUs: 0 };
-    this.hasNewHardLink = false;
 
     const outdated: string[] = [];
     for (const path of noted) {
@@ -143,17 +137,15 @@ export class FileEntries {
     const timeUs = hasSameTime ? cached.timeUs : this.#timeOf(path, stat);
     const hash = cached !== null && isSameStamp(cached, stat) ? cached.hash : null;
 
-    // The hard links of dependencies only save room, so they are ignored.
-    const inode =
-      stat.nlink > 1 && !liesInDependencies ? inodeOf(`${this.#root}/${path}`, stat) : null;
-    if (inode !== null && inode !== this.#hardLinked.get(scanned)) this.hasNewHardLink = true;
-
     if (scanned.entry !== null) this.forgetDerived(scanned);
     this.#trackRewrite(path, stat, cached);
     const isRewritten = this.#rewritten.has(path) || undefined;
     const flags = { top: ignoredRoot ?? undefined, isRewritten };
     this.set(scanned, makeFileEntry(stat.size, stat.mode & MODE_MASK, timeUs, hash, flags));
-    if (inode !== null) this.#hardLinked.set(scanned, inode);
+    if (stat.nlink > 1) {
+      const inode = inodeOf(`${this.#root}/${path}`, stat);
+      this.hardLinks.add(scanned, { ino: stat.ino, inode, nlink: stat.nlink, liesInDependencies });
+    }
 
     const mayBeBuilt = !liesInDependencies || (stat.mode & EXECUTABLE) !== 0 || LIBRARY.test(path);
     if (ignoredRoot !== null && mayBeBuilt) this.#addBuildCandidate(ignoredRoot, scanned);
@@ -187,7 +179,7 @@ export class FileEntries {
       const wasCandidate = this.#candidatesByRoot.get(ignoredRoot)?.files.delete(scanned) === true;
       if (wasCandidate) this.#changedRoots.add(ignoredRoot);
     }
-    this.#hardLinked.delete(scanned);
+    this.hardLinks.remove(scanned);
     scanned.entry = null;
   }
 
@@ -196,7 +188,7 @@ export class FileEntries {
    * unproved hashes.
    */
   async finish(slice: TimeSlice): Promise<void> {
-    this.#markHardLinks();
+    this.hardLinks.finish((scanned, twin) => this.#setFlag(scanned, 'twin', twin));
     // Hashes are renewed before the search for built files, which caches the new stamps of changed
     // files. Those would then get hashes, and a node sends only files without one ahead of a round.
     this.#renewUnproved();
@@ -209,18 +201,14 @@ export class FileEntries {
       if (!this.#scannedPaths.has(path)) this.#rewritten.delete(path);
   }
 
-  /** Lets each further name of a hard-linked file point to its first one, in byte order. */
-  #markHardLinks(): void {
-    const firstByInode = new Map<string, string>();
-    for (const [{ path }, inode] of this.#hardLinked) {
-      const first = firstByInode.get(inode);
-      if (first === undefined || path < first) firstByInode.set(inode, path);
-    }
+  /** The paths that this scan has yet to check, since their file has changed by another name. */
+  outdatedNames(): string[] {
+    return this.hardLinks.outdatedAmong(this.#scannedPaths);
+  }
 
-    for (const [scanned, inode] of this.#hardLinked) {
-      const first = firstByInode.get(inode);
-      this.#setFlag(scanned, 'twin', first === scanned.path ? undefined : first);
-    }
+  otherNamesOf(path: string, { ino }: Stats): OtherNames {
+    const scanned = this.#scannedPaths.get(path);
+    return scanned === undefined ? 'unknown' : this.hardLinks.otherNamesOf(scanned, ino);
   }
 
   expectReads(paths: readonly string[]): void {
@@ -312,7 +300,7 @@ export class FileEntries {
     const scanned = this.#scannedPaths.get(path);
     if (scanned?.entry?.kind !== 'file') return null;
     const { ino, size, mtimeMs, ctimeMs } = scanned;
-    return { path, ino, size, mtimeMs, ctimeMs, hasOtherNames: this.#hardLinked.has(scanned) };
+    return { path, ino, size, mtimeMs, ctimeMs, hasOtherNames: this.hardLinks.has(scanned) };
   }
 
   /**

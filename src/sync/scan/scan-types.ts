@@ -56,6 +56,8 @@ export interface Scan {
 /** A scan of the user's own folder, whose rules decide what is ignored. */
 export interface ScanHere extends Scan {
   readonly facts: ProjectFacts;
+  /** The same as `entries`, until a round hides there the dependencies that its tree doesn't get. */
+  readonly allEntries: Entries;
   /**
    * What a node needs to scan its tree by the same rules. It is the same object as long as they
    * don't change.

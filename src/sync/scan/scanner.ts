@@ -17,6 +17,7 @@ import { lstatOrNull } from '../files/byte-files.ts';
 import { probeIgnoresCase, identityOf } from './disk-facts.ts';
 import type { HashedFile } from './file-entries.ts';
 import { FolderWatch } from './folder-watch.ts';
+import type { OtherNames } from './hard-links.ts';
 import { memoizeLast } from './memoize-last.ts';
 import type { PathClassifier } from './path-classifier.ts';
 import type { Scan, ScanDepth, ScanMark } from './scan-types.ts';
@@ -97,6 +98,7 @@ export class Scanner<Rules, Finished extends Scan> {
   );
   /** Answers by the rules of the last scan. */
   #ignoredRootOf: (path: string) => string | null = () => null;
+  #excluded: Scan['excluded'] = new Map();
   readonly #queue = new KeyedQueue();
   #watch: FolderWatch | null = null;
   #identity = '';
@@ -148,6 +150,16 @@ export class Scanner<Rules, Finished extends Scan> {
    */
   entryIfUnchanged(path: string, stat: Stats): Entry | null {
     return this.#walker.files.entryIfUnchanged(path, stat, this.#ignoredRootOf);
+  }
+
+  /** Where the other names of this file lay when the last scan ended. */
+  otherNamesOf(path: string, stat: Stats): OtherNames {
+    return this.#walker.files.otherNamesOf(path, stat);
+  }
+
+  /** The dependencies that the last scan has left out, such as those that a node installs. */
+  unlistedDependencies(): string[] {
+    return [...this.#excluded].flatMap(([path, why]) => (why === 'dependency' ? path : []));
   }
 
   /**
@@ -270,6 +282,8 @@ export class Scanner<Rules, Finished extends Scan> {
     const { classifier } = scanRules;
     const scopeIn = this.#scopeFinder(classifier, scopes);
     this.#ignoredRootOf = (path) => classifier.file(scopeIn(folderOf(path)), path).ignoredRoot;
+
+    this.#excluded = excluded;
 
     const repositories = this.#syncedRepositories(classifier, scopes);
     const foldersWithGit = [...walked.withDotGit.keys()].toSorted();

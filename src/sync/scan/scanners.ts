@@ -50,6 +50,7 @@ export function scannerHere(
     const { facts, treeRules, secrets } = cachedSummaryOf(classifier, scopes, remarks);
     return ok({
       ...scan,
+      allEntries: scan.entries,
       facts: { ...facts, ...cachedFactsOfEntries(scan.entries, root, scopes) },
       treeRules: reuseEqualRules(treeRules),
       secrets,

@@ -65,8 +65,6 @@ export class WalkMemory {
   readonly withDotGit = new SnapshotMap<true>();
   /** Paths that may change without a report from the file watcher, and until when. */
   readonly recheckedUntilMs = new Map<string, number>();
-  /** Files of dependencies that have other names, through which they may be written unnoticed. */
-  readonly hardLinkedDependencies = new Set<string>();
   readonly #items = new Map<string, Item>();
   readonly #excluded = new SnapshotMap<ExclusionReason>();
   readonly #remarks = new SnapshotMap<Remark>();
@@ -193,7 +191,6 @@ export class WalkMemory {
     this.files.set(item, null);
     this.#remarks.set(path, null);
     this.recheckedUntilMs.delete(path);
-    this.hardLinkedDependencies.delete(path);
 
     item.scope = null;
     item.ctimeMs = NaN;
@@ -208,7 +205,7 @@ export class WalkMemory {
   }
 }
 
-function addWithFolders(set: Set<string>, paths: Iterable<string>): void {
+export function addWithFolders(set: Set<string>, paths: Iterable<string>): void {
   for (const path of paths) {
     for (let at = path; !set.has(at); at = folderOf(at)) set.add(at);
   }

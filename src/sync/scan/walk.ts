@@ -435,16 +435,14 @@ export class Walk {
 
   #planNextCheck(item: Item, stat: Stats, scope: Scope, isLink: boolean): void {
     const { scanMs } = this.#options;
-    const { recheckedUntilMs, hardLinkedDependencies } = this.#memory;
+    const { recheckedUntilMs } = this.#memory;
     // The stamp shows neither a change at a link's target, nor a second one in this clock tick.
     const mustClassifyAgain =
       (isLink && dependsOnTarget(item.path)) || mayHaveChangedSince(stat.ctimeMs, scanMs);
     item.scope = mustClassifyAgain ? null : scope;
 
-    // The file watcher misses a write through another hard link, so every walk checks files that
-    // have one. With pnpm or uv, dependencies have too many for that, and are only noted.
-    if (stat.nlink > 1 && scope.listsDependencies) hardLinkedDependencies.add(item.path);
-
+    // The file watcher misses a write through a hard link from outside, so every walk checks files
+    // that have other names. With pnpm or uv, dependencies have too many for that.
     const mayChangeByOtherName = stat.nlink > 1 && !scope.listsDependencies;
     const untilMs = mayChangeByOtherName
       ? Infinity

@@ -5,7 +5,7 @@ import type { ScanRefusal } from '../thread/executor-interface.ts';
 import { changedDependencies } from './dependency-check.ts';
 import type { FileEntries } from './file-entries.ts';
 import { FoldersLockedByRounds } from './locked-folders.ts';
-import { WalkMemory, type WalkResult } from './walk-memory.ts';
+import { addWithFolders, WalkMemory, type WalkResult } from './walk-memory.ts';
 import { Walk, type WalkRequest } from './walk.ts';
 
 export class Walker {
@@ -33,20 +33,24 @@ export class Walker {
 
     const suspects = memory.begin(scanMs, request.reported);
     const slice = new TimeSlice();
-    const walk = new Walk(memory, {
+    const options = {
       ...request,
       root: this.#root,
       lockedByRounds: this.lockedByRounds,
       scanMs,
       slice,
       suspects,
-    });
+    };
+    let walk = new Walk(memory, options);
+    await walk.visitRoot(rootItem, rootStat, { trustsWatcher: request.trust === 'everywhere' });
 
-    const trustsWatcher = request.trust === 'everywhere';
-    await walk.visitRoot(rootItem, rootStat, { trustsWatcher });
-    // The file watcher does not report the older name of a file that has got a new hard link.
-    if (trustsWatcher && this.files.hasNewHardLink && !walk.mustStop)
-      await walk.visitRoot(rootItem, rootStat, { trustsWatcher: false });
+    const mayHaveMissedNames = request.trust !== 'nowhere' && !walk.mustStop;
+    const otherNames = new Set<string>();
+    if (mayHaveMissedNames) addWithFolders(otherNames, this.files.outdatedNames());
+    if (otherNames.size > 0) {
+      walk = new Walk(memory, { ...options, reported: new Set(), suspects: otherNames });
+      await walk.visitRoot(rootItem, rootStat, { trustsWatcher: true });
+    }
     if (walk.refusal !== null) return walk.refusal;
 
     await this.files.finish(slice);
@@ -55,7 +59,8 @@ export class Walker {
   }
 
   recheckHardLinkedDependencies(): void {
-    for (const path of this.#memory.hardLinkedDependencies) this.#memory.recheckInNextWalk(path);
+    for (const path of this.files.hardLinks.pathsInDependencies())
+      this.#memory.recheckInNextWalk(path);
   }
 
   /**

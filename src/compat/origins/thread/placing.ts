@@ -58,6 +58,8 @@ export class PlanPlacer {
       own: ledgerFolderOf(tree),
       memory: {
         entryIfUnchanged: () => null,
+        otherNamesOf: () => 'unknown',
+        unlistedDependencies: () => [],
         expectReads: () => undefined,
         noteFolderMode: () => undefined,
         noteHash: (path, _file, stat) => void this.#stats.set(path, stat),

@@ -21,6 +21,7 @@ import { quotedCommand, type Report } from '../notices/report.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import { whyExpendableByShelf } from '../steps/expendable.ts';
 import { writeHere } from '../steps/place-here.ts';
+import { relinkHere } from '../steps/relink.ts';
 import {
   planUnshelving,
   type UnshelvePlan,
@@ -65,7 +66,7 @@ export async function unshelveFiles(
   const skipped = postponedPaths(states, reconciled, units, obstacles);
   for (const path of skipped) reconciled.plan.delete(path);
 
-  const unplaced = await placeAndRecord(unshelving, setId, planned, staged);
+  const unplaced = await placeAndRecord(unshelving, setId, planned, staged, scan);
 
   const isDue = (path: string): boolean => records.has(path);
   const notCarriedOut = [...skipped, ...unplaced.keys()].filter(isDue);
@@ -145,19 +146,28 @@ async function placeAndRecord(
   setId: string,
   planned: UnshelvePlan,
   staged: StagedContents,
+  scan: ScanHere,
 ): Promise<Unplaced> {
   const { states, records, reconciled } = planned;
   const newRecords = new Map<string, ShelfFile>();
   for (const path of reconciled.plan.keys())
     newRecords.set(path, recordAfterPlacing(planned, path, isUndo));
 
+  const plan = withNewTimes(planned);
   const unplaced = await writeHere(store, report, {
-    plan: withNewTimes(planned),
+    plan,
     here: states.here,
     contentOf: (path) => ({ content: staged.names.get(path) }),
     areClocksApart: false,
     purpose: { set: setId, recordsOncePlaced: ({ path }) => ({ shelfFile: newRecords.get(path) }) },
     whyExpendable: whyExpendableByShelf(store, [...newRecords.values()]),
+  });
+
+  await relinkHere(store, scan, {
+    before: states.here,
+    placedAt: (path) => (unplaced.has(path) ? undefined : plan.get(path)),
+    decided: states.changed,
+    areClocksApart: false,
   });
 
   for (const path of unplaced.keys()) newRecords.delete(path);

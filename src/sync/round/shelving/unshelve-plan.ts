@@ -15,6 +15,7 @@ import {
   OLDEST_US,
   SourceTimes,
 } from '../../rules/round/file-times.ts';
+import { shareRaisedTimes } from '../../rules/round/hard-links.ts';
 import { isText } from '../../rules/round/merge-kinds.ts';
 import {
   type AtomicUnits,
@@ -148,13 +149,19 @@ function withShelvedVersions(
   return entries;
 }
 
-/** Times and hard links on the shelf are outdated, so only contents and permission bits count. */
-function comparableEntry(shelved: Entry, current: MaybeEntry, { after }: ShelfFile): Entry {
+/**
+ * Times on the shelf are outdated, so only contents and permission bits count. A hard link stays if
+ * the job has left it as it was, and so has everybody since.
+ */
+function comparableEntry(shelved: Entry, current: MaybeEntry, { before, after }: ShelfFile): Entry {
   if (shelved.kind !== 'file') return shelved;
   if (current?.kind === 'file' && hasSameContent(current, shelved))
     return { ...current, mode: shelved.mode };
+
+  const keepsLink = [before, after, current].every((one) => fileOf(one)?.twin === shelved.twin);
+  const twin = keepsLink ? shelved.twin : undefined;
   // A file that the job changed in place is written in place here, too.
-  return { ...shelved, twin: undefined, isRewritten: fileOf(after)?.isRewritten };
+  return { ...shelved, twin, isRewritten: fileOf(after)?.isRewritten };
 }
 
 /** Merges shelved texts with the files here where that works, and stores the merged contents. */
@@ -226,6 +233,7 @@ export function withNewTimes({
     if (records.get(path)?.unit?.kind === 'build') timed.set(path, { ...entry, timeUs: OLDEST_US });
     else if (isSource(path)) timed.set(path, { ...entry, timeUs: sourceTimeUs });
   }
+  shareRaisedTimes(states, timed);
   return timed;
 }
 

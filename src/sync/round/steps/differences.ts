@@ -52,7 +52,7 @@ export async function compareAndMendAgreedState(
   const scope = scopeOfScans(parts, scans);
   if (lacksAgreedState) forgetUnportableBuilds(syncState, scope);
 
-  const hashed = await hashChanges(parts, scope);
+  const hashed = await hashChanges(parts, scope, scans.here);
   const { changed, unsteady } = recheckChangesAndMend(
     syncState,
     { ...scope, lacksAgreedState, isInDoubt },

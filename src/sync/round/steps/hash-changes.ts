@@ -2,6 +2,7 @@
 import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entry.ts';
 import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
 import type { RoundScope } from '../../rules/round/carried-products.ts';
+import { type LinkRules, linksAmongCarried } from '../../rules/round/hard-links.ts';
 import {
   type EndpointName,
   fileOf,
@@ -13,10 +14,14 @@ import {
 } from '../../rules/round/path-states.ts';
 import { stampOf } from '../../rules/round/renames.ts';
 import { hasDependencyName } from '../../rules/sent-dependencies.ts';
+import type { ScanHere } from '../../scan/scan-types.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { BATCH_BYTES } from '../contents/pipeline.ts';
 import type { RoundParts } from '../situation.ts';
 import { withChanges } from '../../rules/related-maps.ts';
+
+/** The protocol from which a node's scans show hard links in dependencies. */
+const LINKED_DEPENDENCIES_PROTOCOL = 6;
 
 export interface HashedEndpoint {
   /** The scan's entries, with the hashes that were found. */
@@ -30,10 +35,15 @@ export interface HashedEndpoint {
 export async function hashChanges(
   { request, store, tree }: RoundParts,
   scope: RoundScope,
+  scan: Pick<ScanHere, 'isDependencyFolder'>,
 ): Promise<Record<EndpointName, HashedEndpoint>> {
+  const linking: LinkRules = {
+    isDependency: (path) => scan.isDependencyFolder(scope.ignoredRootOf(path) ?? ''),
+    linksDependencies: tree.speaks(LINKED_DEPENDENCIES_PROTOCOL),
+  };
   const [here, there] = await Promise.all([
-    hashOn(store.endpoint, scope, scope.here, toHashHere(scope)),
-    hashOn(tree, scope, scope.there, toHashThere(scope, request)),
+    hashOn(store.endpoint, scope, scope.here, toHashHere(scope), linking),
+    hashOn(tree, scope, scope.there, toHashThere(scope, request), linking),
   ]);
   return { here, there };
 }
@@ -107,6 +117,7 @@ async function hashOn(
   scope: RoundScope,
   scanned: Entries,
   paths: readonly string[],
+  linking: LinkRules,
 ): Promise<HashedEndpoint> {
   const files = filesOf(scanned, paths);
   const requests = files.map(({ path, entry }) => ({
@@ -138,24 +149,8 @@ async function hashOn(
     else unsteady.add(path);
   }
 
-  detachFromUnsyncedHardLinks(scope, scanned, updated);
+  for (const [path, entry] of linksAmongCarried(scope, scanned, updated, linking))
+    updated.set(path, entry);
   const entries = updated.size === 0 ? scanned : withChanges(scanned, updated);
   return { entries, unsteady, grew };
-}
-
-/** If the other name of a hard link does not travel, `updated` gets the link as a plain file. */
-function detachFromUnsyncedHardLinks(
-  { changed, agreed }: RoundScope,
-  scanned: Entries,
-  updated: Map<string, Entry>,
-): void {
-  for (const path of changed) {
-    const entry = fileOf(updated.get(path) ?? scanned.get(path));
-    if (entry?.twin === undefined) continue;
-
-    const otherName = entry.twin;
-    const isSynced =
-      changed.has(otherName) || isSame(scanned.get(otherName), agreed.get(otherName));
-    if (!isSynced) updated.set(path, { ...entry, twin: undefined });
-  }
 }

@@ -149,7 +149,7 @@ function overlookedChanges({ facts }: SyncState, { changed, there }: Compared): 
 }
 
 /** The paths whose content may be run here: what git runs, and where protected links lead. */
-async function findPathsThatRun(
+export async function findPathsThatRun(
   store: ProjectStore,
   here: ScanHere,
   root: string,

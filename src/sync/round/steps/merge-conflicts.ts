@@ -1,6 +1,7 @@
 // Settles the paths that both endpoints have changed. Texts are merged where that is possible, and
 // otherwise one side wins.
 import type { FileEntry } from '../../../protocol/sync/file-entry.ts';
+import { otherNamesOnBothSides } from '../../rules/round/hard-links.ts';
 import type { HeldChanges } from '../../rules/round/held-changes.ts';
 import { countOfEqualLines, mergeKindOf, type Writing } from '../../rules/round/merge-kinds.ts';
 import { type AtomicUnits, type EndpointName, filesOf } from '../../rules/round/path-states.ts';
@@ -105,9 +106,33 @@ async function mergeConflicts(
     fetcher,
   );
 
+  shareWithOtherNames(states, merged, fetcher, mayMerge);
+
   const toReport = withEqualLines.filter((path) => !states.unsteady.has(path));
   reportEqualLines(parts, toReport, merged, writingAt);
   return merged;
+}
+
+/** Gives a merged text to the other names of its file, also to products, which never merge. */
+function shareWithOtherNames(
+  states: Compared,
+  merged: Map<string, FileEntry>,
+  fetcher: Fetcher,
+  mayMerge: (path: string) => boolean,
+): void {
+  for (const [path, { size, hash, timeUs }] of new Map(merged)) {
+    const names = otherNamesOnBothSides(states, path).filter(
+      (name) => !merged.has(name) && mayMerge(name),
+    );
+    const text = names.length === 0 ? null : fetcher.bytesOf(path);
+    if (text === null) continue;
+
+    for (const other of filesOf(states.here, names)) {
+      const entry = { ...other.entry, size, hash, timeUs };
+      merged.set(other.path, entry);
+      fetcher.put({ path: other.path, entry }, text);
+    }
+  }
 }
 
 /** Returns the files that did merge. One that has changed since the scan is noted as unsteady. */

@@ -21,7 +21,7 @@ import type { ProjectStore } from '../state/project-store.ts';
 import type { Decided } from './decide.ts';
 import { SECRET_MODE } from './differences.ts';
 import { whyExpendableInRound } from './expendable.ts';
-import { CHANGED_MEANWHILE, type Unplaced } from './place-there.ts';
+import { CHANGED_MEANWHILE, comesAsHardLink, type Unplaced } from './place-there.ts';
 import { clearRemovedHere } from './removed-folders.ts';
 
 /** Places a round's plan here. Once a path is placed, the tree's version is its agreed one. */
@@ -139,7 +139,8 @@ function placingsOf({ plan, here, contentOf }: WriteOptions): Placing[] {
   return inPlacingOrder(differing).map((path) => {
     const entry = plan.get(path);
     const seen = here.get(path);
-    const needsContent = entry?.kind === 'file' && entry.hash !== fileOf(seen)?.hash;
+    const isNewContent = entry?.kind === 'file' && entry.hash !== fileOf(seen)?.hash;
+    const needsContent = isNewContent && !comesAsHardLink(entry, plan, here);
     return needsContent ? { path, seen, entry, ...contentOf(path) } : { path, seen, entry };
   });
 }

@@ -6,7 +6,7 @@ import {
   ignoredRootOfEntry,
 } from '../../../protocol/sync/file-entry.ts';
 import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
-import { isSame, pathsWhere, type Plan } from '../../rules/round/path-states.ts';
+import { type EndpointName, isSame, pathsWhere, type Plan } from '../../rules/round/path-states.ts';
 import type { Round } from '../running-round.ts';
 import { type Compared, isTreeIdle, type Situation } from '../situation.ts';
 import { recordSecrets } from '../state/secrets-record.ts';
@@ -16,6 +16,7 @@ import { whyExpendableInRound } from './expendable.ts';
 import { sendInstallRecords } from './kept-dependencies.ts';
 import { placeHere } from './place-here.ts';
 import { CHANGED_MEANWHILE, Sender, type SendResult, type Unplaced } from './place-there.ts';
+import { type Placed, relinkHere, relinkThere } from './relink.ts';
 import { clearRemovedThere } from './removed-folders.ts';
 import { renameFiles } from './renaming.ts';
 
@@ -44,6 +45,7 @@ export async function placeFiles(
   const unplacedHere = await placeHere(round, afterRenames, decided);
   round.shelfWriter.removeFromUndoSet(new Set(unplacedHere.keys()));
   for (const path of unplacedHere.keys()) plan.delete(path);
+  await relinkHere(round.store, beforeRenames.scans.here, placedOn('here', afterRenames, plan));
 
   await clearRemovedThere(round, beforeRenames, plan);
   const toWithdraw = newlyExcluded(round, beforeRenames);
@@ -78,8 +80,26 @@ async function placeThere(
     whyExpendable: whyExpendableInRound(round, decided),
   });
   const result = await sender.send().finally(() => round.report.countAsSent(sender.progress));
+
+  // A file is sent as it is when read, so only the agreed state has what was placed.
+  const placed = new Map(result.sent.map((path) => [path, round.syncState.agreed.get(path)]));
+  await relinkThere(
+    round.tree,
+    situation.scans.there.entries,
+    placedOn('there', situation, placed),
+  );
+
   const notWithdrawn = [...toWithdraw.keys()].filter((path) => result.unplaced.has(path));
   return leaveAsTreesOwn(round, result, notWithdrawn);
+}
+
+function placedOn(side: EndpointName, { states, scans }: Situation, placed: Plan): Placed {
+  return {
+    before: states[side],
+    placedAt: (path) => placed.get(path),
+    decided: states.changed,
+    areClocksApart: scans.skewMs !== 0,
+  };
 }
 
 /** A file that could not be withdrawn stays in the tree, and does not keep a job from starting. */

@@ -9,6 +9,7 @@ import {
   raiseSources,
   type TimeRules,
 } from '../../rules/round/file-times.ts';
+import { shareRaisedTimes } from '../../rules/round/hard-links.ts';
 import {
   fileOf,
   largestOf,
@@ -69,6 +70,7 @@ export function raiseTimes(
 
   const excluded = { here: scans.here.excluded, there: scans.there.excluded };
   raisePastCaches(states, plan, { ...rules, excluded, jobsSinceUs: firstStartMs(jobs) * 1000 });
+  shareRaisedTimes(states, plan);
   return raisedAboveAllProducts;
 }
 

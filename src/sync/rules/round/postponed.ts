@@ -4,6 +4,7 @@
 // in the build folder for as long as it runs.
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { isBuildState } from '../machine-code.ts';
+import { hardLinksIn } from './hard-links.ts';
 import {
   type AtomicUnit,
   type AtomicUnits,
@@ -12,6 +13,7 @@ import {
   foldersAbove,
   isLog,
   isSame,
+  isSource,
   type Plan,
   roleOf,
   type States,
@@ -146,7 +148,7 @@ export function blockedWhileOpen(
 
 /**
  * The paths that an outward round postpones: all but grown logs there, and what changed only here.
- * Products are sent only while nothing is being built there.
+ * Products are sent only while nothing is being built there, unless they are names of a source.
  * @param isBuilding products that stay there have changed since the last full round
  */
 export function notOutward(
@@ -171,10 +173,15 @@ export function notOutward(
   const maySendProducts =
     !isBuilding &&
     paths.every((path) => isLog(path) || comingHome.has(path) || !isChangedThere(path));
+  const namesOfSources = new Set(
+    hardLinksIn(there).flatMap((names) =>
+      names.some((one) => isSource(states, one)) ? names : [],
+    ),
+  );
   const postponed = paths.filter((path) => {
     if (comingHome.has(path) || isSame(here.get(path), there.get(path))) return false;
     if (isChangedThere(path) || !isSame(plan.get(path), here.get(path))) return true;
-    return !maySendProducts && roleOf(states, path) === 'product';
+    return !maySendProducts && roleOf(states, path) === 'product' && !namesOfSources.has(path);
   });
 
   return [...postponed, ...losers.map(({ path }) => path)];

@@ -1,11 +1,13 @@
 import type { FileEntry } from '../../../protocol/sync/file-entry.ts';
 import { folderOf } from '../../../protocol/sync/tree-path.ts';
 import { isBuildState } from '../machine-code.ts';
+import { isFurtherName, isLinkHalfPlaced } from './hard-links.ts';
 import {
   type AtomicUnit,
   type AtomicUnits,
   type EndpointName,
   entryAfter,
+  fileOf,
   FOLDER,
   foldersAbove,
   hasSameContent,
@@ -48,8 +50,8 @@ import { otherEndpoint } from './renames.ts';
  *    folder of a folder of results. A side that wrote beats one that only deleted, and if both only
  *    deleted, the other rows hold.
  * 3. If both sides have a file, its permission bits and hard links come from the side that changed
- *    them. If both did, they come with the content. A folder takes its mode from there only if the
- *    mode has not changed here.
+ *    them. If both did, they come with the content. A link that a round has cut is made again. A
+ *    folder takes its mode from there only if the mode has not changed here.
  * 4. Last, the folders above all that stays are made or kept. If a file took the place of such a
  *    folder, here decides: changes here keep their folder and the file there loses, while changes
  *    there lose against a file here.
@@ -100,7 +102,7 @@ export function reconcile(states: States, rules: ReconcileRules): Reconciled {
     if (plan.has(path)) continue;
     const versions = { agreed: agreed.get(path), here: here.get(path), there: there.get(path) };
     const { entry, lost } = decidePath(path, versions, rules);
-    plan.set(path, entry);
+    plan.set(path, rules.holdReasons.has(path) ? entry : withMendedLink(states, path, entry));
     if (lost !== undefined) losers.push({ path, entry: versions[lost], side: lost });
   }
 
@@ -172,6 +174,11 @@ function withChangedAttributes(entry: MaybeEntry, { agreed, here, there }: Versi
   const { mode } = sourceOf('mode');
   const { twin } = sourceOf('twin');
   return mode === entry.mode && twin === entry.twin ? entry : { ...entry, mode, twin };
+}
+
+function withMendedLink(states: States, path: string, entry: MaybeEntry): MaybeEntry {
+  if (entry?.kind !== 'file' || !isLinkHalfPlaced(states, path)) return entry;
+  return { ...entry, twin: fileOf(states.agreed.get(path))?.twin };
 }
 
 /** Of two equal contents, picks the one whose time was changed, or the later one if both were. */
@@ -311,7 +318,7 @@ function keepFoldersAbove(
 
 /**
  * Deletions are placed from the deepest up, then folders from the top down, then files, the oldest
- * first.
+ * first. The further names of hard links come last, since each needs its file.
  */
 export function inPlacingOrder(
   plan: ReadonlyMap<string, MaybeEntry>,
@@ -320,14 +327,16 @@ export function inPlacingOrder(
   const gone: string[] = [];
   const folders: string[] = [];
   const others: string[] = [];
+  const furtherNames: string[] = [];
   for (const [path, entry] of plan) {
     if (entry === undefined) gone.push(path);
     else if (entry.kind === 'folder') folders.push(path);
+    else if (isFurtherName(entry)) furtherNames.push(path);
     else others.push(path);
   }
 
   others.sort();
   if (files === 'by time')
     others.sort((one, other) => timeOf(plan.get(one)) - timeOf(plan.get(other)));
-  return [...gone.sort().toReversed(), ...folders.sort(), ...others];
+  return [...gone.sort().toReversed(), ...folders.sort(), ...others, ...furtherNames.sort()];
 }
