@@ -12,6 +12,7 @@ import { inodeOf, isSameStamp, type Stamp, timeUsOf } from './disk-facts.ts';
 import { HardLinks, type OtherNames } from './hard-links.ts';
 import { HashCache, type CachedFile } from './hash-cache.ts';
 import { HashProofs, type ScannedFile } from './hash-proofs.ts';
+import type { ScannedPath } from './scan-types.ts';
 import { isShallowEqual, SnapshotMap } from './snapshot-map.ts';
 import { closing, readAt } from '../../platform/descriptors.ts';
 import { hashOf, openRegular, READ_FLAGS } from '../files/file-content.ts';
@@ -25,14 +26,6 @@ const LIBRARY = /\.(?:node|so|so\.[\d.]+|dylib|bundle|dll|a|o)$/;
 const OWNER_READS_FILE = 0o400;
 const EXECUTABLE = 0o111;
 const headBuffer = Buffer.alloc(HEAD_BYTES);
-
-/**
- * What the last scan found at a path. `ctimeMs` is NaN if the stamp is too recent to be trusted.
- */
-export interface ScannedPath extends Stamp {
-  readonly path: string;
-  entry: Entry | null;
-}
 
 export interface HashedFile {
   readonly hash: string;

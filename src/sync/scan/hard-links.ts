@@ -3,7 +3,7 @@
 // such a name counts as a plain file, unless it shares its file with a source.
 import { isProductEntry } from '../../protocol/sync/file-entry.ts';
 import { append } from '../../util/index.ts';
-import type { ScannedPath } from './file-entries.ts';
+import type { ScannedPath } from './scan-types.ts';
 
 /**
  * Where the other names of a file lie. `store` stands for a file of dependencies that has a name

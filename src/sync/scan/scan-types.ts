@@ -1,6 +1,7 @@
 import type { ProjectFacts } from '../thread/executor-interface.ts';
-import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
+import type { Entries, Entry, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
+import type { Stamp } from './disk-facts.ts';
 
 /**
  * How far a scan trusts the file watcher. Installed dependencies are many and seldom change, so
@@ -13,6 +14,14 @@ export type ScanDepth =
   | 'watched'
   /** Also trusts reports that may come late, as on macOS. */
   | 'hinted';
+
+/**
+ * What the last scan found at a path. `ctimeMs` is NaN if the stamp is too recent to be trusted.
+ */
+export interface ScannedPath extends Stamp {
+  readonly path: string;
+  entry: Entry | null;
+}
 
 /** When a folder was scanned, by the monotonic clock, and how many paths the scan listed. */
 export interface ScanMark {

@@ -9,8 +9,9 @@ import {
 } from '../../protocol/sync/file-entry.ts';
 import { childPath, folderOf } from '../../protocol/sync/tree-path.ts';
 import type { Stamp } from './disk-facts.ts';
-import { FileEntries, type ScannedPath } from './file-entries.ts';
+import { FileEntries } from './file-entries.ts';
 import type { FolderWatch } from './folder-watch.ts';
+import type { ScannedPath } from './scan-types.ts';
 import type { Scope } from './scope.ts';
 import { SnapshotMap } from './snapshot-map.ts';
 import type { FolderTreatment, Listing, Remark } from './treatment.ts';

@@ -3,7 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { TimeSlice } from '../../../../src/sync/files/time-slice.ts';
-import { FileEntries, type ScannedPath } from '../../../../src/sync/scan/file-entries.ts';
+import { FileEntries } from '../../../../src/sync/scan/file-entries.ts';
+import type { ScannedPath } from '../../../../src/sync/scan/scan-types.ts';
 
 const LATE_MS = 60_000;
 
