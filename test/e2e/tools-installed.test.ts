@@ -300,7 +300,8 @@ describe('node_modules', () => {
 
       here(root, write('edited here'));
       const edited = await run(root, `${PRINTS}; ${write('written there')}`, node);
-      expect([edited.stdout, prepared(edited)]).toEqual(['edited here\n', []]);
+      expect(edited).toMatchObject({ stdout: 'edited here\n', changes: { left_there: [] } });
+      expect(prepared(edited)).toEqual([]);
       expect(here(root, `${PRINTS}; ${write('edited again')}; ${PRINTS}`)).toBe(
         'written there\nedited again\n',
       );

@@ -229,7 +229,7 @@ export const treeCallSchema = z.discriminatedUnion('op', [
    */
   z.object({ op: z.literal('removeDependencies'), folders: shortList(filePathSchema) }),
   /** Since version 6. Lists the files and links that `written` would count. */
-  z.object({ op: z.literal('written_files'), paths: shortList(filePathSchema), sinceMs: count }),
+  z.object({ op: z.literal('writtenFiles'), paths: shortList(filePathSchema), sinceMs: count }),
   /** Removes these paths with all that is in them. */
   z.object({ op: z.literal('clear'), paths: longList(filePathSchema) }),
   z.object({
@@ -364,7 +364,7 @@ export const TREE_ANSWERS = {
   writtenInDependencies: shortList(z.object({ files: count, bytes: count })),
   /** For each folder, whether it is gone. */
   removeDependencies: shortList(z.boolean()),
-  written_files: longList(z.tuple([filePathSchema, entrySchema])),
+  writtenFiles: longList(z.tuple([filePathSchema, entrySchema])),
   clear: z.null(),
   uv: z.null(),
   rename: shortList(z.boolean()),

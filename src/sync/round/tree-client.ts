@@ -294,10 +294,10 @@ export class TreeClient implements Endpoint {
   async listWritten(
     paths: readonly string[],
     sinceMs: number,
-  ): Promise<TreeAnswer<'written_files'>> {
+  ): Promise<TreeAnswer<'writtenFiles'>> {
     if (paths.length === 0) return [];
     const asked = paths.slice(0, PATHS_PER_CALL_MAX);
-    return (await this.#call({ op: 'written_files', paths: asked, sinceMs })).value;
+    return (await this.#call({ op: 'writtenFiles', paths: asked, sinceMs })).value;
   }
 
   async audit(question: Omit<TreeCallOf<'audit'>, 'op'>): Promise<TreeAnswer<'audit'>> {

@@ -51,16 +51,24 @@ interface PathNote {
 /** The change time is no part of it: pnpm and uv move that whenever they link a file elsewhere. */
 const stampOf = ({ size, mtimeMs }: Stats): string => `${size} ${mtimeMs}`;
 
+/** Tells which files rounds see to, such as those that git tracks. */
+export interface ListedFiles {
+  has(path: string): boolean;
+  /** Whether such a file is another name of this one, as pnpm makes of a `file:` package. */
+  hasNameOf(stat: Stats): boolean;
+}
+
+const NONE_LISTED: ListedFiles = { has: () => false, hasNameOf: () => false };
+
 export class DependencyRecord {
   readonly #tree: Tree;
-  readonly #isListed: (path: string) => boolean;
+  readonly #listed: ListedFiles;
   #loadedPaths: StoredMap<PathNote> | null = null;
   #loadedFolders: Map<string, FolderNote> | null = null;
 
-  /** @param isListed says whether rounds see to a file, as to one that git tracks */
-  constructor(tree: Tree, isListed: (path: string) => boolean = () => false) {
+  constructor(tree: Tree, listed = NONE_LISTED) {
     this.#tree = tree;
-    this.#isListed = isListed;
+    this.#listed = listed;
   }
 
   get folders(): ReadonlyMap<string, FolderNote> {
@@ -116,9 +124,13 @@ export class DependencyRecord {
     const found = await this.#walk(folders);
     const changed = found.filter((one) => !this.#isAsNoted(one));
     const isInstalledByCommand = installMatcher(changed, new Set(folders));
+    const isWorkOfInstall = (one: FoundPath): boolean =>
+      this.isRemakeable(one) ||
+      isInstalledByCommand(one) ||
+      (one.kind === 'file' && this.#listed.hasNameOf(one.stat));
 
     for (const one of changed) {
-      if (this.isRemakeable(one) || isInstalledByCommand(one)) this.#note(one, 'installed');
+      if (isWorkOfInstall(one)) this.#note(one, 'installed');
       else if (isFinal || one.kind === 'folder') this.#note(one, 'written by a command');
       else this.#paths.delete(one.path);
     }
@@ -149,7 +161,7 @@ export class DependencyRecord {
     await walkBelow(this.#tree.root, folders, (one, folder) => {
       if (one.kind === 'unreadable' || one.kind === 'special') return 'skip';
       if (isCacheOfDependencies(one.path, folder)) return 'skip';
-      if (one.kind === 'folder' || !this.#isListed(one.path)) found.push(one);
+      if (one.kind === 'folder' || !this.#listed.has(one.path)) found.push(one);
       return 'go on';
     });
     return found;
@@ -174,7 +186,7 @@ export class DependencyRecord {
     const present = new Set(found.map(({ path }) => path));
     // A file that `--out` names is listed for one round only.
     const isGone = (path: string): boolean =>
-      !present.has(path) && !(found.length > 0 && this.#isListed(path));
+      !present.has(path) && !(found.length > 0 && this.#listed.has(path));
     for (const path of pathsWhere(this.#paths.all, (_, one) => isWithin(one, walked)))
       if (isGone(path)) this.#paths.delete(path);
     this.#paths.flush();

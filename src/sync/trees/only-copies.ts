@@ -63,6 +63,9 @@ class Proof {
   /** The size of each only copy, by its path. */
   readonly #onlyCopies = new Map<string, number>();
   readonly #foldersWithCopies = new Set<string>();
+  /** For each file with several names that is no copy under one of them: its inode, by that name. */
+  readonly #linkedOnlyCopies = new Map<string, number>();
+  readonly #linkedCopies = new Set<number>();
 
   constructor(evidence: Evidence) {
     this.#evidence = evidence;
@@ -84,9 +87,14 @@ class Proof {
     // Bazel makes.
     if (found.kind === 'folder' || found.kind === 'special') return 'go on';
     if (found.kind === 'link' && found.target.startsWith('/')) return 'go on';
-    if (found.kind !== 'unreadable' && (await this.#evidence.isCopy(found)))
-      this.#noteCopy(found.path);
+    const isCopy = found.kind !== 'unreadable' && (await this.#evidence.isCopy(found));
+    if (isCopy) this.#noteCopy(found.path);
     else this.#onlyCopies.set(found.path, found.kind === 'file' ? found.stat.size : 0);
+
+    if (found.kind === 'file' && found.stat.nlink > 1) {
+      if (isCopy) this.#linkedCopies.add(found.stat.ino);
+      else this.#linkedOnlyCopies.set(found.path, found.stat.ino);
+    }
     return 'go on';
   }
 
@@ -121,6 +129,10 @@ class Proof {
   }
 
   sums(): LeftThere[] {
+    // The origin has such a file under another name, as the source of a `file:` package of pnpm.
+    for (const [path, inode] of this.#linkedOnlyCopies)
+      if (this.#linkedCopies.has(inode)) this.#onlyCopies.delete(path);
+
     const sums = new Map<string, LeftThere>();
     for (const [path, size] of this.#onlyCopies) {
       const summedPath =

@@ -1,12 +1,17 @@
 // All that happens to the dependency folders of a tree while they do not travel: the installer
 // makes them, commands write into them, and they go when the origin's own are to be sent.
+import type { Stats } from 'node:fs';
 import { TICK_MS } from '../../platform/disk-clock.ts';
+import type { Entries } from '../../protocol/sync/file-entry.ts';
 import type { TreeAnswer } from '../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
+import { bytesOfText } from '../../util/index.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { clearOn, removeIfEmpty } from '../endpoint/only-copy.ts';
+import { lstatOrNull } from '../files/byte-files.ts';
 import type { TreeOwner } from '../files/tree-folders.ts';
+import { pathsWhere } from '../rules/round/path-states.ts';
 import { isCacheOfDependencies } from '../rules/tool-caches.ts';
 import type { CopiesBeside, FinishedInstall } from '../thread/executor-interface.ts';
 import type { AgreedRecord } from './agreed-record.ts';
@@ -20,8 +25,10 @@ interface TreeDependenciesOptions {
   readonly owner: TreeOwner;
   readonly endpoint: Endpoint;
   readonly agreed: AgreedRecord;
-  /** Whether the tree's last scan lists a file, or a round has placed it since. */
-  readonly isListed: (path: string) => boolean;
+  /** What the tree's last scan has listed. */
+  readonly scanned: () => Entries;
+  /** Whether the origin's list of the tree has a file. That has what was placed since, too. */
+  readonly isInOriginsList: (path: string) => boolean;
 }
 
 export class TreeDependencies {
@@ -30,7 +37,20 @@ export class TreeDependencies {
 
   constructor(options: TreeDependenciesOptions) {
     this.#options = options;
-    this.#record = new DependencyRecord(options.tree, options.isListed);
+    this.#record = new DependencyRecord(options.tree, {
+      has: (path) => options.scanned().has(path) || options.isInOriginsList(path),
+      hasNameOf: (stat) => stat.nlink > 1 && this.#isScannedFile(stat),
+    });
+  }
+
+  #isScannedFile({ size, ino }: Stats): boolean {
+    const { tree, scanned } = this.#options;
+    const root = bytesOfText(tree.root);
+    const ofSameSize = pathsWhere(
+      scanned(),
+      (entry) => entry.kind === 'file' && entry.size === size,
+    );
+    return ofSameSize.some((path) => lstatOrNull(`${root}/${path}`)?.ino === ino);
   }
 
   /** The folders of which the record says who has made them. */

@@ -133,7 +133,8 @@ export class TreeServer {
       owner,
       endpoint: this.endpoint,
       agreed: this.#agreed,
-      isListed: (path) => this.#scanned.has(path) || this.#sentList?.has(path) === true,
+      scanned: () => this.#scanned,
+      isInOriginsList: (path) => this.#sentList?.has(path) === true,
     });
     this.#git = new GitEndpoint({
       root,
@@ -189,7 +190,7 @@ export class TreeServer {
         return withoutBody(await this.dependencies.countWritten(call.folders, call.sinceMs));
       case 'removeDependencies':
         return withoutBody(await this.dependencies.remove(call.folders));
-      case 'written_files':
+      case 'writtenFiles':
         return withoutBody(await endpoint.listWritten(call.paths, call.sinceMs));
       case 'clear':
         await endpoint.clear(call.paths);
