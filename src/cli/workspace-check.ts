@@ -20,6 +20,9 @@ const REASONS: Readonly<Record<DifferenceReason, string>> = {
   changed_here: 'changed here; the next command there gets it',
   not_home_yet: 'changed by a command whose changes are not home yet',
   postponed: 'changed there, and could not come home yet; the next command there tries again',
+  held: 'changed there, and held on the shelf here; the next command there gets your version',
+  rebase: 'changed there, and waits for the end of a rebase, a bisect or the like here',
+  withdrawn: 'a secret that is no longer sent; the next command there removes it',
   no_agreed_state:
     'what both sides last had in common is unknown; the next command there settles it',
   changing: 'a program changed it during the check',
@@ -38,6 +41,7 @@ const REASONS: Readonly<Record<DifferenceReason, string>> = {
   same_name: 'one of the disks takes its name for another one in the project',
   tool_record: "a tool's record of its work, which holds for one side only",
   git_stays: 'a repository that does not travel',
+  never_travels: 'a ref or an entry of the index of a kind that does not travel',
   temporary: 'a temporary file of meshwork',
 };
 
@@ -72,7 +76,7 @@ function auditView(
 }
 
 function treeView(tree: AuditReport['trees'][number], paint: Paint): string {
-  const { differences, more, unexplained } = tree;
+  const { differences, more } = tree;
   const node = escapeControls(tree.node);
   const lines = [
     `${paint('bold', node)}: ${countOf(tree.files_alike, 'file')} alike, ${differencesTextOf(tree)}`,
@@ -80,11 +84,22 @@ function treeView(tree: AuditReport['trees'][number], paint: Paint): string {
   if (differences.length > 0)
     lines.push(textTable(differences.map(rowOf), paint).replaceAll(/^/gm, '  '));
   if (more > 0) lines.push(`  and ${more} more`);
-  if (unexplained > 0) {
-    const mending = `The next command on ${node} gets your version. What it replaces there is kept on the shelf here.`;
-    lines.push(paint('yellow', `! ${mending}`));
-  }
+  for (const remedy of remediesOf(differences, node)) lines.push(paint('yellow', `! ${remedy}`));
   return lines.join('\n');
+}
+
+function remediesOf(differences: readonly ReportedDifference[], node: string): string[] {
+  const faults = differences.filter(({ reason }) => reason === null);
+  const remedies: string[] = [];
+  if (faults.some(({ disproved }) => disproved === undefined))
+    remedies.push(
+      `The next command on ${node} gets your version. What it replaces there is kept on the shelf here.`,
+    );
+  if (faults.some(({ disproved }) => disproved !== undefined))
+    remedies.push(
+      `Rounds pass over what they take for something else. Remove the project's tree by \`meshwork workspaces rm\` on ${node}, so that the next command sends it anew.`,
+    );
+  return remedies;
 }
 
 function differencesTextOf({
@@ -98,9 +113,10 @@ function differencesTextOf({
   return count === 1 ? '1 difference, with a reason' : `${count} differences, each with a reason`;
 }
 
-function rowOf({ path, side, files, bytes, reason }: ReportedDifference): Cell[] {
+function rowOf({ path, side, files, bytes, reason, disproved }: ReportedDifference): Cell[] {
   const sum = files > 1 ? ` (${countOf(files, 'file')}, ${formatSize(bytes)})` : '';
+  const fault = disproved === undefined ? '' : `: wrongly taken for "${REASONS[disproved]}"`;
   const why: Cell =
-    reason === null ? { text: 'NO REASON', colour: 'red' } : { text: REASONS[reason] };
+    reason === null ? { text: `NO REASON${fault}`, colour: 'red' } : { text: REASONS[reason] };
   return [{ text: SIDES[side] }, { text: escapeControls(path) + sum }, why];
 }

@@ -97,7 +97,8 @@ function shell(cwd: string | null, line: string): void {
  * Each test ends with `workspaces check`, for which an edit by hand is a difference without a
  * reason.
  */
-const takeBackEdit = (tree: string | null): void => shell(tree, 'echo one > source');
+const takeBackEdit = (tree: string | null): void =>
+  shell(tree, 'git stash clear; git reset -q --hard "$(git rev-list --max-parents=0 HEAD)"');
 
 async function refusalOf(node: TestNode, words: string): Promise<string> {
   const { code, stdout, stderr } = await node.run(words.split(' '));

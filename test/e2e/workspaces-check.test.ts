@@ -12,9 +12,9 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { AuditReport } from '../../src/protocol/sync/audit.ts';
-import { differencesIn } from '../fixtures/audit.ts';
+import { auditOf, differencesIn } from '../fixtures/audit.ts';
 import { lacks } from '../fixtures/needs.ts';
 import type { PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
@@ -28,6 +28,11 @@ async function check(
 ): Promise<{ code: number; lines: string[] }> {
   const { code, stdout } = await project.cli('workspaces', 'check', ...words, '--json');
   return { code, lines: differencesIn(JSON.parse(stdout) as AuditReport, () => true) };
+}
+
+/** As `check`, for nodes in this process, and without a process of the command line. */
+async function listed(project: PlayedProject): Promise<string[]> {
+  return differencesIn(await auditOf(inProcess.node('here'), project.root), () => true);
 }
 
 /** Changes a file's content, and leaves its size and its time of modification as they were. */
@@ -185,6 +190,95 @@ it('a clone whose .git is on one side only needs a rule that keeps it there', as
   expect((await check(project)).lines).toContain('n1: ext/late/.git, here, changed_here');
   await project.run('n1', 'true');
   expect(await check(project)).toEqual({ code: 0, lines: byRule });
+});
+
+describe('git', () => {
+  const COMMIT = 'git commit -q --allow-empty -m new';
+
+  it.each([
+    [COMMIT, 'refs/heads/main, both'],
+    ['git tag v1', 'refs/tags/v1, there'],
+    ['git branch -qD side', 'refs/heads/side, here'],
+    ['git checkout -q --detach', 'HEAD, both'],
+    ['git rm -q --cached a', 'index, both'],
+    ['echo 2 > a; git stash -q', 'refs/stash, there'],
+  ])('`%s` in a tree without a command is a fault, until the next command', async (line, found) => {
+    const project = await inProcess.project({ a: '1' });
+    await project.here.only('git branch side');
+    await project.run('n1', 'true');
+    await project.stranger('n1', line);
+    expect(await listed(project)).toEqual([`n1: .git/${found}, no reason`]);
+    await project.run('n1', 'true');
+    expect(await listed(project)).toEqual([]);
+  });
+
+  it('a commit has a reason while it is on its way, in either direction', async () => {
+    const project = await inProcess.project({});
+    await project.run('n2', 'true');
+    const job = await project.start('n1');
+    await job.only(COMMIT);
+    expect(await listed(project)).toEqual(['n1: .git/refs/heads/main, both, not_home_yet']);
+    await job.end();
+    expect(await listed(project)).toEqual(['n2: .git/refs/heads/main, both, changed_here']);
+  });
+
+  it('a commit that waits for a bisect here has that as its reason', async () => {
+    const project = await inProcess.project({});
+    const job = await project.start('n1');
+    await job.only(COMMIT);
+    await project.here.only('git bisect start');
+    await job.end();
+    expect(await listed(project)).toEqual(['n1: .git/refs/heads/main, both, rebase']);
+  });
+
+  it('refs and entries of the index that rounds never carry are no fault', async () => {
+    const project = await inProcess.project({});
+    await project.here.only('echo left > .meshworkignore; touch left; git add -N left');
+    await project.run('n1', 'git update-ref refs/runs/1 HEAD');
+    expect(await listed(project)).toEqual([
+      'n1: left, here, ignore_file',
+      'n1: .git/index, both, never_travels',
+      'n1: .git/refs/runs/1, there, never_travels',
+    ]);
+  });
+
+  it('a clone that travels is compared like the repository around it', async () => {
+    const project = await inProcess.project({ '.gitignore': 'ext/\n' });
+    await project.run('n1', `git init -q -b main ext/lib; cd ext/lib; ${COMMIT}`);
+    await project.stranger('n1', 'git -C ext/lib tag v1');
+    expect(await listed(project)).toEqual(['n1: ext/lib/.git/refs/tags/v1, there, no reason']);
+    await project.run('n1', 'true');
+  });
+});
+
+describe('a secret that was sent', () => {
+  async function withSkippedSecret(): Promise<PlayedProject> {
+    const project = await inProcess.project({ '.gitignore': '.env\n' });
+    const decide = (decision: 'send' | 'skip') =>
+      inProcess.node('here').call('secrets', { cwd: project.root, decision, files: ['.env'] });
+    await project.here.only('umask 077; echo KEY=1 > .env');
+    await decide('send');
+    await project.run('n1', 'true');
+    await decide('skip');
+    return project;
+  }
+
+  it('a skipped secret counts as not sent only once it is gone there', async () => {
+    const project = await withSkippedSecret();
+    expect(await listed(project)).toEqual(['n1: .env, both, withdrawn']);
+    await project.run('n1', 'true');
+    expect(await listed(project)).toEqual(['n1: .env, here, secret']);
+  });
+
+  it('a skipped secret that is there after the next command is a fault', async () => {
+    const project = await withSkippedSecret();
+    await project.run('n1', 'true');
+    await project.stranger('n1', 'umask 077; echo KEY=1 > .env');
+    const { code, stdout } = await project.cli('workspaces', 'check');
+    await project.stranger('n1', 'rm .env');
+    expect(code).toBe(1);
+    expect(stdout).toMatch(/\.env +NO REASON: wrongly taken for "a secret that is not sent"/);
+  });
 });
 
 it('the check says when there is no tree, no such node or no project', async () => {

@@ -6,6 +6,8 @@ import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 
 /** Nodes answer the call `audit` since this version of the protocol. */
 export const AUDIT_PROTOCOL = 5;
+/** Since this version, they also have git list a repository afresh. */
+export const GIT_LISTING_PROTOCOL = 6;
 
 const permissions = z.int().min(0).max(0o7777);
 
@@ -30,11 +32,14 @@ export const diskStateSchema = z.discriminatedUnion('kind', [
 /** What a fresh walk found at one path. */
 export type DiskState = Readonly<z.infer<typeof diskStateSchema>>;
 
-/** Reasons that the next command on that node removes. */
+/** Reasons that a later round with that node removes. */
 export type PassingReason =
   | 'changed_here'
   | 'not_home_yet'
   | 'postponed'
+  | 'held'
+  | 'rebase'
+  | 'withdrawn'
   | 'no_agreed_state'
   | 'changing';
 
@@ -46,13 +51,14 @@ export type LastingReason =
   | 'same_name'
   | 'tool_record'
   | 'git_stays'
+  | 'never_travels'
   | 'temporary';
 
 export type DifferenceReason = PassingReason | LastingReason;
 
 /**
  * A path in which a project and a tree differ. A folder stands for all below it that differs for
- * the same reason.
+ * the same reason. A ref, HEAD or the index has the path of git's file for it, and counts no files.
  */
 export interface ReportedDifference {
   readonly path: string;
@@ -62,6 +68,8 @@ export interface ReportedDifference {
   readonly bytes: number;
   /** Null if nothing explains the difference. */
   readonly reason: DifferenceReason | null;
+  /** Only without a reason: why rounds pass the path over, which the check has found untrue. */
+  readonly disproved?: DifferenceReason;
 }
 
 export interface TreeAudit {

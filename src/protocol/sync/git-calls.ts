@@ -58,6 +58,11 @@ const requestSchema = z.discriminatedUnion('kind', [
    * the answer.
    */
   z.object({ kind: z.literal('read'), repository, known: mark.nullable() }),
+  /**
+   * Since version 6, for `workspaces check`. The answer is a delta with the refs, HEAD and the index,
+   * as git itself lists them.
+   */
+  z.object({ kind: z.literal('list'), repository }),
   /** The body is a delta with the settings. The answer says whether the folder exists. */
   z.object({ kind: z.literal('make'), repository, format }),
   z.object({ kind: z.literal('remove'), repository }),

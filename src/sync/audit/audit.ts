@@ -1,9 +1,10 @@
 // Audits one tree of a project, for `meshwork workspaces check`. What differs is found by fresh
-// walks alone. The engine of rounds is asked only for its reasons, and a difference for which it
-// has none is a fault.
+// walks and by git alone. The engine of rounds is asked only for its reasons, and each is checked. A
+// difference without a reason that holds is a fault.
 import { err, MeshError, ok, type Result } from '../../util/index.ts';
 import type { DiskState, TreeAudit } from '../../protocol/sync/audit.ts';
 import {
+  type BothDisks,
   type Difference,
   differencesOf,
   type DiskStates,
@@ -13,19 +14,16 @@ import {
   summaryOf,
   withoutMereContainers,
 } from '../rules/audit/differences.ts';
-import { explainerOf } from '../rules/audit/reasons.ts';
+import { judgeOf } from '../rules/audit/reasons.ts';
 import type { RoundParts } from '../round/situation.ts';
 import type { ProjectStore } from '../round/state/project-store.ts';
 import { Report } from '../round/notices/report.ts';
 import { RoundError, TreeClient } from '../round/tree-client.ts';
 import type { AuditRequest, CallTree, RoundRequest } from '../thread/origin-interface.ts';
 import { type DiskQuestion, readDiskStates } from './disk-states.ts';
+import { gatherEvidence } from './evidence.ts';
+import { compareRepositories } from './repositories.ts';
 import { accountOfRounds } from './rounds-account.ts';
-
-interface BothDisks {
-  readonly here: DiskStates;
-  readonly there: DiskStates;
-}
 
 /**
  * Compares a project with its shared tree on one node. It changes no file. Where a difference has
@@ -78,11 +76,14 @@ async function audit(parts: RoundParts): Promise<TreeAudit> {
   const disks = await readBothDisks(parts);
   // The engine scans after the walks, so it has had the chance to see every change that they have
   // seen.
-  const { account, privateFiles } = await accountOfRounds(parts);
-  const explain = explainerOf(account);
-  const differences = differencesOf(disks.here, disks.there, privateFiles);
-  const judged = differences.map((one) => ({ ...one, explanation: explain(one) }));
-  return summaryOf(await confirmFaults(parts, judged), countFilesAlike(disks));
+  const { account, scans } = await accountOfRounds(parts);
+  const { differences: inGit, tracked } = await compareRepositories(parts, account);
+  const evidence = await gatherEvidence(parts, { disks, scans, scope: account.scope, tracked });
+
+  const judge = judgeOf(account, evidence);
+  const secrets = { sent: scans.here.secrets, leftThere: evidence.secretsLeftThere };
+  const judged = differencesOf(disks, secrets).map((one) => ({ ...one, ...judge(one) }));
+  return summaryOf(await confirmFaults(parts, judged), inGit, countFilesAlike(disks));
 }
 
 async function readBothDisks(parts: RoundParts): Promise<BothDisks> {
@@ -133,9 +134,10 @@ async function confirmFaults(
     corrects: true,
   });
   const changing = new Set(suspects.filter((one) => hasChangedSince(one, now)));
-  return all.map((one) =>
-    changing.has(one) ? { ...one, explanation: { reason: 'changing' } } : one,
-  );
+  return all.map((one) => {
+    const { path, here, there } = one;
+    return changing.has(one) ? { path, here, there, explanation: { reason: 'changing' } } : one;
+  });
 }
 
 const hasChangedSince = ({ path, here, there }: Difference, now: BothDisks): boolean =>

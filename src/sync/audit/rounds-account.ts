@@ -1,16 +1,15 @@
 // Asks the engine of rounds what it believes of a project and a tree, and what its next round would
-// carry. This is the only part of an audit that uses the engine's scans and stored state.
+// carry. The rest of the audit holds that against the disks.
 import { isTemporary } from '../files/byte-files.ts';
 import type { RoundsAccount } from '../rules/audit/reasons.ts';
 import { CLONES_MAX, repositoriesOfRound } from '../round/steps/clones.ts';
-import type { RoundParts } from '../round/situation.ts';
+import type { RoundParts, Scans } from '../round/situation.ts';
 import { scopeOfScans } from '../round/steps/differences.ts';
 import { scanBoth } from '../round/steps/scan-both.ts';
 
 interface Account {
   readonly account: RoundsAccount;
-  /** The secrets that the user lets travel. Only their owner can read them there. */
-  readonly privateFiles: ReadonlySet<string>;
+  readonly scans: Scans;
 }
 
 /**
@@ -35,6 +34,7 @@ export async function accountOfRounds(parts: RoundParts): Promise<Account> {
     excludedThere: there.excluded,
     leavesOut: (path, isFolder) => here.leavesOut(path, isFolder),
     isTemporary,
+    isSamePlace: request.isSamePlace,
     git: {
       travelling: new Set([...here.repositories, ...clones]),
       agreed: new Set(syncState.repositories),
@@ -48,6 +48,7 @@ export async function accountOfRounds(parts: RoundParts): Promise<Account> {
     pathsInDoubt: new Set(syncState.pathsInDoubt.all.keys()),
     postponedPaths,
     hasUnfinishedJobs: request.jobs.length > 0 || mayHaveMissedChanges || hasUnknownJobs,
+    secretsSentSinceStart: new Set(syncState.facts.sentSecrets?.sinceLastStart),
   };
-  return { account, privateFiles: here.secrets };
+  return { account, scans };
 }

@@ -39,6 +39,7 @@ import {
   withDelta,
 } from '../rules/git-state.ts';
 import { describeFailure, GitFailure } from './failure.ts';
+import { listAfresh } from './fresh-listing.ts';
 import { digestOf, readPiece } from './git-files.ts';
 import { applyDelta, endRebase, refreshIndex } from './move-refs.ts';
 import { readPack, writePack } from './packs.ts';
@@ -173,6 +174,8 @@ export class GitEndpoint {
     switch (request.kind) {
       case 'read':
         return this.#read(repository, request.known);
+      case 'list':
+        return [...(await listAfresh(repository))];
       case 'move':
         if (request.endsRebase) endRebase(repository);
         return this.#move(repository, request.from, gitDeltaSchema.parse(json()));

@@ -49,7 +49,8 @@ export const isWorthKeeping = ({ keys }: GitChange): boolean =>
 
 export const beforeOf = ({ keys }: GitChange): GitDelta =>
   keys.map(([key, before]) => [key, before]);
-const afterOf = ({ keys }: GitChange): GitDelta => keys.map(([key, , after]) => [key, after]);
+export const afterOf = ({ keys }: GitChange): GitDelta =>
+  keys.map(([key, , after]) => [key, after]);
 
 /** Protects the objects of both versions from `git gc`. */
 export const pinChange = (repository: Repository, change: GitChange): Promise<void> =>

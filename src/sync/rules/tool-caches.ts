@@ -32,6 +32,17 @@ const OTHERS: ReadonlySet<string> = new Set([
 ]);
 
 /**
+ * Files that macOS writes into folders that the Finder shows, and beside files on disks of other
+ * systems.
+ */
+export const FINDER_FILE = /(?:^|\/)(?:\.DS_Store|\._[^/]*)$/;
+/**
+ * pnpm puts its store into a project that is a mount point, as a tree is in its view. Ignore files
+ * don't list it.
+ */
+export const PNPM_STORE = '.pnpm-store';
+
+/**
  * An ignored cache of this kind is not sent unless an option names it. Vite has a product in
  * `dist/.vite`.
  */

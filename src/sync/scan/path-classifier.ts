@@ -6,7 +6,7 @@ import {
   identifyingLockfiles,
 } from '../rules/dependency-recipes.ts';
 import { isMachineSpecific } from '../rules/sent-dependencies.ts';
-import { isCacheName, isSelfChecking } from '../rules/tool-caches.ts';
+import { FINDER_FILE, isCacheName, isSelfChecking, PNPM_STORE } from '../rules/tool-caches.ts';
 import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
@@ -37,17 +37,6 @@ import {
   SOURCE_FOLDER,
   type Treatment,
 } from './treatment.ts';
-
-/**
- * Files that macOS writes into folders that the Finder shows, and beside files on disks of other
- * systems.
- */
-const FINDER_FILE = /(?:^|\/)(?:\.DS_Store|\._[^/]*)$/;
-/**
- * pnpm puts its store into a project that is a mount point, as a tree is in its view. Ignore files
- * don't list it.
- */
-const PNPM_STORE = '.pnpm-store';
 
 type ClassifierRules = Omit<TreeRules, 'repositories' | 'tracked'>;
 

@@ -35,7 +35,7 @@ import {
 } from './walk-memory.ts';
 
 /** An ignored folder with more files is left out as a whole. */
-const IGNORED_FILES_MAX = 200_000;
+export const IGNORED_FILES_MAX = 200_000;
 /**
  * A folder that was left out as a whole is tried again after this many times the walk's duration.
  */

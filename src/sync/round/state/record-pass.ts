@@ -11,6 +11,8 @@ import type { Decided } from '../steps/decide.ts';
 import type { PlacedFiles } from '../steps/place.ts';
 import { replaceKeys, type SyncState } from './sync-state.ts';
 
+const SENT_SECRETS_MAX = 256;
+
 /** The results of the six steps. */
 export interface CompletedPass {
   readonly situation: Situation;
@@ -25,6 +27,7 @@ export function recordPass(round: Round, pass: CompletedPass): Pick<RoundOutcome
   recordUnfinishedPaths(syncState, pass);
   if (report.runningJobs.length > 0) recordSentDuringJobs(round, pass);
   recordScans(syncState, pass);
+  recordSentSecrets(round, pass);
   if (request.kind === 'outward') return { hasPending: false };
 
   forgetSentBeforeRunningJobs(syncState, pass.situation);
@@ -74,6 +77,22 @@ function recordScans(syncState: SyncState, { situation, decided }: CompletedPass
     identities: { here: here.identity, there: there.identity },
     unfinishedFirstRound: undefined,
     sinceMs: isComplete ? { here: scannedMs, there: there.nowMs } : syncState.facts.sinceMs,
+  });
+}
+
+function recordSentSecrets({ request, syncState }: Round, { situation }: CompletedPass): void {
+  const sentNow = situation.scans.here.secrets;
+  const { ever = [], sinceLastStart = [] } = syncState.facts.sentSecrets ?? {};
+  if (sentNow.size + ever.length === 0) return;
+
+  const withSentNow = (earlier: readonly string[]): string[] =>
+    [...new Set([...sentNow, ...earlier])].slice(0, SENT_SECRETS_MAX);
+  const isStart = request.starting.length > 0;
+  syncState.update({
+    sentSecrets: {
+      ever: withSentNow(ever),
+      sinceLastStart: withSentNow(isStart ? [] : sinceLastStart),
+    },
   });
 }
 

@@ -171,7 +171,7 @@ export function scopeOfScans({ request, syncState }: RoundParts, scans: Scans): 
  * While the clocks are apart, products travel only if the user has lifted their limit.
  * @returns null if the request lets no ignored file travel at all, as with `--clean`
  */
-function budgetForProducts({ budget }: RoundRequest, { skewMs }: Scans): Budget | null {
+export function budgetForProducts({ budget }: RoundRequest, { skewMs }: Scans): Budget | null {
   if (budget === null) return null;
 
   const areClocksApart = skewMs !== 0;

@@ -14,6 +14,11 @@ const PATH_CHARS_LISTED_MAX = 16 * 1024;
 
 export type DiskStates = ReadonlyMap<string, DiskState>;
 
+export interface BothDisks {
+  readonly here: DiskStates;
+  readonly there: DiskStates;
+}
+
 export interface Difference {
   readonly path: string;
   readonly here: DiskState | undefined;
@@ -26,8 +31,19 @@ export interface Explanation {
   readonly folder?: string;
 }
 
-export interface JudgedDifference extends Difference {
+export interface Judgement {
   readonly explanation: Explanation | null;
+  /** Without an explanation: what the engine of rounds has claimed, and what does not hold. */
+  readonly disproved?: Explanation;
+}
+
+export type JudgedDifference = Difference & Judgement;
+
+interface Secrets {
+  /** They have another mode there on purpose, so only their content is compared. */
+  readonly sent: ReadonlySet<string>;
+  /** They should not be there at all, so they count even if they are alike. */
+  readonly leftThere: ReadonlySet<string>;
 }
 
 /** Only the content of these files decides whether they differ. */
@@ -39,19 +55,13 @@ export function filesOfEqualSize(here: DiskStates, there: DiskStates): string[] 
   });
 }
 
-/** @param privateFiles have another mode there on purpose, so only their content is compared */
-export function differencesOf(
-  here: DiskStates,
-  there: DiskStates,
-  privateFiles: ReadonlySet<string>,
-): Difference[] {
+export function differencesOf({ here, there }: BothDisks, secrets: Secrets): Difference[] {
+  const isAlike = (one: Difference): boolean =>
+    hasEqualContent(one.here, one.there) && (secrets.sent.has(one.path) || hasEqualMode(one));
   const paths = [...new Set([...here.keys(), ...there.keys()])].sort();
   return paths
     .map((path) => ({ path, here: here.get(path), there: there.get(path) }))
-    .filter(
-      (one) =>
-        !hasEqualContent(one.here, one.there) || !(privateFiles.has(one.path) || hasEqualMode(one)),
-    );
+    .filter((one) => !isAlike(one) || secrets.leftThere.has(one.path));
 }
 
 export function hasEqualContent(one: DiskState | undefined, other: DiskState | undefined): boolean {
@@ -85,13 +95,17 @@ export function withoutMereContainers(all: readonly JudgedDifference[]): JudgedD
  * Joins the differences below a folder that have one reason, if that reason or one side covers the
  * whole folder.
  */
-export function summaryOf(all: readonly JudgedDifference[], filesAlike: number): TreeAudit {
+export function summaryOf(
+  all: readonly JudgedDifference[],
+  inGit: readonly ReportedDifference[],
+  filesAlike: number,
+): TreeAudit {
   const foldersOfOneSide = new Set(all.filter(isFolderOfOneSide).map(({ path }) => path));
   const sums = new Map<string, ReportedDifference>();
   for (const one of withoutMereContainers(all)) {
     const reason = one.explanation?.reason ?? null;
     const path =
-      one.explanation?.folder ??
+      (one.explanation ?? one.disproved)?.folder ??
       foldersAbove(one.path).findLast((at) => foldersOfOneSide.has(at)) ??
       one.path;
     const key = `${reason}\0${path}`;
@@ -102,12 +116,14 @@ export function summaryOf(all: readonly JudgedDifference[], filesAlike: number):
         path: textOfBytes(path),
         side: sideOf(one),
         reason,
+        ...(one.disproved && { disproved: one.disproved.reason }),
       }),
     );
   }
 
-  const unexplained = [...sums.values()].filter(({ reason }) => reason === null);
-  const explained = [...sums.values()].filter(({ reason }) => reason !== null);
+  const reported = [...sums.values(), ...inGit];
+  const unexplained = reported.filter(({ reason }) => reason === null);
+  const explained = reported.filter(({ reason }) => reason !== null);
   // A project may have hundreds of caches, which must not crowd out the rest.
   const cachesLast = explained.toSorted(
     (one, other) => Number(isCache(one)) - Number(isCache(other)),
@@ -117,7 +133,7 @@ export function summaryOf(all: readonly JudgedDifference[], filesAlike: number):
   return {
     files_alike: filesAlike,
     differences,
-    more: sums.size - differences.length,
+    more: reported.length - differences.length,
     unexplained: unexplained.length,
   };
 }

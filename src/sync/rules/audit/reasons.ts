@@ -1,12 +1,15 @@
 // Says why a project and a tree may differ in a path. A reason is either a rule that keeps the path
 // from travelling, or a change that the next round is going to carry. Anything else has no reason.
+// The engine only claims that a rule applies: `proofs.ts` decides whether it does.
 import type { DiskState } from '../../../protocol/sync/audit.ts';
 import type { Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { folderOf, isWithin } from '../../../protocol/sync/tree-path.ts';
 import type { RoundScope } from '../round/carried-products.ts';
+import { rootAmong } from '../round/left-there.ts';
 import { type EndpointName, foldersAbove, isSame } from '../round/path-states.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
-import type { Difference, Explanation } from './differences.ts';
+import type { Difference, Explanation, Judgement } from './differences.ts';
+import { type Claim, type Evidence, proverOf } from './proofs.ts';
 
 /** What the rounds with a tree believe and intend. An audit holds the disks against it. */
 export interface RoundsAccount {
@@ -17,6 +20,7 @@ export interface RoundsAccount {
   /** Whether the rules here leave out a path that need not exist here. */
   readonly leavesOut: (path: string, isFolder: boolean) => boolean;
   readonly isTemporary: (path: string) => boolean;
+  readonly isSamePlace: boolean;
   readonly git: GitAccount;
   /** False before the first round with this tree has ended, and after a restore from a backup. */
   readonly hasAgreedState: boolean;
@@ -26,6 +30,8 @@ export interface RoundsAccount {
   readonly postponedPaths: ReadonlySet<string>;
   /** A job runs in the tree, or no full round has followed its end. */
   readonly hasUnfinishedJobs: boolean;
+  /** The secrets that were still sent when the last job started, or since. */
+  readonly secretsSentSinceStart: ReadonlySet<string>;
 }
 
 interface GitAccount {
@@ -39,27 +45,60 @@ interface GitAccount {
   readonly isUsable: (folder: string, side: EndpointName) => boolean;
 }
 
-/** @returns a function that gives the reason for a difference, or null if it has none */
-export function explainerOf(
-  account: RoundsAccount,
-): (difference: Difference) => Explanation | null {
-  const lastingReasonOf = ruleFinder(account);
-  return (difference) => {
-    const byRule = lastingReasonOf(difference);
-    if (byRule !== null) return byRule;
-    if (!account.hasAgreedState || account.pathsInDoubt.has(difference.path))
-      return { reason: 'no_agreed_state' };
+/** The engine does not say which of its rules would leave out a path that only the tree has. */
+const CLAIMS_OF_UNLISTED: readonly Claim[] = [
+  { reason: 'ignore_file' },
+  { reason: 'cache' },
+  { reason: 'dependency' },
+];
 
-    const isRepository = [difference.here, difference.there].some(
-      (state) => state?.kind === 'repository',
-    );
-    return isRepository
-      ? reasonOfRepository(account, difference)
-      : reasonOfChange(account, difference);
+/** @returns a function that finds the reason for a difference */
+export function judgeOf(
+  account: RoundsAccount,
+  evidence: Evidence,
+): (difference: Difference) => Judgement {
+  const claimsAbout = claimFinder(account);
+  const holds = proverOf(evidence);
+  const passedOver = new Set(account.scope.passedOver);
+
+  return (difference) => {
+    const { path } = difference;
+    if (evidence.secretsLeftThere.has(path)) return judgeSecretLeftThere(account, path);
+
+    // No round is going to carry a path that the engine hides, so a false claim is a fault even
+    // while jobs run.
+    const claims = claimsAbout(difference);
+    const proved = claims.find((claim) => holds(claim, path));
+    if (proved !== undefined) return { explanation: proved };
+    if (claims[0] !== undefined) return { explanation: null, disproved: claims[0] };
+
+    return { explanation: passingReasonOf(account, difference, passedOver) };
   };
 }
 
-function ruleFinder(account: RoundsAccount): (difference: Difference) => Explanation | null {
+/** No other rule excuses such a file, not even one that leaves out its folder. */
+function judgeSecretLeftThere({ secretsSentSinceStart }: RoundsAccount, path: string): Judgement {
+  return secretsSentSinceStart.has(path)
+    ? { explanation: { reason: 'withdrawn' } }
+    : { explanation: null, disproved: { reason: 'secret' } };
+}
+
+function passingReasonOf(
+  account: RoundsAccount,
+  difference: Difference,
+  passedOver: ReadonlySet<string>,
+): Explanation | null {
+  const { path, here, there } = difference;
+  if (!account.hasAgreedState || account.pathsInDoubt.has(path))
+    return { reason: 'no_agreed_state' };
+
+  const isRepository = [here, there].some((state) => state?.kind === 'repository');
+  if (isRepository) return reasonOfRepository(account, difference);
+  return reasonOfChange(account, difference, passedOver.has(path));
+}
+
+/** Makes a function that lists all the rules by which the engine passes a path over. */
+function claimFinder(account: RoundsAccount): (difference: Difference) => Claim[] {
   const { scope } = account;
   const collidingNames = new Set(scope.collidingNames);
   const overBudget = new Map(
@@ -67,33 +106,32 @@ function ruleFinder(account: RoundsAccount): (difference: Difference) => Explana
   );
 
   return ({ path, here, there }) => {
-    const excluded = exclusionAround(account, path);
-    if (excluded !== null) return excluded;
-    if (account.isTemporary(path)) return { reason: 'temporary' };
+    const claims = exclusionsAround(account, path);
+    const claimFor = (reason: Claim['reason'], folder: string | undefined): void => {
+      if (folder !== undefined) claims.push({ reason, folder });
+    };
 
-    const build = unportableBuildAround(scope, path);
-    if (build !== undefined) return { reason: 'other_place', folder: build };
-    const large = overBudget.get(path);
-    if (large !== undefined) return { reason: 'over_budget', folder: large };
+    if (account.isTemporary(path)) claims.push({ reason: 'temporary' });
+    claimFor('other_place', unportableBuildAround(scope, path));
+    claimFor('over_budget', overBudget.get(path));
+    claimFor('same_name', rootAmong(path, collidingNames));
+    const isForeignState = !account.isSamePlace && path.endsWith(PNPM_STATE);
+    if (isForeignState || scope.records.staysBehind(path)) claims.push({ reason: 'tool_record' });
+    if (claims.length > 0) return claims;
 
-    if (isWithin(path, collidingNames)) return { reason: 'same_name' };
-    if (scope.records.staysBehind(path) || path.endsWith(PNPM_STATE))
-      return { reason: 'tool_record' };
     const isLeftOut = here === undefined && account.leavesOut(path, there?.kind === 'folder');
-    return isLeftOut ? { reason: 'ignore_file' } : null;
+    return isLeftOut ? [...CLAIMS_OF_UNLISTED] : [];
   };
 }
 
-/** The rules here decide for both sides, so their reason comes first. */
-function exclusionAround(
-  { excludedHere, excludedThere }: RoundsAccount,
-  path: string,
-): Explanation | null {
+/** The outermost comes first. The rules here decide for both sides, so they go before the tree's. */
+function exclusionsAround({ excludedHere, excludedThere }: RoundsAccount, path: string): Claim[] {
+  const claims: Claim[] = [];
   for (const folder of [path, ...foldersAbove(path)].toReversed()) {
-    const reason = excludedHere.get(folder) ?? excludedThere.get(folder);
-    if (reason !== undefined) return { reason, folder };
+    for (const reason of [excludedHere.get(folder), excludedThere.get(folder)])
+      if (reason !== undefined) claims.push({ reason, folder });
   }
-  return null;
+  return claims;
 }
 
 function unportableBuildAround(scope: RoundScope, path: string): string | undefined {
@@ -140,14 +178,25 @@ function mayStay(
   return isLinkedWorkTree || holdsWithheld;
 }
 
-function reasonOfChange(account: RoundsAccount, { path, there }: Difference): Explanation | null {
+/** @param isPassedOver the engine sees the change, and yet the next round would not carry it */
+function reasonOfChange(
+  account: RoundsAccount,
+  { path, here, there }: Difference,
+  isPassedOver: boolean,
+): Explanation | null {
   const { scope } = account;
   const agreed = scope.agreed.get(path);
-  if (isWithin(path, account.postponedPaths)) return { reason: 'postponed' };
+  const isPostponed = isWithin(path, account.postponedPaths);
   if (!isAsAgreed(there, agreed)) {
-    if (account.hasUnfinishedJobs) return { reason: 'not_home_yet' };
+    if (isPostponed) return { reason: 'postponed' };
+    // A new folder waits until something in it travels.
+    const mayComeHome = !isPassedOver || (here === undefined && there?.kind === 'folder');
+    if (account.hasUnfinishedJobs && mayComeHome) return { reason: 'not_home_yet' };
     return wasMovedIntoLargeFolder(scope, path) ? { reason: 'over_budget' } : null;
   }
+
+  // Where a hash is missing, only the time that the scan saw shows a change there.
+  if (isPostponed && !isSame(scope.there.get(path), agreed)) return { reason: 'postponed' };
   const isSentNext = scope.changed.has(path) && !isSame(scope.here.get(path), agreed);
   return isSentNext ? { reason: 'changed_here' } : null;
 }

@@ -1,0 +1,178 @@
+// Gathers what `rules/audit/proofs.ts` needs besides the two walks. It reads ignore files and the
+// heads of built files anew, and takes the terms of the last round from their record.
+import { posix } from 'node:path';
+import { bytesOfText, isAtOrBelow, normalisedText } from '../../util/index.ts';
+import type { TreePath } from '../../protocol/sync/manifest.ts';
+import { PATHS_PER_CALL_MAX } from '../../protocol/sync/tree-calls.ts';
+import { childPath, folderOf, isPortableLink, nameOf } from '../../protocol/sync/tree-path.ts';
+import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
+import type { Endpoint } from '../endpoint/folder-endpoint.ts';
+import { readIgnoreFile } from '../files/byte-files.ts';
+import { Patterns } from '../patterns/ignore-matcher.ts';
+import type { RoundParts, Scans } from '../round/situation.ts';
+import { budgetForProducts, SECRET_MODE } from '../round/steps/differences.ts';
+import type { BothDisks, DiskStates } from '../rules/audit/differences.ts';
+import type { InstallEvidence } from '../rules/audit/own-installs.ts';
+import type { Evidence } from '../rules/audit/proofs.ts';
+import { excludesBeside, PLAIN_EXCLUDES } from '../rules/dependency-recipes.ts';
+import { HEAD_BYTES, isBuildState, isUnportableContent } from '../rules/machine-code.ts';
+import type { Budget, RoundScope } from '../rules/round/carried-products.ts';
+import { builtFilesIn, type EndpointName, filesOf } from '../rules/round/path-states.ts';
+import { IGNORE_FILE } from '../scan/folder-contents.ts';
+import { patternsOf } from '../scan/path-classifier.ts';
+import { IGNORED_FILES_MAX } from '../scan/walk.ts';
+
+const MAY_BE_FOLDER = true;
+
+interface Findings {
+  readonly disks: BothDisks;
+  readonly scans: Scans;
+  readonly scope: RoundScope;
+  readonly tracked: ReadonlySet<string>;
+}
+
+/** @throws RoundError */
+export async function gatherEvidence(parts: RoundParts, findings: Findings): Promise<Evidence> {
+  const { request, store, tree } = parts;
+  const { disks, scans, scope, tracked } = findings;
+  const { treeRules } = scans.here;
+  const root = bytesOfText(store.project.root);
+  const builtHere = await boundBuildsOn('here', store.endpoint, findings);
+  const builtThere = await boundBuildsOn('there', tree, findings);
+
+  return {
+    ...disks,
+    isLeftOut: leftOutMatcher(root, treeRules, disks),
+    ignoreFileName: IGNORE_FILE,
+    ignoredFolderOf: (path) => scans.here.ignoredRootOf(path, MAY_BE_FOLDER) ?? path,
+    tracked,
+    leadsOut: (link, target) => leadsOut(root, treeRules, link, target),
+    isSamePlace: request.isSamePlace,
+    boundBuilds: new Set([...builtHere, ...builtThere]),
+    exceedsBudget: exceedsBudget(budgetForProducts(request, scans), scope, disks),
+    ignoredFilesMax: IGNORED_FILES_MAX,
+    secretsLeftThere: secretsLeftThere(parts, scans, disks.there),
+    installs: installEvidenceOf(parts, scans),
+  };
+}
+
+/** Whether a path lies in one of the folders that make up the project, or on the way to one. */
+const belongsToProject = ({ parts }: TreeRules, path: string): boolean =>
+  parts.some(
+    ({ folder }) => isAtOrBelow(`/${folder}`, `/${path}`) || isAtOrBelow(`/${path}`, `/${folder}`),
+  );
+
+function leftOutMatcher(root: string, rules: TreeRules, disks: BothDisks): Evidence['isLeftOut'] {
+  const ofIgnoreFiles = defaultsWithoutGit(rules, disks);
+  for (const path of disks.here.keys()) {
+    if (nameOf(path) !== IGNORE_FILE) continue;
+    ofIgnoreFiles.add(folderOf(path), normalisedText(readIgnoreFile(`${root}/${path}`)));
+  }
+  const ofSettings = patternsOf(rules.exclude);
+
+  return (path, isFolder) =>
+    !belongsToProject(rules, path) ||
+    ofIgnoreFiles.match(path, isFolder) ||
+    ofSettings?.match(path, isFolder) === true;
+}
+
+function defaultsWithoutGit({ parts }: TreeRules, { here, there }: BothDisks): Patterns {
+  const defaults = new Patterns();
+  const withoutGit = parts.filter(({ kind }) => kind === 'plain');
+  if (withoutGit.length === 0) return defaults;
+
+  for (const { folder } of withoutGit) defaults.add(folder, PLAIN_EXCLUDES);
+  for (const path of new Set([...here.keys(), ...there.keys()])) {
+    const besideLockfile = excludesBeside(nameOf(path));
+    if (besideLockfile !== undefined) defaults.add(folderOf(path), besideLockfile);
+  }
+  return defaults;
+}
+
+/** A link that leaves the project on its way, and comes back, leads elsewhere on a node, too. */
+function leadsOut(root: string, { parts }: TreeRules, link: string, target: string): boolean {
+  const end = posix.resolve(root, folderOf(link), target);
+  const endsInside = parts.some(({ folder }) => isAtOrBelow(posix.join(root, folder), end));
+  const staysInside = target.startsWith('/')
+    ? !target.split('/').includes('..')
+    : isPortableLink(link as TreePath, target);
+  return !endsInside || !staysInside;
+}
+
+/**
+ * Reads the files for whose sake a scan takes folders for builds that can't travel.
+ * @returns the folders of those that bear this out
+ */
+async function boundBuildsOn(
+  side: EndpointName,
+  endpoint: Pick<Endpoint, 'read'>,
+  { scope, disks }: Findings,
+): Promise<string[]> {
+  const folderByWitness = new Map([
+    ...builtFilesIn(scope[side]).map((path) => [path, scope.ignoredRootOf(path) ?? ''] as const),
+    // By this file a build is known even in a folder that git does not ignore.
+    ...[...scope.unportable].map((one) => [childPath(one, 'CMakeCache.txt'), one] as const),
+  ]);
+  const pieces = filesOf(scope[side], folderByWitness.keys())
+    .filter(({ path }) => scope.unportable.has(folderByWitness.get(path) ?? ''))
+    .map(({ path, entry }) => ({ path, offset: 0, size: Math.min(entry.size, HEAD_BYTES) }));
+
+  const heads: (Uint8Array | null)[] = [];
+  for (let at = 0; at < pieces.length; at += PATHS_PER_CALL_MAX)
+    heads.push(...(await endpoint.read(pieces.slice(at, at + PATHS_PER_CALL_MAX))));
+
+  const isBound = (path: string, head: Uint8Array | null): boolean => {
+    // A build that is under way may have removed the file since the walk.
+    if (head === null) return disks[side].has(path);
+    return isBuildState(path) || isUnportableContent(Buffer.from(head).toString('latin1'));
+  };
+  return pieces.flatMap(({ path }, at) =>
+    isBound(path, heads[at] ?? null) ? (folderByWitness.get(path) ?? []) : [],
+  );
+}
+
+/** Without a budget, no ignored file travels. */
+function exceedsBudget(budget: Budget | null, scope: RoundScope, disks: BothDisks): boolean {
+  if (budget === null) return true;
+
+  const sizeOn = (disk: DiskStates, path: string): number => {
+    const state = disk.get(path);
+    return state?.kind === 'file' ? state.size : 0;
+  };
+  const waiting = [...scope.changed, ...scope.overBudget.flatMap(({ paths }) => paths)];
+  const bytes = waiting.reduce(
+    (sum, path) => sum + Math.max(sizeOn(disks.here, path), sizeOn(disks.there, path)),
+    0,
+  );
+  return bytes > budget.bytesMax || waiting.length > budget.filesMax;
+}
+
+/**
+ * The content of such a file tells nothing, since commands and the user may have written to it. Its
+ * mode tells it from one that a command has made after the sent one was removed.
+ */
+function secretsLeftThere({ syncState }: RoundParts, scans: Scans, there: DiskStates): Set<string> {
+  const isStillThere = (path: string): boolean => {
+    const state = there.get(path);
+    return state?.kind === 'file' && state.mode === SECRET_MODE;
+  };
+  const everSent = syncState.facts.sentSecrets?.ever ?? [];
+  return new Set(
+    everSent.filter((path) => scans.here.excluded.get(path) === 'secret' && isStillThere(path)),
+  );
+}
+
+function installEvidenceOf({ request }: RoundParts, { here }: Scans): InstallEvidence {
+  const { prepared, installed: sentNames = [] } = request;
+  const ofThisPlatform = patternsOf(here.treeRules.ofThisPlatform ?? []);
+  return {
+    prepared: new Set(prepared),
+    isSentAsFiles: (path) => {
+      const folder = here.ignoredRootOf(path, MAY_BE_FOLDER);
+      return (
+        folder !== null && here.isDependencyFolder(folder) && sentNames.includes(nameOf(folder))
+      );
+    },
+    isForThisPlatform: (path) => ofThisPlatform?.match(path, MAY_BE_FOLDER) === true,
+  };
+}

@@ -1,0 +1,141 @@
+// Compares each repository that travels with its twin in the tree, by asking git on both sides.
+import { GIT_LISTING_PROTOCOL, type ReportedDifference } from '../../protocol/sync/audit.ts';
+import { gitDeltaSchema, OBJECT_BYTES, readAnswerSchema } from '../../protocol/sync/git-calls.ts';
+import { childPath, isWithin } from '../../protocol/sync/tree-path.ts';
+import { AgreedStates } from '../repository/agreed-states.ts';
+import { describeFailure } from '../repository/failure.ts';
+import { listAfresh } from '../repository/fresh-listing.ts';
+import { GitLink, LinkLost } from '../repository/git-link.ts';
+import { afterOf } from '../repository/git-shelf.ts';
+import type { Repository } from '../repository/repository.ts';
+import type { RoundParts } from '../round/situation.ts';
+import {
+  gitDifferencesOf,
+  type ListedRepository,
+  type Listings,
+  type RepositoryAccount,
+} from '../rules/audit/git-differences.ts';
+import type { RoundsAccount } from '../rules/audit/reasons.ts';
+import {
+  type GitState,
+  INDEX,
+  isIndex,
+  NO_STATE,
+  stagesOf,
+  withDelta,
+} from '../rules/git-state.ts';
+
+const NO_PACK_BYTES = 0;
+
+interface ComparedRepositories {
+  readonly differences: readonly ReportedDifference[];
+  /** The files that git tracks here, except in clones, whose files are all products. */
+  readonly tracked: ReadonlySet<string>;
+}
+
+/**
+ * A repository that only one side has is passed over, since the walks find its `.git`.
+ * @throws RoundError if the link is lost
+ */
+export async function compareRepositories(
+  parts: RoundParts,
+  account: RoundsAccount,
+): Promise<ComparedRepositories> {
+  const differences: ReportedDifference[] = [];
+  const tracked = new Set<string>();
+  for (const folder of account.git.travelling) {
+    const repository = parts.store.git.repositories.find(folder);
+    if (repository === null || !account.git.isUsable(folder, 'there')) continue;
+
+    const found = await readRepository(parts, account, folder, repository);
+    for (const one of gitDifferencesOf(folder, found)) differences.push(one);
+
+    const isClone = folder !== '' && account.scope.ignoredRootOf(folder) !== null;
+    const keys = isClone || found === null ? [] : found.listings.here.keys();
+    for (const key of keys)
+      if (isIndex(key)) tracked.add(childPath(folder, key.slice(INDEX.length)));
+  }
+  return { differences, tracked };
+}
+
+/** @returns null if git fails on one side */
+async function readRepository(
+  parts: RoundParts,
+  account: RoundsAccount,
+  folder: string,
+  repository: Repository,
+): Promise<ListedRepository | null> {
+  try {
+    const listings = await listBothSides(parts, folder, repository);
+    // This comes second, so that rounds have had the chance to see every change that git has listed.
+    return { listings, account: await accountOfRepository(parts, account, folder, repository) };
+  } catch (error) {
+    if (error instanceof LinkLost) throw error.cause;
+    // The failure is reported as a difference. This throws any error that is not git's.
+    describeFailure(error);
+    return null;
+  }
+}
+
+/** An older node can only tell what its rounds read, so that is held against what they read here. */
+async function listBothSides(
+  { request, tree }: RoundParts,
+  folder: string,
+  repository: Repository,
+): Promise<Listings> {
+  const link = new GitLink(tree.git, request.nodeName, NO_PACK_BYTES);
+  if (!tree.speaks(GIT_LISTING_PROTOCOL)) {
+    const wholeState = { kind: 'read', repository: folder, known: null } as const;
+    const { delta } = await link.ask(wholeState, null, readAnswerSchema);
+    return { here: (await repository.read()).state, there: withDelta(NO_STATE, delta) };
+  }
+
+  const there = await link.ask({ kind: 'list', repository: folder }, null, gitDeltaSchema);
+  return { here: await listAfresh(repository), there: withDelta(NO_STATE, there) };
+}
+
+async function accountOfRepository(
+  { store, syncState }: RoundParts,
+  account: RoundsAccount,
+  folder: string,
+  repository: Repository,
+): Promise<RepositoryAccount> {
+  const agreedStates = new AgreedStates(syncState.git);
+  const agreement = account.hasAgreedState ? agreedStates.all.get(folder) : undefined;
+  const { fingerprint, format, state } = await repository.read();
+  const waiting = store.shelf.all
+    .flatMap(([, set]) => set.git)
+    .filter(({ change, isApplied }) => !isApplied && change.repository === folder);
+
+  const isPostponed =
+    syncState.facts.hasPendingGitChanges || isWithin(folder, account.postponedPaths);
+  const isRebasing = repository.scan().busy === 'rebase';
+  return {
+    agreed: agreement === undefined ? null : agreedStates.stateOf(folder),
+    digits: 2 * OBJECT_BYTES[format],
+    isSentNext: fingerprint !== agreement?.here,
+    onlyIntended: onlyIntendedIn(state),
+    held: waiting.flatMap(({ change }) => afterOf(change)),
+    whyNotHome: whyNotHome({ ...account, isPostponed, isRebasing }),
+  };
+}
+
+function onlyIntendedIn(state: GitState): Set<string> {
+  const keys = new Set<string>();
+  for (const [key, value] of state)
+    if (isIndex(key) && stagesOf(value)[0]?.flags.includes('i') === true) keys.add(key);
+  return keys;
+}
+
+function whyNotHome({
+  hasUnfinishedJobs,
+  isPostponed,
+  isRebasing,
+}: Record<
+  'hasUnfinishedJobs' | 'isPostponed' | 'isRebasing',
+  boolean
+>): RepositoryAccount['whyNotHome'] {
+  if (!hasUnfinishedJobs && !isPostponed) return null;
+  if (isRebasing) return 'rebase';
+  return isPostponed ? 'postponed' : 'not_home_yet';
+}
