@@ -1,6 +1,6 @@
-// Runs a range of the random sequences of test/e2e/rounds-random.test.ts, and prints those that
-// fail with their steps:
-//   node scripts/sequences.mjs FIRST COUNT [MESHES]
+// Runs a range of the random sequences of test/e2e/rounds-random.test.ts, or with --installs those of
+// rounds-random-installs.test.ts, and prints those that fail with their steps:
+//   node scripts/sequences.mjs [--installs] FIRST COUNT [MESHES]
 // A sequence mostly waits for rounds, so several meshes run at once. They can't share one: a
 // sequence kills its daemons.
 import { execFileSync, spawn } from 'node:child_process';
@@ -10,17 +10,19 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 
 const MESHES_PER_CORE = 1.5;
-const VITEST = ['node_modules/vitest/vitest.mjs', 'run', 'test/e2e/rounds-random', '--project=e2e'];
 /** The line in which vitest says how a sequence has ended. */
 const OUTCOME = /^ *([✓×]) .*MESHWORK_SEED=(\d+)/;
 const PROGRESS_EVERY = 25;
 
-const [first, count, meshes = Math.ceil(availableParallelism() * MESHES_PER_CORE)] = process.argv
-  .slice(2)
+const words = process.argv.slice(2);
+const file = `test/e2e/rounds-random${words.includes('--installs') ? '-installs' : ''}.test.ts`;
+const vitest = ['node_modules/vitest/vitest.mjs', 'run', file, '--project=e2e'];
+const [first, count, meshes = Math.ceil(availableParallelism() * MESHES_PER_CORE)] = words
+  .filter((word) => word !== '--installs')
   .map(Number);
 if (![first, count, meshes].every((number) => Number.isSafeInteger(number) && number > 0)) {
   console.error(
-    'usage: node scripts/sequences.mjs FIRST COUNT [MESHES], all of them whole numbers above 0',
+    'usage: node scripts/sequences.mjs [--installs] FIRST COUNT [MESHES], with whole numbers above 0',
   );
   process.exit(2);
 }
@@ -59,7 +61,7 @@ async function runSeeds(from, to) {
     MESHWORK_SEEDS: String(to - from),
   };
   const env = { ...process.env, ...seeds, MESHWORK_TEST_BUILT: '1', NO_COLOR: '1', TEST_SHORT: '' };
-  const child = spawn(process.execPath, [...VITEST, '--reporter=verbose'], {
+  const child = spawn(process.execPath, [...vitest, '--reporter=verbose'], {
     env,
     stdio: ['ignore', 'pipe', 'pipe'],
   });

@@ -45,7 +45,7 @@ export interface Evidence extends BothDisks {
 type Proof = (path: string, evidence: Evidence) => boolean;
 
 /** `git_stays` depends on repositories, and has its rules in `reasons.ts`. */
-export type RuleReason = Exclude<LastingReason, 'git_stays' | 'never_travels'>;
+type RuleReason = Exclude<LastingReason, 'git_stays' | 'never_travels'>;
 
 const PROOFS: Readonly<Record<RuleReason, Proof>> = {
   ignore_file: isNamedByRule,
