@@ -11,6 +11,7 @@ import { readIgnoreFile } from '../files/byte-files.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 import type { RoundParts, Scans } from '../round/situation.ts';
 import { budgetForProducts, SECRET_MODE } from '../round/steps/differences.ts';
+import { installedThere } from '../round/steps/kept-dependencies.ts';
 import type { BothDisks, DiskStates } from '../rules/audit/differences.ts';
 import type { InstallEvidence } from '../rules/audit/own-installs.ts';
 import type { Evidence } from '../rules/audit/proofs.ts';
@@ -156,17 +157,18 @@ function secretsLeftThere({ syncState }: RoundParts, scans: Scans, there: DiskSt
     const state = there.get(path);
     return state?.kind === 'file' && state.mode === SECRET_MODE;
   };
-  const everSent = syncState.facts.sentSecrets?.ever ?? [];
+  const everSent = syncState.facts.secretsForAudit?.ever ?? [];
   return new Set(
     everSent.filter((path) => scans.here.excluded.get(path) === 'secret' && isStillThere(path)),
   );
 }
 
-function installEvidenceOf({ request }: RoundParts, { here }: Scans): InstallEvidence {
-  const { prepared, installed: sentNames = [] } = request;
+function installEvidenceOf(parts: RoundParts, { here, there }: Scans): InstallEvidence {
+  const { prepared, installed: sentNames = [] } = parts.request;
   const ofThisPlatform = patternsOf(here.treeRules.ofThisPlatform ?? []);
   return {
     prepared: new Set(prepared),
+    recorded: new Set(installedThere(parts, there)),
     isSentAsFiles: (path) => {
       const folder = here.ignoredRootOf(path, MAY_BE_FOLDER);
       return (

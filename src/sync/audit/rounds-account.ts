@@ -48,7 +48,7 @@ export async function accountOfRounds(parts: RoundParts): Promise<Account> {
     pathsInDoubt: new Set(syncState.pathsInDoubt.all.keys()),
     postponedPaths,
     hasUnfinishedJobs: request.jobs.length > 0 || mayHaveMissedChanges || hasUnknownJobs,
-    secretsSentSinceStart: new Set(syncState.facts.sentSecrets?.sinceLastStart),
+    secretsSentSinceStart: new Set(syncState.facts.secretsForAudit?.sinceLastStart),
   };
   return { account, scans };
 }

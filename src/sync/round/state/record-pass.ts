@@ -27,7 +27,7 @@ export function recordPass(round: Round, pass: CompletedPass): Pick<RoundOutcome
   recordUnfinishedPaths(syncState, pass);
   if (report.runningJobs.length > 0) recordSentDuringJobs(round, pass);
   recordScans(syncState, pass);
-  recordSentSecrets(round, pass);
+  recordSecretsForAudit(round, pass);
   if (request.kind === 'outward') return { hasPending: false };
 
   forgetSentBeforeRunningJobs(syncState, pass.situation);
@@ -80,16 +80,16 @@ function recordScans(syncState: SyncState, { situation, decided }: CompletedPass
   });
 }
 
-function recordSentSecrets({ request, syncState }: Round, { situation }: CompletedPass): void {
+function recordSecretsForAudit({ request, syncState }: Round, { situation }: CompletedPass): void {
   const sentNow = situation.scans.here.secrets;
-  const { ever = [], sinceLastStart = [] } = syncState.facts.sentSecrets ?? {};
+  const { ever = [], sinceLastStart = [] } = syncState.facts.secretsForAudit ?? {};
   if (sentNow.size + ever.length === 0) return;
 
   const withSentNow = (earlier: readonly string[]): string[] =>
     [...new Set([...sentNow, ...earlier])].slice(0, SENT_SECRETS_MAX);
   const isStart = request.starting.length > 0;
   syncState.update({
-    sentSecrets: {
+    secretsForAudit: {
       ever: withSentNow(ever),
       sinceLastStart: withSentNow(isStart ? [] : sinceLastStart),
     },

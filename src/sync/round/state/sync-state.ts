@@ -71,11 +71,14 @@ export interface SyncFacts {
   readonly hasRecordOfSecrets?: true;
   /** An audit explains differences by the terms of the last round. Release 1.0.0 stored none. */
   readonly lastTerms?: LastTerms | undefined;
-  /** By this an audit knows which secrets must be gone from the tree. No round reads it. */
-  readonly sentSecrets?: SentSecrets | undefined;
+  /**
+   * The secrets that were sent, by which an audit knows those that must be gone. Rounds only add to
+   * it, so it still holds if they have lost track of one.
+   */
+  readonly secretsForAudit?: SecretsForAudit | undefined;
 }
 
-interface SentSecrets {
+interface SecretsForAudit {
   readonly ever: readonly string[];
   /** Those that the round before the last job's start has sent, or a later one. */
   readonly sinceLastStart: readonly string[];

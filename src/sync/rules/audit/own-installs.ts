@@ -6,6 +6,8 @@ import type { BothDisks } from './differences.ts';
 export interface InstallEvidence {
   /** The paths that the last round left to the node's installer. */
   readonly prepared: ReadonlySet<string>;
+  /** The folders that the tree's record knows as installed there. */
+  readonly recorded: ReadonlySet<string>;
   /** Whether the last round's terms send the folder of dependencies that this path lies in. */
   readonly isSentAsFiles: (path: string) => boolean;
   /** Whether `[ship] ignored` names a path, and the node has another platform. */
@@ -15,10 +17,11 @@ export interface InstallEvidence {
 export function isInstalledByNode(
   path: string,
   { here, there }: BothDisks,
-  { prepared, isSentAsFiles, isForThisPlatform }: InstallEvidence,
+  { prepared, recorded, isSentAsFiles, isForThisPlatform }: InstallEvidence,
 ): boolean {
   const around = [path, ...foldersAbove(path)];
-  if (around.some((at) => prepared.has(at)) || isForThisPlatform(path)) return true;
+  if (around.some((at) => prepared.has(at) || recorded.has(at))) return true;
+  if (isForThisPlatform(path)) return true;
 
   // A command may have linked to dependencies that lie elsewhere on its node.
   const isOnlyLinkedThere = there.get(path)?.kind === 'link' && !here.has(path);
