@@ -23,6 +23,8 @@ const REASONS: Readonly<Record<DifferenceReason, string>> = {
   held: 'changed there, and held on the shelf here; the next command there gets your version',
   rebase: 'changed there, and waits for the end of a rebase, a bisect or the like here',
   withdrawn: 'a secret that is no longer sent; the next command there removes it',
+  install_due:
+    'installed there from another lockfile; the next command that needs it installs again',
   no_agreed_state:
     'what both sides last had in common is unknown; the next command there settles it',
   changing: 'a program changed it during the check',
@@ -30,6 +32,7 @@ const REASONS: Readonly<Record<DifferenceReason, string>> = {
   option: 'left out by --exclude',
   secret: 'a secret that is not sent',
   dependency: 'dependencies, which each side installs itself',
+  made_there: "dependencies that a command has made there, and that don't travel",
   cache: 'a cache that its tool makes again',
   outward: 'a link here that leads out of the project',
   work_tree: 'a git work tree, which is a project of its own',

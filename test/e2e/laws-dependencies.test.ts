@@ -20,6 +20,11 @@ async function onlyCopiesOn(stage: RoundsInProcess | RoundsMesh, node: NodeName,
   return kept === undefined ? [] : kept.only_copies;
 }
 
+async function checked(stage: RoundsInProcess | RoundsMesh, p: PlayedProject) {
+  const { trees } = await stage.node('here').call('workspaces_check', { cwd: p.root });
+  return trees.flatMap(({ differences }) => differences);
+}
+
 describe('dependencies that travel', () => {
   it.each(['vendor', 'node_modules', 'pk/a/node_modules'])(
     'what overlapping jobs on two nodes write into a new %s all comes home',
@@ -88,7 +93,7 @@ describe('dependencies that travel', () => {
 });
 
 describe('dependencies that stay on their node', () => {
-  const NPM_CI = `${writes('node_modules/dep/index.js', 'dep')}; echo {} > node_modules/.package-lock.json`;
+  const NPM_CI = `${writes('node_modules/dep/package.json', '{}')}; echo {} > node_modules/.package-lock.json`;
 
   it.each(['vendor/lib/x', 'node_modules/result', '.venv/result'])(
     'the result of a command names what it has written to %s',
@@ -120,11 +125,34 @@ describe('dependencies that stay on their node', () => {
     expect(await onlyCopiesOn(inProcess, 'mac', p)).toEqual(['node_modules']);
   });
 
+  it.each([
+    { result: 'node_modules/results/x', install: NPM_CI },
+    { result: '.venv/lib/x', install: writes('.venv/lib/dep.dist-info/RECORD', 'dep.py,,') },
+  ])('an install later in the same command does not make $result its own', async (row) => {
+    const p = await inProcess.project(IGNORED);
+    const { changes } = await p.run('mac', `${writes(row.result, 'only')}; ${row.install}`);
+    expect(changes?.left_there).toMatchObject([{ files: 1 }]);
+  });
+
+  it('the check says that a command has made such a folder', async () => {
+    const p = await inProcess.project(IGNORED);
+    await p.run('mac', NPM_CI);
+    expect(await checked(inProcess, p)).toMatchObject([{ reason: 'made_there' }]);
+  });
+
+  it('the check finds a fault in such a folder that no record knows', async () => {
+    const p = await inProcess.project(IGNORED);
+    await p.run('mac', 'true');
+    await p.stranger('mac', writes('node_modules/dep/index.js', 'planted'));
+    expect(await checked(inProcess, p)).toMatchObject([{ reason: null, disproved: 'dependency' }]);
+    await p.stranger('mac', 'rm -r node_modules');
+  });
+
   it('what a command has written into a .venv there is held when one from here takes its place', async () => {
     const p = await inProcess.project(IGNORED);
     await p.run(
       'n1',
-      `${writes('.venv/lib/old.py', 'old')}; ${writes('.venv/lib/old.dist-info/RECORD', 'old')}`,
+      `${writes('.venv/lib/old.py', 'old')}; ${writes('.venv/lib/old.dist-info/RECORD', 'old.py,,')}`,
     );
     await p.run('n1', writes('.venv/result', 'only'));
     await p.here.only(writes('.venv/lib/new.py', 'new'));
@@ -161,6 +189,14 @@ describe("a node's own install", () => {
       expect(await onlyCopiesOn(mesh, 'mac', p)).toHaveLength(1);
     },
   );
+
+  it('the check takes an install for the reason only as long as its lockfile is the same', async () => {
+    const p = await mesh.project(PREPARED);
+    await p.play('mac', USES);
+    expect(await checked(mesh, p)).toMatchObject([{ path: 'node_modules', reason: 'dependency' }]);
+    await p.play('mac', 'echo 2 > lock');
+    expect(await checked(mesh, p)).toMatchObject([{ path: 'node_modules', reason: 'install_due' }]);
+  });
 
   it('the next install keeps what a command has written, and says where', async () => {
     const p = await mesh.project(PREPARED);

@@ -132,3 +132,14 @@ describe('a secret that `--include` has sent', () => {
     expect((await p.play('n1', 'cat .env')).stdout).toBe(TOKEN);
   });
 });
+
+it('the check finds a fault in a skipped secret that lies there although no command has made it', async () => {
+  const p = await withSecret();
+  await decide(p, 'skip');
+  await p.play('n1', 'true');
+  await p.stranger('n1', 'echo TOKEN=1 > .env');
+
+  const { trees } = await inProcess.node('here').call('workspaces_check', { cwd: p.root });
+  expect(trees[0]?.differences).toMatchObject([{ path: '.env', disproved: 'secret' }]);
+  await p.stranger('n1', 'rm .env');
+});

@@ -32,6 +32,10 @@ export const diskStateSchema = z.discriminatedUnion('kind', [
 /** What a fresh walk found at one path. */
 export type DiskState = Readonly<z.infer<typeof diskStateSchema>>;
 
+/** What a tree's record says of a folder of dependencies, held against the lockfiles there now. */
+export const installStateSchema = z.enum(['up to date', 'outdated', 'made by a command']);
+export type InstallState = z.infer<typeof installStateSchema>;
+
 /** Reasons that a later round with that node removes. */
 export type PassingReason =
   | 'changed_here'
@@ -40,12 +44,14 @@ export type PassingReason =
   | 'held'
   | 'rebase'
   | 'withdrawn'
+  | 'install_due'
   | 'no_agreed_state'
   | 'changing';
 
 /** Reasons that hold until the user changes a rule or a file. */
 export type LastingReason =
   | ExclusionReason
+  | 'made_there'
   | 'other_place'
   | 'over_budget'
   | 'same_name'

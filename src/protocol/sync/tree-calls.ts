@@ -4,7 +4,7 @@
 import { z } from 'zod';
 import { MIB } from '../../util/index.ts';
 import { agreedUpdateSchema, agreedVersionSchema } from './agreed-update.ts';
-import { diskStateSchema } from './audit.ts';
+import { diskStateSchema, installStateSchema } from './audit.ts';
 import { contentHashSchema, entrySchema, filePathSchema, EXCLUSION_REASONS } from './file-entry.ts';
 import { gitFingerprintsSchema } from './git-calls.ts';
 import { jobIdSchema } from '../jobs.ts';
@@ -274,6 +274,8 @@ export const treeCallSchema = z.discriminatedUnion('op', [
      */
     corrects: z.boolean(),
   }),
+  /** Since version 6, for `workspaces check`. Hashes the lockfiles of the recorded installs. */
+  z.object({ op: z.literal('installStates') }),
   z.object({ op: z.literal('git'), args: z.unknown() }),
 ]);
 export type TreeCall = z.infer<typeof treeCallSchema>;
@@ -371,6 +373,7 @@ export const TREE_ANSWERS = {
   place: shortList(z.union([z.boolean(), z.string().max(32)])),
   finish: z.null(),
   audit: longList(z.tuple([anyPath, diskStateSchema])),
+  installStates: longList(z.tuple([anyPath, installStateSchema])),
   git: z.unknown(),
 } as const satisfies Record<TreeCall['op'], z.ZodType>;
 export type TreeAnswer<Op extends TreeCall['op']> = z.infer<(typeof TREE_ANSWERS)[Op]>;

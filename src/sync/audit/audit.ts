@@ -78,7 +78,8 @@ async function audit(parts: RoundParts): Promise<TreeAudit> {
   // seen.
   const { account, scans } = await accountOfRounds(parts);
   const { differences: inGit, tracked } = await compareRepositories(parts, account);
-  const evidence = await gatherEvidence(parts, { disks, scans, scope: account.scope, tracked });
+  const { scope, hasUnfinishedJobs } = account;
+  const evidence = await gatherEvidence(parts, { disks, scans, scope, tracked, hasUnfinishedJobs });
 
   const judge = judgeOf(account, evidence);
   const secrets = { sent: scans.here.secrets, leftThere: evidence.secretsLeftThere };

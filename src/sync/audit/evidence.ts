@@ -17,8 +17,14 @@ import type { InstallEvidence } from '../rules/audit/own-installs.ts';
 import type { Evidence } from '../rules/audit/proofs.ts';
 import { excludesBeside, PLAIN_EXCLUDES } from '../rules/dependency-recipes.ts';
 import { HEAD_BYTES, isBuildState, isUnportableContent } from '../rules/machine-code.ts';
+import { dependenciesForRecord } from '../rules/remakeable.ts';
 import type { Budget, RoundScope } from '../rules/round/carried-products.ts';
-import { builtFilesIn, type EndpointName, filesOf } from '../rules/round/path-states.ts';
+import {
+  builtFilesIn,
+  type EndpointName,
+  filesOf,
+  pathsWhere,
+} from '../rules/round/path-states.ts';
 import { IGNORE_FILE } from '../scan/folder-contents.ts';
 import { patternsOf } from '../scan/path-classifier.ts';
 import { IGNORED_FILES_MAX } from '../scan/walk.ts';
@@ -30,6 +36,7 @@ interface Findings {
   readonly scans: Scans;
   readonly scope: RoundScope;
   readonly tracked: ReadonlySet<string>;
+  readonly hasUnfinishedJobs: boolean;
 }
 
 /** @throws RoundError */
@@ -52,8 +59,8 @@ export async function gatherEvidence(parts: RoundParts, findings: Findings): Pro
     boundBuilds: new Set([...builtHere, ...builtThere]),
     exceedsBudget: exceedsBudget(budgetForProducts(request, scans), scope, disks),
     ignoredFilesMax: IGNORED_FILES_MAX,
-    secretsLeftThere: secretsLeftThere(parts, scans, disks.there),
-    installs: installEvidenceOf(parts, scans),
+    secretsLeftThere: secretsLeftThere(parts, findings),
+    installs: await installEvidenceOf(parts, findings),
   };
 }
 
@@ -149,26 +156,39 @@ function exceedsBudget(budget: Budget | null, scope: RoundScope, disks: BothDisk
 }
 
 /**
- * The content of such a file tells nothing, since commands and the user may have written to it. Its
- * mode tells it from one that a command has made after the sent one was removed.
+ * The content of such a file tells nothing, since commands and the user may have written to it. A
+ * sent one is known by its mode, and any other by the fact that no round has seen a command make it.
  */
-function secretsLeftThere({ syncState }: RoundParts, scans: Scans, there: DiskStates): Set<string> {
-  const isStillThere = (path: string): boolean => {
-    const state = there.get(path);
-    return state?.kind === 'file' && state.mode === SECRET_MODE;
+function secretsLeftThere({ syncState }: RoundParts, findings: Findings): Set<string> {
+  const { scans, disks, hasUnfinishedJobs } = findings;
+  const { ever = [], madeThere = [] } = syncState.facts.secretsForAudit ?? {};
+
+  const isLeftThere = (path: string): boolean => {
+    const state = disks.there.get(path);
+    if (state?.kind !== 'file') return false;
+    if (ever.includes(path) && state.mode === SECRET_MODE) return true;
+    return !hasUnfinishedJobs && !madeThere.includes(path) && !syncState.agreed.all.has(path);
   };
-  const everSent = syncState.facts.secretsForAudit?.ever ?? [];
   return new Set(
-    everSent.filter((path) => scans.here.excluded.get(path) === 'secret' && isStillThere(path)),
+    pathsWhere(scans.here.excluded, (why, path) => why === 'secret' && isLeftThere(path)),
   );
 }
 
-function installEvidenceOf(parts: RoundParts, { here, there }: Scans): InstallEvidence {
+async function installEvidenceOf(
+  parts: RoundParts,
+  { scans: { here, there }, hasUnfinishedJobs }: Findings,
+): Promise<InstallEvidence> {
   const { prepared, installed: sentNames = [] } = parts.request;
   const ofThisPlatform = patternsOf(here.treeRules.ofThisPlatform ?? []);
+  const recorded =
+    there.recordedDependencies === undefined
+      ? installedThere(parts, there).map((folder) => [folder, 'up to date'] as const)
+      : await parts.tree.installStates();
+
   return {
     prepared: new Set(prepared),
-    recorded: new Set(installedThere(parts, there)),
+    recorded: new Map(recorded),
+    dueInRecord: new Set(hasUnfinishedJobs ? [] : dependenciesForRecord(there)),
     isSentAsFiles: (path) => {
       const folder = here.ignoredRootOf(path, MAY_BE_FOLDER);
       return (

@@ -36,6 +36,9 @@ export type Found = { readonly path: string } & (
   | { readonly kind: 'unreadable'; readonly code: string }
 );
 
+/** What a walk has found, and could read. */
+export type FoundPath = Extract<Found, { readonly stat: Stats }>;
+
 /** `skip` keeps the walk out of the folder that was found, and `stop` ends the walk. */
 export type NextStep = 'go on' | 'skip' | 'stop';
 

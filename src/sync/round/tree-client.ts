@@ -304,6 +304,10 @@ export class TreeClient implements Endpoint {
     return (await this.#call({ op: 'audit', ...question })).value;
   }
 
+  async installStates(): Promise<TreeAnswer<'installStates'>> {
+    return (await this.#call({ op: 'installStates' })).value;
+  }
+
   async clear(paths: readonly string[]): Promise<void> {
     if (paths.length > 0) await this.#call({ op: 'clear', paths });
   }

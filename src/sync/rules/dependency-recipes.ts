@@ -344,17 +344,6 @@ export function isOnlyNamedLikeDependencies(path: string, has: (file: string) =>
   return recipes.length > 0 && recipes.every(isRuledOut);
 }
 
-/** npm, pnpm and Yarn keep one record of all packages; pip, uv and poetry keep one for each. */
-const MANAGERS_RECORDS = [
-  ...RECIPES.flatMap(({ mark }) => mark ?? []),
-  'node_modules/.pnpm-workspace-state-v1.json',
-  '.dist-info/RECORD',
-];
-
-/** Whether a package manager writes this file when it has put its packages in place. */
-export const isWrittenLastByInstall = (path: string): boolean =>
-  MANAGERS_RECORDS.some((record) => path.endsWith(record));
-
 /** The lockfiles beside which an ignored folder of this name counts as dependencies. */
 export function identifyingLockfiles(path: string): readonly string[] {
   return recipesFor(path).flatMap(({ onlyBesideLock, locks }) => (onlyBesideLock ? locks : []));

@@ -5,15 +5,15 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
-import { append, bytesOfText, parseJson } from '../../util/index.ts';
-import { type Found, walkAfresh } from '../audit/fresh-walk.ts';
+import { bytesOfText, parseJson } from '../../util/index.ts';
+import { type Found, type FoundPath, walkAfresh } from '../audit/fresh-walk.ts';
 import { NOTE, parseNote } from '../executor/prepare-stamps.ts';
 import { nativePath } from '../files/byte-files.ts';
 import { StoredMap } from '../files/stored-map.ts';
-import { isWrittenLastByInstall } from '../rules/dependency-recipes.ts';
 import { rootAmong } from '../rules/round/left-there.ts';
 import { foldersAboveAll, pathsWhere } from '../rules/round/path-states.ts';
 import { isCacheOfDependencies } from '../rules/tool-caches.ts';
+import { installedByManagers } from './managers-records.ts';
 import type { Tree } from './tree.ts';
 
 const FOLDERS_NOTE = 'dependencies';
@@ -38,9 +38,6 @@ const folderNoteSchema = z.discriminatedUnion('maker', [
 ]);
 export type FolderNote = z.infer<typeof folderNoteSchema>;
 const foldersSchema = z.array(z.tuple([z.string(), folderNoteSchema]));
-
-/** What a fresh walk can read. */
-export type FoundPath = Extract<Found, { readonly stat: Stats }>;
 
 interface PathNote {
   readonly stamp: string;
@@ -123,10 +120,10 @@ export class DependencyRecord {
   async #review(folders: readonly string[], { isFinal }: { isFinal: boolean }) {
     const found = await this.#walk(folders);
     const changed = found.filter((one) => !this.#isAsNoted(one));
-    const isInstalledByCommand = installMatcher(changed, new Set(folders));
+    const installedByCommands = installedByManagers(this.#tree.root, found, changed);
     const isWorkOfInstall = (one: FoundPath): boolean =>
       this.isRemakeable(one) ||
-      isInstalledByCommand(one) ||
+      installedByCommands.has(one.path) ||
       (one.kind === 'file' && this.#listed.hasNameOf(one.stat));
 
     for (const one of changed) {
@@ -216,22 +213,6 @@ function readFolders(tree: Tree): Map<string, FolderNote> {
   const madeEarlier = parseNote(tree.readNote(NOTE))?.entries.flatMap(({ made }) => made) ?? [];
   const untilMs = tree.noteWrittenMs(NOTE);
   return new Map(madeEarlier.map((folder) => [folder, { maker: 'earlier installer', untilMs }]));
-}
-
-/**
- * A command may run a package manager itself, as `npm ci && npm test` does. The manager ends by
- * writing a record of its own, so the changed files of that folder up to then are its work.
- */
-function installMatcher(
-  changed: readonly FoundPath[],
-  folders: ReadonlySet<string>,
-): (found: FoundPath) => boolean {
-  const endsByFolder = new Map<string | undefined, number[]>();
-  for (const { path, stat } of changed)
-    if (isWrittenLastByInstall(path)) append(endsByFolder, rootAmong(path, folders), stat.ctimeMs);
-
-  return ({ path, stat }) =>
-    endsByFolder.get(rootAmong(path, folders))?.some((endMs) => stat.ctimeMs <= endMs) === true;
 }
 
 /** Walks afresh what lies at and below these paths of a tree. */

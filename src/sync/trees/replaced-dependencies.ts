@@ -15,7 +15,7 @@ import { ifThere } from '../../platform/if-there.ts';
 import { contentOfLink } from '../../protocol/sync/agreed-update.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { MIB } from '../../util/index.ts';
-import type { Found } from '../audit/fresh-walk.ts';
+import type { Found, FoundPath } from '../audit/fresh-walk.ts';
 import { bufferOf } from '../files/byte-files.ts';
 import { openRegular } from '../files/file-content.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
@@ -23,7 +23,7 @@ import { TimeSlice } from '../files/time-slice.ts';
 import { pathIn, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { foldersAboveAll } from '../rules/round/path-states.ts';
 import type { CopiesBeside } from '../thread/executor-interface.ts';
-import { type FoundPath, walkBelow } from './dependency-record.ts';
+import { walkBelow } from './dependency-record.ts';
 import type { Tree } from './tree.ts';
 
 const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;

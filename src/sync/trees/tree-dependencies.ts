@@ -2,6 +2,7 @@
 // makes them, commands write into them, and they go when the origin's own are to be sent.
 import type { Stats } from 'node:fs';
 import { TICK_MS } from '../../platform/disk-clock.ts';
+import type { InstallState } from '../../protocol/sync/audit.ts';
 import type { Entries } from '../../protocol/sync/file-entry.ts';
 import type { TreeAnswer } from '../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
@@ -15,7 +16,8 @@ import { pathsWhere } from '../rules/round/path-states.ts';
 import { isCacheOfDependencies } from '../rules/tool-caches.ts';
 import type { CopiesBeside, FinishedInstall } from '../thread/executor-interface.ts';
 import type { AgreedRecord } from './agreed-record.ts';
-import { DependencyRecord, walkBelow } from './dependency-record.ts';
+import { DependencyRecord, type FolderNote, walkBelow } from './dependency-record.ts';
+import { digestsOf } from './digests.ts';
 import { evidenceOfFiles } from './evidence.ts';
 import { copyBesideTree, dropNeedlessCopies } from './replaced-dependencies.ts';
 import type { Tree } from './tree.ts';
@@ -56,6 +58,24 @@ export class TreeDependencies {
   /** The folders of which the record says who has made them. */
   get recorded(): string[] {
     return [...this.#record.folders.keys()];
+  }
+
+  async states(): Promise<TreeAnswer<'installStates'>> {
+    const states: [string, InstallState][] = [];
+    for (const [folder, note] of this.#record.folders)
+      states.push([folder, await this.#stateOf(note)]);
+    return states;
+  }
+
+  async #stateOf(note: FolderNote): Promise<InstallState> {
+    if (note.maker === 'command') return 'made by a command';
+    // Only the installer can read the stamp that an earlier release has left.
+    if (note.maker === 'earlier installer') return 'up to date';
+    if (note.inputs === null) return 'outdated';
+
+    const paths = note.inputs.map(([path]) => path);
+    const now = await digestsOf(this.#options.tree.root, paths);
+    return note.inputs.every(([, digest], at) => digest === now[at]) ? 'up to date' : 'outdated';
   }
 
   /** Counts for each folder the files that commands have written since then, but for installs. */

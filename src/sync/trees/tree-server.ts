@@ -214,6 +214,8 @@ export class TreeServer {
             call,
           ),
         );
+      case 'installStates':
+        return withoutBody(await this.dependencies.states());
       case 'git':
         return ok(await this.#git.serve(call.args, body));
       default:

@@ -2,7 +2,7 @@
 // leave in the tree. The agreed state is not among that: each path is agreed as it is placed.
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { SourceTimes } from '../../rules/round/file-times.ts';
-import { isEquivalent, isFileOrLink, isSource } from '../../rules/round/path-states.ts';
+import { isEquivalent, isFileOrLink, isSource, pathsWhere } from '../../rules/round/path-states.ts';
 import type { RoundOutcome } from '../../thread/origin-interface.ts';
 import { handedOverMatcher } from '../notices/handed-over.ts';
 import type { Round } from '../running-round.ts';
@@ -81,9 +81,15 @@ function recordScans(syncState: SyncState, { situation, decided }: CompletedPass
 }
 
 function recordSecretsForAudit({ request, syncState }: Round, { situation }: CompletedPass): void {
-  const sentNow = situation.scans.here.secrets;
+  const { here, there } = situation.scans;
+  const sentNow = here.secrets;
+  const madeThere = pathsWhere(
+    here.excluded,
+    (why, path) =>
+      why === 'secret' && there.entries.has(path) && !syncState.sentSecrets.all.has(path),
+  );
   const { ever = [], sinceLastStart = [] } = syncState.facts.secretsForAudit ?? {};
-  if (sentNow.size + ever.length === 0) return;
+  if (sentNow.size + ever.length + madeThere.length === 0) return;
 
   const withSentNow = (earlier: readonly string[]): string[] =>
     [...new Set([...sentNow, ...earlier])].slice(0, SENT_SECRETS_MAX);
@@ -92,6 +98,7 @@ function recordSecretsForAudit({ request, syncState }: Round, { situation }: Com
     secretsForAudit: {
       ever: withSentNow(ever),
       sinceLastStart: withSentNow(isStart ? [] : sinceLastStart),
+      madeThere: madeThere.slice(0, SENT_SECRETS_MAX),
     },
   });
 }

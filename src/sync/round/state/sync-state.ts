@@ -82,6 +82,8 @@ interface SecretsForAudit {
   readonly ever: readonly string[];
   /** Those that the round before the last job's start has sent, or a later one. */
   readonly sinceLastStart: readonly string[];
+  /** Paths of withheld secrets at which the last round has found a command's own file there. */
+  readonly madeThere: readonly string[];
 }
 
 export interface LastTerms extends Pick<

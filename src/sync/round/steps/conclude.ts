@@ -18,6 +18,7 @@ import { isTreeIdle, type Situation } from '../situation.ts';
 import { takeNewsOfCopies } from '../state/agreed-updates.ts';
 import { type CompletedPass, recordPass } from '../state/record-pass.ts';
 import { noticesOfMissingGit, reportClonesLeft } from './clones.ts';
+import { lateDependencyNotices } from './kept-dependencies.ts';
 import { bringOutputs } from './out-files.ts';
 import { CHANGED_MEANWHILE } from './place-there.ts';
 
@@ -80,6 +81,7 @@ async function informStartingJobs(
   const allNotices = [
     ...noticesOfMissingGit(round, situation, decided, situation.repositories),
     ...startNotices,
+    ...lateDependencyNotices(round, situation.scans.here),
     ...(await outdatedCopyNotices(round, situation)),
   ];
   return { startNotices: allNotices, boundHere };

@@ -11,6 +11,7 @@ import { isInstalledFile } from '../../rules/dependency-recipes.ts';
 import { hasDependencyName, PNPM_STATE } from '../../rules/sent-dependencies.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
+import { namesOfPaths } from '../notices/report.ts';
 import type { RoundParts } from '../situation.ts';
 import type { LastTerms } from '../state/sync-state.ts';
 import type { ScanThere } from '../tree-client.ts';
@@ -185,6 +186,23 @@ export async function clearOtherInstalls(
     prepared: syncState.facts.prepared?.filter((one) => !folders.has(one)) ?? [],
   });
   return true;
+}
+
+/**
+ * Names to starting jobs the dependencies that have appeared here since it was decided what they are
+ * sent, as when another node's install has just come home.
+ */
+export function lateDependencyNotices({ request }: RoundParts, here: ScanHere): string[] {
+  const { installed: sentNames = [], prepared, nodeName } = request;
+  if (sentNames.length === 0) return [];
+
+  const late = dependencyFoldersOf(here).filter(
+    (folder) => !travels(request, folder) && !prepared.includes(folder),
+  );
+  if (late.length === 0) return [];
+  return [
+    `${namesOfPaths(late)} appeared here while the command was being sent, so ${nodeName} does not have that yet: run the command again`,
+  ];
 }
 
 /**

@@ -1,13 +1,17 @@
 // The proof of the reason `dependency`: that the node has this path from an install of its own.
+import type { DifferenceReason, InstallState } from '../../../protocol/sync/audit.ts';
 import { MADE_FOLDER_MARKS, recipesFor } from '../dependency-recipes.ts';
+import { rootAmong } from '../round/left-there.ts';
 import { foldersAbove } from '../round/path-states.ts';
 import type { BothDisks } from './differences.ts';
 
 export interface InstallEvidence {
   /** The paths that the last round left to the node's installer. */
   readonly prepared: ReadonlySet<string>;
-  /** The folders that the tree's record knows as installed there. */
-  readonly recorded: ReadonlySet<string>;
+  /** The folders that the tree's record knows as made there. */
+  readonly recorded: ReadonlyMap<string, InstallState>;
+  /** The left-out dependencies there that the record must know by now, since no job is at work. */
+  readonly dueInRecord: ReadonlySet<string>;
   /** Whether the last round's terms send the folder of dependencies that this path lies in. */
   readonly isSentAsFiles: (path: string) => boolean;
   /** Whether `[ship] ignored` names a path, and the node has another platform. */
@@ -17,11 +21,14 @@ export interface InstallEvidence {
 export function isInstalledByNode(
   path: string,
   { here, there }: BothDisks,
-  { prepared, recorded, isSentAsFiles, isForThisPlatform }: InstallEvidence,
+  { prepared, recorded, dueInRecord, isSentAsFiles, isForThisPlatform }: InstallEvidence,
 ): boolean {
   const around = [path, ...foldersAbove(path)];
-  if (around.some((at) => prepared.has(at) || recorded.has(at))) return true;
-  if (isForThisPlatform(path)) return true;
+  if (around.some((at) => recorded.has(at))) return true;
+  if (around.some((at) => dueInRecord.has(at))) return false;
+
+  // Nothing lies there yet, or a job is making it. The node installs it before a command needs it.
+  if (around.some((at) => prepared.has(at)) || isForThisPlatform(path)) return true;
 
   // A command may have linked to dependencies that lie elsewhere on its node.
   const isOnlyLinkedThere = there.get(path)?.kind === 'link' && !here.has(path);
@@ -32,4 +39,16 @@ export function isInstalledByNode(
       (mark) => here.has(`${folder}/${mark}`) || there.has(`${folder}/${mark}`),
     );
   return around.some((at) => recipesFor(at).length > 0 || hasMark(at));
+}
+
+const REASONS = {
+  'up to date': 'dependency',
+  outdated: 'install_due',
+  'made by a command': 'made_there',
+} as const satisfies Record<InstallState, DifferenceReason>;
+
+/** The reason `dependency` is left for what the node has installed from the lockfile that it has. */
+export function reasonOfInstall(path: string, { recorded }: InstallEvidence): DifferenceReason {
+  const state = recorded.get(rootAmong(path, recorded) ?? path);
+  return state === undefined ? 'dependency' : REASONS[state];
 }

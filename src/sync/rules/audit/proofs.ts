@@ -36,7 +36,7 @@ export interface Evidence extends BothDisks {
   readonly exceedsBudget: boolean;
   /** How many files a scan lists in one ignored folder. */
   readonly ignoredFilesMax: number;
-  /** Secrets that were once sent to the tree, are withheld now, and still lie there. */
+  /** Secrets that are withheld, and lie there although no command has made them. */
   readonly secretsLeftThere: ReadonlySet<string>;
   readonly installs: InstallEvidence;
 }
@@ -45,7 +45,7 @@ export interface Evidence extends BothDisks {
 type Proof = (path: string, evidence: Evidence) => boolean;
 
 /** `git_stays` depends on repositories, and has its rules in `reasons.ts`. */
-type RuleReason = Exclude<LastingReason, 'git_stays' | 'never_travels'>;
+type RuleReason = Exclude<LastingReason, 'git_stays' | 'never_travels' | 'made_there'>;
 
 const PROOFS: Readonly<Record<RuleReason, Proof>> = {
   ignore_file: isNamedByRule,

@@ -9,6 +9,7 @@ import { rootAmong } from '../round/left-there.ts';
 import { type EndpointName, foldersAbove, isSame } from '../round/path-states.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
 import type { Difference, Explanation, Judgement } from './differences.ts';
+import { reasonOfInstall } from './own-installs.ts';
 import { type Claim, type Evidence, proverOf } from './proofs.ts';
 
 /** What the rounds with a tree believe and intend. An audit holds the disks against it. */
@@ -69,6 +70,8 @@ export function judgeOf(
     // while jobs run.
     const claims = claimsAbout(difference);
     const proved = claims.find((claim) => holds(claim, path));
+    if (proved?.reason === 'dependency')
+      return { explanation: { ...proved, reason: reasonOfInstall(path, evidence.installs) } };
     if (proved !== undefined) return { explanation: proved };
     if (claims[0] !== undefined) return { explanation: null, disproved: claims[0] };
 

@@ -52,7 +52,13 @@ const NO_EVIDENCE: Evidence = {
   exceedsBudget: false,
   ignoredFilesMax: 1,
   secretsLeftThere: new Set(),
-  installs: { prepared: new Set(), recorded: new Set(), isSentAsFiles: yes, isForThisPlatform: no },
+  installs: {
+    prepared: new Set(),
+    recorded: new Map(),
+    dueInRecord: new Set(),
+    isSentAsFiles: yes,
+    isForThisPlatform: no,
+  },
 };
 
 /** Judges a file that only the tree has. */

@@ -1,0 +1,94 @@
+// A command may run a package manager itself, as `npm ci && npm test` does. The manager's own
+// records then tell which of the command's files are packages. Files of a manager whose records are
+// not read here count as the command's.
+import { posix } from 'node:path';
+import { closing } from '../../platform/descriptors.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { folderOf, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';
+import { MIB } from '../../util/index.ts';
+import type { FoundPath } from '../audit/fresh-walk.ts';
+import { readRegular } from '../files/file-content.ts';
+import { TreeFolders } from '../files/tree-folders.ts';
+import { RECIPES } from '../rules/dependency-recipes.ts';
+import { largestOf } from '../rules/round/path-states.ts';
+import { PNPM_STATE } from '../rules/sent-dependencies.ts';
+
+const RECORD_BYTES_MAX = 16 * MIB;
+
+/** npm, pnpm and Yarn write one of these when all packages are in place. */
+const JAVASCRIPT_RECORDS = [...RECIPES.flatMap(({ mark }) => mark ?? []), PNPM_STATE];
+const MANIFEST_OF_PACKAGE = /(?:^|\/)node_modules\/(?:@[^/]+\/)?[^/]+\/package\.json$/;
+const BESIDE_PACKAGES = /(?:^|\/)node_modules\/(?:\.bin\/[^/]+|\.pnpm\/lock\.yaml)$/;
+
+/** What Python and uv put into a new environment, from its top on. No record lists these. */
+const EMPTY_ENVIRONMENT =
+  /^(?:pyvenv\.cfg|CACHEDIR\.TAG|\.gitignore|\.lock|lib64|bin\/(?:python[\d.]*|(?:de)?activate(?:_this)?(?:\.\w+)?|Activate\.ps1|pydoc\.bat)|lib\/[^/]+\/site-packages\/_virtualenv\.(?:py|pth))$/;
+
+/**
+ * Finds the files that a package manager has made, and that nobody has changed since it noted that.
+ * @param all what lies in the folders
+ * @param changed those of them that are new or have changed
+ */
+export function installedByManagers(
+  root: string,
+  all: readonly FoundPath[],
+  changed: readonly FoundPath[],
+): Set<string> {
+  return new Set([
+    ...javaScriptPackages(all, changed),
+    ...pythonPackages(root, changed),
+    ...newEnvironments(changed),
+  ]);
+}
+
+function javaScriptPackages(all: readonly FoundPath[], changed: readonly FoundPath[]): string[] {
+  const isRecord = (path: string): boolean => JAVASCRIPT_RECORDS.some((one) => path.endsWith(one));
+  const records = all.filter(({ path }) => isRecord(path));
+  if (records.length === 0) return [];
+
+  const endedMs = largestOf(records.map(({ stat }) => stat.ctimeMs));
+  const byThen = changed.filter(({ stat }) => stat.ctimeMs <= endedMs);
+  // A manager replaces a package whole, so one with an old manifest was changed by somebody else.
+  const newPackages = new Set(
+    byThen.filter(({ path }) => MANIFEST_OF_PACKAGE.test(path)).map(({ path }) => folderOf(path)),
+  );
+
+  const isOfManager = ({ kind, path }: FoundPath): boolean =>
+    kind === 'link' || isWithin(path, newPackages) || isRecord(path) || BESIDE_PACKAGES.test(path);
+  return byThen.filter(isOfManager).map(({ path }) => path);
+}
+
+/** pip, uv and poetry end the install of each package with a RECORD, which lists its files. */
+function pythonPackages(root: string, changed: readonly FoundPath[]): string[] {
+  const records = changed.filter(({ path }) => path.endsWith('.dist-info/RECORD'));
+  if (records.length === 0) return [];
+
+  const changedMsOf = new Map(changed.map(({ path, stat }) => [path, stat.ctimeMs]));
+  return closing(new TreeFolders(root, null), (folders) =>
+    records.flatMap(({ path, stat }) =>
+      [path, ...filesInRecord(folders, path)].filter(
+        (file) => (changedMsOf.get(file) ?? Infinity) <= stat.ctimeMs,
+      ),
+    ),
+  );
+}
+
+/** Each line begins with a path from the folder of all packages, in quotes if it has a comma. */
+function filesInRecord(folders: TreeFolders, record: string): string[] {
+  const diskPath = folders.find(record);
+  const bytes = diskPath && ifThere(() => readRegular(diskPath, RECORD_BYTES_MAX), NO_ACCESS);
+  const lines = (bytes?.toString('latin1') ?? '').matchAll(/^(?:"(.+?)"|([^,\n]+)),/gm);
+
+  const packages = folderOf(folderOf(record));
+  return [...lines].map(([, quoted, plain]) => posix.join(packages, quoted ?? plain ?? ''));
+}
+
+function newEnvironments(changed: readonly FoundPath[]): string[] {
+  const paths = changed.map(({ path }) => path);
+  const tops = paths.filter((path) => nameOf(path) === 'pyvenv.cfg').map(folderOf);
+  return tops.flatMap((top) =>
+    paths.filter(
+      (path) => path.startsWith(`${top}/`) && EMPTY_ENVIRONMENT.test(path.slice(top.length + 1)),
+    ),
+  );
+}
