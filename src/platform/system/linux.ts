@@ -26,6 +26,10 @@ const WRITING = 0o3;
  */
 const WRITABLE_MAPPING = /w[x-]s [\da-f]+ ([\da-f]+):([\da-f]+) (\d+) +(\/[^\n]*)/g;
 const ANY_DISK = '*';
+/** PF_KTHREAD among the flags in /proc/PID/stat: see the kernel's sched.h. */
+const KERNEL_THREAD = 0x20_0000;
+/** The children of kthreadd, which starts all threads of the kernel. Not every kernel lists them. */
+const CHILDREN_OF_KERNEL = '/proc/2/task/2/children';
 /** TCP_LISTEN in /proc/net/tcp: see proc(5) and the kernel's tcp_states.h. */
 const LISTENS = '0A';
 /**
@@ -285,10 +289,7 @@ function writtenInodes(files: readonly FileIdentity[]): ReadonlySet<number> {
   const isWanted = ({ dev, ino }: { readonly dev: number; readonly ino: number }): boolean =>
     wanted.has(`${dev} ${ino}`) || wanted.has(`${ANY_DISK} ${ino}`);
   const open = new Set<number>();
-  const pids = new Set(allPids());
-  for (const pid of knownMappings.keys()) if (!pids.has(pid)) knownMappings.delete(pid);
-  for (const pid of pids) {
-    if (pid === process.pid) continue;
+  for (const pid of pidsThatMayWrite()) {
     for (const fd of ifThere(() => readdirSync(`/proc/${pid}/fd`), UNREADABLE) ?? []) {
       const target =
         ifThere(() => readlinkSync(`/proc/${pid}/fd/${fd}`, 'latin1'), UNREADABLE) ?? '';
@@ -310,6 +311,20 @@ function writtenInodes(files: readonly FileIdentity[]): ReadonlySet<number> {
   return open;
 }
 
+/**
+ * The other processes, without those known as threads of the kernel, which are most of all and have
+ * no files. A program that has got the pid of such a thread is no child of the kernel.
+ */
+function pidsThatMayWrite(): number[] {
+  const pids = new Set(allPids());
+  for (const pid of knownProcesses.keys()) if (!pids.has(pid)) knownProcesses.delete(pid);
+
+  for (const pid of readProc(CHILDREN_OF_KERNEL).split(' ').map(Number))
+    if (knownProcesses.get(pid)?.isKernelThread === true) pids.delete(pid);
+  pids.delete(process.pid);
+  return [...pids];
+}
+
 interface MappedFile {
   readonly dev: number;
   readonly ino: number;
@@ -317,12 +332,13 @@ interface MappedFile {
 }
 
 /** What was last read of each living process. */
-const knownMappings = new Map<
+const knownProcesses = new Map<
   number,
   {
     /** The process's start, its page faults and the size of its memory. */
     readonly activity: string;
     readonly files: readonly MappedFile[];
+    readonly isKernelThread: boolean;
   }
 >();
 
@@ -332,12 +348,19 @@ const knownMappings = new Map<
  * is a page fault; only then is it read anew.
  */
 function writableMappingsOf(pid: number): readonly MappedFile[] {
-  const { 7: minorFaults, 9: majorFaults, 19: startTicks, 20: virtualBytes } = statOf(pid);
+  const {
+    6: flags,
+    7: minorFaults,
+    9: majorFaults,
+    19: startTicks,
+    20: virtualBytes,
+  } = statOf(pid);
   const activity = [startTicks, minorFaults, majorFaults, virtualBytes].join(' ');
-  const known = knownMappings.get(pid);
+  const known = knownProcesses.get(pid);
   if (known?.activity === activity) return known.files;
   const files = readWritableMappings(pid);
-  knownMappings.set(pid, { activity, files });
+  const isKernelThread = (Number(flags) & KERNEL_THREAD) !== 0;
+  knownProcesses.set(pid, { activity, files, isKernelThread });
   return files;
 }
 
