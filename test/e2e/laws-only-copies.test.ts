@@ -132,6 +132,24 @@ describe('a tree on a node of the same kind', () => {
     expect(await daemons.listed(root)).toBeUndefined();
   });
 
+  it('a tree stays for a file of its sent dependencies that was changed there, and for no other', async () => {
+    const manyFiles = 'for n in $(seq 1100); do echo $n > node_modules/lib/$n; done';
+    const pnpmState = 'echo {} > node_modules/.pnpm-workspace-state-v1.json';
+    const root = daemons.project(
+      `echo node_modules > .gitignore; mkdir -p node_modules/lib; ${manyFiles}; ${pnpmState}`,
+    );
+    await daemons.run(root, 'true');
+
+    shell(
+      daemons.treeOf(root),
+      `echo patched > node_modules/lib/1; ${pnpmState.replace('{}', '[]')}`,
+    );
+    expect(await daemons.cleanUp(root)).toEqual(['node_modules/lib/1']);
+
+    shell(daemons.treeOf(root), 'echo 1 > node_modules/lib/1');
+    expect(await daemons.cleanUp(root)).toBe('gone');
+  });
+
   it('a tree goes with a left-out target/ beside a Cargo.toml', async () => {
     const nodes = await TwoNodes.inProcess();
     const root = nodes.project(

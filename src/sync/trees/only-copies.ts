@@ -9,6 +9,7 @@ import type { LeftThere } from '../../protocol/sync/changes.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { type Found, type NextStep, walkAfresh } from '../audit/fresh-walk.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
+import { PNPM_STATE } from '../rules/sent-dependencies.ts';
 import { isSelfChecking, recordOf } from '../rules/tool-caches.ts';
 import { type Evidence, evidenceOf, type EvidenceSources } from './evidence.ts';
 import type { Tree } from './tree.ts';
@@ -77,8 +78,9 @@ class Proof {
     if (nameOf(path) === '.git') return this.#visitRepository(found);
     const inGit = IN_GIT.exec(path)?.[1];
     if (inGit !== undefined) return this.#visitInGit(found, inGit);
-    if (this.#evidence.isRemakeable(found) || isSelfChecking(path) || recordOf(path) !== null)
-      return 'skip';
+    // pnpm's state is in no agreed state, since rounds write it anew for the tree's own path.
+    const isToolsOwn = isSelfChecking(path) || recordOf(path) !== null || path.endsWith(PNPM_STATE);
+    if (isToolsOwn || this.#evidence.isRemakeable(found)) return 'skip';
     return this.#visitContent(found);
   }
 

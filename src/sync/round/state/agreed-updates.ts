@@ -19,12 +19,7 @@ import { differenceSearch, noteChange } from '../../rules/related-maps.ts';
 import { dependenciesForRecord, remakeableLeftOut } from '../../rules/remakeable.ts';
 import { overBudgetThere } from '../../rules/round/carried-products.ts';
 import { isRemadeByTool } from '../../rules/round/left-there.ts';
-import {
-  foldersAboveAll,
-  hasSameContent,
-  pathsWhere,
-  ignoredRootsIn,
-} from '../../rules/round/path-states.ts';
+import { foldersAboveAll, hasSameContent, pathsWhere } from '../../rules/round/path-states.ts';
 import { isSelfChecking } from '../../rules/tool-caches.ts';
 import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import type { RoundParts, Situation } from '../situation.ts';
@@ -40,6 +35,12 @@ interface TreeRecord {
   /** The revision of the agreed state of git from which the record was made. */
   readonly gitRevision: number;
 }
+
+/**
+ * A starting job does not wait for an update of more paths. The round after it tells them, before
+ * the tree is settled, and until then the tree is kept in any case.
+ */
+const PATHS_BEFORE_START_MAX = 1024;
 
 const findReplacedEntries = differenceSearch<Entry>(Object.is);
 const lastToldTo = new WeakMap<SyncState, TreeRecord>();
@@ -70,7 +71,7 @@ function recordInTree(syncState: SyncState, { scans }: Situation): TreeRecord {
 
 /**
  * Works out the next update of the tree's record, and from then on counts it as told.
- * @returns undefined if the record is up to date
+ * @returns undefined if the record is up to date, or is left to a later round
  */
 async function takeNextUpdate(
   parts: RoundParts,
@@ -83,6 +84,10 @@ async function takeNextUpdate(
 
   const agreed = syncState.agreed.all;
   const replaced = findReplacedEntries(told.agreed, agreed);
+  // Only this round knows what `--out` has fetched.
+  const mayWait = parts.request.starting.length > 0 && fetched.length === 0;
+  if (mayWait && replaced.length > PATHS_BEFORE_START_MAX) return undefined;
+
   const hasRemakeableChanged = !isDeepStrictEqual(remakeable, told.remakeable);
   const hasGitChanged = syncState.git.revision !== told.gitRevision;
   const haveFilesChanged = replaced.length > 0 || fetched.length > 0;
@@ -116,18 +121,15 @@ async function takeNextUpdate(
 }
 
 /**
- * The tree's dependencies, caches and builds of another place. Caches that its node knows by name
- * are not listed.
+ * The tree's own dependencies, its caches, and builds of another place. Caches that its node knows
+ * by name are not listed. Dependencies that were sent are recorded file by file.
  */
 function remakeableIn({ request }: RoundParts, { scans, states }: Situation): string[] {
   const judgedByTree = new Set(dependenciesForRecord(scans.there));
   const leftOut = remakeableLeftOut(scans.there, request.prepared).filter(
     (path) => !isSelfChecking(path) && !judgedByTree.has(path),
   );
-  const sent = ignoredRootsIn(scans.there.entries).filter((path) =>
-    scans.here.isDependencyFolder(path),
-  );
-  return [...leftOut, ...sent, ...states.unportable];
+  return [...leftOut, ...states.unportable];
 }
 
 /**
