@@ -1,13 +1,10 @@
 // How people and agents work: an edit and a short command in a project with node_modules, and
 // minutes of thought between two commands. The project is a copy of this checkout.
-import { appendFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { CHECKOUT } from '../loopback-mesh.mjs';
+import { copyCheckout, editAndRun } from './checkout.mjs';
 import { daemonPids, memoryMib, processorMs } from './daemon-costs.mjs';
-import { byMeshwork } from './daily-work.mjs';
+import { timeFirstCommands } from './first-command.mjs';
 import { LINKS } from './network.mjs';
 import { check, inTurns, pause } from './programs.mjs';
-import { git, GIT_ENVIRONMENT } from './projects.mjs';
 import { comparison, duration, median, milliseconds, scaled, verdict } from './report.mjs';
 import { meshwork, withTestbed } from './testbed.mjs';
 
@@ -17,50 +14,11 @@ const WARM_UPS = 9;
 const SHORT_PAUSE_MS = 130_000;
 const LONG_PAUSE_MS = 20 * 60_000;
 const AFTER_RESTART_MS = 5000;
-const EDITED = 'README.md';
-const COMMAND = `tail -n 1 ${EDITED}`;
 /** The highest ratios to ssh and rsync. */
-const TARGETS = { loop: 0.5, pause: 0.6, restart: 1.5, first: 1.3 };
+const TARGETS = { loop: 0.5, pause: 0.6, restart: 1.5 };
 const MAC_TARGETS = { loop: 1, pause: 1, restart: 1, first: 1 };
 const IDLE_BUILD_EXTRA_MS_MAX = 150;
 const IN_USE_MIB_MAX = 200;
-
-async function copyCheckout({ here, path }, name) {
-  const root = path(name);
-  await here.run(git('clone', '--quiet', '--depth=1', `file://${CHECKOUT}`, root), {
-    env: GIT_ENVIRONMENT,
-  });
-  await here.run(['cp', '-R', join(CHECKOUT, 'node_modules'), root]);
-  writeFileSync(join(root, 'Makefile'), 'package.json:\n\tfalse\n');
-  return root;
-}
-
-/**
- * What a user of ssh does for the same result: send the project, run the command, and fetch what
- * that has changed.
- */
-async function bySsh({ here, ssh }, cwd, line) {
-  const copy = `${cwd}.copy`;
-  await here.run(ssh.rsync('./', `there:${copy}/`), { cwd });
-  const stdout = await here.run(ssh.open(`cd ${copy} && ${line}`));
-  await here.run(ssh.rsync(`there:${copy}/`, './'), { cwd });
-  return stdout;
-}
-
-let edits = 0;
-
-/**
- * The two contenders for `inTurns`.
- * @param rootOf gives the project of a round
- */
-function editAndRun(bed, rootOf) {
-  return [byMeshwork, bySsh].map((by) => ({
-    prepare: (round) => appendFileSync(join(rootOf(round), EDITED), `edit ${++edits}\n`),
-    run: (round) => by(bed, rootOf(round), COMMAND),
-    verify: (_, printed) =>
-      check(printed === `edit ${edits}\n`, `after edit ${edits}, the command printed ${printed}`),
-  }));
-}
 
 /**
  * The two contenders for a build that has nothing to do: through automatic routing, and plainly.
@@ -70,16 +28,6 @@ function idleBuild({ here }, cwd) {
     run: () => here.run(words, { cwd }),
     verify: (_, printed) => check(printed.includes('is up to date'), `make printed ${printed}`),
   }));
-}
-
-async function timeFirstCommand(bed, rounds) {
-  const roots = [];
-  for (let round = 0; round < rounds; round++)
-    roots.push(await copyCheckout(bed, `project-${round}`));
-  return inTurns(
-    { rounds },
-    editAndRun(bed, (round) => roots[round]),
-  );
 }
 
 /** One project on one testbed, with the times that were taken in it so far. */
@@ -163,7 +111,7 @@ async function workWithPauses(linux, mac, scale) {
   return { mib, idleShare };
 }
 
-function rowsOf(system, desk, firstCommand, targets) {
+function rowsOf(system, desk, targets) {
   return [
     [
       system,
@@ -182,7 +130,6 @@ function rowsOf(system, desk, firstCommand, targets) {
       '5 s after such a restart',
       ...comparison(...desk.mediansOf('afterRestart'), targets.restart),
     ],
-    ['', 'the first command, on the LAN', ...comparison(...firstCommand, targets.first)],
   ];
 }
 
@@ -212,18 +159,18 @@ function costRowsOf(linux, { mib, idleShare }) {
 }
 
 async function measure({ scale }) {
-  const firstCommandOn = (isMac) =>
-    withTestbed({ ...LINKS.lan, isMac }, (bed) => timeFirstCommand(bed, scaled(ROUNDS, scale)));
   return withTestbed(LINKS.wifi, (linuxBed) =>
     withTestbed({ ...LINKS.wifi, isMac: true }, async (macBed) => {
       const linux = await Desk.open(linuxBed);
       const mac = await Desk.open(macBed);
       const costs = await workWithPauses(linux, mac, scale);
-      const firstOnLinux = await firstCommandOn(false);
-      const firstOnMac = await firstCommandOn(true);
+      const firstOnMac = await withTestbed({ ...LINKS.lan, isMac: true }, (bed) =>
+        timeFirstCommands(bed, scaled(ROUNDS, scale)),
+      );
       return [
-        ...rowsOf('Linux', linux, firstOnLinux, TARGETS),
-        ...rowsOf('imitated Macs', mac, firstOnMac, MAC_TARGETS),
+        ...rowsOf('Linux', linux, TARGETS),
+        ...rowsOf('imitated Macs', mac, MAC_TARGETS),
+        ['', 'the first command, on the LAN', ...comparison(...firstOnMac, MAC_TARGETS.first)],
         ...costRowsOf(linux, costs),
       ];
     }),

@@ -14,6 +14,7 @@ import { parseArgs } from 'node:util';
 import { leaveCleanly } from '../loopback-mesh.mjs';
 import { builds } from './builds.mjs';
 import { estimates } from './estimates.mjs';
+import { firstCommand } from './first-command.mjs';
 import { headline } from './headline.mjs';
 import { firstSync, insert, unchanged } from './large-projects.mjs';
 import { LINKS, linkKind } from './network.mjs';
@@ -34,6 +35,7 @@ const PARTS = {
   streams,
   'small-project': smallProject,
   trips: roundTrips,
+  'first-command': firstCommand,
   'first-sync': firstSync,
   insert,
   unchanged,

@@ -1,0 +1,69 @@
+// An edit and a short command in a copy of this checkout with its node_modules, by meshwork and by
+// ssh with rsync.
+import { appendFileSync, realpathSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { CHECKOUT } from '../loopback-mesh.mjs';
+import { byMeshwork } from './daily-work.mjs';
+import { check } from './programs.mjs';
+import { git, GIT_ENVIRONMENT } from './projects.mjs';
+
+const EDITED = 'README.md';
+const COMMAND = `tail -n 1 ${EDITED}`;
+
+/** As after an install, the files of the dependencies have new times. */
+async function install({ here }, root) {
+  const dependencies = realpathSync(join(CHECKOUT, 'node_modules'));
+  await here.run(['cp', '-R', dependencies, join(root, 'node_modules')]);
+  writeFileSync(join(root, 'Makefile'), 'package.json:\n\tfalse\n');
+  return root;
+}
+
+export async function copyCheckout(bed, name) {
+  const root = bed.path(name);
+  await bed.here.run(git('clone', '--quiet', '--depth=1', `file://${CHECKOUT}`, root), {
+    env: GIT_ENVIRONMENT,
+  });
+  return install(bed, root);
+}
+
+export async function addWorkTree(bed, project, name) {
+  const root = bed.path(name);
+  await bed.here.run(git('worktree', 'add', '--quiet', root), {
+    cwd: project,
+    env: GIT_ENVIRONMENT,
+  });
+  return install(bed, root);
+}
+
+/**
+ * What a user of ssh does for the same result: send the project, run the command, and fetch what
+ * that has changed.
+ */
+async function bySsh({ here, ssh }, cwd, line, similarProject) {
+  const copy = `${cwd}.copy`;
+  const options = similarProject === undefined ? [] : [`--copy-dest=${similarProject}.copy`];
+  await here.run(ssh.rsync(...options, './', `there:${copy}/`), { cwd });
+  const stdout = await here.run(ssh.open(`cd ${copy} && ${line}`));
+  await here.run(ssh.rsync(`there:${copy}/`, './'), { cwd });
+  return stdout;
+}
+
+let edits = 0;
+
+/**
+ * The two contenders for `inTurns`.
+ * @param rootOf gives the project of a round
+ * @param similarProject one that rsync has sent before, and from whose copy it takes what it can
+ */
+export function editAndRun(bed, rootOf, similarProject) {
+  const ways = [
+    (root) => byMeshwork(bed, root, COMMAND),
+    (root) => bySsh(bed, root, COMMAND, similarProject),
+  ];
+  return ways.map((runIn) => ({
+    prepare: (round) => appendFileSync(join(rootOf(round), EDITED), `edit ${++edits}\n`),
+    run: (round) => runIn(rootOf(round)),
+    verify: (_, printed) =>
+      check(printed === `edit ${edits}\n`, `after edit ${edits}, the command printed ${printed}`),
+  }));
+}

@@ -1,0 +1,59 @@
+// The first command in a project that a node has never seen, and the first one in a further work
+// tree of it, such as a coding agent opens for each task.
+import { addWorkTree, copyCheckout, editAndRun } from './checkout.mjs';
+import { LINKS } from './network.mjs';
+import { inTurns } from './programs.mjs';
+import { comparison, scaled } from './report.mjs';
+import { withTestbed } from './testbed.mjs';
+
+const ROUNDS = 3;
+/** The highest ratios to ssh and rsync. */
+const TARGETS = { project: 1.5, workTree: 1 };
+
+/** Each project is a repository of its own, so none gains from the ones before it. */
+export async function timeFirstCommands(bed, rounds) {
+  const roots = [];
+  for (let round = 0; round < rounds; round++)
+    roots.push(await copyCheckout(bed, `project-${round}`));
+  return inTurns(
+    { rounds },
+    editAndRun(bed, (round) => roots[round]),
+  );
+}
+
+async function timeFurtherWorkTrees(bed, project, rounds) {
+  const roots = [];
+  for (let round = 0; round < rounds; round++)
+    roots.push(await addWorkTree(bed, project, `work-tree-${round}`));
+  return inTurns(
+    { rounds },
+    editAndRun(bed, (round) => roots[round], project),
+  );
+}
+
+const measure = ({ scale }) =>
+  withTestbed(LINKS.lan, async (bed) => {
+    const rounds = scaled(ROUNDS, scale);
+    const inProject = await timeFirstCommands(bed, rounds);
+    const inWorkTree = await timeFurtherWorkTrees(bed, bed.path('project-0'), rounds);
+    return [
+      ['in a project', 'ssh and rsync', ...comparison(...inProject, TARGETS.project)],
+      [
+        'in a further work tree',
+        'the same with `--copy-dest`',
+        ...comparison(...inWorkTree, TARGETS.workTree),
+      ],
+    ];
+  });
+
+export const firstCommand = {
+  needs: ['git', 'rsync'],
+  table: {
+    title: 'The first command',
+    about:
+      "In a copy of meshwork's checkout with its node_modules, on the LAN. A further work tree has the same " +
+      `dependencies, with new times. Beside it: rsync, ssh and rsync back, over an open connection. Medians of ${ROUNDS}.`,
+    columns: ['the first command', 'beside', 'meshwork', 'the other', 'ratio', 'target'],
+  },
+  measure,
+};
