@@ -35,6 +35,8 @@ export const AHEAD_BYTES_MAX = 4 * MIB;
 export const AHEAD_FILE_BYTES_MAX = MIB;
 /** A file list is compared in this many sections, see `sync/endpoint/list-sections.ts`. */
 export const LIST_SECTIONS = 64;
+/** From this protocol on, a node answers `siblings`, and takes offers in `place`. */
+export const SIBLINGS_PROTOCOL = 6;
 const REPOSITORIES_MAX = 4096;
 export const FAULT_CHARS_MAX = 2000;
 
@@ -66,7 +68,7 @@ const placingSchema = z.object({
   entry: entrySchema.optional(),
   /**
    * How many bytes of the body hold the content, or a staged file's name. Absent if the file or a
-   * hard link has it.
+   * hard link has it, and in an offer: after `siblings`, the node looks for a new file's content.
    */
   content: z.union([count, stagedName]).optional(),
   /** The staged file has parts that the sender has not seen, so its hash has to be checked. */
@@ -230,6 +232,11 @@ export const treeCallSchema = z.discriminatedUnion('op', [
   z.object({ op: z.literal('removeDependencies'), folders: shortList(filePathSchema) }),
   /** Since version 6. Lists the files and links that `written` would count. */
   z.object({ op: z.literal('writtenFiles'), paths: shortList(filePathSchema), sinceMs: count }),
+  /**
+   * Since version 6. Counts how many of these files the trees of the repository's other work trees
+   * have, by path and size. Until the round ends, a `place` without a body copies from those trees.
+   */
+  z.object({ op: z.literal('siblings'), sample: shortList(z.tuple([filePathSchema, count])) }),
   /** Removes these paths with all that is in them. */
   z.object({ op: z.literal('clear'), paths: longList(filePathSchema) }),
   z.object({
@@ -357,6 +364,7 @@ export const TREE_ANSWERS = {
   chunks: z.array(chunkSchema).max(CHUNKS_PER_FILE_MAX).readonly(),
   stage: z.boolean(),
   staged: count,
+  siblings: count,
   /**
    * `isPartial`, since version 5: the path has too many files below it, and not all were looked at.
    */

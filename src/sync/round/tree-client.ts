@@ -300,6 +300,10 @@ export class TreeClient implements Endpoint {
     return (await this.#call({ op: 'writtenFiles', paths: asked, sinceMs })).value;
   }
 
+  async countInSiblings(sample: TreeCallOf<'siblings'>['sample']): Promise<number> {
+    return (await this.#call({ op: 'siblings', sample })).value;
+  }
+
   async audit(question: Omit<TreeCallOf<'audit'>, 'op'>): Promise<TreeAnswer<'audit'>> {
     return (await this.#call({ op: 'audit', ...question })).value;
   }

@@ -40,13 +40,15 @@ export class HashProofs {
   }
 
   /**
-   * Call this before these files are read. It asks the system about them, unless scans can read
-   * them all again.
+   * Call this before these files are read. It asks the system about them, unless that has answered
+   * for them already, or scans can read them all again.
    */
   expectReads(paths: readonly string[]): void {
-    if (paths.length === 0) return;
-    const unprovedPaths = this.toReadAgain().map(({ path }) => path);
-    const files = this.#filesAt(new Set([...paths, ...unprovedPaths]));
+    const toRead = this.#filesAt(paths);
+    if (toRead.every((file) => this.wasClosed(file.path, file))) return;
+
+    const expected = new Set(paths);
+    const files = [...toRead, ...this.toReadAgain().filter(({ path }) => !expected.has(path))];
     const canReadAllAgain = withinLimits(files).length === files.length;
     if (canReadAllAgain) return;
 
@@ -81,7 +83,7 @@ export class HashProofs {
   }
 
   #filesAt(paths: Iterable<string>): ScannedFile[] {
-    return [...paths].flatMap((path) => this.#fileAt(path) ?? []);
+    return Array.from(paths, (path) => this.#fileAt(path)).filter((file) => file !== null);
   }
 
   #askWhichMayBeWritten(files: readonly ScannedFile[]): Set<string> {

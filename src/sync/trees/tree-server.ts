@@ -35,7 +35,7 @@ import { lstatOrNull } from '../files/byte-files.ts';
 import { unlockPermanently } from '../files/folder-modes.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { GitEndpoint } from '../repository/git-endpoint.ts';
-import { filesOf, foldersAboveAll, pathsWhere } from '../rules/round/path-states.ts';
+import { filesOf, foldersAboveAll, pathsWhere, sizeOf } from '../rules/round/path-states.ts';
 import type { Scan } from '../scan/scan-types.ts';
 import { type RulesThere, type Scanner, scannerThere } from '../scan/scanners.ts';
 import { AgreedRecord } from './agreed-record.ts';
@@ -47,6 +47,7 @@ import {
 } from './files-ahead.ts';
 import { ScanRequestFile, type TreeScanRequest } from './scan-request-file.ts';
 import { noteSentSecrets } from './sent-secrets.ts';
+import { offeredFileOf, SiblingFiles } from './sibling-files.ts';
 import { TreeDependencies } from './tree-dependencies.ts';
 import type { TreeQuota } from './tree-quota.ts';
 import type { TreeRegistry } from './tree-registry.ts';
@@ -110,6 +111,8 @@ export class TreeServer {
    * again.
    */
   #sentTooNew: readonly ScannedFile[] = [];
+  /** Null unless this round has asked about the trees of other work trees. */
+  #siblings: SiblingFiles | null = null;
 
   constructor(tree: Tree, context: ServerContext) {
     const { root, meta } = tree;
@@ -161,7 +164,9 @@ export class TreeServer {
   #noteCall({ op }: TreeCall): void {
     if (this.#sentList !== null) this.#sentList.calls += 1;
     if (op === 'stage' || op === 'place') this.#isWriting = true;
-    else if (op === 'look' || op === 'finish') this.#isWriting = false;
+    if (op !== 'look' && op !== 'finish') return;
+    this.#isWriting = false;
+    this.#siblings = null;
   }
 
   async #carryOut(call: TreeCall, body: Uint8Array): Promise<Result<Served, TreeFault>> {
@@ -192,6 +197,9 @@ export class TreeServer {
         return withoutBody(await this.dependencies.remove(call.folders));
       case 'writtenFiles':
         return withoutBody(await endpoint.listWritten(call.paths, call.sinceMs));
+      case 'siblings':
+        this.#siblings = new SiblingFiles(this.#context.trees.siblings(this.#tree), call.sample);
+        return withoutBody(this.#siblings.matches);
       case 'clear':
         await endpoint.clear(call.paths);
         return withoutBody(null);
@@ -282,7 +290,9 @@ export class TreeServer {
       .map(({ path }) => path);
     noteSentSecrets(this.#tree, secrets);
 
-    const placed = await this.endpoint.place(placings, body, areClocksApart, id);
+    const siblings = placings.every(({ content }) => content === undefined) ? this.#siblings : null;
+    const filled = (await siblings?.fillIn(placings, this.endpoint)) ?? { placings, body };
+    const placed = await this.endpoint.place(filled.placings, filled.body, areClocksApart, id);
     this.#sentList?.notePlaced(placings, placed);
     return placed;
   }
@@ -494,5 +504,7 @@ function bytesWrittenBy(call: TreeCall, body: Uint8Array): number {
   if (call.op === 'rename') return call.renames.length * ENTRY_BYTES;
   if (call.op === 'uv') return call.records.reduce((sum, { text }) => sum + text.length, 0);
   if (call.op !== 'place') return body.length;
-  return body.length + call.placings.filter(({ seen }) => seen === undefined).length * ENTRY_BYTES;
+  return call.placings
+    .filter(({ seen }) => seen === undefined)
+    .reduce((sum, placing) => sum + ENTRY_BYTES + sizeOf(offeredFileOf(placing)), body.length);
 }

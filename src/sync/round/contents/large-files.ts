@@ -201,9 +201,10 @@ export async function sendLarge(
   const keepsChunkList = lists !== null && size >= LISTED_BYTES_MIN;
   const writer = new StagedFileWriter(copy, receiverChunks);
   // If chunks can be reused, the bytes reach the writer through the chunker.
-  const chunker = new Chunker(receiverChunks, canReuse ? writer.addChunk : undefined);
+  const onChunk = canReuse ? writer.addChunk : undefined;
+  const chunker = canReuse || keepsChunkList ? new Chunker(receiverChunks, onChunk) : null;
   const hasher = createHash('sha256');
-  const buffer = Buffer.allocUnsafeSlow(PIECE_BYTES);
+  const buffer = Buffer.allocUnsafeSlow(pieceBytesAfter(size));
   const slice = new TimeSlice();
 
   let readBytes = 0;
@@ -215,8 +216,8 @@ export async function sendLarge(
     const isLastPiece = readBytes === size;
 
     hasher.update(bytes);
-    if (canReuse || keepsChunkList) chunker.add(bytes);
-    if (isLastPiece) chunker.finish();
+    chunker?.add(bytes);
+    if (isLastPiece) chunker?.finish();
     // The bytes need no copy: they fill a call or end the file, so they are sent before the buffer
     // is used again.
     if (!canReuse) writer.addBytes(bytes);
@@ -229,7 +230,7 @@ export async function sendLarge(
   if (readBytes < size || writer.hasFailed) return null;
 
   const hash = hasher.digest('hex');
-  if (keepsChunkList) lists.keep(hash, chunker.finish());
+  if (keepsChunkList && chunker !== null) lists.keep(hash, chunker.finish());
   return { hash };
 }
 

@@ -7,8 +7,11 @@ import { MIB } from '../../../util/index.ts';
  * placed.
  */
 export const BATCH_BYTES = MIB;
-/** How many calls may be in flight at once, so that neither endpoint waits for the other. */
-const CALLS_AHEAD_MAX = 4;
+/**
+ * How many calls may be in flight at once, so that neither endpoint waits for the other. Many small
+ * files keep the receiver busier, and a few larger ones the sender.
+ */
+const CALLS_AHEAD_MAX = 8;
 const BATCH_ITEMS_MAX = PATHS_PER_CALL_MAX / 4;
 
 /**
@@ -37,6 +40,27 @@ export class Pipeline {
   async end(): Promise<void> {
     for (const next of this.#waiting.splice(0)) await next();
   }
+}
+
+/**
+ * Runs several tasks at once, and begins them in their order. After a failure no further one
+ * begins, and the error is thrown once none is at work any more.
+ */
+export async function inLanes(
+  tasks: readonly (() => Promise<void>)[],
+  lanes: number,
+): Promise<void> {
+  // A loop that is left by an error closes the generator, which ends the other lanes, too.
+  const waiting = (function* () {
+    yield* tasks;
+  })();
+  const runLane = async (): Promise<void> => {
+    for (const task of waiting) await task();
+  };
+
+  const running = Array.from({ length: lanes }, runLane);
+  await Promise.allSettled(running);
+  await Promise.all(running);
 }
 
 /** Groups items in their order, so that each batch fits one call. A larger item goes alone. */

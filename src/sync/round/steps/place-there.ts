@@ -10,6 +10,7 @@ import {
   type Placing,
 } from '../../../protocol/sync/tree-calls.ts';
 import { systemCodeOf } from '../../../util/index.ts';
+import { NO_BYTES } from '../../endpoint/call-frame.ts';
 import { type FileOpener, isUnchanged, type OpenFile } from '../../endpoint/folder-endpoint.ts';
 import { placeOn, type WhyExpendable } from '../../endpoint/only-copy.ts';
 import { hashOf } from '../../files/file-content.ts';
@@ -26,13 +27,17 @@ import {
   sizeOf,
 } from '../../rules/round/path-states.ts';
 import { inPlacingOrder } from '../../rules/round/reconcile.ts';
-import { BATCH_BYTES, batchesOf, Pipeline } from '../contents/pipeline.ts';
+import { BATCH_BYTES, batchesOf, inLanes, Pipeline } from '../contents/pipeline.ts';
 import type { Compared, RoundParts } from '../situation.ts';
-import { intendedCall, type IntendedCall } from '../state/intentions.ts';
-import { currentEntry, type FileToSend, stageLargeFile } from './stage-there.ts';
+import { intendedCall } from '../state/intentions.ts';
+import { filesToOffer } from './sibling-offers.ts';
+import { currentEntry, type FileToSend, hashIfSteady, stageLargeFile } from './stage-there.ts';
 
 /** A file that changes while it is read is read up to this many times, to get a consistent copy. */
 const READS_MAX = 3;
+
+/** One transfer alone leaves the link idle while it waits for the node's first and last answers. */
+const TRANSFERS_AT_ONCE_MAX = 3;
 
 /** The protocol from which a node keeps a receipt of each call that places files. */
 export const RECEIPTS_PROTOCOL = 4;
@@ -75,6 +80,15 @@ interface ChangeWithoutContent {
 type Change = ChangeWithoutContent | FileToSend;
 
 const bytesInBody = (change: Change): number => (change.kind === 'small file' ? change.size : 0);
+const bytesOfContent = (change: Change): number => (change.kind === 'no content' ? 0 : change.size);
+
+/** What one call of `place` carries. */
+interface Packed {
+  readonly placings: readonly Placing[];
+  readonly bytes: Uint8Array;
+}
+
+type OnResult = (placing: Placing, result: PlacingResult) => void;
 
 /**
  * Whether a hard link needs no content of its own, since the file that it links to will have it.
@@ -121,12 +135,8 @@ export class Sender {
     store.scanner.expectReads(unhashed.map(({ path }) => path));
 
     tree.progress = this.progress;
-    // Large files come first: the tree may have their parts in files that are about to be deleted.
-    for (const change of changes) {
-      if (change.kind === 'large file')
-        await store.endpoint.withFiles((open) => this.#stage(change, open));
-    }
-    await this.#placeInBatches(changes);
+    const copied = await this.#offerNewFiles(this.#inAnyOrder(changes));
+    await this.#sendContents(changes.filter(({ path }) => !copied.has(path)));
     tree.progress = null;
 
     const sent = changes.map(({ path }) => path).filter((path) => !this.#unplaced.has(path));
@@ -175,6 +185,83 @@ export class Sender {
     };
   }
 
+  /**
+   * The changes that may be placed ahead of the others. A running job would see that, a deletion may
+   * have to make room first, and a hard link must follow its target.
+   */
+  #inAnyOrder(changes: readonly Change[]): Change[] {
+    if (!this.#options.isTreeIdle || changes.some(({ entry }) => entry === undefined)) return [];
+    return changes.filter(({ entry }) => fileOf(entry)?.twin === undefined);
+  }
+
+  /**
+   * Lets the node copy the new files that it has in other trees.
+   * @returns the paths that are placed now
+   */
+  async #offerNewFiles(changes: readonly Change[]): Promise<ReadonlySet<string>> {
+    const placed = new Set<string>();
+    const files = changes.filter((change) => change.kind !== 'no content');
+    const offered = await filesToOffer(this.#parts, files);
+    if (offered.length === 0) return placed;
+
+    const folders = changes.filter(({ entry, seen }) => entry?.kind === 'folder' && !seen);
+    await this.#placeInBatches(
+      this.#batchesOfOffers([...folders, ...offered]),
+      (batch, open) => this.#packOffers(batch, open),
+      ({ path, entry }, result) => {
+        if (result !== true) return;
+        placed.add(path);
+        if (entry?.kind === 'file') this.progress.files += 1;
+        this.progress.bytesInAll -= sizeOf(this.#plan.get(path));
+      },
+    );
+    return placed;
+  }
+
+  /** Hashes each large file when its turn comes, while the node copies those before it. */
+  async *#batchesOfOffers(changes: readonly Change[]): AsyncGenerator<readonly Change[]> {
+    for (const batch of batchesOf(changes, bytesOfContent)) {
+      const [first] = batch;
+      if (first?.kind !== 'large file') {
+        yield batch;
+        continue;
+      }
+
+      const { path, entry, seen } = first;
+      const hash = entry.hash ?? (await hashIfSteady(this.#parts, path, entry));
+      if (hash !== null) yield [{ kind: 'no content', path, entry: { ...entry, hash }, seen }];
+    }
+  }
+
+  /** Reads small files as if to send them, for their hashes and texts, but packs no content. */
+  #packOffers(changes: readonly Change[], open: FileOpener): Packed {
+    const { placings } = this.#pack(changes, open);
+    return { placings: placings.map(({ path, entry }) => ({ path, entry })), bytes: NO_BYTES };
+  }
+
+  /**
+   * Large files are staged first, since the tree may have their parts in files that are about to be
+   * deleted. They keep this node busy and small files the other one, so both go at once if they may.
+   */
+  async #sendContents(changes: readonly Change[]): Promise<void> {
+    const { endpoint } = this.#parts.store;
+    const place = (some: Iterable<Change>): Promise<void> =>
+      this.#placeInBatches(
+        batchesOf(some, bytesInBody),
+        (batch, open) => this.#pack(batch, open),
+        (placing, result) => this.#noteResult(placing, result),
+      );
+
+    const stagings = changes
+      .filter((change): change is FileToSend => change.kind === 'large file')
+      .map((file) => () => endpoint.withFiles((open) => this.#stage(file, open)));
+    if (stagings.length === 0) return place(changes);
+
+    const early = new Set(this.#inAnyOrder(changes).filter(({ kind }) => kind !== 'large file'));
+    await inLanes([() => place(early), ...stagings], TRANSFERS_AT_ONCE_MAX);
+    await place(changes.filter((change) => !early.has(change)));
+  }
+
   async #stage(change: FileToSend, open: FileOpener): Promise<void> {
     const file = this.#open(open, change.path);
     if (file === null) return;
@@ -195,14 +282,19 @@ export class Sender {
     }
   }
 
-  async #placeInBatches(changes: readonly Change[]): Promise<void> {
+  async #placeInBatches(
+    batches: Iterable<readonly Change[]> | AsyncIterable<readonly Change[]>,
+    pack: (batch: readonly Change[], open: FileOpener) => Packed,
+    onResult: OnResult,
+  ): Promise<void> {
     const { store, tree, syncState } = this.#parts;
     const { areClocksApart, whyExpendable } = this.#options;
     const calls = new Pipeline();
 
     await store.endpoint.withFiles(async (open) => {
-      for (const batch of batchesOf(changes, bytesInBody)) {
-        const { placings, bytes } = this.#pack(batch, open);
+      for await (const batch of batches) {
+        const { placings, bytes } = pack(batch, open);
+        this.progress.bytes += bytes.length;
         const intended = intendedCall(store, syncState, {
           hasNoReceipt: !tree.speaks(RECEIPTS_PROTOCOL),
         });
@@ -217,14 +309,18 @@ export class Sender {
         // Flushing while the node is busy saves time at the end of the round.
         store.contents.flush();
         store.scanner.flush();
-        await calls.add(call, (results) => this.#recordResults(intended, placings, results));
+        await calls.add(call, (results) => {
+          for (const [at, placing] of placings.entries())
+            onResult(placing, results[at] ?? CHANGED_MEANWHILE);
+          intended.conclude(placings, results);
+        });
       }
     });
     await calls.end();
   }
 
   /** Makes the placings of one call, and reads their small files into its body. */
-  #pack(changes: readonly Change[], open: FileOpener): { placings: Placing[]; bytes: Uint8Array } {
+  #pack(changes: readonly Change[], open: FileOpener): Packed {
     sharedBody ??= Buffer.allocUnsafeSlow(BODY_BYTES_MAX);
     const placings: Placing[] = [];
     const startedMs = Date.now();
@@ -309,7 +405,6 @@ export class Sender {
     if (isSource && store.contents.acceptsTexts && isText(bytes))
       store.contents.keep(entry.hash, bytes);
 
-    this.progress.bytes += bytes.length;
     return { path, seen, entry, content: bytes.length };
   }
 
@@ -327,22 +422,14 @@ export class Sender {
     return file;
   }
 
-  #recordResults(
-    call: IntendedCall,
-    placings: readonly Placing[],
-    results: readonly PlacingResult[],
-  ): void {
-    for (const [at, placing] of placings.entries()) {
-      if (placing.content !== undefined) this.progress.files += 1;
-      const result = results[at] ?? CHANGED_MEANWHILE;
-      if (result === true) continue;
+  #noteResult(placing: Placing, result: PlacingResult): void {
+    if (placing.content !== undefined) this.progress.files += 1;
+    if (result === true) return;
 
-      this.#unplaced.set(placing.path, result);
-      // The file was built from the tree's own chunks. Their cached list may be damaged, or the
-      // file there changed unnoticed, so the next try asks the node for a new list.
-      if (placing.isUnchecked) this.#parts.store.chunkLists.drop(fileOf(placing.seen)?.hash);
-    }
-    call.conclude(placings, results);
+    this.#unplaced.set(placing.path, result);
+    // The file was built from the tree's own chunks. Their cached list may be damaged, or the file
+    // there changed unnoticed, so the next try asks the node for a new list.
+    if (placing.isUnchecked) this.#parts.store.chunkLists.drop(fileOf(placing.seen)?.hash);
   }
 }
 

@@ -162,7 +162,7 @@ async function sendFromStart(
   return { name: copy.name, hash: sent.hash, isUnchecked: chunksThere.length > 0 };
 }
 
-async function hashIfSteady(
+export async function hashIfSteady(
   { store }: RoundParts,
   path: string,
   entry: FileEntry,

@@ -1,0 +1,31 @@
+// Decides whether a round first offers its new files by their hashes, so that the node can copy
+// them from the trees of the repository's other work trees (`trees/sibling-files.ts`). A file that
+// the node lacks is then read twice here, so a sample has to show that it has many.
+import { SIBLINGS_PROTOCOL } from '../../../protocol/sync/tree-calls.ts';
+import { GIB, MIB } from '../../../util/index.ts';
+import type { RoundParts } from '../situation.ts';
+import type { FileToSend } from './stage-there.ts';
+
+/** To send less takes no longer than the two round trips that question and offers add. */
+const OFFERED_BYTES_MIN = 4 * MIB;
+/** A node copies a file within one call, which must not take many minutes. */
+const FILE_BYTES_MAX = 4 * GIB;
+const SAMPLE_FILES_MAX = 64;
+const MATCHING_SHARE_MIN = 1 / 4;
+
+/** @returns those of the files that are worth offering, which may be none */
+export async function filesToOffer(
+  { request, tree }: RoundParts,
+  files: readonly FileToSend[],
+): Promise<readonly FileToSend[]> {
+  if (request.isMirror === true || !tree.speaks(SIBLINGS_PROTOCOL)) return [];
+
+  const newFiles = files.filter(({ seen, size }) => seen === undefined && size <= FILE_BYTES_MAX);
+  const bytes = newFiles.reduce((sum, { size }) => sum + size, 0);
+  if (bytes < OFFERED_BYTES_MIN) return [];
+
+  const step = Math.ceil(newFiles.length / SAMPLE_FILES_MAX);
+  const sample = newFiles.filter((_, at) => at % step === 0);
+  const matches = await tree.countInSiblings(sample.map(({ path, size }) => [path, size]));
+  return matches >= sample.length * MATCHING_SHARE_MIN ? newFiles : [];
+}

@@ -1,0 +1,191 @@
+// A tree's siblings are the trees of the repository's other work trees. They have most of the files
+// that a new tree needs, at the same paths, so these are copied on the node instead of being sent.
+// A file is always copied and never linked, since a command may write to it in place.
+import { createHash } from 'node:crypto';
+import { join } from 'node:path';
+import { closing, closingAsync, readAt } from '../../platform/descriptors.ts';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import type { FileEntry } from '../../protocol/sync/file-entry.ts';
+import { BODY_BYTES_MAX, type Placing, type TreeCallOf } from '../../protocol/sync/tree-calls.ts';
+import { MIB } from '../../util/index.ts';
+import { NO_BYTES } from '../endpoint/call-frame.ts';
+import { type FolderEndpoint, isUnchanged, type OpenFile } from '../endpoint/folder-endpoint.ts';
+import { hashOf, openRegular } from '../files/file-content.ts';
+import { TimeSlice } from '../files/time-slice.ts';
+import { TreeFolders } from '../files/tree-folders.ts';
+import { isSameStamp } from '../scan/disk-facts.ts';
+import { HashCache } from '../scan/hash-cache.ts';
+import type { Tree } from './tree.ts';
+
+/** A larger file is copied to a staged file, in pieces of this size. */
+const PIECE_BYTES = MIB;
+
+interface Sibling {
+  readonly root: string;
+  /** What rounds had read or written in that tree when it was chosen. */
+  readonly hashes: HashCache;
+}
+
+interface Original extends OpenFile {
+  /** Null if the file has to be hashed to know its content. */
+  readonly knownHash: string | null;
+}
+
+interface PlacingsWithBody {
+  readonly placings: readonly Placing[];
+  readonly body: Uint8Array;
+}
+
+/** The entry of a new file whose content the origin has only named; undefined for other placings. */
+export function offeredFileOf({ seen, entry, content }: Placing): FileEntry | undefined {
+  const isNewWithoutContent = seen === undefined && content === undefined;
+  return isNewWithoutContent && entry?.kind === 'file' && entry.twin === undefined
+    ? entry
+    : undefined;
+}
+
+/** Finds contents in siblings for the calls of one round. */
+export class SiblingFiles {
+  /** How many files of the sample a sibling seems to have. */
+  readonly matches: number;
+  readonly #siblings: readonly Sibling[];
+  /** Holds the body of one call at a time. */
+  readonly #buffer = Buffer.allocUnsafeSlow(BODY_BYTES_MAX);
+
+  /** Chooses the trees that have a file of the sample which none before them has. */
+  constructor(trees: readonly Tree[], sample: TreeCallOf<'siblings'>['sample']) {
+    const siblings: Sibling[] = [];
+    let lacking = sample;
+    for (const { root, meta } of trees) {
+      const lackingBefore = lacking.length;
+      lacking = withFilesIn(root, (open) =>
+        lacking.filter(([path, size]) => {
+          const file = open(path);
+          return file === null || closing(file, ({ stat }) => stat.size !== size);
+        }),
+      );
+      if (lacking.length < lackingBefore)
+        siblings.push({ root, hashes: new HashCache(join(meta, 'look')) });
+    }
+    this.#siblings = siblings;
+    this.matches = sample.length - lacking.length;
+  }
+
+  /**
+   * Gives the offered files of a call the contents that siblings have. The others stay without
+   * content, so that placing them fails.
+   * @returns a body that is valid until the next call
+   */
+  async fillIn(offers: readonly Placing[], endpoint: FolderEndpoint): Promise<PlacingsWithBody> {
+    const small = this.#readSmallFiles(offers);
+
+    const placings: Placing[] = [];
+    for (const placing of small.placings) {
+      const entry = offeredFileOf(placing);
+      const isLarge = entry !== undefined && entry.size > PIECE_BYTES;
+      const name = isLarge ? await this.#stage(placing.path, entry, endpoint) : null;
+      placings.push(name === null ? placing : { ...placing, content: name });
+    }
+    return { placings, body: small.body };
+  }
+
+  #readSmallFiles(offers: readonly Placing[]): PlacingsWithBody {
+    const placings = [...offers];
+    const parts = offers.map((): Uint8Array => NO_BYTES);
+    let usedBytes = 0;
+
+    for (const sibling of this.#siblings) {
+      withFilesIn(sibling.root, (open) => {
+        for (const [at, placing] of placings.entries()) {
+          const entry = offeredFileOf(placing);
+          const roomBytes = Math.min(PIECE_BYTES, this.#buffer.length - usedBytes);
+          if (entry === undefined || entry.size > roomBytes) continue;
+
+          const file = originalOf(sibling, placing.path, open(placing.path));
+          const into = this.#buffer.subarray(usedBytes);
+          const bytes = file && closing(file, () => readIfWanted(file, entry, into));
+          if (bytes === null) continue;
+          placings[at] = { path: placing.path, entry, content: bytes.length };
+          parts[at] = bytes;
+          usedBytes += bytes.length;
+        }
+      });
+    }
+
+    // What one sibling has given lies in the order of the placings already.
+    const isInOrder = this.#siblings.length === 1;
+    return {
+      placings,
+      body: isInOrder ? this.#buffer.subarray(0, usedBytes) : Buffer.concat(parts),
+    };
+  }
+
+  /** @returns the name of a staged file with the entry's content; null if no sibling has that */
+  async #stage(path: string, entry: FileEntry, endpoint: FolderEndpoint): Promise<string | null> {
+    for (const sibling of this.#siblings) {
+      const opened = withFilesIn(sibling.root, (open) => open(path));
+      const file = originalOf(sibling, path, opened);
+      const name = file && (await closingAsync(file, () => stageIfWanted(file, entry, endpoint)));
+      if (name !== null) return name;
+    }
+    return null;
+  }
+}
+
+/**
+ * Calls `use` with a function that opens the files of a tree, which may have gone. `use` must not
+ * wait: a locked folder is unlocked meanwhile, and a round of that tree would see the wrong mode.
+ */
+function withFilesIn<T>(root: string, use: (open: (path: string) => OpenFile | null) => T): T {
+  const folders = ifThere(() => new TreeFolders(root, null, 'theirs'), UNREADABLE);
+  if (folders === null) return use(() => null);
+
+  const open = (path: string): OpenFile | null => {
+    const diskPath = folders.find(path);
+    const file = diskPath === null ? null : openRegular(diskPath);
+    return diskPath === null || file === null ? null : { fd: file.fd, stat: file.stat, diskPath };
+  };
+  return closing(folders, () => use((path) => ifThere(() => open(path), UNREADABLE)));
+}
+
+/** A cached hash holds as it does for the sibling's own scans: while the stamp is the same. */
+function originalOf({ hashes }: Sibling, path: string, file: OpenFile | null): Original | null {
+  if (file === null) return null;
+  const cached = hashes.get(path);
+  const knownHash = cached !== null && isSameStamp(cached, file.stat) ? cached.hash : null;
+  return { fd: file.fd, stat: file.stat, diskPath: file.diskPath, knownHash };
+}
+
+const mayBeWanted = ({ stat, knownHash }: Original, { size, hash }: FileEntry): boolean =>
+  stat.size === size && (knownHash === null || knownHash === hash);
+
+function readIfWanted(file: Original, entry: FileEntry, into: Buffer): Uint8Array | null {
+  if (!mayBeWanted(file, entry)) return null;
+  const bytes = readAt(file.fd, 0, entry.size, into);
+  const isWanted = file.knownHash === null ? hashOf(bytes) === entry.hash : isUnchanged(file);
+  return isWanted && bytes.length === entry.size ? bytes : null;
+}
+
+/** A staged file that is not used goes at the end of the round. */
+async function stageIfWanted(
+  file: Original,
+  entry: FileEntry,
+  endpoint: FolderEndpoint,
+): Promise<string | null> {
+  if (!mayBeWanted(file, entry)) return null;
+  const name = endpoint.newStagedName();
+  const hasher = file.knownHash === null ? createHash('sha256') : null;
+  const buffer = Buffer.allocUnsafeSlow(PIECE_BYTES);
+  const slice = new TimeSlice();
+
+  for (let offset = 0; offset < entry.size; offset += PIECE_BYTES) {
+    const size = Math.min(PIECE_BYTES, entry.size - offset);
+    const bytes = readAt(file.fd, offset, size, buffer);
+    if (!(await endpoint.stage(name, offset, [size], bytes))) return null;
+    hasher?.update(bytes);
+    if (slice.isOver()) await slice.pause();
+  }
+
+  const isWanted = hasher === null ? isUnchanged(file) : hasher.digest('hex') === entry.hash;
+  return isWanted ? name : null;
+}
