@@ -139,6 +139,7 @@ export class JobStart {
   #comparison: Comparison | null = null;
   /** What the job's client is told when the tree is ready. */
   #notices: string[] = [];
+  #noticesOfOtherTrees: readonly string[] = [];
   #sent: SentFiles = { files: 0, bytes: 0 };
 
   constructor(job: LeasedJob, options: JobStartsOptions, shared: SharedByStarts) {
@@ -205,8 +206,11 @@ export class JobStart {
     else await this.#sendByRound(scanned.value);
   }
 
-  async #sendByRound(scanned: JobProject): Promise<void> {
-    const answer = this.#askForTree(scanned);
+  async #sendByRound(asScannedFirst: JobProject): Promise<void> {
+    const answer = this.#askForTree(asScannedFirst);
+    const scanned = await this.#fetchFromOtherTrees(asScannedFirst);
+    if (scanned === null) return;
+
     const guess = this.#guessGrant(scanned);
     if (guess !== null)
       await this.#fillTree(scanned, guess, () => this.#confirmGuess(scanned, guess, answer));
@@ -217,6 +221,24 @@ export class JobStart {
     if (this.#stage.name !== 'awaiting tree') return;
     this.#stage = { name: 'filling', scanned };
     await this.#fillTree(scanned, grant);
+  }
+
+  /**
+   * Runs a round with every other node that works on the project. That may bring new dependencies
+   * home, so what the job is sent is decided afterwards.
+   * @returns the project as it is then; null if the start is over
+   */
+  async #fetchFromOtherTrees(scanned: JobProject): Promise<JobProject | null> {
+    const { key, spec, node } = this.job;
+    const isShared = !needsPrivateTree(spec, scanned);
+    const own = { projectKey: scanned.project.key, node, isShared };
+    const notices = await syncOtherTrees(this.#options, own, scanned.item);
+    if (notices === null) return scanned;
+
+    this.#noticesOfOtherTrees = notices;
+    const now = (await this.#options.projects.rescanIfOld(key.job, spec)) ?? ok(scanned);
+    if (!now.ok) this.#fail(now.error);
+    return now.ok && !this.#abort.signal.aborted ? now.value : null;
   }
 
   /** Resolves with null if the start is aborted before the executor answers. */
@@ -296,7 +318,8 @@ export class JobStart {
     const sendsOnlySources = link.protocol === 1 || planned.value.isSecondCopy;
     const terms = sendsOnlySources ? { ...planned.value, budget: null } : planned.value;
 
-    this.#notices.push(...(await syncOtherTrees(this.#options, terms, scanned.item)));
+    const own = { projectKey: scanned.project.key, node: terms.node, isShared: true };
+    this.#noticesOfOtherTrees = (await syncOtherTrees(this.#options, own, scanned.item)) ?? [];
     if (signal.aborted) return;
 
     await old.send({
@@ -369,7 +392,7 @@ export class JobStart {
   }
 
   /**
-   * Runs a round with every other node that works on the project, and then the job's own.
+   * Decides what the job's tree is sent, and runs its round.
    * @param confirmGuess is given if the grant is a guess
    */
   async #fillTree(
@@ -380,7 +403,6 @@ export class JobStart {
     const terms = this.#planSending(scanned, grant, this.#receiverOf(grant));
     if (!terms.ok) return this.#fail(terms.error);
 
-    this.#notices.push(...(await syncOtherTrees(this.#options, terms.value, scanned.item)));
     if (this.#installSteps.length > 0) await this.#prepareComparison(scanned);
     const { fault } = await this.#runOwnRound(scanned, terms.value, confirmGuess);
 
@@ -531,7 +553,12 @@ export class JobStart {
 
     this.#shared.starts.delete(key.job);
     log.info('project sent', { job: key.job, node, ms: Math.round(nowMs() - grantedAtMs) });
-    notify(key.job, [...this.#noticesOfProject(scanned), ...this.#notices, ...notices], this.#sent);
+    const own = [
+      ...this.#noticesOfProject(scanned),
+      ...this.#noticesOfOtherTrees,
+      ...this.#notices,
+    ];
+    notify(key.job, [...own, ...notices], this.#sent);
     this.#comparison?.noteAccepted();
     post({ kind: 'synced', ...key, cwd });
 

@@ -1,26 +1,35 @@
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
+import type { NodeId } from '../../../util/index.ts';
 import type { TreeTerms } from '../../thread/origin-interface.ts';
 import type { Demand } from '../round-request.ts';
 import type { JobStartsOptions } from './start-types.ts';
 
+interface OwnTree {
+  readonly projectKey: string;
+  readonly node: NodeId;
+  readonly isShared: boolean;
+}
+
 /**
  * Before a job starts, fetches what the project's jobs have written in its shared trees elsewhere.
  * @param own names the tree of the job that starts
- * @returns a notice for each node on which a job runs and whose round failed
+ * @returns a notice for each node on which a job runs and whose round failed; null if there is no
+ *   such tree
  */
 export async function syncOtherTrees(
   { rounds, jobs }: Pick<JobStartsOptions, 'rounds' | 'jobs'>,
-  own: TreeTerms,
+  own: OwnTree,
   item: Demand['item'],
-): Promise<string[]> {
+): Promise<string[] | null> {
   const isOtherSharedTree = ({ scan, node, tree }: TreeTerms): boolean =>
-    scan.project.key === own.scan.project.key &&
+    scan.project.key === own.projectKey &&
     tree === SHARED_TREE &&
-    (node !== own.node || tree !== own.tree);
+    (node !== own.node || !own.isShared);
   const jobsElsewhere = jobs.all.filter(
     ({ terms, stage }) => isOtherSharedTree(terms) && stage !== 'returned',
   );
   const latestTermsByNode = new Map(jobsElsewhere.map(({ terms }) => [terms.node, terms]));
+  if (latestTermsByNode.size === 0) return null;
 
   const notices = [...latestTermsByNode.values()].map(async (terms) => {
     const hasRunningJob = jobsElsewhere.some(

@@ -190,7 +190,7 @@ export async function clearOtherInstalls(
 
 /**
  * Names to starting jobs the dependencies that have appeared here since it was decided what they are
- * sent, as when another node's install has just come home.
+ * sent, as when an install here has just begun.
  */
 export function lateDependencyNotices({ request }: RoundParts, here: ScanHere): string[] {
   const { installed: sentNames = [], prepared, nodeName } = request;
