@@ -2,6 +2,7 @@
 import type { Placing } from '../../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from '../../endpoint/call-frame.ts';
 import { placeOn, type WhyExpendable } from '../../endpoint/only-copy.ts';
+import { asCopy } from '../../rules/round/hard-links.ts';
 import {
   fileOf,
   hasSameContent,
@@ -71,11 +72,13 @@ export function withRealMode(
 /** What becomes agreed at a placed path, and whether its file then counts as sent by a node. */
 function toStoreOncePlaced(
   { request, store, syncState, atMs }: Round,
-  { path, seen, entry }: Placing,
+  { path, seen, entry, content }: Placing,
   entryThere: MaybeEntry,
 ): Pick<PathIntent, 'agreed' | 'provenance'> {
   const changesOnlyTime = isEquivalent(seen, entry);
-  const agreed = (changesOnlyTime ? syncState.agreed.get(path) : entryThere) ?? null;
+  const isCopied = content !== undefined && entryThere?.kind === 'file';
+  const asPlaced = isCopied ? asCopy(entryThere) : entryThere;
+  const agreed = (changesOnlyTime ? syncState.agreed.get(path) : asPlaced) ?? null;
   if (hasSameContent(seen, entry)) return { agreed };
 
   // A text that was merged with a local edit still counts as made here.

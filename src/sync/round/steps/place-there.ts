@@ -14,6 +14,7 @@ import { NO_BYTES } from '../../endpoint/call-frame.ts';
 import { type FileOpener, isUnchanged, type OpenFile } from '../../endpoint/folder-endpoint.ts';
 import { placeOn, type WhyExpendable } from '../../endpoint/only-copy.ts';
 import { hashOf } from '../../files/file-content.ts';
+import { asCopy } from '../../rules/round/hard-links.ts';
 import { isText } from '../../rules/round/merge-kinds.ts';
 import {
   entryAfter,
@@ -100,7 +101,9 @@ export function comesAsHardLink(
 ): boolean {
   if (entry.twin === undefined) return false;
   const target = entryAfter(plan, entries, entry.twin);
-  return seemsTheSame(target, entry) && fileOf(target)?.hash === entry.hash;
+  // A file that has no hash yet gets one when it is read, and hands that on to its further names.
+  const hash = fileOf(target)?.hash;
+  return seemsTheSame(target, entry) && (hash === null || hash === entry.hash);
 }
 
 /**
@@ -178,7 +181,7 @@ export class Sender {
     return {
       kind: size > BATCH_BYTES ? 'large file' : 'small file',
       path,
-      entry,
+      entry: asCopy(entry),
       seen,
       offset,
       size,

@@ -17,6 +17,14 @@ import {
 } from './path-states.ts';
 
 export const isFurtherName = (entry: MaybeEntry): boolean => fileOf(entry)?.twin !== undefined;
+
+/**
+ * A further name that gets its own content is placed as a copy, as when a write came between the
+ * scans of two names. It must be agreed as one, or the next round would cut the link on both sides.
+ */
+export const asCopy = (entry: FileEntry): FileEntry =>
+  entry.twin === undefined ? entry : { ...entry, twin: undefined };
+
 const furtherNamesIn = pathSearch<Entry>(isFurtherName);
 
 /** The names of each file that has several in this list. The first one may be missing from it. */
