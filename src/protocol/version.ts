@@ -23,8 +23,8 @@ export interface ProtocolRange {
  *   such.
  * - 5: a tree keeps a record of what was agreed, and answers the calls of `workspaces check`.
  * - 6: an executor names the variables of its login, and compares environments outside of a project.
- *   A tree lists what was written at left-out paths.
- *   A tree records who has made its dependencies.
+ *   A tree lists what was written at left-out paths, records who has made its dependencies, shows
+ *   hard links in them, and copies files from the trees of other work trees.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 6 };
 /**

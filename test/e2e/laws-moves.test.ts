@@ -58,6 +58,17 @@ describe('a move to a place that does not travel', () => {
     expect((await p.play('mac', 'rm a')).changes).toMatchObject({ deleted: ['a'], held_back: [] });
   });
 
+  it.each(['rm a', 'mv a renamed'])(
+    '`%s` is no move into the installed package that shares the file',
+    async (line) => {
+      const p = await withResult();
+      await p.play('mac', 'mkdir -p node_modules/lib; ln a node_modules/lib');
+      await p.play('mac', 'true');
+      const { changes } = await p.play('mac', line);
+      expect(changes).toMatchObject({ deleted: ['a'], held_back: [] });
+    },
+  );
+
   it('a live job gets a file back that it has moved away, but only once', async () => {
     const p = await withResult();
     const job = await p.start('mac', LIVE);

@@ -230,7 +230,7 @@ export const treeCallSchema = z.discriminatedUnion('op', [
    * work of an install.
    */
   z.object({ op: z.literal('removeDependencies'), folders: shortList(filePathSchema) }),
-  /** Since version 6. Lists the files and links that `written` would count. */
+  /** Since version 6. Lists those files and links of `written` that may be new at their path. */
   z.object({ op: z.literal('writtenFiles'), paths: shortList(filePathSchema), sinceMs: count }),
   /**
    * Since version 6. Counts how many of these files the trees of the repository's other work trees

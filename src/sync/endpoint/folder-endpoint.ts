@@ -339,7 +339,7 @@ export class FolderEndpoint implements Endpoint {
     return this.#withFolders((folders) => countWritten(folders, paths, sinceMs));
   }
 
-  /** Lists the files that `countWritten` counts, up to a limit. */
+  /** Lists those files of `countWritten` that may be new at their path, up to a limit. */
   async listWritten(paths: readonly string[], sinceMs: number): Promise<[string, Entry][]> {
     const written: string[] = [];
     const note = (path: string): void => {

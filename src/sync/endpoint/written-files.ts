@@ -27,13 +27,14 @@ interface Visit {
 
 /**
  * Counts, for each path, all but folders that was written or moved there since `sinceMs`.
- * @param onFile gets the path of each
+ * @param onArrived gets those that may be new at their path, since their folder has changed, too.
+ *   A file's status also changes when another name of it is removed or renamed
  */
 export async function countWritten(
   folders: TreeFolders,
   paths: readonly string[],
   sinceMs: number,
-  onFile?: (path: string) => void,
+  onArrived?: (path: string) => void,
 ): Promise<Count[]> {
   const slice = new TimeSlice();
   const isSince = (timeMs: number): boolean => timeMs >= sinceMs - TICK_MS;
@@ -45,7 +46,7 @@ export async function countWritten(
     const changedFolders: Visit[] = [];
     const otherFolders: Visit[] = [];
     const sum = { files: 0, bytes: 0 };
-    const look = ({ path, isMoved }: Visit): void => {
+    const look = ({ path, isMoved }: Visit, mayBeNew: boolean): void => {
       const stat = ifThere(() => folders.lstat(path), NO_ACCESS);
       if (!stat) return;
       const isChanged = isMoved || isSince(stat.ctimeMs);
@@ -58,17 +59,18 @@ export async function countWritten(
       } else if (isChanged) {
         sum.files += 1;
         sum.bytes += stat.size;
-        onFile?.(path);
+        if (mayBeNew) onArrived?.(path);
       }
     };
-    look({ path: start, isMoved: false });
+    look({ path: start, isMoved: false }, true);
     visitsLeft = Math.max(visitsLeft, VISITED_PATHS_MIN);
     for (;;) {
+      const hasFolderChanged = changedFolders.length > 0;
       const folder = changedFolders.pop() ?? otherFolders.pop();
       if (folder === undefined) return sum;
       if (visitsLeft <= 0) return { ...sum, isPartial: true };
       for (const path of pathsIn(folders, folder.path)) {
-        look({ path, isMoved: folder.isMoved });
+        look({ path, isMoved: folder.isMoved }, hasFolderChanged);
         visitsLeft -= 1;
         if (slice.isOver()) await slice.pause();
       }

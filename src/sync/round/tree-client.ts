@@ -290,7 +290,7 @@ export class TreeClient implements Endpoint {
     );
   }
 
-  /** Lists the files that `countWritten` would count. The tree may leave some out. */
+  /** Lists those files of `countWritten` that may be new at their path. The tree may omit some. */
   async listWritten(
     paths: readonly string[],
     sinceMs: number,
