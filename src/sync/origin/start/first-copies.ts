@@ -179,7 +179,10 @@ export class FirstCopies {
     if (!prepare.ok) return err(prepare.error.message);
     const steps = [...prepare.value, ...scanned.stepsOnDemand];
     const isOtherPlatform = !hasThisPlatform(node);
-    const terms = treeTermsOf(leased, scanned, { grant, isOtherPlatform, sending, steps });
+    // `--include` lets a secret go with its command, and that runs here.
+    const scan = { ...scanned.scan, typedInclude: [] };
+    const destination = { grant, isOtherPlatform, sending, steps };
+    const terms = treeTermsOf(leased, { ...scanned, scan }, destination);
 
     const pace = (answering: Promise<Uint8Array>) => this.#pace(answering, signal);
     const { fault, sent } = await rounds.run({ terms, why: 'first copy', signal, pace });

@@ -61,6 +61,12 @@ test.each([{ clean: true }, { returns: false }])(
   },
 );
 
+test("a first copy does not get the secret that its command's --include names", async () => {
+  const rig = newRig();
+  await awaited(rig.stayHere(1, ['beta'], { include: ['.env'] }));
+  expect(rig.requests).toMatchObject([{ scan: { typedInclude: [] } }]);
+});
+
 test('only one first copy is under way at a time', async () => {
   const rig = newRig();
   await awaited(Promise.all([rig.stayHere(1, ['beta']), rig.stayHere(2, ['gamma'])]));
