@@ -167,7 +167,7 @@ describe('dependencies that stay on their node', () => {
 
 describe("a node's own install", () => {
   const mesh = new RoundsMesh(['mac']);
-  const INSTALL = `rm -rf node_modules; ${writes('node_modules/dep/version', '$(cat lock)')}`;
+  const INSTALL = `ls lock || exit; rm -rf node_modules; ${writes('node_modules/dep/version', '$(cat lock)')}`;
   const PREPARED = {
     ...IGNORED,
     lock: '1\n',
@@ -189,6 +189,15 @@ describe("a node's own install", () => {
       expect(await onlyCopiesOn(mesh, 'mac', p)).toHaveLength(1);
     },
   );
+
+  it('many files that were sent for a command whose install has failed do not keep their tree', async () => {
+    const p = await mesh.project(PREPARED);
+    await p.play('mac', USES);
+    await p.here.only('rm lock; mkdir many; for name in $(seq 1100); do echo > many/$name; done');
+    const { error } = await p.play('mac', USES);
+    expect(error?.message).toContain('lock');
+    expect(await onlyCopiesOn(mesh, 'mac', p)).toEqual([]);
+  });
 
   it('the check takes an install for the reason only as long as its lockfile is the same', async () => {
     const p = await mesh.project(PREPARED);

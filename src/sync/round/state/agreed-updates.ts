@@ -37,8 +37,9 @@ interface TreeRecord {
 }
 
 /**
- * A starting job does not wait for an update of more paths. The round after it tells them, before
- * the tree is settled, and until then the tree is kept in any case.
+ * A starting job does not wait for a tree's first record if that has more paths. The round after the
+ * job tells them. A later update never waits: no round follows a start that fails, and a record that
+ * lacks files makes only copies of them, while a tree without one is judged by its cache of hashes.
  */
 const PATHS_BEFORE_START_MAX = 1024;
 
@@ -84,8 +85,9 @@ async function takeNextUpdate(
 
   const agreed = syncState.agreed.all;
   const replaced = findReplacedEntries(told.agreed, agreed);
+  const isFirstRecord = situation.scans.there.agreedVersion === null;
   // Only this round knows what `--out` has fetched.
-  const mayWait = parts.request.starting.length > 0 && fetched.length === 0;
+  const mayWait = isFirstRecord && parts.request.starting.length > 0 && fetched.length === 0;
   if (mayWait && replaced.length > PATHS_BEFORE_START_MAX) return undefined;
 
   const hasRemakeableChanged = !isDeepStrictEqual(remakeable, told.remakeable);
