@@ -3,6 +3,7 @@
 import { lstatSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
+import { TICK_MS } from '../../platform/disk-clock.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, parseJson } from '../../util/index.ts';
@@ -21,7 +22,7 @@ const FOLDERS_NOTE = 'dependencies';
  * Folders with more paths are walked after a command only if a name in them has come or gone, or a
  * file of an earlier command has changed. Whatever is about to remove them still checks every file.
  */
-const ALWAYS_WALKED_PATHS_MAX = 5000;
+export const ALWAYS_WALKED_PATHS_MAX = 5000;
 
 const folderNoteSchema = z.discriminatedUnion('maker', [
   z.object({
@@ -32,15 +33,19 @@ const folderNoteSchema = z.discriminatedUnion('maker', [
       .readonly()
       .nullable(),
   }),
-  /** An installer of a release that listed no files. It has made those up to this time. */
-  z.object({ maker: z.literal('earlier installer'), untilMs: z.number() }),
+  /**
+   * An installer of a release that listed no files. It has made those up to this time, which is null
+   * once a review has listed them.
+   */
+  z.object({ maker: z.literal('earlier installer'), untilMs: z.number().nullable() }),
   z.object({ maker: z.literal('command') }),
 ]);
 export type FolderNote = z.infer<typeof folderNoteSchema>;
 const foldersSchema = z.array(z.tuple([z.string(), folderNoteSchema]));
 
 interface PathNote {
-  readonly stamp: string;
+  /** Null makes the next review judge the file again. */
+  readonly stamp: string | null;
   /** An install is a package manager's run, by the installer or by a command. */
   readonly kind: 'installed' | 'written by a command' | 'folder';
 }
@@ -82,17 +87,21 @@ export class DependencyRecord {
     const note = this.#paths.get(found.path);
     if (note !== undefined) return note.kind === 'installed' && note.stamp === stampOf(found.stat);
     const folderNote = this.#folders.get(folder);
-    return folderNote?.maker === 'earlier installer' && found.stat.mtimeMs <= folderNote.untilMs;
+    const untilMs = folderNote?.maker === 'earlier installer' ? folderNote.untilMs : null;
+    return untilMs !== null && found.stat.mtimeMs <= untilMs;
   }
 
   /**
    * Notes what commands have done in these folders, as far as that is cheap to see.
-   * @returns the files in them that no install has made; none if the folders seem unchanged
+   * @returns the files in them that were written since then, and not by an install
    */
-  async reviewAfterCommands(folders: readonly string[]): Promise<FoundPath[]> {
-    if (this.#seemUnchanged(folders)) return [];
+  async reviewAfterCommands(folders: readonly string[], sinceMs: number): Promise<FoundPath[]> {
+    const isRecent = ({ ctimeMs }: Stats): boolean => ctimeMs >= sinceMs - TICK_MS;
+    if (this.#seemUnchanged(folders, isRecent)) return [];
+
     // A command that still runs may be amid an install, which has yet to claim its files.
-    return this.#review(folders, { isFinal: this.#tree.running.length === 0 });
+    const written = await this.#review(folders, { isFinal: this.#tree.running.length === 0 });
+    return written.filter(({ stat }) => isRecent(stat));
   }
 
   /** @returns the files in these folders that no install has made */
@@ -129,16 +138,17 @@ export class DependencyRecord {
     for (const one of changed) {
       if (isWorkOfInstall(one)) this.#note(one, 'installed');
       else if (isFinal || one.kind === 'folder') this.#note(one, 'written by a command');
-      else this.#paths.delete(one.path);
+      else this.#paths.set(one.path, { kind: 'written by a command', stamp: null });
     }
-    this.#save(folders, found, (folder) => this.#folders.get(folder) ?? { maker: 'command' });
+    this.#save(folders, found, (folder) => afterReview(this.#folders.get(folder)));
 
     return found.filter(
       ({ kind, path }) => kind !== 'folder' && this.#paths.get(path)?.kind !== 'installed',
     );
   }
 
-  #seemUnchanged(folders: readonly string[]): boolean {
+  /** A recent file is a change even if it is noted, since that review may have been another job's. */
+  #seemUnchanged(folders: readonly string[], isRecent: (stat: Stats) => boolean): boolean {
     if (!folders.every((folder) => this.#folders.has(folder))) return false;
     const asked = new Set(folders);
     const noted = [...this.#paths.all].filter(([path]) => isWithin(path, asked));
@@ -148,7 +158,7 @@ export class DependencyRecord {
     return noted.every(([path, { kind, stamp }]) => {
       if (kind === 'installed') return true;
       const stat = ifThere(() => lstatSync(nativePath(`${root}/${path}`)), NO_ACCESS);
-      return stat !== null && stampOf(stat) === stamp;
+      return stat !== null && stampOf(stat) === stamp && (kind === 'folder' || !isRecent(stat));
     });
   }
 
@@ -203,6 +213,11 @@ export class DependencyRecord {
   get #folders(): Map<string, FolderNote> {
     return (this.#loadedFolders ??= readFolders(this.#tree));
   }
+}
+
+/** From now on a file's age proves nothing: `mv` and `tar` bring old ones. */
+function afterReview(note: FolderNote = { maker: 'command' }): FolderNote {
+  return note.maker === 'earlier installer' ? { ...note, untilMs: null } : note;
 }
 
 /** A damaged note names no folder, so that nothing counts as installed. */

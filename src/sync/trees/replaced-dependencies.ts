@@ -10,7 +10,7 @@ import {
   symlinkSync,
   unlinkSync,
 } from 'node:fs';
-import { closingAsync, readAt } from '../../platform/descriptors.ts';
+import { closing, closingAsync, readAt } from '../../platform/descriptors.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { contentOfLink } from '../../protocol/sync/agreed-update.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
@@ -30,15 +30,30 @@ const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | const
 const COPIED_BYTES = MIB;
 const PERMISSION_BITS = 0o777;
 
-/** @throws the system's error, as for a full disk. The install must not run then */
+/** @throws the system's error, as for a full disk. No copy stays then, and no install may run */
 export async function copyBesideTree(
   tree: Tree,
   owner: TreeOwner,
   files: readonly FoundPath[],
 ): Promise<CopiesBeside> {
   const folder = `replaced-${new Date().toISOString().replaceAll(':', '')}`;
+  const copies = { folder, paths: files.map(({ path }) => path) };
+  try {
+    await copyInto(folder, tree, owner, files);
+  } catch (error) {
+    removeCopies(tree, owner, copies, copies.paths);
+    throw error;
+  }
+  return copies;
+}
 
-  await closingAsync(new TreeFolders(tree.root, owner), (sources) =>
+function copyInto(
+  folder: string,
+  tree: Tree,
+  owner: TreeOwner,
+  files: readonly FoundPath[],
+): Promise<void> {
+  return closingAsync(new TreeFolders(tree.root, owner), (sources) =>
     closingAsync(new TreeFolders(tree.parentFolder, owner), async (targets) => {
       for (const file of files) {
         const prefix = targets.make(folderOf(`${folder}/${file.path}`), () => undefined);
@@ -48,7 +63,6 @@ export async function copyBesideTree(
       }
     }),
   );
-  return { folder, paths: files.map(({ path }) => path) };
 }
 
 function copyLink(linkTarget: string, target: Buffer, owner: TreeOwner): void {
@@ -83,26 +97,37 @@ async function copyContent(source: Buffer | null, target: Buffer, owner: TreeOwn
 export async function dropNeedlessCopies(
   tree: Tree,
   owner: TreeOwner,
-  { folder, paths }: CopiesBeside,
+  copies: CopiesBeside,
 ): Promise<CopiesBeside> {
+  const { folder, paths } = copies;
   const copyOf = (path: string): string => `${folder}/${path}`;
   const inTree = await contentsAt(tree.root, paths);
   const inCopies = await contentsAt(tree.parentFolder, paths.map(copyOf));
   const isNeedless = (path: string): boolean =>
     inTree.has(path) && inTree.get(path) === inCopies.get(copyOf(path));
 
-  const needless = paths.filter(isNeedless).map(copyOf);
+  removeCopies(tree, owner, copies, paths.filter(isNeedless));
+  return { folder, paths: paths.filter((path) => inCopies.has(copyOf(path)) && !isNeedless(path)) };
+}
+
+/** Removes the copies of these paths, and the folders that are empty then. */
+function removeCopies(
+  tree: Tree,
+  owner: TreeOwner,
+  { folder, paths }: CopiesBeside,
+  going: readonly string[],
+): void {
+  const copyOf = (path: string): string => `${folder}/${path}`;
   const innermostFirst = [...foldersAboveAll(paths.map(copyOf))].toSorted().toReversed();
-  await closingAsync(new TreeFolders(tree.parentFolder, owner), (folders) => {
+
+  closing(new TreeFolders(tree.parentFolder, owner), (folders) => {
     const remove = (path: string, call: (diskPath: Buffer) => void): void => {
       const diskPath = folders.find(path);
       if (diskPath !== null) ifThere(() => call(diskPath), ['ENOENT', 'ENOTEMPTY', 'EEXIST']);
     };
-    for (const path of needless) remove(path, unlinkSync);
+    for (const path of going) remove(copyOf(path), unlinkSync);
     for (const path of innermostFirst) remove(path, rmdirSync);
   });
-
-  return { folder, paths: paths.filter((path) => inCopies.has(copyOf(path)) && !isNeedless(path)) };
 }
 
 /** The hashes of those of the paths that are files, and the targets of those that are links. */

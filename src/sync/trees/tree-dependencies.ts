@@ -1,19 +1,18 @@
 // All that happens to the dependency folders of a tree while they do not travel: the installer
 // makes them, commands write into them, and they go when the origin's own are to be sent.
 import type { Stats } from 'node:fs';
-import { TICK_MS } from '../../platform/disk-clock.ts';
 import type { InstallState } from '../../protocol/sync/audit.ts';
 import type { Entries } from '../../protocol/sync/file-entry.ts';
 import type { TreeAnswer } from '../../protocol/sync/tree-calls.ts';
-import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
-import { bytesOfText } from '../../util/index.ts';
+import { append, bytesOfText } from '../../util/index.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { clearOn, removeIfEmpty } from '../endpoint/only-copy.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import type { TreeOwner } from '../files/tree-folders.ts';
-import { pathsWhere } from '../rules/round/path-states.ts';
+import { rootAmong } from '../rules/round/left-there.ts';
 import { isCacheOfDependencies } from '../rules/tool-caches.ts';
+import { memoizeLast } from '../scan/memoize-last.ts';
 import type { CopiesBeside, FinishedInstall } from '../thread/executor-interface.ts';
 import type { AgreedRecord } from './agreed-record.ts';
 import { DependencyRecord, type FolderNote, walkBelow } from './dependency-record.ts';
@@ -36,6 +35,8 @@ interface TreeDependenciesOptions {
 export class TreeDependencies {
   readonly #options: TreeDependenciesOptions;
   readonly #record: DependencyRecord;
+  /** Some package managers link every file to their store, so each would search the whole scan. */
+  readonly #filesBySize = memoizeLast(filesBySize);
 
   constructor(options: TreeDependenciesOptions) {
     this.#options = options;
@@ -48,10 +49,7 @@ export class TreeDependencies {
   #isScannedFile({ size, ino }: Stats): boolean {
     const { tree, scanned } = this.#options;
     const root = bytesOfText(tree.root);
-    const ofSameSize = pathsWhere(
-      scanned(),
-      (entry) => entry.kind === 'file' && entry.size === size,
-    );
+    const ofSameSize = this.#filesBySize(scanned()).get(size) ?? [];
     return ofSameSize.some((path) => lstatOrNull(`${root}/${path}`)?.ino === ino);
   }
 
@@ -80,13 +78,13 @@ export class TreeDependencies {
 
   /** Counts for each folder the files that commands have written since then, but for installs. */
   async countWritten(folders: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
-    const files = await this.#record.reviewAfterCommands(folders);
-    const recent = files.filter(({ stat }) => stat.ctimeMs >= sinceMs - TICK_MS);
+    const sizesByFolder = new Map<string, number[]>(folders.map((folder) => [folder, []]));
+    for (const { path, stat } of await this.#record.reviewAfterCommands(folders, sinceMs))
+      sizesByFolder.get(rootAmong(path, sizesByFolder) ?? path)?.push(stat.size);
 
     return folders.map((folder) => {
-      const root = new Set([folder]);
-      const own = recent.filter(({ path }) => isWithin(path, root));
-      return { files: own.length, bytes: own.reduce((sum, { stat }) => sum + stat.size, 0) };
+      const sizes = sizesByFolder.get(folder) ?? [];
+      return { files: sizes.length, bytes: sizes.reduce((sum, size) => sum + size, 0) };
     });
   }
 
@@ -121,8 +119,9 @@ export class TreeDependencies {
     const withFilesLeft = new Set<string>();
 
     await walkBelow(tree.root, folders, async (found, folder) => {
-      const isRemakeable =
-        isCacheOfDependencies(found.path, folder) || evidence.isRemakeable(found);
+      // An origin of release 1.1.0 has called all dependencies remakeable, whoever wrote into them.
+      const judge = this.#record.folders.has(folder) ? this.#record : evidence;
+      const isRemakeable = isCacheOfDependencies(found.path, folder) || judge.isRemakeable(found);
       if (found.kind === 'folder' && !isRemakeable) {
         entered.push(found.path);
         return 'go on';
@@ -138,4 +137,10 @@ export class TreeDependencies {
     this.#record.forget(folders);
     return folders.map((folder) => !withFilesLeft.has(folder));
   }
+}
+
+function filesBySize(entries: Entries): Map<number, string[]> {
+  const paths = new Map<number, string[]>();
+  for (const [path, entry] of entries) if (entry.kind === 'file') append(paths, entry.size, path);
+  return paths;
 }
