@@ -14,7 +14,7 @@ import { StoredMap } from '../files/stored-map.ts';
 import { rootAmong } from '../rules/round/left-there.ts';
 import { foldersAboveAll, pathsWhere } from '../rules/round/path-states.ts';
 import { isCacheOfDependencies } from '../rules/tool-caches.ts';
-import { installedByManagers } from './managers-records.ts';
+import { installedByManagers } from './package-records.ts';
 import type { Tree } from './tree.ts';
 
 const FOLDERS_NOTE = 'dependencies';
