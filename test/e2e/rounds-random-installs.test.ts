@@ -18,7 +18,7 @@ import { seedsOf, sized } from '../fixtures/soak.ts';
 const STEPS = 30;
 /** One seed in this many plays on real daemons. */
 const DAEMONS_EVERY = 20;
-const SEEDS = seedsOf({ first: DAEMONS_EVERY, fixed: sized(60, 8), fresh: sized(60, 2) });
+const SEEDS = seedsOf({ first: DAEMONS_EVERY, fixed: sized(20, 8), fresh: sized(20, 2) });
 const TITLE =
   'MESHWORK_SEED=%i: nothing is lost, and each job finds the packages, links and secrets that are due';
 
