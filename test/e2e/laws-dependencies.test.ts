@@ -75,6 +75,18 @@ describe('dependencies that travel', () => {
     expect(p.text('.venv/lib/added')).toBe('there\n');
   });
 
+  it('dependencies that are no longer left out reach the next command, although a result lies in their place', async () => {
+    const p = await inProcess.project({
+      ...IGNORED,
+      '.meshworkignore': 'node_modules\n',
+      '.meshwork.toml': '[prepare]\nrun = false\n',
+      'node_modules/dep/index.js': 'mine\n',
+    });
+    await p.play('n1', writes('node_modules/result', 'only'));
+    await p.here.only('rm .meshworkignore .meshwork.toml');
+    expect((await p.play('n1', 'cat node_modules/dep/index.js')).stdout).toBe('mine\n');
+  });
+
   it('an install there comes home although a tool here has made a cache in its folder', async () => {
     const p = await inProcess.project(IGNORED);
     const install = await p.start('n1');
@@ -103,6 +115,18 @@ describe('dependencies that stay on their node', () => {
       expect(changes?.left_there).toEqual([{ path: path.split('/')[0], files: 1, bytes: 5 }]);
     },
   );
+
+  it('`--out` of one file does not call the packages beside it installed only there', async () => {
+    const p = await inProcess.project({
+      ...IGNORED,
+      '.meshwork.toml': '[prepare]\nrun = false\n',
+      'node_modules/dep/package.json': '{}',
+    });
+    await p.play('mac', NPM_CI);
+    const sync = { outputs: ['node_modules/result'] };
+    const { notices } = await p.play('mac', writes('node_modules/result', 'only'), { sync });
+    expect(notices).toEqual([]);
+  });
 
   it('what a command has written there keeps its tree, also beside a lockfile', async () => {
     const p = await inProcess.project({ ...IGNORED, 'composer.json': '{}', 'composer.lock': '{}' });

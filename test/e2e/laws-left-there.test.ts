@@ -252,6 +252,17 @@ describe('a file that was sent before it was left out', () => {
     expect(readFileSync(join(p.root, 'data/set'), 'utf8')).toBe('newest\n');
   });
 
+  it('the first command after a folder is no longer left out finds the changes of both sides in it', async () => {
+    const p = await inProcess.project({ 'data/set': 'old\n' });
+    await p.play('n1', 'true');
+    await p.here.only('echo data > .meshworkignore');
+    await p.play('n1', 'echo made > data/result');
+    await p.here.only('echo new > data/set; rm .meshworkignore');
+    const next = await p.play('n1', 'cat data/set data/result');
+    expect(next).toMatchObject({ stdout: 'new\nmade\n', notices: [] });
+    expect(p.text('data/result')).toBe('made\n');
+  });
+
   it('a file that was sent before it was left out is not called old once --out has brought what a command made of it', async () => {
     const p = await inProcess.project({});
     await p.here.only('mkdir data; echo old > data/set');

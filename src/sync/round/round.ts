@@ -20,6 +20,7 @@ import {
 } from './running-round.ts';
 import type { ProjectStore } from './state/project-store.ts';
 import type { CompletedPass } from './state/record-pass.ts';
+import { expectResultsAt, noLongerLeftOut } from './steps/changed-rules.ts';
 import { compareEndpoints, type OnlyCleared } from './steps/compare.ts';
 import { concludePass, finishEndpoints } from './steps/conclude.ts';
 import { decide } from './steps/decide.ts';
@@ -94,7 +95,10 @@ async function* runPasses(round: Round): AsyncGenerator<Conclusion> {
       conclusion = await concludePass(round, pass);
       yield conclusion;
       await finishEndpoints(round, pass, conclusion);
-      if (!needsAnotherPass(round, pass)) return;
+
+      const overlooked = noLongerLeftOut(round, pass);
+      expectResultsAt(round, pass, overlooked);
+      if (overlooked.length === 0 && !needsAnotherPass(round, pass)) return;
     }
     if (passes === passesMax) yield giveUp(round, pass, conclusion);
   }

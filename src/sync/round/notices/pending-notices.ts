@@ -1,6 +1,6 @@
 // Tells jobs that have ended which of their changes stayed on the node, and why. `left-there.ts`
 // finds those files, and `ways-home.ts` words how to fetch them.
-import type { LeftFiles } from '../../rules/round/left-there.ts';
+import { type LeftFiles, rootAmong } from '../../rules/round/left-there.ts';
 import { pathsWhere, withWholeUnits } from '../../rules/round/path-states.ts';
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
 import type { RoundParts, Scans, Situation } from '../situation.ts';
@@ -142,10 +142,12 @@ function reportNewlyUnsearched(
  * removed here. Those that were only there the last time, too, are not named again.
  */
 function reportInstalls({ request, report, syncState }: RoundParts, scans: Scans): void {
+  // If `--out` names a file in such a folder, the tree's scan leaves out its neighbours one by one.
+  const prepared = new Set(request.prepared);
   const isExpected = (path: string): boolean =>
     scans.here.entries.has(path) ||
-    scans.here.excluded.has(path) ||
-    request.prepared.includes(path);
+    rootAmong(path, scans.here.excluded) !== undefined ||
+    rootAmong(path, prepared) !== undefined;
   const onlyThere = pathsWhere(
     scans.there.excluded,
     (why, path) => why === 'dependency' && !isExpected(path),
