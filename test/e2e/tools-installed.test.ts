@@ -231,7 +231,9 @@ describe('node_modules', () => {
       const stays = { '.meshworkignore': 'node_modules\n' };
       const root = installed(`typed-${manager}`, `${manager} install`, stays, 'dep.tgz');
       const ran = await run(root, `${manager} install; echo 1 > node_modules/result`);
-      expect(ran.changes?.left_there).toEqual([{ path: 'node_modules', files: 1, bytes: 2 }]);
+      expect(ran.changes?.left_there).toEqual([
+        { path: 'node_modules/result', files: 1, bytes: 2 },
+      ]);
     },
   );
 

@@ -371,7 +371,8 @@ export const TREE_ANSWERS = {
   written: shortList(
     z.object({ files: count, bytes: count, isPartial: z.literal(true).optional() }),
   ),
-  writtenInDependencies: shortList(z.object({ files: count, bytes: count })),
+  /** A folder stands for the files in it only if it holds nothing that is installed. */
+  writtenInDependencies: longList(z.object({ path: filePathSchema, files: count, bytes: count })),
   /** For each folder, whether it is gone. */
   removeDependencies: shortList(z.boolean()),
   writtenFiles: longList(z.tuple([filePathSchema, entrySchema])),

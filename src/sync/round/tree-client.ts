@@ -273,14 +273,14 @@ export class TreeClient implements Endpoint {
     );
   }
 
-  /** Like `countWritten`, but leaves out caches and what an install has made. */
-  countWrittenInDependencies(
+  /** Lists what was written into these folders since then, except caches and installs. */
+  async listWrittenInDependencies(
     folders: readonly string[],
     sinceMs: number,
-  ): Promise<TreeAnswer<'written'>> {
-    return this.#callInBatches(folders, (batch) =>
-      this.#call({ op: 'writtenInDependencies', folders: batch, sinceMs }),
-    );
+  ): Promise<TreeAnswer<'writtenInDependencies'>> {
+    if (folders.length === 0) return [];
+    const asked = folders.slice(0, PATHS_PER_CALL_MAX);
+    return (await this.#call({ op: 'writtenInDependencies', folders: asked, sinceMs })).value;
   }
 
   /** @returns for each folder whether it is gone. A file that may be an only copy stays */

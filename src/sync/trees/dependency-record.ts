@@ -77,6 +77,10 @@ export class DependencyRecord {
     return this.#folders;
   }
 
+  get installedFiles(): string[] {
+    return pathsWhere(this.#paths.all, ({ kind }) => kind === 'installed');
+  }
+
   /** Whether this is a cache in a recorded folder, or a file that is as an install has left it. */
   isRemakeable(found: Found): boolean {
     const folder = rootAmong(found.path, this.#folders);

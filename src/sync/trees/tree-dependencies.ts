@@ -2,15 +2,17 @@
 // makes them, commands write into them, and they go when the origin's own are to be sent.
 import type { Stats } from 'node:fs';
 import type { InstallState } from '../../protocol/sync/audit.ts';
+import type { LeftThere } from '../../protocol/sync/changes.ts';
 import type { Entries } from '../../protocol/sync/file-entry.ts';
 import type { TreeAnswer } from '../../protocol/sync/tree-calls.ts';
+import { filePathProblem, isWithin } from '../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { append, bytesOfText } from '../../util/index.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { clearOn, removeIfEmpty } from '../endpoint/only-copy.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import type { TreeOwner } from '../files/tree-folders.ts';
-import { rootAmong } from '../rules/round/left-there.ts';
+import { foldersAbove, foldersAboveAll } from '../rules/round/path-states.ts';
 import { isCacheOfDependencies } from '../rules/tool-caches.ts';
 import { memoizeLast } from '../scan/memoize-last.ts';
 import type { CopiesBeside, FinishedInstall } from '../thread/executor-interface.ts';
@@ -76,16 +78,29 @@ export class TreeDependencies {
     return note.inputs.every(([, digest], at) => digest === now[at]) ? 'up to date' : 'outdated';
   }
 
-  /** Counts for each folder the files that commands have written since then, but for installs. */
-  async countWritten(folders: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
-    const sizesByFolder = new Map<string, number[]>(folders.map((folder) => [folder, []]));
-    for (const { path, stat } of await this.#record.reviewAfterCommands(folders, sinceMs))
-      sizesByFolder.get(rootAmong(path, sizesByFolder) ?? path)?.push(stat.size);
+  /**
+   * Lists what commands have written since then, but for installs. A folder with installed files is
+   * never named for that: `--out` of it would replace the user's own install.
+   */
+  async listWritten(
+    folders: readonly string[],
+    sinceMs: number,
+  ): Promise<TreeAnswer<'writtenInDependencies'>> {
+    const written = await this.#record.reviewAfterCommands(folders, sinceMs);
+    if (written.length === 0) return [];
 
-    return folders.map((folder) => {
-      const sizes = sizesByFolder.get(folder) ?? [];
-      return { files: sizes.length, bytes: sizes.reduce((sum, size) => sum + size, 0) };
-    });
+    const asked = new Set(folders);
+    const withInstalled = foldersAboveAll(this.#record.installedFiles);
+    const mayBeNamed = (folder: string): boolean =>
+      isWithin(folder, asked) && !withInstalled.has(folder);
+
+    const sums = new Map<string, LeftThere>();
+    for (const { path: file, stat } of written) {
+      const path = foldersAbove(file).findLast(mayBeNamed) ?? file;
+      const { files = 0, bytes = 0 } = sums.get(path) ?? {};
+      sums.set(path, { path, files: files + 1, bytes: bytes + stat.size });
+    }
+    return [...sums.values()].filter(({ path }) => filePathProblem(path) === null);
   }
 
   /** Copies what commands have written into these folders, since the install may remove it. */

@@ -192,7 +192,7 @@ export class TreeServer {
       case 'written':
         return withoutBody(await endpoint.countWritten(call.paths, call.sinceMs));
       case 'writtenInDependencies':
-        return withoutBody(await this.dependencies.countWritten(call.folders, call.sinceMs));
+        return withoutBody(await this.dependencies.listWritten(call.folders, call.sinceMs));
       case 'removeDependencies':
         return withoutBody(await this.dependencies.remove(call.folders));
       case 'writtenFiles':

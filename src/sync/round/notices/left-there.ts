@@ -181,11 +181,8 @@ async function writtenInDependencies(
     (folder) => filePathProblem(folder) === null,
   );
 
-  const counts = await tree.countWrittenInDependencies(folders, start.sinceMs);
-  return folders.flatMap((path, at): LeftFiles[] => {
-    const { files = 0, bytes = 0 } = counts[at] ?? {};
-    return files === 0 ? [] : [{ path, why: 'dependency', files, bytes }];
-  });
+  const written = await tree.listWrittenInDependencies(folders, start.sinceMs);
+  return written.map((left) => ({ ...left, why: 'dependency' }));
 }
 
 /**
