@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { signGrant, signRevoke, type Identity } from '../../src/mesh/identity/signatures.ts';
 import type { MeshId } from '../../src/util/ids.ts';
@@ -662,7 +663,11 @@ describe('membership and trust', () => {
     const flood = async (count: number): Promise<void> => {
       for (let i = 0; i < count; i++) {
         link.send({ t: 'job.slot_free', load });
-        if (i % 10 === 0) link.send({ t: 'member.digest', reply: true, entries });
+        if (i % 10 !== 0) continue;
+        link.send({ t: 'member.digest', reply: true, entries });
+        // Nothing leaves the socket until this process has a turn. On a busy machine, an unbroken
+        // loop is a silence for which the daemon rightly gives the member up.
+        await nextTurn();
       }
       await link.settled();
     };
