@@ -20,7 +20,7 @@ it('no test draws a random number that does not derive from the seed of the run'
 });
 
 // What earlier files have left running in a shared process sets its next timer on the fake clock.
-it('only a file with a process of its own counts timers, or runs them until none is left', () => {
-  const files = filesWith(/\.(?:runAllTimers|getTimerCount)/);
+it('only a file with a process of its own counts timers, or lets them decide how far the clock moves', () => {
+  const files = filesWith(/\.(?:runAllTimers|runOnlyPendingTimersAsync|getTimerCount)/);
   expect(files.filter((file) => !file.endsWith('.alone.test.ts'))).toEqual([]);
 });

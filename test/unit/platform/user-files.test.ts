@@ -2,6 +2,9 @@ import fs from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { reportIfBlocked, userFiles } from '../../../src/platform/user-files.ts';
 
+/** How often `reportIfBlocked` looks for a path that hangs. */
+const BETWEEN_CHECKS_MS = 250;
+
 describe('work that hangs while a folder does not answer', () => {
   let answer: () => void;
   let answered: Promise<void>;
@@ -38,7 +41,7 @@ describe('work that hangs while a folder does not answer', () => {
     const told = begin('/w/app', '/w/app');
     await vi.advanceTimersByTimeAsync(1);
     vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000);
-    await vi.runOnlyPendingTimersAsync();
+    await vi.advanceTimersByTimeAsync(BETWEEN_CHECKS_MS);
     answer();
     await vi.advanceTimersByTimeAsync(5000);
     expect(told).toEqual([]);
