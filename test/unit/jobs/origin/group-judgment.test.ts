@@ -18,7 +18,7 @@ import type { PreparationContext } from '../../../../src/jobs/origin/preparation
 
 const folder = temporaryFolders();
 /** A row takes 10 ms, and the tables have more than a thousand. */
-const ROWS_USUALLY = 120;
+const ROWS_PER_TEST = 120;
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
 const line = (text: string): Command => ({ kind: 'line', line: text });
 const many = (count: number, textOf: (at: number) => string): Command[] =>
@@ -105,13 +105,15 @@ async function expectAsAlone(
 }
 
 describe('a group goes where each of its items would go alone, or is refused', () => {
-  it.runIf(thorough)(
-    'a group goes where each of its items would go alone, or is refused, for the lines of the tables, among harmless ones',
-    async () => {
+  const rows = someOf([...LINE_TABLE, ...COMMAND_TABLE], ROWS_PER_TEST);
+  const shareCount = Math.ceil(rows.length / ROWS_PER_TEST);
+  it.runIf(thorough).each(Array.from({ length: shareCount }, (_, share) => share))(
+    'a group goes where each of its items would go alone, or is refused, for share %i of the lines of the tables, among harmless ones',
+    async (share) => {
       const root = project();
       const harmless = [line('cd sub; OUT=x; ./tool a'), line('./tool b')];
       const taken: boolean[] = [];
-      for (const row of someOf([...LINE_TABLE, ...COMMAND_TABLE], ROWS_USUALLY))
+      for (const row of rows.filter((_, at) => at % shareCount === share))
         taken.push(await expectAsAlone(root, harmless, line(row.line)));
       expect(taken).toContain(true);
     },
