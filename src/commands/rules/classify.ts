@@ -263,15 +263,17 @@ function taskCallsOf({ invocations }: Walk, { lists }: ClassContext): TaskCall[]
       return [];
 
     // A setting for `make a` must not let `make a b` go, so each task is looked up alone.
+    const distinct = new Set(tasks);
     const isListed = (task?: string): boolean => {
-      const alone = args.filter(({ text }) => text === task || !tasks.includes(text));
+      const alone = args.filter(({ text }) => text === task || !distinct.has(text));
       return matchClass(lists.settings, name, alone) !== null;
     };
+    const listedTasks = [...distinct].filter(isListed);
     return {
       invocation,
       unknownTasks: tasks.filter((task) => !namesCheckOrBuild(task)),
-      listedTasks: tasks.filter(isListed),
-      isClassedBySetting: tasks.length === 0 ? isListed() : tasks.every(isListed),
+      listedTasks,
+      isClassedBySetting: distinct.size === 0 ? isListed() : listedTasks.length === distinct.size,
     };
   });
 }
