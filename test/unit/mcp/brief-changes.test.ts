@@ -47,7 +47,10 @@ describe('changes for a model', () => {
       const entries = Array.from({ length: sized(300, 40) }, (_, index) => ({
         index,
         command: 'make',
-        outcome: outcomeOf({ changes: HUGE }, { stdout: 'x'.repeat(2000) }),
+        outcome: outcomeOf(
+          { changes: index % 10 === 0 ? HUGE : { ...NONE, returned: many(3, 5) } },
+          { stdout: 'x'.repeat(2000) },
+        ),
       }));
       const openFile = () => {
         throw new Error('a full disk');
