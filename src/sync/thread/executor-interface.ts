@@ -148,7 +148,7 @@ export interface CopiesBeside {
 }
 
 export interface FinishedInstall {
-  /** The paths that the step was to make. */
+  /** The folders that the install was meant to make, such as `node_modules`. */
   readonly folders: readonly string[];
   /** The digests of the step's inputs, by path. Null if it has failed. */
   readonly inputs: readonly (readonly [path: string, digest: string | null])[] | null;

@@ -227,7 +227,7 @@ export class ExecutorOperations {
     return digestsOf(this.treeOf(id).root, paths);
   }
 
-  /** Call this before a step that makes these paths. It copies what commands wrote into them. */
+  /** Before an install replaces these folders, saves copies of what commands wrote into them. */
   async beforeInstall(id: string, folders: readonly string[]): Promise<CopiesBeside | null> {
     const tree = this.treeOf(id);
     return this.queue.run(tree.id, () => this.#serverOf(tree).dependencies.beforeInstall(folders));

@@ -53,7 +53,7 @@ interface PathNote {
 /** The change time is no part of it: pnpm and uv move that whenever they link a file elsewhere. */
 const stampOf = ({ size, mtimeMs }: Stats): string => `${size} ${mtimeMs}`;
 
-/** Tells which files rounds see to, such as those that git tracks. */
+/** The files that are synced as part of the project, such as those that git tracks. */
 export interface ListedFiles {
   has(path: string): boolean;
   /** Whether such a file is another name of this one, as pnpm makes of a `file:` package. */
@@ -166,7 +166,7 @@ export class DependencyRecord {
     });
   }
 
-  /** Finds the folders, files and links that the record is about. */
+  /** Walks these dependency folders, and lists what the record of installs has to cover. */
   async #walk(folders: readonly string[]): Promise<FoundPath[]> {
     const found: FoundPath[] = [];
     await walkBelow(this.#tree.root, folders, (one, folder) => {

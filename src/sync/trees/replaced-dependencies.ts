@@ -75,7 +75,8 @@ async function copyContent(source: Buffer | null, target: Buffer, owner: TreeOwn
   if (file === null) return;
 
   await closingAsync(file, async ({ fd, stat }) => {
-    // Another account's job could hard-link a file that it may not read. That has another name.
+    // A job of another account could hard-link a file that it may not read, to get a copy that it
+    // owns. Skipping such a file loses nothing, since it still has its first name.
     if (owner !== null && stat.uid !== owner.uid) return;
 
     await closingAsync(openSync(target, CREATE, stat.mode & PERMISSION_BITS), async (copy) => {

@@ -166,7 +166,7 @@ function readIfWanted(file: Original, entry: FileEntry, into: Buffer): Uint8Arra
   return isWanted && bytes.length === entry.size ? bytes : null;
 }
 
-/** A staged file that is not used goes at the end of the round. */
+/** A file that is staged here and never placed is removed at the end of the round. */
 async function stageIfWanted(
   file: Original,
   entry: FileEntry,

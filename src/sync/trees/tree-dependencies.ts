@@ -30,7 +30,7 @@ interface TreeDependenciesOptions {
   readonly agreed: AgreedRecord;
   /** What the tree's last scan has listed. */
   readonly scanned: () => Entries;
-  /** Whether the origin's list of the tree has a file. That has what was placed since, too. */
+  /** Whether the origin lists this file for the tree, which includes files placed since the scan. */
   readonly isInOriginsList: (path: string) => boolean;
 }
 

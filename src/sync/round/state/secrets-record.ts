@@ -48,10 +48,10 @@ function cameFromHere({ store, syncState }: RoundParts, path: string): boolean {
 }
 
 /**
- * The recorded secrets that have to leave the tree in this round. Before a start, these are all that
- * neither a decision nor the `--include` of a starting or running job lets be there. Other rounds
- * take out only what the user has skipped: the next item of a batch starts without a round of its
- * own, and needs what the batch includes.
+ * The recorded secrets that have to leave the tree in this round. Before a job starts, a secret may
+ * stay only if the user has decided to send it, or a starting or running job names it in `--include`.
+ * Other rounds take out only what the user has skipped: the next item of a batch starts without a
+ * round of its own, and needs what the batch includes.
  */
 export function secretsToWithdraw(parts: RoundParts): string[] {
   const { request, syncState, report } = parts;

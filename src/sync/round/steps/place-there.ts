@@ -193,7 +193,8 @@ export class Sender {
    * have to make room first, and a hard link must follow its target.
    */
   #inAnyOrder(changes: readonly Change[]): Change[] {
-    if (!this.#options.isTreeIdle || changes.some(({ entry }) => entry === undefined)) return [];
+    const hasDeletion = changes.some(({ entry }) => entry === undefined);
+    if (!this.#options.isTreeIdle || hasDeletion) return [];
     return changes.filter(({ entry }) => fileOf(entry)?.twin === undefined);
   }
 

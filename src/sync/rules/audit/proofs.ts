@@ -15,7 +15,7 @@ import { FINDER_FILE, isSelfChecking, PNPM_STORE, recordOf } from '../tool-cache
 import { type BothDisks, hasEqualContent } from './differences.ts';
 import { type InstallEvidence, isInstalledByNode } from './own-installs.ts';
 
-/** With a root before it, a longer path may be more than macOS takes in one call. */
+/** A longer path, joined to the project's root, may exceed the limit that macOS has for paths. */
 const ALWAYS_READABLE_PATH_BYTES_MAX = 512;
 
 /** What an audit has found out by itself. None of it comes from a scan's list of exclusions. */

@@ -19,8 +19,9 @@ import {
 export const isFurtherName = (entry: MaybeEntry): boolean => fileOf(entry)?.twin !== undefined;
 
 /**
- * A further name that gets its own content is placed as a copy, as when a write came between the
- * scans of two names. It must be agreed as one, or the next round would cut the link on both sides.
+ * The entry of a file without its hard link. A name whose content differs from that of the file's
+ * first name is placed as a copy, as when a write came between the scans of the two. It must also
+ * be recorded as a copy, or the next round would cut the link on both sides.
  */
 export const asCopy = (entry: FileEntry): FileEntry =>
   entry.twin === undefined ? entry : { ...entry, twin: undefined };
