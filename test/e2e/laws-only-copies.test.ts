@@ -95,10 +95,12 @@ function shell(cwd: string | null, line: string): void {
 
 /**
  * Each test ends with `workspaces check`, for which an edit by hand is a difference without a
- * reason.
+ * reason. The index is emptied first, since git trusts the size and the whole seconds noted there.
  */
-const takeBackEdit = (tree: string | null): void =>
-  shell(tree, 'git stash clear; git reset -q --hard "$(git rev-list --max-parents=0 HEAD)"');
+function takeBackEdit(tree: string | null): void {
+  const firstCommit = '"$(git rev-list --max-parents=0 HEAD)"';
+  shell(tree, `git stash clear; git read-tree --empty; git reset -q --hard ${firstCommit}`);
+}
 
 async function refusalOf(node: TestNode, words: string): Promise<string> {
   const { code, stdout, stderr } = await node.run(words.split(' '));
