@@ -1,8 +1,19 @@
 import type { NodeId } from '../util/index.ts';
 import type { JobMessage } from '../protocol/jobs.ts';
 import { StreamMux } from '../protocol/stream-mux.ts';
-import type { JobLink } from './executor/executor-streams.ts';
 import type { ThisNode } from '../mesh/index.ts';
+
+/**
+ * Carries a job's messages and streams to its other node: over their link or, if both are this
+ * node, in memory.
+ */
+export interface JobLink {
+  readonly mux: StreamMux;
+  /** Absent on the link of a node to itself. */
+  readonly protocol?: number;
+  /** False if nothing was sent, because the link is gone or too slow. */
+  send(message: JobMessage): boolean;
+}
 
 /** Gets the messages that this node sends to itself. */
 type OnMessage = (from: NodeId, message: JobMessage) => void;

@@ -38,31 +38,31 @@ export class AttemptJournal {
       of: 'attempts',
       log,
       schema: z.union([attemptEntrySchema, gapEntrySchema]),
-      apply: (entry) => {
-        if (entry.e === 'lacking') this.#gap = entry;
-        else this.records.apply(entry);
-      },
-      entries: () => [...(this.#gap === null ? [] : [this.#gap]), ...this.records.entries()],
+      apply: (entry) => this.#apply(entry),
+      entries: () => this.#entries(),
       rewriteBytesMin: MIB,
     });
+
     const { skippedCount } = this.#journal;
-    this.notice = noticeOf(typeof opened === 'string' ? null : skippedCount, path);
+    this.notice =
+      typeof opened === 'string' ? unopenedNotice(path) : damageNotice(path, skippedCount);
     if (skippedCount > 0) this.#journal.rewrite();
   }
 
   /**
-   * Notes a gap if the journal was damaged, and forgets one that is about an earlier
-   * runner.
+   * Notes a gap if the journal was damaged, and forgets one that is about an earlier runner.
    * @param runnerId null if there is no runner
    * @returns whether the journal has all attempts that this runner got
    */
   updateCompleteness(runnerId: string | null): boolean {
-    if (this.notice !== null && runnerId !== null) {
+    const wasReadWhole = this.notice === null;
+    if (!wasReadWhole && runnerId !== null) {
       this.#gap = { e: 'lacking', instance: runnerId };
       this.#journal.append(this.#gap);
     }
-    if (this.#gap !== null && this.#gap.instance !== runnerId) this.#gap = null;
-    return this.notice === null && this.#gap === null;
+
+    if (this.#gap?.instance !== runnerId) this.#gap = null;
+    return wasReadWhole && this.#gap === null;
   }
 
   /**
@@ -86,12 +86,22 @@ export class AttemptJournal {
   close(): Promise<void> {
     return this.#journal.close();
   }
+
+  #apply(entry: AttemptEntry | GapEntry): void {
+    if (entry.e === 'lacking') this.#gap = entry;
+    else this.records.apply(entry);
+  }
+
+  #entries(): (AttemptEntry | GapEntry)[] {
+    const ofAttempts = [...this.records.entries()];
+    return this.#gap === null ? ofAttempts : [this.#gap, ...ofAttempts];
+  }
 }
 
-/** @param damagedLines null if the journal cannot be opened */
-function noticeOf(damagedLines: number | null, path: string): string | null {
-  if (damagedLines === null)
-    return `${path} cannot be opened: jobs that run here are not known after a restart of this daemon`;
+const unopenedNotice = (path: string): string =>
+  `${path} cannot be opened: jobs that run here are not known after a restart of this daemon`;
+
+function damageNotice(path: string, damagedLines: number): string | null {
   if (damagedLines === 0) return null;
   return `${path} was damaged: ${countOf(damagedLines, 'line')} could not be read, the others were (see daemon.log)`;
 }

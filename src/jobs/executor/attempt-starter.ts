@@ -6,7 +6,7 @@ import { whyNoInput } from '../../commands/rules/exec-policy.ts';
 import type { AuditedRefusals } from '../../mesh/index.ts';
 import type { Runner } from '../../processes/index.ts';
 import { SHOWN_COMMAND_CHARS_MAX } from '../../protocol/job-record.ts';
-import { type AttemptSpec, runsInBackground } from '../../protocol/job-spec.ts';
+import { runsInBackground } from '../../protocol/job-spec.ts';
 import type { Reason } from '../../protocol/jobs.ts';
 import type { AttemptEntry } from '../../protocol/journal-entries.ts';
 import {
@@ -21,16 +21,13 @@ import { RUNNER_SILENT } from '../rules/executor/admission.ts';
 import { startedEntry } from '../rules/executor/attempt-records.ts';
 import type { ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
 import { SHELL_COMMAND } from '../rules/run-object.ts';
-import { auditedCommand, refusalEntry } from './audited-command.ts';
+import type { JobLink } from '../job-links.ts';
+import { STREAMS_IN_USE, streamsAreFree } from './attempt-pipes.ts';
+import { type AuditedAttempt, inputOf, refusalEntry, startEntry } from './audit-entries.ts';
 import { type CallerContexts, NOTHING_APPLIED } from './caller-contexts.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
-import {
-  type ExecutorStreams,
-  type JobLink,
-  STREAMS_IN_USE,
-  streamsAreFree,
-} from './executor-streams.ts';
-import type { AuditedAttempt, GroupItems } from './group-items.ts';
+import type { ExecutorStreams } from './executor-streams.ts';
+import type { GroupItems } from './group-items.ts';
 import { shownCommand } from './job-end.ts';
 import { environmentOf, type RunEffect, runRequestOf } from './run-request.ts';
 import type { RunnerHeartbeat } from './runner-heartbeat.ts';
@@ -46,6 +43,9 @@ interface AttemptStarterParts {
   readonly streams: ExecutorStreams;
   readonly running: RunningAttempts;
 }
+
+/** What the command gets of its caller's context, or why it may not start. */
+type AppliedContext = Result<Required<Applied>, Reason>;
 
 /** An attempt that the state machine counts as running, but that the runner does not have yet. */
 interface PendingStart {
@@ -108,21 +108,28 @@ export class AttemptStarter {
   }
 
   /** Starts an attempt only once the runner answers: a silent one might start it much later. */
-  #runOrRefuse(pending: PendingStart, applied: Result<Required<Applied>, Reason>): void {
+  #runOrRefuse(pending: PendingStart, applied: AppliedContext): void {
     const { heartbeat, carryOut } = this.#parts;
-    const { effect, postponed } = pending;
     heartbeat.whenAnswered((runnerAnswers) => {
-      this.#pending.delete(attemptName(effect.start));
+      this.#pending.delete(attemptName(pending.effect.start));
 
-      if (applied.ok) {
-        const obstacle = runnerAnswers ? this.#run(pending, applied.value) : RUNNER_SILENT;
-        if (obstacle !== null) this.#reportNotRun(effect, { code: 'other', text: obstacle });
-      } else {
-        this.#reportNotRun(effect, applied.error);
-      }
+      const refusal = this.#runIfPossible(pending, applied, runnerAnswers);
+      if (refusal !== null) this.#reportNotRun(pending.effect, refusal);
 
-      for (const later of postponed) carryOut(later);
+      for (const effect of pending.postponed) carryOut(effect);
     });
+  }
+
+  /** @returns null if the runner has the attempt now, else why it has not */
+  #runIfPossible(
+    pending: PendingStart,
+    applied: AppliedContext,
+    runnerAnswers: boolean,
+  ): Reason | null {
+    if (!applied.ok) return applied.error;
+
+    const obstacle = runnerAnswers ? this.#run(pending, applied.value) : RUNNER_SILENT;
+    return obstacle === null ? null : { code: 'other', text: obstacle };
   }
 
   #reportNotRun({ start, runsInTree }: RunEffect, reason: Reason): void {
@@ -193,29 +200,16 @@ export class AttemptStarter {
     const handlers = running.follow(attempt);
 
     const request = runRequestOf(this.#options, effect, applied);
-    if (spec.group !== undefined)
-      items.started(attempt, spec.group.commands, { cwd, user: login.user });
+    const where = { cwd, user: login.user };
+    if (spec.group !== undefined) items.started(attempt, spec.group.commands, where);
     streams.run(link, runner, launcher.adaptRun(request), start, {
       onStarted: (pid) => running.onStarted(attempt, pid, request.timeout_ms),
       ...handlers,
     });
 
     // The audit entry is written while the runner is already starting the command.
-    const input = inputOf(spec);
-    audit.append({
-      event: 'start',
-      ...attempt,
-      ...auditedCommand(spec),
-      cwd,
-      user: login.user,
-      ...(input && { input }),
-    });
+    audit.append(startEntry(attempt, spec, where));
   }
-}
-
-function inputOf({ terminal, stdin }: AttemptSpec): 'terminal' | 'stdin' | null {
-  if (terminal !== null) return 'terminal';
-  return stdin ? 'stdin' : null;
 }
 
 function attemptOfEffect(effect: ExecutorEffect): AttemptKey | null {

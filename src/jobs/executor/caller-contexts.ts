@@ -9,6 +9,7 @@ import {
   REASON_CHARS_MAX,
   SETTINGS_MAX,
 } from '../../protocol/jobs.ts';
+import type { Command } from '../../protocol/job-spec.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import {
   type Applied,
@@ -19,16 +20,8 @@ import {
   variablesWithPlaces,
 } from '../../commands/index.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
-import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/answer-times.ts';
-import { reportIfBlocked } from '../../platform/user-files.ts';
 import type { CheckResult } from '../rules/executor/executor-state.ts';
 import type { RunEffect } from './run-request.ts';
-
-/**
- * A check that hangs this long, more than a slow disk needs, is a final refusal. The origin asks
- * others meanwhile.
- */
-const CHECK_BLOCKED_MS = 10_000;
 
 type Variables = ContextTarget['env'];
 export const NOTHING_APPLIED: Required<Applied> = { variables: {}, lines: [] };
@@ -43,121 +36,84 @@ export class CallerContexts {
   }
 
   /**
-   * Checks a request for a slot. `from` may be this node. If the check itself fails, that counts as
-   * a refusal.
-   */
-  async checkRequest(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<CheckResult> {
-    const { check, log } = this.#options;
-    try {
-      return await unlessBlocked(
-        async () => this.#verify(await check(from, reserve), reserve, from),
-        reserve,
-      );
-    } catch (error) {
-      log.error('a reservation could not be judged', { job: reserve.job, error: String(error) });
-      return {
-        ok: false,
-        reasons: [{ code: 'other', text: 'could not judge the request (see its daemon.log)' }],
-      };
-    }
-  }
-
-  /**
-   * Extends a result with the parts of the submitter's context that this node refuses or can't
+   * Adds to the result of a job's check what this node refuses of the caller's context, or can't
    * provide.
    */
-  async #verify(
-    checkResult: CheckResult,
-    { job, context, command }: JobMessageOf<'job.reserve'>,
+  async check(
     from: NodeId,
+    { job, context, command }: JobMessageOf<'job.reserve'>,
+    ofJob: CheckResult,
   ): Promise<CheckResult> {
-    if (context === undefined || !checkResult.ok) return checkResult;
-    const { config, login, probe, self } = this.#options;
-    const { exec } = config;
-    const at = {
-      command,
-      exec,
-      env: probe.managers.loginFor(job, login).env,
-      reader: new SmallFileReader(),
-      isOrigin: from === self(),
-      openBackPorts: this.#openBackPorts(from, null),
+    if (context === undefined || !ofJob.ok) return ofJob;
+
+    const { probe, login } = this.#options;
+    const target = {
+      ...this.#targetOf(from, command, probe.managers.loginFor(job, login).env),
+      openBackPorts: this.#portOpener(from, null),
     };
-    const { notices, refusals } = await checkContext(context, at, this.#isHere(from));
+    const { notices, refusals } = await checkContext(context, target, this.#isOwnAccount(from));
     if (refusals.length > 0)
       return { ok: false, reasons: refusals.map((text) => reasonOf('not_accepted', text)) };
-    const differs = [
-      ...notices.map((text) => text.slice(0, REASON_CHARS_MAX)),
-      ...(checkResult.differs ?? []),
-    ];
-    return { ...checkResult, differs: differs.slice(0, SETTINGS_MAX) };
+
+    const ofContext = notices.map((text) => text.slice(0, REASON_CHARS_MAX));
+    return { ...ofJob, differs: [...ofContext, ...(ofJob.differs ?? [])].slice(0, SETTINGS_MAX) };
   }
 
   /**
    * Applies the context for a command's start. Never rejects: an error result says why the command
    * can't start.
    */
-  async apply(
-    { from, start }: RunEffect,
-    env: Variables,
-  ): Promise<Result<Required<Applied>, Reason>> {
-    const { job, spec } = start;
-    const { context = {}, command } = spec;
-    const { exec } = this.#options.config;
-    const at = {
-      job,
-      command,
-      env,
-      exec,
-      reader: new SmallFileReader(),
-      identities: this.#identities,
-      isOrigin: from === this.#options.self(),
-    };
+  async apply(effect: RunEffect, env: Variables): Promise<Result<Required<Applied>, Reason>> {
     try {
-      const { variables, lines } = await applyContext(
-        context,
-        { ...at, openBackPorts: this.#openBackPorts(from, job) },
-        this.#isHere(from),
-      );
-      const ofLogin = await variablesWithPlaces(spec.env_if_found ?? {}, at);
-      return ok({ variables: { ...ofLogin, ...variables }, lines });
+      return ok(await this.#applyOrThrow(effect, env));
     } catch (error) {
       const text = `cannot give the command its caller's context: ${messageOf(error)}`;
       return err({ code: 'other', text: text.slice(0, REASON_CHARS_MAX) });
     }
   }
 
+  /** Removes what `apply` has made for the job. */
   ended(job: JobId): void {
     this.#identities.ended(job);
     this.#options.ports?.executor.ended(job);
   }
 
-  /** Whether the caller is this account on this node. */
-  #isHere(from: NodeId): boolean {
+  async #applyOrThrow({ from, start }: RunEffect, env: Variables): Promise<Required<Applied>> {
+    const { job, spec } = start;
+    const target = {
+      ...this.#targetOf(from, spec.command, env),
+      job,
+      identities: this.#identities,
+      openBackPorts: this.#portOpener(from, job),
+    };
+
+    const applied = await applyContext(spec.context ?? {}, target, this.#isOwnAccount(from));
+    const ofCallersLogin = await variablesWithPlaces(spec.env_if_found ?? {}, target);
+    return { variables: { ...ofCallersLogin, ...applied.variables }, lines: applied.lines };
+  }
+
+  #targetOf(from: NodeId, command: Command, env: Variables) {
+    const { config, self } = this.#options;
+    const reader = new SmallFileReader();
+    return { command, env, exec: config.exec, reader, isOrigin: from === self() };
+  }
+
+  /** Whether the command runs on its caller's node, and under the caller's account. */
+  #isOwnAccount(from: NodeId): boolean {
     return from === this.#options.self() && this.#options.user === null;
   }
 
-  #openBackPorts(from: NodeId, job: JobId | null): ContextTarget['openBackPorts'] {
-    const { launcher, self } = this.#options;
-    // A command that runs on a cluster's machine has a different localhost than this daemon.
-    const ports = launcher.elsewhere === null ? this.#options.ports?.executor : undefined;
-    return from === self()
-      ? undefined
-      : async (back) => (await ports?.openBackPorts(from, job, back)) ?? back;
-  }
-}
+  /**
+   * The function that leads ports of this machine back to the origin, and returns those for which
+   * that fails. A job of this node needs none.
+   * @param job null while a slot is only asked for
+   */
+  #portOpener(from: NodeId, job: JobId | null): ContextTarget['openBackPorts'] {
+    const { launcher, self, ports } = this.#options;
+    if (from === self()) return undefined;
 
-/**
- * Refuses the job if the check hangs on a file. A dry run is not repeated, so it is answered before
- * it times out.
- */
-function unlessBlocked(
-  check: () => Promise<CheckResult>,
-  reserve: JobMessageOf<'job.reserve'>,
-): Promise<CheckResult> {
-  return new Promise((resolve, reject) => {
-    const refuse = (text: string): void =>
-      resolve({ ok: false, reasons: [reasonOf('full', text)] });
-    const afterMs = reserve.dry_run ? RESERVE_TIMEOUT_MS / 2 : CHECK_BLOCKED_MS;
-    reportIfBlocked(check, reserve.cwd.path, refuse, afterMs).then(resolve, reject);
-  });
+    // A command that runs on a cluster's machine has a different localhost than this daemon.
+    if (ports === undefined || launcher.elsewhere !== null) return async (wanted) => wanted;
+    return (wanted) => ports.executor.openBackPorts(from, job, wanted);
+  }
 }

@@ -1,6 +1,7 @@
 // Joins the pure `Executor` with the rest of the daemon: it feeds the machine with messages, passes
 // each effect to the part that carries it out, and answers questions about the jobs that run here.
 // An attempt begins in `attempt-starter.ts`, and ends in `running-attempts.ts`.
+import { loginNamesOf } from '../../commands/index.ts';
 import { AuditedRefusals } from '../../mesh/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { pause } from '../../platform/pause.ts';
@@ -9,6 +10,7 @@ import { blockedPaths, blockedText } from '../../platform/user-files.ts';
 import type { JobTree } from '../../processes/index.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { JobMessage, JobMessageOf } from '../../protocol/jobs.ts';
+import { reasonsText } from '../../protocol/refusal-reasons.ts';
 import {
   attemptKey,
   type AttemptKey,
@@ -22,18 +24,18 @@ import type { AttemptFacts } from '../rules/executor/attempt-records.ts';
 import type { ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
 import { AttemptRetention } from './attempt-retention.ts';
 import { AttemptStarter } from './attempt-starter.ts';
-import { refusalEntry } from './audited-command.ts';
-import { loginNamesOf } from '../../commands/index.ts';
+import { refusalEntry } from './audit-entries.ts';
 import { CallerContexts } from './caller-contexts.ts';
 import { CommandDeadlines } from './command-deadlines.ts';
 import type { ExecutorJobs, ExecutorServiceOptions } from './executor-options.ts';
+import { recordsOfAttempts } from './executor-records.ts';
 import { ExecutorStreams } from './executor-streams.ts';
 import { GroupItems } from './group-items.ts';
-import { recordsOfAttempts } from './job-end.ts';
 import { MemoryWatch } from './memory-watch.ts';
 import { restoreAttempts } from './restore-attempts.ts';
 import { RunnerHeartbeat } from './runner-heartbeat.ts';
 import { RunningAttempts } from './running-attempts.ts';
+import { checkSlotRequest } from './slot-checks.ts';
 
 /** How often records of old attempts are deleted. That is also done whenever an attempt ends. */
 const RETENTION_MS = 600_000;
@@ -41,6 +43,10 @@ const RETENTION_MS = 600_000;
 const FORGET_MS_MAX = 15_000;
 /** How often a wait for the ends of attempts looks at their records. */
 const ENDS_CHECK_MS = 50;
+
+/** An origin may send these before the job's tree is ready. They then wait for it. */
+const needsTree = (message: JobMessage) =>
+  message.t === 'job.start' || message.t === 'job.detach' || message.t === 'job.resize';
 
 const runnerSilentNotice = (): string =>
   `the process that runs commands here does not answer: it is stopped, or waits for a disk. Commands wait, or go to other nodes; \`${cliCommand('restart')}\` makes it go on, or ends it`;
@@ -117,22 +123,26 @@ export class ExecutorService implements ExecutorJobs {
     });
   }
 
+  /** What keeps this node from running jobs as it should, for `status`; null if nothing does. */
   get notice(): string | null {
-    const [blocked] = blockedPaths();
     if (!this.#heartbeat.isResponsive) return runnerSilentNotice();
-    return (
-      this.#options.attempts.notice ??
-      (blocked === undefined ? null : `this node ${blockedText(blocked)}`)
-    );
+
+    const aboutJournal = this.#options.attempts.notice;
+    if (aboutJournal !== null) return aboutJournal;
+
+    const [blocked] = blockedPaths();
+    return blocked === undefined ? null : `this node ${blockedText(blocked)}`;
   }
 
   records(prefix: string, endedSinceMs = 0): readonly JobRecord[] {
+    const isListed = ({ job, end }: AttemptFacts): boolean => {
+      if (end === null) return true;
+      // The origin lists the items of an ended group, so the group is found only by its full id.
+      const isGroup = end.result.items !== undefined;
+      return end.atMs >= endedSinceMs && (!isGroup || job === prefix);
+    };
+
     const found = [...this.#options.attempts.records.find(prefix), ...this.items.factsOf(prefix)];
-    // An ended group is left out unless it is asked for by its full id, since its origin lists its
-    // items.
-    const isListed = ({ job, end }: AttemptFacts): boolean =>
-      end === null ||
-      (end.atMs >= endedSinceMs && (end.result.items === undefined || job === prefix));
     return recordsOfAttempts(found.filter(isListed), this.#options);
   }
 
@@ -169,27 +179,26 @@ export class ExecutorService implements ExecutorJobs {
    */
   async forget(origin: NodeId): Promise<void> {
     const { records } = this.#options.attempts;
-    for (const { job, from } of records.running)
-      if (from === origin) this.post({ kind: 'cancel', job });
-    const untilMs = nowMs() + FORGET_MS_MAX;
-    while (records.running.some(({ from }) => from === origin) && nowMs() < untilMs)
-      await pause(ENDS_CHECK_MS);
-    for (const attempt of records.find(''))
-      if (attempt.from === origin && attempt.end !== null) this.#retention.drop(attempt);
+    const isOfOrigin = ({ from }: AttemptFacts): boolean => from === origin;
+
+    for (const { job } of records.running.filter(isOfOrigin)) this.post({ kind: 'cancel', job });
+    await waitWhile(() => records.running.some(isOfOrigin), FORGET_MS_MAX);
+
+    const ended = records.find('').filter((attempt) => isOfOrigin(attempt) && attempt.end !== null);
+    for (const attempt of ended) this.#retention.drop(attempt);
   }
 
-  receive(from: NodeId, message: JobMessage): void {
-    const asked =
-      message.t === 'job.reserve' ? this.#options.launcher.adaptReserve(message) : message;
-    const post = (): void => this.post({ kind: 'message', from, message: asked });
-    // An origin may send these before the job's tree is ready. They then wait for it.
-    const needsTree =
-      message.t === 'job.start' || message.t === 'job.detach' || message.t === 'job.resize';
-    if (!needsTree || this.#options.workspaces?.tryDefer(from, message, post) !== true) post();
+  receive(from: NodeId, received: JobMessage): void {
+    const { launcher, workspaces } = this.#options;
+    const message = received.t === 'job.reserve' ? launcher.adaptReserve(received) : received;
+    const post = (): void => this.post({ kind: 'message', from, message });
+
+    const waitsForTree = needsTree(message) && workspaces?.tryDefer(from, message, post) === true;
+    if (!waitsForTree) post();
   }
 
   linkDown(peer: NodeId, heardAtMs?: number): void {
-    this.#streams.sweep();
+    this.#streams.forgetLostLinks();
     this.post({ kind: 'link_down', peer, heardAtMs });
   }
 
@@ -205,8 +214,7 @@ export class ExecutorService implements ExecutorJobs {
     const { attempts, jobLinks } = this.#options;
     const isOpen = ({ from, end }: AttemptFacts): boolean =>
       end === null || (!end.acked && jobLinks.origin(from) !== null);
-    const untilMs = nowMs() + waitMsMax;
-    while (attempts.records.find('').some(isOpen) && nowMs() < untilMs) await pause(ENDS_CHECK_MS);
+    await waitWhile(() => attempts.records.find('').some(isOpen), waitMsMax);
   }
 
   /**
@@ -307,11 +315,15 @@ export class ExecutorService implements ExecutorJobs {
    */
   async #check(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<void> {
     if (!reserve.dry_run) this.#heartbeat.pingAhead();
-    const checkResult = await this.#contexts.checkRequest(from, reserve);
-    if (!checkResult.ok && !reserve.dry_run) {
-      const why = checkResult.reasons.map(({ text }) => text).join('; ');
-      this.#refusals.append(from, refusalEntry(from, reserve, why));
-    }
+    const checkResult = await checkSlotRequest(this.#options, this.#contexts, from, reserve);
+
+    if (!checkResult.ok && !reserve.dry_run)
+      this.#refusals.append(from, refusalEntry(from, reserve, reasonsText(checkResult.reasons)));
     this.post({ kind: 'checked', ...attemptKey(reserve), from, checkResult });
   }
+}
+
+async function waitWhile(holds: () => boolean, waitMsMax: number): Promise<void> {
+  const untilMs = nowMs() + waitMsMax;
+  while (holds() && nowMs() < untilMs) await pause(ENDS_CHECK_MS);
 }

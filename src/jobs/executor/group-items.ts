@@ -1,125 +1,74 @@
-import { groupIdOf, itemIdOf, itemIndexOf } from '../../protocol/groups.ts';
-import {
-  type AttemptKey,
-  attemptName,
-  isJobId,
-  type JobId,
-  type NodeId,
-} from '../../util/index.ts';
-import type { AttemptRecords, AttemptFacts } from '../rules/executor/attempt-records.ts';
-import { reasonOf } from '../../protocol/refusal-reasons.ts';
-import type { Launcher } from '../../processes/index.ts';
-import type { LogStream } from '../../protocol/job-query.ts';
-import type { Command, Group } from '../../protocol/job-spec.ts';
-import { emptyResult, type ItemEnd, type Reason, type RunResult } from '../../protocol/jobs.ts';
+// The journal knows a group only as one attempt. Its items are jobs to the user, with ids of their
+// own, so this file derives from the group what the audit log, `jobs` and `logs` say of each.
 import type { AuditEntry } from '../../mesh/index.ts';
-import type { Config } from '../../settings/config-schema.ts';
+import { groupIdOf, itemIdOf, itemIndexOf } from '../../protocol/groups.ts';
+import type { LogStream } from '../../protocol/job-query.ts';
+import type { Command } from '../../protocol/job-spec.ts';
+import { emptyResult, type ItemEnd, type RunResult } from '../../protocol/jobs.ts';
+import { type AttemptKey, attemptName, isJobId, type JobId } from '../../util/index.ts';
+import type { AttemptFacts, AttemptRecords } from '../rules/executor/attempt-records.ts';
+import { type AuditedAttempt, auditedText, endEntry } from './audit-entries.ts';
 
-export const OUTCOME_CHARS_MAX = 200;
-
-/** The fields by which each entry of the audit log names an attempt. */
-export interface AuditedAttempt extends AttemptKey {
-  /** The attempt's origin. */
-  readonly by: NodeId;
-}
-
-/**
- * Where the output of an item lies in the log of its group. `until` is absent for the last item.
- */
+/** Where the output of an item lies in the log of its group. */
 export interface ItemOutput {
+  /** The group. */
   readonly job: JobId;
   readonly from: number;
+  /** Absent for the last item. */
   readonly until?: number;
 }
 
-/** The reasons why this node accepts no groups. The batch then sends their items one by one. */
-export function groupRefusals(
-  exec: Pick<Config['exec'], 'output_max_bytes'>,
-  launcher?: Pick<Launcher, 'elsewhere'>,
-) {
-  const obstacles = [
-    (launcher?.elsewhere ?? null) === null ? [] : 'it has a launcher',
-    exec.output_max_bytes === 0 ? [] : 'it limits the output of each command',
-  ];
-  return obstacles
-    .flat()
-    .map((why): Reason => reasonOf('not_accepted', `takes no groups of commands, since ${why}`));
+/** What the audit log says of an item's start. */
+type ItemStart = Required<Pick<AuditEntry, 'command' | 'cwd' | 'user'>>;
+
+/** An item that has begun here. */
+interface BegunItem {
+  readonly group: AttemptFacts;
+  /** The ends of the items before this one. */
+  readonly earlier: readonly ItemEnd[];
+  /** Undefined while it runs. */
+  readonly end: ItemEnd | undefined;
+  readonly isLast: boolean;
 }
 
-/** A request to the runner has at most 1 MiB, and must also carry the environment. */
-const ITEMS_BYTES_MAX = 256 * 1024;
-
-/**
- * Builds a group's part of the runner's request. The client resubmits items that don't fit, as
- * unstarted ones.
- */
-export function groupRequest(
-  group: Group,
-  wrap: (item: Command) => Command,
-): { command: Command; items: Group } {
-  const commands: Command[] = [];
-  let bytes = 0;
-  for (const item of group.commands) {
-    const command = wrap(item);
-    bytes += Buffer.byteLength(JSON.stringify(command));
-    if (bytes > ITEMS_BYTES_MAX && commands.length > 0) break;
-    commands.push(command);
-  }
-  return { command: { kind: 'argv', argv: ['/bin/sh', '-c', ':'] }, items: { ...group, commands } };
-}
-
-export const textOf = (command: Command): string =>
-  command.kind === 'line' ? command.line : JSON.stringify(command.argv);
-
-type Start = Required<Pick<AuditEntry, 'command' | 'cwd' | 'user'>>;
-
-const endEntry = (attempt: AuditedAttempt, { outcome, duration_ms: ms }: ItemEnd): AuditEntry => ({
-  event: 'end',
-  ...attempt,
-  outcome: JSON.stringify(outcome).slice(0, OUTCOME_CHARS_MAX),
-  duration_ms: Math.round(ms),
-});
-
-/**
- * Tracks the items of groups (batch commands that share one job). The journal records only the
- * groups.
- */
 export class GroupItems {
   readonly #records: AttemptRecords;
-  /**
-   * For each running group, the audit fields of its items' starts. Unknown for groups of an earlier
-   * daemon.
-   */
-  readonly #starts = new Map<string, readonly Start[]>();
-  /** For each group whose last item is running, the results of the items before that one. */
-  readonly #ended = new Map<string, readonly ItemEnd[]>();
+  /** By running group. Unknown for the groups of an earlier daemon. */
+  readonly #starts = new Map<string, readonly ItemStart[]>();
+  /** For each group whose last item is running, the ends of the items before that one. */
+  readonly #earlierEnds = new Map<string, readonly ItemEnd[]>();
 
   constructor(records: AttemptRecords) {
     this.#records = records;
   }
 
-  started(key: AttemptKey, commands: readonly Command[], where: Omit<Start, 'command'>): void {
-    const starts = commands.map((command) => ({ command: textOf(command), ...where }));
-    this.#starts.set(attemptName(key), starts);
+  started(
+    group: AttemptKey,
+    commands: readonly Command[],
+    where: Omit<ItemStart, 'command'>,
+  ): void {
+    const starts = commands.map((command) => ({ command: auditedText(command), ...where }));
+    this.#starts.set(attemptName(group), starts);
   }
 
-  lastItemRuns(key: AttemptKey, ended: readonly ItemEnd[]): void {
-    this.#ended.set(attemptName(key), ended);
+  lastItemRuns(group: AttemptKey, earlierEnds: readonly ItemEnd[]): void {
+    this.#earlierEnds.set(attemptName(group), earlierEnds);
   }
 
   /**
-   * Call this at the end of any attempt.
-   * @returns its entries for the audit log, with those of each item
+   * Forgets an attempt that has ended.
+   * @returns the start and end of each of its items, for the audit log; none if it is no group
    */
-  ended(attempt: AuditedAttempt, result: RunResult): AuditEntry[] {
-    const starts = this.#starts.get(attemptName(attempt));
-    this.#starts.delete(attemptName(attempt));
-    this.#ended.delete(attemptName(attempt));
-    const items = (result.items ?? []).flatMap((item, at): AuditEntry[] => {
-      const own = { ...attempt, job: itemIdOf(attempt.job, at) };
-      return [{ event: 'start', ...own, ...starts?.[at] }, endEntry(own, item)];
+  ended(attempt: AuditedAttempt, { items = [] }: RunResult): AuditEntry[] {
+    const name = attemptName(attempt);
+    const starts = this.#starts.get(name);
+    this.#starts.delete(name);
+    this.#earlierEnds.delete(name);
+
+    return items.flatMap((end, index): AuditEntry[] => {
+      const item = { ...attempt, job: itemIdOf(attempt.job, index) };
+      return [{ event: 'start', ...item, ...starts?.[index] }, endEntry(item, end)];
     });
-    return [...items, endEntry(attempt, result)];
   }
 
   /**
@@ -127,36 +76,44 @@ export class GroupItems {
    * is unknown.
    */
   factsOf(job: string): AttemptFacts[] {
-    const { group, items } = (isJobId(job) ? this.#find(job) : null) ?? {};
-    if (group === undefined || !isJobId(job)) return [];
-    const item = items?.[itemIndexOf(job)];
-    if (item === undefined) return [{ ...group, job }];
-    const result = { ...emptyResult(item.outcome), ...item, changes: null };
-    return [{ ...group, job, end: { atMs: group.startedAtMs, acked: true, ...group.end, result } }];
+    if (!isJobId(job)) return [];
+    const item = this.#begunItem(job);
+    if (item === null) return [];
+
+    const { group, end } = item;
+    if (end === undefined) return [{ ...group, job }];
+
+    const result = { ...emptyResult(end.outcome), ...end, changes: null };
+    const endOfGroup = group.end ?? { atMs: group.startedAtMs, acked: true };
+    return [{ ...group, job, end: { ...endOfGroup, result } }];
   }
 
-  /**
-   * Where an item's output lies in its group's log. Null if the job is not an item that has started
-   * here.
-   */
+  /** Null if the job is not an item that has begun here. */
   outputOf(job: JobId, stream: LogStream): ItemOutput | null {
-    const found = this.#find(job);
-    if (found === null) return null;
-    const { group, items } = found;
-    const index = itemIndexOf(job);
-    const bytesOf = (item: ItemEnd): number =>
-      (stream === 'stderr' ? 0 : item.stdout_bytes) + (stream === 'stdout' ? 0 : item.stderr_bytes);
-    const before = (count: number): number =>
-      items.slice(0, count).reduce((sum, item) => sum + bytesOf(item), 0);
-    const isLast = index === items.length - (group.end === null ? 0 : 1);
-    return { job: group.job, from: before(index), ...(isLast ? {} : { until: before(index + 1) }) };
+    const item = this.#begunItem(job);
+    if (item === null) return null;
+
+    const { group, earlier, end, isLast } = item;
+    const from = earlier.reduce((sum, other) => sum + bytesIn(stream, other), 0);
+    if (isLast || end === undefined) return { job: group.job, from };
+    return { job: group.job, from, until: from + bytesIn(stream, end) };
   }
 
-  #find(job: JobId): { readonly group: AttemptFacts; readonly items: readonly ItemEnd[] } | null {
+  #begunItem(job: JobId): BegunItem | null {
     const group = this.#records.find(groupIdOf(job)).at(-1);
-    const items = group?.end?.result.items ?? (group && this.#ended.get(attemptName(group)));
-    if (group === undefined || items === undefined) return null;
-    const begun = items.length + (group.end === null ? 1 : 0);
-    return itemIndexOf(job) < begun ? { group, items } : null;
+    if (group === undefined) return null;
+
+    const ends = group.end?.result.items ?? this.#earlierEnds.get(attemptName(group));
+    if (ends === undefined) return null;
+
+    const index = itemIndexOf(job);
+    const lastIndex = group.end === null ? ends.length : ends.length - 1;
+    if (index > lastIndex) return null;
+    return { group, earlier: ends.slice(0, index), end: ends[index], isLast: index === lastIndex };
   }
+}
+
+function bytesIn(stream: LogStream, { stdout_bytes, stderr_bytes }: ItemEnd): number {
+  if (stream === 'stdout') return stdout_bytes;
+  return stream === 'stderr' ? stderr_bytes : stdout_bytes + stderr_bytes;
 }

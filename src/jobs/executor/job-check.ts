@@ -1,19 +1,19 @@
 // Checks a request for a slot against this node: trust, the `exec.*` policy, tools and directory.
+// Whether a slot is free is not asked here: the state machine decides that afterwards.
 import { relative } from 'node:path';
-import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
-import type { NodeProbe } from '../../platform/machine/system-probe.ts';
-import { namesOf, type NodeId } from '../../util/index.ts';
-import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
-import { drainedReason, reasonOf } from '../../protocol/refusal-reasons.ts';
-import type { Requirements } from '../../protocol/job-spec.ts';
-import { type JobMessageOf, type Reason, REASON_CHARS_MAX } from '../../protocol/jobs.ts';
-import { groupRefusals } from './group-items.ts';
-import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { maySet, otherSettings } from '../../commands/index.ts';
+import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
 import type { ThisNode } from '../../mesh/index.ts';
-import type { CheckResult } from '../rules/executor/executor-state.ts';
+import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
+import { type JobMessageOf, type Reason, REASON_CHARS_MAX } from '../../protocol/jobs.ts';
+import { drainedReason, reasonOf } from '../../protocol/refusal-reasons.ts';
+import { isBeforeProtocol4 } from '../../protocol/version.ts';
+import { err, namesOf, type NodeId, ok, type Result } from '../../util/index.ts';
+import type { CheckResult, Place } from '../rules/executor/executor-state.ts';
+import { groupRefusals } from './group-request.ts';
+import { whyNotAccepted } from './peer-access.ts';
+import { requiredTools, toolsHere, toolsHereAfterSearch } from './tools-here.ts';
 
-const TOOL_PREFIX = 'tool:';
 const SETTINGS_REMEDY = 'make that file alike on both nodes, or run the command with --local';
 
 export interface JobCheckContext extends ThisNode {
@@ -22,162 +22,178 @@ export interface JobCheckContext extends ThisNode {
   readonly directories: LocalDirectories;
 }
 
-/**
- * Checks whether an origin may run a command here, and in which directory. The policy binds only
- * other nodes.
- */
-export async function checkJob(
-  context: JobCheckContext,
-  from: NodeId,
-  reserve: JobMessageOf<'job.reserve'>,
-  link: { readonly protocol?: number } | null = null,
-): Promise<CheckResult> {
-  const reasons: Reason[] = [];
-  const { exec } = context.config;
-  const isLocal = from === context.self();
-  if (!isLocal) {
-    if (context.daemon.isGoingDown) {
-      return {
-        ok: false,
-        reasons: [{ code: 'draining', text: 'is going down and takes no new jobs' }],
-      };
-    }
-    // Return at once, so that an origin that may not submit here learns nothing else about this
-    // machine.
-    const refusal = whyNotAccepted(context, from);
-    if (refusal !== null) return { ok: false, reasons: [refusal] };
-    if (context.drain.isDrained) return { ok: false, reasons: [drainedReason(null)] };
-    const policyResults = (reserve.group?.commands ?? [reserve.command]).map((one) =>
-      checkExecPolicy(one, exec),
-    );
-    reasons.push(...policyResults.flatMap((one) => (one.ok ? [] : one.error)).slice(0, 1));
-    const forbidden = (reserve.variables ?? []).filter((name) => !maySet(name, exec));
-    if (forbidden.length > 0) {
-      reasons.push({
-        code: 'not_accepted',
-        text: `lets nobody else set ${namesOf(forbidden)} (exec.env_allow)`,
-      });
-    }
-  }
-  reasons.push(...context.launcher.refusals(reserve));
-  if (reserve.group !== undefined) reasons.push(...groupRefusals(exec, context.launcher));
-  const required = requiredTools(reserve.requires);
-  const wanted = [...reserve.tools, ...required];
-  if (!isLocal && !reserve.dry_run) await context.probe.refreshManagers();
-  const toolsFound = isLocal
-    ? await toolsHere(context.probe, wanted)
-    : await toolsHereByNow(context.probe, wanted);
-  if (!reserve.dry_run) context.probe.managers.choose(reserve.job, isLocal ? [] : wanted);
-  // For this node's own jobs, the shell reports a missing executable, as without meshwork.
-  for (const tool of isLocal ? [] : new Set(wanted)) {
-    if (toolsFound.includes(tool)) continue;
-    const why = `has no ${tool}`;
-    if (required.includes(tool))
-      reasons.push({ code: 'capability', text: `${why} (tool:${tool} is required)` });
-    else reasons.push({ code: 'tool_missing', text: `${why}, which the command runs` });
-  }
-  const reader = {
-    env: context.login.env,
-    machine: context.probe.facts(),
-    isForOlder: isBeforeProtocol4(link),
-  };
+type SlotRequest = JobMessageOf<'job.reserve'>;
+type OriginLink = { readonly protocol?: number } | null;
 
-  const { explicit: isNodeChosenByUser, workspace: runsInTree } = reserve;
-  const differingSettings = await otherSettings(reserve.settings ?? [], reader);
-  // A user who has chosen this node gets only notices about them.
-  if (!isNodeChosenByUser)
-    reasons.push(...differingSettings.map((text) => reasonOf('tool_version', text)));
-  const found = {
-    toolsFound,
-    differs: differingSettings.map((text) =>
-      `${text}: ${SETTINGS_REMEDY}`.slice(0, REASON_CHARS_MAX),
-    ),
-  };
-  // `exec.cwd_root` does not apply to workspaces: they are made for jobs and contain nothing of
-  // this machine.
-  if (runsInTree && !isLocal)
-    return reasons.length > 0 ? { ok: false, reasons } : { ok: true, cwd: '', ...found };
-  const directory = await context.directories.resolve(reserve.cwd, !isLocal && isNodeChosenByUser);
-  if (!directory.ok) reasons.push({ code: directory.code, text: directory.message });
-  else if (!isLocal && !isBelow(exec.cwd_root, directory.cwd)) {
-    const text = `runs commands only in or below ${exec.cwd_root}, not in ${directory.cwd}`;
-    reasons.push({ code: 'cwd_not_allowed', text });
-  }
-  if (reasons.length > 0 || !directory.ok) return { ok: false, reasons };
-  return {
-    ok: true,
-    cwd: directory.cwd,
-    isOtherDirectory: directory.isOtherDirectory === true,
-    ...found,
-  };
+/** How the settings of the command's tools, such as `~/.npmrc`, differ from the origin's. */
+interface SettingsComparison {
+  readonly reasons: readonly Reason[];
+  /** The phrases for notices, if the job runs here all the same. */
+  readonly differs: readonly string[];
+}
+
+/** Checks whether an origin may run a command here, and in which directory. */
+export async function checkJob(
+  node: JobCheckContext,
+  from: NodeId,
+  request: SlotRequest,
+  link: OriginLink = null,
+): Promise<CheckResult> {
+  return from === node.self()
+    ? checkOwnJob(node, request, link)
+    : checkJobOfPeer(node, from, request, link);
 }
 
 /**
- * Why a node may not type into a job here, or stop it; null if it may. Keystrokes may reach a
- * shell, so the node needs the right to run any command here. The job's origin needs only the right
- * to run that job.
+ * The policy binds only other nodes. Nor is a missing tool a reason: the shell reports it, as
+ * without meshwork.
  */
-export function steeringRefusal(context: ThisNode, from: NodeId, origin: NodeId): string | null {
-  if (from === context.self()) return null;
-  const { mode } = context.config.exec;
-  const isAllowed = mode === 'shell' || (mode === 'commands' && from === origin);
-  return (
-    whyNotAccepted(context, from)?.text ??
-    (isAllowed ? null : `gives others no shell (exec.mode is ${mode})`)
+async function checkOwnJob(
+  node: JobCheckContext,
+  request: SlotRequest,
+  link: OriginLink,
+): Promise<CheckResult> {
+  const cannotLaunch = launchReasons(node, request);
+  const toolsFound = await toolsHere(node.probe, wantedTools(request));
+  if (!request.dry_run) node.probe.managers.choose(request.job, []);
+  const settings = await compareSettings(node, request, link);
+  const directory = await findDirectory(node, request, { mayBeOther: false });
+
+  const reasons = [...cannotLaunch, ...settings.reasons];
+  return resultOf(reasons, directory, { toolsFound, differs: settings.differs });
+}
+
+async function checkJobOfPeer(
+  node: JobCheckContext,
+  peer: NodeId,
+  request: SlotRequest,
+  link: OriginLink,
+): Promise<CheckResult> {
+  // A peer that may not submit here learns nothing else about this machine.
+  const refusal = whyPeerIsTurnedAway(node, peer);
+  if (refusal !== null) return { ok: false, reasons: [refusal] };
+
+  const forbidden = policyReasons(node, request);
+  const cannotLaunch = launchReasons(node, request);
+  const toolsFound = await findToolsForPeer(node, request);
+  const settings = await compareSettings(node, request, link);
+  const directory = await findDirectoryForPeer(node, request);
+
+  const missingTools = missingToolReasons(request, toolsFound);
+  const reasons = [...forbidden, ...cannotLaunch, ...missingTools, ...settings.reasons];
+  return resultOf(reasons, directory, { toolsFound, differs: settings.differs });
+}
+
+function resultOf(
+  reasons: readonly Reason[],
+  directory: Result<Place, Reason>,
+  found: { readonly toolsFound: readonly string[]; readonly differs: readonly string[] },
+): CheckResult {
+  if (!directory.ok) return { ok: false, reasons: [...reasons, directory.error] };
+  if (reasons.length > 0) return { ok: false, reasons };
+  return { ok: true, ...directory.value, ...found };
+}
+
+/** Why this node takes no job of that peer now, whatever the job is; null if it may take one. */
+function whyPeerIsTurnedAway(node: JobCheckContext, peer: NodeId): Reason | null {
+  if (node.daemon.isGoingDown)
+    return { code: 'draining', text: 'is going down and takes no new jobs' };
+  return whyNotAccepted(node, peer) ?? (node.drain.isDrained ? drainedReason(null) : null);
+}
+
+/** What `exec.*` has against the first command that it forbids, and against the variables. */
+function policyReasons({ config: { exec } }: ThisNode, request: SlotRequest): Reason[] {
+  const commands = request.group?.commands ?? [request.command];
+  const verdicts = commands.map((command) => checkExecPolicy(command, exec));
+  const againstCommands = verdicts.flatMap((verdict) => (verdict.ok ? [] : verdict.error));
+  const reasons: Reason[] = againstCommands.slice(0, 1);
+
+  const forbiddenNames = (request.variables ?? []).filter((name) => !maySet(name, exec));
+  if (forbiddenNames.length > 0) {
+    const text = `lets nobody else set ${namesOf(forbiddenNames)} (exec.env_allow)`;
+    reasons.push({ code: 'not_accepted', text });
+  }
+  return reasons;
+}
+
+/** Why the job does not fit the way in which this node starts commands. */
+function launchReasons({ launcher, config }: ThisNode, request: SlotRequest): Reason[] {
+  const againstGroups = request.group === undefined ? [] : groupRefusals(config.exec, launcher);
+  return [...launcher.refusals(request), ...againstGroups];
+}
+
+const wantedTools = ({ tools, requires }: SlotRequest): string[] => [
+  ...tools,
+  ...requiredTools(requires),
+];
+
+/** Also notes, unless this is a dry run, which version managers the job gets for these tools. */
+async function findToolsForPeer({ probe }: ThisNode, request: SlotRequest): Promise<string[]> {
+  const wanted = wantedTools(request);
+  if (request.dry_run) return toolsHereAfterSearch(probe, wanted);
+
+  await probe.refreshManagers();
+  const found = await toolsHereAfterSearch(probe, wanted);
+  probe.managers.choose(request.job, wanted);
+  return found;
+}
+
+function missingToolReasons(request: SlotRequest, toolsFound: readonly string[]): Reason[] {
+  const required = requiredTools(request.requires);
+  const missing = [...new Set(wantedTools(request))].filter((tool) => !toolsFound.includes(tool));
+
+  return missing.map((tool) =>
+    required.includes(tool)
+      ? { code: 'capability', text: `has no ${tool} (tool:${tool} is required)` }
+      : { code: 'tool_missing', text: `has no ${tool}, which the command runs` },
   );
 }
 
-/**
- * Why this node takes no jobs of that origin, by its own settings and its own verified trust set;
- * null if it does.
- */
-function whyNotAccepted(context: ThisNode, from: NodeId): Reason | null {
-  const { trust, submitOnly } = context.mesh();
-  const { accept } = context.config.exec;
-  const roles = trust.members.get(from)?.roles ?? [];
-  if (!roles.includes('submit'))
-    return { code: 'not_accepted', text: 'does not let this origin submit (no role submit)' };
-  // The user's `--submit-only` on this node wins: a role that an admin grants later must not
-  // overrule it.
-  if (submitOnly || trust.members.get(context.self())?.roles.includes('run') !== true) {
-    return {
-      code: 'not_accepted',
-      text: 'takes no jobs from others (it joined with --submit-only)',
-    };
-  }
-  if (accept === 'members') return null;
-  if (accept === 'none')
-    return { code: 'not_accepted', text: 'takes no jobs from others (exec.accept is "none")' };
-  const listed = accept.includes(from) || roles.some((role) => accept.includes(role));
-  return listed
-    ? null
-    : { code: 'not_accepted', text: 'takes no jobs from this origin (exec.accept)' };
+async function compareSettings(
+  { login, probe }: ThisNode,
+  { settings = [], explicit: isNodeChosenByUser }: SlotRequest,
+  link: OriginLink,
+): Promise<SettingsComparison> {
+  const reader = { env: login.env, machine: probe.facts(), isForOlder: isBeforeProtocol4(link) };
+  const differences = await otherSettings(settings, reader);
+
+  return {
+    reasons: isNodeChosenByUser ? [] : differences.map((text) => reasonOf('tool_version', text)),
+    differs: differences.map((text) => `${text}: ${SETTINGS_REMEDY}`.slice(0, REASON_CHARS_MAX)),
+  };
+}
+
+async function findDirectoryForPeer(
+  node: JobCheckContext,
+  request: SlotRequest,
+): Promise<Result<Place, Reason>> {
+  // A tree's path is known only once it is filled. `exec.cwd_root` does not apply to trees: they
+  // are made for jobs, and contain nothing of this machine.
+  const { workspace: runsInTree, explicit: isNodeChosenByUser } = request;
+  if (runsInTree) return ok({ cwd: '' });
+
+  const directory = await findDirectory(node, request, { mayBeOther: isNodeChosenByUser });
+  const root = node.config.exec.cwd_root;
+  if (!directory.ok || isWithinRoot(root, directory.value.cwd)) return directory;
+
+  const text = `runs commands only in or below ${root}, not in ${directory.value.cwd}`;
+  return err({ code: 'cwd_not_allowed', text });
+}
+
+/** With `mayBeOther`, a directory will do of which nothing proves that it is the submitter's. */
+async function findDirectory(
+  { directories }: JobCheckContext,
+  { cwd }: SlotRequest,
+  { mayBeOther }: { readonly mayBeOther: boolean },
+): Promise<Result<Place, Reason>> {
+  const found = await directories.resolve(cwd, mayBeOther);
+  if (!found.ok) return err({ code: found.code, text: found.message });
+  return ok({ cwd: found.cwd, isOtherDirectory: found.isOtherDirectory === true });
 }
 
 /** True also for `root` itself, and for every path if `root` is empty. */
-function isBelow(root: string, path: string): boolean {
+function isWithinRoot(root: string, path: string): boolean {
   if (root === '') return true;
   const between = relative(root, path);
-  return between === '' || !(between === '..' || between.startsWith('../'));
-}
-
-export function requiredTools(requires: Requirements): string[] {
-  return requires.capabilities
-    .filter((capability) => capability.startsWith(TOOL_PREFIX))
-    .map((capability) => capability.slice(TOOL_PREFIX.length));
-}
-
-/** Like `toolsHere`, but looks afresh before it leaves a tool out. */
-async function toolsHereByNow(probe: NodeProbe, tools: readonly string[]): Promise<string[]> {
-  const found = await toolsHere(probe, tools);
-  const missing = tools.filter((tool) => !found.includes(tool));
-  if (missing.length === 0) return found;
-  await probe.lookFor(missing);
-  return toolsHere(probe, tools);
-}
-
-export async function toolsHere(probe: NodeProbe, tools: readonly string[]): Promise<string[]> {
-  const found: string[] = [];
-  for (const tool of new Set(tools)) if (await probe.hasTool(tool)) found.push(tool);
-  return found;
+  return between !== '..' && !between.startsWith('../');
 }

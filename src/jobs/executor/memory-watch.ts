@@ -21,8 +21,8 @@ interface Watched extends AttemptKey {
   leaderPid: number | null;
   readonly startedMs: number;
   /** True if this daemon started the attempt, so that the measured peak covers the whole run. */
-  readonly isWhole: boolean;
-  nowBytes: number;
+  readonly isWatchedFromStart: boolean;
+  currentBytes: number;
   peakBytes: number | null;
 }
 
@@ -32,7 +32,7 @@ interface Watched extends AttemptKey {
 export class MemoryWatch {
   readonly #log: Logger;
   readonly #watched = new Map<string, Watched>();
-  #isScanning = false;
+  #isScanPlanned = false;
 
   constructor(log: Logger) {
     this.#log = log;
@@ -43,14 +43,15 @@ export class MemoryWatch {
    * @param leaderPid the pid of the attempt's first process; null if an earlier daemon started it
    */
   started(attempt: AttemptKey, leaderPid: number | null): void {
-    const fresh = {
+    this.#watched.set(attemptName(attempt), {
+      ...attemptKey(attempt),
+      leaderPid,
       startedMs: performance.now(),
-      isWhole: leaderPid !== null,
-      nowBytes: 0,
+      isWatchedFromStart: leaderPid !== null,
+      currentBytes: 0,
       peakBytes: null,
-    };
-    this.#watched.set(attemptName(attempt), { ...attemptKey(attempt), leaderPid, ...fresh });
-    if (!this.#isScanning) this.#scanIn(SCAN_MS_MIN);
+    });
+    if (!this.#isScanPlanned) this.#planScan(SCAN_MS_MIN);
   }
 
   /**
@@ -64,7 +65,7 @@ export class MemoryWatch {
 
   /** The attempt's memory use at the last scan, in bytes; 0 if it is not known. */
   currentBytes(attempt: AttemptKey): number {
-    return this.#watched.get(attemptName(attempt))?.nowBytes ?? 0;
+    return this.#watched.get(attemptName(attempt))?.currentBytes ?? 0;
   }
 
   /** Identifies the attempt's process tree. Undefined unless its processes are running. */
@@ -83,39 +84,48 @@ export class MemoryWatch {
     return peakBytes;
   }
 
-  async #scan(): Promise<void> {
+  #planScan(pauseMs: number): void {
+    this.#isScanPlanned = true;
+    setTimeout(() => void this.#scanAndPlanNext(), pauseMs).unref();
+  }
+
+  async #scanAndPlanNext(): Promise<void> {
     const startMs = performance.now();
+    const isOldEnough = ({ startedMs }: Watched): boolean => startMs - startedMs >= AGE_MS_MIN;
+    if ([...this.#watched.values()].some(isOldEnough)) await this.#scan();
+    const costMs = performance.now() - startMs;
+
+    this.#isScanPlanned = false;
+    if (this.#watched.size > 0) this.#planScan(Math.max(SCAN_MS_MIN, costMs * SCAN_COST_FACTOR));
+  }
+
+  async #scan(): Promise<void> {
     try {
-      const isWorthIt = [...this.#watched.values()].some(
-        ({ startedMs: atMs }) => startMs - atMs >= AGE_MS_MIN,
-      );
-      if (isWorthIt) this.#updateMemory(await system.processes());
+      const table = await system.processes();
+      for (const watched of this.#watched.values()) measure(watched, table);
     } catch (error) {
       // Until a scan succeeds, new commands are admitted on outdated figures of memory use.
       this.#log.warn('how much memory commands take cannot be found out', {
         error: messageOf(error),
       });
     }
-    this.#isScanning = false;
-    const costMs = performance.now() - startMs;
-    if (this.#watched.size > 0) this.#scanIn(Math.max(SCAN_MS_MIN, costMs * SCAN_COST_FACTOR));
   }
+}
 
-  #scanIn(pauseMs: number): void {
-    this.#isScanning = true;
-    setTimeout(() => void this.#scan(), pauseMs).unref();
-  }
+function measure(watched: Watched, table: ProcessTable): void {
+  watched.leaderPid ??= findLeader(watched, table);
+  if (watched.leaderPid === null) return;
 
-  #updateMemory({ rows: table, bytesOf }: ProcessTable): void {
-    for (const watched of this.#watched.values()) {
-      // Each command leads a session. Its processes inherit a variable that names the attempt: the
-      // "cookie".
-      watched.leaderPid ??=
-        table.find(({ pid }) => carriesCookie(environmentOf(pid), watched))?.sid ?? null;
-      if (watched.leaderPid === null) continue;
-      const members = membersOf(table, watched.leaderPid, new Map(), () => false);
-      watched.nowBytes = members.reduce((sum, { pid }) => sum + bytesOf(pid), 0);
-      if (watched.isWhole) watched.peakBytes = Math.max(watched.peakBytes ?? 0, watched.nowBytes);
-    }
-  }
+  const members = membersOf(table.rows, watched.leaderPid, new Map(), () => false);
+  watched.currentBytes = members.reduce((sum, { pid }) => sum + table.bytesOf(pid), 0);
+  if (watched.isWatchedFromStart)
+    watched.peakBytes = Math.max(watched.peakBytes ?? 0, watched.currentBytes);
+}
+
+/**
+ * Each command leads a session, and its processes inherit a variable that names the attempt: the
+ * "cookie".
+ */
+function findLeader(attempt: Watched, { rows }: ProcessTable): number | null {
+  return rows.find(({ pid }) => carriesCookie(environmentOf(pid), attempt))?.sid ?? null;
 }

@@ -5,8 +5,8 @@ import type { AttemptTrees } from '../../sync/index.ts';
 import { attemptKey, type AttemptKey, attemptName } from '../../util/index.ts';
 import type { AttemptFacts, KeptAttempt } from '../rules/executor/attempt-records.ts';
 import type { ExecutorInput } from '../rules/executor/executor-state.ts';
+import type { AuditedAttempt } from './audit-entries.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
-import type { AuditedAttempt } from './group-items.ts';
 
 interface RestoreOptions extends Pick<
   ExecutorServiceOptions,
@@ -18,26 +18,35 @@ interface RestoreOptions extends Pick<
 }
 
 export async function restoreAttempts(options: RestoreOptions): Promise<void> {
-  const { attempts, workspaces, post } = options;
+  const { attempts, workspaces } = options;
   const runner = options.runner();
   const inRunner = runner?.kept ?? [];
+
   const kept =
     workspaces === undefined
       ? inRunner
-      : await takeOverWorkspaces(attempts.records.running, inRunner, workspaces);
+      : await takeOverTrees(attempts.records.running, inRunner, workspaces);
+  restoreStateMachine(options, kept, runner?.instance ?? null);
 
-  const restored = attempts.records.restore(kept, Date.now());
-  for (const entry of restored.entries) attempts.record(entry);
+  if (runner === null) return;
+  for (const attempt of runner.kept) takeOverFromRunner(options, runner, attempt);
+}
+
+/** Brings the journal up to date with what has happened without a daemon, and posts the result. */
+function restoreStateMachine(
+  { attempts: journal, workspaces, post }: RestoreOptions,
+  kept: readonly KeptAttempt[],
+  runnerId: string | null,
+): void {
+  const restored = journal.records.restore(kept, Date.now());
+  for (const entry of restored.entries) journal.record(entry);
   for (const attempt of kept) {
     if (attempt.kind === 'ended') workspaces?.release(attemptKey(attempt));
   }
 
-  const isWhole = attempts.updateCompleteness(runner?.instance ?? null) && restored.isWhole;
-  const { given, unjournaled } = restored;
-  post({ kind: 'restored', attempts: restored.attempts, given, unjournaled, isWhole });
-
-  if (runner === null) return;
-  for (const attempt of runner.kept) takeOverFromRunner(options, runner, attempt);
+  const { attempts, given, unjournaled } = restored;
+  const isWhole = journal.updateCompleteness(runnerId) && restored.isWhole;
+  post({ kind: 'restored', attempts, given, unjournaled, isWhole });
 }
 
 function takeOverFromRunner(options: RestoreOptions, runner: Runner, attempt: KeptAttempt): void {
@@ -60,8 +69,7 @@ function endUnjournaled({ post, log }: RestoreOptions, runner: Runner, key: Atte
   const forget = (): void => {
     runner.acknowledge(key);
     runner.drop(key);
-    const result = emptyResult({ kind: 'unknown', message: 'its record was lost' });
-    post({ kind: 'ended', ...key, result });
+    post({ kind: 'ended', ...key, result: unknownResult('its record was lost') });
   };
   runner.adopt(key, { onStarted: () => undefined, onEnded: forget });
 
@@ -70,28 +78,30 @@ function endUnjournaled({ post, log }: RestoreOptions, runner: Runner, key: Atte
 }
 
 /**
- * After a restart, takes over the trees of running attempts, and collects the
- * changes of ended ones.
+ * Takes over the trees of running attempts, and collects the changes of ended ones.
  * @param running the attempts that the journal lists as running
  * @param kept the attempts that the runner still has
  * @returns `kept` with the changes added, and the attempts in trees that the runner lost, with an
  *   unknown outcome
  */
-async function takeOverWorkspaces(
+async function takeOverTrees(
   running: readonly AttemptFacts[],
   kept: readonly KeptAttempt[],
-  workspaces: AttemptTrees,
+  trees: AttemptTrees,
 ): Promise<readonly KeptAttempt[]> {
-  const inTrees = running.filter(({ cwd }) => workspaces.isInTrees(cwd));
-  await workspaces.restore(inTrees);
-  const all = new Map(kept.map((one) => [attemptName(one), one]));
+  const inTrees = running.filter(({ cwd }) => trees.isInTrees(cwd));
+  await trees.restore(inTrees);
+
+  const byName = new Map(kept.map((attempt) => [attemptName(attempt), attempt]));
   for (const key of inTrees.map(attemptKey)) {
-    const known = all.get(attemptName(key));
-    if (known?.kind === 'running') continue;
-    const result =
-      known?.result ?? emptyResult({ kind: 'unknown', message: 'the runner that ran it is gone' });
-    const changes = await workspaces.collect(key, result.outcome);
-    all.set(attemptName(key), { kind: 'ended', ...key, result: { ...result, changes } });
+    const inRunner = byName.get(attemptName(key));
+    if (inRunner?.kind === 'running') continue;
+
+    const result = inRunner?.result ?? unknownResult('the runner that ran it is gone');
+    const changes = await trees.collect(key, result.outcome);
+    byName.set(attemptName(key), { kind: 'ended', ...key, result: { ...result, changes } });
   }
-  return [...all.values()];
+  return [...byName.values()];
 }
+
+const unknownResult = (message: string) => emptyResult({ kind: 'unknown', message });

@@ -1,6 +1,6 @@
 // Builds the request by which the runner starts an attempt.
 import { type Applied, environmentHere, jobEnvironment } from '../../commands/index.ts';
-import { type Command, executionOf } from '../../protocol/job-spec.ts';
+import { type AttemptSpec, type Command, executionOf } from '../../protocol/job-spec.ts';
 import { isDefaultHome } from '../../settings/home-paths.ts';
 import type { ProjectPlace } from '../../sync/index.ts';
 import {
@@ -12,9 +12,9 @@ import {
   wrapInShell,
 } from '../../util/index.ts';
 import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
+import type { ResolvedRun } from './attempt-pipes.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
-import type { ResolvedRun } from './executor-streams.ts';
-import { groupRequest } from './group-items.ts';
+import { groupRequest } from './group-request.ts';
 
 export type RunEffect = Extract<ExecutorEffect, { kind: 'run' }>;
 
@@ -28,39 +28,47 @@ export function runRequestOf(
   effect: RunEffect,
   applied: Required<Applied>,
 ): ResolvedRun {
-  const { start, cwd } = effect;
-  const { job, attempt, spec } = start;
-  const { exec } = node.config;
-
+  const { job, attempt, spec } = effect.start;
   const { place, shownCwd } = projectPlaceOf(node, effect);
   const env = { ...environmentOf(node, effect, shownCwd), ...applied.variables };
-  const wrap = (command: Command): Command => {
-    const inner = withContext(command, applied.lines, env, place !== null);
-    return place?.enter(inner, shownCwd, Object.keys(spec.env)) ?? inner;
-  };
 
-  const timeoutMs = Math.min(
-    spec.timeout_ms ?? Infinity,
-    exec.timeout_max_s * MS_PER_SECOND || Infinity,
-  );
-  const sparesLeftoverProcesses =
-    effect.from === node.self() && node.originJobs.keepsLeftovers?.(job) === true;
+  const wrap = (command: Command): Command =>
+    place === null
+      ? withContext(command, applied.lines, env)
+      : place.enter(throughShell(command, applied.lines, env), shownCwd, Object.keys(spec.env));
+  const commands =
+    spec.group === undefined ? { command: wrap(spec.command) } : groupRequest(spec.group, wrap);
+
   return {
     job,
     attempt,
     ...executionOf(spec),
-    ...(spec.group === undefined
-      ? { command: wrap(spec.command) }
-      : groupRequest(spec.group, wrap)),
+    ...commands,
     env,
-    cwd,
-    timeout_ms: timeoutMs === Infinity ? null : timeoutMs,
-    output_bytes_max: exec.output_max_bytes === 0 ? null : exec.output_max_bytes,
+    cwd: effect.cwd,
+    ...limitsOf(node, spec),
     user: node.user,
     ...(place?.links !== undefined && { links: place.links }),
-    ...(sparesLeftoverProcesses && { keeps_leftovers: true }),
-    ...(spec.unrecorded === true ? { log_bytes_max: 0 } : {}),
+    ...(sparesLeftoverProcesses(node, effect) && { keeps_leftovers: true }),
   };
+}
+
+/** The limits of time and output. In this node's settings, 0 means that there is none. */
+function limitsOf({ config: { exec } }: ExecutorServiceOptions, spec: AttemptSpec) {
+  const ofNodeMs = exec.timeout_max_s === 0 ? Infinity : exec.timeout_max_s * MS_PER_SECOND;
+  const timeoutMs = Math.min(spec.timeout_ms ?? Infinity, ofNodeMs);
+  return {
+    timeout_ms: timeoutMs === Infinity ? null : timeoutMs,
+    output_bytes_max: exec.output_max_bytes === 0 ? null : exec.output_max_bytes,
+    ...(spec.unrecorded === true && { log_bytes_max: 0 }),
+  };
+}
+
+function sparesLeftoverProcesses(
+  node: ExecutorServiceOptions,
+  { from, start }: RunEffect,
+): boolean {
+  return from === node.self() && node.originJobs.keepsLeftovers?.(start.job) === true;
 }
 
 /**
@@ -93,29 +101,29 @@ export function environmentOf(
   const { login, user, config, probe } = node;
   // Commands need MESHWORK_HOME to find this daemon, unless it uses the default home.
   const home = user !== null || isDefaultHome(node.home) ? null : node.home.path;
-  const submitter =
-    from === node.self() && user === null ? node.originJobs.environmentOf(job) : null;
-  if (submitter !== null) return environmentHere(submitter, spec, { job, cwd, home });
-  return {
-    ...jobEnvironment(probe.managers.loginFor(job, login), spec, { job, home }, config.exec),
-    PWD: cwd,
-  };
+
+  const isOwnAccount = from === node.self() && user === null;
+  const ofSubmitter = isOwnAccount ? node.originJobs.environmentOf(job) : null;
+  if (ofSubmitter !== null) return environmentHere(ofSubmitter, spec, { job, cwd, home });
+
+  const loginOfJob = probe.managers.loginFor(job, login);
+  return { ...jobEnvironment(loginOfJob, spec, { job, home }, config.exec), PWD: cwd };
+}
+
+/** Gives a command the lines of its caller's context, such as limits, if there are any. */
+function withContext(command: Command, lines: readonly string[], env: Variables): Command {
+  const losesLoaderVariables = command.kind === 'line' && Object.keys(env).some(isDyldVariable);
+  const needsShell = lines.length > 0 || losesLoaderVariables;
+  return needsShell ? throughShell(command, lines, env) : command;
 }
 
 /**
- * Wraps a command in a shell that sets its limits, so that they apply to nothing but the command.
- * @param passesShell the command starts through a view's shell, which may drop exported functions:
- *   they are set again
+ * Wraps a command in a shell that runs the lines, so that they apply to nothing but the command. It
+ * also sets again what a shell on the way may drop, such as exported functions. A view is entered
+ * by such a shell.
  */
-function withContext(
-  command: Command,
-  lines: readonly string[],
-  env: Variables,
-  passesShell: boolean,
-): Command {
-  const losesLoader = command.kind === 'line' && Object.keys(env).some(isDyldVariable);
-  const carried = passesShell || losesLoader || lines.length > 0 ? droppedByShell(env) : [];
-  return lines.length + carried.length === 0
-    ? command
-    : { kind: 'argv', argv: wrapInShell(command, { last: lines, carried }) };
+function throughShell(command: Command, lines: readonly string[], env: Variables): Command {
+  const carried = droppedByShell(env);
+  if (lines.length === 0 && carried.length === 0) return command;
+  return { kind: 'argv', argv: wrapInShell(command, { last: lines, carried }) };
 }

@@ -25,11 +25,13 @@ export class RunnerHeartbeat {
   readonly #runner: () => Runner | null;
   readonly #onBeat: (answers: boolean) => void;
   readonly stop: () => void;
+  /** The runner whose answer to a ping is outstanding. */
   #pinged: Runner | null = null;
-  #beats = 0;
-  #isAhead = false;
+  #beatsWithoutAnswer = 0;
+  #isPingAhead = false;
+  /** Until then, `whenAnswered` needs no new ping. */
   #freshUntilMs = 0;
-  #waiting: ((answers: boolean) => void)[] = [];
+  readonly #waiting: ((answers: boolean) => void)[] = [];
 
   /** @param onBeat called each second while the runner is silent, and once when it answers again */
   constructor(runner: () => Runner | null, onBeat: (answers: boolean) => void) {
@@ -39,7 +41,7 @@ export class RunnerHeartbeat {
   }
 
   get isResponsive(): boolean {
-    return this.#beats < SILENT_BEATS;
+    return this.#beatsWithoutAnswer < SILENT_BEATS;
   }
 
   /**
@@ -54,7 +56,8 @@ export class RunnerHeartbeat {
       this.#freshUntilMs = heardAtMs + FRESH_MS;
       return;
     }
-    this.#isAhead = true;
+
+    this.#isPingAhead = true;
     this.#ping();
   }
 
@@ -71,32 +74,38 @@ export class RunnerHeartbeat {
 
   #beat(): void {
     if (this.#pinged === null) return this.#ping();
-    this.#beats += 1;
+
+    this.#beatsWithoutAnswer += 1;
     if (this.isResponsive) return;
-    this.#settle();
+
+    this.#callWaiting();
     this.#onBeat(false);
   }
 
   #ping(): void {
     const runner = this.#runner();
     // Another runner is being started. Callers find that out when they need it.
-    if (runner === null) return this.#settle();
+    if (runner === null) return this.#callWaiting();
     if (this.#pinged === runner) return;
-    this.#pinged = runner;
+
     // The ping is a request about an attempt that does not exist: runners of all versions answer
     // it, and do nothing.
-    runner.resumeStdin(DUMMY_ATTEMPT, runner.mux.nextId(), () => {
-      const wasSilent = !this.isResponsive;
-      this.#pinged = null;
-      this.#beats = 0;
-      if (this.#isAhead) this.#freshUntilMs = nowMs() + FRESH_MS;
-      this.#isAhead = false;
-      this.#settle();
-      if (wasSilent) this.#onBeat(true);
-    });
+    this.#pinged = runner;
+    runner.resumeStdin(DUMMY_ATTEMPT, runner.mux.nextId(), () => this.#onAnswer());
   }
 
-  #settle(): void {
+  #onAnswer(): void {
+    const wasSilent = !this.isResponsive;
+    if (this.#isPingAhead) this.#freshUntilMs = nowMs() + FRESH_MS;
+    this.#pinged = null;
+    this.#beatsWithoutAnswer = 0;
+    this.#isPingAhead = false;
+
+    this.#callWaiting();
+    if (wasSilent) this.#onBeat(true);
+  }
+
+  #callWaiting(): void {
     for (const callback of this.#waiting.splice(0)) callback(this.isResponsive);
   }
 }

@@ -17,9 +17,9 @@ export interface RunnerHostOptions extends ThisNode {
 export class RunnerHost {
   readonly #options: RunnerHostOptions;
   #runner: RunnerClient | null = null;
-  #stopped = false;
-  #failures = 0;
-  #timer: NodeJS.Timeout | undefined;
+  #isStopped = false;
+  #failuresInRow = 0;
+  #restartTimer: NodeJS.Timeout | undefined;
 
   constructor(options: RunnerHostOptions) {
     this.#options = options;
@@ -38,69 +38,82 @@ export class RunnerHost {
     await this.#connect();
   }
 
-  /**
-   * Connects to a runner or starts one, and another if it dies. Null if this host was stopped
-   * meanwhile.
-   */
-  async #connect(): Promise<Runner | null> {
-    const { log, home, runnerPath, config, timings: patience } = this.#options;
-    const logBytesMax = config.jobs.output_max_bytes;
-    const contain = config.exec.contain === 'auto';
-    const startedMs = performance.now();
-    const paths = { runnerPath, socketPath: home.runnerSocket, logPath: home.runnerLog };
-    const runner = await startRunner({ ...paths, log, logBytesMax, contain, patience });
-    if (this.#stopped) {
-      await runner.close();
-      return null;
-    }
-    this.#runner = runner;
-    runner.onDied(() => {
-      if (this.#stopped) return;
-      this.#runner = null;
-      if (performance.now() - startedMs > STABLE_MS) this.#failures = 0;
-      log.error('the runner died', { pid: runner.pid });
-      this.#options.onLost('the runner process died');
-      this.#restartWithBackoff();
-    });
-    return runner;
-  }
-
   /** Ends every process tree, then the runner. */
   async stop(): Promise<void> {
-    this.#stopped = true;
-    clearTimeout(this.#timer);
+    this.#isStopped = true;
+    clearTimeout(this.#restartTimer);
     await this.#runner?.close();
     this.#runner = null;
   }
 
   /** Leaves the runner and its attempts to the next daemon. */
   release(): void {
-    this.#stopped = true;
-    clearTimeout(this.#timer);
+    this.#isStopped = true;
+    clearTimeout(this.#restartTimer);
     this.#runner?.release();
     this.#runner = null;
+  }
+
+  /** Null if this host was stopped meanwhile. */
+  async #connect(): Promise<Runner | null> {
+    const startedMs = performance.now();
+    const runner = await findOrStartRunner(this.#options);
+    if (this.#isStopped) {
+      await runner.close();
+      return null;
+    }
+
+    this.#runner = runner;
+    runner.onDied(() => this.#onDied(runner, performance.now() - startedMs));
+    return runner;
+  }
+
+  #onDied({ pid }: RunnerClient, livedMs: number): void {
+    if (this.#isStopped) return;
+    this.#runner = null;
+    if (livedMs > STABLE_MS) this.#failuresInRow = 0;
+
+    this.#options.log.error('the runner died', { pid });
+    this.#options.onLost('the runner process died');
+    this.#restartWithBackoff();
+  }
+
+  #restartWithBackoff(): void {
+    const waitMs = Math.min(RESTART_MAX_MS, RESTART_MIN_MS * 2 ** this.#failuresInRow);
+    this.#failuresInRow += 1;
+    this.#restartTimer = setTimeout(() => void this.#replaceRunner(), waitMs);
   }
 
   async #replaceRunner(): Promise<void> {
     try {
       const runner = await this.#connect();
-      // The new runner inherits the attempts of the dead one, whose ends have been reported
-      // already.
-      for (const name of runner?.kept ?? []) {
-        runner?.adopt(name, {
-          onStarted: () => undefined,
-          onEnded: () => runner.acknowledge(name),
-        });
-      }
+      if (runner !== null) dismissInheritedAttempts(runner);
     } catch (error) {
       this.#options.log.error('the runner cannot be started', { error: messageOf(error) });
-      if (!this.#stopped) this.#restartWithBackoff();
+      if (!this.#isStopped) this.#restartWithBackoff();
     }
   }
+}
 
-  #restartWithBackoff(): void {
-    const waitMs = Math.min(RESTART_MAX_MS, RESTART_MIN_MS * 2 ** Math.min(this.#failures, 10));
-    this.#failures += 1;
-    this.#timer = setTimeout(() => void this.#replaceRunner(), waitMs);
+function findOrStartRunner(options: RunnerHostOptions): Promise<RunnerClient> {
+  const { log, home, runnerPath, config, timings } = options;
+  return startRunner({
+    runnerPath,
+    socketPath: home.runnerSocket,
+    logPath: home.runnerLog,
+    log,
+    logBytesMax: config.jobs.output_max_bytes,
+    contain: config.exec.contain === 'auto',
+    patience: timings,
+  });
+}
+
+/** A new runner inherits the attempts of the dead one, whose ends have been reported already. */
+function dismissInheritedAttempts(runner: Runner): void {
+  for (const attempt of runner.kept) {
+    runner.adopt(attempt, {
+      onStarted: () => undefined,
+      onEnded: () => runner.acknowledge(attempt),
+    });
   }
 }

@@ -7,11 +7,12 @@ import { attemptKey, type AttemptKey, attemptName, type JobId } from '../../util
 import { endedEntry } from '../rules/executor/attempt-records.ts';
 import type { AttemptResult, ExecutorInput } from '../rules/executor/executor-state.ts';
 import type { AttemptRetention } from './attempt-retention.ts';
+import { type AuditedAttempt, endEntry } from './audit-entries.ts';
 import type { CallerContexts } from './caller-contexts.ts';
 import type { CommandDeadlines, Deadline } from './command-deadlines.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
 import type { ExecutorStreams } from './executor-streams.ts';
-import type { AuditedAttempt, GroupItems } from './group-items.ts';
+import type { GroupItems } from './group-items.ts';
 import type { MemoryWatch } from './memory-watch.ts';
 
 type HandlersAfterStart = Omit<RunHandlers, 'onStarted'>;
@@ -174,6 +175,7 @@ export class RunningAttempts {
     this.#attempts.delete(attemptName(key));
 
     for (const entry of items.ended(attempt, result)) audit.append(entry);
+    audit.append(endEntry(attempt, result));
     const isJournaled = attempts.record(endedEntry(attempt, result, Date.now()));
     workspaces?.release(key);
     post({ kind: 'ended', ...key, result });

@@ -16,7 +16,7 @@ import {
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { type AttemptKey, messageOf } from '../../util/index.ts';
-import type { JobLink } from '../executor/executor-streams.ts';
+import type { JobLink } from '../job-links.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
 import type { ActiveJob, ConnectedAttempt, ScheduledStage } from './active-job.ts';
 import { notifyClient } from './client-answers.ts';

@@ -10,7 +10,7 @@ import {
 } from '../../protocol/jobs.ts';
 import { ENVIRONMENTS_PROTOCOL, isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { NodeId } from '../../util/index.ts';
-import type { JobLink } from '../executor/executor-streams.ts';
+import type { JobLink } from '../job-links.ts';
 import type { OriginParts } from './origin-parts.ts';
 
 /**

@@ -22,7 +22,7 @@ import type { ClientEnvironment, JobSpec } from '../../../protocol/job-spec.ts';
 import type { ViewNeeds } from '../../../protocol/sync/tree-session.ts';
 import type { ProjectService } from '../../../sync/index.ts';
 import type { JobId } from '../../../util/index.ts';
-import { requiredTools } from '../../executor/job-check.ts';
+import { requiredTools } from '../../executor/tools-here.ts';
 import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
 import type { CommandMarks } from '../history/command-marks.ts';
 import type { HistoryStore } from '../history/history-store.ts';

@@ -14,7 +14,7 @@ import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
 import { SmallFileReader } from '../../../platform/small-file-reader.ts';
 import type { ApiResults } from '../../../protocol/control-reports.ts';
 import type { ClientEnvironment, JobSpec } from '../../../protocol/job-spec.ts';
-import { requiredTools, toolsHere } from '../../executor/job-check.ts';
+import { requiredTools, toolsHere } from '../../executor/tools-here.ts';
 import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
 import { requirementReasons } from '../../rules/scheduling/requirements.ts';
 import { locksOf } from './job-locks.ts';

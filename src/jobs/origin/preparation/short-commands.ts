@@ -7,7 +7,7 @@ import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
 import { type JobSpec, leavesOnlyIfWorthIt } from '../../../protocol/job-spec.ts';
 import type { Load } from '../../../protocol/load-fields.ts';
 import type { ProjectService } from '../../../sync/index.ts';
-import { toolsHere } from '../../executor/job-check.ts';
+import { toolsHere } from '../../executor/tools-here.ts';
 import type { HistoryStore } from '../history/history-store.ts';
 
 export interface ShortCommandContext {

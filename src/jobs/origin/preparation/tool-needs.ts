@@ -4,7 +4,7 @@ import type { PlacementRequest } from '../../../commands/rules/placement-request
 import { projectPins } from '../../../commands/rules/tools/compatible-versions.ts';
 import { toolsOf } from '../../../commands/rules/tools/needed-tools.ts';
 import { familyOf, MANAGED_TOOLS } from '../../../util/index.ts';
-import { requiredTools, toolsHere } from '../../executor/job-check.ts';
+import { requiredTools, toolsHere } from '../../executor/tools-here.ts';
 import {
   type ExaminedCommand,
   mayRunElsewhere,

@@ -13,8 +13,14 @@ import { PATH_CHARS_MAX, runsInBackground } from '../../../protocol/job-spec.ts'
 import { ATTEMPTS_MAX, type JobEnded } from '../../../protocol/jobs.ts';
 import { MEASURED_FIELDS, pickFields } from '../../../protocol/result-fields.ts';
 import type { ReturnResult } from '../../../sync/index.ts';
-import { bounded, type ErrorCode } from '../../../util/index.ts';
-import { CANCELLED_CODE, endOfOutcome, type JobEnd, shownCommand } from '../../executor/job-end.ts';
+import { bounded } from '../../../util/index.ts';
+import {
+  CANCELLED_CODE,
+  endOfOutcome,
+  failedEnd,
+  type JobEnd,
+  shownCommand,
+} from '../../executor/job-end.ts';
 import {
   executorDownText,
   originAwayText,
@@ -270,10 +276,6 @@ function endOf(
       ? executorDownText(name)
       : originAwayTextWithAdvice(name, origin.name, awayMs, waitsLong(spec)),
   );
-}
-
-function failedEnd(reason: JobEnd['reason'], code: ErrorCode, message: string): JobEnd {
-  return { reason, returnCode: null, signal: null, error: { code, message } };
 }
 
 const lostEnd = (message: string): JobEnd => failedEnd('lost', 'lost', message);

@@ -22,6 +22,7 @@ function attemptsInTree() {
   });
   const options = {
     ...fakeNode({ runner: () => null }),
+    audit: { append: ignore },
     attempts: { record: () => true, records: { get: () => ({ from: ORIGIN }) } },
     workspaces: {
       isInUse: () => true,

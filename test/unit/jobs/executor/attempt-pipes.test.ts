@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { JobId } from '../../../../src/util/ids.ts';
-import { runAttempt, streamsAreFree } from '../../../../src/jobs/executor/executor-streams.ts';
+import { runAttempt, streamsAreFree } from '../../../../src/jobs/executor/attempt-pipes.ts';
 import { OriginStreams } from '../../../../src/jobs/origin/origin-streams.ts';
 import type { RunHandlers, RunRequest, Runner } from '../../../../src/processes/runner-client.ts';
 import type { RunResult } from '../../../../src/protocol/jobs.ts';

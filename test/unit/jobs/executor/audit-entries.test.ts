@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { auditedCommand } from '../../../../src/jobs/executor/audited-command.ts';
+import { auditedCommand } from '../../../../src/jobs/executor/audit-entries.ts';
 
 it("the audit log has the items of a group, and not the origin's description of them", () => {
   const commands = ['make', 'make install'].map((line) => ({ kind: 'line', line }) as const);
