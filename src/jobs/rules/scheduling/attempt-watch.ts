@@ -1,4 +1,5 @@
 import { type AttemptKey, type JobId, type NodeId, unreachable } from '../../../util/index.ts';
+import { isPlaceable } from './job-placement.ts';
 import { withAvoided, type OriginJob, termsOf, withRefusal } from './job-table.ts';
 import { UnresolvedAttempts } from './unresolved-attempts.ts';
 import {
@@ -12,7 +13,7 @@ import {
 import type { OriginState } from './origin-state.ts';
 import type { AwayForecast } from './reach-watch.ts';
 import { isPermanent } from '../../../protocol/refusal-reasons.ts';
-import type { SlotSearch } from './slot-search.ts';
+import type { QueueWatch } from './queue-watch.ts';
 import { ATTEMPTS_MAX, type JobMessageOf, type Reason } from '../../../protocol/jobs.ts';
 import { AwayLimits } from './away-limits.ts';
 
@@ -38,7 +39,7 @@ interface SentOriginJob {
  */
 export class AttemptWatch {
   readonly #shared: OriginState;
-  readonly #search: SlotSearch;
+  readonly #queue: QueueWatch;
   readonly #limits: AwayLimits;
   readonly #unresolved = new UnresolvedAttempts();
   /**
@@ -54,12 +55,12 @@ export class AttemptWatch {
    */
   constructor(
     shared: OriginState,
-    search: SlotSearch,
+    queue: QueueWatch,
     silentSinceMs: (node: NodeId) => number | null,
   ) {
     this.#silentSinceMs = silentSinceMs;
     this.#shared = shared;
-    this.#search = search;
+    this.#queue = queue;
     this.#limits = new AwayLimits(shared, silentSinceMs);
   }
 
@@ -72,7 +73,7 @@ export class AttemptWatch {
     const submittedAtMs = nowMs - restored.queueMs;
     const known = { attempt, reruns, avoided, lostPlace, route: place?.route ?? '', submittedAtMs };
     const patience = { patientUntilMs: nowMs + this.#shared.timings.restoreMs, wasPlaceable: true };
-    const job = this.#search.enqueue(submission, { ...known, ...patience }, nowMs);
+    const job = this.#queue.enqueue(submission, { ...known, ...patience }, nowMs);
     if (place === null) {
       if (restored.cancelAsked) this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
       else this.#shared.announceWaiting(submission.job, nowMs);
@@ -460,7 +461,7 @@ export class AttemptWatch {
       { ...job, reruns: [...job.reruns, text], lostPlace: at, attempt: job.attempt + 1 },
       at.node,
     );
-    if (!this.#search.isPlaceable(next, nowMs)) return false;
+    if (!isPlaceable(this.#shared, next, nowMs)) return false;
     const unresolved = { job: id, attempt: job.attempt, place: at, mustBeEnded: true };
     if (!hasEnded) this.#addUnresolved(unresolved);
     this.#shared.emit({ kind: 'rerun', unresolved, over: hasEnded, text });

@@ -86,7 +86,20 @@ export function withSignature(job: Omit<OriginJob, 'signature'>): OriginJob {
   return { ...job, signature };
 }
 
+export function withoutMemoryNeed(job: OriginJob): OriginJob {
+  const { submission } = job;
+  const { memoryPeakBytes: _, ...placement } = submission.placement;
+  return withSignature({ ...job, submission: { ...submission, placement } });
+}
+
 export const termsOf = (job: OriginJob) => job.submission.terms ?? PLAIN_TERMS;
+
+/**
+ * Whether a job waits for a node that restarts. Other jobs are refused at once, so that their
+ * callers can decide.
+ */
+export const waitsForRestart = (job: OriginJob): boolean =>
+  termsOf(job).isOfBatch === true || job.reruns.length > 0;
 
 /**
  * The origin's unfinished jobs. Only `put` and `remove` change them, so queue, counts and deadlines

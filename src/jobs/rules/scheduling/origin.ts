@@ -5,11 +5,14 @@ import type { JobMessage } from '../../../protocol/jobs.ts';
 import { CHANGES_WAIT_MS, LINK_CLOSED_MS_MAX } from '../../../protocol/timings.ts';
 import { AttemptWatch } from './attempt-watch.ts';
 import type { Candidate, UnseenMember } from './candidate.ts';
+import { countStrandedBy, type Impossible } from './job-placement.ts';
 import { assessNode, reasonsOf } from './node-objections.ts';
 import type { JobStatus, OriginEffect, OriginInput } from './origin-job.ts';
 import { OriginState, type OriginOptions } from './origin-state.ts';
+import { QueueWatch } from './queue-watch.ts';
 import { type AwayForecast, ReachWatch } from './reach-watch.ts';
-import { SlotSearch, type Impossible } from './slot-search.ts';
+import { SlotExchange } from './slot-exchange.ts';
+import { SlotSearch } from './slot-search.ts';
 import { SyncWatch } from './sync-watch.ts';
 
 /**
@@ -22,14 +25,17 @@ import { SyncWatch } from './sync-watch.ts';
  * and `cancelling` until the executor has ended it.
  *
  * The rules O1 to O7 hold for every job. Each is stated in the file that enforces it: O1 and O5 (no
- * command runs twice) in `attempt-watch.ts`, O3 and O4 (leases and the queue) in `slot-search.ts`,
- * O6 (file transfers) in `sync-watch.ts`, and O7 (silent nodes) in `reach-watch.ts`.
+ * command runs twice) in `attempt-watch.ts`, O3 (leases) in `slot-exchange.ts`, O4 (the queue's
+ * order) in `slot-search.ts`, O6 (file transfers) in `sync-watch.ts`, and O7 (silent nodes) in
+ * `reach-watch.ts`.
  * O2 Every submitted job gets exactly one `finish` effect (JobTable.remove asserts this). If its
  *    outcome was unknown then, and the executor reports it afterwards, one `late` effect follows.
  *    A job that gets a second try (`../tries/first-try.ts`) is restored after that, and has another.
  */
 export class Origin {
   readonly #shared: OriginState;
+  readonly #queue: QueueWatch;
+  readonly #exchange: SlotExchange;
   readonly #search: SlotSearch;
   readonly #sync: SyncWatch;
   readonly #attempts: AttemptWatch;
@@ -37,10 +43,12 @@ export class Origin {
 
   constructor(options: OriginOptions) {
     this.#shared = new OriginState(options);
-    this.#search = new SlotSearch(this.#shared);
-    this.#sync = new SyncWatch(this.#shared, this.#search);
+    this.#queue = new QueueWatch(this.#shared);
+    this.#exchange = new SlotExchange(this.#shared);
+    this.#search = new SlotSearch(this.#shared, this.#queue, this.#exchange);
+    this.#sync = new SyncWatch(this.#shared, this.#queue);
     this.#reach = new ReachWatch(this.#shared, (job, silentMs) => this.#forecastOf(job, silentMs));
-    this.#attempts = new AttemptWatch(this.#shared, this.#search, (node) =>
+    this.#attempts = new AttemptWatch(this.#shared, this.#queue, (node) =>
       this.#reach.silentSinceMs(node),
     );
   }
@@ -62,12 +70,12 @@ export class Origin {
   }
 
   mayChangeWithLinks(placement: Impossible, nowMs: number): boolean {
-    return this.#search.mayChangeWithLinks(placement, nowMs);
+    return this.#queue.mayChangeWithLinks(placement, nowMs);
   }
 
   /** How many queued jobs could run only on that node, and so would be stuck if it were drained. */
   countStrandedBy(node: NodeId, nowMs: number): number {
-    return this.#search.countStrandedBy(node, nowMs);
+    return countStrandedBy(this.#shared, node, nowMs);
   }
 
   /** Whether this node takes such a job, and has its programs. */
@@ -147,7 +155,7 @@ export class Origin {
   #handle(input: OriginInput, nowMs: number): void {
     switch (input.kind) {
       case 'submit':
-        return this.#search.onSubmit(input.submission, nowMs);
+        return this.#queue.onSubmit(input.submission, nowMs);
       case 'restore':
         assert(
           this.#shared.table.get(input.job.submission.job) === undefined,
@@ -185,7 +193,7 @@ export class Origin {
   #onMessage(from: NodeId, message: JobMessage, nowMs: number): void {
     switch (message.t) {
       case 'job.reserved':
-        return this.#search.onReserved(from, message, nowMs);
+        return this.#exchange.onReserved(from, message, nowMs);
       case 'job.refused':
         return this.#search.onRefused(from, message, nowMs);
       case 'job.started':
@@ -222,7 +230,7 @@ export class Origin {
    */
   #onLinkDown(node: NodeId, nowMs: number): void {
     this.#shared.replies.forget(node);
-    this.#search.noteLinkLost(node, nowMs);
+    this.#queue.noteLinkLost(node, nowMs);
     this.#attempts.forgetLink(node, nowMs);
     for (const job of this.#shared.table.at(node)) {
       const { state } = job;

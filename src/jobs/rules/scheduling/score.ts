@@ -16,6 +16,7 @@ export interface ScoreTerms {
    * memory.
    */
   readonly slots: number;
+  /** The memory that the job could have there, if that is too little; else null. */
   readonly usableMemoryBytes: number | null;
   readonly queueWaitS: number;
   readonly runS: number;

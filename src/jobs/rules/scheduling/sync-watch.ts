@@ -6,7 +6,7 @@ import type { SyncInput } from '../../../sync/rules/sync-events.ts';
 import { SYNC_SILENCE_MS } from '../../../protocol/timings.ts';
 import type { OriginState } from './origin-state.ts';
 import { isPermanent, reasonOf } from '../../../protocol/refusal-reasons.ts';
-import type { SlotSearch } from './slot-search.ts';
+import type { QueueWatch } from './queue-watch.ts';
 
 /**
  * A node is given up after so many failures to send a job's files, or after a `final` one. Lost
@@ -26,11 +26,11 @@ type Progress = Extract<SyncInput, { kind: 'sync_progress' }>;
  */
 export class SyncWatch {
   readonly #shared: OriginState;
-  readonly #search: SlotSearch;
+  readonly #queue: QueueWatch;
 
-  constructor(shared: OriginState, search: SlotSearch) {
+  constructor(shared: OriginState, queue: QueueWatch) {
     this.#shared = shared;
-    this.#search = search;
+    this.#queue = queue;
   }
 
   /**
@@ -124,7 +124,7 @@ export class SyncWatch {
       { kind: 'queued' },
       `did not get its files to ${name}: ${reason.text}; nothing ran`,
     );
-    this.#search.reconsider(job.submission.job, nowMs);
+    this.#queue.reconsider(job.submission.job, nowMs);
   }
 
   #stopAndRelease(job: OriginJob, state: SyncingState): void {

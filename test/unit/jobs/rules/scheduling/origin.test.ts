@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
-import { QUEUED_JOBS_MAX } from '../../../../../src/jobs/rules/scheduling/slot-search.ts';
+import { QUEUED_JOBS_MAX } from '../../../../../src/jobs/rules/scheduling/queue-watch.ts';
 import { ATTEMPTS_MAX } from '../../../../../src/protocol/jobs.ts';
 import { jobId, LEASE, OriginWorld } from './origin-world.ts';
 import { candidate, idOf, LOAD, self, type Overrides } from './nodes.ts';

@@ -1,0 +1,161 @@
+// One request for a slot, and its answer: `job.reserve`, then `job.reserved` or `job.refused`.
+import type { JobMessageOf, Reason } from '../../../protocol/jobs.ts';
+import { reasonsText } from '../../../protocol/refusal-reasons.ts';
+import type { NodeId } from '../../../util/index.ts';
+import { AnswerTimes } from './answer-times.ts';
+import { type OriginJob, termsOf, waitsForRestart, withRefusal } from './job-table.ts';
+import type { AttemptPlace, OriginJobState } from './origin-job.ts';
+import type { OriginState } from './origin-state.ts';
+import type { RankedCandidate } from './placement.ts';
+import { reserveMessage, sendsProject } from './reserve-message.ts';
+
+export type ReservingState = Extract<OriginJobState, { kind: 'reserving' }>;
+type Grant = JobMessageOf<'job.reserved'>;
+type Refusal = JobMessageOf<'job.refused'>;
+
+/** O3 A lease that no job needs is released (`onReserved`). */
+export class SlotExchange {
+  readonly #shared: OriginState;
+  readonly #answerTimes = new AnswerTimes();
+
+  constructor(shared: OriginState) {
+    this.#shared = shared;
+  }
+
+  /** Asks a node for a slot. The job is `reserving` until the answer comes, or is overdue. */
+  request(
+    job: OriginJob,
+    node: RankedCandidate,
+    { tried, copies }: Pick<ReservingState, 'tried' | 'copies'>,
+    nowMs: number,
+  ): void {
+    const { submission } = job;
+    const { id, name, route } = node;
+    this.#answerTimes.noteRequest(id, submission.job, nowMs);
+
+    const reserving: ReservingState = {
+      kind: 'reserving',
+      node: id,
+      name,
+      route,
+      tools: node.tools,
+      differs: node.differs ?? [],
+      loadFactor: node.score.loadFactor,
+      runsInTree: sendsProject(submission, node.isSelf),
+      tried,
+      copies,
+      askedAtMs: nowMs,
+      deadlineMs: nowMs + this.#answerTimes.timeLimitMs(id, nowMs),
+    };
+    this.#shared.move({ ...job, route }, reserving, `asks ${name} for a slot`);
+    this.#shared.replies.locks.noteAsked(id, submission);
+
+    this.#shared.emit({ kind: 'send', to: id, message: this.#requestMessage(job, node) });
+  }
+
+  /**
+   * Starts the job in a granted slot, or first sends its files. Releases the slot if the job no
+   * longer needs it.
+   */
+  onReserved(from: NodeId, grant: Grant, nowMs: number): void {
+    this.#answerTimes.noteGrant(from, grant.job, nowMs);
+    this.#shared.replies.noteLoad(from, grant.load, nowMs);
+
+    const { lease } = grant;
+    if (lease === null) return;
+
+    const job = this.#shared.table.get(grant.job);
+    if (job === undefined || job.attempt !== grant.attempt)
+      return this.#release(from, grant, lease);
+
+    const { state } = job;
+    if (state.kind === 'reserving' && state.node === from)
+      return this.#useSlot(job, state, placeOf(state, grant, lease), nowMs);
+
+    const isInUse = 'place' in state && state.place.node === from && state.place.lease === lease;
+    if (!isInUse) this.#release(from, grant, lease);
+  }
+
+  /**
+   * Notes what a refusal says of its node and, if it is final, that the job is not to ask there
+   * again.
+   * @returns the updated job; null if it has finished, or has gone on to another attempt
+   */
+  noteRefusal(from: NodeId, refusal: Refusal, nowMs: number): OriginJob | null {
+    const { table, replies } = this.#shared;
+    const job = table.get(refusal.job);
+    const isTemporary = isTemporaryFor(job, refusal);
+    const whyLocked = refusal.reasons.find(({ code }) => code === 'locked')?.text ?? null;
+    const isFull = isTemporary && whyLocked === null;
+
+    this.#answerTimes.noteRefusal(from, refusal.job, nowMs);
+    replies.noteLoad(from, refusal.load, nowMs);
+    if (job !== undefined) replies.locks.noteReason(from, job.submission, whyLocked);
+    if (isFull)
+      replies.noteFull(from, nowMs, refusal.full ? reasonsText(refusal.reasons) : undefined);
+    if (job === undefined || job.attempt !== refusal.attempt) return null;
+
+    if (isFull && job.submission.placement.slotless) replies.noteFullForSlotless(from);
+    // A late refusal counts too: the node will say the same again.
+    const updated = isTemporary ? job : withRefusal(job, from, refusal.reasons);
+    table.put(updated);
+    return updated;
+  }
+
+  /** A node that does not answer in time counts as full. */
+  noteSilence(job: OriginJob, node: NodeId, nowMs: number): void {
+    const { replies } = this.#shared;
+    replies.noteFull(node, nowMs);
+    if (job.submission.placement.slotless) replies.noteFullForSlotless(node);
+  }
+
+  #requestMessage(job: OriginJob, { isSelf, installed, spared }: RankedCandidate) {
+    const { parent } = termsOf(job);
+    const ancestors = parent === null ? [] : this.#shared.options.ancestorsOf?.(parent);
+    const terms = { attempt: job.attempt, dryRun: false, isSelf, installed, spared, ancestors };
+    return reserveMessage(job.submission, terms);
+  }
+
+  #useSlot(job: OriginJob, asked: ReservingState, place: AttemptPlace, nowMs: number): void {
+    if (asked.runsInTree) this.#shared.beginSync(job, place, nowMs);
+    else this.#shared.start(job, place, nowMs);
+
+    const { copies } = asked;
+    if (copies.length > 0)
+      this.#shared.emit({ kind: 'send_ahead', job: job.submission.job, copies });
+  }
+
+  #release(node: NodeId, { job, attempt }: Grant, lease: AttemptPlace['lease']): void {
+    const message = { t: 'job.release', job, attempt, lease } as const;
+    this.#shared.emit({ kind: 'send', to: node, message });
+  }
+}
+
+function placeOf(asked: ReservingState, grant: Grant, lease: AttemptPlace['lease']): AttemptPlace {
+  const differs = [...asked.differs, ...(grant.differs ?? [])];
+  return {
+    node: asked.node,
+    name: asked.name,
+    lease,
+    instance: grant.instance,
+    cwd: grant.cwd,
+    isOtherDirectory: grant.other_directory ?? false,
+    route: asked.route,
+    tools: asked.tools,
+    loadFactor: asked.loadFactor,
+    ...(differs.length > 0 && { differs }),
+    reservedAtMs: asked.askedAtMs,
+    syncMs: 0,
+  };
+}
+
+/**
+ * A lack of memory and a drain pass, like a lack of slots: the node's later reports show a change.
+ * A node that shuts down also says `draining`, but not in its load, and few jobs wait for it.
+ */
+function isTemporaryFor(job: OriginJob | undefined, { full, load, reasons }: Refusal): boolean {
+  const outwaitsDraining = load.draining === true || (job !== undefined && waitsForRestart(job));
+  const passes = ({ code }: Reason): boolean =>
+    code === 'memory' || (code === 'draining' && outwaitsDraining);
+  return full || reasons.every(passes);
+}
