@@ -1,9 +1,9 @@
 // Checks whether a command depends on what tools have stored on this machine, such as Maven's local
 // repository.
-import { userInfo } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { ToolReads } from '../rules/tools/tool-entry.ts';
 import { withoutComments } from '../rules/tools/tool-settings.ts';
+import { ownAccount } from '../../platform/own-account.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import type { SmallFileReader } from '../../platform/small-file-reader.ts';
 import type { Subject } from './user-settings.ts';
@@ -233,7 +233,11 @@ async function installedHere(
       .exec(options)?.[1]
       ?.replace(/^\$\{?HOME\}?/, env['HOME'] ?? '');
   // Java takes the home folder from the user account, but some builds of Java take it from HOME.
-  const homes = new Set([optionOf('user.home') ?? userInfo().homedir, env['HOME'] ?? '/']);
+  const homeByVariable = env['HOME'] ?? '/';
+  const homes = new Set([
+    optionOf('user.home') ?? ownAccount().home ?? homeByVariable,
+    homeByVariable,
+  ]);
   const repositories = new Set<string>();
   for (const home of homes) {
     const set = tagIn(

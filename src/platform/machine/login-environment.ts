@@ -2,13 +2,13 @@ import { randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
 import { access, readFile, stat } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { userInfo } from 'node:os';
 import { NO_ACCESS, whenThere } from '../if-there.ts';
+import { ownAccount } from '../own-account.ts';
 import { outputOf, type ProgramEnd, runProgram } from '../run-program.ts';
 import { system } from '../system/this-system.ts';
 import type { LoginEnvironment } from './machine-interface.ts';
 import { findExecutable, pathDirectories } from './path-scan.ts';
-import { MeshError, splitAtEquals, systemCodeOf } from '../../util/index.ts';
+import { MeshError, splitAtEquals } from '../../util/index.ts';
 import PRINT_ENVIRONMENT_PROGRAM from './print-environment.program.cjs' with { type: 'text' };
 
 /**
@@ -210,19 +210,13 @@ export function currentUser(env: Readonly<Record<string, string | undefined>>): 
   };
   const envHome = env['HOME'];
   const home = envHome !== undefined && envHome.startsWith('/') ? envHome : null;
-  try {
-    const entry = userInfo();
-    return {
-      ...own,
-      name: entry.username,
-      home: home ?? entry.homedir,
-      shell: entry.shell ?? '/bin/sh',
-    };
-  } catch (error) {
-    // Containers may run with a uid that no account has.
-    if (systemCodeOf(error) !== 'ERR_SYSTEM_ERROR') throw error;
-    return { ...own, name: String(own.uid), home: home ?? '/', shell: '/bin/sh' };
-  }
+  const account = ownAccount();
+  return {
+    ...own,
+    name: account.name,
+    home: home ?? account.home ?? '/',
+    shell: account.shell ?? '/bin/sh',
+  };
 }
 
 /**

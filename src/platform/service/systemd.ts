@@ -1,6 +1,7 @@
 import { existsSync, rmSync } from 'node:fs';
-import { homedir, userInfo } from 'node:os';
+import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
+import { ownAccount } from '../own-account.ts';
 import { outputOnSuccess, type ProgramEnd } from '../run-program.ts';
 import {
   type ServiceCommand,
@@ -108,11 +109,7 @@ export class Systemd implements ServiceHost {
 
   async startsAtBoot(): Promise<boolean> {
     if (this.#scope === 'system') return true;
-    const end = await runManager('loginctl', [
-      'show-user',
-      userInfo().username,
-      '--property=Linger',
-    ]);
+    const end = await runManager('loginctl', ['show-user', ownAccount().name, '--property=Linger']);
     return outputOnSuccess(end)?.includes('Linger=yes') === true;
   }
 
@@ -123,7 +120,7 @@ export class Systemd implements ServiceHost {
     const end = await runManager('loginctl', [
       '--no-ask-password',
       'enable-linger',
-      userInfo().username,
+      ownAccount().name,
     ]);
     return outputOnSuccess(end) === null ? reasonOf('loginctl', end) : null;
   }
