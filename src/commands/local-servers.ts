@@ -232,7 +232,7 @@ async function findListeners(
   ];
   const named = [...inherited, ...ofLine].map(({ port }) => port);
   const listening =
-    (await access?.serversAmong(named, outgoing)) ?? (await system.listeningPorts());
+    (await access?.serversAmong(named, outgoing)) ?? (await system.listeningPorts(named));
   const needed = [...inherited, ...ofLine].filter(({ port }) => listening.has(port));
   const silentPorts = [...inherited, ...ofLine].filter(({ port }) => !listening.has(port));
   const [first] = needed;

@@ -88,8 +88,7 @@ export class ExecutorPorts {
       if (this.#whyNoForwarding(origin) !== null) return [...ports];
       // A port that is open here now may be closed during the wait, and is then free again.
       const others = ports.filter((port) => !this.#back.has(port));
-      const listening = others.length === 0 ? new Set() : await system.listeningPorts();
-      const taken = new Set(others.filter((port) => listening.has(port)));
+      const taken = others.length === 0 ? new Set() : await system.listeningPorts(others);
       const failed: number[] = [];
       for (const port of ports) {
         const back =

@@ -310,12 +310,12 @@ export class OriginPorts {
     there: number,
     others: readonly number[],
   ): Promise<OpenPort | null> {
-    const taken = await system.listeningPorts();
     const first = there > ROOT_PORT_MAX ? there + 1 : there + ROOT_PORT_SHIFT;
     const next = Array.from({ length: PORTS_TRIED_MAX }, (_, at) => first + at);
     const same = there > ROOT_PORT_MAX || forward !== undefined ? [there] : [];
     const free = next.filter((one) => one <= PORT_MAX && !others.includes(one));
     for (const port of forward?.port === undefined ? [...same, ...free] : [forward.port]) {
+      const taken = await system.listeningPorts([port]);
       if (taken.has(port)) continue;
       const to = { node, job, port: there };
       const close = await listenOnLoopback(

@@ -50,7 +50,7 @@ export class PortHolders {
     // A job may begin or end while the system is asked, so jobs are looked at before and after.
     const tunnelsBefore = new Map(ports.map((port) => [port, tunnelAt(port)]));
     const hadJobs = running().length > 0;
-    const sockets = await system.listeningSockets();
+    const sockets = await system.listeningSockets(ports);
     const mayBeOfJob = hadJobs || running().length > 0;
 
     const holders = new Map<number, Holder>();
@@ -79,7 +79,7 @@ export class PortHolders {
 
   async #find(sockets: ReadonlyMap<number, string>): Promise<ReadonlyMap<number, Holder>> {
     const found = await this.#search();
-    const socketsAfter = await system.listeningSockets();
+    const socketsAfter = await system.listeningSockets([...sockets.keys()]);
 
     const holders = new Map<number, Holder>();
     for (const [port, socket] of sockets) {

@@ -9,6 +9,7 @@ import type {
   ProcessTable,
   System,
 } from './system-interface.ts';
+import { portsNotFree } from './tried-ports.ts';
 
 const DIGITS = /^[0-9]+$/;
 /** Every Linux has at least this many pids, unless somebody has lowered pid_max. */
@@ -158,15 +159,19 @@ export class Linux implements System {
     return LOCAL_DISKS.includes(type);
   }
 
-  async listeningPorts(): Promise<ReadonlySet<number>> {
-    return new Set(openPortsInProc(await tcpTables()));
+  async listeningPorts(among: readonly number[]): Promise<ReadonlySet<number>> {
+    return new Set((await this.listeningSockets(among)).keys());
   }
 
   /** Of several sockets on one port, the oldest stands for all, since workers come and go. */
-  async listeningSockets(): Promise<ReadonlyMap<number, string>> {
-    const newestFirst = listeningRows(await tcpTables()).toSorted(
-      (one, other) => Number(other.inode) - Number(one.inode),
-    );
+  async listeningSockets(among: readonly number[]): Promise<ReadonlyMap<number, string>> {
+    const rows = listeningRows(await tcpTables());
+    // The daemon itself listens, so a table without a server is one that a sandbox hides.
+    if (rows.length === 0) return new Map((await portsNotFree(among)).map((port) => [port, '']));
+
+    const newestFirst = rows
+      .filter(({ port }) => among.includes(port))
+      .toSorted((one, other) => Number(other.inode) - Number(one.inode));
     return new Map(newestFirst.map(({ port, inode }) => [port, inode]));
   }
 
@@ -260,13 +265,10 @@ const tcpRows = (table: string) =>
     };
   });
 
-const listeningRows = (table: string): { address: string; port: number; inode: string }[] =>
+export const listeningRows = (table: string): { address: string; port: number; inode: string }[] =>
   tcpRows(table).flatMap(({ local, state, inode }) =>
     state === LISTENS ? [{ ...local, inode }] : [],
   );
-
-export const openPortsInProc = (table: string): number[] =>
-  listeningRows(table).map(({ port }) => port);
 
 /** The inodes of the sockets that a process has open. */
 const socketsOf = (pid: number): string[] =>

@@ -13,6 +13,7 @@ import type {
   System,
   WriterQuery,
 } from './system-interface.ts';
+import { portsNotFree } from './tried-ports.ts';
 
 const PS = '/bin/ps';
 const LSOF = '/usr/sbin/lsof';
@@ -202,25 +203,45 @@ export class Macos implements System {
     return type === statfsSync('/').type;
   }
 
-  async listeningPorts(): Promise<ReadonlySet<number>> {
-    return new Set(openPortsInNetstat((await this.#run('/usr/sbin/netstat', '-anp', 'tcp')) ?? ''));
+  async listeningPorts(among: readonly number[]): Promise<ReadonlySet<number>> {
+    const listed = await this.#portsInNetstat();
+    if (listed !== null) return new Set(among.filter((port) => listed.includes(port)));
+
+    // lsof sees only the processes of this account, so the other ports are tried.
+    const own = new Set((await this.#visibleListeners()).map(({ port }) => port));
+    const ofOthers = await portsNotFree(among.filter((port) => !own.has(port)));
+    return new Set([...among.filter((port) => own.has(port)), ...ofOthers]);
   }
 
-  async listeningSockets(): Promise<ReadonlyMap<number, string>> {
-    return new Map([...(await this.listeningPorts())].map((port) => [port, '']));
+  async listeningSockets(among: readonly number[]): Promise<ReadonlyMap<number, string>> {
+    return new Map([...(await this.listeningPorts(among))].map((port) => [port, '']));
   }
 
   async listenersMark(): Promise<string> {
-    return `ports ${[...(await this.listeningPorts())].toSorted((one, other) => one - other).join()}`;
+    const listed = await this.#portsInNetstat();
+    return listed?.toSorted((one, other) => one - other).join() ?? '';
+  }
+
+  async listenersOf(pids: readonly number[]): Promise<Listener[]> {
+    return (await this.#visibleListeners()).filter(({ pid }) => pids.includes(pid));
+  }
+
+  /**
+   * Null if netstat fails or lists no server, as it may on macOS 27. The daemon itself listens, so
+   * an empty list can't be true.
+   */
+  async #portsInNetstat(): Promise<number[] | null> {
+    const ports = openPortsInNetstat((await this.#run('/usr/sbin/netstat', '-anp', 'tcp')) ?? '');
+    return ports.length === 0 ? null : ports;
   }
 
   /**
    * lsof is asked about all processes, since a pid that has ended makes it fail. It also fails if
    * it finds nothing.
    */
-  async listenersOf(pids: readonly number[]): Promise<Listener[]> {
+  async #visibleListeners(): Promise<Listener[]> {
     const output = await this.#run(LSOF, '-w', '-n', '-P', '-iTCP', '-sTCP:LISTEN', '-F', 'tn');
-    return listenersInLsof(output ?? '').filter(({ pid }) => pids.includes(pid));
+    return listenersInLsof(output ?? '');
   }
 
   async ownConnections(): Promise<ReadonlySet<string>> {

@@ -71,8 +71,8 @@ export interface System {
    */
   readonly foldsNames: boolean;
   /**
-   * One file watcher covers a whole directory tree, with a delay. If false, each folder needs one,
-   * without delay.
+   * One file watcher covers a whole directory tree, with a delay, and may lose events without a
+   * word. If false, each folder needs one, without delay.
    */
   readonly watchesRecursively: boolean;
   /**
@@ -145,13 +145,16 @@ export interface System {
    * or of FUSE.
    */
   isOwnDisk(type: number): boolean;
-  /** The TCP ports on which programs listen here, found without connecting to them. */
-  listeningPorts(): Promise<ReadonlySet<number>>;
+  /**
+   * Those of the TCP ports on which programs listen here. A port gets a connection only if the
+   * system's lists can't tell, and counts as taken if that does not tell either.
+   */
+  listeningPorts(among: readonly number[]): Promise<ReadonlySet<number>>;
   /**
    * The same ports, each with a text that changes when it is closed and opened anew. On macOS that
    * text is always ''.
    */
-  listeningSockets(): Promise<ReadonlyMap<number, string>>;
+  listeningSockets(among: readonly number[]): Promise<ReadonlyMap<number, string>>;
   /**
    * A cheap fingerprint that nearly always changes when a program starts or stops listening; '' if
    * it is unknown.

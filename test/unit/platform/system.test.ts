@@ -113,7 +113,7 @@ describe.each([
     const server = createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;
-    expect(await system.listeningPorts()).toContain(port);
+    expect(await system.listeningPorts([port])).toContain(port);
     expect(await system.listenersOf([process.pid])).toContainEqual({
       pid: process.pid,
       port,
@@ -127,7 +127,7 @@ describe.each([
     await once(client.destroy(), 'close');
     expect(await system.ownConnections()).not.toContain(name);
     await once(server.close(), 'close');
-    expect(await system.listeningPorts()).not.toContain(port);
+    expect(await system.listeningPorts([port])).not.toContain(port);
   });
 });
 

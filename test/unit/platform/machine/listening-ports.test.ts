@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { openPortsInProc } from '../../../../src/platform/system/linux.ts';
+import { listeningRows } from '../../../../src/platform/system/linux.ts';
 import { openPortsInNetstat } from '../../../../src/platform/system/macos.ts';
 
 test('tables of the system are read without connections that are under way', () => {
@@ -9,7 +9,7 @@ test('tables of the system are read without connections that are under way', () 
     '   1: 0100007F:C350 0100007F:1538 01 00000000:00000000 00:00000000 00000000  1000        0 21002 1',
     '   2: 00000000000000000000000000000000:0050 00000000000000000000000000000000:0000 0A 0 0 0',
   ];
-  expect(openPortsInProc(rows.join('\n'))).toEqual([5432, 80]);
+  expect(listeningRows(rows.join('\n')).map(({ port }) => port)).toEqual([5432, 80]);
   const table = [
     'Active Internet connections (including servers)',
     'Proto Recv-Q Send-Q  Local Address          Foreign Address        (state)',

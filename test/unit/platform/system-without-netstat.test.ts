@@ -1,0 +1,51 @@
+// On some releases of macOS, netstat prints nothing. That must not make a port look free.
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { basename, join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { Macos } from '../../../src/platform/system/macos.ts';
+import { temporaryFolders, writeScript } from '../../fixtures/temporary-folder.ts';
+
+const folder = temporaryFolders();
+/** So lsof ends if only other accounts have servers. */
+const FINDS_NOTHING = 'exit 1';
+
+function macWith(programs: { readonly netstat: string; readonly lsof: string }): Macos {
+  const bin = folder();
+  for (const [name, line] of Object.entries(programs)) writeScript(join(bin, name), line);
+  return new Macos((program) => join(bin, basename(program)));
+}
+
+async function listeningServer() {
+  const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  return { server, port: (server.address() as AddressInfo).port };
+}
+
+it.each(['true', 'exit 1', 'echo "Active Internet connections (including servers)"'])(
+  'a server that lsof does not show is found although netstat only does `%s`',
+  async (netstat) => {
+    const { port } = await listeningServer();
+    const mac = macWith({ netstat, lsof: FINDS_NOTHING });
+    expect(await mac.listeningPorts([port])).toContain(port);
+  },
+);
+
+it('a server that lsof shows is found without a connection to it', async () => {
+  const { server, port } = await listeningServer();
+  await once(server.close(), 'close');
+  const mac = macWith({ netstat: 'true', lsof: `printf 'p1\\nf9\\ntIPv4\\nn*:${port}\\n'` });
+  expect(await mac.listeningPorts([port])).toContain(port);
+});
+
+it('a port that refuses connections is free', async () => {
+  const { server, port } = await listeningServer();
+  await once(server.close(), 'close');
+  const mac = macWith({ netstat: 'true', lsof: FINDS_NOTHING });
+  expect(await mac.listeningPorts([port])).not.toContain(port);
+});
+
+it('a silent netstat does not say that the servers are as before', async () => {
+  expect(await macWith({ netstat: 'true', lsof: FINDS_NOTHING }).listenersMark()).toBe('');
+});
