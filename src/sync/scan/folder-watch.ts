@@ -19,6 +19,8 @@ const WATCHES_MAX = Math.min(
   131_072,
   Number(readByteText('/proc/sys/fs/inotify/max_user_watches') ?? Infinity) / 2,
 );
+/** macOS takes at most this long to report again after a watcher was added or closed. */
+const RESTART_MS_MAX = 1000;
 const IN_GIT = /(?:^|\/)\.git\//;
 
 /**
@@ -26,6 +28,15 @@ const IN_GIT = /(?:^|\/)\.git\//;
  */
 let reportsOfThread = 0;
 let watchesOfThread = 0;
+/**
+ * On macOS all watchers of a thread share one stream of events. libuv makes it anew, in the
+ * background, whenever one is added or closed, and what happens in between is never reported.
+ */
+let streamRestartsUntilMs = Number.NEGATIVE_INFINITY;
+
+function noteChangeOfWatchers(): void {
+  if (system.watchesRecursively) streamRestartsUntilMs = performance.now() + RESTART_MS_MAX;
+}
 
 /**
  * Collects the paths that the system reports as changed: Linux needs a watch for each folder, macOS
@@ -38,6 +49,7 @@ export class FolderWatch {
   #reported = new Set<string>(['']);
   #reportsOfThreadAtLastTake = reportsOfThread;
   #ownReportsSinceLastTake = 0;
+  #lastTakeMs = 0;
   #isStopped = false;
 
   constructor(root: string) {
@@ -48,6 +60,14 @@ export class FolderWatch {
   get mayHaveLostEvents(): boolean {
     const mayHaveOverflowed = reportsOfThread - this.#reportsOfThreadAtLastTake > REPORTS_MAX;
     return this.#isStopped || mayHaveOverflowed || this.#reported.has('');
+  }
+
+  /**
+   * Whether the system may have paused its reports since the last call of `takeChanges`. The
+   * watches are intact, and to renew them would only cause the next pause.
+   */
+  get mayHavePaused(): boolean {
+    return this.#lastTakeMs < streamRestartsUntilMs;
   }
 
   /**
@@ -79,6 +99,7 @@ export class FolderWatch {
       this.#report(folder, name),
     );
     watcher.on('error', () => this.stop());
+    noteChangeOfWatchers();
 
     const previous = this.#watchers.get(folder);
     this.#watchers.set(folder, watcher);
@@ -96,6 +117,7 @@ export class FolderWatch {
     if (watcher === undefined) return;
 
     watcher.close();
+    noteChangeOfWatchers();
     this.#watchers.delete(folder);
     watchesOfThread -= 1;
     // Removing a watch also puts an event into the queue.
@@ -117,6 +139,7 @@ export class FolderWatch {
     this.#reported = new Set();
     this.#reportsOfThreadAtLastTake = reportsOfThread;
     this.#ownReportsSinceLastTake = 0;
+    this.#lastTakeMs = performance.now();
     return reported;
   }
 

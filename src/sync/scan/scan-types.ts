@@ -4,15 +4,15 @@ import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 import type { Stamp } from './disk-facts.ts';
 
 /**
- * How far a scan trusts the file watcher. Installed dependencies are many and seldom change, so
- * they are scanned one level less strictly than the rest.
+ * How far a scan trusts the file watcher. Installed dependencies are many and seldom change, so on
+ * Linux even a thorough scan leaves them to it.
  */
 export type ScanDepth =
   /** Checks every file. */
   | 'thorough'
   /** Checks only what the watcher has reported, if the system reports at once; else every file. */
   | 'watched'
-  /** Also trusts reports that may come late, as on macOS. */
+  /** Also trusts reports that may come late or get lost, as on macOS. */
   | 'hinted';
 
 /**

@@ -34,8 +34,8 @@ import { Walker } from './walker.ts';
 const TRUSTED_FOR_DURATIONS = 100;
 const TRUSTED_MS_MIN = 5000;
 /**
- * Installed dependencies are checked in full again after this time, whatever the file watcher
- * reports.
+ * Installed dependencies are checked in full again after this time at the latest, whatever the file
+ * watcher reports.
  */
 const DEPENDENCIES_TRUSTED_MS = 10 * 60_000;
 /**
@@ -133,15 +133,13 @@ export class Scanner<Rules, Finished extends Scan> {
   }
 
   /**
-   * Whether the trust in the file watcher has run out. A scan now would renew it, and so make the
-   * next `watched` scan cheaper.
+   * Whether a scan now would make the next `watched` scan cheaper: it would be the first, or renew
+   * the trust in the file watcher.
    */
-  get hasTrustExpired(): boolean {
+  get gainsByEarlyScan(): boolean {
+    if (system.watchesRecursively) return this.#lastScan === null;
     const nowMs = performance.now();
-    return (
-      nowMs >= this.#dependenciesTrustedUntilMs ||
-      (!system.watchesRecursively && nowMs >= this.#otherFilesTrustedUntilMs)
-    );
+    return nowMs >= this.#dependenciesTrustedUntilMs || nowMs >= this.#otherFilesTrustedUntilMs;
   }
 
   /**
@@ -202,6 +200,7 @@ export class Scanner<Rules, Finished extends Scan> {
     const scanRules = this.#scanRulesOf(rules);
     if (depth !== 'thorough') this.#watch ??= new FolderWatch(this.#root);
     const watch = this.#watch;
+    const hasWatchPaused = watch?.mayHavePaused === true;
     const changes = (await watch?.takeChanges()) ?? new Set<string>();
 
     const beganMs = performance.now();
@@ -219,7 +218,8 @@ export class Scanner<Rules, Finished extends Scan> {
     const followsPause = this.#lastScan !== null && beganMs - this.#lastScan.atMs >= PAUSE_MS_MIN;
     if (followsPause) this.#walker.recheckHardLinkedDependencies();
 
-    const trusted = watch === null || reported.has('') ? NO_TRUST : this.#trustAt(beganMs, depth);
+    const mayLackReports = watch === null || hasWatchPaused || reported.has('');
+    const trusted = mayLackReports ? NO_TRUST : this.#trustAt(beganMs, depth);
     const request = { ...scanRules, watch, reported, trust: trustOfWalk(trusted) };
     const walked = await this.#walker.walk(rootStat, request);
     if ('code' in walked) return err(walked);
@@ -234,15 +234,14 @@ export class Scanner<Rules, Finished extends Scan> {
 
   /**
    * Linux watches each folder and reports changes at once. The recursive watch of macOS reports
-   * late, so there it serves only scans that may miss the newest changes.
+   * late, and libuv drops its word that events were lost. So there it serves only scans that may
+   * leave changes to a later one.
    */
   #trustAt(nowMs: number, depth: ScanDepth): Trusted {
-    const reportsLate = system.watchesRecursively;
-    const servesOtherFiles = reportsLate ? depth === 'hinted' : depth !== 'thorough';
-    const servesDependencies = !reportsLate || depth !== 'thorough';
+    if (system.watchesRecursively && depth !== 'hinted') return NO_TRUST;
     return {
-      dependencies: servesDependencies && nowMs < this.#dependenciesTrustedUntilMs,
-      otherFiles: servesOtherFiles && nowMs < this.#otherFilesTrustedUntilMs,
+      dependencies: nowMs < this.#dependenciesTrustedUntilMs,
+      otherFiles: depth !== 'thorough' && nowMs < this.#otherFilesTrustedUntilMs,
     };
   }
 
@@ -250,17 +249,20 @@ export class Scanner<Rules, Finished extends Scan> {
   #renewTrust(trusted: Trusted, beganMs: number, endMs: number): void {
     const trustedMs = Math.max(TRUSTED_MS_MIN, TRUSTED_FOR_DURATIONS * (endMs - beganMs));
     // The timer checks only dependencies, so the trust in other files needs its own upper bound.
-    if (!trusted.otherFiles)
-      this.#otherFilesTrustedUntilMs = endMs + Math.min(trustedMs, DEPENDENCIES_TRUSTED_MS);
-    if (!trusted.dependencies) this.#trustDependencies(endMs);
+    const untilMs = endMs + Math.min(trustedMs, DEPENDENCIES_TRUSTED_MS);
+    if (!trusted.otherFiles) this.#otherFilesTrustedUntilMs = untilMs;
+    if (trusted.dependencies) return;
+
+    // A watcher that loses events is most likely to do so during an install.
+    if (system.watchesRecursively) this.#dependenciesTrustedUntilMs = untilMs;
+    else this.#trustDependencies(endMs);
   }
 
   #trustDependencies(checkedMs: number): void {
     this.#dependenciesTrustedUntilMs = checkedMs + DEPENDENCIES_TRUSTED_MS;
 
     clearTimeout(this.#checkAheadTimer);
-    // Without prompt reports, the scan before a command checks the dependencies in any case.
-    if (this.#watch === null || system.watchesRecursively) return;
+    if (this.#watch === null) return;
     const check = (): void =>
       void this.#queue.run(ONLY_QUEUE_KEY, () => this.#checkDependenciesAhead());
     this.#checkAheadTimer = setTimeout(check, CHECK_AHEAD_AFTER_MS).unref();

@@ -264,7 +264,7 @@ export class TreeServer {
    */
   async scanEarly(): Promise<void> {
     const request = this.#scanRequest.last;
-    if (request === null || this.#isWriting || !this.scanner.hasTrustExpired) return;
+    if (request === null || this.#isWriting || !this.scanner.gainsByEarlyScan) return;
     // A failure is dropped here: the origin's own request for a scan follows, and its answer
     // reports why.
     const scanned = await this.scanner.scan(rulesOf(request), 'watched');

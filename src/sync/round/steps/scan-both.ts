@@ -79,8 +79,12 @@ async function scanOnce(parts: RoundParts, previous?: Scans): Promise<ScanAttemp
   return { scans, gitIsBusy: whereGitIsBusy(request, scans, fingerprintsBefore) };
 }
 
-const usualDepthOf = ({ isPeriodic }: RoundRequest): 'hinted' | 'watched' =>
-  isPeriodic ? 'hinted' : 'watched';
+const hasEndedJob = ({ jobs }: RoundRequest): boolean =>
+  jobs.some(({ stage }) => stage === 'done' || stage === 'interrupted');
+
+/** What a periodic round misses, a later one carries. But a job's result comes home only once. */
+const usualDepthOf = (request: RoundRequest): 'hinted' | 'watched' =>
+  request.isPeriodic && !hasEndedJob(request) ? 'hinted' : 'watched';
 
 async function scanProject({ request, store }: RoundParts): Promise<ScanHere> {
   const scanned = await store.scanner.scan(request.scan, usualDepthOf(request));
@@ -139,7 +143,6 @@ function scanCallOf(
 ): ScanCall {
   const { jobs, prepared, installed } = request;
   const notRunning = jobs.filter(({ stage }) => stage !== 'running');
-  const hasEndedJob = jobs.some(({ stage }) => stage === 'done' || stage === 'interrupted');
 
   return {
     rules: here.treeRules,
@@ -151,7 +154,7 @@ function scanCallOf(
     depth: request.isThorough ? 'thorough' : usualDepthOf(request),
     identity: syncState.facts.identities?.there ?? null,
     // While jobs run, files that are still open or only grow would come whole in every round.
-    wanted: hasEndedJob ? wantedAhead(request) : undefined,
+    wanted: hasEndedJob(request) ? wantedAhead(request) : undefined,
   };
 }
 
