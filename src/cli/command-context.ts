@@ -51,12 +51,19 @@ export interface Invocation {
 type Action = (context: CliContext, ...args: never[]) => Promise<number | void>;
 
 /**
+ * Runs if the command has failed, even because its words could not be parsed.
+ * @returns a sentence that is added to the error, or null
+ */
+type AfterFailure = (home: Home, words: readonly string[]) => Promise<string | null>;
+
+/**
  * A command of commander that has examples, and whose action gets the context and decides the exit
  * code.
  */
 export class CliCommand extends Command {
   readonly invocation: Invocation;
   examples: readonly string[] = [];
+  afterFailure: AfterFailure | null = null;
 
   constructor(name: string, invocation: Invocation) {
     super(name);
@@ -79,6 +86,11 @@ export class CliCommand extends Command {
       'after',
       `\n${title}:\n${lines.map((line) => `  $ ${line}`).join('\n')}`,
     );
+  }
+
+  ifItFails(afterFailure: AfterFailure): this {
+    this.afterFailure = afterFailure;
+    return this;
   }
 
   runs(action: Action): this {

@@ -10,7 +10,14 @@
 // is the contract.
 
 import { Argument, type Command, CommanderError } from 'commander';
-import { COMMIT, MeshError, setCommandHome, VERSION } from '../util/index.ts';
+import {
+  COMMIT,
+  errorCodeOf,
+  MeshError,
+  messageOf,
+  setCommandHome,
+  VERSION,
+} from '../util/index.ts';
 import { PROTOCOLS } from '../protocol/version.ts';
 import { NO_HOME } from '../protocol/launch-files.ts';
 import { connectNextDaemon, type ApiClient } from '../client/api-client.ts';
@@ -88,7 +95,8 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
     await program.parseAsync([...split.own], { from: 'user' });
   } catch (thrown) {
     const error = fileFault(thrown, "MESHWORK_HOME's disk") ?? thrown;
-    invocation.exitCode = reportThrown(error, isJson(), program, split.command);
+    const sequel = await afterFailure(error, split, context);
+    invocation.exitCode = reportThrown(error, isJson(), program, split.command, sequel);
   }
   const misplaced = await misplacedWord(split, invocation.exitCode !== 0, context);
   if (misplaced !== null) printError(misplaced);
@@ -111,8 +119,28 @@ async function misplacedWord(
   return isEndUnseen ? misplacedNode(split, connect) : null;
 }
 
+/** Lets a command note what must outlast its failure. Returns what it has to say, or null. */
+async function afterFailure(
+  error: unknown,
+  { command, own }: SplitCommand,
+  context: () => CliContext,
+): Promise<string | null> {
+  const wasHelpAsked = error instanceof CommanderError && error.exitCode === 0;
+  if (wasHelpAsked || !(command instanceof CliCommand)) return null;
+  try {
+    return (await command.afterFailure?.(context().home, own)) ?? null;
+  } catch (second) {
+    // A MESHWORK_HOME that can't be used is mostly the reason of the first error, too.
+    return messageOf(second) === messageOf(error) ? null : messageOf(second);
+  }
+}
+
+const withSequel = (error: unknown, sequel: string): MeshError =>
+  new MeshError(errorCodeOf(error), `${messageOf(error).replace(/\.$/, '')}. ${sequel}`, error);
+
 /**
  * Reports why a command has failed.
+ * @param sequel a sentence to add to the error
  * @returns the exit code
  */
 function reportThrown(
@@ -120,8 +148,10 @@ function reportThrown(
   json: boolean,
   program: Command,
   command: Command | undefined,
+  sequel: string | null,
 ): number {
-  if (error instanceof CommanderError) return reportUsage(error, json, program, command);
+  if (error instanceof CommanderError) return reportUsage(error, json, program, command, sequel);
+  if (sequel !== null) return reportFailure(withSequel(error, sequel), json);
   return command?.name() === 'run'
     ? reportRefusal(error, json, shownFolder())
     : reportFailure(error, json);
@@ -136,6 +166,7 @@ function reportUsage(
   json: boolean,
   program: Command,
   command: Command | undefined,
+  sequel: string | null,
 ): number {
   const [first, topic] = program.args;
   // After `help`, commander ends with whatever process.exitCode was before.
@@ -166,7 +197,7 @@ function reportUsage(
     'bad_argument',
     `${usageErrorText(error, command)}; see \`${where}\`${run}`,
   );
-  return reportThrown(refusal, json, program, command);
+  return reportThrown(refusal, json, program, command, sequel);
 }
 
 function addStatusCommand(program: CliCommand): void {

@@ -42,6 +42,7 @@ import { ensureHome, type Home, requireFreeNames } from '../settings/home-paths.
 import { givenName, ensureHostName } from '../settings/host-name.ts';
 import { acquireLock } from '../settings/daemon-lock.ts';
 import type { NodeSetup } from './node-parts.ts';
+import { withinWish } from './wished-network.ts';
 import { ownLimits } from '../platform/system/limits.ts';
 
 export interface DaemonFlags extends ConfigFlags {
@@ -173,7 +174,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   const owner = user.own ? null : { uid: user.uid, gid: user.gid };
   const node = new LocalNode({
     ...options,
-    config,
+    config: await withinWish(config, home, log),
     lists: lists.value,
     log,
     audit,

@@ -57,6 +57,8 @@ export function settingsOfEnv(env: NodeJS.ProcessEnv): Record<string, string> {
  * counts.
  */
 const SINGLE_VALUE_FLAGS: readonly string[] = ['--name', '--listen', '--slots'];
+/** These take no value, and set the same thing. */
+const MDNS_FLAGS: readonly string[] = ['--mdns', '--no-mdns'];
 
 /**
  * Merges the options of an earlier `up` and of a later one, which wins. `--peer` and labels of
@@ -66,13 +68,18 @@ export function mergedFlags(earlier: readonly string[], later: readonly string[]
   const merged = new Map<string, readonly string[]>();
   const words = [...earlier, ...later];
   while (words.length > 0) {
-    const option = words.splice(0, words[0] === '--no-mdns' ? 1 : 2);
-    const [flag = '', value = ''] = option;
-    const named = flag === '--label' ? `${flag} ${value.split('=')[0]}` : option.join(' ');
-    const key = SINGLE_VALUE_FLAGS.includes(flag) ? flag : named;
+    const option = words.splice(0, MDNS_FLAGS.includes(words[0] ?? '') ? 1 : 2);
+    const key = keyOf(option);
     if (merged.get(key)?.join(' ') === option.join(' ')) continue;
     merged.delete(key);
     merged.set(key, option);
   }
   return [...merged.values()].flat();
+}
+
+/** Options with the same key replace each other. */
+function keyOf([flag = '', value = '']: readonly string[]): string {
+  if (MDNS_FLAGS.includes(flag)) return '--mdns';
+  if (SINGLE_VALUE_FLAGS.includes(flag)) return flag;
+  return `${flag} ${flag === '--label' ? value.split('=')[0] : value}`;
 }

@@ -105,11 +105,11 @@ const NAMED_BY_ID = [
 const OF_A_START =
   /^(service\.json(\.tmp)?|daemon\.lock(\.[0-9a-f]{16})*|daemon\.lock(\.[0-9a-f]{16})+\.new)$/;
 /**
- * Clients write these without a node: the report of a start that failed, the record of folders, and
- * the shims.
+ * Clients write these without a node: the report of a start that failed, the record of folders, the
+ * wish to stay off the network, and the shims.
  */
 const OF_CLIENTS =
-  /^((daemon\.start|made-folders)(\.tmp)?|shims\/meshwork-shim(\.\d+|s-[0-9a-f]{12})?)$/;
+  /^((daemon\.start|made-folders|network-wish\.json)(\.tmp)?|shims\/meshwork-shim(\.\d+|s-[0-9a-f]{12})?)$/;
 /** `audit.segments` allows a thousand. */
 const AUDIT_SEGMENT = /^audit\.log\.([1-9]\d{0,2}|1000)$/;
 /** All that `saveName` writes into a new file. Any other line of the settings is the user's. */

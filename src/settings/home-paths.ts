@@ -44,6 +44,8 @@ const HOME_PATHS = {
   hostName: 'host-name',
   /** The last `--name`, which is used unless a setting names the node. */
   givenName: 'given-name',
+  /** Whether the user wants this node on one address alone, or without mDNS. */
+  networkWish: 'network-wish.json',
   /** A key for links through ssh, made by `meshwork add --link-key`. */
   sshKey: 'identity.ssh',
   controlSocket: 'control.sock',

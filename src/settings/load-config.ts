@@ -2,10 +2,11 @@
 //
 // `config-schema.ts` has every setting of a node with its range, default and unit. This file reads
 // them from config.toml, the environment and the flags of `up`, and explains a wrong value.
-// `daemon-flags.ts` keeps those flags for the next start. `rules/command-pattern.ts` is the
-// language in which settings name commands. `home-paths.ts` names every file of a node, and
-// `daemon-lock.ts` lets one daemon at a time use them. The settings of a project, in
-// .meshwork.toml, are read by `src/sync/origin/project-settings.ts`.
+// `daemon-flags.ts` keeps those flags for the next start, and `network-wish.ts` keeps a node off
+// the network at every start. `rules/command-pattern.ts` is the language in which settings name
+// commands. `home-paths.ts` names every file of a node, and `daemon-lock.ts` lets one daemon at a
+// time use them. The settings of a project, in .meshwork.toml, are read by
+// `src/sync/origin/project-settings.ts`.
 
 import { isNodeName, MeshError, NODE_NAME_CHARS_MAX } from '../util/index.ts';
 import {

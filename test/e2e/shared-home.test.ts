@@ -105,7 +105,10 @@ it("a service.json of another program is not taken for the record of meshwork's 
   makeBlog({ 'service.json': '{"name":"web"}' });
   for (const words of [['up'], ...REMOVALS])
     expect((await meshwork(...words)).text).toContain('meshwork has not written it');
-  expect(readTree(blog)).toEqual({ 'service.json': '{"name":"web"}' });
+  expect(readTree(blog)).toEqual({
+    'service.json': '{"name":"web"}',
+    'network-wish.json': expect.stringContaining('127.0.0.1:0') as string,
+  });
 });
 
 it('settings that the user wrote outlast uninstall, which names them', async () => {

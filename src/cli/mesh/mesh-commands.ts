@@ -13,6 +13,12 @@ import { nameAndId, printAnswer, printError } from '../output.ts';
 import { checkUpFlags, conflictingFlags, flagWords, type UpOptions } from './up-flags.ts';
 import { commandText } from '../argument-bytes.ts';
 import { keepName } from '../../client/kept-name.ts';
+import {
+  noteLateVariables,
+  noteWishOfFailure,
+  noteWishOfUp,
+  wishNotices,
+} from '../../client/network-wish.ts';
 import type { ApiClient } from '../../client/types.ts';
 import { restartCommand } from './restart-command.ts';
 import { leaveCommand } from './leave-command.ts';
@@ -26,13 +32,15 @@ const addDaemonFlags = (command: CliCommand): CliCommand =>
       'where other nodes connect; default: 0.0.0.0:47470, on all addresses',
     )
     .option('--peer <address>', `a node that mDNS does not find: ${PEER_ADDRESS}`, collect)
+    .option('--mdns', 'use mDNS again after --no-mdns')
     .option('--no-mdns', 'do not use mDNS to announce this node and to find others')
     .option('--slots <n>', 'how many jobs may run here at once; default: one per core')
     .option(
       '--label <key=value>',
       'a label that `--need label:KEY=VALUE` finds; may be repeated',
       collect,
-    );
+    )
+    .ifItFails(noteWishOfFailure);
 
 export function addMeshCommands(program: CliCommand, parts: CliParts): void {
   addDaemonFlags(
@@ -45,11 +53,12 @@ export function addMeshCommands(program: CliCommand, parts: CliParts): void {
       .addOption(new Option('--detached-child', 'internal: started by `up`').hideHelp()),
   )
     .example('meshwork up --name desk --label room=office')
-    .runs((context, options: UpOptions) =>
-      options.foreground === true
+    .runs(async (context, options: UpOptions) => {
+      await noteWishOfUp(context.home, [...modeWords(options), ...flagWords(options)]);
+      return options.foreground === true
         ? parts.runDaemon(context.home, options)
-        : upCommand(context, options),
-    );
+        : upCommand(context, options);
+    });
   program
     .subcommand('down', 'end all jobs, then the daemon')
     .option('--drain', 'let jobs finish first')
@@ -102,6 +111,11 @@ export function addMeshCommands(program: CliCommand, parts: CliParts): void {
     .runs(restartCommand);
 }
 
+const modeWords = ({ foreground, detachedChild }: UpOptions): string[] => [
+  ...(foreground === true ? ['--foreground'] : []),
+  ...(detachedChild === true ? ['--detached-child'] : []),
+];
+
 /** `up`: starts the daemon. If one runs already, it must have the flags that are given. */
 async function upCommand(context: CliContext, options: UpOptions): Promise<void> {
   checkUpFlags(options);
@@ -112,7 +126,7 @@ async function upCommand(context: CliContext, options: UpOptions): Promise<void>
   });
   const asked = started
     ? api.call('status', {})
-    : requireFlags(api, options).then(() => api.call('status', {}));
+    : requireFlags(context, api, options).then(() => api.call('status', {}));
   const {
     daemon_pid,
     local_node,
@@ -120,7 +134,11 @@ async function upCommand(context: CliContext, options: UpOptions): Promise<void>
     nodes,
     notices: ofDaemon,
   } = await asked.finally(() => api.close());
-  const notices = [...ofDaemon, ...(await keepName(context.home, options.name))];
+  const notices = [
+    ...ofDaemon,
+    ...(await keepName(context.home, options.name)),
+    ...(await wishNotices(context.home)),
+  ];
   const { name = '?', addresses = [] } = nodes.find(({ id }) => id === local_node) ?? {};
   const what = started ? 'started' : 'already running';
   printAnswer(context, { started, daemon_pid, local_node, mesh_id, addresses, notices }, [
@@ -129,9 +147,14 @@ async function upCommand(context: CliContext, options: UpOptions): Promise<void>
   ]);
 }
 
-async function requireFlags(api: ApiClient, options: UpOptions): Promise<void> {
-  const differing = conflictingFlags(options, await api.call('settings', {}));
-  if (differing.length === 0) return;
+async function requireFlags(
+  { home }: CliContext,
+  api: ApiClient,
+  options: UpOptions,
+): Promise<void> {
+  const has = await api.call('settings', {});
+  const differing = conflictingFlags(options, has);
+  if (differing.length === 0) return noteLateVariables(home, has);
   const text = `the daemon runs already (pid ${api.daemon.pid}) with ${differing.join(', ')}; nothing was changed`;
   const remedy = `\`${cliCommand(`restart ${commandText(flagWords(options))}`)}\` gives it these flags, and jobs run on`;
   throw new MeshError('already_running', `${text}: ${remedy}`);

@@ -10,6 +10,7 @@ import { type CliContext, nullIfDown, withApi } from '../command-context.ts';
 import { printAnswer, printError } from '../output.ts';
 import { checkUpFlags, daemonFlagsOf, flagWords, type UpOptions, withFlags } from './up-flags.ts';
 import { keepName } from '../../client/kept-name.ts';
+import { noteWishOfRestart } from '../../client/network-wish.ts';
 import type { ApiClient, ApiResults } from '../../client/types.ts';
 import { pollFor } from '../../platform/pause.ts';
 
@@ -22,6 +23,7 @@ const RECHECK_MS = 100;
  * runner meanwhile.
  */
 export async function restartCommand(context: CliContext, options: UpOptions): Promise<void> {
+  await noteWishOfRestart(context.home, flagWords(options));
   const { api, jobs } = await restartDaemon(context, options);
   const { daemon } = api;
   api.close();

@@ -8,6 +8,7 @@ import {
   linkNotices,
   settingsOfEnv,
 } from '../../client/daemon-control.ts';
+import { noteWishOfFailure, noteWishOfService } from '../../client/network-wish.ts';
 import { stableSearchPath, SystemService } from '../../client/system-service.ts';
 import { quote } from '../argument-bytes.ts';
 import {
@@ -33,7 +34,10 @@ interface InstallOptions {
 export function addServiceCommand(program: CliCommand): void {
   const service = program
     .subcommand('service', "start this node's daemon with the machine, by systemd or launchd")
-    .example('meshwork service install');
+    .example('meshwork service install')
+    .ifItFails(async (home, words) =>
+      words.includes('install') ? noteWishOfFailure(home, words) : null,
+    );
   service
     .subcommand('install', 'start the daemon at boot or login; if it runs already, its jobs run on')
     .option(
@@ -64,6 +68,7 @@ async function installCommand(
   context: CliContext,
   { system = false, force = false }: InstallOptions,
 ): Promise<void> {
+  await noteWishOfService(context.home);
   const service = new SystemService(context.home, system ? 'system' : 'user');
   await requireInstallable(context, service, system);
   if (!force) service.requireOwnFile();

@@ -27,7 +27,7 @@ export function daemonFlagsOf(options: UpOptions) {
     name: options.name,
     listen: options.listen,
     peers: options.peer,
-    mdns: options.mdns === false ? false : undefined,
+    mdns: options.mdns,
     slots: options.slots === undefined ? undefined : Number(options.slots),
     labels: options.label === undefined ? undefined : labelsOf(options.label),
     detached: options.detachedChild === true,
@@ -61,7 +61,7 @@ export function flagWords(options: UpOptions): string[] {
     ...(options.name === undefined ? [] : ['--name', options.name]),
     ...(options.listen === undefined ? [] : ['--listen', options.listen]),
     ...(options.peer ?? []).flatMap((peer) => ['--peer', peer]),
-    ...(options.mdns === false ? ['--no-mdns'] : []),
+    ...(options.mdns === undefined ? [] : [options.mdns ? '--mdns' : '--no-mdns']),
     ...(options.slots === undefined ? [] : ['--slots', options.slots]),
     ...(options.label ?? []).flatMap((label) => ['--label', label]),
   ];
@@ -78,6 +78,8 @@ export const withFlags = (earlier: readonly string[], options: UpOptions): strin
 const withPort = <T extends string | undefined>(asked: T, has: readonly string[]): T | string =>
   has.find((address) => address === `${asked}${DEFAULT_PORT}`) ?? asked;
 
+const onOrOff = (isOn: boolean): string => (isOn ? 'on' : 'off');
+
 /** Names the settings of a running daemon that differ from the flags, such as `slots 4, not 8`. */
 export function conflictingFlags(options: UpOptions, has: SettingsReport): string[] {
   const differing: string[] = [];
@@ -88,7 +90,7 @@ export function conflictingFlags(options: UpOptions, has: SettingsReport): strin
   compare('name', options.name, has.name);
   compare('listen', withPort(options.listen, [has.listen]), has.listen);
   compare('slots', options.slots, String(has.slots));
-  if (options.mdns === false) compare('mdns', 'off', has.mdns ? 'on' : 'off');
+  if (options.mdns !== undefined) compare('mdns', onOrOff(options.mdns), onOrOff(has.mdns));
   for (const peer of options.peer ?? [])
     if (!has.peers.includes(withPort(peer, has.peers))) compare('peer', peer, has.peers.join(' '));
   for (const [key, value] of (options.label ?? []).map(splitAtEquals))

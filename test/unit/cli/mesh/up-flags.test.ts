@@ -65,7 +65,7 @@ test('flags reach the detached daemon as they were given', () => {
     '--label',
     'k=v',
   ]);
-  expect(flagWords({ mdns: true })).toEqual([]);
+  expect(flagWords({})).toEqual([]);
 });
 
 test('flags for a restart win over those of the start, or add to them', () => {
@@ -91,8 +91,15 @@ test('flags for a restart win over those of the start, or add to them', () => {
   ]);
 });
 
+test.each([
+  { earlier: '--no-mdns', mdns: true, now: '--mdns' },
+  { earlier: '--mdns', mdns: false, now: '--no-mdns' },
+])('$now for a restart replaces $earlier', ({ earlier, mdns, now }) => {
+  expect(withFlags([earlier, '--slots', '2'], { mdns })).toEqual(['--slots', '2', now]);
+});
+
 test('flags become settings; what was not given stays unset', () => {
-  expect(daemonFlagsOf({ mdns: true })).toMatchObject({
+  expect(daemonFlagsOf({})).toMatchObject({
     mdns: undefined,
     slots: undefined,
     labels: undefined,
