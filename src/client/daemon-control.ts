@@ -8,7 +8,6 @@ import {
   isTable,
   MeshError,
   messageOf,
-  namesOf,
   nullOn,
   cliCommand,
   parseJson,
@@ -27,8 +26,6 @@ import {
 } from '../settings/daemon-flags.ts';
 import type { SystemService } from './system-service.ts';
 import { ensureHome, type Home, isDefaultHome } from '../settings/home-paths.ts';
-import type { DoctorReport, PeerFindings } from '../protocol/doctor.ts';
-import { mayBeBlocked } from '../platform/local-network-advice.ts';
 
 // The CLI may not import src/settings, so it gets these from here.
 export { mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
@@ -281,51 +278,4 @@ export async function waitForExit(pid: number): Promise<void> {
   if (await pollFor(() => !isRunning(pid) || null, POLL_DOWN_MS, DOWN_TIMEOUT_MS)) return;
   const remedy = `\`${cliCommand('doctor')}\` says what to do`;
   throw new MeshError('timeout', `the daemon (pid ${pid}) is still going down: ${remedy}`);
-}
-
-const LINKS_MS_MAX = 8000;
-const LINKS_POLL_MS = 100;
-
-/**
- * The daemon's report, once no peer `isPending` or after LINKS_MS_MAX. Only a dial shows why a peer
- * has no link.
- */
-export async function reportAfterDials(
-  api: ApiClient,
-  isPending = (peer: PeerFindings): boolean => peer.dialling === true,
-): Promise<DoctorReport> {
-  for (const untilMs = performance.now() + LINKS_MS_MAX; ; await pause(LINKS_POLL_MS)) {
-    const report = await api.call('doctor', {});
-    if (!report.peers.some(isPending) || performance.now() > untilMs) return report;
-  }
-}
-
-/**
- * Waits until a new daemon has dialled or linked each peer.
- * @returns notices about the unreachable ones
- */
-export async function linkNotices(api: ApiClient): Promise<string[]> {
-  const isPending = ({ state, reachable, dials }: PeerFindings): boolean =>
-    state !== 'left' &&
-    !reachable &&
-    (dials.length === 0 || dials.some(({ kind }) => kind === 'linked'));
-  const report = await reportAfterDials(api, isPending);
-  const peers = report.peers.filter(({ state }) => state !== 'left');
-  const unlinked = peers.filter(({ reachable }) => !reachable).map(({ name }) => name);
-  // macOS may block only outgoing connections, so a peer can be linked although this node could not
-  // dial it.
-  const blocked = peers.filter(
-    ({ dials }) => mayBeBlocked(dials) && dials.every(({ kind }) => kind !== 'linked'),
-  );
-  const names = [
-    ...blocked.map(({ name }) => name),
-    ...report.unanswered.filter((dial) => mayBeBlocked([dial])).map(({ address }) => address),
-  ];
-  const advice = names.length === 0 ? null : (report.local_network ?? null);
-  return [
-    ...(unlinked.length === 0
-      ? []
-      : [`no link stands to ${namesOf(unlinked)}: \`${cliCommand('doctor')}\` says why`]),
-    ...(advice === null ? [] : [`${namesOf(names)} cannot be reached (EHOSTUNREACH). ${advice}`]),
-  ];
 }

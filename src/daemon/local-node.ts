@@ -18,7 +18,7 @@ import { buildParts, type NodeParts, type NodeSetup } from './node-parts.ts';
 import { cgroupsProblem } from '../processes/index.ts';
 import type { DoctorReport, PeerFindings } from '../protocol/doctor.ts';
 import { isOwnHost, type Mesh, targetOf } from '../mesh/index.ts';
-import { localNetworkAdvice } from '../platform/local-network-advice.ts';
+import { permissionAdvice } from '../mesh/rules/missing-links/cause-texts.ts';
 import { programHash } from '../platform/program-hash.ts';
 
 /** How long a stopping daemon waits for origins to fetch what their jobs changed in trees here. */
@@ -327,7 +327,8 @@ function doctorReportOf(parts: NodeParts): DoctorReport {
     admins: admins.map(({ node }) => (node === self ? ownName : nameOf(node))),
     audit_loss: audit.lossNotice(),
     audit_last: audit.lastHash(),
-    local_network: localNetworkAdvice(parts.facts().os),
+    local_network: parts.facts().os === 'darwin' ? permissionAdvice(process.execPath) : null,
+    network: mesh.missingLinks.ownNetwork,
     peers: [...trust.members.keys()]
       .filter((id) => id !== self)
       .map((id) => peerFindings(mesh, id, nameOf(id))),
@@ -340,10 +341,12 @@ function doctorReportOf(parts: NodeParts): DoctorReport {
 }
 
 function peerFindings(mesh: Mesh, id: NodeId, name: string): PeerFindings {
-  const { diagnostics, links } = mesh;
+  const { diagnostics, links, missingLinks } = mesh;
   const member = mesh.member(id);
   const link = links.get(id);
   const dials = diagnostics.answersOf(id);
+  const cause = missingLinks.causeOf(id);
+  const isFirstDial = (dials.length === 0 && links.isDialling(id)) || cause?.kind === 'dialling';
   return {
     id,
     name,
@@ -353,7 +356,9 @@ function peerFindings(mesh: Mesh, id: NodeId, name: string): PeerFindings {
     reachable: link !== null,
     elsewhere: links.addressesOf(id).some(({ host, ssh }) => ssh !== true && !isOwnHost(host)),
     dials,
-    ...(dials.length === 0 && links.isDialling(id) ? { dialling: true as const } : {}),
+    ...(isFirstDial || missingLinks.awaitsTestimony(id) ? { dialling: true as const } : {}),
+    cause,
+    local_network: missingLinks.localNetworkOf(id),
     refused: mesh.refusalOf(id),
     version: member?.facts.version ?? null,
     protocol: link?.protocol ?? null,

@@ -1,5 +1,5 @@
 // Describes the nodes of the mesh for placement and for `meshwork status`.
-import { ID_CHARS_SHOWN, namesOf, type NodeId, olderNodeReport } from '../util/index.ts';
+import { ID_CHARS_SHOWN, type NodeId, olderNodeReport } from '../util/index.ts';
 import type { NodeView, UnseenMember } from '../jobs/rules/scheduling/candidate.ts';
 import { isSshUrl } from '../platform/ssh.ts';
 import type {
@@ -15,11 +15,6 @@ import { clusterNotices } from '../jobs/index.ts';
 import { type Mesh, sameNameNotices, type ThisNode } from '../mesh/index.ts';
 import type { LinkSpeed } from '../mesh/rules/link-meter.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
-import {
-  localNetworkAdvice,
-  mayBeBlocked,
-  meansNoRoute,
-} from '../platform/local-network-advice.ts';
 
 const ALWAYS_USABLE = {
   state: 'alive',
@@ -142,7 +137,6 @@ export function statusReport(
     daemon_pid: process.pid,
     notices: [
       ...mesh.notices,
-      ...localNetworkNotices(mesh, own.facts, nodes),
       ...nodes.flatMap((node) => {
         const older = node.reachable ? olderNodeReport(node) : null;
         return older === null ? [] : `${node.name} ${older.found}. ${older.advice}`;
@@ -154,28 +148,6 @@ export function statusReport(
     nodes,
     nearby: mesh.nearby.list(nowMs, taken),
   };
-}
-
-/**
- * On a Mac, tells the user which Local Network permission to grant if peers or mDNS fail with "no
- * route".
- */
-function localNetworkNotices(
-  { diagnostics, discovery }: Mesh,
-  { os }: Facts,
-  nodes: readonly NodeReport[],
-): string[] {
-  const names = nodes
-    .filter(
-      ({ id, state, reachable }) =>
-        !reachable && state !== 'left' && mayBeBlocked(diagnostics.answersOf(id)),
-    )
-    .map(({ name }) => name);
-  if (discovery.kind === 'failed' && meansNoRoute(discovery.message)) names.push('machines nearby');
-  const advice = localNetworkAdvice(os);
-  return advice === null || names.length === 0
-    ? []
-    : [`${namesOf(names)} cannot be reached (EHOSTUNREACH). ${advice}`];
 }
 
 /** A link's speed as `status` and `explain` report it. */

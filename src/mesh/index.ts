@@ -6,6 +6,7 @@
 // every two members by WebSockets with mutual TLS, also through ssh, and `link-table.ts` keeps one
 // link for each peer.
 // Over these links the members gossip their load, and find out who is alive (`rules/membership`).
+// `missing-links/` gathers the evidence of why a member has no link.
 // `audit/` keeps a chained log of what other nodes have asked of this one.
 // Begin with `mesh.ts`, which joins these parts. docs/reference/protocol.md and docs/security.md
 // have the formats and the reasons.

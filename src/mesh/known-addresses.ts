@@ -6,6 +6,7 @@ import {
   type AddressCandidate,
   type LocalSubnet,
 } from './rules/membership/dialling.ts';
+import { isLoopback } from './discovery/interfaces.ts';
 import type { Address } from './transport/link-interface.ts';
 import { parseHostPort } from '../settings/config-schema.ts';
 
@@ -28,9 +29,17 @@ interface Known {
   readonly lastGood: Address | null;
   /** `ownAddresses` at the last link; null before the first one. */
   readonly linkedFrom: string | null;
+  /** The last link came straight from another machine. */
+  readonly wasElsewhere: boolean;
 }
 
-const NONE_KNOWN: Known = { candidates: [], lastHost: null, lastGood: null, linkedFrom: null };
+const NONE_KNOWN: Known = {
+  candidates: [],
+  lastHost: null,
+  lastGood: null,
+  linkedFrom: null,
+  wasElsewhere: false,
+};
 
 /**
  * The known addresses of each node, in the order in which to try them (docs/reference/protocol.md).
@@ -68,6 +77,34 @@ export class KnownAddresses {
     return this.addressesOf(id);
   }
 
+  /**
+   * Adds the addresses of the node's own record. A node without a network announces loopback, which
+   * leads to it only from its own machine. So a node that is elsewhere loses that address here,
+   * unless a dial there has worked, as through a tunnel.
+   */
+  learnAnnounced(id: NodeId, announced: readonly Address[]): void {
+    const known = this.#known.get(id) ?? NONE_KNOWN;
+    const isElsewhere = known.wasElsewhere || announced.some(({ host }) => !isOwnHost(host));
+    if (!isElsewhere) return void this.learn(id, announced);
+
+    const isMisleading = ({ host, port }: Address): boolean =>
+      isLoopback(host) && announced.some((one) => one.port === port);
+    const candidates = known.candidates.filter(
+      (one) => one.source === 'known_good' || !isMisleading(one),
+    );
+    this.#put(id, { ...known, candidates });
+    this.learn(
+      id,
+      announced.filter((one) => !isMisleading(one)),
+    );
+  }
+
+  /** Whether this machine's addresses have changed since the last link; null before the first. */
+  hasMovedSinceLink(id: NodeId): boolean | null {
+    const { linkedFrom } = this.#known.get(id) ?? NONE_KNOWN;
+    return linkedFrom === null ? null : linkedFrom !== this.#ownAddresses();
+  }
+
   addressesOf(id: NodeId): Address[] {
     return this.#ordered(this.#known.get(id) ?? NONE_KNOWN);
   }
@@ -93,7 +130,8 @@ export class KnownAddresses {
     const known = this.#known.get(id) ?? NONE_KNOWN;
     const lastHost = remote.ok ? remote.value.host : null;
     const lastGood = dialledByUs ? known.lastGood : null;
-    this.#put(id, { ...known, lastHost, lastGood, linkedFrom: this.#ownAddresses() });
+    const wasElsewhere = lastHost !== null && !isOwnHost(lastHost);
+    this.#put(id, { ...known, lastHost, lastGood, wasElsewhere, linkedFrom: this.#ownAddresses() });
   }
 
   /**
@@ -138,10 +176,10 @@ export class KnownAddresses {
 const plain = ({ host, port, ssh }: Address): Address =>
   ssh === true ? { host, port, ssh } : { host, port };
 
-/** The addresses of all interfaces of this machine, each with whether its interface is virtual. */
-const localAddresses = () =>
+/** The addresses of all interfaces of this machine, each with its interface's name and kind. */
+export const localAddresses = () =>
   Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
-    addresses.map((one) => ({ ...one, isVirtual: VIRTUAL_INTERFACE.test(name) })),
+    addresses.map((one) => ({ ...one, name, isVirtual: VIRTUAL_INTERFACE.test(name) })),
   );
 
 const localIpv4Subnets = (): LocalSubnet[] =>
@@ -172,9 +210,7 @@ const VIRTUAL_INTERFACE = /^(docker|br-|veth|virbr|cni|flannel|podman|lxc|vmnet|
 export const isAnyHost = (host: string): boolean => ANY_HOSTS.has(host);
 
 export const isOwnHost = (host: string): boolean =>
-  host.startsWith('127.') ||
-  host === '::1' ||
-  localAddresses().some(({ address }) => address === host);
+  isLoopback(host) || localAddresses().some(({ address }) => address === host);
 
 /**
  * The addresses to announce, best first. `0.0.0.0` and `::` mean all interfaces or, without a

@@ -125,22 +125,33 @@ export class LinkTable {
    */
   want(id: NodeId, addresses: readonly Address[]): void {
     if (id === this.#options.self) return;
-    const known = this.learn(id, addresses);
+    const known = this.#changeAddresses(id, () => this.#knownAddresses.learn(id, addresses));
     if (known.length > 0) this.#schedule.want(id, known, nowMs());
     if (this.#links.has(id)) this.#schedule.linked(id);
     this.#setDialTimer();
   }
 
   /**
-   * Adds addresses without dialling. After a restart, they let this node reach a peer that always
-   * dialled first.
+   * Adds the addresses of a node's record without dialling. After a restart, they let this node
+   * reach a peer that always dialled first.
    */
-  learn(id: NodeId, addresses: readonly Address[]): readonly Address[] {
-    if (id === this.#options.self) return [];
-    const before = textOf(this.#knownAddresses.addressesOf(id));
-    const known = this.#knownAddresses.learn(id, addresses);
+  learnAnnounced(id: NodeId, addresses: readonly Address[]): void {
+    if (id === this.#options.self) return;
+    this.#changeAddresses(id, () => this.#knownAddresses.learnAnnounced(id, addresses));
+  }
+
+  /** @returns the node's addresses after the change */
+  #changeAddresses(id: NodeId, change: () => void): readonly Address[] {
+    const before = textOf(this.addressesOf(id));
+    change();
+    const known = this.addressesOf(id);
     if (textOf(known) !== before) this.#options.onAddressesChanged();
     return known;
+  }
+
+  /** Whether this machine's addresses have changed since the last link; null before the first. */
+  hasMovedSinceLink(id: NodeId): boolean | null {
+    return this.#knownAddresses.hasMovedSinceLink(id);
   }
 
   /**

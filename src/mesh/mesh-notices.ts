@@ -1,7 +1,6 @@
 // The notices that a user gets about the mesh, such as of a membership that ends soon.
 import { DAY_MS, type NodeId, cliCommand } from '../util/index.ts';
 import { adminsOf, type TrustSet } from './rules/trust/trust-set.ts';
-import type { DiscoveryState } from './discovery/discovery-interface.ts';
 
 /**
  * When to warn that a membership ends. Long grants are renewed earlier, unless no admin is there to
@@ -35,21 +34,11 @@ export function expiryNotice(
 export const expiryText = (endsWallMs: number): string =>
   `this node is a member until ${new Date(endsWallMs).toISOString().slice(0, 10)}; admins that it is linked with renew that by themselves`;
 
-/**
- * Tells people of refused peers, of discovery that does not work, and of a mesh without an admin.
- */
-export function meshNotices(
-  trust: TrustSet,
-  refusals: ReadonlyMap<NodeId, string>,
-  mdns: DiscoveryState,
-): string[] {
+/** Tells people of refused peers, and of a mesh without an admin. */
+export function meshNotices(trust: TrustSet, refusals: ReadonlyMap<NodeId, string>): string[] {
   const notices = [...refusals].map(
     ([id, what]) => `the node ${id.slice(0, 8)} of this mesh was refused: it ${what}`,
   );
-  if (mdns.kind === 'failed')
-    notices.push(
-      `mDNS does not work here (${mdns.message}); nodes are found by --peer and known addresses instead`,
-    );
   if (adminsOf(trust).length === 0) {
     const remedy = `\`${cliCommand('leave')}\` makes this node a mesh of its own, which can`;
     notices.push(`this mesh has no admin any more: nobody can invite or revoke. ${remedy}`);

@@ -13,6 +13,7 @@ import type { DiscoveryState, PeerHint } from './discovery/discovery-interface.t
 import type { Discovery } from './discovery/discovery.ts';
 import type { Address, PairContext } from './transport/link-interface.ts';
 import type { Facts, Load } from '../protocol/facts.ts';
+import type { MemberMessage } from '../protocol/membership.ts';
 import type { QueryMessage } from '../protocol/job-query.ts';
 import type { JobMessage } from '../protocol/jobs.ts';
 import { parsePeerMessage } from '../protocol/peer-messages.ts';
@@ -21,6 +22,7 @@ import type { TunnelMessage } from '../protocol/ports.ts';
 import type { TreeMessage } from '../protocol/sync/tree-session.ts';
 import { advertisedAddresses } from './known-addresses.ts';
 import { LinkTable, type Peer } from './link-table.ts';
+import { MissingLinks } from './missing-links/missing-links.ts';
 import { NearbyMachines } from './nearby.ts';
 import { PeerDiagnostics, withClock } from './peer-diagnostics.ts';
 import { loadAddresses, nextIncarnation, saveIncarnation, AddressSaver } from './stored-state.ts';
@@ -112,6 +114,7 @@ export class Mesh {
   readonly transport: WebSocketTransport;
   readonly nearby = new NearbyMachines();
   readonly diagnostics = new PeerDiagnostics();
+  readonly missingLinks: MissingLinks;
   /**
    * By this time, links should exist to all members that were up when this node started or joined.
    */
@@ -136,6 +139,7 @@ export class Mesh {
     this.id = options.meshId;
     this.submitOnly = options.submitOnly;
     this.#port = options.listen.port;
+    this.missingLinks = new MissingLinks(this, self, () => options.discovery?.refresh());
     const incarnation = nextIncarnation(home.state, log);
     this.roster = new TrustService({
       ...options,
@@ -178,7 +182,10 @@ export class Mesh {
           this.#refusedSinceMs.set(peer, nowMs());
         this.#membershipLoop.post({ kind: 'dial_refused', peer });
       },
-      onDialled: (target, address, failure) => this.diagnostics.dialled(target, address, failure),
+      onDialled: (target, address, failure) => {
+        this.diagnostics.dialled(target, address, failure);
+        this.missingLinks.dialled(failure);
+      },
       onAddressesChanged: () => this.#addresses.changed(),
     });
     this.#membershipLoop = options.loop.add(this.#membership, { kind: 'timer' }, (effect) =>
@@ -289,7 +296,8 @@ export class Mesh {
     return [
       ...(term === null ? [] : [term]),
       ...[...this.#mismatches].map(([peer, { text }]) => `the node ${this.nameOf(peer)} ${text}`),
-      ...meshNotices(this.trust, this.#refusals, this.#discoveryState),
+      ...meshNotices(this.trust, this.#refusals),
+      ...this.missingLinks.notices,
     ];
   }
 
@@ -420,6 +428,9 @@ export class Mesh {
     this.nearby.forget(peer.id);
     this.roster.post({ kind: 'link_up', peer: peer.id });
     this.diagnostics.linkUp(peer.id);
+    this.missingLinks.linkUp();
+    // The peer must not get a record from a moment without a network, which announces loopback.
+    this.checkAddresses();
     this.#membershipLoop.post({
       kind: 'link_up',
       peer: peer.id,
@@ -438,6 +449,7 @@ export class Mesh {
     if (reason === 'restart') this.#refusedSinceMs.set(peer.id, nowMs() + RESTART_MS_MAX);
     this.roster.post({ kind: 'link_down', peer: peer.id });
     this.diagnostics.linkDown(peer.id, reason);
+    this.missingLinks.linkDown(peer.id);
     this.#membershipLoop.post({ kind: 'link_down', peer: peer.id, link: peer.number });
     this.#options.onPeerDown(peer.id, peer.heardAtMs());
   }
@@ -455,6 +467,7 @@ export class Mesh {
         this.#membershipLoop.post({ kind: 'message', from: peer.id, msg: message });
         if (message.t === 'member.heartbeat') {
           this.diagnostics.onHeartbeat(peer.id, message, nowMs());
+          this.missingLinks.onHeartbeat(peer.id, message);
           this.#options.onChanged();
         }
         return;
@@ -488,10 +501,9 @@ export class Mesh {
   #carryOutMembership(effect: MembershipEffect): void {
     switch (effect.kind) {
       case 'send':
-        return void this.links.get(effect.to)?.send(withClock(effect.msg));
+        return this.#sendMemberMessage([this.links.get(effect.to) ?? []].flat(), effect.msg);
       case 'broadcast':
-        for (const peer of this.links.peers) peer.send(withClock(effect.msg));
-        return;
+        return this.#sendMemberMessage(this.links.peers, effect.msg);
       case 'sign': {
         const sig = Buffer.from(
           this.#options.identity.identity.sign(Buffer.from(effect.text)),
@@ -512,12 +524,13 @@ export class Mesh {
         return this.#persistIncarnation(effect.incarnation);
       case 'changed': {
         const { peer, was, state, cause } = effect;
-        if (cause === 'record') this.links.learn(peer, this.member(peer)?.addresses ?? []);
+        if (cause === 'record') this.links.learnAnnounced(peer, this.member(peer)?.addresses ?? []);
         this.#options.log.info('member', { peer, was, state, cause });
         return this.#options.onChanged();
       }
       case 'dial_wanted':
-        return this.links.want(effect.peer, effect.addresses);
+        this.links.learnAnnounced(effect.peer, effect.addresses);
+        return this.links.want(effect.peer, []);
       case 'dial_unwanted':
         return this.links.unwant(effect.peer);
       case 'close_link':
@@ -525,6 +538,12 @@ export class Mesh {
       case 'left_announced':
         return this.#onLeft();
     }
+  }
+
+  #sendMemberMessage(peers: readonly Peer[], message: MemberMessage): void {
+    if (peers.length === 0) return;
+    const reportFor = message.t === 'member.heartbeat' ? this.missingLinks.nextReports() : null;
+    for (const peer of peers) peer.send({ ...withClock(message), ...reportFor?.(peer.id) });
   }
 
   #persistIncarnation(incarnation: number): void {

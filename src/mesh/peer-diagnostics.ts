@@ -41,8 +41,7 @@ export class PeerDiagnostics {
   dialled(target: string, address: Address, failure: DialFailure | null): void {
     const answers = this.#dials.getOrCreate(target, () => new RecentMap(ADDRESSES_MAX));
     const at = formatHostPort(address);
-    const { kind, message } = failure ?? { kind: 'linked', message: `${at} answered` };
-    answers.set(at, { address: at, kind, message });
+    answers.set(at, { address: at, ...(failure ?? { kind: 'linked', message: `${at} answered` }) });
   }
 
   onHeartbeat(peer: NodeId, { clock_ms: clockMs, load }: Heartbeat, nowMs: number): void {

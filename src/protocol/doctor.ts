@@ -1,3 +1,4 @@
+import type { LinkCause, OwnNetwork, Route } from './link-causes.ts';
 import type { MemberState } from './membership.ts';
 
 /** One line of `meshwork doctor`. This file has the types of that command's report. */
@@ -17,6 +18,9 @@ export interface DialAnswer {
   /** `linked`, or the kind of failure (src/mesh/transport/link-interface.ts). */
   readonly kind: string;
   readonly message: string;
+  /** Present only if it failed with EHOSTUNREACH. */
+  readonly isNoRoute?: true;
+  readonly route?: Route;
 }
 
 export interface PeerFindings {
@@ -33,10 +37,14 @@ export interface PeerFindings {
   readonly elsewhere: boolean;
   readonly dials: readonly DialAnswer[];
   /**
-   * Present only if the peer has no link, and the first dial since the loss or the daemon's start
-   * has not ended.
+   * Present only if the peer has no link, and evidence of the cause is still to come: the end of a
+   * first dial, or the answers of other members.
    */
   readonly dialling?: true;
+  /** Why the peer has no link; null if it has one. Older daemons don't tell. */
+  readonly cause?: LinkCause | null;
+  /** What a linked Mac says of its permission for the local network, unless all is well. */
+  readonly local_network?: 'trying' | 'denied' | undefined;
   /**
    * Why the peer shares no protocol version with this node, or was refused, as a phrase to follow
    * its name.
@@ -79,6 +87,8 @@ export interface DoctorReport {
   readonly audit_loss?: string | null;
   /** On a Mac: what to allow if connections to the local network fail. Older daemons don't tell. */
   readonly local_network?: string | null;
+  /** Older daemons don't tell. */
+  readonly network?: OwnNetwork;
   readonly peers: readonly PeerFindings[];
   /** Addresses of `--peer` at which no member has answered yet. */
   readonly unanswered: readonly DialAnswer[];

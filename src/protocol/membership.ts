@@ -70,6 +70,16 @@ const recordItemSchema = z.object({
 });
 export type RecordItem = z.infer<typeof recordItemSchema>;
 
+/** How many of the members that it misses a node asks the others about. */
+export const MISSING_MAX = 16;
+
+/**
+ * How a node's dials of a member end. `diverted`: a VPN takes their route. `denied`: macOS refuses
+ * them.
+ */
+const dialOutcome = z.enum(['pending', 'failed', 'diverted', 'denied']);
+export type DialOutcome = z.infer<typeof dialOutcome>;
+
 export const memberMessageSchema = z.discriminatedUnion('t', [
   /**
    * Sent every 2 s, and earlier if the load changed much. Unsigned, so it counts only on its
@@ -88,6 +98,21 @@ export const memberMessageSchema = z.discriminatedUnion('t', [
     load: loadSchema.nullable(),
     /** The sender's time, in milliseconds since 1970. */
     clock_ms: z.int().nonnegative().optional(),
+    /** The members to which the sender has no link. */
+    missing: z
+      .array(z.object({ id: nodeIdSchema, dial: dialOutcome }))
+      .max(MISSING_MAX)
+      .optional(),
+    /**
+     * For each member that the receiver misses: whether the sender is linked with it, and what it
+     * says of its dials of the receiver.
+     */
+    sightings: z
+      .array(z.object({ id: nodeIdSchema, linked: z.boolean(), dial: dialOutcome.optional() }))
+      .max(MISSING_MAX)
+      .optional(),
+    /** From a Mac that is finding out whether it may use the local network, or that may not. */
+    local_network: z.enum(['trying', 'denied']).optional(),
   }),
   /**
    * The sender's member table in short form. The receiver answers with records that are newer or

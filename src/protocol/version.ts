@@ -24,7 +24,8 @@ export interface ProtocolRange {
  * - 5: a tree keeps a record of what was agreed, and answers the calls of `workspaces check`.
  * - 6: an executor names the variables of its login, and compares environments outside of a project.
  *   A tree lists what was written at left-out paths, records who has made its dependencies, shows
- *   hard links in them, and copies files from the trees of other work trees.
+ *   hard links in them, and copies files from the trees of other work trees. Heartbeats tell
+ *   of missing links.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 6 };
 /**
@@ -35,6 +36,8 @@ export const isBeforeProtocol4 = (link: { readonly protocol?: number } | null): 
   (link?.protocol ?? 4) < 4;
 /** The first version whose nodes know `context.environments`, `login_names` and `env_if_found`. */
 export const ENVIRONMENTS_PROTOCOL = 6;
+/** The first version whose nodes say in heartbeats whether they see a member that a peer misses. */
+export const SIGHTINGS_PROTOCOL = 6;
 const FIRST_RELEASE: ProtocolRange = { oldest: 1, newest: 1 };
 
 export const PROTOCOLS_HEADER = 'x-meshwork-protocols';
@@ -143,6 +146,7 @@ export const LATER_FIELDS: LaterFields = {
     'query.answer': ['answer.records.away.restarting', 'answer.records.first_try'],
   },
   6: {
+    'member.heartbeat': ['missing', 'sightings', 'local_network'],
     'job.reserve': ['context.environments'],
     'job.reserved': ['login_names'],
     'job.start': ['spec.context.environments', 'spec.env_if_found'],

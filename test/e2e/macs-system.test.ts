@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from '
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { ifThere } from '../../src/platform/if-there.ts';
-import { linkNotices } from '../../src/client/daemon-control.ts';
+import { linkNotices } from '../../src/client/link-reports.ts';
 import type { Check } from '../../src/protocol/doctor.ts';
 import type { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import {

@@ -14,6 +14,7 @@ import type { ApiClient, JoinReport, NodeReport, StatusReport } from '../../clie
 import { nullIfDown } from '../command-context.ts';
 import { type MachineSurvey, remoteNode, type RemoteNode, surveyMachine } from './remote-node.ts';
 import { linkKey, linksWithoutAgent, SshSession } from './ssh-session.ts';
+import { denialNotices } from '../../client/link-reports.ts';
 import { buildOf } from '../../client/program-folder.ts';
 import { pollFor } from '../../platform/pause.ts';
 import { quote } from '../argument-bytes.ts';
@@ -246,7 +247,8 @@ async function takeSteps(token: string, adding: AddState): Promise<StepsResult> 
   // The other machine wrote these notices, and "here" in them means that machine, so each is
   // prefixed with its name.
   const itsNotices = joined.notices.map((notice) => `${host} says: ${notice}`);
-  const notices = [...itsNotices, ...hintsAfterAdding(survey, host, needsAgent)];
+  const denials = await unlessAborted(stop, denialNotices(adding.api, id));
+  const notices = [...itsNotices, ...denials, ...hintsAfterAdding(survey, host, needsAgent)];
   return { remote, change: 'added', node: id, name, host, address, notices };
 }
 
@@ -408,7 +410,11 @@ async function updateMember(survey: MachineSurvey, adding: AddState): Promise<St
     : await unlessAborted(stop, link(row.id, formatSshUrl(to), adding));
   const { name } = row;
   const rename = `its name stays ${name}: \`ssh ${host} '~/.local/bin/meshwork rename ${options.name}'\` changes it`;
-  const notices = options.name === undefined || options.name === name ? [] : [rename];
+  const denials = await unlessAborted(stop, denialNotices(adding.api, row.id));
+  const notices = [
+    ...denials,
+    ...(options.name === undefined || options.name === name ? [] : [rename]),
+  ];
   const change = isSame ? 'none' : 'updated';
   return { remote: isSame ? null : remote, change, node: row.id, name, host, address, notices };
 }

@@ -5,9 +5,9 @@ import {
   checkSettings,
   ensureDaemon,
   isDefaultHome,
-  linkNotices,
   settingsOfEnv,
 } from '../../client/daemon-control.ts';
+import { linkNotices } from '../../client/link-reports.ts';
 import { noteWishOfFailure, noteWishOfService } from '../../client/network-wish.ts';
 import { stableSearchPath, SystemService } from '../../client/system-service.ts';
 import { quote } from '../argument-bytes.ts';

@@ -8,9 +8,9 @@ import {
   bringDown,
   ensureDaemon,
   installedService,
-  linkNotices,
   stopService,
 } from '../../client/daemon-control.ts';
+import { linkNotices } from '../../client/link-reports.ts';
 import type { CliCommand, CliContext } from '../command-context.ts';
 import { removeNode, NO_LISTEN_FLAGS } from '../mesh/leave-command.ts';
 import { handOver } from '../mesh/restart-command.ts';

@@ -16,11 +16,11 @@ import { configSchema } from '../../settings/config-schema.ts';
 import { nodeName } from '../../settings/load-config.ts';
 import { firstHostName, givenName } from '../../settings/host-name.ts';
 import type { Home } from '../../settings/home-paths.ts';
-import { meansNoRoute } from '../../platform/local-network-advice.ts';
 import { buildChecks } from './builds.ts';
 import { advice, checkOf, commandIn, fault, type Finding, pass } from './check.ts';
 import { clusterFinding, controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
-import { multicastFinding, peerChecks, portFinding } from './peers.ts';
+import { localNetworkFinding, multicastFinding, portFinding } from './network.ts';
+import { peerChecks } from './peers.ts';
 import {
   auditFinding,
   diskFindings,
@@ -33,7 +33,7 @@ import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { holderOf } from '../../settings/daemon-lock.ts';
 import { programHash } from '../../platform/program-hash.ts';
 import { type ApiClient, connectDaemon } from '../../client/api-client.ts';
-import { reportAfterDials } from '../../client/daemon-control.ts';
+import { reportAfterDials } from '../../client/link-reports.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { tableOf } from '../../settings/toml-file.ts';
 
@@ -65,6 +65,7 @@ export async function examine(
       ['limits', () => limitsFinding(api?.daemon.pid ?? process.pid)],
       ['port', () => report && portFinding(report)],
       ['multicast', () => report && multicastFinding(report)],
+      ['local network', () => report && localNetworkFinding(report)],
       ['runner', () => report && runnerFinding(report)],
       ['names', () => report && nameFindings(report)],
       ['peers', () => report && unansweredFindings(report)],
@@ -122,17 +123,13 @@ function failedCheck(name: string, error: unknown): Finding {
 }
 
 /** Reports a fault for each address of `--peer` at which no member of the mesh answers. */
-const unansweredFindings = ({
-  unanswered,
-  local_network: permission = null,
-}: DoctorReport): readonly Finding[] =>
-  unanswered.map(({ address, message }) => {
-    const found = `${address}, given by --peer or \`peers\` in config.toml, leads to no node of this mesh: ${message}`;
-    return fault(
+const unansweredFindings = ({ unanswered }: DoctorReport): readonly Finding[] =>
+  unanswered.map(({ address, message }) =>
+    fault(
       'peer address',
-      permission !== null && meansNoRoute(message) ? `${found}. ${permission}` : found,
-    );
-  });
+      `${address}, given by --peer or \`peers\` in config.toml, leads to no node of this mesh: ${message}`,
+    ),
+  );
 
 const runnerFinding = ({ runner }: DoctorReport): Finding =>
   runner === null ? pass('runner', 'answers') : fault('runner', runner, commandIn(runner));

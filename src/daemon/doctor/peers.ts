@@ -1,6 +1,4 @@
-// `doctor`'s checks of this node's port and mDNS, and of each peer's link, version, clock, load and
-// acceptance of jobs.
-import { connect } from 'node:net';
+// `doctor`'s checks of each peer's link, version, clock, load and acceptance of jobs.
 import {
   formatDuration,
   isOlderVersion,
@@ -12,10 +10,10 @@ import {
 import { system } from '../../platform/system/this-system.ts';
 import type { Check, DoctorReport, PeerFindings } from '../../protocol/doctor.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
-import { mayBeBlocked } from '../../platform/local-network-advice.ts';
+import type { OwnNetwork } from '../../protocol/link-causes.ts';
+import { explainCause, explainDenialOf } from '../../mesh/rules/missing-links/cause-texts.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { checkOf, commandIn, fault, type Finding, pass } from './check.ts';
-import { DEFAULT_PORT } from '../../settings/config-schema.ts';
 
 /**
  * The tolerated clock difference: tools such as make compare file times, and invitations expire
@@ -36,10 +34,10 @@ const HARMLESS_REFUSALS = new Set([
 
 /** Checks each peer that has not left the mesh. If a peer has no link, only the link is checked. */
 export async function peerChecks(api: ApiClient, report: DoctorReport): Promise<Check[]> {
-  const { peers, local_network: advice = null } = report;
+  const { peers, network } = report;
   const present = peers.filter(({ state }) => state !== 'left');
   const each = present.map(async (peer) => {
-    const findings = [linkFinding(peer, advice)];
+    const findings = [linkFinding(peer, network), ...denialFindings(peer, network)];
     if (peer.reachable)
       findings.push(
         versionFinding(peer),
@@ -52,33 +50,35 @@ export async function peerChecks(api: ApiClient, report: DoctorReport): Promise<
   return (await Promise.all(each)).flat();
 }
 
-/** Whether a peer is linked; if not, why this node refused it, or how its addresses answered. */
-function linkFinding(peer: PeerFindings, advice: string | null): Finding {
-  const { name, reachable, refused, dials } = peer;
-  const state = peer.stopped === true ? 'stopped' : peer.state && 'unreachable';
+/** Whether a peer is linked; if not, how its addresses answered, and the cause. */
+function linkFinding(peer: PeerFindings, network: OwnNetwork | undefined): Finding {
+  const { name, reachable, refused, cause = null } = peer;
   if (reachable) return pass('link', 'is linked');
-  const silent =
-    state === null ? 'nothing was heard of it since the daemon started' : `it is ${state}`;
   if (refused !== null) return fault('link', `no link: it ${refused}`, commandIn(refused));
-  if (peer.restarting === true)
-    return fault(
-      'link',
-      'no link, it is restarting its daemon; its jobs go on, and it links again by itself',
-    );
-  const reported = dials.slice(-ANSWERS_SHOWN_MAX).map(({ message }) => message);
-  const untried = `no address of it ${peer.dialling === true ? 'has answered yet' : 'is known'}`;
-  const found = `no link, ${silent}: ${reported.join('; ') || untried}`;
-  const kinds = new Set(dials.map(({ kind }) => kind));
-  if (kinds.has('untrusted') || kinds.has('revoked'))
-    return fault('link', `${found}. A new invitation lets this node in again`, cliCommand('leave'));
-  if (advice !== null && mayBeBlocked(dials))
-    return fault('link', `${found}. If it is switched on, ${advice}`);
-  // Only a machine that is awake refuses a connection.
-  if (peer.stopped === true || kinds.has('refused'))
-    return fault('link', found, `on ${name}: meshwork up`);
-  const guess =
-    'It may be asleep, switched off or on another network, and links by itself once it is back';
-  return fault('link', `${found}. ${guess}`);
+
+  const found = `no link, ${absenceText(peer)}`;
+  // A daemon of an earlier release finds no causes. The check of the daemon advises its restart.
+  if (cause === null || network === undefined) return fault('link', found);
+
+  const { text, remedy } = explainCause(cause, name, network);
+  return fault('link', text === '' ? found : `${found}. ${text}`, remedy);
+}
+
+function absenceText({ state, stopped, restarting, dials, dialling }: PeerFindings): string {
+  if (restarting === true) return 'it is restarting its daemon';
+
+  const heard =
+    state === null ? 'nothing was heard of it since the daemon started' : 'it is unreachable';
+  const answers = dials.slice(-ANSWERS_SHOWN_MAX).map(({ message }) => message);
+  const untried = `no address of it ${dialling === true ? 'has answered yet' : 'is known'}`;
+  return `${stopped === true ? 'it is stopped' : heard}: ${answers.join('; ') || untried}`;
+}
+
+/** A Mac that is denied the local network still accepts links, but can't make any. */
+function denialFindings(peer: PeerFindings, network: OwnNetwork | undefined): Finding[] {
+  if (peer.local_network !== 'denied' || network === undefined) return [];
+  const { text, remedy } = explainDenialOf(peer.name, network);
+  return [fault('local network', text, remedy)];
 }
 
 /**
@@ -169,53 +169,3 @@ export const NOOP_JOB: JobSpec = {
   sync: null,
   avoid: [],
 };
-
-const ANSWER_MS_MAX = 2000;
-const ANY_HOST = /^(0\.0\.0\.0|::|\*|)$/;
-const LOOPBACK = /^(127\.|::1$|localhost$)/;
-
-/**
- * Checks that the daemon's port answers, and is not bound to loopback while peers are on other
- * machines.
- */
-export async function portFinding({
-  listen: { host, port },
-  peers,
-}: DoctorReport): Promise<Finding> {
-  const at = `${host}:${port}`;
-  const target = ANY_HOST.test(host) ? '127.0.0.1' : host;
-  if (!(await acceptsConnections(target, port))) {
-    const found = `nobody answers at ${target}:${port}, where the daemon listens: a firewall of this machine may be in the way`;
-    return fault('port', found, cliCommand('restart'));
-  }
-  const names = peers.flatMap(({ elsewhere, name }) => (elsewhere ? [name] : [])).join(', ');
-  if (LOOPBACK.test(host) && names !== '') {
-    const found = `the daemon listens at ${at}, which only this machine reaches: ${names} cannot link to it`;
-    return fault(
-      'port',
-      found,
-      cliCommand(`restart --listen 0.0.0.0:${port === 0 ? DEFAULT_PORT : port}`),
-    );
-  }
-  return pass('port', `listens at ${at}`);
-}
-
-function acceptsConnections(host: string, port: number): Promise<boolean> {
-  const socket = connect({ host, port, timeout: ANSWER_MS_MAX });
-  return new Promise<boolean>((resolve) => {
-    socket.once('connect', () => resolve(true));
-    for (const failure of ['timeout', 'error']) socket.once(failure, () => resolve(false));
-  }).finally(() => socket.destroy());
-}
-
-export function multicastFinding({
-  mdns: { state, message },
-  local_network: advice = null,
-}: DoctorReport): Finding {
-  if (state === 'off')
-    return pass('multicast', 'mDNS is off: nodes are found by known addresses and --peer');
-  if (state !== 'failed') return pass('multicast', 'mDNS runs');
-  const permission = advice === null ? '' : `. ${advice}`;
-  const found = `mDNS does not work (${message}): nodes are found by known addresses and --peer alone${permission}`;
-  return fault('multicast', found, cliCommand('restart --no-mdns'));
-}

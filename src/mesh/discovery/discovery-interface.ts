@@ -21,7 +21,8 @@ export interface Announcement {
 
 export type DiscoveryState =
   | { readonly kind: 'off' | 'starting' | 'running' }
-  | { readonly kind: 'failed'; readonly message: string };
+  /** `isNoRoute`: the system refuses to send multicast, with EHOSTUNREACH. */
+  | { readonly kind: 'failed'; readonly message: string; readonly isNoRoute?: true };
 
 export interface DiscoveryHandlers {
   readonly onHint: (hint: PeerHint) => void;

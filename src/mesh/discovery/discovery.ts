@@ -147,8 +147,10 @@ export class Discovery {
         return;
       case 'running':
         return this.#setState({ kind: 'running' });
-      case 'failed':
-        return this.#setState({ kind: 'failed', message: message.message });
+      case 'failed': {
+        const route = message.no_route === true ? { isNoRoute: true as const } : {};
+        return this.#setState({ kind: 'failed', message: message.message, ...route });
+      }
       case 'notice':
         return this.#log.warn(`mdns: ${message.text}`);
       case 'hint': {

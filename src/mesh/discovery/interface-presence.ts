@@ -98,6 +98,8 @@ export class InterfacePresence {
   #fatal: string | null = null;
   #warning: string | null = null;
   #sendError: string | null = null;
+  /** The last packet could not be sent, with EHOSTUNREACH. */
+  isNoRoute = false;
   #hasReceived = false;
   #unechoedQueries = 0;
   #foreignQueryMs = Number.NEGATIVE_INFINITY;
@@ -330,6 +332,7 @@ export class InterfacePresence {
     const message = error === undefined || error === null ? null : messageOf(error);
     if (message === this.#sendError || this.#isClosed) return;
     this.#sendError = message;
+    this.isNoRoute = systemCodeOf(error) === 'EHOSTUNREACH';
     this.#options.onChange();
   }
 

@@ -135,9 +135,10 @@ function reportState(): void {
   if (!isUp && states.some(({ kind }) => kind === 'opening')) return;
   const reasons = states.flatMap((state) => (state.kind === 'failed' ? state.message : []));
   const why = reasons.join('; ') || 'no network interface with an IPv4 address is up';
+  const isNoRoute = [...presences.values()].some((presence) => presence.isNoRoute);
   const state: FromThread = isUp
     ? { t: 'running' }
-    : { t: 'failed', message: why.slice(0, MESSAGE_CHARS_MAX) };
+    : { t: 'failed', message: why.slice(0, MESSAGE_CHARS_MAX), no_route: isNoRoute };
   if (JSON.stringify(state) !== reported) post(state);
   reported = JSON.stringify(state);
 }

@@ -197,7 +197,6 @@ const isReset = (error: unknown): boolean => ['ECONNRESET', 'EPIPE'].includes(sy
 const isTlsFault = (error: unknown): boolean => /^(?:EPROTO|ERR_SSL)/.test(systemCodeOf(error));
 
 const UNREACHABLE = [
-  'EHOSTUNREACH',
   'EHOSTDOWN',
   'ENETUNREACH',
   'ENETDOWN',
@@ -215,8 +214,9 @@ function failureOfError(error: unknown, at: string): DialFailure {
   const code = systemCodeOf(error);
   if (code === 'ECONNREFUSED') return { kind: 'refused', message: `nobody listens at ${at}` };
   if (code === 'ETIMEDOUT') return { kind: 'timeout', message: `${at} did not answer` };
-  if (UNREACHABLE.includes(code))
-    return { kind: 'unreachable', message: `${at} cannot be reached (${code})` };
+  const message = `${at} cannot be reached (${code})`;
+  if (code === 'EHOSTUNREACH') return { kind: 'unreachable', message, isNoRoute: true };
+  if (UNREACHABLE.includes(code)) return { kind: 'unreachable', message };
   return { kind: 'other', message: `the connection to ${at} failed: ${messageOf(error)}` };
 }
 
@@ -263,6 +263,18 @@ const failureOfProtocol = (theirs: ProtocolRange, at: string): DialFailure => ({
 });
 
 type Connecting = Promise<Dialled<SecureConnection>>;
+
+/**
+ * Connects to a peer as for a link, and hangs up.
+ * @returns null if the peer has answered
+ */
+export async function dialAndHangUp(dial: Dial, peer: NodeId): Promise<DialFailure | null> {
+  const knock = knockOf(dial.local.hello().mesh);
+  const connection = await connectSecure(dial, knock, keyCheckForKey(dial, peer));
+  if (!connection.ok) return connection.error;
+  connection.value.socket.destroySoon();
+  return null;
+}
 
 /** Makes a link to a peer: control socket, hellos in both directions, bulk socket. */
 export async function dialLink(

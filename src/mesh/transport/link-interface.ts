@@ -1,6 +1,7 @@
 // The interfaces between the mesh and its transport: links to peers, dialling, listening and
 // pairing.
 import type { MeshId, NodeId } from '../../util/index.ts';
+import type { Route } from '../../protocol/link-causes.ts';
 import type { DialAddress } from '../../protocol/membership.ts';
 import type { ProtocolRange } from '../../protocol/version.ts';
 import type { LinkSpeed } from '../rules/link-meter.ts';
@@ -64,7 +65,14 @@ export type Address = DialAddress;
  * Why a dial failed. `refused`: nobody listens there, so a peer whose link just closed is suspect
  * at once.
  */
-export type DialFailure =
+export type DialFailure = DialFault & {
+  /** Present only if it failed with EHOSTUNREACH. */
+  readonly isNoRoute?: true;
+  /** Present only after the dial of a link, to an IP address of another machine. */
+  readonly route?: Route;
+};
+
+type DialFault =
   | { readonly kind: 'refused' | 'unreachable' | 'timeout' | 'other'; readonly message: string }
   /**
    * The peer has another key than expected, or one of the two sides does not trust the other's key.

@@ -1,3 +1,4 @@
+import { isIP } from 'node:net';
 import { err, type Logger, type NodeId, RecentMap, type Result } from '../../util/index.ts';
 import { formatSshUrl } from '../../platform/ssh.ts';
 import type {
@@ -10,7 +11,9 @@ import type {
 } from './link-interface.ts';
 import { AdmissionGate, PeerLimits, RefusalLog } from './admission-gate.ts';
 import { LINK_PING_MS, LINK_SILENCE_MS } from '../../protocol/timings.ts';
-import { type Dial, dialLink } from './dial.ts';
+import { isOwnHost } from '../known-addresses.ts';
+import { routeTo } from '../missing-links/own-routes.ts';
+import { type Dial, dialAndHangUp, dialLink } from './dial.ts';
 import { LinkListener } from './link-listener.ts';
 import { PAIR_MS, pairWith } from './pairing.ts';
 import type { KeepaliveTimes, LinkState } from './peer-socket-link.ts';
@@ -90,7 +93,17 @@ export class WebSocketTransport {
         why: link.error.message,
       });
     }
-    return link;
+    return link.ok ? link : err(await withRoute(link.error, options));
+  }
+
+  /**
+   * Tries whether a peer answers at an address, and makes no link.
+   * @returns null if it does
+   */
+  tryDial(options: DialOptions & { readonly expectedPeer: NodeId }): Promise<DialFailure | null> {
+    return this.#withDeadline(options, DIAL_MS, (dial) =>
+      dialAndHangUp(dial, options.expectedPeer),
+    );
   }
 
   forgetRefusedLogins(): void {
@@ -141,4 +154,10 @@ export class WebSocketTransport {
       for (const source of sources) source.removeEventListener('abort', cancel);
     }
   }
+}
+
+/** Adds the route that a failed dial has taken, which may show why it failed. */
+async function withRoute(failure: DialFailure, to: DialOptions): Promise<DialFailure> {
+  const hasRoute = to.ssh !== true && isIP(to.host) !== 0 && to.port > 0 && !isOwnHost(to.host);
+  return hasRoute ? { ...failure, route: await routeTo(to.host, to.port) } : failure;
 }

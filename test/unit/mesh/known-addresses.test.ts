@@ -118,3 +118,43 @@ test('a way through ssh stays, however many other addresses are learned or worke
   }
   expect(book.addressesOf(NODE).at(-1)).toEqual(way);
 });
+
+describe('the loopback address that a node announces without a network', () => {
+  const loopback = { host: '127.0.0.1', port: 47470 };
+
+  test('loopback is not learned from a node whose link came from another machine', () => {
+    const book = new KnownAddresses();
+    book.learnAnnounced(NODE, [at(1)]);
+    book.linked(NODE, '203.0.113.1:40000', false);
+    book.learnAnnounced(NODE, [loopback]);
+    expect(book.addressesOf(NODE)).toEqual([at(1)]);
+  });
+
+  test('loopback that was stored earlier is forgotten once the node announces another machine', () => {
+    const book = new KnownAddresses();
+    book.learn(NODE, [loopback]);
+    book.learnAnnounced(NODE, [at(1)]);
+    expect(book.addressesOf(NODE)).toEqual([at(1)]);
+  });
+
+  test('loopback is learned from a node that may be on this machine', () => {
+    const book = new KnownAddresses();
+    book.learnAnnounced(NODE, [loopback]);
+    expect(book.addressesOf(NODE)).toEqual([loopback]);
+  });
+
+  test('loopback stays where a dial has worked', () => {
+    const book = new KnownAddresses();
+    book.dialWorked(NODE, loopback);
+    book.learnAnnounced(NODE, [at(1)]);
+    expect(book.addressesOf(NODE)).toContainEqual(loopback);
+  });
+
+  test('the end of a tunnel, at another port of loopback, stays', () => {
+    const book = new KnownAddresses();
+    const tunnel = { ...loopback, port: 9000 };
+    book.learn(NODE, [tunnel]);
+    book.learnAnnounced(NODE, [at(1)]);
+    expect(book.addressesOf(NODE)).toContainEqual(tunnel);
+  });
+});

@@ -11,7 +11,7 @@ const said = (...members: readonly (readonly Role[])[]): string => {
     { node: `node${at}` as NodeId, name: null, roles },
   ]);
   const trust = { members: new Map(entries as never) } as unknown as TrustSet;
-  return meshNotices(trust, new Map(), { kind: 'off' }).join();
+  return meshNotices(trust, new Map()).join();
 };
 
 test('a notice says whether a mesh is left without an admin', () => {

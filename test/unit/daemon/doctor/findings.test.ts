@@ -1,12 +1,17 @@
-import { describe, expect, test } from 'vitest';
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ApiClient } from '../../../../src/client/api-client.ts';
-import { reportAfterDials } from '../../../../src/client/daemon-control.ts';
+import { reportAfterDials } from '../../../../src/client/link-reports.ts';
 import { adminFinding, nodeVersionFinding } from '../../../../src/daemon/doctor/doctor.ts';
-import { multicastFinding, peerChecks } from '../../../../src/daemon/doctor/peers.ts';
+import { multicastFinding, portFinding } from '../../../../src/daemon/doctor/network.ts';
+import { peerChecks } from '../../../../src/daemon/doctor/peers.ts';
 import { VERSION } from '../../../../src/util/version.ts';
 import type { ExplainReport } from '../../../../src/protocol/control-reports.ts';
 import type { DoctorReport, PeerFindings } from '../../../../src/protocol/doctor.ts';
 import { PROTOCOLS } from '../../../../src/protocol/version.ts';
+import { thorough } from '../../../fixtures/soak.ts';
+import { ON_LAN } from '../../../fixtures/link-evidence.ts';
 
 const PEER: PeerFindings = {
   id: 'a',
@@ -34,6 +39,7 @@ const refuses = (code: 'not_accepted' | 'draining', text: string): ApiClient =>
 async function faultsOf(peer: Partial<PeerFindings>, api = TAKES): Promise<string[]> {
   const checks = await peerChecks(api, {
     peers: [{ ...PEER, ...peer }],
+    network: ON_LAN,
   } as unknown as DoctorReport);
   return checks.flatMap(({ name, ok, found, remedy }) =>
     ok ? [] : [`${name}: ${found} → ${remedy}`],
@@ -99,8 +105,14 @@ describe('a peer', () => {
         reachable: false,
         state: 'dead',
         dials: [{ address: '10.0.0.2:47470', kind: 'timeout', message: 'no answer' }],
+        cause: { kind: 'silent', unseenBy: [], mayBeDenied: false },
       },
       /^link: no link, it is unreachable: no answer\. It may be asleep.* → null$/,
+    ],
+    [
+      'a link, but no permission of macOS,',
+      { local_network: 'denied' },
+      /^local network: macOS seems to deny laptop .* → on laptop: sudo defaults write /,
     ],
     [
       'what it was refused for',
@@ -149,10 +161,52 @@ test('Node.js is compared by numbers', () => {
 
 test('mDNS that does not work is a fault, and mDNS that is off is none', () => {
   const finding = (state: 'off' | 'failed') =>
-    multicastFinding({ mdns: { state, message: 'EADDRINUSE' } } as DoctorReport);
+    multicastFinding({
+      mdns: { state, message: 'EADDRINUSE' },
+      peers: [],
+    } as unknown as DoctorReport);
   expect(finding('off').ok).toBe(true);
   expect(finding('failed')).toMatchObject({
     ok: false,
     found: expect.stringContaining('EADDRINUSE') as string,
   });
 });
+
+test.each([
+  {
+    when: 'all members are linked',
+    network: ON_LAN,
+    reachable: true,
+    remedy: 'meshwork restart --no-mdns',
+  },
+  { when: 'a member is missing', network: ON_LAN, reachable: false, remedy: null },
+  {
+    when: 'the machine is offline',
+    network: { ...ON_LAN, addresses: [] },
+    reachable: true,
+    remedy: null,
+  },
+])('mDNS that fails while $when has the remedy $remedy', ({ network, reachable, remedy }) => {
+  const report = {
+    mdns: { state: 'failed', message: '' },
+    network,
+    peers: [{ ...PEER, reachable }],
+  };
+  expect(multicastFinding(report as unknown as DoctorReport)).toMatchObject({ ok: false, remedy });
+});
+
+test.runIf(thorough)(
+  'a stall of `doctor` itself is not taken for a firewall on its port',
+  async () => {
+    const STALL_MS = 2200;
+    const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
+    onTestFinished(() => void server.close());
+    await once(server, 'listening');
+    const listen = { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
+
+    const finding = portFinding({ listen, peers: [] } as unknown as DoctorReport);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, STALL_MS);
+
+    expect(await finding).toMatchObject({ ok: true });
+  },
+);

@@ -1,0 +1,59 @@
+// Reads this machine's addresses and routes, as evidence of why a dial has failed.
+import { createSocket } from 'node:dgram';
+import { BlockList, isIPv6 } from 'node:net';
+import type { OwnAddress, Route } from '../../protocol/link-causes.ts';
+import { localAddresses } from '../known-addresses.ts';
+
+type LocalAddress = ReturnType<typeof localAddresses>[number];
+
+/** The hardware address that Node.js gives for loopback and for tunnels. */
+const NO_HARDWARE = '00:00:00:00:00:00';
+
+export const ownAddresses = (): OwnAddress[] =>
+  localAddresses()
+    .filter(({ internal, address }) => !internal && !address.startsWith('fe80:'))
+    .map((one) => ({ host: one.address, subnet: subnetOf(one), isVirtual: one.isVirtual }));
+
+function subnetOf(local: LocalAddress): string | null {
+  if (local.family !== 'IPv4') return null;
+  const mask = local.netmask.split('.').map(Number);
+  const network = local.address.split('.').map((part, at) => Number(part) & (mask[at] ?? 0));
+  return `${network.join('.')}/${prefixBitsOf(local)}`;
+}
+
+const prefixBitsOf = ({ cidr, family }: LocalAddress): number =>
+  Number(cidr?.split('/')[1] ?? (family === 'IPv4' ? 32 : 128));
+
+/** The interfaces, other than tunnels, on whose subnets an IP address lies. */
+export function lansOf(host: string): string[] {
+  const contains = (local: LocalAddress): boolean => {
+    const subnet = new BlockList();
+    subnet.addSubnet(local.address, prefixBitsOf(local), familyOf(local.address));
+    return subnet.check(host, familyOf(host));
+  };
+  return localAddresses()
+    .filter((local) => local.mac !== NO_HARDWARE && contains(local))
+    .map(({ name }) => name);
+}
+
+const familyOf = (host: string): 'ipv4' | 'ipv6' => (isIPv6(host) ? 'ipv6' : 'ipv4');
+
+/** Asks the system how it would send to an IP address. Nothing is sent. */
+export async function routeTo(host: string, port: number): Promise<Route> {
+  const source = await sourceAddressFor(host, port);
+  const via = localAddresses().find(({ address }) => address === source)?.name ?? source;
+  return { lans: lansOf(host), via };
+}
+
+/**
+ * Connecting a UDP socket makes the system choose a route, by all its tables and rules, and with it
+ * the socket's own address. Null if it finds none.
+ */
+function sourceAddressFor(host: string, port: number): Promise<string | null> {
+  const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
+  return new Promise<string | null>((resolve) => {
+    socket.on('error', () => resolve(null));
+    socket.once('connect', () => resolve(socket.address().address));
+    socket.connect(port, host);
+  }).finally(() => socket.close());
+}
