@@ -10,7 +10,7 @@ import {
 } from './claude-settings.ts';
 import { allowChanged } from './hook-command.ts';
 import { type PlainCommand, rewriteLine, type ShellCall } from './shell-call.ts';
-import { defaultClassPatterns } from '../commands/rules/default-class-patterns.ts';
+import { defaultClassPatterns } from '../commands/rules/classes/default-class-patterns.ts';
 
 const SLOT_WAIT_MS_MAX = 300 * MS_PER_SECOND;
 /**

@@ -1,5 +1,5 @@
 import { CROSS_TOOLS, VERSIONED } from '../settings/rules/command-pattern.ts';
-import { heavyWords } from '../commands/rules/heavy-words.ts';
+import { heavyWords } from '../commands/rules/classes/heavy-words.ts';
 
 /**
  * Fills the lists of heavy programs into the `@name@` placeholders of `script`, the text of

@@ -1,6 +1,8 @@
 // Finds out, without a daemon, whether a project's `[locks]` name a command that an agent is about
 // to run.
-import { classify, defaultClassLists, locksFor } from '../commands/rules/classify.ts';
+import { classify } from '../commands/rules/classify.ts';
+import { defaultClassLists } from '../commands/rules/classes/class-lists.ts';
+import { locksFor } from '../commands/rules/command-locks.ts';
 import { parsePattern } from '../settings/rules/command-pattern.ts';
 import { readSettingsFile, tableOf } from '../client/settings-file.ts';
 import { rootWithSettings, settingsFileOf } from './shims/lock-notes.ts';

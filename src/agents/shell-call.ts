@@ -1,9 +1,15 @@
 // Parses the shell lines of coding agents, and rewrites heavy ones to `meshwork run --auto` if the
 // effect is the same.
 import { resolve } from 'node:path';
-import { nodesOf, parseShellLine, readWord, type LineNode } from '../commands/rules/shell-line.ts';
+import {
+  nodesOf,
+  parseShellLine,
+  readWord,
+  type LineNode,
+} from '../commands/rules/shell/shell-line.ts';
 import { quoted } from '../util/index.ts';
-import { commandMayBeHeavy, defaultClassLists } from '../commands/rules/classify.ts';
+import { commandMayBeHeavy } from '../commands/rules/classify.ts';
+import { defaultClassLists } from '../commands/rules/classes/class-lists.ts';
 import { takesLock } from './project-locks.ts';
 
 export interface PlainCommand {

@@ -9,18 +9,14 @@ import { withParents } from '../platform/with-parents.ts';
 import { type JobSpec, leavesOnlyIfWorthIt } from '../protocol/job-spec.ts';
 import type { Variables } from '../util/index.ts';
 import { type ReasonToStay, stayForMissing } from './outside-files.ts';
-import {
-  type Classification,
-  classifyInvocation,
-  type ClassLists,
-  matchClass,
-  shorten,
-  type TaskCall,
-} from './rules/classify.ts';
-import { type Invocation, walkCommand } from './rules/command-walk.ts';
+import { type ClassLists, matchClass } from './rules/classes/class-lists.ts';
+import { classifyInvocation } from './rules/classes/invocation-class.ts';
+import type { TaskCall } from './rules/classes/task-calls.ts';
+import { tasksOf } from './rules/classes/tasks.ts';
+import { asShortLine, type Classification } from './rules/classify.ts';
 import { makefileOfJustfile } from './rules/justfile.ts';
 import { recipesOf } from './rules/makefile.ts';
-import { tasksOf } from './rules/tasks.ts';
+import { type Invocation, walkCommand } from './rules/shell/command-walk.ts';
 import { callsOf, readScripts, type ToolCall } from './tools/tool-calls.ts';
 
 /** What `[classes]` lets go counts neither as `bound` nor as `unknown`. */
@@ -78,7 +74,7 @@ async function examineCall(
 ): Promise<TaskFindings> {
   const [own, ...inner] = await seenToRun(invocation, around);
   const label = (tasks: readonly string[]): string =>
-    shorten([invocation.name, ...tasks].join(' '));
+    asShortLine([invocation.name, ...tasks].join(' '));
 
   const reason = whyBound(inner, lists);
 
@@ -90,7 +86,8 @@ async function examineCall(
 
   const call = label(tasksOf(invocation) ?? []);
   return {
-    bound: reason === undefined || isClassedBySetting ? null : { call, reason: shorten(reason) },
+    bound:
+      reason === undefined || isClassedBySetting ? null : { call, reason: asShortLine(reason) },
     unknown: unknown === undefined ? null : label([unknown]),
     isCheckOrBuild: reason === undefined && stillUnknown.length === 0,
   };
@@ -108,7 +105,7 @@ async function examineScript(
   const { name, args } = invocation;
   const mayGo = reason === undefined || matchClass(lists.settings, name, args) !== null;
   return {
-    bound: mayGo ? null : { call: shorten(name), reason: shorten(reason) },
+    bound: mayGo ? null : { call: asShortLine(name), reason: asShortLine(reason) },
     unknown: null,
     isCheckOrBuild: reason === undefined,
   };
@@ -116,7 +113,7 @@ async function examineScript(
 
 const whyBound = (calls: readonly ToolCall[], lists: ClassLists): string | undefined =>
   calls
-    .map((call) => classifyInvocation(call.invocation, lists, false))
+    .map((call) => classifyInvocation(call.invocation, lists))
     .find((found) => found?.class === 'bound')?.reason;
 
 const JUST_CALLS_MAX = 16;

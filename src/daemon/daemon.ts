@@ -28,7 +28,7 @@ import {
   tryOrWarn,
   VERSION,
 } from '../util/index.ts';
-import { classListsWith } from '../commands/rules/classify.ts';
+import { classListsWith } from '../commands/rules/classes/class-lists.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import { replaceFile } from '../platform/replace-file.ts';
 import { dieIfBlocked } from '../platform/user-files.ts';

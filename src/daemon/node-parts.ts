@@ -60,7 +60,7 @@ import { timingsOfConfig } from '../settings/config-schema.ts';
 import { MachineLoop, nowMs } from '../platform/machine-loop.ts';
 import { type KnownJob, PortService } from '../ports/index.ts';
 import type { LocalDirectories } from '../platform/machine/directory-proofs.ts';
-import type { ClassLists } from '../commands/rules/classify.ts';
+import type { ClassLists } from '../commands/rules/classes/class-lists.ts';
 import { SyncThread } from '../sync/index.ts';
 import type { CompatFiles } from '../compat/index.ts';
 

@@ -3,7 +3,8 @@
 // the same test on the other node.
 import { relative } from 'node:path';
 import { readScripts, repositoryAt } from '../commands/index.ts';
-import { classify, type ClassLists } from '../commands/rules/classify.ts';
+import { classify } from '../commands/rules/classify.ts';
+import type { ClassLists } from '../commands/rules/classes/class-lists.ts';
 import { realPathOf, SmallFileReader } from '../platform/small-file-reader.ts';
 import type { JobSpec } from '../protocol/job-spec.ts';
 import type { JobId } from '../util/index.ts';

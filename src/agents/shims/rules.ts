@@ -7,9 +7,12 @@ import {
   VERSIONED,
 } from '../../settings/rules/command-pattern.ts';
 import { SHIM_FOLDER_PREFIX } from '../../util/index.ts';
-import { defaultClassPatterns, smallSteps } from '../../commands/rules/default-class-patterns.ts';
-import { heavyWords } from '../../commands/rules/heavy-words.ts';
-import { projectLaunchers } from '../../commands/rules/wrappers.ts';
+import {
+  defaultClassPatterns,
+  smallSteps,
+} from '../../commands/rules/classes/default-class-patterns.ts';
+import { heavyWords } from '../../commands/rules/classes/heavy-words.ts';
+import { projectLaunchers } from '../../commands/rules/shell/wrappers.ts';
 
 /** The build derives these from the class lists, so that `meshwork shims` starts quickly. */
 export interface ShimParts {

@@ -1,6 +1,6 @@
 // Fills the placeholders of `map`, in the words of a command or in a shell line.
 import { basename, dirname } from 'node:path';
-import { LineTemplate } from '../../commands/rules/line-template.ts';
+import { LineTemplate } from '../../commands/rules/shell/line-template.ts';
 
 interface Item {
   readonly arg: string;

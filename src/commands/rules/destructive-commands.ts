@@ -5,9 +5,9 @@
 // the caller, a link, or a line that is too long to parse.
 import { escapeControls, isAtOrBelow } from '../../util/index.ts';
 import { baseName, canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
-import { type Invocation, type OtherWord, walkCommand } from './command-walk.ts';
+import { type Invocation, type OtherWord, walkCommand } from './shell/command-walk.ts';
 import { isDiskDevice, wordsWrittenBy } from './disk-writes.ts';
-import type { Argv } from './shell-scope.ts';
+import type { Argv } from './shell/shell-scope.ts';
 import { wordSet } from './word-lists.ts';
 import {
   type Paths,
@@ -16,7 +16,7 @@ import {
   resolvePaths,
   startsOfFind,
   withPathsFromInput,
-} from './word-paths.ts';
+} from './shell/word-paths.ts';
 
 export type Destruction =
   | { readonly kind: 'removes root'; readonly program: string }

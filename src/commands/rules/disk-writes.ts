@@ -1,9 +1,9 @@
 // Which paths are disks, and which of its words a program writes to. The guard of
 // destructive-commands.ts joins the two.
 import type { CommandArg } from '../../settings/rules/command-pattern.ts';
-import type { Argv } from './shell-scope.ts';
+import type { Argv } from './shell/shell-scope.ts';
 import { byNames } from './word-lists.ts';
-import { literal, pathsOf } from './word-paths.ts';
+import { literal, pathsOf } from './shell/word-paths.ts';
 
 /**
  * The disks and partitions of Linux and macOS, and the volumes that are made of them. Loop devices

@@ -8,10 +8,10 @@ import {
   parsePattern,
   patternMatches,
 } from '../../settings/rules/command-pattern.ts';
-import { asksForHelpOrVersion, seeThroughWrappers, SHELLS } from './inner-commands.ts';
-import { type Invocation, type Walk, walkCommand } from './command-walk.ts';
-import { goalsOf } from './build-goals.ts';
-import { isPlainCommand } from './shell-line.ts';
+import { asksForHelpOrVersion, seeThroughWrappers, SHELLS } from './shell/inner-commands.ts';
+import { type Invocation, type Walk, walkCommand } from './shell/command-walk.ts';
+import { goalsOf } from './classes/build-goals.ts';
+import { isPlainCommand } from './shell/shell-line.ts';
 
 /**
  * Which commands an executor runs for others (`exec.mode`, `exec.allow`, `exec.deny`). Mode `shell`

@@ -2,8 +2,8 @@
 // while they run.
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { Classification } from './classify.ts';
-import type { Invocation } from './command-walk.ts';
-import { SHELLS } from './inner-commands.ts';
+import type { Invocation } from './shell/command-walk.ts';
+import { SHELLS } from './shell/inner-commands.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 
 /** Light commands whose purpose is to wait or to go on for long. */

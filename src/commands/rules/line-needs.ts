@@ -1,7 +1,7 @@
 // Works out from a command's arguments which files it reads, writes or removes, and which tools it
 // needs.
 import { canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
-import type { Invocation, OtherWord, Walk } from './command-walk.ts';
+import type { Invocation, OtherWord, Walk } from './shell/command-walk.ts';
 import { toolsOf } from './tools/needed-tools.ts';
 import {
   type Access,
@@ -24,7 +24,7 @@ import {
   resolvePaths,
   startsOfFind,
   withPathsFromInput,
-} from './word-paths.ts';
+} from './shell/word-paths.ts';
 
 export interface NamedFile {
   /**

@@ -1,16 +1,20 @@
-import { CONTAINER_CLIENTS } from './environment/server-tools.ts';
+// Tells what a command is run for. That decides whether it may run on a node whose build products
+// can't be brought back.
 import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
-import type { Invocation } from './command-walk.ts';
-import { defaultClassTexts } from './default-class-patterns.ts';
-import { scriptCallOf } from './package-runner.ts';
+import { isListedAmong } from './classes/class-lists.ts';
+import { CONTAINER_TOOLS, MAKES_IMAGES } from './classes/containers.ts';
+import type { WorkingCommand } from './classes/invocation-class.ts';
+import { type Invocation, isCalledByPath } from './shell/command-walk.ts';
+import { scriptCallOf } from './shell/package-scripts.ts';
 import { wordSet } from './word-lists.ts';
 
-/**
- * What a command is run for, which decides whether it may run on a node whose build products can't
- * be brought back. A `check` is run to pass or fail, so it may. A `build` is run for its machine
- * code, so it may not. `other`: unknown.
- */
-export type Purpose = 'check' | 'build' | 'other';
+export type Purpose =
+  /** It is run to pass or fail, so its products don't matter. */
+  | 'check'
+  /** It is run for its machine code. */
+  | 'build'
+  /** Nothing is known. */
+  | 'other';
 
 /**
  * These tools make machine code, or the state of a build tool, whatever their operands are called.
@@ -24,33 +28,10 @@ const GOAL_BUILDERS = new Set(['make', 'ninja', 'samu', 'scons', 'waf', 'b2', 'j
 /** These tools count as a build, unless their subcommand is a check. */
 const BUILDERS = new Set(['meson', 'bazel', 'bazelisk', 'buck', 'buck2', 'xmake', 'xcodebuild']);
 /** These tools count as a build if their subcommand is one of BUILDING. */
-const TOOLCHAINS = new Set([
-  'cargo',
-  'cross',
-  'go',
-  'swift',
-  'zig',
-  'stack',
-  'cabal',
-  'dune',
-  'dotnet',
-  'crystal',
-  'odin',
-  'tauri',
-]);
-const BUILDING = new Set([
-  'build',
-  'b',
-  'rustc',
-  'zigbuild',
-  'clean',
-  'build-exe',
-  'build-lib',
-  'cc',
-  'c++',
-  'v2-build',
-  'publish',
-]);
+const TOOLCHAINS = wordSet('cargo cross go swift zig stack cabal dune dotnet crystal odin tauri');
+const BUILDING = wordSet(
+  'build b rustc zigbuild clean build-exe build-lib cc c++ v2-build publish',
+);
 const BUILD_SCRIPT = /^(?:build|compile|make|bootstrap|autogen)(?:$|[-_.])/;
 
 const CHECK_NAME =
@@ -60,36 +41,48 @@ const isCheckName = (name: string): boolean => CHECK_NAME.test(name) && !BUILD_N
 /** Arguments of make that are not goals: `CC=gcc`, and the number in `-j 4`. */
 const NO_GOAL = /=|^\d+$/;
 
-/**
- * `scripts` names the package scripts that the call is part of.
- * @param pattern the built-in one that fits, if any
- */
-export function purposeOf(
-  { name, args, argv, scripts }: Invocation,
-  pattern: string | null,
-): Purpose {
+/** A line is a build if any of its commands is, and a check if all are. Light ones don't count. */
+export function purposeOfAll(working: readonly WorkingCommand[]): Purpose {
+  const purposes = working.filter((one) => one.class !== 'light').map(purposeOf);
+  if (purposes.includes('build')) return 'build';
+  return purposes.length > 0 && purposes.every((one) => one === 'check') ? 'check' : 'other';
+}
+
+function purposeOf(command: WorkingCommand): Purpose {
+  const { name, args, scripts } = command.invocation;
   const tool = canonicalName(name);
-  const script = scriptCallOf(tool, args);
-  if ([...scripts, script?.name ?? ''].some(isCheckName)) return 'check';
+
+  const calledScript = scriptCallOf(tool, args)?.name ?? '';
+  if ([...scripts, calledScript].some(isCheckName)) return 'check';
   if (COMPILERS.has(tool)) return 'build';
-  const { operands, options } = operandsOf(tool, args);
-  if (GOAL_BUILDERS.has(tool)) {
-    const goals = operands.filter((word) => !NO_GOAL.test(word) && word !== 'clean');
-    return goals.length > 0 && goals.every(isCheckName) ? 'check' : 'build';
-  }
-  const [first = ''] = operands;
-  if (TOOLCHAINS.has(tool) && BUILDING.has(first))
+
+  const { operands } = operandsOf(tool, args);
+  if (GOAL_BUILDERS.has(tool)) return purposeOfGoals(operands);
+  if (TOOLCHAINS.has(tool) && BUILDING.has(operands[0] ?? ''))
     return tool === 'zig' && operands[1] === 'test' ? 'check' : 'build';
-  const isFile = argv[0]?.text.includes('/') === true;
-  const isCheck =
-    (pattern !== null && defaultClassTexts.checks.includes(`\n${pattern}\n`)) ||
-    options.has('--noEmit') ||
-    (tool === 'cargo' && (first === 't' || first === 'c')) ||
-    (isFile && isCheckName(name)) ||
-    (takesTasks(tool) &&
-      operands.some((word, at) => isCheckName(word) && (at === 0 || operands[at - 1] === 'clean')));
-  if (isCheck) return 'check';
-  return BUILDERS.has(tool) || (isFile && BUILD_SCRIPT.test(name)) ? 'build' : 'other';
+
+  if (looksLikeCheck(command)) return 'check';
+  const isBuildScript = isCalledByPath(command.invocation) && BUILD_SCRIPT.test(name);
+  return BUILDERS.has(tool) || isBuildScript ? 'build' : 'other';
+}
+
+function purposeOfGoals(operands: readonly string[]): Purpose {
+  const goals = operands.filter((word) => !NO_GOAL.test(word) && word !== 'clean');
+  return goals.length > 0 && goals.every(isCheckName) ? 'check' : 'build';
+}
+
+function looksLikeCheck({ invocation, pattern }: WorkingCommand): boolean {
+  if (pattern !== null && isListedAmong('checks', pattern)) return true;
+  if (isCalledByPath(invocation) && isCheckName(invocation.name)) return true;
+
+  const tool = canonicalName(invocation.name);
+  const { operands, options } = operandsOf(tool, invocation.args);
+  if (options.has('--noEmit')) return true;
+  // These are Cargo's short forms of `test` and `check`.
+  if (tool === 'cargo' && (operands[0] === 't' || operands[0] === 'c')) return true;
+
+  const tasks = operands.filter((_, at) => at === 0 || operands[at - 1] === 'clean');
+  return takesTasks(tool) && tasks.some(isCheckName);
 }
 
 /**
@@ -118,38 +111,4 @@ export function wordsWithoutTask({ name, args, argv }: Invocation): string[] {
   const task = taskWordOf(canonicalName(name), args);
   const at = argv.findIndex(({ text }) => text === task);
   return argv.flatMap(({ text }, index) => (index === at ? [] : [text]));
-}
-
-/**
- * A line is a build if any of its commands is, and a check if all are. The caller leaves out light
- * commands.
- */
-export function purposeOfAll(parts: readonly Purpose[]): Purpose {
-  if (parts.includes('build')) return 'build';
-  return parts.length > 0 && parts.every((part) => part === 'check') ? 'check' : 'other';
-}
-
-const CONTAINER_TOOLS = new Set([...CONTAINER_CLIENTS, 'buildah']);
-const MAKES_IMAGES = new Set([
-  'build',
-  'buildx',
-  'bud',
-  'bake',
-  'pull',
-  'load',
-  'import',
-  'commit',
-  'tag',
-  'up',
-]);
-
-export const isContainerTool = ({ name }: Invocation): boolean =>
-  CONTAINER_TOOLS.has(canonicalName(name));
-
-/** Whether a container command leaves images on its machine, which later commands will look for. */
-export function makesImages({ name, args }: Invocation): boolean {
-  const { operands } = operandsOf(name, args);
-  // What follows `run` and `exec` is the command of a container.
-  const end = operands.findIndex((word) => word === 'run' || word === 'exec');
-  return operands.slice(0, end < 0 ? undefined : end).some((word) => MAKES_IMAGES.has(word));
 }

@@ -1,7 +1,7 @@
 // Tells from a command's words whether it starts a test runner that `run --split` catches. A script
 // may hide one, so this decides only what is offered to the user.
 import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
-import type { Invocation } from './command-walk.ts';
+import type { Invocation } from './shell/command-walk.ts';
 
 const RUNNERS: ReadonlySet<string> = new Set(['ctest', 'jest', 'mocha', 'pytest', 'vitest']);
 const WITH_SUBCOMMAND: ReadonlySet<string> = new Set(['cargo', 'go', 'playwright']);

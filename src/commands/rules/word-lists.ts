@@ -5,7 +5,7 @@ export const wordsIn = (text: string): string[] => text.trim().split(/\s+/);
 export const wordSet = (text: string): ReadonlySet<string> => new Set(wordsIn(text));
 /** Splits at commas and line breaks, so that an item may have several words, as `uv run` has. */
 export const phrasesIn = (text: string): string[] =>
-  text.split(/[,\n]/).flatMap((part) => part.trim() || []);
+  text.split(/[,\n]/).flatMap((phrase) => phrase.trim() || []);
 
 /** Makes a table in which each key lists all the names that share a value. */
 export const byNames = <T>(
@@ -17,3 +17,9 @@ export const byNames = <T>(
       split(names).map((name) => [name, value] as const),
     ),
   );
+
+/** The items before the first one that `isEnd` is true for; all of them if there is no such item. */
+export function itemsBefore<T>(items: readonly T[], isEnd: (item: T) => boolean): readonly T[] {
+  const end = items.findIndex(isEnd);
+  return end < 0 ? items : items.slice(0, end);
+}

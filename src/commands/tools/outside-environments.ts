@@ -13,16 +13,17 @@ import {
 import { escapeControls, isAtOrBelow } from '../../util/index.ts';
 import type { JobFolders } from '../outside-files.ts';
 import type { StaysHere } from '../rules/placement-request.ts';
+import { isCalledByPath } from '../rules/shell/command-walk.ts';
+import { pathsOf, PLACEHOLDER } from '../rules/shell/word-paths.ts';
 import { isSystemPath } from '../rules/system-paths.ts';
 import { isBuiltin } from '../rules/tools/needed-tools.ts';
 import { wordSet } from '../rules/word-lists.ts';
-import { PLACEHOLDER, pathsOf } from '../rules/word-paths.ts';
 import {
   contentsOf,
   isVirtualenv,
   type ProgramSearch,
-  type WayIntoEnvironment,
   wayIntoEnvironment,
+  type WayIntoEnvironment,
 } from './environment-folders.ts';
 import type { ToolCall } from './tool-calls.ts';
 import type { Caller } from './tool-needs.ts';
@@ -142,7 +143,7 @@ async function waysOutside(
   const hasOwn = caller.calls.some(makesEnvironment) || found.some(({ isOwn }) => isOwn);
   const seen = found
     .filter(({ isOwn }) => !isOwn)
-    .filter(({ call }) => !hasOwn || call.invocation.onPath || isCalledByPath(call))
+    .filter(({ call }) => !hasOwn || call.invocation.onPath || isCalledByPath(call.invocation))
     .map(({ way }) => way);
   return { seen, hasOwn };
 }
@@ -168,9 +169,6 @@ async function programsIn(folder: string, reader: SmallFileReader): Promise<read
     (name) => !/^(?:de)?activate/i.test(name),
   );
 }
-
-const isCalledByPath = ({ invocation }: ToolCall): boolean =>
-  invocation.argv[0]?.text.includes('/') === true;
 
 /** The name or absolute path that a call runs. For `source X/bin/activate` that is X's Python. */
 function programOf(call: ToolCall, { env }: Caller): string | null {

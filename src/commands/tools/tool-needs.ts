@@ -14,7 +14,7 @@ import { filesOutside, type JobFolders, type ReasonToStay } from '../outside-fil
 import type { ToolCall } from './tool-calls.ts';
 import { STORES, type CallContext } from './tool-stores.ts';
 import { CONTAINER_CLIENTS, USER_SWITCHERS } from '../rules/environment/server-tools.ts';
-import type { Invocation } from '../rules/command-walk.ts';
+import type { Invocation } from '../rules/shell/command-walk.ts';
 import type { ViewNeeds } from '../../protocol/sync/tree-session.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import type { ToolCaller } from '../../platform/machine/tool-versions.ts';

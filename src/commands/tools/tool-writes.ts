@@ -3,7 +3,7 @@
 import { dirname, join, relative, resolve } from 'node:path';
 import { isAtOrBelow, namesOf, type Variables } from '../../util/index.ts';
 import { fitsOnePlatform, loginFitsOnePlatform } from '../rules/environment/variable-tables.ts';
-import { walkCommand } from '../rules/command-walk.ts';
+import { walkCommand } from '../rules/shell/command-walk.ts';
 import { toolsOf } from '../rules/tools/needed-tools.ts';
 import { COMPILERS, readsOf } from '../rules/tools/tool-reads.ts';
 import { OWN_FOLDER, valuesIn } from '../rules/tools/setting-values.ts';

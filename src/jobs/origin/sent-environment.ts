@@ -5,11 +5,10 @@ import { isLocaleVariable } from '../../commands/rules/environment/locales.ts';
 import {
   type PassedOn,
   type Submitter,
-  noticesOf,
   filterEnv,
   variablesThere,
-  withheldNames,
 } from '../../commands/rules/environment/sent-variables.ts';
+import { noticesOf, withheldNames } from '../../commands/rules/environment/variable-notices.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';

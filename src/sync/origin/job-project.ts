@@ -2,7 +2,7 @@
 import { join, relative, resolve } from 'node:path';
 import { bytesOfText, err, type NodeId, ok, type Result, textOfBytes } from '../../util/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
-import type { TypedParts } from '../../commands/rules/command-walk.ts';
+import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
 import { wordsWithoutTask } from '../../commands/rules/purpose.ts';
 import type { SyncSpec } from '../../protocol/job-spec.ts';
 import {
@@ -30,7 +30,7 @@ export interface JobProject extends Scanned {
   /** The job's directory relative to the root, one character per byte. */
   readonly folder: string;
   /** The words of the command, parsed. */
-  readonly typed: TypedParts;
+  readonly typed: TypedCommands;
   /** The programs that the command starts, also by way of scripts and recipes. */
   readonly calls: readonly ProgramCall[];
   /** The files that the command names. */
@@ -123,7 +123,7 @@ export function stepsBeforeCommand(
  * The paths, relative to the root, that a command may mean: its directory, each word, and what
  * follows a `=`.
  */
-export function namedPaths({ invocations }: TypedParts, root: string, cwd: string): string[] {
+export function namedPaths({ invocations }: TypedCommands, root: string, cwd: string): string[] {
   const ownDirectory = '';
   const words = [ownDirectory, ...invocations.flatMap(wordsWithoutTask)];
   const names = words.flatMap((word) => [word, word.slice(word.indexOf('=') + 1)]);

@@ -3,8 +3,8 @@
 // `rm -r src` does.
 import { relative, resolve } from 'node:path';
 import { bytesOfText, escapeControls, textOfBytes } from '../../util/index.ts';
-import type { TypedParts } from '../../commands/rules/command-walk.ts';
-import { directoryAt } from '../../commands/rules/shell-scope.ts';
+import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
+import { directoryAt } from '../../commands/rules/shell/shell-scope.ts';
 import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { isProtected, parseChangedPath } from '../../protocol/sync/tree-path.ts';
 import type { Redirected } from '../rules/round/merge-kinds.ts';
@@ -43,7 +43,7 @@ interface ConsentedPaths {
  * @param commands the number of commands whose words are in `typed`: more than one for a group
  */
 export function consentedPaths(
-  typed: TypedParts,
+  typed: TypedCommands,
   root: string,
   folderBytes: string,
   commands = 1,
@@ -62,10 +62,14 @@ export function consentedPaths(
  * Finds the paths to which a command redirects output. Merges take from it whether equal lines
  * count once or twice.
  */
-export function redirectedPaths(typed: TypedParts, root: string, folderBytes: string): Redirected {
+export function redirectedPaths(
+  typed: TypedCommands,
+  root: string,
+  folderBytes: string,
+): Redirected {
   const pathsIn = (
-    invocations: TypedParts['invocations'],
-    otherWords: TypedParts['otherWords'],
+    invocations: TypedCommands['invocations'],
+    otherWords: TypedCommands['otherWords'],
   ): Set<string> => new Set(pathsInWords({ invocations, otherWords }, root, folderBytes).touched);
 
   const appends = typed.otherWords.filter(({ place }) => APPENDING.has(place));
@@ -89,7 +93,7 @@ export function redirectedPaths(typed: TypedParts, root: string, folderBytes: st
  */
 export function withheldFrom(
   { undecided, withheldInside }: Pick<ProjectFacts, 'undecided' | 'withheldInside'>,
-  typed: TypedParts,
+  typed: TypedCommands,
   root: string,
   folder: string,
 ): readonly string[] {
@@ -107,7 +111,7 @@ interface PathsInWords {
 }
 
 function pathsInWords(
-  { invocations, otherWords }: TypedParts,
+  { invocations, otherWords }: TypedCommands,
   root: string,
   folder: string,
 ): PathsInWords {

@@ -1,14 +1,14 @@
 // Tells the scheduler what a job's files mean for its placement: what keeps the job here, how many
 // bytes each node needs, and which nodes are better avoided.
 import { formatSize, namesOf, type NodeId, textOfBytes } from '../../util/index.ts';
-import type { TypedParts } from '../../commands/rules/command-walk.ts';
+import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
 import {
   SENT_ANYWHERE,
   type StaysHere,
   type WorkspaceTerms,
 } from '../../commands/rules/placement-request.ts';
 import type { Purpose } from '../../commands/rules/purpose.ts';
-import { pathsOf, PLACEHOLDER } from '../../commands/rules/word-paths.ts';
+import { pathsOf, PLACEHOLDER } from '../../commands/rules/shell/word-paths.ts';
 import { isInProduct } from '../rules/newest-products.ts';
 import { mentionsPath } from '../rules/own-path.ts';
 import type { PrepareRefusal } from '../rules/prepare-steps.ts';
@@ -157,7 +157,7 @@ function whyStaysHere(
 /** Why the job works only if its project is shown at its own path; null if it works anywhere. */
 function whyNeedsOwnPath(
   { buildTree, isBuildTreeBound, home }: Survey,
-  { invocations, otherWords }: TypedParts,
+  { invocations, otherWords }: TypedCommands,
   roots: readonly string[],
 ): string | null {
   const words = [...invocations.flatMap(({ argv }) => argv), ...otherWords.map(({ word }) => word)];

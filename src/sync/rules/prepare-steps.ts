@@ -1,6 +1,6 @@
 // Plans the "prepare steps": the commands, such as `npm ci`, by which an executor installs a
 // project's dependencies.
-import { type TypedParts, walkCommand } from '../../commands/rules/command-walk.ts';
+import { type TypedCommands, walkCommand } from '../../commands/rules/shell/command-walk.ts';
 import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';
 import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import {
@@ -98,7 +98,7 @@ function stepsByLockfiles(
  */
 export function withoutTypedInstall(
   steps: readonly PrepareStep[],
-  { invocations: [first] }: TypedParts,
+  { invocations: [first] }: TypedCommands,
   folder: string,
 ): readonly PrepareStep[] {
   if (first === undefined || !first.onPath) return steps;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { array, constantFrom, sample } from 'fast-check';
 import { expect, it } from 'vitest';
 import { ALIASES } from '../../../src/settings/rules/command-pattern.ts';
-import { defaultClassPatterns } from '../../../src/commands/rules/default-class-patterns.ts';
+import { defaultClassPatterns } from '../../../src/commands/rules/classes/default-class-patterns.ts';
 import { codexFilter } from '../../../src/agents/codex-filter.ts';
 import { rewriteLine } from '../../../src/agents/shell-call.ts';
 import { lacks } from '../../fixtures/needs.ts';

@@ -5,7 +5,7 @@ import { canonicalName } from '../../../src/settings/rules/command-pattern.ts';
 import {
   defaultClassPatterns,
   smallSteps,
-} from '../../../src/commands/rules/default-class-patterns.ts';
+} from '../../../src/commands/rules/classes/default-class-patterns.ts';
 import { shimParts } from '../../../src/agents/shims/rules.ts';
 
 const { rules, script } = shimParts(readFileSync('src/agents/shims/shim.sh', 'utf8'));

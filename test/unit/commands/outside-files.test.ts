@@ -1,8 +1,9 @@
 import { realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { classify, defaultClassLists } from '../../../src/commands/rules/classify.ts';
-import { walkCommand } from '../../../src/commands/rules/command-walk.ts';
+import { classify } from '../../../src/commands/rules/classify.ts';
+import { defaultClassLists } from '../../../src/commands/rules/classes/class-lists.ts';
+import { walkCommand } from '../../../src/commands/rules/shell/command-walk.ts';
 import { whatItChanges } from '../../../src/commands/outside-files.ts';
 import { callsOf } from '../../../src/commands/tools/tool-calls.ts';
 import { whatIsOutside } from '../../../src/commands/tools/tool-needs.ts';

@@ -2,9 +2,9 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { examineTasks, whyTaskStays } from '../../../src/commands/index.ts';
 import {
   classListsWith,
-  commandMayBeHeavy,
   defaultClassLists,
-} from '../../../src/commands/rules/classify.ts';
+} from '../../../src/commands/rules/classes/class-lists.ts';
+import { commandMayBeHeavy } from '../../../src/commands/rules/classify.ts';
 import { classifyInProject } from '../../../src/jobs/origin/preparation/job-class.ts';
 import { SmallFileReader } from '../../../src/platform/small-file-reader.ts';
 import { lineSpec } from '../../fixtures/plain-spec.ts';

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { classify, defaultClassLists } from '../../../src/commands/rules/classify.ts';
+import { classify } from '../../../src/commands/rules/classify.ts';
+import { defaultClassLists } from '../../../src/commands/rules/classes/class-lists.ts';
 import { isSlotless } from '../../../src/commands/rules/lasting-jobs.ts';
 import { hasPrivatePorts } from '../../../src/ports/rules/private-ports.ts';
 import type { JobSpec } from '../../../src/protocol/job-spec.ts';

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { defaultClassLists } from '../../../src/commands/rules/classify.ts';
+import { defaultClassLists } from '../../../src/commands/rules/classes/class-lists.ts';
 import { system } from '../../../src/platform/system/this-system.ts';
 import { type Holder, PortHolders } from '../../../src/ports/port-holders.ts';
 import { UsersServers } from '../../../src/ports/users-servers.ts';

@@ -1,6 +1,6 @@
 // Lists the executables that a node must have on its PATH to run a command line.
 import { canonicalName } from '../../../settings/rules/command-pattern.ts';
-import type { Invocation } from '../command-walk.ts';
+import type { Invocation } from '../shell/command-walk.ts';
 import { byNames, wordSet } from '../word-lists.ts';
 
 /** If a line needs more tools, only the first ones are required of a node. */

@@ -8,7 +8,8 @@ import {
   type TaskFindings,
   viewNeedsOf,
 } from '../../../commands/index.ts';
-import type { Classification, ClassLists } from '../../../commands/rules/classify.ts';
+import type { Classification } from '../../../commands/rules/classify.ts';
+import type { ClassLists } from '../../../commands/rules/classes/class-lists.ts';
 import { isUserPlaced, type MustLeave } from '../../../commands/rules/placement-request.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { NO_ACCESS, whenThere } from '../../../platform/if-there.ts';

@@ -1,11 +1,7 @@
 // Finds the class of a job's command, and whether this machine could run it at all.
 import { directoryFrom, readScripts, toolsAsCalled } from '../../../commands/index.ts';
-import {
-  type Classification,
-  classify,
-  type ClassLists,
-  mayBeHeavy,
-} from '../../../commands/rules/classify.ts';
+import { type Classification, classify, mayBeHeavy } from '../../../commands/rules/classify.ts';
+import type { ClassLists } from '../../../commands/rules/classes/class-lists.ts';
 import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
 import { isParallelBuild } from '../../../commands/rules/parallel-builds.ts';
 import { hasRequirements, type MustLeave } from '../../../commands/rules/placement-request.ts';

@@ -1,7 +1,8 @@
 // Finds the locks that a job must hold while it runs.
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { type Classification, locksFor } from '../../../commands/rules/classify.ts';
+import type { Classification } from '../../../commands/rules/classify.ts';
+import { locksFor } from '../../../commands/rules/command-locks.ts';
 import { realPathOf, type SmallFileReader } from '../../../platform/small-file-reader.ts';
 import type { Command, JobSpec } from '../../../protocol/job-spec.ts';
 import { PROJECT_SETTINGS_NAME, readProjectLocks } from '../../../sync/index.ts';

@@ -1,5 +1,5 @@
 import { bytesOfText } from '../../../util/index.ts';
-import type { TypedParts } from '../../../commands/rules/command-walk.ts';
+import type { TypedCommands } from '../../../commands/rules/shell/command-walk.ts';
 import { childPath, folderOf } from '../../../protocol/sync/tree-path.ts';
 import type { Survey } from '../../thread/origin-interface.ts';
 
@@ -14,7 +14,7 @@ const CARGO = { name: 'cargo', lock: 'Cargo.lock', makes: 'target' } as const;
  * work tree.
  */
 export function missingBuilds(
-  { invocations }: TypedParts,
+  { invocations }: TypedCommands,
   folder: string,
   { lockfiles, ignoredFolders }: Pick<Survey, 'lockfiles' | 'ignoredFolders'>,
 ): string[] {

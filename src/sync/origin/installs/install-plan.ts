@@ -2,7 +2,7 @@
 // that are not sent.
 import { bytesOfText, MIB, namesOf, type NodeId, ok, type Result } from '../../../util/index.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
-import type { TypedParts } from '../../../commands/rules/command-walk.ts';
+import type { TypedCommands } from '../../../commands/rules/shell/command-walk.ts';
 import { UNREADABLE, whenThere } from '../../../platform/if-there.ts';
 import { userFiles } from '../../../platform/user-files.ts';
 import type { Command } from '../../../protocol/job-spec.ts';
@@ -49,7 +49,7 @@ export async function planDependencyInstall(
   root: string,
   scan: Pick<ProjectFacts, 'dependencies' | 'lockfiles'>,
   settings: Pick<ProjectSettings, 'prepare'>,
-  typed: TypedParts,
+  typed: TypedCommands,
   folder: string,
 ): Promise<Result<readonly PrepareStep[], PrepareRefusal>> {
   const { run, inputs, makes } = settings.prepare;

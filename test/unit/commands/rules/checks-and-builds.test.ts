@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
+import { classify } from '../../../../src/commands/rules/classify.ts';
+import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
 
 const SCRIPTS: Readonly<Record<string, string>> = {
   test: 'node run-tests.js',

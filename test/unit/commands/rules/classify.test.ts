@@ -3,6 +3,8 @@ import { describe, expect, it } from 'vitest';
 import {
   classListsWith,
   defaultClassLists,
+} from '../../../../src/commands/rules/classes/class-lists.ts';
+import {
   classify,
   CLASS_REASON_CHARS_MAX,
   type ClassContext,

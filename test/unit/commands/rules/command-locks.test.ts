@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest';
-import { classify, defaultClassLists, locksFor } from '../../../../src/commands/rules/classify.ts';
+import { classify } from '../../../../src/commands/rules/classify.ts';
+import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
+import { locksFor } from '../../../../src/commands/rules/command-locks.ts';
 
 const LOCKS = { db: ['npm test', 'make integration'], sim: ['./scripts/ui.sh', 'playwright test'] };
 const scripts = (name: string): string | null => (name === 'e2e' ? 'playwright test' : null);

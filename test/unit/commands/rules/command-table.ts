@@ -1,4 +1,4 @@
-import type { CommandClass } from '../../../../src/commands/rules/classify.ts';
+import type { CommandClass } from '../../../../src/settings/rules/command-pattern.ts';
 
 /** The scripts of the package.json that the table's lines find in their working directory. */
 export const TABLE_SCRIPTS: Readonly<Record<string, string>> = {

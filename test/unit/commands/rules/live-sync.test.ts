@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
+import { classify } from '../../../../src/commands/rules/classify.ts';
+import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
 import { isLive } from '../../../../src/commands/rules/lasting-jobs.ts';
 import type { Command, SyncSpec } from '../../../../src/protocol/job-spec.ts';
 

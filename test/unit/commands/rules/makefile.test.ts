@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { walkCommand } from '../../../../src/commands/rules/command-walk.ts';
+import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
 import { recipesOf } from '../../../../src/commands/rules/makefile.ts';
 import { viewNeedsOf } from '../../../../src/commands/tools/tool-needs.ts';
 

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
-import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
-import { walkCommand } from '../../../../src/commands/rules/command-walk.ts';
+import { classify } from '../../../../src/commands/rules/classify.ts';
+import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
+import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
 import { wordsWithoutTask } from '../../../../src/commands/rules/purpose.ts';
 
 const SCRIPTS: Record<string, string> = {

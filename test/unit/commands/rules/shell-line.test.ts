@@ -1,12 +1,13 @@
 import * as fc from 'fast-check';
 import { forEachChild, type SyntaxNode } from 'unbash';
 import { describe, expect, it } from 'vitest';
-import { defaultClassLists, classify } from '../../../../src/commands/rules/classify.ts';
+import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
+import { classify } from '../../../../src/commands/rules/classify.ts';
 import {
   isPlainCommand,
   parseShellLine,
   readWord,
-} from '../../../../src/commands/rules/shell-line.ts';
+} from '../../../../src/commands/rules/shell/shell-line.ts';
 import { anyCharacter } from '../../../fixtures/any-text.ts';
 import { fewer } from '../../../fixtures/short-run.ts';
 import { someOf, thorough } from '../../../fixtures/soak.ts';

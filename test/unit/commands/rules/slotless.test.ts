@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { makeJobId } from '../../../../src/util/ids.ts';
-import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
+import { classify } from '../../../../src/commands/rules/classify.ts';
+import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
 import { isSlotless } from '../../../../src/commands/rules/lasting-jobs.ts';
 import type { JobSpec } from '../../../../src/protocol/job-spec.ts';
 import { NO_REQUIREMENTS } from '../../jobs/rules/scheduling/nodes.ts';

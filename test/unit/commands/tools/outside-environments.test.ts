@@ -2,7 +2,7 @@ import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { matchEnvironments } from '../../../../src/commands/environment/equal-environments.ts';
-import { walkCommand } from '../../../../src/commands/rules/command-walk.ts';
+import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
 import { findOutsideEnvironments } from '../../../../src/commands/tools/outside-environments.ts';
 import { callsOf } from '../../../../src/commands/tools/tool-calls.ts';
 import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';

@@ -1,7 +1,7 @@
 import { realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { walkCommand } from '../../../../src/commands/rules/command-walk.ts';
+import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
 import { callsOf } from '../../../../src/commands/tools/tool-calls.ts';
 import { programsChosen, whatToolsChange } from '../../../../src/commands/tools/tool-writes.ts';
 import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';

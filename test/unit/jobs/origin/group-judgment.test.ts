@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { MeshError } from '../../../../src/util/errors.ts';
 import type { JobId } from '../../../../src/util/ids.ts';
-import { defaultClassLists } from '../../../../src/commands/rules/classify.ts';
+import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
 import { asSubmitted } from '../../../../src/jobs/origin/groups.ts';
 import { prepareJob } from '../../../../src/jobs/origin/preparation/job-preparation.ts';
 import type { Command, JobSpec } from '../../../../src/protocol/job-spec.ts';

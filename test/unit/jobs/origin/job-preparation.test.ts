@@ -5,7 +5,7 @@ import type { LocalDirectories } from '../../../../src/platform/machine/director
 import { FACTS } from '../rules/scheduling/nodes.ts';
 import type { NodeProbe } from '../../../../src/platform/machine/system-probe.ts';
 import type { JobId, NodeId } from '../../../../src/util/ids.ts';
-import { classListsWith } from '../../../../src/commands/rules/classify.ts';
+import { classListsWith } from '../../../../src/commands/rules/classes/class-lists.ts';
 import { checkJob } from '../../../../src/jobs/executor/job-check.ts';
 import { requiredTools, toolsHere } from '../../../../src/jobs/executor/tools-here.ts';
 import { prepareJob } from '../../../../src/jobs/origin/preparation/job-preparation.ts';

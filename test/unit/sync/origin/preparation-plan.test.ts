@@ -2,7 +2,8 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
-import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
+import { classify } from '../../../../src/commands/rules/classify.ts';
+import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
 import {
   needsDependencyInstall,
   planDependencyInstall,

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
+import { classify } from '../../../../src/commands/rules/classify.ts';
+import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
 import { whyUnsynced } from '../../../../src/sync/origin/unsynced-paths.ts';
 
 function whyHere(line: string, folder = ''): string | undefined {

@@ -1,8 +1,8 @@
 // Reads the `run` line of `[split]`, and puts units into it.
 import { MeshError } from '../../../../util/index.ts';
-import { type Invocation, walkCommand } from '../../../../commands/rules/command-walk.ts';
-import { LineTemplate } from '../../../../commands/rules/line-template.ts';
-import { nodesOf, parseShellLine } from '../../../../commands/rules/shell-line.ts';
+import { type Invocation, walkCommand } from '../../../../commands/rules/shell/command-walk.ts';
+import { LineTemplate } from '../../../../commands/rules/shell/line-template.ts';
+import { nodesOf, parseShellLine } from '../../../../commands/rules/shell/shell-line.ts';
 import { isBuiltin } from '../../../../commands/rules/tools/needed-tools.ts';
 import { CannotSplit } from '../../runner.ts';
 import { shellWords } from '../../shell-lines.ts';

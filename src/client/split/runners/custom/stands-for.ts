@@ -1,9 +1,9 @@
 // Decides which commands the lines of `[split]` stand for. They replace a command as a whole, so it
 // has to be their runner alone: whatever else it does would be lost.
-import type { Invocation } from '../../../../commands/rules/command-walk.ts';
-import { isPlainCommand, parseShellLine } from '../../../../commands/rules/shell-line.ts';
+import type { Invocation } from '../../../../commands/rules/shell/command-walk.ts';
+import { isPlainCommand, parseShellLine } from '../../../../commands/rules/shell/shell-line.ts';
 import { isBuiltin } from '../../../../commands/rules/tools/needed-tools.ts';
-import { wrapperOf } from '../../../../commands/rules/wrappers.ts';
+import { wrapperOf } from '../../../../commands/rules/shell/wrappers.ts';
 import type { Command } from '../../../types.ts';
 import { lineOf } from '../../own-run.ts';
 import type { SplitSettings } from '../../project-split.ts';

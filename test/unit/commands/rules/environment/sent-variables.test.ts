@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { translatePaths } from '../../../../../src/commands/rules/environment/named-paths.ts';
+import { noticesOf } from '../../../../../src/commands/rules/environment/variable-notices.ts';
 import {
-  noticesOf,
   PASSED_CHARS_MAX,
   filterEnv,
   type Submitter,

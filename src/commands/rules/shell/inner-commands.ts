@@ -5,11 +5,11 @@ import {
   type CommandArg,
   type CommandClass,
   operandsOf,
-} from '../../settings/rules/command-pattern.ts';
-import { classOfScriptName } from './package-runner.ts';
-import { PARALLEL, plainName, unwrap, wrapperOf } from './wrappers.ts';
-import { byNames } from './word-lists.ts';
+} from '../../../settings/rules/command-pattern.ts';
+import { byNames } from '../word-lists.ts';
+import { classOfScriptName } from './package-scripts.ts';
 import { literal } from './word-paths.ts';
+import { PARALLEL, plainName, unwrap, wrapperOf } from './wrappers.ts';
 
 /**
  * A class that follows from a command's arguments rather than from the class lists, with a reason

@@ -1,8 +1,8 @@
 // Works out what a shell may expand a word to, as far as that is needed to tell where a path leads.
 import type { Assignment, ParameterExpansionPart, SyntaxNode, Word, WordPart } from 'unbash';
-import { baseName, type CommandArg } from '../../settings/rules/command-pattern.ts';
+import { baseName, type CommandArg } from '../../../settings/rules/command-pattern.ts';
+import { byNames } from '../word-lists.ts';
 import { readWord } from './shell-line.ts';
-import { byNames } from './word-lists.ts';
 
 /**
  * Placeholders ("marks") in `CommandArg.paths` for what a shell fills in. Each has a NUL, which no

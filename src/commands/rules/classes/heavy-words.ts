@@ -1,8 +1,8 @@
-import { GOAL_TOOLS } from './inner-commands.ts';
-import { parsePattern, ALIASES } from '../../settings/rules/command-pattern.ts';
+import { ALIASES, parsePattern } from '../../../settings/rules/command-pattern.ts';
+import { GOAL_TOOLS } from '../shell/inner-commands.ts';
+import { programsThatRunScripts } from '../shell/package-scripts.ts';
+import { programsThatRunTasks } from '../shell/wrappers.ts';
 import { defaultClassPatterns } from './default-class-patterns.ts';
-import { scriptRunners } from './package-runner.ts';
-import { taskRunners } from './wrappers.ts';
 
 /**
  * A line can be heavy by the built-in lists only if it has one of `programs`, or one of `tools` and
@@ -19,7 +19,11 @@ export interface HeavyWords {
  * can't be heavy.
  */
 export function heavyWords(): HeavyWords {
-  const programs = new Set([...GOAL_TOOLS.keys(), ...scriptRunners(), ...taskRunners()]);
+  const programs = new Set([
+    ...GOAL_TOOLS.keys(),
+    ...programsThatRunScripts(),
+    ...programsThatRunTasks(),
+  ]);
   const patterns = defaultClassPatterns.heavy
     .map(parsePattern)
     .flatMap((pattern) => (pattern.ok ? [pattern.value] : []));

@@ -4,8 +4,8 @@ import {
   type CommandArg,
   type Operands,
   operandsOf,
-} from '../../settings/rules/command-pattern.ts';
-import { byNames } from './word-lists.ts';
+} from '../../../settings/rules/command-pattern.ts';
+import { byNames } from '../word-lists.ts';
 
 /** Returns the other names by which a class pattern may refer to a goal. */
 type NamesOf = (goal: string) => readonly string[];
@@ -14,7 +14,7 @@ type NamesOf = (goal: string) => readonly string[];
  * Tools whose operands are goals of equal rank, so that `make all install` also counts as
  * `make install`.
  */
-const GOAL_TOOLS: ReadonlyMap<string, NamesOf> = byNames<NamesOf>({
+const GOAL_NAMERS: ReadonlyMap<string, NamesOf> = byNames<NamesOf>({
   'make ninja rake just task ant idf.py': () => [],
   gradle: gradleTask,
   mvn: mavenGoal,
@@ -92,7 +92,7 @@ export function goalsOf(
   args: readonly CommandArg[],
 ): readonly (readonly Operands[])[] {
   const command = operandsOf(tool, args);
-  const otherNamesOf = GOAL_TOOLS.get(tool);
+  const otherNamesOf = GOAL_NAMERS.get(tool);
   if (otherNamesOf === undefined || command.operands.length === 0) return [[command]];
   return [...new Set(command.operands)].map((goal) =>
     [goal, ...otherNamesOf(goal)].map((name) => ({ operands: [name], options: command.options })),

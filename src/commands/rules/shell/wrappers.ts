@@ -1,8 +1,8 @@
 // Wrappers are programs that run another command, such as `timeout`, `env` or `npx`. This file
 // lists them.
-import { splitAtEquals } from '../../util/index.ts';
-import { type CommandArg, nextOperand } from '../../settings/rules/command-pattern.ts';
-import { byNames, phrasesIn } from './word-lists.ts';
+import { type CommandArg, nextOperand } from '../../../settings/rules/command-pattern.ts';
+import { splitAtEquals } from '../../../util/index.ts';
+import { byNames, phrasesIn } from '../word-lists.ts';
 
 export interface Wrapper {
   /** Options whose value is the next word. */
@@ -353,7 +353,7 @@ const programsThat = (trait: keyof Wrapper): readonly string[] =>
     wrapper[trait] === true ? (key.split(' ')[0] ?? []) : [],
   );
 
-export const taskRunners = (): readonly string[] => programsThat('runsTasks');
+export const programsThatRunTasks = (): readonly string[] => programsThat('runsTasks');
 
 /** Programs that find the inner command in a project's own folders, as `npx` does. */
 export const projectLaunchers = (): readonly string[] => programsThat('hasOwnSearchPath');

@@ -4,12 +4,12 @@ import {
   canonicalName,
   type CommandArg,
   operandsOf,
-} from '../../settings/rules/command-pattern.ts';
-import type { Invocation } from './command-walk.ts';
-import { defaultClassTexts } from './default-class-patterns.ts';
-import { splitMakeOption } from './makefile.ts';
-import { classOfScriptName } from './package-runner.ts';
-import { byNames, wordSet } from './word-lists.ts';
+} from '../../../settings/rules/command-pattern.ts';
+import { splitMakeOption } from '../makefile.ts';
+import type { Invocation } from '../shell/command-walk.ts';
+import { classOfScriptName } from '../shell/package-scripts.ts';
+import { byNames, wordSet } from '../word-lists.ts';
+import { isListedAmong } from './class-lists.ts';
 
 /** Picks the tasks from a tool's words. None means its default task, and null another use of it. */
 type TaskReader = (tool: string, args: readonly CommandArg[]) => readonly string[] | null;
@@ -126,7 +126,7 @@ export function namesCheckOrBuild(name: string): boolean {
   if (/[$`]/.test(name)) return false;
   // Gradle puts a project before the task, as in `:app:jar`.
   const task = name.replace(/^:(?:.*:)?/, '');
-  const isChecker = defaultClassTexts.checks.includes(`\n${task}\n`);
+  const isChecker = isListedAmong('checks', task);
   if (isChecker || WHOLE_NAMES.has(task) || PYTHON_VERSION.test(task)) return true;
 
   const words = wordsOf(task);

@@ -1,57 +1,61 @@
 // Walks a shell line without running it, and lists the commands in it with their folders and
 // variables. The walk follows wrappers, functions, `bash -c` and package scripts.
-import { quoteWord } from '../../util/index.ts';
-import { baseName, canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
 import {
   type Assignment,
-  type Command as SimpleCommand,
+  forEachChild,
   type ParsedScript,
   type RedirectOperator,
+  type Command as SimpleCommand,
   type SyntaxNode,
   type Word,
-  forEachChild,
 } from 'unbash';
-import type { Command } from '../../protocol/job-spec.ts';
-import { classOfScriptName, type ScriptCall, scriptCallOf } from './package-runner.ts';
+import type { Command } from '../../../protocol/job-spec.ts';
 import {
+  baseName,
+  canonicalName,
+  type CommandArg,
+} from '../../../settings/rules/command-pattern.ts';
+import { quoteWord } from '../../../util/index.ts';
+import {
+  type ClassWithReason,
   type InnerCommands,
   type Input,
   NOTHING,
   seeThroughWrappers,
   SHELLS,
-  type ClassWithReason,
 } from './inner-commands.ts';
+import { classOfScriptName, type ScriptCall, scriptCallOf } from './package-scripts.ts';
 import { hasParenthesisAfter, parseShellLine } from './shell-line.ts';
+import {
+  addValue,
+  ANY_NAMES,
+  applyBuiltin,
+  type Argv,
+  define,
+  expandFirst,
+  fork,
+  ownProcess,
+  rememberVariable,
+  type Scope,
+  UNKNOWN_DIRECTORY,
+  withInput,
+  withParameters,
+} from './shell-scope.ts';
 import {
   assignedPaths,
   expandWord,
-  type PathsFromInput,
-  pathsFromInputOf,
-  PLACEHOLDER,
   literal,
   LOCAL_NAMES,
   type Paths,
+  type PathsFromInput,
+  pathsFromInputOf,
   pathsOf,
+  PLACEHOLDER,
   printedBy,
   UNKNOWN,
   withAssigned,
   withPathsFromInput,
 } from './word-paths.ts';
-import {
-  type Argv,
-  type Scope,
-  fork,
-  define,
-  ownProcess,
-  rememberVariable,
-  addValue,
-  ANY_NAMES,
-  withParameters,
-  withInput,
-  expandFirst,
-  applyBuiltin,
-  UNKNOWN_DIRECTORY,
-} from './shell-scope.ts';
 
 /** Depth of commands within commands: `bash -c`, `eval`, package scripts, wrappers. */
 const UNWRAP_DEPTH_MAX = 24;
@@ -101,6 +105,10 @@ export interface Invocation {
   readonly assigned: Readonly<Record<string, string>>;
 }
 
+/** Whether the program is named by a path, as in `./build.sh`, and not by a bare name. */
+export const isCalledByPath = ({ argv }: Invocation): boolean =>
+  argv[0]?.text.includes('/') === true;
+
 /**
  * A word that belongs to no command: a redirection's target, a variable's value, an item of a `for`
  * loop.
@@ -127,9 +135,9 @@ export interface Walk {
 }
 
 /** What the user has typed: a walk without the parts that package scripts add. */
-export type TypedParts = Pick<Walk, 'invocations' | 'otherWords'>;
+export type TypedCommands = Pick<Walk, 'invocations' | 'otherWords'>;
 
-export const typedOf = ({ invocations, otherWords }: Walk): TypedParts => ({
+export const typedOf = ({ invocations, otherWords }: Walk): TypedCommands => ({
   invocations: invocations.filter(({ scripts }) => scripts.length === 0),
   otherWords: otherWords.filter(({ scripts }) => scripts.length === 0),
 });

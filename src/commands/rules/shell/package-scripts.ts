@@ -5,8 +5,8 @@ import {
   type CommandClass,
   lookupTable,
   operandsOf,
-} from '../../settings/rules/command-pattern.ts';
-import { wordSet } from './word-lists.ts';
+} from '../../../settings/rules/command-pattern.ts';
+import { wordSet } from '../word-lists.ts';
 
 export interface ScriptCall {
   /** As typed, for people: `npm run build`. */
@@ -130,7 +130,7 @@ const HEAVY_NAMES =
   wordSet(`build test tests lint typecheck type-check types check compile bench benchmark coverage
   cover cov format fmt ci unit integration e2e bundle spec verify validate all build-all test-all dist`);
 
-export const scriptRunners = (): readonly string[] => [
+export const programsThatRunScripts = (): readonly string[] => [
   'npm',
   'run-s',
   'run-p',

@@ -1,6 +1,6 @@
 // Puts values into the placeholders of a shell line, so that the shell reads each as text, whatever
 // quotes are open there. `map` and the `run` line of `[split]` are filled this way.
-import { MeshError, quoteArgument } from '../../util/index.ts';
+import { MeshError, quoteArgument } from '../../../util/index.ts';
 import { indexOfMark, markOf, MARKS, type Quoting, quotingsOf } from './quoting-contexts.ts';
 
 export class LineTemplate {

@@ -1,18 +1,18 @@
 // What a shell knows at one place of a line, and how assignments and builtins change that.
-import type { CommandArg } from '../../settings/rules/command-pattern.ts';
 import type { Assignment, SyntaxNode } from 'unbash';
+import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
 import { readWord } from './shell-line.ts';
 import {
   assignedPaths,
-  type PathsFromInput,
   capPaths,
-  PLACEHOLDER,
-  type ShellState,
   literal,
   LOCAL_NAMES,
   type Paths,
+  type PathsFromInput,
   pathsOf,
+  PLACEHOLDER,
   resolvePaths,
+  type ShellState,
   stdinAfter,
   UNKNOWN,
 } from './word-paths.ts';

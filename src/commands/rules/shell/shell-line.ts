@@ -2,14 +2,14 @@
 // that it overlooks.
 import {
   type Assignment,
+  forEachChild,
+  parse,
   type ParsedScript,
   type SyntaxNode,
   type Word,
   type WordPart,
-  forEachChild,
-  parse,
 } from 'unbash';
-import type { CommandArg } from '../../settings/rules/command-pattern.ts';
+import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
 
 /**
  * Limit for a line's number of substitutions times its length. The parser rereads the rest of the

@@ -1,4 +1,5 @@
-import { phrasesIn as list } from './word-lists.ts';
+import { phrasesIn as list } from '../word-lists.ts';
+
 /**
  * The built-in class lists: word-prefix patterns (see CommandPattern) by class. `[classes]` of
  * config.toml has the same shape and wins over them.

@@ -1,0 +1,47 @@
+// Tells whether a line is known to do nothing but check and build, so that it can be run again.
+import { isChange, needsOf } from '../line-needs.ts';
+import type { Invocation, OtherWord, Walk } from '../shell/command-walk.ts';
+import { scriptCallOf } from '../shell/package-scripts.ts';
+import { isListedAmong } from './class-lists.ts';
+import type { WorkingCommand } from './invocation-class.ts';
+import { namesCheckOrBuild, tasksOf } from './tasks.ts';
+
+/** The tasks of make and their like pass here. Whether they are known is a question of its own. */
+export function onlyChecksBuildsAndTasks(walk: Walk, working: readonly WorkingCommand[]): boolean {
+  if (walk.hasSyntaxError || working.every((one) => one.class === 'light')) return false;
+  if (walk.otherWords.some(appendsToFile)) return false;
+
+  return working.every((one) =>
+    one.class === 'light' ? isHarmless(one.invocation, walk) : checksOrBuilds(one),
+  );
+}
+
+/** A second run would append its output once more. */
+const appendsToFile = ({ place, word, scripts }: OtherWord): boolean =>
+  place.endsWith('>>') && !word.text.startsWith('/dev/') && !isInKnownScript(scripts);
+
+/** A package script such as `build` vouches for its commands, but not for other scripts. */
+const isInKnownScript = (scripts: readonly string[]): boolean =>
+  namesCheckOrBuild(scripts.at(-1) ?? '');
+
+function checksOrBuilds({ invocation, pattern }: WorkingCommand): boolean {
+  const { name, args, scripts } = invocation;
+  if (tasksOf(invocation) !== null) return true;
+
+  const unreadScript = scriptCallOf(name, args);
+  if (unreadScript !== null) return namesCheckOrBuild(unreadScript.name);
+
+  const isListed =
+    pattern !== null && (isListedAmong('checks', pattern) || isListedAmong('builds', pattern));
+  return isListed || isInKnownScript(scripts);
+}
+
+/** Whether a light command leaves the same behind if it runs twice. */
+function isHarmless(invocation: Invocation, walk: Walk): boolean {
+  const { name, args, scripts } = invocation;
+  if (isInKnownScript(scripts) || name === 'mkdir' || name === 'touch') return true;
+  if (name === 'tee') return !args.some(({ text }) => /^-\w*a|^--append$/.test(text));
+
+  const { files } = needsOf({ ...walk, invocations: [invocation], otherWords: [] });
+  return !files.some(isChange);
+}

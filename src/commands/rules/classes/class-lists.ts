@@ -1,0 +1,161 @@
+// The lists of patterns that give a command its class: the built-in ones, and those that the user
+// has set under `[classes]` in config.toml.
+import {
+  canonicalName,
+  type CommandArg,
+  type CommandClass,
+  type CommandPattern,
+  type Operands,
+  parsePattern,
+  patternMatches,
+} from '../../../settings/rules/command-pattern.ts';
+import { append, assert, err, ok, type Result } from '../../../util/index.ts';
+import { goalsOf } from './build-goals.ts';
+import { defaultClassTexts } from './default-class-patterns.ts';
+
+/** From the strictest class to the least strict. */
+const CLASS_ORDER: readonly CommandClass[] = ['bound', 'heavy', 'other', 'light'];
+
+export const isStricter = (one: CommandClass, other: CommandClass): boolean =>
+  CLASS_ORDER.indexOf(one) < CLASS_ORDER.indexOf(other);
+
+/** The first of those with the strictest class; null if there is none. */
+function strictestOf<T extends { readonly class: CommandClass }>(all: readonly T[]): T | null {
+  let strictest: T | null = null;
+  for (const one of all) {
+    if (strictest === null || isStricter(one.class, strictest.class)) strictest = one;
+  }
+  return strictest;
+}
+
+/** Word-prefix patterns (see CommandPattern) by class: the shape of `[classes]` in config.toml. */
+type ClassPatterns = Readonly<Record<CommandClass, readonly string[]>>;
+
+interface ClassedPattern {
+  readonly pattern: CommandPattern;
+  readonly class: CommandClass;
+}
+
+/** Patterns by the name of their program. */
+type PatternTable = Pick<ReadonlyMap<string, readonly ClassedPattern[]>, 'get'>;
+
+/**
+ * The class patterns in use. If a pattern of the settings matches, the built-in patterns are
+ * ignored.
+ */
+export interface ClassLists {
+  readonly settings: PatternTable;
+  readonly builtIn: PatternTable;
+}
+
+const CLASS_PATTERNS_MAX = 1000;
+
+function compilePatterns(patterns: Partial<ClassPatterns>): Result<PatternTable, string> {
+  const table = new Map<string, ClassedPattern[]>();
+  for (const name of CLASS_ORDER) {
+    for (const source of patterns[name] ?? []) {
+      const pattern = parsePattern(source);
+      if (!pattern.ok) return pattern;
+      append(table, pattern.value.name, { pattern: pattern.value, class: name });
+    }
+  }
+  return ok(table);
+}
+
+/**
+ * After this many lookups, indexing the built-in patterns pays off. A coding agent's hook makes
+ * fewer lookups.
+ */
+const LOOKUPS_BEFORE_INDEX = 32;
+
+/**
+ * Makes the table of the built-in patterns that classify commands. A lookup parses only the
+ * patterns of its tool, until there have been so many lookups that an index of all patterns is
+ * cheaper.
+ */
+function builtInTable(): PatternTable {
+  let lookups = 0;
+  let index: PatternTable | null = null;
+  return {
+    get: (tool) => {
+      lookups += 1;
+      if (lookups > LOOKUPS_BEFORE_INDEX) index ??= readBuiltIn();
+      return (index ?? readBuiltIn(tool)).get(tool);
+    },
+  };
+}
+
+/** The patterns of one tool, in a text with a pattern on each line. */
+function patternsOfTool(text: string, tool: string): string[] {
+  const patterns: string[] = [];
+  for (let at = text.indexOf(`\n${tool}`); at !== -1; at = text.indexOf(`\n${tool}`, at + 1)) {
+    const pattern = text.slice(at + 1, text.indexOf('\n', at + 1));
+    if (pattern === tool || pattern.startsWith(`${tool} `)) patterns.push(pattern);
+  }
+  return patterns;
+}
+
+/** Parses the built-in patterns of one tool, or else all of them. */
+function readBuiltIn(tool = ''): PatternTable {
+  const patternsIn = (text: string): string[] =>
+    tool === '' ? text.trim().split('\n') : patternsOfTool(text, tool);
+  const byClass = CLASS_ORDER.map((name) => [name, patternsIn(defaultClassTexts[name])] as const);
+
+  const table = compilePatterns(Object.fromEntries(byClass));
+  assert(table.ok, 'a built-in pattern is none');
+  return table.value;
+}
+
+/** Whether one of the built-in lists has exactly this pattern. */
+export const isListedAmong = (list: 'checks' | 'builds' | 'live', pattern: string): boolean =>
+  defaultClassTexts[list].includes(`\n${pattern}\n`);
+
+export const defaultClassLists: ClassLists = { settings: new Map(), builtIn: builtInTable() };
+
+export function classListsWith(settings: Partial<ClassPatterns>): Result<ClassLists, string> {
+  const count = CLASS_ORDER.reduce((sum, name) => sum + (settings[name]?.length ?? 0), 0);
+  if (count > CLASS_PATTERNS_MAX) return err(`more than ${CLASS_PATTERNS_MAX} patterns`);
+  const table = compilePatterns(settings);
+  return table.ok ? ok({ settings: table.value, builtIn: defaultClassLists.builtIn }) : table;
+}
+
+export interface ClassMatch {
+  readonly class: CommandClass;
+  /** The pattern that fits, without a closing `$`. */
+  readonly pattern: string;
+}
+
+/**
+ * The class that a table gives a command, by the strictest of its goals (`make all install`). Null
+ * if none fits.
+ */
+export function matchClass(
+  table: PatternTable,
+  name: string,
+  args: readonly CommandArg[],
+): ClassMatch | null {
+  const canonical = canonicalName(name);
+  const names = canonical === name ? [name] : [name, canonical];
+  const patterns = names.flatMap((one) => table.get(one) ?? []);
+  if (patterns.length === 0) return null;
+
+  const ofGoals = goalsOf(canonical, args).flatMap(
+    (spellings) => mostSpecificMatch(patterns, spellings) ?? [],
+  );
+  return strictestOf(ofGoals);
+}
+
+/** The pattern with the highest weight wins. If weights are equal, the stricter class wins. */
+function mostSpecificMatch(
+  patterns: readonly ClassedPattern[],
+  spellings: readonly Operands[],
+): ClassMatch | null {
+  const fitting = patterns.filter(({ pattern }) =>
+    spellings.some((spelling) => patternMatches(pattern, spelling)),
+  );
+  const highestWeight = Math.max(...fitting.map(({ pattern }) => pattern.weight));
+
+  const best = strictestOf(fitting.filter(({ pattern }) => pattern.weight === highestWeight));
+  if (best === null) return null;
+  return { class: best.class, pattern: best.pattern.source.replace(/ \$$/, '') };
+}

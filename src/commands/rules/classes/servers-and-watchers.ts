@@ -1,0 +1,62 @@
+// Recognises the commands that serve or watch, and so run until somebody ends them.
+import { canonicalName, operandsOf } from '../../../settings/rules/command-pattern.ts';
+import type { Variables } from '../../../util/index.ts';
+import type { Invocation } from '../shell/command-walk.ts';
+import { asksForHelpOrVersion, GOAL_TOOLS } from '../shell/inner-commands.ts';
+import { scriptCallOf, servesByName } from '../shell/package-scripts.ts';
+import { type ClassLists, isListedAmong, matchClass } from './class-lists.ts';
+
+interface Circumstances {
+  readonly lists: ClassLists;
+  /** Whether a person sits at the command's terminal. */
+  readonly isAttended?: boolean;
+  readonly env?: Variables;
+}
+
+/** Whether a command is a known server or watcher, whatever class the settings give it. */
+export function servesOrWatches(
+  invocation: Invocation,
+  { lists, isAttended = false, env }: Circumstances,
+): boolean {
+  const { name, args } = invocation;
+  if (asksForHelpOrVersion(args) || testsOnceInCi(invocation, env)) return false;
+
+  const tool = canonicalName(name);
+  const script = scriptCallOf(tool, args);
+  if (script !== null) return servesByName(script.name);
+  if (GOAL_TOOLS.has(tool) && operandsOf(tool, args).operands.some(servesByName)) return true;
+
+  const match = matchClass(lists.builtIn, name, args);
+  if (match === null) return false;
+  if (match.class === 'bound') return isLivePattern(match.pattern);
+  if (match.class === 'heavy' && hasWatchOption(invocation)) return true;
+  return isAttended && watchesAtTerminal(invocation);
+}
+
+/** A match has lost the `$` with which its pattern may end in the list. */
+const isLivePattern = (pattern: string): boolean =>
+  isListedAmong('live', pattern) || isListedAmong('live', `${pattern} $`);
+
+/** `react-scripts test` watches, unless the variable CI is set. */
+function testsOnceInCi({ name, args, assigned }: Invocation, env: Variables | undefined): boolean {
+  const isInCi = (assigned['CI'] ?? env?.['CI'] ?? '') !== '';
+  if (name !== 'react-scripts' || !isInCi) return false;
+
+  const { operands, options } = operandsOf(name, args);
+  return operands[0] === 'test' && !options.has('--watch') && !options.has('--watchAll');
+}
+
+/**
+ * At a terminal, vitest keeps watching the project's files for changes, unless it is told to run
+ * once.
+ */
+export function watchesAtTerminal({ name, args }: Invocation): boolean {
+  if (name !== 'vitest') return false;
+
+  const { operands, options } = operandsOf(name, args);
+  const runsOnce = ['--run', '--no-watch', '--watch=false'].some((option) => options.has(option));
+  return !runsOnce && operands[0] !== 'run' && operands[0] !== 'list';
+}
+
+export const hasWatchOption = ({ name, args }: Invocation): boolean =>
+  operandsOf(name, args).options.has('--watch');
