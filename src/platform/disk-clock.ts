@@ -11,6 +11,11 @@ export const TICK_MS = 20;
  * slower clock.
  */
 export const CLOCK_SKEW_MS_MAX = 2000;
+/**
+ * Nobody waits for a file time that lies further ahead. A source may be dated two seconds after a
+ * product of the faster clock.
+ */
+export const AHEAD_WAIT_MS_MAX = CLOCK_SKEW_MS_MAX + 2000;
 /** HFS+, ext4 with small inodes and other file systems store whole seconds, some only even ones. */
 const COARSE_TICK_MS = 2100;
 
@@ -34,7 +39,7 @@ export function isSettled(stat: Pick<Stats, 'mtimeMs' | 'ctimeMs'>, startedMs: n
 
 /**
  * Waits until new files get a time that is not before `momentMs`, which may come from another
- * node's clock, but at most CLOCK_SKEW_MS_MAX.
+ * node's clock, but at most AHEAD_WAIT_MS_MAX.
  * @param probe path of a temporary file that is written to read the disk's clock
  */
 export async function waitForDiskClock(momentMs: number, probe: string): Promise<void> {
@@ -45,7 +50,7 @@ export async function waitForDiskClock(momentMs: number, probe: string): Promise
       writeFileSync(probe, '');
       const waitMs = momentMs - statSync(probe).mtimeMs;
       rmSync(probe);
-      if (waitMs <= 0 || Date.now() - beganMs > CLOCK_SKEW_MS_MAX) return;
+      if (waitMs <= 0 || Date.now() - beganMs > AHEAD_WAIT_MS_MAX) return;
       await pause(Math.min(waitMs, TICK_MS));
     }
   } finally {

@@ -26,7 +26,7 @@ const STEPS_OF_ACCOUNTS = 35;
 /** Seeds take these in turn. */
 const KINDS: readonly Kind[] = [...PROFILES, ...times<Kind>(4, 'accounts')];
 /** Builds travel only between nodes with views, and are judged by their times. */
-const TO_BUILD = ['views', 'a precise make'];
+const TO_BUILD = ['views', 'make'];
 const NEEDS: Readonly<Record<Kind, readonly string[]>> = {
   'in a row': TO_BUILD,
   files: ['make'],

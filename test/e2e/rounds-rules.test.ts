@@ -55,7 +55,7 @@ function jobToApply(p: PlayedProject): string {
   return p.jobsToApply[0] ?? '';
 }
 
-describe.skipIf(lacks('a precise make'))('`make` here builds the new version', () => {
+describe.skipIf(lacks('make'))('`make` here builds the new version', () => {
   async function expectNewVersion(p: PlayedProject): Promise<void> {
     expect(await p.here.only('make -s; cat app')).toBe('2\nmain\n');
   }
@@ -130,7 +130,7 @@ describe.skipIf(lacks('a precise make'))('`make` here builds the new version', (
 });
 
 describe('commands at the same time', () => {
-  it.skipIf(lacks('a precise make'))(
+  it.skipIf(lacks('make'))(
     'commands at the same time leave what one folder does if a long and a short one share a tree',
     async () => {
       const p = await inProcess.project(LETTERS);
@@ -490,7 +490,7 @@ describe('the shelf', () => {
     ]);
   });
 
-  it.skipIf(lacks('views', 'a precise make'))(
+  it.skipIf(lacks('views', 'make'))(
     'the shelf has `make` build again what cancelled jobs built from sources that wait, and again after `apply`',
     async () => {
       const p = await inProcess.project(BUILT);
@@ -666,7 +666,7 @@ describe('faults', () => {
     await p.expectOneFolder();
   });
 
-  it.skipIf(lacks('a precise make'))(
+  it.skipIf(lacks('make'))(
     'a node that comes back with older results replaces no newer ones',
     async () => {
       const p = await mesh.project(LETTERS);
@@ -958,7 +958,7 @@ describe('git at work', () => {
 });
 
 describe('build folders', () => {
-  it.skipIf(lacks('a precise make'))(
+  it.skipIf(lacks('make'))(
     'build folders stay with their platform, also if one is deleted, while reports and logs travel',
     async () => {
       const p = await inProcess.project(BUILT);
@@ -977,7 +977,7 @@ describe('build folders', () => {
     },
   );
 
-  it.skipIf(lacks('a precise make'))(
+  it.skipIf(lacks('make'))(
     'build folders are stale on no side after sources were edited, moved and deleted on the other one',
     async () => {
       const p = await inProcess.project(BUILT);
@@ -993,7 +993,7 @@ describe('build folders', () => {
     },
   );
 
-  it.skipIf(lacks('views', 'a precise make'))(
+  it.skipIf(lacks('views', 'make'))(
     'build folders are won whole by one side if both built, while a folder of reports gets those of both',
     async () => {
       const p = await inProcess.project(BUILT);

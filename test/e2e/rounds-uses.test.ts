@@ -38,7 +38,7 @@ build/%.o: %.c
 const NEW_VERSION = "echo 'int version = 2;' > version.c";
 
 describe('builds', () => {
-  it.skipIf(lacks('views', 'gcc', 'a precise make'))(
+  it.skipIf(lacks('views', 'gcc', 'make'))(
     'builds are not replaced by those of a node that began before an edit and ends last',
     async () => {
       const p = await inProcess.project(C);
@@ -56,7 +56,7 @@ describe('builds', () => {
   it.for(['here', 'mac'] as const)(
     'builds of two platforms stay apart and warm, if %s builds first',
     async (first, { skip }) => {
-      skip(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64', 'gcc', 'a precise make'));
+      skip(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64', 'gcc', 'make'));
       const p = await mesh.project(C);
       const build = {
         here: (): Promise<string> => p.here.only('make -s; build/app'),

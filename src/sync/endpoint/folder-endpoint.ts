@@ -30,12 +30,13 @@ import {
 } from '../../protocol/sync/tree-calls.ts';
 import { filePathProblem, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { Chunker } from '../files/chunker.ts';
-import { CLOCK_SKEW_MS_MAX, waitForDiskClock } from '../../platform/disk-clock.ts';
+import { waitForDiskClock } from '../../platform/disk-clock.ts';
 import { hashSteps, openRegular, withReadable } from '../files/file-content.ts';
 import { closing, closingAsync, readAt } from '../../platform/descriptors.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { pathIn, Remover, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
+import { latestTimes } from '../rules/round/file-times.ts';
 import { timeUsOf } from '../scan/disk-facts.ts';
 import { ReplacedFiles } from './replaced-files.ts';
 import { type ScanCache, Placer } from './placer.ts';
@@ -392,7 +393,11 @@ export class FolderEndpoint implements Endpoint {
     body: Uint8Array,
     areClocksApart: boolean,
   ): Promise<readonly PlacingResult[]> {
-    const latestUs = areClocksApart ? Date.now() * 1000 : Number.POSITIVE_INFINITY;
+    const clock = {
+      nowUs: Date.now() * 1000,
+      newestPlacedUs: Math.round(this.#newestPlacedMs * 1000),
+    };
+    const latestUsOf = areClocksApart ? latestTimes(placings, clock) : null;
     const isQuiet = this.#options.isQuiet();
     return this.#withFolders(
       async (folders) => {
@@ -408,7 +413,7 @@ export class FolderEndpoint implements Endpoint {
           folders,
           linkedToInstalls: await this.#linkedToInstalls(folders, placings),
           isQuiet,
-          latestUs,
+          latestUsOf,
         });
         const slice = new TimeSlice();
         const placed: PlacingResult[] = [];
@@ -427,9 +432,7 @@ export class FolderEndpoint implements Endpoint {
           this.receipts.mark(placed.at(-1) === true ? 'placed' : 'unplaced');
           if (placed.length % FILES_PER_SLICE_CHECK === 0 && slice.isOver()) await slice.pause();
         }
-        if (placer.newestMs <= Date.now() + CLOCK_SKEW_MS_MAX) {
-          this.#newestPlacedMs = Math.max(this.#newestPlacedMs, placer.newestMs);
-        }
+        this.#newestPlacedMs = Math.max(this.#newestPlacedMs, placer.newestMs);
         return placed;
       },
       isQuiet && this.#options.owner === null,

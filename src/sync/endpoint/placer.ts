@@ -36,6 +36,7 @@ import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { KIB, systemCodeOf } from '../../util/index.ts';
 import { bufferOf, isTemporary } from '../files/byte-files.ts';
 import { hashSteps, isDiskFull, openRegular, withReadable } from '../files/file-content.ts';
+import { AHEAD_WAIT_MS_MAX } from '../../platform/disk-clock.ts';
 import { secondsToSet } from '../files/file-time.ts';
 import { freshStat } from '../files/fresh-stat.ts';
 import { copyWithHoles, writeFileWithHoles, writeWithHoles } from '../files/sparse-files.ts';
@@ -91,10 +92,10 @@ export interface PlacerOptions {
   /** No job runs in the tree, so nobody reads or writes what is placed. */
   readonly isQuiet: boolean;
   /**
-   * The latest allowed modification time. A later one comes from a clock that is far ahead, and is
-   * clamped.
+   * Gives the latest time that a file may get, since a later one comes from a clock that is far
+   * ahead. Null if the clocks agree.
    */
-  readonly latestUs: number;
+  readonly latestUsOf: ((entry: FileEntry) => number) | null;
 }
 
 /**
@@ -113,7 +114,7 @@ interface TargetPath {
  * scan saw it.
  */
 export class Placer {
-  /** The latest time that a placed file has on the disk, in ms. */
+  /** The latest time that a placed file has on the disk, of those that are worth waiting for. */
   newestMs = 0;
   readonly #options: PlacerOptions;
 
@@ -528,7 +529,7 @@ export class Placer {
 
   #setTimeAndMode(fd: number, entry: FileEntry): Stats {
     const { mode, timeUs } = entry;
-    const wantedUs = Math.min(timeUs, this.#options.latestUs);
+    const wantedUs = Math.min(timeUs, this.#options.latestUsOf?.(entry) ?? timeUs);
     const seconds = secondsToSet(wantedUs);
     futimesSync(fd, seconds, seconds);
     let stat = fstatSync(fd);
@@ -544,7 +545,8 @@ export class Placer {
       futimesSync(fd, nextSecond, nextSecond);
       stat = fstatSync(fd);
     }
-    this.newestMs = Math.max(this.newestMs, stat.mtimeMs);
+    if (stat.mtimeMs <= Date.now() + AHEAD_WAIT_MS_MAX)
+      this.newestMs = Math.max(this.newestMs, stat.mtimeMs);
     return stat;
   }
 

@@ -156,7 +156,12 @@ export class LiveRounds {
     const wasIdle = fault === null && isUnchanged(changes) && sent.files === 0;
     if (wasIdle)
       schedule.durationsMs = [...schedule.durationsMs, nowMs() - beganMs].slice(-DURATIONS_KEPT);
-    schedule.dueAtMs = nowMs() + pauseMsAfter(schedule.durationsMs);
+
+    // A round that has sent a source may have waited a second for its time to come. That counts for
+    // up to half of the pause, so that the next edit is not late.
+    const pauseMs = pauseMsAfter(schedule.durationsMs);
+    const waitedMs = sent.files === 0 ? 0 : Math.min(nowMs() - beganMs, pauseMs / 2);
+    schedule.dueAtMs = nowMs() + pauseMs - waitedMs;
   }
 }
 

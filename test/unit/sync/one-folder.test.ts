@@ -483,7 +483,7 @@ describe('a project in several folders is as one folder', () => {
     },
   );
 
-  it.skipIf(hasNoViews || lacks('a precise make'))(
+  it.skipIf(hasNoViews || lacks('make'))(
     'a round takes of a cancelled command what git ignores, and builds by the sources here',
     async () => {
       const world = await played('several', make, async (several, { build, show }) => {

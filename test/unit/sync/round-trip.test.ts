@@ -11,6 +11,7 @@ import {
 import * as fc from 'fast-check';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { makeWouldSeeEdits } from '../../fixtures/apples-make.ts';
 import { diskClockMovedOn } from '../../fixtures/disk-clock.ts';
 import { lacks, lacksByteNames } from '../../fixtures/needs.ts';
 import { touchAt } from '../../fixtures/portable-lines.ts';
@@ -287,7 +288,7 @@ describe('a command that ran there', () => {
     },
   );
 
-  it.skipIf(!thorough || lacks('a precise make'))(
+  it.skipIf(!thorough || lacks('make'))(
     'a command that ran there keeps what make knows: nothing is built twice, what was touched is built once',
     async () => {
       const root = temporaryFolder();
@@ -298,6 +299,7 @@ describe('a command that ran there', () => {
       const mesh = new RoundTrips(temporaryFolder());
       expect((await mesh.run(root, 'make')).stdout).toBe('CC a.c\nCC b.c\n');
       expect((await mesh.run(root, 'make')).stdout).toMatch(/Nothing to be done|up to date/);
+      await makeWouldSeeEdits();
       sh(root, 'touch a.c');
       expect((await mesh.run(root, 'make')).stdout).toBe('CC a.c\n');
     },

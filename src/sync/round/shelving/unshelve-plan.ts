@@ -10,8 +10,8 @@ import {
 import { foldedPath } from '../../../protocol/sync/tree-path.ts';
 import {
   AHEAD_US_MAX,
-  endOfSecond,
   newestProduct,
+  nextSecond,
   OLDEST_US,
   SourceTimes,
 } from '../../rules/round/file-times.ts';
@@ -238,8 +238,8 @@ export function withNewTimes({
 }
 
 /**
- * A time after that of all products, and in a later second than the versions that are replaced, so
- * that caches such as `__pycache__` see the change. Times far in the future don't count.
+ * A time in a later second than all products and the versions that are replaced, so that Apple's
+ * make and caches such as `__pycache__` see the change. Times far in the future don't count.
  */
 function newSourceTimeUs(states: States, plan: ReadonlyMap<string, MaybeEntry>): number {
   const { here } = states;
@@ -252,5 +252,6 @@ function newSourceTimeUs(states: States, plan: ReadonlyMap<string, MaybeEntry>):
   const replacedUs = largestOf(
     replaced.map((path) => timeOf(here.get(path))).filter((timeUs) => timeUs < limitUs),
   );
-  return Math.max(nowUs, newestProduct(states, here, limitUs) + 1, endOfSecond(replacedUs) + 1);
+  const productsUs = [here, plan].map((entries) => newestProduct(states, entries, limitUs));
+  return Math.max(nowUs, nextSecond(Math.max(replacedUs, ...productsUs)));
 }

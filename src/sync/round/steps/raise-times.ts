@@ -61,6 +61,7 @@ export function raiseTimes(
   const { syncState } = parts;
   const raisedAboveAllProducts = raiseSources(states, plan, {
     ...rules,
+    lagThereUs: Math.max(0, -scans.skewMs) * 1000,
     isWritten: (path, side) =>
       mayHaveChangedSince(timeOf(states[side].get(path)) / 1000, syncState.facts.sinceMs[side]),
     isLocalEdit: (path) => winnerOfConflict(parts, states, path) === 'here',

@@ -1,8 +1,11 @@
 // Chooses the modification times of synced files. Files keep their times, but `make` takes a
 // product for up to date if it is newer than its sources: if `a.c` is edited here at 10:00 and
 // `a.o` is built there at 10:01 from the old text, `a.o` would never be rebuilt. So such a source
-// is "raised": it gets a time just after every product that was made without it. All times are
-// microseconds since 1970.
+// is "raised": it gets a time after every product that was made without it.
+//
+// Apple's make compares whole seconds, and no round knows which tool will run. So a raised source
+// always gets the next second, and the round waits until that has begun. All times are microseconds
+// since 1970.
 import {
   type Entries,
   type ExclusionReason,
@@ -17,6 +20,7 @@ import {
   foldersAbove,
   hasSameContent,
   isFileOrLink,
+  isLog,
   largestOf,
   type MaybeEntry,
   pathsWhere,
@@ -34,6 +38,12 @@ export const OLDEST_US = 1_000_000;
  */
 export const AHEAD_US_MAX = 5_000_000;
 
+const SECOND_US = 1_000_000;
+const startOfSecond = (timeUs: number): number => Math.floor(timeUs / SECOND_US) * SECOND_US;
+
+/** The first time that every tool takes for later than this one. */
+export const nextSecond = (timeUs: number): number => startOfSecond(timeUs) + SECOND_US;
+
 export interface TimeRules {
   /** The time of each side's newest product that this round does not carry; 0 if there is none. */
   readonly newestUnsyncedUs: Readonly<Record<EndpointName, number>>;
@@ -42,6 +52,8 @@ export interface TimeRules {
    * is ahead.
    */
   readonly limitUs: number;
+  /** How far the clock there is behind the one here; 0 unless the clocks are apart. */
+  readonly lagThereUs: number;
   /**
    * Whether the file was written since the last round, and did not come with an old time from `mv`
    * or `tar`.
@@ -88,6 +100,8 @@ export function raiseSources(
   // A tree that has never had files has built nothing.
   const incoming = agreed.size + there.size === 0 ? [] : incomingFiles(states, plan, rules);
   const raising = { states, plan, rules, incoming, times: new SourceTimes(states, plan) };
+  const withdrawn = [...rules.held].filter((path) => plan.has(path));
+  const newerThanWithdrawn = raising.times.newerThanAll(withdrawn);
 
   raiseIgnoredSources(raising);
 
@@ -96,7 +110,14 @@ export function raiseSources(
   for (const side of ['there', 'both', 'here'] as const)
     raiseSourcesFrom(side, raising, newestAgreedUs);
 
-  return raiseAboveAllProducts(raising);
+  const raisedAboveAllProducts = raiseAboveAllProducts(raising, withdrawn);
+
+  // Sources that are raised together share a second. Where one may be generated from another, they
+  // are parted again.
+  raiseEditsAboveGenerated(raising);
+  raising.times.raise(newerThanWithdrawn, newestPlannedUs(raising, withdrawn), new Set(withdrawn));
+
+  return raisedAboveAllProducts;
 }
 
 /** What the steps of `raiseSources` work on. */
@@ -108,15 +129,15 @@ interface Raising {
   readonly times: SourceTimes;
 }
 
-function newestPlannedUs({ plan, rules }: Raising, files: readonly IncomingFile[]): number {
-  const times = files.map(({ path }) => timeOf(plan.get(path)));
+function newestPlannedUs({ plan, rules }: Raising, paths: readonly string[]): number {
+  const times = paths.map((path) => timeOf(plan.get(path)));
   return largestOf(times.filter((timeUs) => timeUs < rules.limitUs));
 }
 
 function raiseIgnoredSources(raising: Raising): void {
   const { states, plan, incoming } = raising;
   const builtThere = incoming.filter(({ side, isSource }) => side === 'there' && !isSource);
-  const builtUs = newestPlannedUs(raising, builtThere);
+  const builtUs = newestPlannedUs(raising, pathsOf(builtThere));
   if (builtUs === 0) return;
 
   for (const path of ignoredSources(states, incoming)) raiseAlone(plan, path, builtUs);
@@ -133,7 +154,7 @@ function raiseSourcesFrom(
   const madeWithout = incoming.filter((file) => file.side !== side || side === 'both');
   const products = madeWithout.filter(({ isSource }) => !isSource);
   const newestProductUs = Math.max(
-    newestPlannedUs(raising, products),
+    newestPlannedUs(raising, pathsOf(products)),
     side === 'here' ? 0 : rules.newestUnsyncedUs.here,
     side === 'there' ? 0 : rules.newestUnsyncedUs.there,
   );
@@ -142,33 +163,62 @@ function raiseSourcesFrom(
     if (!isWritten) raiseAlone(plan, path, newestProductUs);
   }
   const written = sources.filter(({ isWritten }) => isWritten);
-  times.raise(pathsOf(written), newestProductUs);
+  times.raise(exceptBuiltSince(raising, side, pathsOf(written), newestProductUs), newestProductUs);
 
   // A source that was written since the last round is older than an agreed product only where the
-  // clocks differ.
-  const edited = written.filter(({ hasNewContent }) => hasNewContent);
-  times.raise(pathsOf(edited), newestAgreedUs);
-
-  // A file that git does not ignore may have been generated there from what a person has edited
-  // meanwhile.
-  const generated = madeWithout.filter(({ hasNewContent, isSource }) => hasNewContent && isSource);
-  const localEdits = edited.filter(({ isLocalEdit }) => isLocalEdit);
+  // clocks differ. A later edit in the same second stays as in one folder, or each quick edit after
+  // a build would have to wait.
+  const edited = pathsOf(written.filter(({ hasNewContent }) => hasNewContent));
   times.raise(
-    pathsOf(localEdits),
-    newestPlannedUs(raising, generated),
-    new Set(pathsOf(generated)),
+    edited.filter((path) => timeOf(plan.get(path)) <= newestAgreedUs),
+    newestAgreedUs,
   );
+}
+
+/**
+ * Leaves out the sources that are later than `productUs`, and that their own side has built since.
+ * They are as they would be in one folder, and the next second would undo that build.
+ */
+function exceptBuiltSince(
+  raising: Raising,
+  side: IncomingFile['side'],
+  sources: readonly string[],
+  productUs: number,
+): readonly string[] {
+  if (side === 'both') return sources;
+
+  const { plan, rules, incoming } = raising;
+  const ownProducts = pathsOf(incoming.filter((file) => file.side === side && !file.isSource));
+  const builtUs = Math.max(newestPlannedUs(raising, ownProducts), rules.newestUnsyncedUs[side]);
+  return sources.filter((path) => {
+    const timeUs = timeOf(plan.get(path));
+    return timeUs <= productUs || timeUs > builtUs;
+  });
+}
+
+/**
+ * A file that git does not ignore may have been generated there from what a person has edited
+ * meanwhile.
+ */
+function raiseEditsAboveGenerated(raising: Raising): void {
+  const changed = raising.incoming.filter((file) => file.isSource && file.hasNewContent);
+  const generated = pathsOf(changed.filter(({ side }) => side !== 'here'));
+  const edits = pathsOf(changed.filter(({ isLocalEdit, isWritten }) => isLocalEdit && isWritten));
+
+  const generatedUs = newestPlannedUs(raising, generated);
+  const toRaise = exceptBuiltSince(raising, 'here', edits, generatedUs);
+  raising.times.raise(toRaise, generatedUs, new Set(generated));
 }
 
 /**
  * Raises the sources from whose other versions any product may have been built. Those that were
  * sent during a job need only pass the products there, and are not returned.
  */
-function raiseAboveAllProducts(raising: Raising): string[] {
-  const { states, plan, rules, times } = raising;
+function raiseAboveAllProducts(raising: Raising, withdrawn: readonly string[]): string[] {
+  const { states, rules, times } = raising;
   const sources = [
     ...rules.stillToRaise,
-    ...[...rules.held].filter((path) => plan.has(path)),
+    ...withdrawn,
     ...times.siblings(deletedButBuiltIn(raising)),
   ];
   if (sources.length === 0 && rules.sentDuringJobs.length === 0) return [];
@@ -177,7 +227,7 @@ function raiseAboveAllProducts(raising: Raising): string[] {
     Math.max(newestProduct(states, states[side], rules.limitUs), rules.newestUnsyncedUs[side]);
   const newestThereUs = newestOn('there');
   times.raise(sources, Math.max(newestThereUs, newestOn('here')));
-  times.raise(rules.sentDuringJobs, newestThereUs);
+  if (newestThereUs > 0) times.raise(rules.sentDuringJobs, newestThereUs + rules.lagThereUs);
   return sources;
 }
 
@@ -201,12 +251,6 @@ function deletedButBuiltIn({ states, plan, rules, incoming }: Raising): string[]
 // Python's `__pycache__`, and caches like it, take a source for unchanged if it has its old size
 // and its time is in the same whole second. They stay on their side, so no round replaces them.
 // Instead, the new content gets a later second.
-
-const SECOND_US = 1_000_000;
-const startOfSecond = (timeUs: number): number => Math.floor(timeUs / SECOND_US) * SECOND_US;
-
-/** The last microsecond of the second in which this time lies. */
-export const endOfSecond = (timeUs: number): number => startOfSecond(timeUs) + SECOND_US - 1;
 
 interface CacheRules extends Pick<TimeRules, 'limitUs' | 'held'> {
   /** What each side's scan leaves out, which includes its caches. */
@@ -260,7 +304,7 @@ function mistakableFiles(
     const old = fileOf(entries.get(path));
     if (old === undefined || planned?.kind !== 'file' || hasSameContent(planned, old)) continue;
 
-    const endUs = endOfSecond(old.timeUs);
+    const endUs = nextSecond(old.timeUs) - 1;
     if (planned.timeUs > endUs || old.timeUs >= rules.limitUs) continue;
 
     const isHeld = rules.held.has(path);
@@ -277,7 +321,7 @@ function mistakableFiles(
  */
 export function newestProduct(
   states: States,
-  entries: Entries,
+  entries: ReadonlyMap<string, MaybeEntry>,
   limitUs: number,
   except?: ReadonlyMap<string, MaybeEntry>,
 ): number {
@@ -292,8 +336,27 @@ export function newestProduct(
 
 function raiseAlone(plan: Map<string, MaybeEntry>, path: string, aboveUs: number): void {
   const entry = fileOf(plan.get(path));
-  if (entry !== undefined && aboveUs > 0 && entry.timeUs <= aboveUs)
-    plan.set(path, { ...entry, timeUs: aboveUs + 1 });
+  if (entry !== undefined && aboveUs > 0 && entry.timeUs < nextSecond(aboveUs))
+    plan.set(path, { ...entry, timeUs: nextSecond(aboveUs) });
+}
+
+/**
+ * While the clocks are apart, an endpoint gives files from the future its own time. Sources that
+ * are newer than all products which come with them get its next second, since they are not built yet.
+ * @param clock `newestPlacedUs` is the latest time that the endpoint has given a file in this round
+ * @returns the latest time that a file may get
+ */
+export function latestTimes(
+  placings: readonly { readonly path: string; readonly entry?: MaybeEntry }[],
+  clock: { readonly nowUs: number; readonly newestPlacedUs: number },
+): (entry: FileEntry) => number {
+  const products = placings.filter(({ path, entry }) => isProductEntry(entry) && !isLog(path));
+  const newestProductUs = largestOf(products.map(({ entry }) => timeOf(entry)));
+
+  const builtUs = Math.max(clock.nowUs, clock.newestPlacedUs);
+  const unbuiltUs = Math.max(builtUs, nextSecond(clock.nowUs));
+  return (entry) =>
+    isProductEntry(entry) || entry.timeUs <= newestProductUs ? builtUs : unbuiltUs;
 }
 
 /**
@@ -380,26 +443,34 @@ export class SourceTimes {
   }
 
   /**
-   * Raises these sources above `aboveUs`. Newer sources move along in their order, except those
-   * that `stay`.
+   * Raises these sources to the second after `aboveUs`. Newer sources move along in their order,
+   * except those that `stay`.
    */
   raise(paths: readonly string[], aboveUs: number, stay: ReadonlySet<string> = new Set()): void {
     if (aboveUs === 0) return;
     let oldestUs = Number.POSITIVE_INFINITY;
     for (const path of paths)
       oldestUs = Math.min(oldestUs, this.#sourceAt(path)?.timeUs ?? oldestUs);
-    if (oldestUs > aboveUs) return;
+    if (oldestUs >= nextSecond(aboveUs)) return;
 
-    const moved = this.#all().filter(
-      ([path, { timeUs }]) => timeUs >= oldestUs && timeUs <= aboveUs && !stay.has(path),
+    const newer = this.#all().filter(([path, { timeUs }]) => timeUs >= oldestUs && !stay.has(path));
+    const raised = pushedFrom(
+      nextSecond(aboveUs),
+      newer.map(([, { timeUs }]) => timeUs),
     );
+    for (const [path, entry] of newer) {
+      const timeUs = raised.get(entry.timeUs);
+      if (timeUs !== undefined) this.#plan.set(path, { ...entry, timeUs });
+    }
+  }
 
-    const order = [...new Set(moved.map(([, { timeUs }]) => timeUs))].sort(
-      (one, other) => one - other,
-    );
-    const raised = new Map(order.map((timeUs, at) => [timeUs, aboveUs + 1 + at]));
-    for (const [path, entry] of moved)
-      this.#plan.set(path, { ...entry, timeUs: raised.get(entry.timeUs) ?? aboveUs });
+  /** The sources of a later second than all of these; none if none of these is a source. */
+  newerThanAll(paths: readonly string[]): string[] {
+    const newestUs = largestOf(paths.map((path) => timeOf(this.#sourceAt(path))));
+    if (newestUs === 0) return [];
+
+    const newer = this.#all().filter(([, { timeUs }]) => timeUs >= nextSecond(newestUs));
+    return newer.map(([path]) => path);
   }
 
   /**
@@ -441,6 +512,17 @@ export class SourceTimes {
       hasSameContentAndTime(entry, there.get(path));
     return isInSync ? entry : undefined;
   }
+}
+
+/** Maps each time that has to move to its new one, so that all keep their order from `firstUs` on. */
+function pushedFrom(firstUs: number, times: readonly number[]): Map<number, number> {
+  const pushed = new Map<number, number>();
+  for (const timeUs of [...new Set(times)].sort((one, other) => one - other)) {
+    const freeUs = firstUs + pushed.size;
+    if (timeUs >= freeUs) break;
+    pushed.set(timeUs, freeUs);
+  }
+  return pushed;
 }
 
 /**
