@@ -93,6 +93,7 @@ const NAMED_BY_ID = [
   /^conflicts\/[0-9A-HJKMNP-TV-Z]{26}$/,
   /^(jobs|launches)\/[0-9A-HJKMNP-TV-Z]{26}\.\d+$/,
   /^workspaces\/for\/[a-z2-7]{52}$/,
+  /^workspaces\/for\/p[0-9a-f]{4,}$/,
   /^workspaces\/projects\/[0-9a-f]{32}$/,
   /^identity\.(old|tmp)-[0-9a-f]{12}$/,
   /^runner\.lock\.\d+(\.stale)?$/,

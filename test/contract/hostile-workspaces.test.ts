@@ -9,6 +9,7 @@ import { jobSpec, runJob } from '../fixtures/job-rig.ts';
 import type { TestNode } from '../fixtures/nodes.ts';
 import { packOf, sentOf, sha256, type Sent } from '../fixtures/sent-project.ts';
 import { sized } from '../fixtures/soak.ts';
+import { projectFolderOf, projectFoldersOf, treesFolderOf } from '../fixtures/tree-places.ts';
 import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
 const MIB = 1024 * 1024;
@@ -41,17 +42,12 @@ async function leased(command?: object): Promise<HostileSession> {
   return session;
 }
 
-const treesOf = (): string[] => {
-  const folder = join(target.home, 'workspaces/for', hostile.id);
-  if (!existsSync(folder)) return [];
-  return readdirSync(folder).flatMap((project) =>
-    readdirSync(join(folder, project))
+const treesOf = (): string[] =>
+  projectFoldersOf(target, hostile.id).flatMap((project) =>
+    readdirSync(project)
       .filter((name) => /^\d+$/.test(name))
-      .flatMap((slot) =>
-        readdirSync(join(folder, project, slot)).map((name) => join(folder, project, slot, name)),
-      ),
+      .flatMap((slot) => readdirSync(join(project, slot)).map((name) => join(project, slot, name))),
   );
-};
 
 describe('sessions that nobody granted', () => {
   it('sessions without a lease, with one of another job, or of a job without files, are refused', async () => {
@@ -147,7 +143,7 @@ describe('projects of any name', () => {
     const session = await leased();
     const project = sha256(label).slice(0, 32);
     expect(await session.whole(FILES, { label, project })).toMatchObject({ t: 'ws.ready' });
-    const copy = join(target.home, 'workspaces/for', hostile.id, project, '1');
+    const copy = join(projectFolderOf(target, hostile.id, project), '1');
     // The servers of a view have a folder beside its tree.
     const [tree = '', ...others] = readdirSync(copy).filter(
       (name) => !/^\..*\.servers$/s.test(name),
@@ -214,7 +210,7 @@ describe('manifests', () => {
     });
     link.send({ t: 'job.release', job: first.job, attempt: 1, lease: first.lease });
     // A tree whose command never started holds nothing that its origin lacks.
-    const mark = join(target.home, 'workspaces/for', hostile.id, project, '1.slot/uncollected');
+    const mark = join(projectFolderOf(target, hostile.id, project), '1.slot/uncollected');
     await until('the tree is spare', () => !existsSync(mark), WAIT_MS_MAX);
     expect(await (await leased()).whole({ 'way/x': 'x' }, { project })).toMatchObject({
       t: 'ws.ready',
@@ -280,7 +276,7 @@ describe('calls of a round', () => {
     const project = sha256(name).slice(0, 32);
     const address = { project, tree: await (await leased()).tree(project) };
     const channel = new HostileChannel(link);
-    const root = join(target.home, 'workspaces/for', hostile.id, project, address.tree, 'app');
+    const root = join(projectFolderOf(target, hostile.id, project), address.tree, 'app');
     return {
       address,
       channel,
@@ -350,7 +346,7 @@ describe('calls of a round', () => {
   it('calls of a round reach no tree of another origin', async () => {
     const { channel } = await taken('others');
     const project = 'f'.repeat(32);
-    const theirs = join(target.home, 'workspaces/for', friend.id, project);
+    const theirs = projectFolderOf(target, friend.id, project);
     for (const folder of ['1/app', '1.slot']) mkdirSync(join(theirs, folder), { recursive: true });
     writeFileSync(
       join(theirs, '1.slot/slot.json'),
@@ -494,7 +490,6 @@ describe('very many', () => {
       }
     });
     await unharmed();
-    for (const tree of treesOf())
-      expect(tree.startsWith(join(target.home, 'workspaces/for', hostile.id))).toBe(true);
+    for (const tree of treesOf()) expect(tree.startsWith(treesFolderOf(target))).toBe(true);
   });
 });

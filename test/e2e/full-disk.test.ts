@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
 import { someOf } from '../fixtures/soak.ts';
+import { treesFolderOf } from '../fixtures/tree-places.ts';
 
 /** A shell line that puts a small disk there. */
 const small = (folder: string, size: string): string =>
@@ -36,7 +37,7 @@ describe('a node whose disk is full', () => {
       launcherOf: (root) => ({
         here: after(`${small(`${root}/tight`, '1m')} && touch ${root}/tight/.meshworkignore`),
         there: after(
-          `${small(`${root}/there/jobs`, '3m')} && ${small(`${root}/there/workspaces/for`, '8m')}`,
+          `${small(`${root}/there/jobs`, '3m')} && ${small(treesFolderOf({ home: `${root}/there` }), '8m')}`,
         ),
       }),
     });

@@ -1,7 +1,7 @@
 /**
  * A tree on another node goes only once a fresh walk has proved that it holds nothing but copies.
  */
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { WorkspacesReport } from '../../src/protocol/control-reports.ts';
@@ -15,6 +15,7 @@ import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts'
 import { OTHER_ARCH, OTHER_OS } from '../fixtures/other-platform.ts';
 import { sh } from '../fixtures/round-trips.ts';
 import { drawBytes } from '../fixtures/seed.ts';
+import { treeAt } from '../fixtures/tree-places.ts';
 
 const GIT = 'git -c user.name=u -c user.email=u@x';
 const LEAVES_OUT_LOGS = 'echo logs > .meshworkignore';
@@ -66,12 +67,7 @@ class TwoNodes<Mesh extends TestMesh | InProcessMesh = TestMesh> {
 
   /** The folder of a project's tree; null if it has none. */
   treeOf(root: string, name = '1'): string | null {
-    const top = join(this.there.home, 'workspaces/for');
-    const label = root.slice(root.lastIndexOf('/') + 1);
-    const projects = (existsSync(top) ? readdirSync(top) : []).flatMap((origin) =>
-      readdirSync(join(top, origin)).map((project) => join(top, origin, project, name, label)),
-    );
-    return projects.find((tree) => existsSync(tree)) ?? null;
+    return treeAt(this.there, root, name);
   }
 
   async listed(root: string): Promise<WorkspacesReport['workspaces'][number] | undefined> {

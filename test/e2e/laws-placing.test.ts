@@ -18,6 +18,7 @@ import {
 } from '../fixtures/played-project.ts';
 import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { STEP_MS_MAX } from '../fixtures/step-shell.ts';
+import { treesFolderOf } from '../fixtures/tree-places.ts';
 
 const mesh = new RoundsMesh(['n1']);
 const inProcess = new RoundsInProcess();
@@ -222,7 +223,7 @@ describe('a write in place that is cut off is taken back', () => {
     async () => {
       const small = (folder: string): string =>
         `mkdir -p ${folder} && mount -t tmpfs -o size=8m tmpfs ${folder}`;
-      const trees = (root: string): string => join(root, 'there/workspaces/for');
+      const trees = (root: string): string => treesFolderOf({ home: join(root, 'there') });
       const unshare = ['unshare', '--mount', '--propagation', 'private', 'sh', '-c'];
       const own = await TestMesh.start(['here', 'there'], {
         launcherOf: (root) => ({ there: [...unshare, `${small(trees(root))} && exec "$@"`, 'sh'] }),

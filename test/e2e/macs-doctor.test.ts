@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Check } from '../../src/protocol/doctor.ts';
 import { processesAt, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
+import { treesFolderOf } from '../fixtures/tree-places.ts';
 
 const THINGS = ['files', 'exit code', 'stdin', 'terminal', 'cancel'];
 const MAC = { os: 'darwin', arch: 'arm64' };
@@ -32,11 +33,9 @@ async function tried(node: string): Promise<Check[]> {
 
 const namesIn = (folder: string): string[] => (existsSync(folder) ? readdirSync(folder) : []);
 const left = (): unknown[] => [
-  ...[
-    mesh.folder('tmp'),
-    join(mac.home, 'workspaces/projects'),
-    join(builder.home, 'workspaces/for'),
-  ].flatMap(namesIn),
+  ...[mesh.folder('tmp'), join(mac.home, 'workspaces/projects'), treesFolderOf(builder)].flatMap(
+    namesIn,
+  ),
   ...processesAt(mesh.folder('tmp')),
 ];
 
@@ -49,10 +48,7 @@ test('doctor --try tries five things on a node, and leaves nothing', async () =>
 
 test('Ctrl-C of doctor --try leaves nothing', async () => {
   const doctor = mac.start(['doctor', '--try'], { env });
-  await until(
-    'the builder has a tree',
-    () => namesIn(join(builder.home, 'workspaces/for')).length > 0,
-  );
+  await until('the builder has a tree', () => namesIn(treesFolderOf(builder)).length > 0);
   doctor.child.kill('SIGINT');
   expect((await doctor.done).code).toBe(130);
   await expect.poll(left).toEqual([]);

@@ -20,6 +20,7 @@ import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-
 import { isNewer } from '../fixtures/portable-lines.ts';
 import { drawBytes } from '../fixtures/seed.ts';
 import { someOf } from '../fixtures/soak.ts';
+import { treesFolderOf } from '../fixtures/tree-places.ts';
 
 const MIB = 1024 * 1024;
 /** One adapter serves both releases, so they take turns. Under --soak, each test runs with both. */
@@ -390,7 +391,7 @@ describe.each(RELEASES)('an executor of the release %s that is upgraded', (relea
     expect(project.has('b.txt')).toBe(false);
     expect(existsSync(join(mesh.node('desk').home, 'conflicts', first.id))).toBe(false);
     expect((await project.run('ls')).stdout).toBe(project.shell('ls'));
-    const records = readdirSync(join(mesh.node('tower').home, 'workspaces/for'), {
+    const records = readdirSync(treesFolderOf(mesh.node('tower')), {
       recursive: true,
     }).map(String);
     expect(records.filter((path) => /\/1\.slot\/(manifest-|state|told)/.test(path))).toEqual([]);

@@ -31,6 +31,7 @@ import { filesBelow } from '../fixtures/temporary-folder.ts';
 import { drawBytes } from '../fixtures/seed.ts';
 import { someOf } from '../fixtures/soak.ts';
 import { until } from '../fixtures/until.ts';
+import { treesFolderOf } from '../fixtures/tree-places.ts';
 
 const END_MS_MAX = 60_000;
 /** Large files on a slow disk. */
@@ -342,7 +343,7 @@ describe('a daemon that is killed while files are sent', () => {
     const big = join(root, 'big.bin');
     writeFileSync(big, drawBytes(BIG_BYTES));
     const runs = `${root}.runs`;
-    const stored = (): number => bytesIn(join(node('b').home, 'workspaces/for'));
+    const stored = (): number => bytesIn(treesFolderOf(node('b')));
     const before = stored();
     const id = await background(node('a'), onB(`echo run >> ${runs}; cksum < big.bin`, root));
     // A folder may go while it is looked at.

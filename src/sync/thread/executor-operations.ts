@@ -52,9 +52,8 @@ const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as con
  * The executor's file operations on trees. They run in the sync thread, because they would block
  * the daemon. Every method may reject with MeshError `io`, or `internal` if the thread ended.
  * Expected refusals are returned. The trees are below
- * `MESHWORK_HOME/workspaces/for/<origin>/<project>/<slot>/<label>`. A tree is spare if no
- * attempt uses it, and it is proved to hold nothing that its origin
- * lacks.
+ * `MESHWORK_HOME/workspaces/for`. A tree is spare if no attempt uses it, and it is proved to hold
+ * nothing that its origin lacks.
  */
 export interface ExecutorFiles extends Omit<ExecutorOperations, 'loaded'> {
   /**

@@ -1,11 +1,12 @@
 // Notes the secrets that were sent into a tree. If a command there runs `meshwork run` itself, they
 // may travel on.
 import { realpathSync } from 'node:fs';
-import { join, relative, sep } from 'node:path';
-import { textOfBytes } from '../../util/index.ts';
+import { join, relative } from 'node:path';
+import { isAtOrBelow, textOfBytes } from '../../util/index.ts';
 import { classifySecret } from '../../commands/rules/secret-files.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
+import { ProjectFolders } from './project-folders.ts';
 import type { Tree } from './tree.ts';
 import { TreeRegistry } from './tree-registry.ts';
 
@@ -26,15 +27,19 @@ export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
  * sent there.
  */
 export function sentSecrets(workspaces: string, root: string): ScanRequest['secrets'] {
-  const trees = ifThere(() => realpathSync(join(workspaces, 'for')));
-  const [origin, project, name, folder, ...above] =
-    trees === null ? [] : relative(trees, root).split(sep);
-  const tree =
-    folder === undefined
-      ? null
-      : new TreeRegistry(workspaces, null).find([origin, project, name].join('/'));
-  const prefix = above.map((part) => `${part}/`).join('');
-  const inside = (tree === null ? [] : notedIn(tree))
+  const { top } = new ProjectFolders(workspaces);
+  const realTop = ifThere(() => realpathSync(top));
+  if (realTop === null || !isAtOrBelow(realTop, root)) return {};
+
+  const inTrees = join(top, relative(realTop, root));
+  const tree = new TreeRegistry(workspaces, null)
+    .all()
+    .find((each) => isAtOrBelow(each.root, inTrees));
+  if (tree === undefined) return {};
+
+  const below = relative(tree.root, inTrees);
+  const prefix = below === '' ? '' : `${below}/`;
+  const inside = notedIn(tree)
     .map(textOfBytes)
     .filter((path) => path.startsWith(prefix));
   return Object.fromEntries(inside.map((path) => [path.slice(prefix.length), 'send']));

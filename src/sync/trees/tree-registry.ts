@@ -1,30 +1,19 @@
-import {
-  chmodSync,
-  chownSync,
-  existsSync,
-  lstatSync,
-  mkdirSync,
-  readdirSync,
-  rmSync,
-  statSync,
-} from 'node:fs';
+import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
 import { attemptName, bytesOfText, isNodeId, KeyedQueue, type NodeId } from '../../util/index.ts';
 import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
-import { restorePlainPath } from '../../platform/plain-path.ts';
 import type { OpenRequest } from '../thread/executor-interface.ts';
 import { projectKeySchema, SHARED_TREE, treeNameSchema } from '../../protocol/sync/tree-session.ts';
 import { isLocked, OWNER_ALL } from '../files/folder-modes.ts';
 import { chownAll, ownerFor, Remover, type TreeOwner } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
+import { namesIn, ProjectFolders, TRAVERSABLE_FOLDER_MODE } from './project-folders.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, Tree } from './tree.ts';
 
 /** This is more than any machine has job slots. */
 export const TREES_PER_PROJECT_MAX = 1024;
 const SIBLINGS_MAX = 8;
-const TRAVERSABLE_FOLDER_MODE = 0o711;
 const OTHERS_MAY_PASS = 0o001;
 const LABEL_BYTES_MAX = 200;
 
@@ -40,29 +29,27 @@ export class TreeRegistry {
   readonly owner: TreeOwner;
   /** Called when a tree is about to be removed. */
   onRemove: (tree: Tree) => void = () => undefined;
-  readonly #originsFolder: string;
+  readonly #folders: ProjectFolders;
   readonly #known = new Map<string, Tree>();
   /** A project's trash is emptied by one caller at a time. */
   readonly #emptying = new KeyedQueue();
 
   /** @param owner the account that commands run as, if it is not the daemon's own */
   constructor(workspaces: string, owner: TreeOwner) {
-    this.#originsFolder = join(workspaces, 'for');
+    this.#folders = new ProjectFolders(workspaces);
     this.owner = owner;
   }
 
   origins(): NodeId[] {
-    return namesIn(this.#originsFolder).filter(isNodeId);
+    return this.#folders.origins();
   }
 
   projects(origin: NodeId): string[] {
-    return namesIn(join(this.#originsFolder, origin)).filter(
-      (name) => projectKeySchema.safeParse(name).success,
-    );
+    return this.#folders.projects(origin);
   }
 
   of(origin: NodeId, project: string): Tree[] {
-    return namesIn(this.#folderOf(origin, project)).flatMap(
+    return namesIn(this.#folders.folderOf(origin, project)).flatMap(
       (name) => this.find(`${origin}/${project}/${name}`) ?? [],
     );
   }
@@ -90,7 +77,7 @@ export class TreeRegistry {
     )
       return null;
     const names = { origin, project, name };
-    const tree = Tree.read(this.#folderOf(origin, project), names) ?? this.#salvage(names);
+    const tree = Tree.read(this.#folders.folderOf(origin, project), names) ?? this.#salvage(names);
     if (tree !== null) this.#known.set(key, tree);
     return tree;
   }
@@ -100,7 +87,7 @@ export class TreeRegistry {
    * else.
    */
   #salvage(key: Pick<Tree, 'origin' | 'project' | 'name'>): Tree | null {
-    const projectFolder = this.#folderOf(key.origin, key.project);
+    const projectFolder = this.#folders.folderOf(key.origin, key.project);
     if (!namesIn(projectFolder).includes(key.name)) return null;
     const labelled = folderNameOf(this.recordOf(key.origin, key.project)?.label ?? '');
     const names = namesIn(join(projectFolder, key.name));
@@ -117,7 +104,10 @@ export class TreeRegistry {
   }
 
   recordOf(origin: NodeId, project: string): ProjectRecord | null {
-    return readRecord(join(this.#folderOf(origin, project), 'project.json'), projectRecordSchema);
+    return readRecord(
+      join(this.#folders.folderOf(origin, project), 'project.json'),
+      projectRecordSchema,
+    );
   }
 
   /** Lists the shared trees of other work trees of the same repository, the last used first. */
@@ -139,7 +129,6 @@ export class TreeRegistry {
    */
   lease(request: OpenRequest, spare: Tree | null): Tree | null {
     const { origin, project, label, root, repository } = request;
-    const folder = this.#folderOf(origin, project);
     const known = this.recordOf(origin, project);
     if (
       known?.label !== label ||
@@ -147,8 +136,10 @@ export class TreeRegistry {
       known.repository !== repository ||
       this.owner !== null
     ) {
-      this.#makeFolders(folder);
-      replaceRecord(join(folder, 'project.json'), JSON.stringify({ label, root, repository }));
+      this.#folders.make(origin, project);
+      if (this.owner !== null) this.#folders.makeTraversable(origin, project);
+      const recordFile = join(this.#folders.folderOf(origin, project), 'project.json');
+      replaceRecord(recordFile, JSON.stringify({ label, root, repository }));
     }
     const name = request.isPrivate
       ? (spare?.name ?? this.#newPrivateName(origin, project))
@@ -162,7 +153,7 @@ export class TreeRegistry {
   }
 
   #make({ origin, project, label }: OpenRequest, name: string): Tree {
-    const folder = this.#folderOf(origin, project);
+    const folder = this.#folders.folderOf(origin, project);
     // Damaged records of a tree that is gone may lie there. The next sweep deletes them.
     moveToTrash(folder, [name]);
     const record = { folder: folderNameOf(label), usedMs: Date.now(), bytes: 0, measuredMs: 0 };
@@ -243,16 +234,16 @@ export class TreeRegistry {
    * tree.
    */
   async #remove(origin: NodeId, project: string, names: readonly string[]): Promise<void> {
-    const folder = this.#folderOf(origin, project);
-    const trash = join(folder, 'trash');
-    moveToTrash(folder, names);
-    await this.#emptying.run(folder, async () => {
+    moveToTrash(this.#folders.folderOf(origin, project), names);
+    await this.#emptying.run(`${origin}/${project}`, async () => {
+      // While this call waited for its turn, the project may have got another folder.
+      const folder = this.#folders.folderOf(origin, project);
+      const trash = join(folder, 'trash');
       if (namesIn(trash).length > 0)
         await new Remover(trash, 'kept').emptyInSlices(new TimeSlice());
-      if (treeNamesIn(folder).length > 0 || namesIn(trash).length > 0) return;
-      rmSync(folder, { recursive: true, force: true });
-      if (this.projects(origin).length === 0)
-        rmSync(join(this.#originsFolder, origin), { recursive: true, force: true });
+
+      const isEmpty = treeNamesIn(folder).length === 0 && namesIn(trash).length === 0;
+      if (isEmpty) this.#folders.remove(origin, project);
     });
   }
 
@@ -267,27 +258,6 @@ export class TreeRegistry {
       if (!trees.some(({ name }) => name === String(number))) return String(number);
     }
     return null;
-  }
-
-  #folderOf(origin: NodeId, project: string): string {
-    return join(this.#originsFolder, origin, project);
-  }
-
-  /**
-   * Makes a project's folder, and lets the account of commands traverse all folders from
-   * MESHWORK_HOME down to it.
-   */
-  #makeFolders(projectFolder: string): void {
-    restorePlainPath(this.#originsFolder);
-    mkdirSync(projectFolder, { recursive: true, mode: PRIVATE_FOLDER_MODE });
-    const above = [
-      dirname(dirname(this.#originsFolder)),
-      dirname(this.#originsFolder),
-      this.#originsFolder,
-      dirname(projectFolder),
-      projectFolder,
-    ];
-    if (this.owner !== null) for (const folder of above) chmodSync(folder, TRAVERSABLE_FOLDER_MODE);
   }
 }
 
@@ -313,4 +283,3 @@ function folderNameOf(label: string): string {
 
 const treeNamesIn = (folder: string): string[] =>
   namesIn(folder).filter((name) => treeNameSchema.safeParse(name).success);
-const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder), NO_ACCESS) ?? [];

@@ -76,8 +76,8 @@ interface Lease {
 }
 
 /**
- * One tree of another node's project, in `for/ORIGIN/PROJECT/NAME/FOLDER`. Its records lie in
- * `NAME.slot` beside `NAME`, so that a job that looks at `..` finds none of them.
+ * One tree of another node's project, at `NAME/FOLDER` in the project's folder. Its records lie
+ * in `NAME.slot` beside `NAME`, so that a job that looks at `..` finds none of them.
  */
 export class Tree {
   readonly origin: NodeId;

@@ -74,6 +74,7 @@ describe('MESHWORK_HOME', () => {
         'state.json',
         'jobs/origin.journal',
         `workspaces/projects/${'a'.repeat(32)}/x`,
+        'workspaces/for/p3f2a/1/app/x',
       ],
     ],
     ['no node', []],
@@ -86,6 +87,7 @@ describe('MESHWORK_HOME', () => {
         'identity/passport',
         'jobs/cv.txt',
         'workspaces/app/x',
+        'workspaces/for/2024/x',
         'workspaces/projects/b/x',
       ];
       if (ours.length === 0) theirs.push('config.toml', 'state.json');

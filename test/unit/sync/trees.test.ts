@@ -1,6 +1,15 @@
-import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { beforeEach, expect, it } from 'vitest';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join, relative } from 'node:path';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { ExecutorOperations } from '../../../src/sync/thread/executor-operations.ts';
 import type { JobId, NodeId } from '../../../src/util/ids.ts';
 import type { OpenedTree } from '../../../src/sync/thread/executor-interface.ts';
@@ -29,11 +38,11 @@ beforeEach(() => {
   restart();
 });
 
-async function open(isPrivate: boolean): Promise<OpenedTree> {
+async function open(isPrivate: boolean, key = project): Promise<OpenedTree> {
   const job = String(++jobs).padStart(26, '0') as JobId;
   const opened = await executor.open({
     origin,
-    project,
+    project: key,
     label: 'app',
     root: '/app',
     job,
@@ -94,4 +103,65 @@ it('an executor keeps the files of a tree whose record is damaged, and removes t
   await executor.close((await open(false)).id);
   await executor.sweep(-1);
   expect(origins()).toEqual([]);
+});
+
+describe('the paths of trees', () => {
+  const longPath = (): string => join(folder, 'for', origin, project);
+  /** The short names of these two projects begin with the same four digits. */
+  const ALIKE = ['36'.padStart(32, '0'), '185'.padStart(32, '0')] as const;
+
+  async function treeOf(key = project): Promise<string> {
+    const { id, tree } = await open(false, key);
+    await executor.close(id);
+    return tree;
+  }
+
+  it('a new tree has a short path', async () => {
+    expect(relative(folder, await treeOf())).toMatch(/^for\/p[0-9a-f]{4}\/1\/app$/);
+  });
+
+  it('earlier releases find a new tree where they look for it', async () => {
+    const tree = await treeOf();
+    expect(realpathSync(join(longPath(), '1/app'))).toBe(realpathSync(tree));
+  });
+
+  it('a tree that is made again has its old path', async () => {
+    const tree = await treeOf();
+    await executor.sweep(-1);
+    expect(await treeOf()).toBe(tree);
+  });
+
+  it('two projects whose short names are alike get a tree each', async () => {
+    const first = await treeOf(ALIKE[0]);
+    expect(await treeOf(ALIKE[1])).not.toBe(first);
+  });
+
+  it('a project does not get the folder of another one that was deleted by hand', async () => {
+    const first = await treeOf(ALIKE[0]);
+    rmSync(join(first, '../..'), { recursive: true });
+    expect(await treeOf(ALIKE[1])).not.toBe(first);
+  });
+
+  it('a tree whose folder was deleted by hand is made again', async () => {
+    rmSync(join(await treeOf(), '../..'), { recursive: true });
+    expect(readdirSync(await treeOf())).toEqual([]);
+  });
+
+  describe('a tree with a long path', () => {
+    beforeEach(async () => {
+      const shortFolder = join(await treeOf(), '../..');
+      rmSync(longPath());
+      renameSync(shortFolder, longPath());
+      restart();
+    });
+
+    it('a tree with a long path stays in use', async () => {
+      expect(await treeOf()).toBe(join(longPath(), '1/app'));
+    });
+
+    it('a tree with a long path is removed whole', async () => {
+      await executor.sweep(-1);
+      expect(origins()).toEqual([]);
+    });
+  });
 });
