@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
 import { seededRandom } from '../../src/util/random.ts';
 import { MIB } from '../../src/util/units.ts';
+import { nextSecondBegins } from '../fixtures/apples-make.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { drawSeed } from '../fixtures/seed.ts';
 import { sized, someOf } from '../fixtures/soak.ts';
@@ -117,7 +118,10 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
             (a, b) => a.at - b.at,
           );
           for (const { machine } of order) {
-            if (random.next() < 0.5) writeFileSync(join(root, kind.source), kind.text(++version));
+            if (random.next() < 0.5) {
+              await nextSecondBegins();
+              writeFileSync(join(root, kind.source), kind.text(++version));
+            }
             const run = async (line: string): Promise<string> =>
               ranOn(machine, await machines.on(machine, root, line));
             if (random.next() < 0.5) await run(kind.build);

@@ -1,5 +1,12 @@
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { ifThere } from '../../src/platform/if-there.ts';
@@ -18,8 +25,12 @@ import {
 import { until } from '../fixtures/until.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
+import { VERSIONED } from '../fixtures/small-projects.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 import { ranOn, UnlikeMachines } from '../fixtures/unlike-machines.ts';
+
+/** More than `ulimit -n` allows on a Mac. */
+const MANY_FILES = 300;
 
 const flagOf = (mac: ImitatedMac): string => join(mac.folder, 'is-holding');
 
@@ -93,6 +104,53 @@ describe.skipIf(lacks('cc'))(
       );
       expect(ranOn('laptop', ran)).toBe('en_US.UTF-8 en_US.UTF-8\n');
       expect(readFileSync(join(root, 'out.txt'), 'utf8')).toBe('hello');
+    });
+
+    it('a socket in a project on the laptop has a path that macOS allows', async () => {
+      const line = 'real=$(pwd -P); echo "/Users/ada${real#"$HOME"}/tmp/a.sock"';
+      const path = ranOn('laptop', await machines.on('laptop', root, line)).trim();
+      expect(path).toMatch(/^\/Users\/ada\/meshwork-projects\/\w{8}\/\w{5}\/1\/app1\/tmp\/a.sock$/);
+    });
+
+    it.skipIf(lacks('make'))(
+      "Apple's make on the laptop builds a source that changed during its last build",
+      async () => {
+        const cwd = machines.project(VERSIONED);
+        const began = join(machines.mesh.root, 'began');
+        const edited = join(machines.mesh.root, 'edited');
+        const build = `cat version.c main.c > read.log; touch ${began}; until [ -e ${edited} ]; do sleep 0.05; done; cp read.log app`;
+        const building = machines.on('laptop', cwd, build);
+        await until('the build has read the source', () => existsSync(began));
+        writeFileSync(join(cwd, 'version.c'), '2\n');
+        writeFileSync(edited, '');
+        await building;
+        expect(ranOn('laptop', await machines.on('laptop', cwd, 'make -s; cat app'))).toBe(
+          '2\nmain\n',
+        );
+      },
+    );
+
+    it('a Mac on battery takes no job of another node', async () => {
+      const words = ['run', '--on', 'desk', '--no-sync', '--', 'true'];
+      const { stderr } = await machines.mesh.node('builder').run(words, { cwd: '/' });
+      expect(stderr.toString()).toContain('is on battery');
+    });
+
+    it('two Macs exchange more files and folders than each may have open', async () => {
+      const paths = Array.from({ length: MANY_FILES }, (_, at) => `${at}/file`);
+      const cwd = machines.project(Object.fromEntries(paths.map((path) => [path, path])));
+      const line = 'for file in */file; do echo > $file; done';
+      ranOn('laptop', await machines.on('laptop', cwd, line));
+      expect(paths.filter((path) => readFileSync(join(cwd, path), 'utf8') !== '\n')).toEqual([]);
+    });
+
+    it('a suite is split on a Mac, whose TMPDIR is long and lies behind a link', async () => {
+      const cwd = machines.project({
+        'a.test.js': "require('node:test')('a', () => {});",
+        'b.test.js': "require('node:test')('b', () => {});",
+      });
+      const ran = await machines.bash(cwd, 'node --test', { split: true });
+      expect(ran).toMatchObject({ return_code: 0, tests: { passed: 2, failed: 0 } });
     });
 
     it('a Mac cancels all processes of a job, also those in a session of their own, without a blocking ps', async () => {
