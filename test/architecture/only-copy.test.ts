@@ -17,6 +17,7 @@ const MAY_DESTROY: Record<string, string> = {
     'sync/endpoint/renamer compat/origins/thread/placing',
   'what is in `.git`, by the rules of git': 'sync/repository/* sync/git/index-file',
   'whole trees, by the limits of their node': 'sync/trees/tree-registry',
+  'the folder of a project whose last tree the registry has removed': 'sync/trees/project-folders',
   'mirrors, which are copies of trees on older nodes': 'compat/executors/thread/*',
   'records, contents and staged files in MESHWORK_HOME': `sync/thread/origin-operations sync/files/stored-map sync/files/chunk-lists
     sync/scan/hash-cache sync/shelf/* sync/trees/tree sync/trees/replaced-dependencies sync/trees/scan-request-file sync/round/contents/fetcher sync/endpoint/receipts sync/round/contents/merge-texts sync/round/state/project-store sync/round/shelving/conflict-copies
