@@ -1,7 +1,7 @@
 // `jobs`, `wait` and `cancel`: the commands for jobs that were submitted before.
 import { escapeControls, MeshError } from '../util/index.ts';
 import { requireNode } from '../client/nodes.ts';
-import { runObjectOf } from '../jobs/rules/run-object.ts';
+import { runObjectOf, shownError } from '../jobs/rules/run-object.ts';
 import type { ApiClient, JobRecord, JobsReport, RunObject } from '../client/types.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from './run/changes-view.ts';
 import { shownFolder } from '../platform/current-folder.ts';
@@ -38,7 +38,12 @@ export async function jobsCommand(
   const report = await withApi(connect, (api) =>
     on === undefined ? api.call('jobs', { all }) : jobsOn(api, on, all),
   );
-  const facts = report.jobs.map(({ job, ...rest }) => ({ job_id: job, ...rest, mesh: undefined }));
+  const facts = report.jobs.map(({ job, ...rest }) => ({
+    job_id: job,
+    ...rest,
+    error: rest.error && shownError(rest.error),
+    mesh: undefined,
+  }));
   if (json) printJson({ ...report, jobs: facts });
   else printLine(jobsView(report, Date.now(), terminalColumns(), colourWanted()));
 }

@@ -138,7 +138,7 @@ export class WaitLine {
   onEventBriefly(event: JobEvent): void {
     if (event.kind !== 'state' || this.#hasReportedWait) return;
     if (event.state !== 'queued') return this.clear();
-    if (!event.detail.startsWith('waits ')) return;
+    if (event.is_waiting !== true) return;
     this.#text = waitText(event);
     this.#timer ??= setTimeout(() => {
       this.#hasReportedWait = true;

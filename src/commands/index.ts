@@ -18,7 +18,6 @@ export {
   applyContext,
   checkContext,
   type ContextTarget,
-  isPortNotice,
   knowsContext,
   captureContext,
   earlyTunnelNotice,

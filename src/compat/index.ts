@@ -8,10 +8,19 @@
 // of `src/sync` decide in both cases. The folders named `thread` run in the sync thread. Only
 // `src/daemon` imports this folder, so it can be deleted as a whole when those releases are no
 // longer supported. It is written to be right and short, not fast.
+//
+// `earlier-sentences.ts` is for all releases before protocol 6: it reads from their wording what
+// today's messages and records say in fields.
 
 import type { MirrorFiles } from './executors/thread/mirror-operations.ts';
 import type { OldOriginFiles } from './origins/thread/old-trees.ts';
 
+export {
+  jobMessageWithKinds,
+  queryMessageWithKinds,
+  recordWithKinds,
+  treeMessageWithKinds,
+} from './earlier-sentences.ts';
 export { AllJobEnds } from './executors/old-ends.ts';
 export { OldStarts } from './executors/old-starts.ts';
 export { ShippedJobs } from './executors/shipped-jobs.ts';

@@ -135,7 +135,7 @@ export class LocalProjects implements ProjectSync {
       rounds,
       old: this.#oldStarts,
       post: (input) => options.originJobs.post(input),
-      notify: (job, notices, sent) => options.originJobs.noteSync(job, notices, sent),
+      notify: (...news) => options.originJobs.noteSync(...news),
       announce: (job, notice) => options.originJobs.announce(job, notice),
       pathForSubmitter: (job, path) => this.placeOfParent(job)?.fromTree(path) ?? path,
       onStarted: () => this.#liveRounds.wake(),

@@ -62,7 +62,13 @@ import { type KnownJob, PortService } from '../ports/index.ts';
 import type { LocalDirectories } from '../platform/machine/directory-proofs.ts';
 import type { ClassLists } from '../commands/rules/classes/class-lists.ts';
 import { SyncThread } from '../sync/index.ts';
-import type { CompatFiles } from '../compat/index.ts';
+import {
+  type CompatFiles,
+  jobMessageWithKinds,
+  queryMessageWithKinds,
+  recordWithKinds,
+  treeMessageWithKinds,
+} from '../compat/index.ts';
 
 const TOOL_RULES: ToolRules = {
   compatible,
@@ -207,6 +213,7 @@ export function buildParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeP
     keepMax: config.jobs.keep_max,
     keepDays: config.jobs.keep_days,
     wallMs: () => Date.now(),
+    upgradeRecord: recordWithKinds,
   };
   parts.originJobs = new OriginService({
     ...parts,
@@ -323,9 +330,12 @@ function meshStarter(parts: NodeParts): (seed: MeshSeed) => Promise<Mesh> {
       listen: { host: config.listen.host, port: seed.port ?? config.listen.port },
       peers: config.peers,
       discovery: config.mdns ? new Discovery({ workerUrl: parts.mdnsWorkerUrl, log }) : null,
-      onJob: (from, message) => receiveJobMessage(parts, from, message),
-      onQuery: (from, message) => jobs.receive(from, message),
-      onWorkspace: (from, message) => projects.receive(from, message),
+      onJob: (from, message, protocol) =>
+        receiveJobMessage(parts, from, jobMessageWithKinds(message, protocol)),
+      onQuery: (from, message, protocol) =>
+        jobs.receive(from, queryMessageWithKinds(message, protocol)),
+      onWorkspace: (from, message, protocol) =>
+        projects.receive(from, treeMessageWithKinds(message, protocol)),
       onPort: (from, message) => ports.receive(from, message),
       onPeerUp: (peer) => {
         for (const part of [originJobs, jobs.questions, projects, ports.tunnels]) part.linkUp(peer);

@@ -121,15 +121,9 @@ export class ProjectRequests {
       paths,
       cwd,
     );
-    const { error = null } = this.#options.originJobs.find(job)[0] ?? {};
-    // In a stored record, only the start of the error's message tells lost changes from lost
-    // output.
-    if (
-      late === null &&
-      taken === null &&
-      error?.code === 'incomplete' &&
-      error.message.startsWith('what it changed')
-    )
+    const kind = this.#options.originJobs.find(job)[0]?.error?.kind;
+    const lacksChanges = kind === 'changes_wait' || kind === 'changes_missing';
+    if (lacksChanges && late === null && taken === null)
       throw unchangedError('nothing_to_apply', `what job ${job} changed is not kept any more`);
     // Changes that the round above held have just been applied, or are reported as conflicts, so
     // they are left out.

@@ -90,9 +90,9 @@ export interface MeshOptions {
   /** Null with `--no-mdns`. */
   readonly discovery: Discovery | null;
   readonly onPair: (request: unknown, context: PairContext) => Promise<unknown>;
-  readonly onJob: (from: NodeId, message: JobMessage) => void;
-  readonly onQuery: (from: NodeId, message: QueryMessage) => void;
-  readonly onWorkspace: (from: NodeId, message: TreeMessage) => void;
+  readonly onJob: (from: NodeId, message: JobMessage, protocol: number) => void;
+  readonly onQuery: (from: NodeId, message: QueryMessage, protocol: number) => void;
+  readonly onWorkspace: (from: NodeId, message: TreeMessage, protocol: number) => void;
   readonly onPort: (from: NodeId, message: TunnelMessage) => void;
   readonly onPeerUp: (peer: NodeId) => void;
   readonly onPeerDown: (peer: NodeId, heardAtMs: number) => void;
@@ -474,13 +474,13 @@ export class Mesh {
       case 'trust':
         return this.roster.post({ kind: 'message', peer: peer.id, message });
       case 'job':
-        return this.#options.onJob(peer.id, message);
+        return this.#options.onJob(peer.id, message, peer.protocol);
       case 'query':
-        return this.#options.onQuery(peer.id, message);
+        return this.#options.onQuery(peer.id, message, peer.protocol);
       case 'port':
         return this.#options.onPort(peer.id, message);
       case 'ws':
-        return this.#options.onWorkspace(peer.id, message);
+        return this.#options.onWorkspace(peer.id, message, peer.protocol);
     }
   }
 

@@ -58,6 +58,8 @@ export type JobEvent =
       readonly node: string | null;
       /** One line for people: place in the queue, reason to wait, or reason for the node. */
       readonly detail: string;
+      /** `detail` says what a queued job waits for, and not just which step it takes. */
+      readonly is_waiting?: true;
       /** One of the job's notices that must not wait for its end. */
       readonly notice?: string;
       /** Present if the event says that `node` is out of reach or, with null, that it is back. */

@@ -93,6 +93,20 @@ const awaySchema = z.object({
 });
 export type NodeAway = z.infer<typeof awaySchema>;
 
+const errorSchema = z.object({
+  code: z.string().max(64),
+  message: z.string().max(ERROR_CHARS_MAX),
+  /**
+   * What meshwork itself needs to know beyond the code. Users are not shown it.
+   * - `node_down`: the job is `lost`, because its origin or its executor was shut down;
+   * - `changes_wait`: it is `incomplete`, and `apply` with its id can still bring its changes;
+   * - `changes_missing`: it is `incomplete` for changes that are lost, or that wait under the id of
+   *   its group.
+   */
+  kind: z.enum(['node_down', 'changes_wait', 'changes_missing']).optional(),
+});
+export type JobError = z.infer<typeof errorSchema>;
+
 /** The schemas that the `type` of each row in RESULT_FIELDS refers to. */
 const TYPES = {
   flag: z.boolean(),
@@ -157,9 +171,7 @@ export const jobRecordSchema = z.object({
   queue_position: z.int().positive().nullable(),
   /** The outcome was first reported as unknown, and came later. */
   late: z.boolean(),
-  error: z
-    .object({ code: z.string().max(64), message: z.string().max(ERROR_CHARS_MAX) })
-    .nullable(),
+  error: errorSchema.nullable(),
   attempt: z.int().min(0).max(ATTEMPTS_MAX),
   /** Who submitted it: a coding agent's session, a terminal or a process. */
   session: z.string().max(SUBMITTER_CHARS_MAX).optional(),

@@ -271,6 +271,8 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
      * message.
      */
     differs: z.array(z.string().max(REASON_CHARS_MAX)).max(SETTINGS_MAX).optional(),
+    /** The one of these phrases that announces a tunnel to a server of the origin. */
+    tunnel_phrase: z.string().max(REASON_CHARS_MAX).optional(),
     /** The variables that the executor's login sets. They win over those of the origin's login. */
     login_names: z.array(z.string().max(VARIABLE_CHARS_MAX)).max(LOGIN_NAMES_MAX).optional(),
     load: loadSchema,

@@ -25,7 +25,7 @@ export interface ProtocolRange {
  * - 6: an executor names the variables of its login, and compares environments outside of a project.
  *   A tree lists what was written at left-out paths, records who has made its dependencies, shows
  *   hard links in them, and copies files from the trees of other work trees. Heartbeats tell
- *   of missing links.
+ *   of missing links. Messages name the kinds of those sentences on which their receiver acts.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 6 };
 /**
@@ -148,8 +148,10 @@ export const LATER_FIELDS: LaterFields = {
   6: {
     'member.heartbeat': ['missing', 'sightings', 'local_network'],
     'job.reserve': ['context.environments'],
-    'job.reserved': ['login_names'],
+    'job.reserved': ['login_names', 'tunnel_phrase'],
     'job.start': ['spec.context.environments', 'spec.env_if_found'],
+    'query.answer': ['answer.records.error.kind'],
+    'ws.ready': ['package_notices'],
   },
 };
 

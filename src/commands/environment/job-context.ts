@@ -75,6 +75,8 @@ interface StartTarget extends ContextTarget {
 /** Messages for the user. Each is shown after the node's name. */
 interface CheckResult {
   readonly notices?: readonly string[];
+  /** The notice that announces a tunnel to the origin. Users must see that before each command. */
+  readonly tunnelPhrase?: string | undefined;
   readonly refusals?: readonly string[];
 }
 
@@ -240,9 +242,11 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
       const failed = await openBackPorts(back);
       if (required && failed.length > 0) return { refusals: [notLedBack(failed)] };
       const led = back.filter((port) => !failed.includes(port));
-      const notices = led.length === 0 ? [] : [`leads its ${onLocalhost(led)} ${LED_BACK}`];
+      const tunnelPhrase =
+        led.length === 0 ? undefined : `leads its ${onLocalhost(led)} ${LED_BACK}`;
+      const notices = tunnelPhrase === undefined ? [] : [tunnelPhrase];
       if (failed.length > 0) notices.push(`${notLedBack(failed)}: the command misses your server`);
-      return { notices };
+      return { notices, tunnelPhrase };
     },
     async apply({ back, required }, { openBackPorts }) {
       const failed = (await openBackPorts?.(back)) ?? [];
@@ -324,11 +328,6 @@ function functionsToSend(
 }
 
 const LED_BACK = 'back to this machine while the command runs';
-/**
- * Whether a node's notice announces a tunnel to a server here. Users must see that before each
- * command.
- */
-export const isPortNotice = (notice: string): boolean => notice.endsWith(LED_BACK);
 /** Announces the tunnels in advance, for a client that leaves before its job starts. */
 export const earlyTunnelNotice = (ports: readonly number[]): string =>
   `another node that takes the job leads its ${onLocalhost(ports)} ${LED_BACK}`;
@@ -377,6 +376,7 @@ export async function checkContext(context: JobContext, at: ContextTarget, isHer
   );
   return {
     notices: all.flatMap((one) => one?.notices ?? []),
+    tunnelPhrase: all.find((one) => one?.tunnelPhrase !== undefined)?.tunnelPhrase,
     refusals: all.flatMap((one) => one?.refusals ?? []),
   };
 }

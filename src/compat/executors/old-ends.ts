@@ -19,6 +19,8 @@ import {
   whyInterrupted,
 } from '../../sync/origin/end-notices.ts';
 import {
+  heldChanges,
+  lostChanges,
   APPLY_TIMEOUT_MS,
   type JobEnd,
   JobEnds,
@@ -135,8 +137,8 @@ export class AllJobEnds extends JobEnds {
     try {
       return shipped.home ?? (await this.#bringBack(shipped, ended));
     } catch (error) {
-      const missing = heldNotice(shipped.job, shipped.node_name, messageOf(error));
-      return { changes: NO_CHANGES, notices: [], missing };
+      const held = heldChanges(shipped.job, shipped.node_name, messageOf(error));
+      return { changes: NO_CHANGES, notices: [], ...held };
     }
   }
 
@@ -161,17 +163,18 @@ export class AllJobEnds extends JobEnds {
     const held = terms.isSecondCopy && !isWhole ? null : this.#withPack(shipped, pack, why);
     const brought = held === null ? null : await this.#bring(held, CHANGES_WAIT_MS, true);
     if (brought !== null && 'why' in brought) {
-      const lost = `what it changed on ${name} is lost: ${brought.why}`;
-      return {
-        changes,
-        notices: told,
-        missing: brought.code === 'gone' ? lost : heldNotice(job, name, brought.why),
-      };
+      const missing =
+        brought.code === 'gone'
+          ? lostChanges(name, brought.why)
+          : heldChanges(job, name, brought.why);
+      return { changes, notices: told, ...missing };
     }
     const home = {
       changes: withLeftThere(brought?.changes ?? NO_CHANGES, pack),
       notices: [...told, ...(brought?.notices ?? [])],
-      missing: brought?.missing == null ? problem : heldNotice(job, name, brought.missing),
+      ...(brought?.missing == null
+        ? { missing: problem }
+        : heldChanges(job, name, brought.missing)),
     };
     if (brought === null || isAllHome(brought))
       this.#shipped.save({ ...(held ?? shipped), home }, false);

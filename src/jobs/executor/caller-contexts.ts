@@ -51,12 +51,17 @@ export class CallerContexts {
       ...this.#targetOf(from, command, probe.managers.loginFor(job, login).env),
       openBackPorts: this.#portOpener(from, null),
     };
-    const { notices, refusals } = await checkContext(context, target, this.#isOwnAccount(from));
+    const { notices, tunnelPhrase, refusals } = await checkContext(
+      context,
+      target,
+      this.#isOwnAccount(from),
+    );
     if (refusals.length > 0)
       return { ok: false, reasons: refusals.map((text) => reasonOf('not_accepted', text)) };
 
     const ofContext = notices.map((text) => text.slice(0, REASON_CHARS_MAX));
-    return { ...ofJob, differs: [...ofContext, ...(ofJob.differs ?? [])].slice(0, SETTINGS_MAX) };
+    const differs = [...ofContext, ...(ofJob.differs ?? [])].slice(0, SETTINGS_MAX);
+    return { ...ofJob, differs, ...(tunnelPhrase !== undefined && { tunnelPhrase }) };
   }
 
   /**

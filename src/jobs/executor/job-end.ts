@@ -3,6 +3,7 @@ import { constants } from 'node:os';
 import { type ErrorCode, quoteWord } from '../../util/index.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
 import type { JobReason } from '../../protocol/result-fields.ts';
+import type { JobError } from '../../protocol/job-record.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import type { Outcome } from '../../protocol/jobs.ts';
 
@@ -15,7 +16,7 @@ export interface JobEnd {
   readonly reason: JobReason;
   readonly returnCode: number | null;
   readonly signal: string | null;
-  readonly error?: { readonly code: string; readonly message: string };
+  readonly error?: JobError;
 }
 
 export const shownCommand = (command: Command): string =>

@@ -12,6 +12,7 @@ import type { JobId, NodeId } from '../../util/index.ts';
 import type { OriginStreams } from './origin-streams.ts';
 import type { PreparedJob } from './preparation/job-preparation.ts';
 import type { StepTimes } from './records/job-trace.ts';
+import type { Loss } from './records/record-context.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 
 /** The attempt that an executor was asked to run or to continue over the present link. */
@@ -34,6 +35,8 @@ export interface ScheduledStage {
   connectedAttempt: ConnectedAttempt | null;
   /** Notices about the files and the node of the present attempt. */
   attemptNotices: readonly string[];
+  /** Those of them which say that the packages there differ from those here. */
+  noticesOnPackages?: readonly string[];
   /** Null if the command got all of the submitter's variables, or has not been sent yet. */
   sentEnvironment: SentEnvironment | null;
 }
@@ -69,11 +72,8 @@ interface FirstTry {
   readonly timer: NodeJS.Timeout;
 }
 
-export type EndRequest =
-  /** A client has asked for the end. */
-  | { readonly kind: 'cancelled' }
-  /** This node ends the job of its own accord. */
-  | { readonly kind: 'lost'; readonly reason: string };
+/** A client has cancelled the job, or this node ends it of its own accord. */
+export type EndRequest = { readonly kind: 'cancelled' } | Loss;
 
 export type OnEvent = (event: JobEvent | GroupEvent) => void;
 

@@ -1,10 +1,5 @@
 // Connects a job to its executor: starts an attempt there, or goes on with one over a new link.
-import {
-  isPortNotice,
-  knowsContext,
-  lostContextPhrases,
-  withZoneVariable,
-} from '../../commands/index.ts';
+import { knowsContext, lostContextPhrases, withZoneVariable } from '../../commands/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import {
   type AttemptSpec,
@@ -177,9 +172,8 @@ function announceStart(parts: OriginParts, { active, place }: LinkedAttempt): vo
 }
 
 /** The notice that the command reaches servers on this machine; null if it reaches none. */
-function tunnelNoticeOf({ name, differs }: AttemptPlace): string | null {
-  const phrase = differs?.find(isPortNotice);
-  return phrase === undefined ? null : `${name} ${phrase}`;
+function tunnelNoticeOf({ name, tunnelPhrase }: AttemptPlace): string | null {
+  return tunnelPhrase === undefined ? null : `${name} ${tunnelPhrase}`;
 }
 
 function watchPorts(

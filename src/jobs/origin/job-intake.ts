@@ -86,7 +86,7 @@ function reportSlowDisk(parts: OriginParts, active: ActiveJob, detail: string): 
   if (!isUnfinished(parts, active)) return;
 
   active.stage = { at: 'examining', waitsFor: detail };
-  active.client?.onEvent({ kind: 'state', state: 'queued', node: null, detail });
+  active.client?.onEvent({ kind: 'state', state: 'queued', node: null, detail, is_waiting: true });
   // A client that only waits until the job is under way gets its answer now.
   if (runsInBackground(active.spec)) answerUnfinished(parts, active);
 }

@@ -173,7 +173,7 @@ function answerWaitsIfFinished({ jobs, answerWaits }: OriginParts, job: JobId): 
 
 function reportState(
   { jobs, origin }: OriginParts,
-  { job, state, detail }: EffectOf<'state'>,
+  { job, state, detail, isWaiting }: EffectOf<'state'>,
 ): void {
   const active = jobs.get(job);
   if (active === undefined) return;
@@ -181,7 +181,8 @@ function reportState(
 
   const clientState = CLIENT_STATES[state];
   const node = clientState === 'queued' ? null : origin.nodeNameOf(job);
-  active.client?.onEvent({ kind: 'state', state: clientState, node, detail });
+  const waiting = isWaiting && { is_waiting: isWaiting };
+  active.client?.onEvent({ kind: 'state', state: clientState, node, detail, ...waiting });
 }
 
 function reportNodeAwayOrBack(

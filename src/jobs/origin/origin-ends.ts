@@ -26,7 +26,7 @@ import { endFirstTry, isDueForSecondTry, queueSecondTry, takeBackFirstTry } from
 import { factsOfJob, type OriginParts, type ProjectSync } from './origin-parts.ts';
 import { endPortAdvice } from './port-advice.ts';
 import { recordOf, returningRecordOf, withChanges } from './records/job-records.ts';
-import { withNotices } from './records/record-notices.ts';
+import { withNotices, withoutNotices } from './records/record-notices.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 
 export interface PartsWithEnds extends OriginParts {
@@ -160,12 +160,13 @@ export class OriginEnds {
     const sentEnvironment = scheduledStageOf(active)?.sentEnvironment ?? null;
     enterReturningStage(active, drafts.job, result.place.name);
     endFirstTry(active);
+    const finalDrafts = withFinalVariableNotices(drafts, sentEnvironment);
     active.streams?.finish();
 
     const outcome =
       outcomeForChanges(this.#unrecordedItems(active, result)) ?? result.ended.outcome;
     const draftsAndChanges = Promise.all([
-      withFinalVariableNotices(drafts, sentEnvironment),
+      finalDrafts,
       returns.bringBack({ ...result.ended, outcome, isNodeDown: endedByShutdown(drafts.job) }),
     ]);
     void draftsAndChanges.then(([records, returned]) =>
@@ -251,11 +252,12 @@ export class OriginEnds {
       environment: active.environment,
       noticesIfFailed: possibleCausesOfFailure(active),
       notices: noticesOf(active),
+      noticesOnPackages: scheduledStageOf(active)?.noticesOnPackages,
       notShownRecently: (notices) =>
         this.#recurringNotices.takeDue(job, spec.command, projectAndNode, notices, nowMs()),
       staysHere: scheduledStageOf(active)?.staysHere ?? null,
       cancelAsked: endRequest !== null,
-      lostBecause: endRequest?.kind === 'lost' ? endRequest.reason : null,
+      lostBecause: endRequest?.kind === 'cancelled' ? null : endRequest,
       received: streams?.received ?? null,
       unread: streams?.unread ?? [],
       finishedMs: Date.now(),
@@ -294,16 +296,18 @@ async function withFinalVariableNotices(
   sent: SentEnvironment | null,
 ): Promise<DraftRecords> {
   if (sent?.searchProject === undefined) return drafts;
+
+  // A failed job gets the most notices, so the drafts have no others on variables than these.
+  const provisional = sent.notices({ hasFailed: true });
   await sent.searchProject([drafts.job, ...drafts.items].some(hasFailed));
 
-  const rewritten = (record: JobRecord): JobRecord => {
-    const notices = record.notices.filter((notice) => !isAboutVariables(notice));
-    return withNotices({ ...record, notices }, sent.notices({ hasFailed: hasFailed(record) }));
-  };
+  const rewritten = (record: JobRecord): JobRecord =>
+    withNotices(
+      withoutNotices(record, provisional),
+      sent.notices({ hasFailed: hasFailed(record) }),
+    );
   return { job: rewritten(drafts.job), items: drafts.items.map(rewritten) };
 }
 
 const hasFailed = (record: JobRecord): boolean =>
   record.reason !== 'cancelled' && record.return_code !== 0;
-
-const isAboutVariables = (notice: string): boolean => /^variables (?:not )?sent/.test(notice);

@@ -24,7 +24,6 @@ import {
   type NodeId,
 } from '../../util/index.ts';
 import { droppedAt } from '../rules/executor/attempt-records.ts';
-import { DAEMON_DOWN } from '../rules/node-away-text.ts';
 import type { OriginEffect, OriginInput, WatchedJob } from '../rules/scheduling/origin-job.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 import {
@@ -328,8 +327,7 @@ export class OriginService {
 
   /** Ends every job of this origin for `down`. Nobody cancelled them, so their result is `lost`. */
   cancelAll(): void {
-    for (const job of this.openJobs)
-      endJob(this.#parts, this.#restore, job, { kind: 'lost', reason: DAEMON_DOWN });
+    for (const job of this.openJobs) endJob(this.#parts, this.#restore, job, { kind: 'shutdown' });
   }
 
   /**
@@ -442,11 +440,18 @@ export class OriginService {
 
   /**
    * Sets the notices about the files that were sent for an attempt, and notes how many these were.
+   * @param onPackages those of the notices which say that the packages there differ
    */
-  noteSync(job: JobId, notices: readonly string[], sent: SentFiles): void {
+  noteSync(
+    job: JobId,
+    notices: readonly string[],
+    sent: SentFiles,
+    onPackages: readonly string[] = [],
+  ): void {
     const active = this.#jobs.get(job);
     if (active?.stage.at !== 'scheduled') return;
     active.stage.attemptNotices = notices;
+    active.stage.noticesOnPackages = onPackages;
     active.stepTimes?.addSent(sent);
   }
 

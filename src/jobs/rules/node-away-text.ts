@@ -35,15 +35,9 @@ export const originAwayTextWithAdvice = (
   isLong: boolean,
 ): string => `${originAwayText(node, origin, awayMs)}. ${limitAdvice(isLong)}`;
 
-/**
- * Whether a job is `lost` because a node was shut down. A record shows that only by the text of its
- * error.
- */
-export const endedByShutdown = ({
-  error,
-  executed_on: node,
-}: Pick<JobRecord, 'error' | 'executed_on'>): boolean =>
-  error !== null && [DAEMON_DOWN, executorDownText(node ?? '')].includes(error.message);
+/** Whether a job is `lost` because a node was shut down. */
+export const endedByShutdown = ({ error }: Pick<JobRecord, 'error'>): boolean =>
+  error?.kind === 'node_down';
 
 /**
  * Says that a job's node is out of reach, what follows if it stays so, and when; or that it only
@@ -69,7 +63,7 @@ export const awayAfter = (away: NodeAway, passedMs: number): NodeAway => ({
 
 export const backText = (node: string): string => `${node} is back`;
 
-/** Whether a text asks to run `meshwork apply` or `meshwork wait` for the job. */
+/** Whether a notice quotes the command `apply` or `wait` for the job, whatever it says around it. */
 export const isAdviceOn = (job: string, text: string): boolean =>
   text.includes(`apply ${job}`) || text.includes(`wait ${job}`);
 
@@ -82,8 +76,7 @@ export const adviceOf = (record: {
 const LATE_COMMAND_CHARS_MAX = 40;
 
 /** Whether a job has ended by itself, and was closed although its changes had not come home. */
-export const hasPendingChanges = ({ job, error }: JobRecord): boolean =>
-  error?.code === 'incomplete' && isAdviceOn(job, error.message);
+export const hasPendingChanges = ({ error }: JobRecord): boolean => error?.kind === 'changes_wait';
 
 /**
  * The message for a job whose outcome or changes were late: how it ended, and how to get changes

@@ -1,7 +1,7 @@
 import { cliCommand } from '../../util/index.ts';
 import type { RunObject } from '../../protocol/control-reports.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
+import type { JobError, JobRecord } from '../../protocol/job-record.ts';
 import {
   type ResultField,
   type ResultName,
@@ -68,11 +68,14 @@ export function runObjectOf(
     reason,
     job_id: record.job,
     ...others,
-    ...(record.error === null ? {} : { error: record.error }),
+    ...(record.error === null ? {} : { error: shownError(record.error) }),
     ...(isFinished ? {} : { next: howToFollow(record.job) }),
     ...(record.late ? { late: true as const } : {}),
   };
 }
+
+/** An error as users and their scripts get it. */
+export const shownError = ({ code, message }: JobError) => ({ code, message });
 
 const howToFollow = (job: string): string =>
   `follow it with \`${cliCommand(`logs -f ${job}`)}\` or the tool job_output, wait for it with \`${cliCommand(`wait ${job}`)}\`; do not start it again`;

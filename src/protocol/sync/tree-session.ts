@@ -358,6 +358,8 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
   attemptMessage('ws.ready', {
     cwd: z.string().max(PATH_CHARS_MAX),
     notices: z.array(z.string().max(REASON_CHARS_MAX)).max(16),
+    /** Those of the notices which say that the installed packages differ from the origin's. */
+    package_notices: z.array(z.string().max(REASON_CHARS_MAX)).max(16).optional(),
     prepare_ms: z.number().nonnegative(),
     /** A step of the preparation has run, and may have changed sources. */
     has_run: z.boolean().optional(),

@@ -22,7 +22,6 @@ import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
 import { recipesFor, recipeOf } from '../rules/dependency-recipes.ts';
 import {
   fixUpCommand,
-  DIFFERENCES_START,
   differencesOf,
   differencesText,
   isIdentical,
@@ -105,6 +104,8 @@ type Prepared<T> = Promise<Result<T, TreeRefusal>>;
 
 interface Ready {
   readonly notices: readonly string[];
+  /** Those of them which say that the packages differ from the origin's. */
+  readonly noticesOnPackages?: readonly string[];
   readonly ms: number;
   readonly hasRun?: boolean;
   /** Names, for a message, the packages that have changed since the install; null if none has. */
@@ -156,8 +157,10 @@ export class DependencyInstaller {
       const notices = await preparation.runSteps();
       const changesSince = (): Promise<string | null> => preparation.changesSince();
       const ms = performance.now() - startedMs;
-      const { hasRun } = preparation;
-      return notices.ok ? ok({ notices: notices.value, ms, hasRun, changesSince }) : notices;
+      const { hasRun, noticesOnPackages } = preparation;
+      return notices.ok
+        ? ok({ notices: notices.value, noticesOnPackages, ms, hasRun, changesSince })
+        : notices;
     });
   }
 }
@@ -192,6 +195,8 @@ class Preparation {
   readonly #context: Context;
   readonly #tree: string;
   readonly #env: Readonly<Record<string, string>>;
+  /** The notices of `runSteps` which say that the packages differ from the origin's. */
+  readonly noticesOnPackages: string[] = [];
   #note = NO_NOTE;
   /**
    * The packages last seen in the tree, for each step whose result is compared with the origin's
@@ -246,10 +251,11 @@ class Preparation {
       notices.push(...made.value);
       const differences = differencesOf(step.here?.packages ?? [], this.#seen.get(step) ?? []);
       if (differences.length === 0) continue;
-      const message = `${DIFFERENCES_START} ${labelOf(step)}, differ from those here: ${differencesText(differences)}`;
+      const message = `dependencies there, made by ${labelOf(step)}, differ from those here: ${differencesText(differences)}`;
       if (step.here?.must_match === true)
         return err({ code: 'needs_prepare', message, differs: true });
       notices.push(message);
+      this.noticesOnPackages.push(message);
     }
     for (const path of wish.builds ?? [])
       notices.push(...(await this.#copyBuild(path, cutOff?.key)));

@@ -331,12 +331,13 @@ export class TreeSession {
     if (!prepared.ok) return prepared.error;
     if (this.#isClosed) return null;
 
-    const { changesSince, notices, ms, hasRun } = prepared.value;
+    const { changesSince, notices, noticesOnPackages = [], ms, hasRun } = prepared.value;
     const hasMoved = viewBlocker !== null && earlyPlace.isOwnPath;
     leased.changesSince = changesSince;
     this.#announceReady(cwd.value, {
       cwd: place.cwd,
       notices: hasMoved ? [movedNotice(viewBlocker, wish.root, place), ...notices] : [...notices],
+      ...(noticesOnPackages.length > 0 && { package_notices: boundedNotices(noticesOnPackages) }),
       prepare_ms: ms,
       has_run: hasRun,
     });
@@ -353,9 +354,7 @@ export class TreeSession {
     log.info('workspace ready', { job, ready_ms: Math.round(nowMs() - this.#startedMs) });
     post({ kind: 'ready', ...this.key, cwd: cwdInTree, ttlMs: READY_MS });
 
-    const notices = ready.notices
-      .slice(0, NOTICES_MAX)
-      .map((notice) => notice.slice(0, REASON_CHARS_MAX));
+    const notices = boundedNotices(ready.notices);
     this.#link.send({ t: 'ws.ready', job, attempt, ...ready, notices });
   }
 
@@ -437,3 +436,6 @@ function oldJobOf({ returns, outputs, prepare, ignored, rules, is_git: isGit }: 
     ignored === undefined ? null : { bytesMax: ignored.bytes_max, filesMax: ignored.files_max };
   return { returns, outputs, prepared: prepare.flatMap(({ makes }) => makes), bring, rules, isGit };
 }
+
+const boundedNotices = (notices: readonly string[]): string[] =>
+  notices.slice(0, NOTICES_MAX).map((notice) => notice.slice(0, REASON_CHARS_MAX));

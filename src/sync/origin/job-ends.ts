@@ -61,8 +61,23 @@ export interface ReturnResult {
    * held them back.
    */
   readonly missing: string | null;
+  /** What has become of the missing changes. Absent if that is not known. */
+  readonly fate?: { readonly kind: 'lost' } | { readonly kind: 'waiting'; readonly job: JobId };
   readonly advice?: RoundOutcome['advice'];
 }
+
+type MissingChanges = Required<Pick<ReturnResult, 'missing' | 'fate'>>;
+
+export const lostChanges = (nodeName: string, why: string): MissingChanges => ({
+  missing: `what it changed on ${nodeName} is lost: ${why}`,
+  fate: { kind: 'lost' },
+});
+
+/** Changes that `meshwork apply` can still bring. */
+export const heldChanges = (job: JobId, nodeName: string, why: string): MissingChanges => ({
+  missing: heldNotice(job, nodeName, why),
+  fate: { kind: 'waiting', job },
+});
 
 export class JobEnds {
   readonly #rounds: RoundQueue;
@@ -115,7 +130,7 @@ export class JobEnds {
     // Another round may have brought the changes since this one failed.
     if (round.fault === null || job.stage === 'returned') {
       if (round.missing === null) return result;
-      return { ...result, missing: heldNotice(job.job, job.terms.nodeName, round.missing) };
+      return { ...result, ...heldChanges(job.job, job.terms.nodeName, round.missing) };
     }
 
     // Write the job's end to disk now, since the executor does not report it again after a restart.
@@ -297,13 +312,12 @@ function withFault(
   { job, terms: { nodeName } }: TreeJob,
   { code, message }: RoundFault,
 ): ReturnResult {
-  if (code === 'gone')
-    return { ...result, missing: `what it changed on ${nodeName} is lost: ${message}` };
+  if (code === 'gone') return { ...result, ...lostChanges(nodeName, message) };
 
   if (code === 'away') {
     const remedy = `once ${nodeName} is back, \`${cliCommand(`apply ${job}`)}\` applies it`;
     const missing = `what it changed is still on ${nodeName}, which is unreachable; ${remedy}`;
-    return { ...result, missing };
+    return { ...result, missing, fate: { kind: 'waiting', job } };
   }
 
   if (code === 'paused') {
@@ -312,5 +326,5 @@ function withFault(
   }
 
   const why = `it could not be brought here (${message})`;
-  return { ...result, missing: heldNotice(job, nodeName, why) };
+  return { ...result, ...heldChanges(job, nodeName, why) };
 }

@@ -4,8 +4,6 @@ import type { InstalledPackage, PrepareStep } from '../../protocol/sync/tree-ses
 import { namesOf, quoteWord, textOfBytes } from '../../util/index.ts';
 
 const SHOWN_MAX = 3;
-/** An executor's notice of differences begins with this text, by which the origin recognises it. */
-export const DIFFERENCES_START = 'dependencies there, made by';
 
 type Packages = readonly InstalledPackage[];
 

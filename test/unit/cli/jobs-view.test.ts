@@ -37,8 +37,8 @@ const ended = (facts: Partial<JobRecord>): JobRecord =>
     ...facts,
   });
 
-const lost = (message: string): JobRecord =>
-  ended({ reason: 'lost', return_code: null, error: { code: 'lost', message } });
+const lost = (message: string, kind?: 'node_down'): JobRecord =>
+  ended({ reason: 'lost', return_code: null, error: { code: 'lost', message, kind } });
 
 afterEach(() => setCommandHome(null));
 
@@ -52,8 +52,8 @@ describe('a job in a word or two', () => {
     [ended({ reason: 'signaled', signal: 'SIGKILL', return_code: null }), 'SIGKILL'],
     [ended({ reason: 'timeout', return_code: null }), 'timeout'],
     [ended({ reason: 'unknown', return_code: null }), 'unknown'],
-    [lost(DAEMON_DOWN), 'node went down'],
-    [lost(executorDownText('laptop')), 'node went down'],
+    [lost(DAEMON_DOWN, 'node_down'), 'node went down'],
+    [lost(executorDownText('laptop'), 'node_down'), 'node went down'],
     [lost('its client did not come back'), 'lost'],
   ])('the state of a job is said in a word or two: %#', (facts, words) => {
     expect(stateText(record(facts))).toBe(words);
@@ -158,7 +158,7 @@ describe('the table of jobs', () => {
     const jobs = [
       ended({
         return_code: 4,
-        error: { code: 'incomplete', message: `\`meshwork apply ${job}\`` },
+        error: { code: 'incomplete', message: `\`meshwork apply ${job}\``, kind: 'changes_wait' },
       }),
     ];
     const shownAt = (nowMs: number): string =>

@@ -2,6 +2,7 @@
 // result.
 import {
   ERROR_CHARS_MAX,
+  type JobError,
   type JobRecord,
   NOTICE_CHARS_MAX,
   ROUTE_CHARS_MAX,
@@ -13,7 +14,7 @@ import { PATH_CHARS_MAX, runsInBackground } from '../../../protocol/job-spec.ts'
 import { ATTEMPTS_MAX, type JobEnded } from '../../../protocol/jobs.ts';
 import { MEASURED_FIELDS, pickFields } from '../../../protocol/result-fields.ts';
 import type { ReturnResult } from '../../../sync/index.ts';
-import { bounded } from '../../../util/index.ts';
+import { bounded, type JobId } from '../../../util/index.ts';
 import {
   CANCELLED_CODE,
   endOfOutcome,
@@ -22,6 +23,7 @@ import {
   shownCommand,
 } from '../../executor/job-end.ts';
 import {
+  DAEMON_DOWN,
   executorDownText,
   originAwayText,
   originAwayTextWithAdvice,
@@ -30,7 +32,7 @@ import {
 import { NO_RECORD, SHELL_COMMAND } from '../../rules/run-object.ts';
 import type { AttemptPlace, JobResult, JobStatus } from '../../rules/scheduling/origin-job.ts';
 import type { OutputBytes } from '../origin-streams.ts';
-import type { JobFacts, RecordContext } from './record-context.ts';
+import type { JobFacts, Loss, RecordContext } from './record-context.ts';
 import {
   boundedNotices,
   noticesOfResult,
@@ -163,7 +165,7 @@ function lateEndOf(
 ): JobEnd {
   if (outcome.kind !== 'cancelled') return endOfOutcome(outcome, place);
   if (awayMs !== undefined) return lostEnd(originAwayText(place.name, originName, awayMs));
-  return cancelAsked ? endOfOutcome(outcome, place) : lostEnd(executorDownText(place.name));
+  return cancelAsked ? endOfOutcome(outcome, place) : nodeDownEnd(executorDownText(place.name));
 }
 
 /** The record that is shown while the changes of a job that has ended are brought back. */
@@ -181,12 +183,21 @@ export function returningRecordOf(ended: JobRecord, detail: string): JobRecord {
 }
 
 /** Completes a record with what came back from the job's tree. */
-export function withChanges(
-  record: JobRecord,
-  { changes, notices, missing }: ReturnResult,
-): JobRecord {
-  const error = record.error ?? (missing === null ? null : incompleteError(missing));
+export function withChanges(record: JobRecord, returned: ReturnResult): JobRecord {
+  const { changes, notices } = returned;
+  const error = record.error ?? missingChangesError(record.job, returned);
   return { ...withNotices(record, notices), error, changes, finished_ms: Date.now() };
+}
+
+function missingChangesError(job: JobId, { missing, fate }: ReturnResult): JobError | null {
+  if (missing === null) return null;
+  if (fate === undefined) return incompleteError(missing);
+
+  const waitsForThisJob = fate.kind === 'waiting' && fate.job === job;
+  return {
+    ...incompleteError(missing),
+    kind: waitsForThisJob ? 'changes_wait' : 'changes_missing',
+  };
 }
 
 function recordOfSubmission(facts: JobFacts): JobRecord {
@@ -263,7 +274,7 @@ function endOf(
     return endOfOutcome(result.ended.outcome, result.place);
 
   // The job was cancelled, before or while it ran. Its end depends on who did that.
-  if (lostBecause !== null) return lostEnd(lostBecause);
+  if (lostBecause !== null) return endOfLoss(lostBecause);
   if (result.kind === 'cancelled')
     return { reason: 'cancelled', returnCode: CANCELLED_CODE, signal: null };
   if (cancelAsked) return endOfOutcome(result.ended.outcome, result.place);
@@ -271,17 +282,23 @@ function endOf(
   // The executor has cancelled the command. Exit code 130 would wrongly say that the user did.
   const { name } = result.place;
   const awayMs = result.ended.origin_away_ms;
-  return lostEnd(
-    awayMs === undefined
-      ? executorDownText(name)
-      : originAwayTextWithAdvice(name, origin.name, awayMs, waitsLong(spec)),
-  );
+  return awayMs === undefined
+    ? nodeDownEnd(executorDownText(name))
+    : lostEnd(originAwayTextWithAdvice(name, origin.name, awayMs, waitsLong(spec)));
 }
+
+const endOfLoss = (loss: Loss): JobEnd =>
+  loss.kind === 'shutdown' ? nodeDownEnd(DAEMON_DOWN) : lostEnd(loss.reason);
 
 const lostEnd = (message: string): JobEnd => failedEnd('lost', 'lost', message);
 
+const nodeDownEnd = (message: string): JobEnd => ({
+  ...lostEnd(message),
+  error: { code: 'lost', message, kind: 'node_down' },
+});
+
 /** The error of a command that ran, but whose output or changes did not all arrive. */
-const incompleteError = (message: string): NonNullable<JobRecord['error']> => ({
+const incompleteError = (message: string): JobError => ({
   code: 'incomplete',
   message: bounded(message, ERROR_CHARS_MAX),
 });

@@ -21,6 +21,13 @@ export interface JobFacts {
   readonly received: OutputBytes | null;
 }
 
+/** Why this node ends a job of its own accord. */
+export type Loss =
+  /** Its daemon goes down. */
+  | { readonly kind: 'shutdown' }
+  /** It can't follow the job any more. */
+  | { readonly kind: 'lost'; readonly reason: string };
+
 /** What the daemon knows of a job that has ended. */
 export interface RecordContext extends JobFacts {
   readonly finishedMs: number;
@@ -29,9 +36,11 @@ export interface RecordContext extends JobFacts {
   /** This node asked to cancel the job. If not, a cancelled attempt was ended by its executor. */
   readonly cancelAsked: boolean;
   /** Why this node has ended the job of its own accord; null if it has not. */
-  readonly lostBecause: string | null;
+  readonly lostBecause: Loss | null;
   /** What made automatic routing keep the job here; null if nothing did. */
   readonly staysHere: StaysHere | null;
+  /** Those of `notices` which say that the packages there differ from those here. */
+  readonly noticesOnPackages?: readonly string[] | undefined;
   readonly noticesIfFailed: readonly string[];
   /** Filters the project's recurring notices. Without it, all of them are shown. */
   readonly notShownRecently?: (recurring: readonly string[]) => readonly string[];

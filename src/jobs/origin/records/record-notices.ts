@@ -1,23 +1,23 @@
 // Decides which notices the record of a job has, and keeps their list within its bounds.
 import { homedir } from 'node:os';
-import { isPortNotice } from '../../../commands/index.ts';
 import type { StaysHere } from '../../../commands/rules/placement-request.ts';
 import { type JobRecord, NOTICE_CHARS_MAX, NOTICES_MAX } from '../../../protocol/job-record.ts';
 import type { JobSpec } from '../../../protocol/job-spec.ts';
 import type { JobEnded, Outcome } from '../../../protocol/jobs.ts';
-import { DIFFERENCES_START } from '../../../sync/rules/package-differences.ts';
 import { bounded, countOf, escapeControls, isAtOrBelow } from '../../../util/index.ts';
-import { isAdviceOn } from '../../rules/node-away-text.ts';
+import { hasPendingChanges, isAdviceOn } from '../../rules/node-away-text.ts';
 import type { AttemptPlace, JobResult } from '../../rules/scheduling/origin-job.ts';
-import { staysBecause } from '../../rules/scheduling/route-text.ts';
 import type { RecordContext } from './record-context.ts';
 
 const INSTALL_REMEDY =
   'To make them alike, install here anew from the lockfile; --local runs the command with those here';
 
 export function noticesOfResult(result: JobResult, context: RecordContext): string[] {
+  const { noticesOnPackages = [] } = context;
   const notices = [
-    ...context.notices.map(withInstallRemedy),
+    ...context.notices.map((text) =>
+      noticesOnPackages.includes(text) ? withInstallRemedy(text) : text,
+    ),
     ...result.reruns.map((text) => `${text}; it was run again`),
     ...whyItRanHere(result, context),
   ];
@@ -33,16 +33,13 @@ export function noticesOfResult(result: JobResult, context: RecordContext): stri
 const isFailure = (outcome: Outcome): boolean =>
   outcome.kind === 'exited' ? outcome.code !== 0 : outcome.kind !== 'cancelled';
 
-const isAboutDifferingPackages = (notice: string): boolean => notice.startsWith(DIFFERENCES_START);
+const withInstallRemedy = (notice: string): string => `${notice}. ${INSTALL_REMEDY}`;
 
-const withInstallRemedy = (notice: string): string =>
-  isAboutDifferingPackages(notice) ? `${notice}. ${INSTALL_REMEDY}` : notice;
-
-function whyItRanHere({ route }: JobResult, { staysHere }: RecordContext): string[] {
+function whyItRanHere({ wasKeptHere }: JobResult, { staysHere }: RecordContext): string[] {
   // If the command's own words keep it here, there is nothing for the user to decide, and `route`
   // is enough.
   if (staysHere === null || staysHere.code === 'files') return [];
-  return staysBecause(route, staysHere) ? [staysNotice(staysHere)] : [];
+  return wasKeptHere === true ? [staysNotice(staysHere)] : [];
 }
 
 /**
@@ -55,14 +52,14 @@ const staysNotice = ({ text }: StaysHere): string => `ran here: ${text.split('. 
 function withoutRecentlyShown(
   notices: readonly string[],
   place: AttemptPlace,
-  { staysHere, notShownRecently }: RecordContext,
+  { staysHere, noticesOnPackages = [], notShownRecently }: RecordContext,
 ): string[] {
   const aboutNode = (place.differs ?? [])
-    .filter((text) => !isPortNotice(text))
+    .filter((text) => text !== place.tunnelPhrase)
     .map((text) => `${place.name} ${text}`);
-  const aboutSync = staysHere?.code === 'sync' ? staysNotice(staysHere) : null;
-  const isRecurring = (notice: string): boolean =>
-    aboutNode.includes(notice) || notice === aboutSync || isAboutDifferingPackages(notice);
+  const aboutSync = staysHere?.code === 'sync' ? [staysNotice(staysHere)] : [];
+  const aboutProject = [...aboutNode, ...aboutSync, ...noticesOnPackages.map(withInstallRemedy)];
+  const isRecurring = (notice: string): boolean => aboutProject.includes(notice);
 
   const recurring = notices.filter(isRecurring);
   const shownAgain = notShownRecently?.(recurring) ?? recurring;
@@ -124,17 +121,20 @@ export const withNotice = (record: JobRecord, notice: string): JobRecord => ({
 export const withNotices = (record: JobRecord, notices: readonly string[]): JobRecord =>
   notices.reduce(withNotice, record);
 
+export function withoutNotices(record: JobRecord, outdated: readonly string[]): JobRecord {
+  const asRecorded = outdated.map((notice) => bounded(notice, NOTICE_CHARS_MAX));
+  return { ...record, notices: record.notices.filter((notice) => !asRecorded.includes(notice)) };
+}
+
 /**
  * Removes the advice to run `meshwork apply`, because the changes were applied or newer advice
  * follows.
  */
 export function withoutApplyAdvice(record: JobRecord): JobRecord {
-  const isAdvice = (text: string): boolean => isAdviceOn(record.job, text);
-  const { error, notices } = record;
   return {
     ...record,
-    error: error !== null && isAdvice(error.message) ? null : error,
-    notices: notices.filter((notice) => !isAdvice(notice)),
+    error: hasPendingChanges(record) ? null : record.error,
+    notices: record.notices.filter((notice) => !isAdviceOn(record.job, notice)),
   };
 }
 

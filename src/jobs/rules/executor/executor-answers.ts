@@ -45,7 +45,7 @@ export class ExecutorAnswers {
     offer: AttemptKey & { from: NodeId; lease: LeaseId | null; place: Place },
     nowMs: number,
   ): void {
-    const { cwd, isOtherDirectory = false, differs = [] } = offer.place;
+    const { cwd, isOtherDirectory = false, differs = [], tunnelPhrase } = offer.place;
     this.send(offer.from, {
       t: 'job.reserved',
       ...attemptKey(offer),
@@ -53,6 +53,7 @@ export class ExecutorAnswers {
       cwd,
       ...(isOtherDirectory ? { other_directory: true } : {}),
       ...(differs.length > 0 ? { differs: [...differs] } : {}),
+      ...(tunnelPhrase === undefined ? {} : { tunnel_phrase: tunnelPhrase }),
       instance: this.#instance(),
       ttl_ms: LEASE_TTL_MS,
       load: this.#loadFor(offer.from, nowMs),

@@ -86,6 +86,8 @@ export interface Place {
   readonly isOtherDirectory?: boolean;
   /** What this node can't make as it is at the origin, as phrases for notices. */
   readonly differs?: readonly string[];
+  /** The one of these that announces a tunnel to a server of the origin. */
+  readonly tunnelPhrase?: string;
 }
 
 /**

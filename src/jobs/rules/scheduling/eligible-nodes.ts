@@ -22,6 +22,8 @@ import type { Expectation } from './score.ts';
 export type Explanation =
   /** A rule has decided, and `why` says all that there is to say. */
   | { readonly kind: 'rule'; readonly why: string }
+  /** Something that the command needs keeps it here (`whatKeepsHere`), and `why` names it. */
+  | { readonly kind: 'kept here'; readonly why: string }
   /** All capable nodes were chosen, and compete. */
   | { readonly kind: 'capable'; readonly note: string }
   /** No node is capable, so the job runs here, where the shell reports what `lack` names. */
@@ -128,7 +130,9 @@ function chooseCapable(
   const capable = assessed.filter((item) => reasonsOf(item).length === 0).map((item) => item.node);
   const staysHere = isUserPlaced(request) ? null : whatKeepsHere(request);
   const staying = (although: string): Explanation | null =>
-    staysHere === null ? null : byRule(staysText(request.classReason, staysHere, although));
+    staysHere === null
+      ? null
+      : { kind: 'kept here', why: staysText(request.classReason, staysHere, although) };
   if (capable.length > 0)
     return { nodes: capable, explanation: staying(note) ?? { kind: 'capable', note } };
   const here = assessed.find((item) => item.node.isSelf);

@@ -59,6 +59,8 @@ export interface OriginJob {
    */
   readonly lowMemorySinceMs: number | null;
   readonly route: string;
+  /** The route says what keeps the command here. */
+  readonly isKeptHere?: true | undefined;
 }
 
 export function withRefusal(job: OriginJob, node: NodeId, reasons: readonly Reason[]): OriginJob {

@@ -60,6 +60,8 @@ export interface AttemptPlace {
    * a message.
    */
   readonly differs?: readonly string[];
+  /** The one of these that announces a tunnel to a server here. */
+  readonly tunnelPhrase?: string;
   /** The sentence that tells the user why this node was chosen. */
   readonly route: string;
   readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;
@@ -225,6 +227,8 @@ export type JobResult = JobEnd & {
   readonly dispatchMs: number;
   readonly syncMs: number;
   readonly route: string;
+  /** The route says what has kept the command here. */
+  readonly wasKeptHere?: boolean;
   readonly automatic: boolean;
   readonly reruns: readonly string[];
 };
@@ -300,6 +304,8 @@ export type OriginEffect =
       readonly job: JobId;
       readonly state: ReportedState;
       readonly detail: string;
+      /** `detail` gives the job's place in the queue, and why it waits. */
+      readonly isWaiting?: true;
     }
   | { readonly kind: 'finish'; readonly job: JobId; readonly result: JobResult };
 

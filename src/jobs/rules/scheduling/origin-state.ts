@@ -212,8 +212,11 @@ export class OriginState {
     const where = position === null ? `behind ${POSITIONS_MAX} others` : ordinal(position);
     const why = this.#waitReasons.get(job.signature)?.text;
     const detail = `waits for a slot: ${where} of ${this.table.queuedCount}${why === undefined ? '' : `; ${why}`}`;
-    if (this.#reported.get(job.submission.job) !== detail)
-      this.announce(job.submission.job, 'queued', detail);
+
+    const id = job.submission.job;
+    if (this.#reported.get(id) === detail) return;
+    this.#reported.set(id, detail);
+    this.emit({ kind: 'state', job: id, state: 'queued', detail, isWaiting: true });
   }
 }
 
@@ -234,6 +237,7 @@ function resultOf(job: OriginJob, end: JobEnd, nowMs: number): JobResult {
         : Math.max(0, startedAtMs - at.reservedAtMs - at.syncMs),
     syncMs: syncMsOf(state, nowMs),
     route: job.route,
+    ...(job.isKeptHere && { wasKeptHere: true }),
     automatic: isAutomatic(job.submission.placement),
     reruns: job.reruns,
   };

@@ -38,6 +38,8 @@ export interface RankedCandidate {
   readonly isSelf: boolean;
   readonly score: ScoreTerms;
   readonly route: string;
+  /** The route says what keeps the command here. */
+  readonly isKeptHere?: true;
   readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;
   /**
    * The tool versions that its version managers are to provide, and those that still differ. Absent
@@ -197,7 +199,8 @@ function placeAutomatically(
     nodes: context.nodes,
     expected,
   });
-  const ordered = toRankedCandidates(taken, self, request, context, sentenceFor);
+  const ranked = toRankedCandidates(taken, self, request, context, sentenceFor);
+  const ordered = choice.explanation.kind === 'kept here' ? ranked.map(asKeptHere) : ranked;
   const left = [...rejected, ...slow.map(slowRejection)];
   return {
     kind: 'candidates',
@@ -209,6 +212,8 @@ function placeAutomatically(
     missingCopies: ordered.filter(({ id }) => missingCopies.some(({ node }) => node.id === id)),
   };
 }
+
+const asKeptHere = (node: RankedCandidate): RankedCandidate => ({ ...node, isKeptHere: true });
 
 const hasCapabilities = ({ exclusions, missingTools }: Assessment): boolean =>
   missingTools.length === 0 && exclusions.every(({ code }) => code !== 'capability');

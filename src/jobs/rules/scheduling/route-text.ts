@@ -69,6 +69,7 @@ export function staysText(
   return classReason + STAYS_HERE + cause + although + text.slice(cause.length);
 }
 
+/** Whether a route has said this already, so that `explain` need not repeat it. */
 export const staysBecause = (route: string, staysHere: { readonly text: string }): boolean =>
   route.includes(STAYS_HERE + firstSentenceOf(staysHere.text));
 

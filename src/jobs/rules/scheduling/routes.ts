@@ -32,7 +32,7 @@ const RIVALS_NAMED_MAX = 2;
 export function routeSentences(findings: Findings): (item: Scored) => string {
   const { request, choice } = findings;
   const { explanation } = choice;
-  if (explanation.kind === 'rule') return () => explanation.why;
+  if (explanation.kind === 'rule' || explanation.kind === 'kept here') return () => explanation.why;
   const leftOut = whyLeftOut(findings, explanation.note !== '');
   if (explanation.kind === 'last resort') {
     const cause = leftOut === '' ? 'no other node can take it' : leftOut;

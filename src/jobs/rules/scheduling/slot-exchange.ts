@@ -47,7 +47,11 @@ export class SlotExchange {
       askedAtMs: nowMs,
       deadlineMs: nowMs + this.#answerTimes.timeLimitMs(id, nowMs),
     };
-    this.#shared.move({ ...job, route }, reserving, `asks ${name} for a slot`);
+    this.#shared.move(
+      { ...job, route, isKeptHere: node.isKeptHere },
+      reserving,
+      `asks ${name} for a slot`,
+    );
     this.#shared.replies.locks.noteAsked(id, submission);
 
     this.#shared.emit({ kind: 'send', to: id, message: this.#requestMessage(job, node) });
@@ -133,6 +137,8 @@ export class SlotExchange {
 
 function placeOf(asked: ReservingState, grant: Grant, lease: AttemptPlace['lease']): AttemptPlace {
   const differs = [...asked.differs, ...(grant.differs ?? [])];
+  // Only a phrase that the user is shown counts as the announcement of a tunnel.
+  const tunnelPhrase = grant.differs?.find((phrase) => phrase === grant.tunnel_phrase);
   return {
     node: asked.node,
     name: asked.name,
@@ -144,6 +150,7 @@ function placeOf(asked: ReservingState, grant: Grant, lease: AttemptPlace['lease
     tools: asked.tools,
     loadFactor: asked.loadFactor,
     ...(differs.length > 0 && { differs }),
+    ...(tunnelPhrase !== undefined && { tunnelPhrase }),
     reservedAtMs: asked.askedAtMs,
     syncMs: 0,
   };

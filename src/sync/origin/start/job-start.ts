@@ -545,9 +545,10 @@ export class JobStart {
   }
 
   /** Tells the scheduler that the tree is ready, so that it may start the command. */
-  #finish({ cwd, notices }: Pick<TreeMessageOf<'ws.ready'>, 'cwd' | 'notices'>): void {
+  #finish(ready: Pick<TreeMessageOf<'ws.ready'>, 'cwd' | 'notices' | 'package_notices'>): void {
     if (this.#stage.name !== 'awaiting ready') return;
     const { scanned } = this.#stage;
+    const { cwd, notices, package_notices: onPackages } = ready;
     const { key, node, grantedAtMs } = this.job;
     const { log, notify, post } = this.#options;
 
@@ -558,7 +559,7 @@ export class JobStart {
       ...this.#noticesOfOtherTrees,
       ...this.#notices,
     ];
-    notify(key.job, [...own, ...notices], this.#sent);
+    notify(key.job, [...own, ...notices], this.#sent, onPackages);
     this.#comparison?.noteAccepted();
     post({ kind: 'synced', ...key, cwd });
 

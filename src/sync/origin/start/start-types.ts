@@ -37,7 +37,7 @@ export interface OldStart {
    * `ws.failed` follows.
    */
   readonly onRoundEnded: (outcome: RoundOutcome) => void;
-  readonly onWanted: (sent: SentFiles) => void;
+  readonly onWanted: (sent: SentFiles, noticesOnPackages?: readonly string[]) => void;
 }
 
 export interface OldStarter {
@@ -56,7 +56,12 @@ export interface JobStartsOptions extends ThisNode {
   readonly post: (input: SyncInput) => void;
   /** The path by which the job's submitter knows a path of this machine. */
   readonly pathForSubmitter: (job: JobId, path: string) => string;
-  readonly notify: (job: JobId, notices: readonly string[], sent: SentFiles) => void;
+  readonly notify: (
+    job: JobId,
+    notices: readonly string[],
+    sent: SentFiles,
+    noticesOnPackages?: readonly string[],
+  ) => void;
   /** Tells the job's client at once what is going to happen. */
   readonly announce: (job: JobId, notice: string) => void;
   readonly onStarted: () => void;

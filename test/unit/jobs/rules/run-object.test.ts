@@ -384,10 +384,18 @@ test('a notice says what of the project kept a job here, if that alone did', () 
     code: 'too_large',
     text: 'the project has 9 files. Its largest folders: a (8)',
   } as const;
-  const noticesFor = (route: string): readonly string[] =>
-    recordOf({ ...ended({ kind: 'exited', code: 0 }), route }, { ...CONTEXT, staysHere }).notices;
-  expect(noticesFor(`here: \`make\` is heavy, but stays here because ${staysHere.text}`)).toEqual([
-    'ran here: the project has 9 files',
-  ]);
-  expect(noticesFor('here: `ls` is light, so it stays here')).toEqual([]);
+  const noticesFor = (route: { readonly wasKeptHere: boolean }): readonly string[] =>
+    recordOf({ ...ended({ kind: 'exited', code: 0 }), ...route }, { ...CONTEXT, staysHere })
+      .notices;
+  expect(noticesFor({ wasKeptHere: true })).toEqual(['ran here: the project has 9 files']);
+  expect(noticesFor({ wasKeptHere: false })).toEqual([]);
+});
+
+test('only a notice on differing packages gets the remedy of installing anew', () => {
+  const [onPackages, other] = ['left-pad differs', 'another notice'];
+  const context = { ...CONTEXT, notices: [onPackages, other], noticesOnPackages: [onPackages] };
+
+  const { notices } = recordOf(ended({ kind: 'exited', code: 0 }), context);
+
+  expect(notices).toEqual([expect.stringMatching(/^left-pad differs\. To make them alike/), other]);
 });

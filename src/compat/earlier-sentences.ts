@@ -1,0 +1,58 @@
+// Up to protocol 5, only the wording of some errors and notices told what kind they are. Now a field
+// does. This is the one place that reads those sentences: it adds the fields to what such nodes send,
+// and to the records that their releases have stored. The texts here are theirs, and never change.
+import type { QueryMessage } from '../protocol/job-query.ts';
+import type { JobError, JobRecord } from '../protocol/job-record.ts';
+import type { JobMessage } from '../protocol/jobs.ts';
+import type { TreeMessage } from '../protocol/sync/tree-session.ts';
+
+const KINDS_PROTOCOL = 6;
+
+const ORIGIN_DOWN =
+  'the daemon of this node went down: what had been started of the command was ended';
+const executorDown = (node: string): string =>
+  `${node} ended the command before it was done, as it went down: it ran in part`;
+const MISSING_CHANGES_START = 'what it changed';
+const TUNNEL_END = 'back to this machine while the command runs';
+const DIFFERING_PACKAGES_START = 'dependencies there, made by';
+
+export function recordWithKinds(record: JobRecord): JobRecord {
+  const { error } = record;
+  if (error === null || error.kind !== undefined) return record;
+
+  const kind = kindOfError(error, record);
+  return kind === undefined ? record : { ...record, error: { ...error, kind } };
+}
+
+function kindOfError(
+  { code, message }: JobError,
+  { job, executed_on }: JobRecord,
+): JobError['kind'] {
+  if (message === ORIGIN_DOWN || message === executorDown(executed_on ?? '')) return 'node_down';
+  if (code !== 'incomplete') return undefined;
+
+  if (message.includes(`apply ${job}`)) return 'changes_wait';
+  return message.startsWith(MISSING_CHANGES_START) ? 'changes_missing' : undefined;
+}
+
+export function queryMessageWithKinds(message: QueryMessage, protocol: number): QueryMessage {
+  if (protocol >= KINDS_PROTOCOL || message.t !== 'query.answer') return message;
+
+  const { answer } = message;
+  if (answer.kind !== 'records') return message;
+  return { ...message, answer: { ...answer, records: answer.records.map(recordWithKinds) } };
+}
+
+export function jobMessageWithKinds(message: JobMessage, protocol: number): JobMessage {
+  if (protocol >= KINDS_PROTOCOL || message.t !== 'job.reserved') return message;
+
+  const phrase = message.differs?.find((text) => text.endsWith(TUNNEL_END));
+  return phrase === undefined ? message : { ...message, tunnel_phrase: phrase };
+}
+
+export function treeMessageWithKinds(message: TreeMessage, protocol: number): TreeMessage {
+  if (protocol >= KINDS_PROTOCOL || message.t !== 'ws.ready') return message;
+
+  const onPackages = message.notices.filter((text) => text.startsWith(DIFFERING_PACKAGES_START));
+  return { ...message, package_notices: onPackages };
+}

@@ -1,0 +1,63 @@
+// Code that looks into a sentence breaks without a word when somebody improves that sentence. This
+// test sees the usual ways to do so, not all: a search in a value that is named like a sentence, and
+// a search for two words or more. Folders whose job is to read other programs are not searched.
+import { readdirSync, readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { expect, it } from 'vitest';
+
+const ROOT = resolve(import.meta.dirname, '../../src');
+const COMMENT = /^\s*(?:\/\/|\/?\*).*$/gm;
+const READS_OTHER_PROGRAMS =
+  /^(?:agents|commands\/rules|platform|processes|sync\/(?:git|packages|repository))\/|(?:^|\/)split\//;
+
+const SENTENCE = String.raw`\b(?:message|notice|detail|route|why|problem)\b`;
+const SEARCH = String.raw`\??\.(?:startsWith|endsWith|includes|indexOf|match|search)\(`;
+const WAYS_TO_LOOK = [
+  new RegExp(SENTENCE + SEARCH),
+  new RegExp(String.raw`\.(?:test|exec)\((?:\w+\??\.)*${SENTENCE}\)`),
+  new RegExp(String.raw`${SEARCH}['\x60][a-z]+ [a-z$]`),
+  /\/[^/\n]*[a-z)] [a-z(][^/\n]*\/\w*\.(?:test|exec)\(/,
+];
+
+const OF_ANOTHER_PROGRAM = 'reads the words of another program';
+const FOR_EARLIER_DAEMON =
+  'has to work with a daemon of 1.1.0, and a client may not use src/compat';
+const ONLY_WORDS =
+  'decides only how sentences are joined or counted, or that one is not said twice';
+
+/** Each file that looks into a sentence, and why it may. Give new code a field instead. */
+const READERS: Readonly<Record<string, string>> = {
+  'compat/earlier-sentences.ts': 'is the reader for earlier releases',
+
+  'cli/add/ssh-session.ts': OF_ANOTHER_PROGRAM,
+  'cli/help/help-texts.ts': OF_ANOTHER_PROGRAM,
+  'cli/uninstall/traces.ts': OF_ANOTHER_PROGRAM,
+  'client/api-client.ts': OF_ANOTHER_PROGRAM,
+  'daemon/doctor/commands.ts': OF_ANOTHER_PROGRAM,
+  'daemon/doctor/trial.ts': OF_ANOTHER_PROGRAM,
+  'mcp/tool.ts': OF_ANOTHER_PROGRAM,
+
+  'cli/transfer/ports-command.ts': FOR_EARLIER_DAEMON,
+  'client/log-tail.ts': FOR_EARLIER_DAEMON,
+  'client/run-reports.ts': FOR_EARLIER_DAEMON,
+
+  'jobs/origin/records/record-notices.ts': ONLY_WORDS,
+  'jobs/queries/job-directory.ts': ONLY_WORDS,
+  'jobs/rules/scheduling/route-text.ts': ONLY_WORDS,
+  'mesh/pairing.ts': ONLY_WORDS,
+
+  'jobs/rules/node-away-text.ts': 'looks for a quoted command, whatever stands around it',
+};
+
+function looksIntoSentence(file: string): boolean {
+  const code = readFileSync(join(ROOT, file), 'utf8').replace(COMMENT, '');
+  return WAYS_TO_LOOK.some((way) => way.test(code));
+}
+
+it('only known files look into a sentence', () => {
+  const files = readdirSync(ROOT, { recursive: true, encoding: 'utf8' }).filter(
+    (file) => /\.tsx?$/.test(file) && !READS_OTHER_PROGRAMS.test(file),
+  );
+
+  expect(files.filter(looksIntoSentence).toSorted()).toEqual(Object.keys(READERS).toSorted());
+});
