@@ -5,8 +5,9 @@ import { LOCAL_LAUNCHER, type Launcher } from '../../processes/index.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import type { Home } from '../../settings/home-paths.ts';
+import { withoutOwnLoad } from './idle-probe.ts';
 import { genericLauncher, removeOldLaunches } from './launcher.ts';
-import { Slurm, withoutOwnLoad } from './slurm.ts';
+import { Slurm } from './slurm.ts';
 
 const OPTIONS_ALONE =
   'exec.launcher_options is set without exec.launcher, so commands would run on this machine: set both, or neither';

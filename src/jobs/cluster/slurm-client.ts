@@ -22,7 +22,8 @@ const PROBE_SCRIPT = 'if [ -w "$0" ]; then echo seen; fi; "$@" 2>&1 && echo pass
 /** Options by which a job takes one task on one machine, whatever the cluster's defaults are. */
 export const ONE_TASK = ['--nodes=1', '--ntasks=1', '--chdir=/'];
 
-interface MachineSurvey {
+export interface MachineSurvey {
+  /** The job could write to the folder that it was given. */
   readonly isSeen: boolean;
   /** The first line that the attempt to make a view printed, if that failed; else null. */
   readonly whyNoViews: string | null;

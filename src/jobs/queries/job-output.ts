@@ -1,10 +1,10 @@
 import { pause } from '../../platform/pause.ts';
-import { MeshError, nullOn } from '../../util/index.ts';
+import { MeshError, MS_PER_SECOND, type NodeId, nullOn } from '../../util/index.ts';
 import type { ApiResults } from '../../protocol/control-reports.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
 import type { JobAnswer, LogRead } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
-import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import { STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
 import {
   UNREACHABLE_MS_MAX,
   type JobDirectory,
@@ -20,6 +20,34 @@ export type JobOutputOptions = JobDirectoryOptions & { readonly directory: JobDi
 
 export type LogsParams = Omit<ApiParams<'logs'>, 'stream_id' | 'window_bytes'>;
 
+type LogsResult = ApiResults['logs'];
+
+/** One request for a log. It is served in pieces, at least one for each link. */
+interface Reading {
+  readonly params: LogsParams;
+  readonly sink: OutputSink;
+  readonly signal: AbortSignal;
+  /** The newest that is known of the job. */
+  record: JobRecord;
+  /** Null until the first piece, if the request names none. */
+  attempt: number | null;
+  /** The offset at which the next piece begins. */
+  position: number;
+  /** The job's node has answered, or sent bytes, at some time during this request. */
+  hasReachedNode: boolean;
+  /** Since when every piece has failed; null if the last one has not. */
+  failingSinceMs: number | null;
+}
+
+interface Piece {
+  readonly answer: JobAnswer;
+  /** Null if the piece has failed. It may have brought bytes all the same. */
+  readonly read: LogRead | null;
+  readonly bytes: number;
+  /** There was a link to the job's node when the piece began. */
+  readonly wasLinked: boolean;
+}
+
 /** Reads the output of any job of the mesh from the node where its newest attempt runs or ran. */
 export class JobOutput {
   readonly #options: JobOutputOptions;
@@ -34,72 +62,102 @@ export class JobOutput {
    * link comes at once. If the job is run again, the answer names the new attempt.
    * @throws MeshError as JobDirectory.find, and `offset_out_of_range`, `job_unreachable`, `io`
    */
-  async read(
-    params: LogsParams,
-    sink: OutputSink,
-    signal: AbortSignal,
-  ): Promise<ApiResults['logs']> {
-    const { directory, link, questions } = this.#options;
-    const { stream, offset, follow } = params;
+  async read(params: LogsParams, sink: OutputSink, signal: AbortSignal): Promise<LogsResult> {
+    const { directory } = this.#options;
+    const { job, attempt, offset } = params;
     if (offset < 0) {
-      throw new MeshError(
-        'offset_out_of_range',
-        `offset ${offset} is negative: bytes count from 0; nothing was read`,
-      );
+      const text = `offset ${offset} is negative: bytes count from 0; nothing was read`;
+      throw new MeshError('offset_out_of_range', text);
     }
-    let record = await directory.find(params.job, signal);
-    let { attempt } = params;
-    let position = offset;
-    let silentSinceMs: number | null = null;
-    let hasRead = false;
+
+    const reading: Reading = {
+      params,
+      sink,
+      signal,
+      record: await directory.find(job, signal),
+      attempt,
+      position: offset,
+      hasReachedNode: false,
+      failingSinceMs: null,
+    };
     for (;;) {
-      if (follow) record = await this.#waitForStart(record, signal);
-      attempt ??= record.attempt;
-      const where = { job: record.job, attempt, run_again: null };
-      if (!hasBegun(record)) return { ...emptyRead(record, offset), ...where };
-      if (record.attempt > attempt && follow) {
-        return { from: offset, next_offset: 0, ended: false, ...where, run_again: record.attempt };
-      }
-      const before = sink.bytes;
-      const { executed_on_id: node } = record;
-      const wasLinked = node !== null && link(node) !== null;
-      const request = { job: record.job, attempt, stream, offset: position, follow };
-      const answer = await this.#readAt(record, request, sink, signal);
-      const read = answer.kind === 'read' ? answer.read : emptyReadFor(answer, record, position);
-      hasRead ||= read !== null || sink.bytes > before;
-      if (read !== null) {
-        const from = position === offset ? read.from : offset;
-        const reached = Math.max(position, read.from) + sink.bytes - before;
-        const isGap = read.next_offset > reached || read.from > position;
-        const next = follow && read.ended ? await this.#attemptAfter(record, signal) : null;
-        if (next !== null) return { ...read, from, ended: false, ...where, run_again: next };
-        if (read.ended || !follow || isGap) return { ...read, from, ...where };
-      }
-      position += sink.bytes - before;
-      if (signal.aborted) return { from: offset, next_offset: position, ended: false, ...where };
-      if (answer.kind === 'error' && read === null) {
-        const isAway = answer.code === 'job_unreachable';
-        // Waiting for an ended job makes sense only if its node has been in reach during this read.
-        const isWorthWaiting = follow && (hasRead || record.state !== 'finished');
-        const isLinkAwaited = node !== null && questions.isLinkAwaited(node);
-        if (!isAway || !(isWorthWaiting || wasLinked || isLinkAwaited)) throw errorOf(answer);
-      }
-      silentSinceMs = read === null ? (silentSinceMs ?? performance.now()) : null;
-      // While the origin still waits for the job's node, which may be long for a shell, this read
-      // waits too.
-      const isAwaited = (record.away?.in_ms ?? 0) > 0;
-      if (
-        silentSinceMs !== null &&
-        !isAwaited &&
-        performance.now() - silentSinceMs > UNREACHABLE_MS_MAX
-      ) {
-        const text = `${record.executed_on ?? 'its node'}, where job ${record.job} runs, has been unreachable for ${UNREACHABLE_MS_MAX / 1000} s`;
-        throw new MeshError('job_unreachable', `${text}; read on later from offset ${position}`);
-      }
+      const result = await this.#readOn(reading);
+      if (result !== null) return result;
+
       await pause(RECHECK_MS, signal);
       // The record stays as it is if no node in reach knows the job.
-      record = (await directory.find(record.job, signal).catch(nullOn('job_unknown'))) ?? record;
+      const newer = await directory.find(reading.record.job, signal).catch(nullOn('job_unknown'));
+      reading.record = newer ?? reading.record;
     }
+  }
+
+  /** Reads the next piece, if there is one. Null if the request is not answered with that. */
+  async #readOn(reading: Reading): Promise<LogsResult | null> {
+    const { params, signal } = reading;
+    const { offset, follow } = params;
+    if (follow) reading.record = await this.#waitForStart(reading.record, signal);
+
+    const { record } = reading;
+    const attempt = (reading.attempt ??= record.attempt);
+    const resultOf = (read: LogRead, nextAttempt: number | null = null): LogsResult => ({
+      ...read,
+      job: record.job,
+      attempt,
+      run_again: nextAttempt,
+    });
+    if (!hasBegun(record)) return resultOf(emptyRead(record, offset));
+    if (follow && record.attempt > attempt)
+      return resultOf({ from: offset, next_offset: 0, ended: false }, record.attempt);
+
+    const piece = await this.#readPiece(reading, attempt);
+    const whole = wholeReadIfDone(reading, piece);
+    if (whole !== null) {
+      const nextAttempt = follow && whole.ended ? await this.#attemptAfter(record, signal) : null;
+      return resultOf(nextAttempt === null ? whole : { ...whole, ended: false }, nextAttempt);
+    }
+
+    notePiece(reading, piece);
+    if (signal.aborted)
+      return resultOf({ from: offset, next_offset: reading.position, ended: false });
+    if (piece.read === null) this.#throwUnlessWorthRetrying(reading, piece);
+    return null;
+  }
+
+  async #readPiece(
+    { params, record, position, sink, signal }: Reading,
+    attempt: number,
+  ): Promise<Piece> {
+    const { job, executed_on_id: node } = record;
+    const wasLinked = node !== null && this.#options.link(node) !== null;
+    const bytesBefore = sink.bytes;
+
+    const request = {
+      job,
+      attempt,
+      stream: params.stream,
+      offset: position,
+      follow: params.follow,
+    };
+    const answer = await this.#readAt(record, request, sink, signal);
+
+    const read = answer.kind === 'read' ? answer.read : emptyReadFor(answer, record, position);
+    return { answer, read, bytes: sink.bytes - bytesBefore, wasLinked };
+  }
+
+  #throwUnlessWorthRetrying(reading: Reading, { answer, wasLinked }: Piece): void {
+    if (answer.kind === 'error') {
+      const isAway = answer.code === 'job_unreachable';
+      if (!isAway || !(wasLinked || this.#waitsForNode(reading))) throw errorOf(answer);
+    }
+    if (hasFailedTooLong(reading)) throw unreachableError(reading);
+  }
+
+  #waitsForNode({ params, record, hasReachedNode }: Reading): boolean {
+    // Waiting for an ended job makes sense only if its node has been in reach during this read.
+    if (params.follow && (hasReachedNode || record.state !== 'finished')) return true;
+
+    const { executed_on_id: node } = record;
+    return node !== null && this.#options.questions.isLinkAwaited(node);
   }
 
   /** Waits for the verdict on a first try that has ended. Null if no other attempt follows. */
@@ -131,48 +189,80 @@ export class JobOutput {
     sink: OutputSink,
     signal: AbortSignal,
   ): Promise<JobAnswer> {
-    const { self, own, questions, link } = this.#options;
-    const { executed_on_id: node } = record;
-    const { attempt } = request;
-    if (node === null || attempt !== record.attempt) {
+    const { self, own, link } = this.#options;
+    const { job, executed_on_id: node } = record;
+    if (node === null || request.attempt !== record.attempt)
       return errorAnswer(
         'job_unknown',
-        `there is no output of attempt ${attempt} of job ${record.job}`,
+        `there is no output of attempt ${request.attempt} of job ${job}`,
       );
-    }
+
     const mux = link(node)?.mux ?? null;
     // A job that ran here before this node left a mesh names the id that this node had then.
-    if (node === self() || (mux === null && own.ranHere(record.job)))
-      return own.read(request, sink);
-    if (mux === null) {
-      const text = `${record.executed_on ?? 'the node'}, where job ${record.job} ran, is unreachable, and its output is there`;
-      return errorAnswer('job_unreachable', text);
-    }
-    const streamId = mux.nextId();
-    const transfer = sink.switchTo(mux, streamId);
-    const aborter = new AbortController();
-    const giveUp = (): void => aborter.abort();
+    if (node === self() || (mux === null && own.ranHere(job))) return own.read(request, sink);
+    if (mux !== null) return this.#readFromPeer({ node, mux }, request, sink, signal);
+
+    const text = `${record.executed_on ?? 'the node'}, where job ${job} ran, is unreachable, and its output is there`;
+    return errorAnswer('job_unreachable', text);
+  }
+
+  async #readFromPeer(
+    { node, mux }: { readonly node: NodeId; readonly mux: StreamMux },
+    request: OutputRequest,
+    sink: OutputSink,
+    signal: AbortSignal,
+  ): Promise<JobAnswer> {
+    const stream = { stream_id: mux.nextId(), window_bytes: STREAM_WINDOW_BYTES };
+    const transfer = sink.switchTo(mux, stream.stream_id);
+
+    const asking = new AbortController();
+    const giveUp = (): void => asking.abort();
     signal.addEventListener('abort', giveUp);
     void transfer.done.then((how) => how === 'gone' && giveUp());
+
     try {
-      const question = {
-        kind: 'read',
-        ...request,
-        stream_id: streamId,
-        window_bytes: STREAM_WINDOW_BYTES,
-      } as const;
-      const answer = await questions.ask(node, question, null, aborter.signal);
+      const question = { kind: 'read', ...request, ...stream } as const;
+      const answer = await this.#options.questions.ask(node, question, null, asking.signal);
+
       // A refusal opens no stream. Output comes on another socket than the answer, so its end is
       // awaited separately.
       if (answer.kind === 'error') transfer.stop();
-      const how = await transfer.done;
-      if (answer.kind === 'read' && how === 'lost')
-        return errorAnswer('job_unreachable', 'the link was lost');
-      return answer;
+      const isCutOff = (await transfer.done) === 'lost' && answer.kind === 'read';
+      return isCutOff ? errorAnswer('job_unreachable', 'the link was lost') : answer;
     } finally {
       signal.removeEventListener('abort', giveUp);
     }
   }
+}
+
+/** What the request has read in all, if this piece is its last; else null. */
+function wholeReadIfDone({ params, position }: Reading, { read, bytes }: Piece): LogRead | null {
+  if (read === null) return null;
+
+  const reached = Math.max(position, read.from) + bytes;
+  const hasGap = read.from > position || read.next_offset > reached;
+  if (params.follow && !read.ended && !hasGap) return null;
+
+  const hadEarlierBytes = position !== params.offset;
+  return hadEarlierBytes ? { ...read, from: params.offset } : read;
+}
+
+function notePiece(reading: Reading, { read, bytes }: Piece): void {
+  reading.position += bytes;
+  reading.hasReachedNode ||= read !== null || bytes > 0;
+  reading.failingSinceMs = read === null ? (reading.failingSinceMs ?? performance.now()) : null;
+}
+
+/** As long as the origin waits for the job's node, which may be long for a shell, a read waits too. */
+function hasFailedTooLong({ record, failingSinceMs }: Reading): boolean {
+  const isAwaitedByOrigin = (record.away?.in_ms ?? 0) > 0;
+  if (failingSinceMs === null || isAwaitedByOrigin) return false;
+  return performance.now() - failingSinceMs > UNREACHABLE_MS_MAX;
+}
+
+function unreachableError({ record, position }: Reading): MeshError {
+  const text = `${record.executed_on ?? 'its node'}, where job ${record.job} runs, has been unreachable for ${UNREACHABLE_MS_MAX / MS_PER_SECOND} s`;
+  return new MeshError('job_unreachable', `${text}; read on later from offset ${position}`);
 }
 
 /**

@@ -38,38 +38,55 @@ export async function environmentNeedsOf(
 export function withEnvironments(
   request: PlacementRequest,
   { used, staysHere, needsOwnPath }: EnvironmentNeeds,
-  { caller, routing }: ExaminedCommand,
-  { link, login }: PreparationContext,
+  command: ExaminedCommand,
+  context: PreparationContext,
 ): PlacementRequest {
   if (staysHere !== null) return { staysHere, ...request };
   if (used.length === 0) return request;
 
-  // A node's facts list only the tools that its login finds. For the others, the node compares the
-  // environment. A named node may lack that, and then takes the best version of its managers.
-  const loginPath = login?.env['PATH']?.split(':') ?? [];
-  const binOf = (folder: string): string =>
-    join(
-      folder.replace(/^~/, () => caller.env['HOME'] ?? homedir()),
-      'bin',
-    );
-  const brought = neededOf(used)
-    .filter(({ folder, in_path: isInPath }) => isInPath && !loginPath.includes(binOf(folder)))
-    .flatMap(({ programs }) => programs)
-    .filter((tool) => !routing.isPlacedByUser || !MANAGED_TOOLS.has(familyOf(tool)));
+  const brought = toolsBroughtBy(used, command, context);
   const isStillNeeded = (tool: string): boolean => !brought.includes(tool);
 
-  const isOlder = (node: NodeId): boolean =>
-    (link?.(node)?.protocol ?? ENVIRONMENTS_PROTOCOL) < ENVIRONMENTS_PROTOCOL;
-  const lack = `can't compare your environment ${namesOf(used.map(({ folder }) => folder))}`;
   const { tools, innerTools, workspace } = request;
   return {
     ...request,
     tools: tools.filter(isStillNeeded),
     ...(innerTools && { innerTools: innerTools.filter(isStillNeeded) }),
     // The releases that lack any other feature lack this one, too.
-    ...(!routing.isPlacedByUser && { needsNewer: { isOlder, lack } }),
+    ...(!command.routing.isPlacedByUser && { needsNewer: releaseThatCompares(used, context) }),
     ...(workspace && {
       workspace: { ...workspace, needsOwnPath: workspace.needsOwnPath ?? needsOwnPath },
     }),
+  };
+}
+
+/**
+ * A node's facts list only the tools that its login finds. For the others, the node compares the
+ * environment.
+ */
+function toolsBroughtBy(
+  used: EnvironmentNeeds['used'],
+  { caller, routing }: ExaminedCommand,
+  { login }: PreparationContext,
+): string[] {
+  const home = (): string => caller.env['HOME'] ?? homedir();
+  const loginPath = login?.env['PATH']?.split(':') ?? [];
+  const isFoundByLogin = (folder: string): boolean =>
+    loginPath.includes(join(folder.replace(/^~/, home), 'bin'));
+
+  const tools = neededOf(used)
+    .filter(({ folder, in_path: isInPath }) => isInPath && !isFoundByLogin(folder))
+    .flatMap(({ programs }) => programs);
+  if (!routing.isPlacedByUser) return tools;
+
+  // A named node may lack the environment, and then takes the best version of its managers.
+  return tools.filter((tool) => !MANAGED_TOOLS.has(familyOf(tool)));
+}
+
+function releaseThatCompares(used: EnvironmentNeeds['used'], { link }: PreparationContext) {
+  return {
+    isOlder: (node: NodeId): boolean =>
+      (link?.(node)?.protocol ?? ENVIRONMENTS_PROTOCOL) < ENVIRONMENTS_PROTOCOL,
+    lack: `can't compare your environment ${namesOf(used.map(({ folder }) => folder))}`,
   };
 }

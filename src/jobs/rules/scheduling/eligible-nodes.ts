@@ -48,19 +48,12 @@ export function chooseNodes(
   request: PlacementRequest,
   expected: Expectation,
 ): Choice {
-  const label = request.classReason;
   const here = assessed.find((item) => item.node.isSelf);
-  const isAllowedHere = here !== undefined && here.exclusions.length === 0;
 
-  const hasToolElsewhere = assessed.some(
-    ({ node, missingTools }) => !node.isSelf && node.state !== 'left' && missingTools.length === 0,
-  );
-  const leaves =
-    request.mustLeave === 'containers' ? hasToolElsewhere : request.mustLeave !== undefined;
-  if (request.jobClass === 'bound' && !leaves) {
-    const explanation = byRule(`${label}, so it stays here`);
-    const only = reasonOf('other', 'bound commands stay here unless a node is named');
-    return { nodes: isAllowedHere ? [self] : [], explanation, othersStayOut: only };
+  if (request.jobClass === 'bound' && !hasToLeave(request, assessed)) {
+    const why = `${request.classReason}, so it stays here`;
+    const nodes = isAllowed(here) ? [self] : [];
+    return chosenByRule(nodes, why, 'bound commands stay here unless a node is named');
   }
   if (request.mustLeave !== undefined && request.usesContainers)
     return chooseForContainers(assessed, self, request);
@@ -68,31 +61,67 @@ export function chooseNodes(
   const { choice, note = '' } = followProducts(assessed, request);
   if (choice !== undefined) return choice;
 
-  const isCapableHere = isAllowedHere && here.missingTools.length === 0;
-  const stays =
-    leavesOnlyIfWorthIt(request) &&
-    (request.jobClass === 'light' ||
-      (request.jobClass === 'other' && self.load?.overloaded !== true));
-  if (stays && isCapableHere) {
-    const only =
-      request.jobClass === 'light'
-        ? 'light commands stay here'
-        : 'only heavy commands leave a calm node';
-    const explanation = byRule(`${label}, so it stays here${note}`);
-    return { nodes: [self], explanation, othersStayOut: reasonOf('other', only) };
-  }
-
-  const isShort = expected.source === 'history' && expected.hereS < SHORT_COMMAND_S;
-  const staysAsShort =
-    leavesOnlyIfWorthIt(request) && isShort && hasCapacity(self) && isCapableHere;
-  if (staysAsShort || (request.isTooShortToSend === true && isAllowedHere)) {
-    const takes = formatDuration(expected.hereS * MS_PER_SECOND);
-    const explanation = byRule(`${label}, but takes only about ${takes}, so it stays here${note}`);
-    const limit = formatDuration(SHORT_COMMAND_S * MS_PER_SECOND);
-    const only = reasonOf('other', `commands known to take less than ${limit} stay here`);
-    return { nodes: [self], explanation, othersStayOut: only };
-  }
+  if (staysByClass(request, here, self)) return chooseHereForClass(request, self, note);
+  if (staysAsShort(request, here, self, expected))
+    return chooseHereAsShort(request, self, expected, note);
   return { ...chooseCapable(assessed, self, request, note), othersStayOut: null };
+}
+
+const isAllowed = (node: Assessment | undefined): boolean => node?.exclusions.length === 0;
+const isCapable = (node: Assessment | undefined): boolean =>
+  isAllowed(node) && node?.missingTools.length === 0;
+
+function chosenByRule(nodes: readonly Candidate[], why: string, againstOthers: string): Choice {
+  return { nodes, explanation: byRule(why), othersStayOut: reasonOf('other', againstOthers) };
+}
+
+/** A container command whose tool this node lacks leaves only if another node has that tool. */
+function hasToLeave({ mustLeave }: PlacementRequest, assessed: readonly Assessment[]): boolean {
+  if (mustLeave !== 'containers') return mustLeave !== undefined;
+  return assessed.some(
+    ({ node, missingTools }) => !node.isSelf && node.state !== 'left' && missingTools.length === 0,
+  );
+}
+
+function staysByClass(
+  request: PlacementRequest,
+  here: Assessment | undefined,
+  self: Candidate,
+): boolean {
+  if (!leavesOnlyIfWorthIt(request) || !isCapable(here)) return false;
+  const isCalm = self.load?.overloaded !== true;
+  return request.jobClass === 'light' || (request.jobClass === 'other' && isCalm);
+}
+
+function chooseHereForClass(request: PlacementRequest, self: Candidate, note: string): Choice {
+  const rule =
+    request.jobClass === 'light'
+      ? 'light commands stay here'
+      : 'only heavy commands leave a calm node';
+  return chosenByRule([self], `${request.classReason}, so it stays here${note}`, rule);
+}
+
+function staysAsShort(
+  request: PlacementRequest,
+  here: Assessment | undefined,
+  self: Candidate,
+  expected: Expectation,
+): boolean {
+  if (request.isTooShortToSend === true && isAllowed(here)) return true;
+  const isKnownAsShort = expected.source === 'history' && expected.hereS < SHORT_COMMAND_S;
+  return leavesOnlyIfWorthIt(request) && isKnownAsShort && hasCapacity(self) && isCapable(here);
+}
+
+function chooseHereAsShort(
+  request: PlacementRequest,
+  self: Candidate,
+  expected: Expectation,
+  note: string,
+): Choice {
+  const takes = formatDuration(expected.hereS * MS_PER_SECOND);
+  const limit = formatDuration(SHORT_COMMAND_S * MS_PER_SECOND);
+  const why = `${request.classReason}, but takes only about ${takes}, so it stays here${note}`;
+  return chosenByRule([self], why, `commands known to take less than ${limit} stay here`);
 }
 
 /**
@@ -114,7 +143,7 @@ function chooseForContainers(
   const lack =
     request.mustLeave === 'containers' ? 'lacks its tool' : 'does not meet what is required';
   const why = `${request.classReason}, but this node ${lack}, and ${text}`;
-  return { nodes: [largest], explanation: byRule(why), othersStayOut: reasonOf('other', text) };
+  return chosenByRule([largest], why, text);
 }
 
 /**

@@ -1,0 +1,26 @@
+// A node with a launcher runs no commands itself, so the load of its own machine does not count.
+import type { NodeProbe } from '../../platform/machine/system-probe.ts';
+
+const IDLE = {
+  cpu_percent: 0,
+  memory_percent: 0,
+  load_1m: 0,
+  psi_cpu_some_avg10: 0,
+  isMemoryShort: false,
+};
+
+/** Wraps a probe so that it reports this machine as idle. */
+export function withoutOwnLoad(own: NodeProbe): NodeProbe {
+  return {
+    managers: own.managers,
+    facts: () => own.facts(),
+    start: (onFacts) => own.start(onFacts),
+    stop: () => own.stop(),
+    whenProbed: () => own.whenProbed(),
+    refreshManagers: () => own.refreshManagers(),
+    lookFor: (names) => own.lookFor(names),
+    hasTool: (name) => own.hasTool(name),
+    toolsOf: (names, caller) => own.toolsOf(names, caller),
+    sampleLoad: () => ({ ...own.sampleLoad(), ...IDLE }),
+  };
+}
