@@ -7,7 +7,7 @@ import { signalExitCode } from '../platform/shared-signals.ts';
 import { NEWLINE } from '../util/index.ts';
 import { printError, printJson } from './output.ts';
 import { writeJobOutput } from './run/live-notices.ts';
-import { reportOutputError } from './run/run-report.ts';
+import { reportOutputError } from './run/own-failures.ts';
 
 export interface LogPrinter extends Required<Omit<LogsIo, 'signal'>> {
   /** @returns the exit code */

@@ -4,7 +4,7 @@ import type { ApiClient, JobRecord, LogStream } from '../client/types.ts';
 import { withApi, type CliContext } from './command-context.ts';
 import { printError } from './output.ts';
 import { withLiveNotices } from './run/live-notices.ts';
-import { outputExitCode } from './run/run-report.ts';
+import { outputExitCode } from './run/own-failures.ts';
 import { waitForVerdict } from '../client/counting-output.ts';
 import { stdoutWaitsNotices } from '../jobs/rules/tries/try-texts.ts';
 import { offsetOfTail } from '../client/log-tail.ts';

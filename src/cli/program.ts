@@ -39,7 +39,7 @@ import { misplacedNode } from './misplaced-node.ts';
 import { printError, printJson, printText } from './output.ts';
 import { notifyAfter } from './run/notify.ts';
 import { runCommand } from './run/run-command.ts';
-import { reportFailure, reportOutputError, reportRefusal } from './run/run-report.ts';
+import { reportFailure, reportOutputError, reportRefusal } from './run/own-failures.ts';
 import { statusCommand } from './status-command.ts';
 import { makeShims, SHELL_CODE } from '../agents/shims/folder.ts';
 

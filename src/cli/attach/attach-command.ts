@@ -19,7 +19,8 @@ import { printError } from '../output.ts';
 import { noteModes, withLiveNotices, writeJobOutput } from '../run/live-notices.ts';
 import { JobTerminal } from '../run/terminal.ts';
 import { cutToWidth } from '../text-table.ts';
-import { outputExitCode, reportDetached } from '../run/run-report.ts';
+import { reportDetached } from '../run/run-report.ts';
+import { outputExitCode } from '../run/own-failures.ts';
 import { LEAVE_KEYS, type Steer, steerOrWarn } from './job-keys.ts';
 import { stateText } from '../jobs-view.ts';
 

@@ -12,7 +12,7 @@ import {
 } from '../command-context.ts';
 import type { AddOptions } from '../add/add-machine.ts';
 import { onSignal } from '../run/exit-code.ts';
-import { reportFailure } from '../run/run-report.ts';
+import { reportFailure } from '../run/own-failures.ts';
 import { nameAndId, printAnswer } from '../output.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 

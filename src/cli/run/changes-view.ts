@@ -53,33 +53,35 @@ export const EMPTY_TOTALS: ChangeTotals = {
  * @param notices the job's notices; files named in them are not listed again
  */
 export function addChanges(
-  seen: ChangeTotals,
+  totals: ChangeTotals,
   changes: Changes,
   node: string | null,
   notices: readonly string[] = [],
 ): ChangeTotals {
   const counts = changeCounts(changes);
-  const known = (left: LeftThere): boolean =>
-    seen.left.some((one) => one.path === left.path && one.node === node);
-  const news = changes.left_there.filter((left) => !known(left) && !isExplained(left, notices));
+  const isKnown = (left: LeftThere): boolean =>
+    totals.left.some((one) => one.path === left.path && one.node === node);
+  const newlyLeft = changes.left_there
+    .filter((left) => !isKnown(left) && !isExplained(left, notices))
+    .map((left) => ({ ...left, node }));
+  const unlistedLeft = counts.leftThere - changes.left_there.length;
+
   return {
-    returned: withFiles(seen.returned, changes.returned, counts.returned),
-    deleted: withFiles(seen.deleted, changes.deleted, counts.deleted),
-    conflicts: withFiles(seen.conflicts, changes.conflicts, counts.conflicts),
-    heldBack: withFiles(seen.heldBack, changes.held_back, counts.heldBack),
-    left: [...seen.left, ...news.slice(0, LEFT_SHOWN_MAX).map((left) => ({ ...left, node }))].slice(
-      0,
-      LEFT_SHOWN_MAX,
-    ),
-    leftCount: seen.leftCount + news.length + counts.leftThere - changes.left_there.length,
+    returned: withFiles(totals.returned, changes.returned, counts.returned),
+    deleted: withFiles(totals.deleted, changes.deleted, counts.deleted),
+    conflicts: withFiles(totals.conflicts, changes.conflicts, counts.conflicts),
+    heldBack: withFiles(totals.heldBack, changes.held_back, counts.heldBack),
+    left: [...totals.left, ...newlyLeft].slice(0, LEFT_SHOWN_MAX),
+    leftCount: totals.leftCount + newlyLeft.length + unlistedLeft,
   };
 }
 
 /** A file that several jobs have changed counts once, as far as its name is known. */
 function withFiles(known: SomeFiles, names: readonly string[], count: number): SomeFiles {
   const fresh = names.filter((name) => !known.names.includes(name));
+  const repeated = names.length - fresh.length;
   return {
-    count: known.count + count - (names.length - fresh.length),
+    count: known.count + count - repeated,
     names: [...known.names, ...fresh].slice(0, NAMES_KEPT_MAX),
   };
 }
@@ -129,10 +131,10 @@ export function leftLines({ left, leftCount }: ChangeTotals, folder: string): st
  * Says on stderr which files stayed on other nodes, as a script may need them; at a terminal also
  * what came back.
  */
-export function printChanges(seen: ChangeTotals, cwd: string, syncRoot: string | null): void {
-  const returned = returnedLine(seen);
+export function printChanges(totals: ChangeTotals, cwd: string, syncRoot: string | null): void {
+  const returned = returnedLine(totals);
   if (process.stderr.isTTY && returned !== null) printRemarks([returned]);
-  if (seen.left.length > 0) printRemarks(leftLines(seen, folderInProject(cwd, syncRoot)));
+  if (totals.left.length > 0) printRemarks(leftLines(totals, folderInProject(cwd, syncRoot)));
 }
 
 const files = (count: number): string => countOf(count, 'file');
@@ -158,7 +160,7 @@ function patternOf(left: LeftThere, folder: string): string {
 
 /**
  * The path of a directory below its project's root, which is `syncRoot` or the nearest folder with
- * a `ROOT_MARKS`.
+ * one of ROOT_MARKS.
  */
 export function folderInProject(cwd: string, syncRoot: string | null): string {
   if (syncRoot !== null) return relative(syncRoot, cwd);

@@ -21,6 +21,11 @@ export function exitCodeOf({ reason, return_code: code, signal, error }: RunRepo
   return reason === 'cancelled' ? EXIT_CANCELLED : EXIT_MESHWORK;
 }
 
+/** A job that this process has cancelled after a signal ends as if that signal had killed it. */
+export function exitCodeAfterSignal(run: RunReport, signal: StopSignal | null): number {
+  return signal !== null && run.reason === 'cancelled' ? signalExitCode(signal) : exitCodeOf(run);
+}
+
 /** Exit code of `map`: 0, else the number of failed jobs up to 100, 101 above. */
 export function mapExitCode(failed: number): number {
   return Math.min(failed, FAILURES_SHOWN_MAX + 1);
@@ -37,6 +42,7 @@ function closeStdio(): void {
  * Calls `act` for the first signal. A second one ends this process at once, and the daemon then
  * ends its jobs.
  * @param intercept returns true if it has handled a signal itself; that signal is then not counted
+ * @returns a function that tells which signal came first, if any
  */
 export function onSignal(
   act: (signal: StopSignal) => void,
@@ -47,7 +53,9 @@ export function onSignal(
   for (const signal of STOP_SIGNALS) {
     process.on(signal, () => {
       if (signal === 'SIGHUP') process.once('exit', closeStdio);
-      if ((signal === 'SIGHUP' && ignoresHangup) || intercept?.(signal) === true) return;
+      if (signal === 'SIGHUP' && ignoresHangup) return;
+      if (intercept?.(signal) === true) return;
+
       if (first !== null) process.exit(signalExitCode(signal));
       first = signal;
       act(signal);

@@ -5,7 +5,7 @@ import { printDimError, printError, writeTo } from '../output.ts';
 import type { OutStream } from '../screen.ts';
 import { pause } from '../../platform/pause.ts';
 import { awayAfter, awayText, backText } from '../../jobs/rules/node-away-text.ts';
-import type { ApiClient, NodeAway, JobEvent } from '../../client/types.ts';
+import type { ApiClient, NodeAway, JobEvent, JobRecord } from '../../client/types.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 
 /**
@@ -68,19 +68,16 @@ const ASK_AGAIN_MS = 500;
 
 interface Loss {
   readonly away: NodeAway;
-  /**
-   * When the `fate` of `away`, what becomes of the job if its node stays away, takes effect, on
-   * this process's clock.
-   */
-  readonly atMs: number;
+  /** When the node's jobs meet their `fate` if it stays away, on this process's clock. */
+  readonly fateAtMs: number;
   /** Null once the line was printed. */
   timer: NodeJS.Timeout | null;
 }
 
-function isSameNews(known: Loss, away: NodeAway, atMs: number): boolean {
+function isSameNews(known: Loss, away: NodeAway, fateAtMs: number): boolean {
   if (known.away.restarting === true || away.restarting === true)
     return known.away.restarting === away.restarting;
-  return known.away.fate === away.fate && Math.abs(known.atMs - atMs) < SAME_TIME_MS;
+  return known.away.fate === away.fate && Math.abs(known.fateAtMs - fateAtMs) < SAME_TIME_MS;
 }
 
 /**
@@ -109,28 +106,44 @@ export class LinkReporter {
    * @param away null if the node is reachable
    */
   note(node: string, away: NodeAway | null): void {
-    const known = this.#losses.get(node);
-    const sinceMs = performance.now();
-    const atMs = sinceMs + (away?.in_ms ?? 0);
-    if (known !== undefined && away !== null && isSameNews(known, away, atMs)) return;
-    const wasReported = known?.timer === null;
-    clearTimeout(known?.timer ?? undefined);
-    this.#losses.delete(node);
-    if (away === null) return wasReported ? this.#print(backText(node)) : undefined;
-    const loss: Loss = { away, atMs, timer: null };
-    const report = (): void => {
-      loss.timer = null;
-      this.#print(awayText(awayAfter(away, performance.now() - sinceMs)));
-    };
-    this.#losses.set(node, loss);
-    if (wasReported || this.#delayMs === 0) report();
-    else loss.timer = setTimeout(report, this.#delayMs).unref();
+    if (away === null) this.#noteBack(node);
+    else this.#noteAway(node, away);
   }
 
   /** Drops the lines that have not been printed yet. Call this when the job has ended. */
   close(): void {
     for (const { timer } of this.#losses.values()) clearTimeout(timer ?? undefined);
     this.#losses.clear();
+  }
+
+  #noteBack(node: string): void {
+    const { wasReported } = this.#forget(node);
+    if (wasReported) this.#print(backText(node));
+  }
+
+  #noteAway(node: string, away: NodeAway): void {
+    const sinceMs = performance.now();
+    const fateAtMs = sinceMs + (away.in_ms ?? 0);
+    const known = this.#losses.get(node);
+    if (known !== undefined && isSameNews(known, away, fateAtMs)) return;
+
+    const { wasReported } = this.#forget(node);
+    const loss: Loss = { away, fateAtMs, timer: null };
+    this.#losses.set(node, loss);
+
+    const report = (): void => {
+      loss.timer = null;
+      this.#print(awayText(awayAfter(away, performance.now() - sinceMs)));
+    };
+    if (wasReported || this.#delayMs === 0) report();
+    else loss.timer = setTimeout(report, this.#delayMs).unref();
+  }
+
+  #forget(node: string): { readonly wasReported: boolean } {
+    const known = this.#losses.get(node);
+    clearTimeout(known?.timer ?? undefined);
+    this.#losses.delete(node);
+    return { wasReported: known?.timer === null };
   }
 }
 
@@ -145,31 +158,41 @@ export async function withLiveNotices<T>(
   awaited: Promise<T>,
   only?: 'reach' | 'notices',
 ): Promise<T> {
-  const line = new LinkReporter();
-  const stop = new AbortController();
-  const poll = async (): Promise<T> => {
-    let id = job;
-    for (
-      await pause(ASK_AGAIN_MS, stop.signal);
-      !stop.signal.aborted;
-      await pause(ASK_AGAIN_MS, stop.signal)
-    ) {
-      // The caller's own request gets the same error, and reports it if it lasts.
-      const record = await api.call('job', { job: id }).catch(nullIfRefused);
-      if (record === null) continue;
-      if (stop.signal.aborted || record.state === 'finished') break;
-      id = record.job;
-      if (only !== 'notices' && record.executed_on !== null)
-        line.note(record.executed_on, record.away ?? null);
-      if (only !== 'reach')
-        for (const notice of record.notices) if (!wasShown(notice)) showNotice(notice);
-    }
-    return awaited;
+  const links = new LinkReporter();
+  const show = ({ executed_on: node, away, notices }: JobRecord): void => {
+    if (only !== 'notices' && node !== null) links.note(node, away ?? null);
+    if (only === 'reach') return;
+    for (const notice of notices) if (!wasShown(notice)) showNotice(notice);
   };
+
+  const stop = new AbortController();
+  const polling = pollUntilFinished(api, job, stop.signal, show);
   try {
-    return await Promise.race([awaited, poll()]);
+    return await Promise.race([awaited, polling.then(() => awaited)]);
   } finally {
     stop.abort();
-    line.close();
+    links.close();
+  }
+}
+
+async function pollUntilFinished(
+  api: ApiClient,
+  jobAsGiven: string,
+  signal: AbortSignal,
+  onRecord: (record: JobRecord) => void,
+): Promise<void> {
+  let job = jobAsGiven;
+  for (;;) {
+    await pause(ASK_AGAIN_MS, signal);
+    if (signal.aborted) return;
+
+    // The caller's own request gets the same error, and reports it if it lasts.
+    const record = await api.call('job', { job }).catch(nullIfRefused);
+    if (record === null) continue;
+    if (signal.aborted || record.state === 'finished') return;
+
+    // The start of an id may come to fit a later job, too, so the whole id is used from now on.
+    job = record.job;
+    onRecord(record);
   }
 }

@@ -34,17 +34,21 @@ export async function notifyAfter(
   const startedMs = nowMs();
   const code = await action();
   const tookMs = nowMs() - startedMs;
+
   // After Ctrl-C, the user is at the terminal.
   if (tookMs < LONG_MS || code === signalExitCode('SIGINT')) return code;
+
   const stderr = terminal ?? process.stderr;
-  if (stderr.isTTY && (notify ?? (await isWantedBySettings(connect)))) {
-    const command = escapeControls(commandText(words)).slice(0, COMMAND_CHARS_MAX);
-    const how = code === 0 ? 'done' : `exit ${code}`;
-    stderr.write(
-      `${notificationFor(process.env, `${how} after ${formatDuration(tookMs)}: ${command}`)}${BELL}`,
-    );
-  }
+  const isWanted = stderr.isTTY && (notify ?? (await isWantedBySettings(connect)));
+  if (isWanted) stderr.write(notificationFor(process.env, endText(words, code, tookMs)) + BELL);
   return code;
+}
+
+/** Such as `exit 1 after 3 min: npm test`. */
+function endText(words: readonly string[], code: number, tookMs: number): string {
+  const command = escapeControls(commandText(words)).slice(0, COMMAND_CHARS_MAX);
+  const how = code === 0 ? 'done' : `exit ${code}`;
+  return `${how} after ${formatDuration(tookMs)}: ${command}`;
 }
 
 /**

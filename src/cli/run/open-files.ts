@@ -49,11 +49,13 @@ function isInherited(fd: number): boolean {
   if (stats === null) return false;
   if (!stats.isFIFO())
     return stats.isFile() || stats.isDirectory() || stats.isSocket() || stats.isCharacterDevice();
-  const same = readdirSync('/dev/fd')
+
+  const endsOfPipe = readdirSync('/dev/fd')
     .map(Number)
     .filter((other) => statsOf(other)?.ino === stats.ino);
   // The mode of a link in /dev/fd tells whether that end of the pipe is for reading or for writing.
-  return new Set(same.map((end) => lstatSync(`/dev/fd/${end}`).mode)).size === 1;
+  const directions = new Set(endsOfPipe.map((end) => lstatSync(`/dev/fd/${end}`).mode));
+  return directions.size === 1;
 }
 
 const statsOf = (fd: number): Stats | null => ifThere(() => fstatSync(fd), ['EBADF']);
@@ -86,6 +88,7 @@ export async function checkRunsHere(
     const named = resolveNode(on, status);
     if (!named.ok || named.value.id !== status.local_node) throw openFilesRefusal(open, on);
   }
+
   for (const [name, flag] of Object.entries(NEEDING_JOB)) {
     const value = options[name as keyof JobOptions];
     const isGiven = name === 'return' ? value === false : value !== undefined && value !== 'any';

@@ -1,19 +1,9 @@
 // Prints the end of a job for the user: notices, errors, and the summary of where it ran.
-import {
-  countOf,
-  errorCodeOf,
-  escapeControls,
-  formatDuration,
-  formatSize,
-  messageOf,
-  cliCommand,
-  systemCodeOf,
-  groupedCountOf,
-} from '../../util/index.ts';
+import { escapeControls, formatDuration, cliCommand } from '../../util/index.ts';
 import { adviceOf } from '../../jobs/rules/node-away-text.ts';
-import { changeCounts, nullIfRefused, refusalReport } from '../../client/run-reports.ts';
+import { nullIfRefused } from '../../client/run-reports.ts';
 import type { SplitFacts } from '../../client/split/own-run.ts';
-import type { ApiClient, JobSpec, JobTrace, RunObject } from '../../client/types.ts';
+import type { ApiClient, JobSpec, RunObject } from '../../client/types.ts';
 import {
   addChanges,
   folderInProject,
@@ -22,23 +12,21 @@ import {
   printRemarks,
   printChanges,
 } from './changes-view.ts';
-import { EXIT_MESHWORK } from './exit-code.ts';
 import { printWaitingNotices, wasShown } from './live-notices.ts';
-import { outputError, printError, printJson } from '../output.ts';
-import { commandText, quote } from '../argument-bytes.ts';
+import { printError } from '../output.ts';
 import type { JobOptions } from '../job-options.ts';
-import { painter, textTable } from '../text-table.ts';
 import { allLocks } from '../../client/job-spec.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
+import { endLine, failedThereText, isTerse } from './one-line.ts';
+import { printTrace } from './trace-view.ts';
 
 /**
  * Prints a job's last notices and errors.
- * @param isOwnEnd true omits a cancellation, as when this process caused it
+ * @param wasEndedHere true omits a cancellation, which this process has caused itself
  */
-export function reportEnd(result: RunObject, isOwnEnd: boolean): void {
+export function reportEnd(result: RunObject, wasEndedHere: boolean): void {
   printWaitingNotices();
-  const cancellation = isOwnEnd ? [] : cancellationOf(result);
-  for (const line of [...otherNotices(result), ...failureOf(result), ...cancellation])
+  for (const line of [...otherNotices(result), ...mishapsOf(result, wasEndedHere)])
     printError(line);
 }
 
@@ -63,21 +51,25 @@ function remedyOf({ reason, notices, job_id: job }: RunObject): string | undefin
 const otherNotices = (result: RunObject): string[] =>
   result.notices.filter((one) => one !== remedyOf(result) && !wasShown(one));
 
+/** Whether meshwork exits with 125 although the command has ended with a code of its own. */
 const isExitHidden = ({ reason, error }: RunObject): boolean =>
   reason === 'exited' && error?.code === 'incomplete';
 
+/** What has happened to the job, other than that its command has ended by itself. */
+function mishapsOf(result: RunObject, wasEndedHere: boolean): string[] {
+  return [...failureOf(result), ...(wasEndedHere ? [] : cancellationOf(result))];
+}
+
 function failureOf(result: RunObject): string[] {
-  const { error, reason, executed_on: node } = result;
+  const { error, reason, executed_on: node, return_code: code } = result;
+  if (error === undefined) {
+    const timeout = `the command reached its time limit on ${node} and was ended`;
+    return reason === 'timeout' ? [timeout] : [];
+  }
+
+  const hiddenExit = isExitHidden(result) ? `the command ended with exit ${code}, but ` : '';
   const remedy = remedyOf(result)?.replace(/^./, (first) => `. ${first.toUpperCase()}`) ?? '';
-  // meshwork itself exits with 125 in this case, so only this message tells the command's exit
-  // code.
-  const known = isExitHidden(result)
-    ? `the command ended with exit ${result.return_code}, but `
-    : '';
-  if (error !== undefined) return [`${known}${error.message}${remedy} [${error.code}]`];
-  return reason === 'timeout'
-    ? [`the command reached its time limit on ${node} and was ended`]
-    : [];
+  return [`${hiddenExit}${error.message}${remedy} [${error.code}]`];
 }
 
 /**
@@ -93,82 +85,75 @@ interface ReportContext {
   readonly spec: JobSpec;
   readonly options: JobOptions;
   /** Whether this process has ended the job. */
-  readonly isOwnEnd: boolean;
+  readonly wasEndedHere: boolean;
   /** This node's name, for the summary of where the command ran; null if no summary is shown. */
   readonly ownName: Promise<string | null> | null;
 }
 
+/** Prints the end of a job that ran whole. */
 export async function reportToPeople(
   api: ApiClient,
   result: RunObject,
   context: ReportContext,
 ): Promise<void> {
-  const { spec, options, isOwnEnd, ownName } = context;
-  const failedOn =
-    options.auto === true && !isOwnEnd ? await otherNodeThatFailed(api, result) : null;
-  // The hint that the command failed on another node is printed last, and is never shortened.
-  const last =
-    failedOn === null ? null : failedThereText(failedOn, spec.command, await allLocks(api, spec));
-  const root = spec.sync?.root ?? null;
-  const seen = addChanges(EMPTY_TOTALS, result.changes, result.executed_on, result.notices);
+  // This hint is printed last, and is never shortened.
+  const hint = await hintToRunHere(api, result, context);
+
   // A refusal is printed with all its reasons, since there is no output of the command that they
   // could displace.
-  if (isTerse(options) && result.reason !== 'refused') {
-    const cancellation = isOwnEnd ? [] : cancellationOf(result);
-    const left = leftLines(seen, folderInProject(spec.cwd, root));
-    const mishaps = [...failureOf(result), ...cancellation];
-    const end = endLine(result, [...mishaps, ...otherNotices(result), ...left]);
-    // The words on a failure name the node themselves.
-    const place = last === null && mishaps.length === 0 ? await ranThereText(api, result) : null;
-    const line = [place, end, last].filter((part) => part !== null).join('; ');
-    if (line !== '') printError(line);
-    return;
-  }
-  reportEnd(result, isOwnEnd);
+  if (isTerse(context.options) && result.reason !== 'refused')
+    await reportInOneLine(api, result, hint, context);
+  else await reportInFull(api, result, hint, context);
+}
+
+async function reportInFull(
+  api: ApiClient,
+  result: RunObject,
+  hint: string | null,
+  { spec, options, wasEndedHere, ownName }: ReportContext,
+): Promise<void> {
+  reportEnd(result, wasEndedHere);
+
   const summary = ownName === null ? null : summaryOf(result, await ownName);
   if (summary !== null) printRemarks([summary]);
-  printChanges(seen, spec.cwd, root);
-  if (last !== null) printError(last);
+  printChanges(totalsOf(result), spec.cwd, spec.sync?.root ?? null);
+
+  if (hint !== null) printError(hint);
   if (options.trace === true) await printTrace(api, result);
 }
 
-/**
- * Reports why nothing was run. With `--json` that is a run object, too, so that scripts read a
- * single shape.
- */
-export function reportRefusal(error: unknown, json: boolean, cwd: string): number {
-  if (json) printJson(refusalReport(error, cwd));
-  return reportFailure(error, false);
+async function reportInOneLine(
+  api: ApiClient,
+  result: RunObject,
+  hint: string | null,
+  { spec, wasEndedHere }: ReportContext,
+): Promise<void> {
+  const mishaps = mishapsOf(result, wasEndedHere);
+  const left = leftLines(totalsOf(result), folderInProject(spec.cwd, spec.sync?.root ?? null));
+  const remarks = endLine(result, [...mishaps, ...otherNotices(result), ...left]);
+
+  // The words on a failure name the node themselves.
+  const isNodeNamed = hint !== null || mishaps.length > 0;
+  const place = isNodeNamed ? null : await ranThereText(api, result);
+
+  const line = [place, remarks, hint].filter((clause) => clause !== null).join('; ');
+  if (line !== '') printError(line);
 }
 
-/**
- * Every failure of meshwork itself ends here: its message on stderr (and JSON on stdout with
- * `--json`), exit 125.
- */
-export function reportFailure(error: unknown, json: boolean): number {
-  const code = errorCodeOf(error);
-  const message = messageOf(error);
-  if (json) printJson({ error: { code, message } });
-  printError(`${message} [${code}]`);
-  if (code === 'internal' && error instanceof Error && process.env['MESHWORK_DEBUG'] === '1')
-    printError(error.stack ?? '');
-  return EXIT_MESHWORK;
-}
+const totalsOf = ({ changes, executed_on: node, notices }: RunObject) =>
+  addChanges(EMPTY_TOTALS, changes, node, notices);
 
-/**
- * Reports output that could not be written here.
- * @returns the exit code; null if all was written
- */
-export function reportOutputError(): number | null {
-  const fault = outputError();
-  if (fault === null) return null;
-  printError(`part of the output could not be written here: ${fault} [io]`);
-  return EXIT_MESHWORK;
-}
+/** Says how to run a command here that has failed on a node which meshwork chose; else null. */
+async function hintToRunHere(
+  api: ApiClient,
+  result: RunObject,
+  { spec, options, wasEndedHere }: ReportContext,
+): Promise<string | null> {
+  if (options.auto !== true || wasEndedHere) return null;
 
-const SAVED_MS_MIN = 1000;
-const SAVED_SHARE_MIN = 0.1;
-const WAIT_MS_MIN = 1000;
+  const node = await otherNodeThatFailed(api, result);
+  return node === null ? null : failedThereText(node, spec.command, await allLocks(api, spec));
+}
 
 /**
  * The name of this node; null if the daemon does not answer. The job's own error then reports that
@@ -193,12 +178,9 @@ async function ranThereText(api: ApiClient, result: RunObject): Promise<string |
  */
 async function otherNodeThatFailed(api: ApiClient, result: RunObject): Promise<string | null> {
   const { reason, return_code: code, executed_on: node } = result;
-  if (
-    (reason !== 'exited' && reason !== 'signaled') ||
-    code === 0 ||
-    code === signalExitCode('SIGINT')
-  )
-    return null;
+  const hasEndedByItself = reason === 'exited' || reason === 'signaled';
+  if (!hasEndedByItself || code === 0 || code === signalExitCode('SIGINT')) return null;
+
   return node === (await ownNameOf(api)) ? null : node;
 }
 
@@ -207,30 +189,48 @@ async function otherNodeThatFailed(api: ApiClient, result: RunObject): Promise<s
  * not known.
  */
 export function summaryOf(result: RunObject, ownName: string | null): string | null {
-  const { executed_on: node, duration_ms: tookMs, queue_ms: queuedMs } = result;
-  if (node === null || result.state !== 'finished' || result.reason === 'refused') return null;
+  const { executed_on: node, state, reason, attempts } = result;
+  if (node === null || state !== 'finished' || reason === 'refused') return null;
   // These results get no summary, so that the error stays the last line.
-  if (result.reason === 'unknown' || result.reason === 'lost' || isExitHidden(result)) return null;
+  if (reason === 'unknown' || reason === 'lost' || isExitHidden(result)) return null;
+
   const where = node === ownName ? 'here' : `on ${escapeControls(node)}`;
-  const ran = `${endOf(result)}${where} ${result.reason === 'exited' ? 'in' : 'after'} ${formatDuration(tookMs)}`;
-  const before = [
-    ...(queuedMs >= WAIT_MS_MIN ? [`${formatDuration(queuedMs)} in the queue`] : []),
-    ...(result.sync_ms >= WAIT_MS_MIN ? [`${formatDuration(result.sync_ms)} for its files`] : []),
-  ];
-  const waited = before.length === 0 ? '' : `, after ${before.join(' and ')}`;
-  const wholeMs = tookMs + queuedMs + result.dispatch_ms + result.sync_ms;
-  const hereMs = result.here_ms ?? null;
-  const savedMs = hereMs === null ? 0 : hereMs - wholeMs;
-  const worth = hereMs !== null && savedMs >= SAVED_MS_MIN && savedMs >= SAVED_SHARE_MIN * hereMs;
-  const again = result.attempts > 1 ? `, at the ${ordinal(result.attempts)} attempt` : '';
-  return `${ran}${waited}${again}${worth ? `; here it takes about ${formatDuration(hereMs)}: saved ${formatDuration(savedMs)}` : ''}`;
+  const when = `${reason === 'exited' ? 'in' : 'after'} ${formatDuration(result.duration_ms)}`;
+  const attempt = attempts > 1 ? `, at the ${ordinal(attempts)} attempt` : '';
+  return `${endOf(result)} ${where} ${when}${waitsOf(result)}${attempt}${savingOf(result)}`;
 }
 
-/** How a command ended, as the summary begins, such as `ran `, `exit 1 ` or `timed out `. */
+/** How a command ended, as the summary begins, such as `ran`, `exit 1` or `timed out`. */
 function endOf({ reason, return_code: code, signal }: RunObject): string {
-  if (reason === 'exited') return code === 0 ? 'ran ' : `exit ${code} `;
-  if (reason === 'signaled') return `${signal} `;
-  return reason === 'timeout' ? 'timed out ' : `${reason} `;
+  if (reason === 'exited') return code === 0 ? 'ran' : `exit ${code}`;
+  if (reason === 'signaled') return `${signal}`;
+  return reason === 'timeout' ? 'timed out' : `${reason}`;
+}
+
+/** A shorter wait is not worth a mention. */
+const WAIT_MS_MIN = 1000;
+
+/** Such as `, after 3 s in the queue and 2 s for its files`, or ''. */
+function waitsOf({ queue_ms: queueMs, sync_ms: syncMs }: RunObject): string {
+  const waits: string[] = [];
+  if (queueMs >= WAIT_MS_MIN) waits.push(`${formatDuration(queueMs)} in the queue`);
+  if (syncMs >= WAIT_MS_MIN) waits.push(`${formatDuration(syncMs)} for its files`);
+  return waits.length === 0 ? '' : `, after ${waits.join(' and ')}`;
+}
+
+/** A saving is mentioned only if it is this long, and this share of the time that it takes here. */
+const SAVED_MS_MIN = 1000;
+const SAVED_SHARE_MIN = 0.1;
+
+/** Such as `; here it takes about 20 s: saved 12 s`, or ''. */
+function savingOf(result: RunObject): string {
+  const hereMs = result.here_ms ?? null;
+  if (hereMs === null) return '';
+
+  const wholeMs = result.duration_ms + result.queue_ms + result.dispatch_ms + result.sync_ms;
+  const savedMs = hereMs - wholeMs;
+  if (savedMs < SAVED_MS_MIN || savedMs < SAVED_SHARE_MIN * hereMs) return '';
+  return `; here it takes about ${formatDuration(hereMs)}: saved ${formatDuration(savedMs)}`;
 }
 
 const ordinal = (count: number): string => ['', 'first', 'second', 'third'][count] ?? `${count}th`;
@@ -242,158 +242,4 @@ const ordinal = (count: number): string => ['', 'first', 'second', 'third'][coun
 export function reportDetached(job: string): number {
   printError(`job ${job} goes on; \`${cliCommand(`attach ${job}`)}\` comes back to it`);
   return 0;
-}
-
-const LINE_CHARS_MAX = 150;
-const COMMAND_CHARS_MAX = 200;
-
-/**
- * Whether meshwork may print at most one line. `run --auto` stands in for a command such as
- * `make 2>&1 | tail -5`, where each line of meshwork would displace one of the command's. The limit
- * does not apply at a terminal.
- */
-export const isTerse = (options: JobOptions): boolean =>
-  options.auto === true && options.trace !== true && !process.stderr.isTTY;
-
-/**
- * Joins remarks to a short line. If they don't fit, it ends with `whereAll`, which says where to
- * read them.
- */
-export function inOneLine(
-  remarks: readonly string[],
-  whereAll: string,
-  charsMax = LINE_CHARS_MAX,
-): string {
-  const chars = Array.from(escapeControls(remarks.join('; ').replaceAll(/\s+/g, ' ')));
-  if (chars.length <= charsMax) return chars.join('');
-  return `${wholeClauses(chars.join(''), chars.slice(0, charsMax - whereAll.length - 2).join('').length)}… ${whereAll}`;
-}
-
-/** Clauses that fill less of a line, such as "ran here", only lead up to what the reader needs. */
-const CLAUSES_SHARE_MIN = 0.2;
-
-/**
- * The text up to the last end of a clause that fits, or else of a word. A command in backquotes is
- * never cut.
- */
-function wholeClauses(text: string, lengthMax: number): string {
-  const masked = text
-    .replaceAll(/`[^`]*`/g, (command) => '`'.repeat(command.length))
-    .slice(0, lengthMax + 1);
-  const [clauses = ''] = /^.+(?=[,;:.] )/.exec(masked) ?? [];
-  if (clauses.length >= lengthMax * CLAUSES_SHARE_MIN) return text.slice(0, clauses.length);
-  const [words] = /^.+(?= )/.exec(masked) ?? [];
-  return text.slice(0, words?.length ?? lengthMax);
-}
-
-/**
- * Says that a command failed on a node that the user did not choose, and how to run it here: the
- * node may be why.
- */
-export function failedThereText(
-  node: string,
-  command: JobSpec['command'],
-  locks?: readonly string[],
-): string {
-  const line = command.kind === 'line' ? command.line : commandText(command.argv);
-  const fits =
-    line.length <= COMMAND_CHARS_MAX && escapeControls(line) === line && !line.includes('`');
-  // MESHWORK=off would bypass locks, so for a command with locks the advice is
-  // `run --local --lock …`.
-  const named = locks?.map((name) => `--lock ${quote(name)}`).join(' ');
-  const start =
-    named === undefined ? 'MESHWORK=off' : cliCommand(`run --local ${named} -- `).trimEnd();
-  const words = named !== undefined && command.kind === 'line' ? quote(line) : line;
-  const remedy = fits ? `\`${start} ${words}\`` : `\`${start}\` before the command`;
-  return `this failed on ${escapeControls(node)}, not on this machine; ${remedy} runs it here`;
-}
-
-/**
- * The line for the end of a job; null if there is nothing to remark. Conflicts and held changes are
- * never cut off.
- */
-export function endLine(result: RunObject, remarks: readonly string[]): string | null {
-  const { conflicts, heldBack } = changeCounts(result.changes);
-  const whereAll = `\`meshwork wait ${result.job_id}\` says more`;
-  const missing = [
-    ...(conflicts > 0 ? [countOf(conflicts, 'conflict')] : []),
-    ...(heldBack > 0 ? [`${countOf(heldBack, 'change')} held back`] : []),
-  ];
-  if (missing.length === 0) return remarks.length === 0 ? null : inOneLine(remarks, whereAll);
-  const paths = [...result.changes.conflicts, ...result.changes.held_back];
-  const what = `${missing.join(' and ')} (${paths.join(', ')})`;
-  return `${inOneLine([what], '', LINE_CHARS_MAX - whereAll.length - 2).trimEnd()}: ${whereAll}`;
-}
-
-/** What `run --trace` prints: each step that took place, with its duration and details. */
-export function traceView(
-  trace: JobTrace,
-  { executed_on: node, changes }: RunObject,
-  wholeMs: number,
-): string {
-  const { sent_files: sentFiles = 0, sent_bytes: sentBytes = 0 } = trace;
-  const { returned, deleted } = changeCounts(changes);
-  const steps: readonly (readonly [what: string, ms: number | undefined, more?: string])[] = [
-    ['reading the command and its project', trace.reading_ms],
-    ['choosing a node', trace.choosing_ms, node === null ? '' : escapeControls(node)],
-    ['waiting for a slot', trace.waiting_ms],
-    [
-      'sending files',
-      trace.sending_ms,
-      sentFiles === 0 ? 'none' : `${files(sentFiles)}, ${formatSize(sentBytes)}`,
-    ],
-    ['preparing dependencies', trace.preparing_ms],
-    ['starting the command', trace.starting_ms],
-    ['running it', trace.running_ms],
-    [
-      'bringing changes back',
-      trace.returning_ms,
-      returned + deleted === 0 ? 'none' : files(returned + deleted),
-    ],
-  ];
-  const inDaemonMs = steps.reduce((sum, [, ms = 0]) => sum + ms, 0);
-  const rows = [
-    // The daemon's own count runs from when it receives the job until it has recorded the end.
-    ['starting meshwork and asking its daemon', Math.max(0, wholeMs - inDaemonMs)] as const,
-    ...steps,
-    ['the whole', wholeMs] as const,
-  ];
-  const cells = rows.flatMap(([what, ms, more = '']) =>
-    ms === undefined
-      ? []
-      : [[{ text: what }, { text: formatDuration(ms), right: true }, { text: more }]],
-  );
-  return textTable(cells, painter(false));
-}
-
-const files = (count: number): string => groupedCountOf(count, 'file');
-
-/**
- * Fetches the field `trace` for the run object of a finished job; empty if the daemon does not have
- * it.
- */
-export async function traceOf(
-  api: ApiClient,
-  { job_id: job }: RunObject,
-): Promise<{ readonly trace?: JobTrace }> {
-  const { trace } = (await api.call('job', { job }).catch(nullIfRefused)) ?? {};
-  return trace === undefined ? {} : { trace };
-}
-
-async function printTrace(api: ApiClient, result: RunObject): Promise<void> {
-  const wholeMs = performance.now();
-  const { trace } = await traceOf(api, result);
-  const unknown = `how long each step took is not known: this machine's daemon started anew meanwhile, or is older than this program (\`${cliCommand('restart')}\` mends that)`;
-  printRemarks(trace === undefined ? [unknown] : traceView(trace, result, wholeMs).split('\n'));
-}
-
-/**
- * For a command that prints a job's output: the exit code if that output can't be written. Throws
- * other errors.
- */
-export function outputExitCode(error: unknown): number {
-  // The reader has gone, as in `logs … | head`. Other faults of stdout are reported when the
-  // process ends.
-  if (systemCodeOf(error) === 'EPIPE' || outputError() !== null) return signalExitCode('SIGPIPE');
-  throw error;
 }

@@ -32,7 +32,7 @@ import { failureLinesOf, type Summary, summaryOf } from '../../client/split/summ
 import type { JobSpec } from '../../client/types.ts';
 import { type JobCall, jobSpecOf } from '../job-options.ts';
 import { printErrorLines } from '../output.ts';
-import { runInPlace } from './auto-command.ts';
+import { runInPlace } from './run-in-place.ts';
 import { EXIT_MESHWORK, onSignal } from './exit-code.ts';
 import { printSplitSummary } from './run-report.ts';
 import { waitForSharedSignal } from '../../platform/shared-signals.ts';

@@ -5,19 +5,19 @@ import { spawnSync } from 'node:child_process';
  * Defaults of a job's terminal, for the settings that users change and that stty(1) names alike on
  * Linux and macOS.
  */
-const NEW_KEYS = [
-  'intr=^C',
-  'quit=^\\',
-  'erase=^?',
-  'kill=^U',
-  'eof=^D',
-  'start=^Q',
-  'stop=^S',
-  'susp=^Z',
-  'werase=^W',
-  'lnext=^V',
-];
-const NEW_FLAGS = [
+const DEFAULT_KEYS: ReadonlyMap<string, string> = new Map([
+  ['intr', '^C'],
+  ['quit', '^\\'],
+  ['erase', '^?'],
+  ['kill', '^U'],
+  ['eof', '^D'],
+  ['start', '^Q'],
+  ['stop', '^S'],
+  ['susp', '^Z'],
+  ['werase', '^W'],
+  ['lnext', '^V'],
+]);
+const DEFAULT_FLAGS = [
   '-iutf8',
   'icrnl',
   'ixon',
@@ -35,17 +35,26 @@ const NEW_FLAGS = [
 
 /** The arguments of `stty` that make a job's terminal like the one that `stty -a` has described. */
 export function sttyWordsOf(settings: string): string[] {
-  const keys = [...settings.matchAll(/(\w+) = (\^[?-_]|<undef>|[!-~]);/g)].flatMap(
-    ([, name = '', key = '']) => {
-      const usual = NEW_KEYS.find((one) => one.startsWith(`${name}=`));
-      return usual === undefined || usual === `${name}=${key}`
-        ? []
-        : [name, key === '<undef>' ? 'undef' : key];
-    },
-  );
+  return [...changedKeys(settings), ...changedFlags(settings)];
+}
+
+/** Matches a key as `stty -a` prints it, such as `erase = ^H;`. */
+const KEY_SETTING = /(\w+) = (\^[?-_]|<undef>|[!-~]);/g;
+
+function changedKeys(settings: string): string[] {
+  return [...settings.matchAll(KEY_SETTING)].flatMap(([, name = '', key = '']) => {
+    const usual = DEFAULT_KEYS.get(name);
+    if (usual === undefined || usual === key) return [];
+    return [name, key === '<undef>' ? 'undef' : key];
+  });
+}
+
+function changedFlags(settings: string): string[] {
   const present = settings.split(/\s+/);
-  const opposites = NEW_FLAGS.map((flag) => (flag.startsWith('-') ? flag.slice(1) : `-${flag}`));
-  return [...keys, ...opposites.filter((flag) => present.includes(flag))];
+  const opposites = DEFAULT_FLAGS.map((flag) =>
+    flag.startsWith('-') ? flag.slice(1) : `-${flag}`,
+  );
+  return opposites.filter((flag) => present.includes(flag));
 }
 
 /**

@@ -32,6 +32,7 @@ const FOREGROUND_POLL_MS = 200;
  */
 const CANCEL_PRESSES = 3;
 const CANCEL_WINDOW_MS = 1000;
+const BARE_LINE_FEED = /[^\r]\n/;
 
 /**
  * By default a job gets a terminal if stdin, stdout and stderr are one, and this process is in the
@@ -94,34 +95,37 @@ export class JobTerminal {
   #detector: ReadDetector | null = null;
   readonly #output = new KeyedQueue();
   #isRunning = false;
-  #lastShown = '';
+  #lastShownChar = '';
   #job: JobControls | null = null;
   #suspension: Suspension | null = null;
-  #leaveKeys: ((keys: Uint8Array) => void) | null = null;
+  /** Forwards keys, except those by which the user leaves the job; null if it can't be left. */
+  #forwardUnlessLeaving: ((keys: Uint8Array) => void) | null = null;
   #modes = new TerminalModes();
+  /** Whether the terminal is to be raw whenever this process has it. */
   #wantsRaw = false;
   #isRaw = false;
+  /** Whether the user's shell has the terminal, since this process is stopped or in the background. */
   #isGivenBack = false;
   #pollAgain: NodeJS.Timeout | undefined;
+  /** When the user last pressed Ctrl-C, up to CANCEL_PRESSES times. */
   #interruptsMs: readonly number[] = [];
 
   private constructor({ isShell, tty, shim }: JobOptions) {
     this.#isShell = isShell === true;
     // Until keys are read, Ctrl-C signals the whole process group. A script that calls `run` must
     // not get that signal.
-    const maySignal = shim === true || isIdInUse(-process.pid);
+    const maySignal = shim === true || leadsProcessGroup();
     const hasUsualSignals = !this.stty.includes('intr') && !this.stty.includes('quit');
     this.#defersInput = !this.#isShell && tty !== true && maySignal && hasUsualSignals;
   }
 
   /** @throws MeshError `bad_argument` if stdin or stdout is no terminal */
   static open(options: JobOptions): JobTerminal {
-    const missing = [
-      ...(process.stdin.isTTY ? [] : ['stdin']),
-      ...(process.stdout.isTTY ? [] : ['stdout']),
-    ];
+    const missing = (['stdin', 'stdout'] as const).filter((name) => !process[name].isTTY);
     if (missing.length === 0) return new JobTerminal(options);
-    const text = `--tty needs a terminal, and ${missing.join(' and ')} here ${missing.length === 1 ? 'is none' : 'are none'}; nothing was run: leave --tty out`;
+
+    const areNone = missing.length === 1 ? 'is none' : 'are none';
+    const text = `--tty needs a terminal, and ${missing.join(' and ')} here ${areNone}; nothing was run: leave --tty out`;
     throw new MeshError('bad_argument', text);
   }
 
@@ -137,17 +141,20 @@ export class JobTerminal {
   attachTo(job: JobControls): void {
     this.#job = job;
     this.#suspension = new Suspension(job.steer, this);
-    this.#leaveKeys =
+    this.#forwardUnlessLeaving =
       job.leave === null ? null : watchLeaveKeys(this.#forward, job.leave, !this.#isShell);
     this.keys.on('drain', this.#resumeInput);
+
     if (this.#defersInput && job.leave === null)
       this.#detector = new ReadDetector(job.steer, () => this.#startInput());
     if (this.#detector !== null) process.stdin.pause();
+
     process.stdin.on('data', this.#onTyped).on('end', this.#onClosed).on('error', this.#onClosed);
     process.on('SIGQUIT', this.#onQuit);
     process.stdout.on('resize', this.#onResize);
     process.on('SIGCONT', this.onContinue);
     process.on('exit', this.#restore);
+
     if (!system.isInForeground()) this.onContinue();
   }
 
@@ -170,8 +177,9 @@ export class JobTerminal {
    * @returns false if the caller should end the job instead
    */
   readonly handleSignal = (signal: StopSignal): boolean => {
-    if (signal !== 'SIGHUP' || !this.#isShell)
-      return signal === 'SIGINT' && this.#typeSignalKey(CTRL_C);
+    if (signal === 'SIGINT') return this.#typeSignalKey(CTRL_C);
+    if (signal !== 'SIGHUP' || !this.#isShell) return false;
+
     this.#onClosed();
     return true;
   };
@@ -191,16 +199,17 @@ export class JobTerminal {
 
   async #showNext(text: string, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
     // Only a raw terminal can show a line feed without a carriage return.
-    if (this.#detector !== null && /[^\r]\n/.test(this.#lastShown + text)) this.#startInput();
-    this.#lastShown = text.slice(-1);
+    if (this.#detector !== null && BARE_LINE_FEED.test(this.#lastShownChar + text))
+      this.#startInput();
+    this.#lastShownChar = text.slice(-1);
     if (this.#detector !== null) await this.#detector.beforeOutput(text);
+
     // Nothing is awaited between noting the modes and writing them, or Ctrl-Z would reset modes
     // that are not set.
     this.#modes.read(text);
     // Unless it is raw, this terminal adds the carriage returns again.
-    await write(
-      Buffer.from(this.#detector === null ? text : text.replaceAll('\r\n', '\n'), 'latin1'),
-    );
+    const shown = this.#detector === null ? text : text.replaceAll('\r\n', '\n');
+    await write(Buffer.from(shown, 'latin1'));
   }
 
   /** Gives the terminal to the user's shell, as it was before the program changed it. */
@@ -217,35 +226,46 @@ export class JobTerminal {
   readonly onContinue = (): void => {
     clearTimeout(this.#pollAgain);
     if (this.#job === null) return;
+
+    if (system.isInForeground()) this.#takeTerminalAgain();
+    else this.#waitForForeground();
+  };
+
+  #waitForForeground(): void {
+    this.#isGivenBack = true;
+    process.stdin.pause();
+    this.#pollAgain = setTimeout(this.onContinue, FOREGROUND_POLL_MS).unref();
+  }
+
+  #takeTerminalAgain(): void {
     const wasGivenBack = this.#isGivenBack;
-    if (!system.isInForeground()) {
-      this.#isGivenBack = true;
-      process.stdin.pause();
-      this.#pollAgain = setTimeout(this.onContinue, FOREGROUND_POLL_MS).unref();
-      return;
-    }
     this.#isGivenBack = false;
+
     // After a SIGSTOP the shell has changed the terminal's mode unknown to this process, so the
     // mode is set anew.
     this.#switchMode(false);
     this.#setRaw(this.#wantsRaw);
     this.#resumeInput();
+
     // The window may have changed while its signals went to the shell.
     process.kill(process.pid, 'SIGWINCH');
     if (wasGivenBack && this.#modes.names.length > 0) this.#redraw();
     else this.#onResize();
-  };
+  }
 
   /** Ends `attachTo`: restores the terminal's mode, removes all listeners and ends `keys`. */
   release(): void {
     const job = this.#job;
     if (job === null) return;
+
     // A program that is left running has not reset the modes of the terminal.
     if (job.leave !== null && this.#isRaw) printControls(this.#modes.resetSequence);
     this.#restore();
+
     this.#job = null;
     this.#suspension?.close();
     this.#detector?.stop();
+
     process.off('SIGQUIT', this.#onQuit);
     clearTimeout(this.#pollAgain);
     process.stdin
@@ -279,6 +299,7 @@ export class JobTerminal {
   #typeSignalKey(key: number): boolean {
     if (this.#detector === null || this.#job === null || !this.#isRunning || this.hasEndedJob)
       return false;
+
     // The job's terminal echoes the key, too. Its echo overwrites the one here.
     if (!this.stty.includes('-echo') && !this.stty.includes('-echoctl')) printControls('\b\b');
     this.#forward(Uint8Array.of(key));
@@ -314,8 +335,10 @@ export class JobTerminal {
   }
 
   readonly #onTyped = (bytes: Uint8Array): void => {
-    (this.#leaveKeys ?? this.#forward)(bytes);
+    const forward = this.#forwardUnlessLeaving ?? this.#forward;
+    forward(bytes);
     if (!this.#isRaw) return;
+
     if (bytes.includes(CTRL_Z) && !this.#isShell) void this.#suspension?.onKey();
     this.#countInterrupts(bytes);
   };
@@ -323,16 +346,15 @@ export class JobTerminal {
   #countInterrupts(bytes: Uint8Array): void {
     const cancel = this.#job?.cancel ?? null;
     if (cancel === null) return;
+
     const nowMs = performance.now();
-    const typed = [...bytes].filter((byte) => byte === CTRL_C).map(() => nowMs);
-    this.#interruptsMs = [...this.#interruptsMs, ...typed].slice(-CANCEL_PRESSES);
-    const [firstMs = nowMs] = this.#interruptsMs;
-    if (
-      typed.length === 0 ||
-      this.#interruptsMs.length < CANCEL_PRESSES ||
-      nowMs - firstMs > CANCEL_WINDOW_MS
-    )
-      return;
+    const pressesMs = [...bytes].filter((byte) => byte === CTRL_C).map(() => nowMs);
+    if (pressesMs.length === 0) return;
+    this.#interruptsMs = [...this.#interruptsMs, ...pressesMs].slice(-CANCEL_PRESSES);
+
+    const quickPresses = this.#interruptsMs.filter((atMs) => nowMs - atMs <= CANCEL_WINDOW_MS);
+    if (quickPresses.length < CANCEL_PRESSES) return;
+
     this.hasEndedJob = true;
     cancel();
     // From now on Ctrl-C is a signal: another one ends this process, however long that node takes.
@@ -366,6 +388,9 @@ export class JobTerminal {
   readonly #restore = (): void => this.#setRaw(false);
 }
 
+/** True for a command that was typed at a shell, and false for one that a script calls. */
+const leadsProcessGroup = (): boolean => isIdInUse(-process.pid);
+
 /**
  * Clamps a terminal's width or height. A terminal that does not know its size reports 0; then
  * `unknown` is used.
@@ -388,12 +413,14 @@ export function controlJob(
     const suspension = new Suspension(steer, null);
     return () => suspension.close();
   }
+
   const leave = (): void =>
     void job.detach().catch((error: unknown) => {
       // `lost` is not reported here: either the job has ended first, or the job's result reports
       // the lost connection.
       if (!hasCode(error, 'lost')) printError(`the shell can't be left: ${messageOf(error)}`);
     });
+
   // In a shell, people press Ctrl-C again and again to end its command, not the shell.
   const ends =
     isShell === true ? { cancel: null, leave } : { cancel: () => job.cancel(), leave: null };

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { endLine, failedThereText, inOneLine } from '../../../src/cli/run/run-report.ts';
+import { endLine, failedThereText, inOneLine } from '../../../src/cli/run/one-line.ts';
 import type { RunObject } from '../../../src/client/types.ts';
 
 const JOB = '0'.repeat(26);

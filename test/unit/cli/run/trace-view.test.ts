@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { traceView } from '../../../../src/cli/run/run-report.ts';
+import { traceView } from '../../../../src/cli/run/trace-view.ts';
 import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
 

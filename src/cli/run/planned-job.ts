@@ -1,0 +1,66 @@
+// Decides which job `run` submits: the command itself, or the job of a split run around it.
+import { resolve } from 'node:path';
+import { askSplitOffer, splitJobOf, withSplitNotices } from '../../client/split/own-run.ts';
+import type { ApiClient, JobHandle, JobSpec, RunObject } from '../../client/types.ts';
+import type { JobOptions, JobCall } from '../job-options.ts';
+
+export interface PlannedJob {
+  /** The job that the user's words and options describe. */
+  readonly asked: JobSpec;
+  /** The job to submit. */
+  readonly spec: JobSpec;
+  /** Set for the job of a split run, which leaves its facts under this id. */
+  readonly splitId: string | null;
+  /** Why a command that was to be split runs whole. */
+  readonly notices: readonly string[];
+}
+
+/** The first given option that a split run can't have. */
+export const optionAgainstSplit = (options: JobOptions): string | undefined =>
+  (['tty', 'trace', 'live'] as const).find((name) => options[name] === true);
+
+/**
+ * Splits a command if `--split` says so, or its project's `[split] auto`.
+ * @param splitFlags further options for the first process of a split run
+ */
+export async function planJob(
+  api: ApiClient,
+  asked: JobSpec,
+  call: JobCall,
+  splitFlags: readonly string[],
+): Promise<PlannedJob> {
+  const { options } = call;
+  const mayBeAutomatic = options.auto === true && optionAgainstSplit(options) === undefined;
+  const isSplit =
+    options.split === true || (mayBeAutomatic && (await askSplitOffer(api, asked, null)).auto);
+  return isSplit ? planSplitRun(api, asked, call, splitFlags) : planWhole(asked, []);
+}
+
+export async function planSplitRun(
+  api: ApiClient,
+  asked: JobSpec,
+  call: JobCall,
+  splitFlags: readonly string[],
+): Promise<PlannedJob> {
+  const { junit } = call.options;
+  const junitFlags = junit === undefined ? [] : [`--junit=${resolve(junit)}`];
+  const job = await splitJobOf(api, asked, call, [...splitFlags, ...junitFlags]);
+  if (typeof job !== 'string') return { asked, spec: job, splitId: job.batch, notices: [] };
+
+  const whyWhole = junit === undefined ? job : `${job}, and ${junit} is not written`;
+  return planWhole(asked, [whyWhole]);
+}
+
+function planWhole(asked: JobSpec, notices: readonly string[]): PlannedJob {
+  return { asked, spec: asked, splitId: null, notices };
+}
+
+/** Waits for the job. If it ran whole, its result says why, or that `--split` would help. */
+export async function resultOf(
+  api: ApiClient,
+  job: JobHandle,
+  { asked, splitId, notices }: PlannedJob,
+): Promise<RunObject> {
+  const result = await job.result;
+  return splitId === null ? withSplitNotices(api, asked, result, notices) : result;
+}

@@ -1,0 +1,111 @@
+// Joins a job in the foreground to this process: its streams, its terminal and its signals.
+import type { Readable } from 'node:stream';
+import type {
+  ApiClient,
+  JobEvent,
+  JobHandle,
+  JobSpec,
+  RunObject,
+  StopSignal,
+} from '../../client/types.ts';
+import { exitCodeAfterSignal, exitCodeOf, onSignal } from './exit-code.ts';
+import type { JobOptions } from '../job-options.ts';
+import { printError } from '../output.ts';
+import { showNotice, writeJobOutput } from './live-notices.ts';
+import { isTerse } from './one-line.ts';
+import { controlJob, type JobTerminal } from './terminal.ts';
+import { WaitLine } from '../progress-bar.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
+
+type OutputName = 'stdout' | 'stderr';
+
+export interface JobInput {
+  /** Null stands for /dev/null. */
+  readonly stdin: Readable | null;
+  /** Null if the command gets pipes. */
+  readonly terminal: JobTerminal | null;
+}
+
+/** Submits a job whose output and notices are printed as they come. */
+export class RelayedJob {
+  readonly handle: JobHandle;
+  readonly input: JobInput;
+  readonly #options: JobOptions;
+  readonly #waitLine = new WaitLine(process.stderr, printError);
+  /** The outputs whose reader has gone, as in `run … | head`. */
+  readonly #closedOutputs = new Set<OutputName>();
+  readonly #stopSignal: () => StopSignal | null;
+  readonly #endControl: () => void;
+
+  constructor(api: ApiClient, spec: JobSpec, input: JobInput, options: JobOptions) {
+    const { stdin, terminal } = input;
+    this.input = input;
+    this.#options = options;
+
+    this.handle = api.submit(spec, {
+      stdin,
+      onStdout: (bytes) => this.#relayOutput('stdout', bytes),
+      onStderr: (bytes) => this.#relayOutput('stderr', bytes),
+      onEvent: (event) => this.#showEvent(event),
+    });
+
+    const cancel = (signal: StopSignal): void => this.handle.cancel(signal);
+    this.#stopSignal = onSignal(cancel, options.nohup, terminal?.handleSignal);
+    this.#endControl = controlJob(this.handle, terminal, options);
+  }
+
+  /** Whether this process has ended the job: after a signal or keys, or for lack of a reader. */
+  get wasEndedHere(): boolean {
+    const wasEndedByKeys = this.input.terminal?.hasEndedJob === true;
+    return this.#stopSignal() !== null || this.#isReaderGone || wasEndedByKeys;
+  }
+
+  /** Gives terminal and screen back, for what is printed next. It may be called more than once. */
+  release(): void {
+    this.#endControl();
+    this.#waitLine.clear();
+  }
+
+  exitCodeFor(result: RunObject): number {
+    // A job may end before it learns that its reader has gone. Run locally, the program would have
+    // died of SIGPIPE.
+    const hasPassedAsShim = this.#options.shim === true && exitCodeOf(result) === 0;
+    const isCutShort = result.reason === 'cancelled' || hasPassedAsShim;
+    if (this.#isReaderGone && isCutShort) return signalExitCode('SIGPIPE');
+
+    return exitCodeAfterSignal(result, this.#stopSignal());
+  }
+
+  get #isReaderGone(): boolean {
+    return this.#closedOutputs.size > 0;
+  }
+
+  #showEvent(event: JobEvent): void {
+    this.input.terminal?.onEvent(event);
+
+    if (event.kind === 'state' && event.notice !== undefined) showNotice(event.notice);
+    else if (isTerse(this.#options)) this.#waitLine.onEventBriefly(event);
+    else this.#waitLine.onEvent(event);
+  }
+
+  async #relayOutput(name: OutputName, output: Uint8Array): Promise<void> {
+    // A restarted daemon does not know that this output is closed, so it is told again.
+    if (this.#closedOutputs.has(name)) return this.#closeOutput(name);
+
+    const { terminal } = this.input;
+    const write = (bytes: Uint8Array): Promise<void> => writeJobOutput(process[name], bytes);
+    try {
+      this.#waitLine.clear();
+      await (terminal === null ? write(output) : terminal.showOutput(output, write));
+    } catch {
+      this.#closeOutput(name);
+    }
+  }
+
+  /** The command gets SIGPIPE as it would locally, so its changes still come back. */
+  #closeOutput(name: OutputName): void {
+    this.#closedOutputs.add(name);
+    const isLeftForAttach = this.input.terminal?.handleSignal('SIGHUP') === true;
+    if (!isLeftForAttach) this.handle.closeOutput(name);
+  }
+}
