@@ -40,6 +40,12 @@ const SOCKET_CLOSED_CODES: readonly string[] = ['ECONNRESET', 'EPIPE'];
  */
 const UNKNOWN_REQUEST = /^(method: Invalid discriminator value|Unrecognized keys?: )/;
 
+/** Puts advice in place of an older daemon's refusal. Other errors stay as they are. */
+function explained(error: unknown, { daemon }: ApiConnection): unknown {
+  const isUnknownRequest = error instanceof MeshError && UNKNOWN_REQUEST.test(error.message);
+  return isUnknownRequest ? olderDaemonError(daemon, error) : error;
+}
+
 /**
  * Connects the CLI and the MCP server to the daemon. Jobs and followed logs survive a restart of
  * the daemon.
@@ -82,12 +88,10 @@ export class ApiClient {
         // Only a wait without a limit is repeated at the next daemon. Callers repeat other requests
         // themselves.
         const waitsForEnd = method === 'wait' && 'wait_ms' in params && params.wait_ms === null;
-        if (waitsForEnd && connection.closed && connection.canReconnect)
-          await this.#nextConnection();
-        else if (error instanceof MeshError && UNKNOWN_REQUEST.test(error.message))
-          throw olderDaemonError(connection.daemon, error);
-        else throw error;
+        const isRepeated = waitsForEnd && connection.closed && connection.canReconnect;
+        if (!isRepeated) throw explained(error, connection);
       }
+      await this.#nextConnection();
     }
   }
 
@@ -151,23 +155,34 @@ export class ApiClient {
 export async function connectNextDaemon(
   home: Pick<Home, 'controlSocket' | 'restarting'>,
 ): Promise<ApiClient> {
-  for (let isLastTry = false; ;) {
+  let isLastTry = false;
+  for (;;) {
     try {
       return await connectDaemon(home.controlSocket, 'cli');
     } catch (error) {
-      // The daemon that is shutting down may still have accepted the connection.
-      const isCutOff =
-        error instanceof MeshError && SOCKET_CLOSED_CODES.includes(systemCodeOf(error.cause));
-      const isGone = isCutOff || hasCode(error, 'daemon_not_running', 'lost');
-      const since = ifThere(() => statSync(home.restarting), NO_ACCESS)?.mtimeMs ?? 0;
-      const isRestarting = Math.abs(Date.now() - since) < RECONNECT_MS;
-      if (!isGone || (isLastTry && !isRestarting)) throw error;
+      if (!isDaemonGone(error)) throw error;
+
+      const isRestarting = hasFreshMarker(home.restarting);
+      if (isLastTry && !isRestarting) throw error;
       // The next daemon removes the restart marker once it listens, which may have been after this
       // try.
       isLastTry = !isRestarting;
     }
     if (!isLastTry) await pause(RECONNECT_POLL_MS);
   }
+}
+
+function isDaemonGone(error: unknown): boolean {
+  // The daemon that is shutting down may still have accepted the connection.
+  const isCutOff =
+    error instanceof MeshError && SOCKET_CLOSED_CODES.includes(systemCodeOf(error.cause));
+  return isCutOff || hasCode(error, 'daemon_not_running', 'lost');
+}
+
+/** An older marker was left by a restart that has failed. */
+function hasFreshMarker(path: string): boolean {
+  const writtenMs = ifThere(() => statSync(path), NO_ACCESS)?.mtimeMs ?? 0;
+  return Math.abs(Date.now() - writtenMs) < RECONNECT_MS;
 }
 
 export async function connectDaemon(

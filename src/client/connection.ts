@@ -1,3 +1,5 @@
+// One socket to the daemon: how it is opened, how requests meet their answers, and what an older
+// daemon is not asked.
 import { connect } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
@@ -91,44 +93,27 @@ export class ApiConnection {
   /**
    * Sends a request; rejects with the daemon's error, or `lost`. Sends this process's environment
    * first if needed.
-   * @param more variables that are added to that environment for this request alone
+   * @param addedVariables variables that are added to that environment for this request alone
    */
   request(
     method: ApiMethod,
     params: unknown,
     onEvent: OpenRequest['onEvent'] = () => undefined,
-    more?: ClientEnvironment,
+    addedVariables?: ClientEnvironment,
   ): Promise<unknown> {
-    const { rounds: knowsRounds = false, locks: knowsLocks = false } = this.#hello;
-    if (
-      (!knowsRounds && needsRounds(method, params)) ||
-      (!knowsLocks && needsLockSupport(method, params))
-    )
+    if (this.#wouldIgnoreOptions(method, params))
       return Promise.reject(olderDaemonError(this.daemon));
-    if ((!this.#isEnvironmentSent || more !== undefined) && NEEDS_ENVIRONMENT.has(method)) {
-      const variables = ownEnvironment();
-      if (variables === null) return Promise.reject(environmentTooLarge());
-      this.#isEnvironmentSent = more === undefined;
-      // An older daemon refuses the `environment` request, which is harmless: it treats the
-      // environment as before.
-      ignoreFailure(this.request('environment', { variables: { ...variables, ...more } }));
+
+    const isEnvironmentDue = !this.#isEnvironmentSent || addedVariables !== undefined;
+    if (isEnvironmentDue && NEEDS_ENVIRONMENT.has(method)) {
+      const own = ownEnvironment();
+      if (own === null) return Promise.reject(environmentTooLarge());
+      this.#sendEnvironment(own, addedVariables);
     }
-    if (this.closed) return Promise.reject(connectionLost('the connection is closed'));
-    const id = ++this.#lastId;
-    return new Promise((resolve, reject) => {
-      const dropsContext =
-        !knowsRounds && method === 'submit' && 'context' in (params as ApiParams<'submit'>).spec;
-      this.#pending.add(id, { method, onEvent }, (answer) => {
-        if (answer.ok) resolve(dropsContext ? withoutLimitsNotice(answer.value) : answer.value);
-        else reject(answer.error);
-      });
-      const known = knowsRounds ? params : withoutNewFields(params);
-      if (this.#channel.sendControl({ t: 'request', id, method, params: known })) return;
-      this.#pending.settle(
-        id,
-        err(new MeshError('bad_argument', 'the request is larger than 1 MiB; nothing was run')),
-      );
-    });
+
+    return this.#hello.rounds === true
+      ? this.#send(method, params, onEvent)
+      : this.#sendToDaemonBeforeRounds(method, params, onEvent);
   }
 
   /** Closes the connection for good: ApiClient does not reconnect. */
@@ -141,23 +126,63 @@ export class ApiConnection {
     if (message.t === 'bye') {
       this.canReconnect = message.comes_back;
       if (message.comes_back) this.#lastHandledId = message.last_request ?? Infinity;
-    } else if (message.t === 'event') this.#pending.contextOf(message.id)?.onEvent(message.event);
-    else if (message.ok) this.#pending.settle(message.id, ok(message.result));
-    else
-      this.#pending.settle(
-        message.id,
-        err(new MeshError(message.error.code as ErrorCode, message.error.message)),
-      );
+    } else if (message.t === 'event') {
+      this.#pending.contextOf(message.id)?.onEvent(message.event);
+    } else if (message.ok) {
+      this.#pending.settle(message.id, ok(message.result));
+    } else {
+      const refusal = new MeshError(message.error.code as ErrorCode, message.error.message);
+      this.#pending.settle(message.id, err(refusal));
+    }
   }
 
   onClose(reason: string): void {
-    const error = connectionLost(reason);
-    for (const [id, { method }] of this.#pending.entries())
-      this.#pending.settle(
-        id,
-        err(method === 'submit' && id > this.#lastHandledId ? daemonRestarting() : error),
-      );
+    const lost = connectionLost(reason);
+    for (const [id, { method }] of this.#pending.entries()) {
+      const mayBeSubmittedAgain = method === 'submit' && id > this.#lastHandledId;
+      this.#pending.settle(id, err(mayBeSubmittedAgain ? daemonRestarting() : lost));
+    }
     this.#settleClosed(reason);
+  }
+
+  /** An older daemon would carry out some requests as if they lacked their newer options. */
+  #wouldIgnoreOptions(method: ApiMethod, params: unknown): boolean {
+    const { rounds: knowsRounds = false, locks: knowsLocks = false } = this.#hello;
+    if (!knowsRounds && needsRounds(method, params)) return true;
+    return !knowsLocks && needsLockSupport(method, params);
+  }
+
+  #sendEnvironment(own: ClientEnvironment, added: ClientEnvironment | undefined): void {
+    // Added variables are for one request, so the next one sends the environment again.
+    this.#isEnvironmentSent = added === undefined;
+    // An older daemon refuses the `environment` request, which is harmless: it treats the
+    // environment as before.
+    ignoreFailure(this.request('environment', { variables: { ...own, ...added } }));
+  }
+
+  #sendToDaemonBeforeRounds(
+    method: ApiMethod,
+    params: unknown,
+    onEvent: OpenRequest['onEvent'],
+  ): Promise<unknown> {
+    const answer = this.#send(method, withoutNewFields(params), onEvent);
+    const losesContext = method === 'submit' && 'context' in (params as ApiParams<'submit'>).spec;
+    return losesContext ? answer.then(withNoticeOfLostLimits) : answer;
+  }
+
+  #send(method: ApiMethod, params: unknown, onEvent: OpenRequest['onEvent']): Promise<unknown> {
+    if (this.closed) return Promise.reject(connectionLost('the connection is closed'));
+
+    const id = ++this.#lastId;
+    return new Promise((resolve, reject) => {
+      this.#pending.add(id, { method, onEvent }, (answer) => {
+        if (answer.ok) resolve(answer.value);
+        else reject(answer.error);
+      });
+
+      const isSent = this.#channel.sendControl({ t: 'request', id, method, params });
+      if (!isSent) this.#pending.settle(id, err(requestTooLarge()));
+    });
   }
 }
 
@@ -172,10 +197,8 @@ export interface DaemonLink {
   call<M extends PlainMethod>(method: M, params: ApiParams<M>): Promise<ApiResults[M]>;
 }
 
-const noDaemonText = (code: string, controlSocket: string): string =>
-  code === 'ENOTDIR'
-    ? `no daemon runs here, and none can: MESHWORK_HOME ${dirname(controlSocket)} is a file, or lies below one. Give a folder with --home or MESHWORK_HOME`
-    : `no daemon runs here: start it with \`${cliCommand('up')}\``;
+const requestTooLarge = (): MeshError =>
+  new MeshError('bad_argument', 'the request is larger than 1 MiB; nothing was run');
 
 export const connectionLost = (reason: string): MeshError =>
   new MeshError(
@@ -229,7 +252,7 @@ function withoutNewFields(params: unknown): unknown {
   return spec === undefined ? params : { ...(params as object), spec: { ...spec, ...later } };
 }
 
-function withoutLimitsNotice(result: unknown): ApiResults['submit'] {
+function withNoticeOfLostLimits(result: unknown): ApiResults['submit'] {
   const ran = result as ApiResults['submit'];
   const notice = `the command did not get your shell's \`ulimit\` or niceness, since the running daemon is older than this program: run \`${cliCommand('restart')}\``;
   return { ...ran, notices: [...ran.notices, notice] };
@@ -248,10 +271,9 @@ export function olderDaemonError(
  * @returns null if it is too large to be sent
  */
 function ownEnvironment(): ClientEnvironment | null {
+  const inherited = withoutJobServer(withoutShims(process.env), availableParallelism);
   const variables: Record<string, string> = {};
-  for (const [name, value] of Object.entries(
-    withoutJobServer(withoutShims(process.env), availableParallelism),
-  )) {
+  for (const [name, value] of Object.entries(inherited)) {
     if (value !== undefined && name !== '' && !name.startsWith('MESHWORK_'))
       variables[name] = value;
   }
@@ -268,24 +290,27 @@ export function openConnection(
   controlSocket: string,
   client: ApiHello['client'],
 ): Promise<ApiConnection> {
-  let connection: ApiConnection | undefined;
   return new Promise((resolve, reject) => {
+    let connection: ApiConnection | undefined;
     const socket = connect(socketAddress(controlSocket));
-    const timer = deadline(() => {
-      const text = `the daemon did not answer within ${HELLO_TIMEOUT_MS / 1000} s: \`${cliCommand('doctor')}\` says what to do`;
-      reject(new MeshError('timeout', text));
-      channel.close('no hello');
-    }, HELLO_TIMEOUT_MS);
+    const giveUp = (error: MeshError, why: string): void => {
+      reject(error);
+      channel.close(why);
+    };
+    const timer = deadline(() => giveUp(noHello(), 'no hello'), HELLO_TIMEOUT_MS);
+
     socket.once('error', (error) => {
       clearTimeout(timer);
-      const code = systemCodeOf(error);
-      const gone = code === 'ENOENT' || code === 'ECONNREFUSED' || code === 'ENOTDIR';
-      const text = gone
-        ? noDaemonText(code, controlSocket)
-        : `the control socket: ${messageOf(error)}`;
-      const fault = gone ? null : fileFault(error, controlSocket);
-      reject(fault ?? new MeshError(gone ? 'daemon_not_running' : 'io', text, error));
+      reject(connectFailure(error, controlSocket));
     });
+
+    const onHello = (hello: DaemonHello): void => {
+      clearTimeout(timer);
+      if (hello.protocol !== PROTOCOL_VERSION)
+        return giveUp(otherProtocol(hello), 'protocol mismatch');
+      connection = new ApiConnection(channel, hello);
+      resolve(connection);
+    };
     const channel = new FrameSocket(socket, 'first', {
       onControl: (json) => {
         // The cast is safe: the daemon is this user's own, and another version is refused by its
@@ -302,26 +327,39 @@ export function openConnection(
         reject(connectionLost(why));
       },
     });
-    const onHello = (hello: DaemonHello): void => {
-      clearTimeout(timer);
-      if (hello.protocol !== PROTOCOL_VERSION) {
-        const text = `the running daemon (version ${hello.version}) speaks protocol ${hello.protocol}, this program ${PROTOCOL_VERSION}: run \`${cliCommand('down')}\` and \`${cliCommand('up')}\``;
-        reject(new MeshError('protocol_mismatch', text));
-        channel.close('protocol mismatch');
-        return;
-      }
-      connection = new ApiConnection(channel, hello);
-      resolve(connection);
-    };
-    const parentJob = process.env['MESHWORK_JOB_ID'] ?? null;
-    const hello: ApiHello = {
-      t: 'hello',
-      protocol: PROTOCOL_VERSION,
-      client,
-      parent_job: parentJob,
-    };
-    channel.sendControl(hello);
+
+    channel.sendControl(ownHello(client));
   });
+}
+
+function ownHello(client: ApiHello['client']): ApiHello {
+  const parentJob = process.env['MESHWORK_JOB_ID'] ?? null;
+  return { t: 'hello', protocol: PROTOCOL_VERSION, client, parent_job: parentJob };
+}
+
+function connectFailure(error: Error, controlSocket: string): MeshError {
+  const code = systemCodeOf(error);
+  if (code === 'ENOENT' || code === 'ECONNREFUSED') {
+    const text = `no daemon runs here: start it with \`${cliCommand('up')}\``;
+    return new MeshError('daemon_not_running', text, error);
+  }
+  if (code === 'ENOTDIR') {
+    const text = `no daemon runs here, and none can: MESHWORK_HOME ${dirname(controlSocket)} is a file, or lies below one. Give a folder with --home or MESHWORK_HOME`;
+    return new MeshError('daemon_not_running', text, error);
+  }
+
+  const text = `the control socket: ${messageOf(error)}`;
+  return fileFault(error, controlSocket) ?? new MeshError('io', text, error);
+}
+
+function noHello(): MeshError {
+  const text = `the daemon did not answer within ${HELLO_TIMEOUT_MS / 1000} s: \`${cliCommand('doctor')}\` says what to do`;
+  return new MeshError('timeout', text);
+}
+
+function otherProtocol({ version, protocol }: DaemonHello): MeshError {
+  const text = `the running daemon (version ${version}) speaks protocol ${protocol}, this program ${PROTOCOL_VERSION}: run \`${cliCommand('down')}\` and \`${cliCommand('up')}\``;
+  return new MeshError('protocol_mismatch', text);
 }
 
 /**

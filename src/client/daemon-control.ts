@@ -108,6 +108,12 @@ interface LaunchOptions {
   readonly env?: Readonly<Record<string, string>>;
 }
 
+interface ReadyDaemon {
+  readonly api: ApiClient;
+  /** Whether this process has started it. */
+  readonly started: boolean;
+}
+
 /**
  * Connects to this home's daemon, or starts one.
  * @throws MeshError with the daemon's own code if it cannot start
@@ -116,18 +122,40 @@ export async function ensureDaemon(
   home: Home,
   client: 'cli' | 'mcp',
   options: LaunchOptions,
-): Promise<{ readonly api: ApiClient; readonly started: boolean }> {
+): Promise<ReadyDaemon> {
   const connect = (): Promise<ApiClient | null> =>
     connectDaemon(home.controlSocket, client).catch(nullOn('daemon_not_running'));
   const running = await connect();
   if (running !== null) return { api: running, started: false };
+
   ensureHome(home);
   const starting = await start(home, options);
+
   const { waitMsMax = START_TIMEOUT_MS } = options;
+  const ready = await waitUntilReady(starting, connect, waitMsMax);
+  if (ready !== null) return ready;
+
+  const remedy = `\`${cliCommand('doctor')}\` says what is wrong, and ${home.daemonLog} what it did`;
+  throw new MeshError(
+    'daemon_start_failed',
+    `the daemon did not become ready within ${waitMsMax / 1000} s: ${remedy}`,
+  );
+}
+
+/**
+ * @returns null if no daemon answers within `waitMsMax`
+ * @throws MeshError with which the daemon has exited
+ */
+async function waitUntilReady(
+  starting: Starting,
+  connect: () => Promise<ApiClient | null>,
+  waitMsMax: number,
+): Promise<ReadyDaemon | null> {
   const deadlineMs = performance.now() + waitMsMax;
   while (performance.now() < deadlineMs) {
     const api = await connect();
     if (api !== null) return { api, started: starting.isOurs(api.daemon.pid) };
+
     const failure = starting.failure();
     if (failure !== null) {
       // Another process may have started the daemon at the same moment; then this one ended because
@@ -139,13 +167,10 @@ export async function ensureDaemon(
         throw failure;
       }
     }
+
     await pause(POLL_MS);
   }
-  const remedy = `\`${cliCommand('doctor')}\` says what is wrong, and ${home.daemonLog} what it did`;
-  throw new MeshError(
-    'daemon_start_failed',
-    `the daemon did not become ready within ${waitMsMax / 1000} s: ${remedy}`,
-  );
+  return null;
 }
 
 /** A daemon that is being started. */
@@ -158,10 +183,10 @@ interface Starting {
 }
 
 export async function installedService(home: Home): Promise<SystemService | null> {
+  if (!existsSync(home.service)) return null;
   // This module is imported only here, since most commands don't need it.
-  return existsSync(home.service)
-    ? new (await import('./system-service.ts')).SystemService(home)
-    : null;
+  const services = await import('./system-service.ts');
+  return new services.SystemService(home);
 }
 
 /**
@@ -171,20 +196,16 @@ export async function installedService(home: Home): Promise<SystemService | null
 async function start(home: Home, options: LaunchOptions): Promise<Starting> {
   const service = await installedService(home);
   if (service === null) return startDetached(home, options);
-  const { cliPath, flags, env } = options;
-  const before = { cliPath, flags: service.flags, env: service.env };
-  const now =
-    env === undefined
-      ? {
-          cliPath,
-          flags: mergedFlags(before.flags, flags),
-          env: { ...before.env, ...settingsOfEnv(process.env) },
-        }
-      : { cliPath, flags, env };
-  if ((await service.host.whyUnusable()) !== null) return startDetached(home, now);
-  if (env === undefined && flags.length > 0) service.requireOwnFile();
+
+  const launch = withStoredSettings(options, service);
+  const before = { cliPath: options.cliPath, flags: service.flags, env: service.env };
+  if ((await service.host.whyUnusable()) !== null) return startDetached(home, launch);
+
+  const hasNewFlags = options.env === undefined && options.flags.length > 0;
+  if (hasNewFlags) service.requireOwnFile();
   rmSync(home.startReport, { force: true });
-  await service.start(now);
+  await service.start(launch);
+
   return {
     failure: () =>
       existsSync(home.startReport) ? readFailure(home.startReport, 'its service ended') : null,
@@ -197,32 +218,52 @@ async function start(home: Home, options: LaunchOptions): Promise<Starting> {
   };
 }
 
+/** Adds to what the service has stored, unless the launch repeats that of an earlier daemon. */
+function withStoredSettings(
+  { cliPath, flags, env }: LaunchOptions,
+  service: SystemService,
+): LaunchOptions {
+  if (env !== undefined) return { cliPath, flags, env };
+  return {
+    cliPath,
+    flags: mergedFlags(service.flags, flags),
+    env: { ...service.env, ...settingsOfEnv(process.env) },
+  };
+}
+
 function startDetached(home: Home, options: LaunchOptions): Starting {
   const report = openSync(home.startReport, 'w', 0o600);
-  const own = Object.entries(withoutShims(process.env)).filter(
-    ([name]) => options.env === undefined || !name.startsWith('MESHWORK_'),
-  );
-  const environment: NodeJS.ProcessEnv = { ...Object.fromEntries(own), ...options.env };
-  // The daemon may be started from inside a job, but belongs to none.
-  delete environment['MESHWORK_JOB_ID'];
-  environment[MALLOC_ARENAS.name] ??= MALLOC_ARENAS.value;
   const words = daemonArguments(options.cliPath, home, ['--detached-child', ...options.flags]);
   const stdio: StdioOptions = ['ignore', 'ignore', report];
   const child = spawn(process.execPath, words, {
     detached: true,
     stdio,
     cwd: '/',
-    env: environment,
+    env: daemonEnvironment(options),
   });
   closeSync(report);
+
   let end: string | null = null;
   child.once('error', (error) => (end = messageOf(error)));
   child.once('exit', (code, signal) => (end = `exit ${code ?? signal}`));
   child.unref();
+
   return {
     failure: () => (end === null ? null : readFailure(home.startReport, end)),
     isOurs: (pid) => pid === child.pid,
   };
+}
+
+function daemonEnvironment({ env: earlier }: LaunchOptions): NodeJS.ProcessEnv {
+  const isReplaced = (name: string): boolean =>
+    earlier !== undefined && name.startsWith('MESHWORK_');
+  const own = Object.entries(withoutShims(process.env)).filter(([name]) => !isReplaced(name));
+  const environment: NodeJS.ProcessEnv = { ...Object.fromEntries(own), ...earlier };
+
+  // The daemon may be started from inside a job, but belongs to none.
+  delete environment['MESHWORK_JOB_ID'];
+  environment[MALLOC_ARENAS.name] ??= MALLOC_ARENAS.value;
+  return environment;
 }
 
 /**
@@ -275,7 +316,9 @@ export async function stopService(home: Home): Promise<'boot' | 'login' | null> 
  * @throws MeshError `timeout`
  */
 export async function waitForExit(pid: number): Promise<void> {
-  if (await pollFor(() => !isRunning(pid) || null, POLL_DOWN_MS, DOWN_TIMEOUT_MS)) return;
+  const hasExited = (): true | null => (isRunning(pid) ? null : true);
+  if ((await pollFor(hasExited, POLL_DOWN_MS, DOWN_TIMEOUT_MS)) !== null) return;
+
   const remedy = `\`${cliCommand('doctor')}\` says what to do`;
   throw new MeshError('timeout', `the daemon (pid ${pid}) is still going down: ${remedy}`);
 }

@@ -70,6 +70,7 @@ export class JobSession {
     this.#io = io;
     this.#stdout = new OutputReader(io.onStdout, () => this.cancel());
     this.#stderr = new OutputReader(io.onStderr, () => this.cancel());
+
     const accepted = new Promise<string>((resolve) => (this.#accepted = resolve));
     this.result = this.#run();
     // A caller may await only `result`, which rejects too.
@@ -93,7 +94,9 @@ export class JobSession {
    * @returns false if the job had ended already
    */
   async detach(): Promise<boolean> {
-    return (await this.#link.call('detach', { job: (await this.job) as JobId })).detached;
+    const job = (await this.job) as JobId;
+    const { detached } = await this.#link.call('detach', { job });
+    return detached;
   }
 
   resize(size: TerminalSize): void {
@@ -134,14 +137,14 @@ export class JobSession {
   async #run(): Promise<RunObject> {
     try {
       const result = await this.#submitAndWait();
-      const faults = await Promise.all([this.#stdout.whenEnded(), this.#stderr.whenEnded()]);
-      for (const fault of faults) if (fault !== null) throw fault.error;
-      const fault = this.#stdin?.fault ?? null;
-      if (fault === null || result.reason !== 'cancelled') return result;
-      throw new MeshError(
-        'io',
-        `stdin cannot be read here (${messageOf(fault.error)}): the command was ended`,
-      );
+
+      const outputFaults = await Promise.all([this.#stdout.whenEnded(), this.#stderr.whenEnded()]);
+      for (const fault of outputFaults) if (fault !== null) throw fault.error;
+
+      const inputFault = this.#stdin?.fault ?? null;
+      if (inputFault === null || result.reason !== 'cancelled') return result;
+      const text = `stdin cannot be read here (${messageOf(inputFault.error)}): the command was ended`;
+      throw new MeshError('io', text);
     } finally {
       // After a refused submission the daemon never opens these streams, so nothing else would end
       // them.
@@ -156,8 +159,10 @@ export class JobSession {
    * next one.
    */
   async #submitAndWait(): Promise<RunObject> {
-    const link = this.#link.connection();
-    let connection = link instanceof Promise ? await link : link;
+    // An open connection is not awaited, so that the job is sent before the caller's next request.
+    const present = this.#link.connection();
+    let connection = present instanceof Promise ? await present : present;
+
     let answer = this.#submit(connection);
     for (let restarts = 0; ; restarts++) {
       try {
@@ -166,17 +171,23 @@ export class JobSession {
         if (hasCode(error, 'daemon_restarting') && restarts < RESTARTS_MAX) {
           connection = await this.#waitToSubmit(connection);
           answer = this.#submit(connection);
-          continue;
+        } else {
+          const job = this.#idToFindAgain(connection, error);
+          connection = await this.#waitForDaemon(job, error);
+          answer = this.#attach(connection, job);
         }
-        // A job without an id can't be found again. Reconnect anyway: later jobs of its batch need
-        // the new daemon.
-        if (connection.closed && connection.canReconnect && this.#id === null)
-          ignoreFailure(this.#link.reconnect());
-        if (!connection.closed || this.#id === null) throw error;
-        connection = await this.#waitForDaemon(this.#id, error);
-        answer = this.#attach(connection, this.#id);
       }
     }
+  }
+
+  /** @throws `error`, unless the connection was lost after the daemon had accepted the job */
+  #idToFindAgain(connection: ApiConnection, error: unknown): JobId {
+    if (!connection.closed) throw error;
+    if (this.#id !== null) return this.#id;
+
+    // Later jobs of its batch need the new daemon all the same.
+    if (connection.canReconnect) ignoreFailure(this.#link.reconnect());
+    throw error;
   }
 
   #submit(connection: ApiConnection): Promise<RunObject> {
@@ -186,27 +197,29 @@ export class JobSession {
         connection.canReconnect ? daemonRestarting() : connectionLost('the connection is closed'),
       );
     }
+
     const { mux } = connection;
-    const { stdin } = this.#io;
-    const stdinId = stdin === null ? null : mux.nextId();
     const streams = {
-      stdin: stdinId,
+      stdin: this.#io.stdin === null ? null : mux.nextId(),
       stdout: this.#stdout.open(mux),
       stderr: this.#stderr.open(mux),
     };
-    if (this.#stdin !== null && stdinId !== null) this.#stdin.moveTo(mux, stdinId);
-    else if (stdin !== null && stdinId !== null) {
-      // A read error cancels the job, except on a terminal, whose loss is reported by a signal
-      // instead.
-      this.#stdin = new InputFeed(
-        mux,
-        stdinId,
-        stdin,
-        this.#spec.terminal === null ? () => this.cancel() : null,
-      );
-    }
+    if (streams.stdin !== null) this.#feedStdin(mux, streams.stdin);
+
     const params = { spec: this.#spec, streams, window_bytes: STREAM_WINDOW_BYTES };
     return this.#request(connection, 'submit', params);
+  }
+
+  /** Sends stdin from its beginning, also if an earlier daemon has turned the job away. */
+  #feedStdin(mux: StreamMux, id: number): void {
+    const { stdin } = this.#io;
+    if (stdin === null) return;
+    if (this.#stdin !== null) return this.#stdin.moveTo(mux, id);
+
+    // A read error cancels the job, except on a terminal, whose loss is reported by a signal
+    // instead.
+    const onFault = this.#spec.terminal === null ? () => this.cancel() : null;
+    this.#stdin = new InputFeed(mux, id, stdin, onFault);
   }
 
   /** Asks a restarted daemon for the result, and for the output from the first missing byte on. */
@@ -234,12 +247,14 @@ export class JobSession {
   #reattachStdin(mux: StreamMux): { readonly stdin_stream?: number } {
     const { stdin } = this.#io;
     if (stdin === null) return {};
+
     const id = mux.nextId();
     if (this.#spec.terminal === null) {
       if (this.#stdin?.isUntouched !== true) return {};
       this.#stdin.moveTo(mux, id);
       return { stdin_stream: id };
     }
+
     this.#stdin?.stop();
     this.#stdin = new InputFeed(mux, id, stdin, null);
     stdin.resume();
@@ -264,13 +279,15 @@ export class JobSession {
    * new window size.
    */
   #onAccepted(job: JobId): void {
-    const first = this.#id === null;
+    const isFirstDaemon = this.#id === null;
     this.#id = job;
+
     if (this.#cancelled.signal.aborted) this.#tryToCancel(job);
     if (this.#size !== null) this.resize(this.#size);
     // If this fails, the job has ended, or the next daemon is asked again.
     if (this.#wasContinued) ignoreFailure(this.steer({ act: 'continue' }));
-    if (!first) return;
+
+    if (!isFirstDaemon) return;
     this.#accepted(job);
     this.#io.onEvent?.({ kind: 'accepted', job });
   }
@@ -282,6 +299,7 @@ export class JobSession {
   async #waitToSubmit(last: ApiConnection): Promise<ApiConnection> {
     const next = await this.#unlessCancelled(last.whenClosed.then(() => this.#link.reconnect()));
     if (next !== null) return next;
+
     if (this.#cancelled.signal.aborted) {
       const text =
         "its end was asked for while this machine's daemon was being restarted; nothing was run";
@@ -297,15 +315,17 @@ export class JobSession {
    */
   async #waitForDaemon(job: JobId, lost: unknown): Promise<ApiConnection> {
     const remedy = `what became of it: \`${cliCommand('jobs')}\` and \`${cliCommand(`logs ${job}`)}\`, once the daemon runs (\`${cliCommand('up')}\`)`;
-    const isGiven = this.#stdin === null || this.#stdin.done || this.#stdin.isUntouched;
-    if (!isGiven && this.#spec.terminal === null) {
+    const isStdinCut = this.#stdin !== null && !this.#stdin.isDone && !this.#stdin.isUntouched;
+    if (isStdinCut && this.#spec.terminal === null) {
       const text = `the connection to this machine's daemon was lost while job ${job} was being given its stdin, so the job is ended`;
       throw new MeshError('lost', `${text}; ${remedy}`, lost);
     }
+
     const detail = "this machine's daemon went away; waiting for it to come back";
     this.#io.onEvent?.({ kind: 'state', state: 'running', node: null, detail });
     const next = await this.#unlessCancelled(this.#link.reconnect());
     if (next !== null) return next;
+
     const how = this.#cancelled.signal.aborted
       ? 'its end was asked for meanwhile'
       : 'it did not come back';

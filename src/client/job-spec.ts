@@ -1,3 +1,5 @@
+// Makes what a job's specification has in every client: defaults, variables, locks, and
+// the name of the submitter.
 import { availableParallelism, getPriority } from 'node:os';
 import { MeshError, splitAtEquals, withoutShims } from '../util/index.ts';
 import {
@@ -82,22 +84,24 @@ export function environmentOf(
   here: Readonly<Record<string, string | undefined>>,
   option: string,
 ): Pick<JobSpec, 'env' | 'named_env'> {
+  const entries = Array.isArray(named) ? named.map(splitAtEquals) : Object.entries(named);
+  const refusal = (fault: string): MeshError =>
+    new MeshError('bad_argument', `${option}: ${fault}; nothing was run`);
+
   const env = inheritedVariables(here);
-  const names = new Set<string>();
-  for (const [name, given] of Array.isArray(named)
-    ? named.map(splitAtEquals)
-    : Object.entries(named)) {
+  const alsoInherited = new Set<string>();
+  for (const [name, given] of entries) {
+    const nameFault = variableNameFault(name);
+    if (nameFault !== null) throw refusal(nameFault);
     const value = given ?? here[name];
-    const fault =
-      variableNameFault(name) ??
-      (value === undefined ? `${name} is not set here; give ${name}=VALUE` : null);
-    if (fault !== null || value === undefined)
-      throw new MeshError('bad_argument', `${option}: ${fault}; nothing was run`);
+    if (value === undefined) throw refusal(`${name} is not set here; give ${name}=VALUE`);
+
     env[name] = value;
-    if (isInheritedVariable(name)) names.add(name);
+    if (isInheritedVariable(name)) alsoInherited.add(name);
   }
+
   const sent = withoutJobServer(withoutShims(env), availableParallelism);
-  return names.size === 0 ? { env: sent } : { env: sent, named_env: [...names] };
+  return alsoInherited.size === 0 ? { env: sent } : { env: sent, named_env: [...alsoInherited] };
 }
 
 /**
@@ -108,13 +112,13 @@ export function checkedLocks(
   names: readonly string[] = [],
   option: string,
 ): Pick<JobSpec, 'locks'> {
+  const refusal = (text: string): MeshError =>
+    new MeshError('bad_argument', `${text}; nothing was run`);
+
   const odd = names.find((name) => !LOCK_NAME.test(name));
-  const fault =
-    odd === undefined
-      ? `: give at most ${LOCKS_MAX}`
-      : ` ${JSON.stringify(odd)}: give ${LOCK_NAME_TEXT}`;
-  if (odd !== undefined || names.length > LOCKS_MAX)
-    throw new MeshError('bad_argument', `${option}${fault}; nothing was run`);
+  if (odd !== undefined) throw refusal(`${option} ${JSON.stringify(odd)}: give ${LOCK_NAME_TEXT}`);
+  if (names.length > LOCKS_MAX) throw refusal(`${option}: give at most ${LOCKS_MAX}`);
+
   return names.length === 0 ? {} : { locks: [...names] };
 }
 
@@ -157,5 +161,7 @@ export const withoutSubagent = (session: string): string => session.split(SUBAGE
 export async function allLocks(api: ApiClient, spec: JobSpec): Promise<JobSpec['locks']> {
   // The daemon refuses this if it is too old or the project's settings are wrong. The job itself
   // reports that later.
-  return ((await api.call('classify', { spec }).catch(nullIfRefused)) ?? spec).locks?.slice();
+  const classified = await api.call('classify', { spec }).catch(nullIfRefused);
+  const { locks } = classified ?? spec;
+  return locks?.slice();
 }

@@ -1,3 +1,4 @@
+// Finds where the last lines of a job's output begin, without reading all of it.
 import { hasCode, KIB, NEWLINE } from '../util/index.ts';
 import type { ApiClient } from './api-client.ts';
 import type { LogsRequest } from './logs.ts';
@@ -27,15 +28,21 @@ export async function offsetOfTail(
 
   const earliest = Math.max(0, size - bytesMax);
   let firstStart: number | undefined;
-  let wanted = lines;
+  let linesWanted = lines;
   // A newline that is the last byte begins no further line.
-  for (let to = size - 1, bytes = FIRST_PIECE_BYTES; to > earliest; to -= bytes, bytes *= 2) {
-    const starts = await lineStarts(api, log, Math.max(earliest, to - bytes), to, wanted);
-    const start = starts.at(-wanted);
+  let to = size - 1;
+  for (let pieceBytes = FIRST_PIECE_BYTES; to > earliest; pieceBytes *= 2) {
+    const from = Math.max(earliest, to - pieceBytes);
+    const starts = await lineStarts(api, log, from, to, linesWanted);
+    const start = starts.at(-linesWanted);
     if (start !== undefined) return start;
+
     firstStart = starts[0] ?? firstStart;
-    wanted -= starts.length;
+    linesWanted -= starts.length;
+    to = from;
   }
+
+  // There are fewer lines than were asked for, or they are longer than `bytesMax`.
   return earliest === 0 ? 0 : (firstStart ?? earliest);
 }
 
@@ -73,20 +80,22 @@ async function lineStarts(
   const enough = new AbortController();
   let starts: number[] = [];
   let offset = from;
+
   const onBytes = (bytes: Uint8Array): void => {
-    for (
-      let at = bytes.indexOf(NEWLINE);
-      at >= 0 && offset + at < to;
-      at = bytes.indexOf(NEWLINE, at + 1)
-    )
-      starts.push(offset + at + 1);
+    let newlineAt = bytes.indexOf(NEWLINE);
+    while (newlineAt >= 0 && offset + newlineAt < to) {
+      starts.push(offset + newlineAt + 1);
+      newlineAt = bytes.indexOf(NEWLINE, newlineAt + 1);
+    }
     if (starts.length > 2 * wanted) starts = starts.slice(-wanted);
+
     offset += bytes.byteLength;
     if (offset > to) enough.abort();
   };
   const onGap = (_from: number, gapEnd: number): void => {
     offset = gapEnd;
   };
+
   await api.logs(
     { ...log, offset: from, follow: false },
     { onBytes, onGap, signal: enough.signal },

@@ -1,3 +1,5 @@
+// Reads the output of any job from the daemon, piece by piece: a piece ends at a gap, at a new
+// attempt, or where the connection is lost.
 import { MeshError } from '../util/index.ts';
 import type { ApiResults } from '../protocol/control-reports.ts';
 import type { LogStream } from '../protocol/job-query.ts';
@@ -32,6 +34,12 @@ export interface LogsIo {
   readonly signal?: AbortSignal;
 }
 
+/** A byte range of the output that the log no longer has. */
+export interface Gap {
+  readonly from: number;
+  readonly to: number;
+}
+
 export const gapText = (stream: LogStream, from: number, to: number): string =>
   `bytes ${from} to ${to} of ${stream === 'merged' ? 'the output' : stream} were dropped: the job wrote more than is kept (jobs.output_max_bytes), or the disk of its node was full`;
 
@@ -48,68 +56,76 @@ export async function readLogs(
   let attempt: number | null = null;
   let emptyPieces = 0;
   for (;;) {
-    const piece = await readPiece(link, { ...request, job, attempt, offset }, io);
-    if (piece.answer === null) {
-      offset = piece.nextOffset;
+    const asked: PieceRequest = { ...request, job, attempt, offset };
+    const { answer, receivedUpTo } = await readPiece(link, asked, io);
+    if (answer === null) {
+      offset = receivedUpTo;
       await link.reconnect();
       continue;
     }
-    const { answer } = piece;
+
     ({ job, attempt } = answer);
     if (io.signal?.aborted === true)
-      return { ...answer, from: request.offset, next_offset: piece.nextOffset };
+      return { ...answer, from: request.offset, next_offset: receivedUpTo };
     if (answer.run_again !== null) {
       attempt = answer.run_again;
       io.onAttempt?.(attempt);
       offset = 0;
       continue;
     }
-    const gaps = gapsIn(answer, offset, piece.nextOffset);
-    for (const [from, to] of gaps) io.onGap?.(from, to);
-    emptyPieces = piece.nextOffset > Math.max(answer.from, offset) ? 0 : emptyPieces + 1;
+
+    const gaps = gapsAround(answer, offset, receivedUpTo);
+    for (const { from, to } of gaps) io.onGap?.(from, to);
+
+    const hadBytes = receivedUpTo > Math.max(answer.from, offset);
+    emptyPieces = hadBytes ? 0 : emptyPieces + 1;
     offset = answer.next_offset;
-    if (emptyPieces > EMPTY_PIECES_MAX) {
-      const text = `the node that keeps the output of job ${job} tells of gaps and nothing else; reading stopped at offset ${offset}`;
-      throw new MeshError('io', text);
-    }
+    if (emptyPieces > EMPTY_PIECES_MAX) throw onlyGaps(job, offset);
     if (answer.ended || gaps.length === 0) return { ...answer, from: request.offset };
   }
 }
 
-/**
- * The gaps around a piece, as [from, to]: at most one before its first byte and one after its last.
- */
-function gapsIn(
-  answer: ApiResults['logs'],
-  offset: number,
-  nextOffset: number,
-): [number, number][] {
-  const before: [number, number][] = answer.from > offset ? [[offset, answer.from]] : [];
-  return answer.next_offset > nextOffset ? [...before, [nextOffset, answer.next_offset]] : before;
+function onlyGaps(job: string, offset: number): MeshError {
+  const text = `the node that keeps the output of job ${job} tells of gaps and nothing else; reading stopped at offset ${offset}`;
+  return new MeshError('io', text);
+}
+
+/** The gaps around a piece: at most one before its first byte, and one after its last. */
+function gapsAround(answer: ApiResults['logs'], askedFrom: number, receivedUpTo: number): Gap[] {
+  const before = { from: askedFrom, to: answer.from };
+  const after = { from: receivedUpTo, to: answer.next_offset };
+  return [before, after].filter(({ from, to }) => to > from);
 }
 
 type PieceRequest = LogsRequest & { readonly attempt: number | null };
 
-/**
- * Reads up to a gap, a new attempt or the end of the log. `answer` is null if the connection was
- * lost first.
- */
-async function readPiece(link: DaemonLink, request: PieceRequest, io: LogsIo) {
+interface ReadPiece {
+  /** Null if the connection was lost first. */
+  readonly answer: ApiResults['logs'] | null;
+  /** The offset after the last byte that was delivered. */
+  readonly receivedUpTo: number;
+}
+
+/** Reads up to a gap, a new attempt or the end of the log. */
+async function readPiece(link: DaemonLink, request: PieceRequest, io: LogsIo): Promise<ReadPiece> {
   const connection = await link.connection();
   if (connection.closed) throw connectionLost('the connection is closed');
+
   const stop = (): void => reader.drop();
   const reader = new OutputReader(io.onBytes, stop);
   const streamId = reader.open(connection.mux);
   io.signal?.addEventListener('abort', stop);
+
   try {
     const params = { ...request, stream_id: streamId, window_bytes: STREAM_WINDOW_BYTES };
     const answer = (await connection.request('logs', params)) as ApiResults['logs'];
     const fault = io.signal?.aborted === true ? null : await reader.whenEnded();
     if (fault !== null) throw fault.error;
-    return { answer, nextOffset: Math.max(answer.from, request.offset) + reader.receivedBytes };
+    return { answer, receivedUpTo: Math.max(answer.from, request.offset) + reader.receivedBytes };
   } catch (error) {
-    if (!connection.closed || !request.follow || !connection.canReconnect) throw error;
-    return { answer: null, nextOffset: request.offset + reader.receivedBytes };
+    const goesOnLater = request.follow && connection.closed && connection.canReconnect;
+    if (!goesOnLater) throw error;
+    return { answer: null, receivedUpTo: request.offset + reader.receivedBytes };
   } finally {
     reader.drop();
     io.signal?.removeEventListener('abort', stop);

@@ -82,8 +82,14 @@ function filesAt(root: string, path: string): PackedFile[] {
 export const sha256Of = (bytes: string | Buffer): string =>
   createHash('sha256').update(bytes).digest('hex');
 
+/** The files and folders of which a package consists, relative to its root. */
+const packagePaths = (root: string): string[] => [
+  'package.json',
+  ...(manifestOf(root).files ?? []),
+];
+
 const packageFiles = (root: string): PackedFile[] =>
-  ['package.json', ...(manifestOf(root).files ?? [])].flatMap((path) => filesAt(root, path));
+  packagePaths(root).flatMap((path) => filesAt(root, path));
 
 /**
  * File modes are left out, since npm changes them. src/cli/add/survey/read-build.program.cjs
@@ -124,9 +130,9 @@ export function packProgram(root: string): Buffer {
  * is renamed.
  */
 export function unpackProgram(packed: Buffer, to: string): void {
-  const files = JSON.parse(
-    gunzipSync(packed, { maxOutputLength: PACKAGE_BYTES_MAX }).toString(),
-  ) as PackedFile[];
+  const json = gunzipSync(packed, { maxOutputLength: PACKAGE_BYTES_MAX }).toString();
+  const files = JSON.parse(json) as PackedFile[];
+
   for (const [path, isExecutable, content] of files) {
     const place = join(to, path);
     if (!place.startsWith(`${to}/`))
@@ -142,13 +148,7 @@ export function unpackProgram(packed: Buffer, to: string): void {
 
 /** The names in a package's folder that are no part of the package. */
 export function namesBesidePackage(root: string): string[] {
-  const own = [
-    'package.json',
-    'node_modules',
-    '.DS_Store',
-    PREVIOUS,
-    ...(manifestOf(root).files ?? []),
-  ];
+  const own = [...packagePaths(root), 'node_modules', '.DS_Store', PREVIOUS];
   return readdirSync(root).filter((name) => !own.some((path) => path.split('/')[0] === name));
 }
 
@@ -169,17 +169,23 @@ export function whyManaged(root: string, version: string): string | null {
 export function whyIrreplaceable(root: string, newVersion: string): string | null {
   const managed = whyManaged(root, newVersion);
   if (managed !== null) return managed;
+
   const others = namesBesidePackage(root);
   if (others.includes('.git'))
     return `runs from the git checkout ${root}. Run there: git pull && npm ci && meshwork restart`;
+
   const remedy = 'Update it there as it was installed, then run `meshwork restart`';
   if (others.length > 0)
     return `runs from ${root}, which has more than the package (${namesOf(others)}). ${remedy}`;
+  if (mayReplace(root)) return null;
+  return `runs from ${root}, which is another account's or cannot be written. ${remedy}`;
+}
+
+/** Whether the folder is this account's, and can be renamed. */
+function mayReplace(root: string): boolean {
   const isWritable = (folder: string): boolean =>
     ifThere(() => accessSync(folder, constants.W_OK), ['EACCES', 'EPERM', 'EROFS']) !== null;
-  if (statSync(root).uid === process.geteuid?.() && [root, dirname(root)].every(isWritable))
-    return null;
-  return `runs from ${root}, which is another account's or cannot be written. ${remedy}`;
+  return statSync(root).uid === process.geteuid?.() && [root, dirname(root)].every(isWritable);
 }
 
 /** Tells builds of one version apart. */
@@ -203,7 +209,7 @@ export function buildOf(program: string): Build {
  * @param to a folder, made if missing
  */
 export function copyPackage(root: string, to: string): void {
-  for (const name of ['package.json', ...(manifestOf(root).files ?? [])]) {
+  for (const name of packagePaths(root)) {
     mkdirSync(dirname(join(to, name)), { recursive: true });
     cpSync(join(root, name), join(to, name), { recursive: true });
   }

@@ -9,6 +9,7 @@ import type { Home } from './home-paths.ts';
  * new.
  */
 export const SEEN_KEPT_MS = 7 * DAY_MS;
+/** Stands in place of a job's id in the marker for `isReading`. */
 const READING = 'reading';
 const CREATE_ERRORS = [...NO_ACCESS, 'EEXIST', 'ENOSPC', 'EDQUOT', 'EROFS'];
 
@@ -32,9 +33,8 @@ export class SeenEnds {
    */
   mark(job: string): boolean {
     ifThere(() => mkdirSync(this.#folder, { mode: 0o700 }), CREATE_ERRORS);
-    return (
-      ifThere(() => writeFileSync(this.#fileOf(job), '', { flag: 'wx' }), CREATE_ERRORS) !== null
-    );
+    const createMarker = (): void => writeFileSync(this.#fileOf(job), '', { flag: 'wx' });
+    return ifThere(createMarker, CREATE_ERRORS) !== null;
   }
 
   has(job: string): boolean {

@@ -1,3 +1,4 @@
+// Moves a job's input and output over the streams of the control socket, with back pressure.
 import type { Readable } from 'node:stream';
 import {
   STREAM_WINDOW_BYTES,
@@ -23,7 +24,8 @@ export class OutputReader {
   readonly #handler: OutputHandler;
   readonly #onFault: () => void;
   #fault: Fault = null;
-  #last: Promise<void> = Promise.resolve();
+  /** Resolves when the handler has finished with all bytes so far. */
+  #handled: Promise<void> = Promise.resolve();
   #stream: { abort(): void } | null = null;
   /** Resolves when the latest stream has ended. */
   #ended: Promise<void> = Promise.resolve();
@@ -48,7 +50,7 @@ export class OutputReader {
         this.receivedBytes += size;
         const done = this.#deliver(bytes);
         if (done === undefined) return stream.consumed(size);
-        this.#last = Promise.all([this.#last, done]).then(() => stream.consumed(size));
+        this.#handled = Promise.all([this.#handled, done]).then(() => stream.consumed(size));
       },
       onEnd: this.#resolveEnded,
       onAbort: this.#resolveEnded,
@@ -61,7 +63,7 @@ export class OutputReader {
   /** Resolves when the open stream has ended and the last call of the handler has settled. */
   async whenEnded(): Promise<Fault> {
     await this.#ended;
-    await this.#last;
+    await this.#handled;
     return this.#fault;
   }
 
@@ -91,7 +93,7 @@ export class OutputReader {
 export class InputFeed {
   fault: Fault = null;
   /** True once the daemon has all of the input, or wants no more. */
-  done = false;
+  isDone = false;
   /** Everything read so far, kept until the daemon takes the first byte; null from then on. */
   unused: Uint8Array[] | null = [];
   readonly #source: Readable;
@@ -123,7 +125,7 @@ export class InputFeed {
    * stream `id`.
    */
   moveTo(mux: StreamMux, id: number): void {
-    this.done = false;
+    this.isDone = false;
     this.#stream = this.#open(mux, id);
     queueMicrotask(() => {
       for (const chunk of this.unused ?? []) this.#stream.write(chunk);
@@ -138,13 +140,13 @@ export class InputFeed {
         if (this.#stream.queuedBytes === 0) this.#source.resume();
       },
       onEnded: () => {
-        this.done = true;
+        this.isDone = true;
       },
       onAbort: () => {
         if (mux.isDead && this.isUntouched) return;
         // A live daemon wants no more input. A dead one never got the rest, so the input isn't
         // done.
-        if (!mux.isDead) this.done = true;
+        if (!mux.isDead) this.isDone = true;
         this.stop();
       },
     });

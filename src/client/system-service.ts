@@ -1,3 +1,4 @@
+// Lets systemd or launchd start this node's daemon, and records how that service was installed.
 import { createHash } from 'node:crypto';
 import { chmodSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { delimiter, dirname } from 'node:path';
@@ -75,8 +76,9 @@ export function stableSearchPath(path: string): string {
 
 function readRecord(home: Home): ServiceRecord | null {
   const text = ifThere(() => readFileSync(home.service, 'utf8'));
+  if (text === null) return null;
+
   try {
-    if (text === null) return null;
     const record = JSON.parse(text) as Partial<ServiceRecord>;
     // Another program's file of this name must be neither rewritten nor removed, nor the file that
     // it names.
@@ -175,9 +177,8 @@ export class SystemService {
 
   /** Whether the file has exactly this content already. */
   isCurrent(start: ServiceStart): boolean {
-    return (
-      this.#fileText() === this.host.textOf(this.#commandOf(this.#recordOf(start), start.cliPath))
-    );
+    const command = this.#commandOf(this.#recordOf(start), start.cliPath);
+    return this.#fileText() === this.host.textOf(command);
   }
 
   /**
@@ -206,9 +207,12 @@ export class SystemService {
    * stays as it is.
    */
   async start(start: ServiceStart): Promise<void> {
-    const isUpToDate = ({ pid }: ServiceState): true | null =>
-      pid === null || system.process(pid) !== null || null;
+    const isUpToDate = ({ pid }: ServiceState): true | null => {
+      const namesEndedProcess = pid !== null && system.process(pid) === null;
+      return namesEndedProcess ? null : true;
+    };
     await pollFor(() => this.host.state().then(isUpToDate), RECHECK_MS, EXIT_SEEN_MS_MAX);
+
     await this.renew(start);
     await this.host.start();
   }
@@ -269,12 +273,17 @@ export class SystemService {
       stablePath(process.execPath),
       ...daemonArguments(stablePath(cliPath), this.#home, flags),
     ];
-    const all = { PATH: stableSearchPath(path), [MALLOC_ARENAS.name]: MALLOC_ARENAS.value, ...env };
-    const odd = [...words, ...Object.values(all)].find((text) => CONTROL.test(text));
+    const variables = {
+      PATH: stableSearchPath(path),
+      [MALLOC_ARENAS.name]: MALLOC_ARENAS.value,
+      ...env,
+    };
+
+    const odd = [...words, ...Object.values(variables)].find((text) => CONTROL.test(text));
     if (odd !== undefined) {
       const text = `${JSON.stringify(odd)} has a control character, which no file of ${this.host.manager} can hold`;
       throw new MeshError('bad_argument', `${text}; nothing was installed`);
     }
-    return { words, env: all, home: this.#home.path };
+    return { words, env: variables, home: this.#home.path };
   }
 }

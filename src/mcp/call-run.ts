@@ -168,7 +168,7 @@ class CallRun {
   #cancel(): void {
     const text = 'cancelled before it was submitted; nothing was run';
     this.#whyNotStarted = new MeshError('cancelled', text);
-    this.#batch.stop(true);
+    this.#batch.stop();
   }
 
   #newOutput(): CommandOutput {

@@ -1,6 +1,6 @@
 // Reads a piece of a job's output for a tool's result, and waits for some if there is none yet.
 import { offsetOfTail } from '../client/log-tail.ts';
-import type { LogsIo } from '../client/logs.ts';
+import type { Gap, LogsIo } from '../client/logs.ts';
 import type { LogStream } from '../client/types.ts';
 import { pause } from '../platform/pause.ts';
 import type { DaemonApi } from './daemon-connection.ts';
@@ -22,12 +22,6 @@ export interface ReadQuery {
   readonly bytesMax: number;
   readonly waitMs: number;
   readonly signal: AbortSignal;
-}
-
-/** A byte range of the output that the log no longer has. */
-export interface Gap {
-  readonly from: number;
-  readonly to: number;
 }
 
 /** What a result shows of a job's output. */

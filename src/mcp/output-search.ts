@@ -7,14 +7,9 @@ import {
   type SearchTerms,
   textOfLine,
 } from '../client/log-search.ts';
+import type { Gap } from '../client/logs.ts';
 import type { DaemonApi } from './daemon-connection.ts';
-import {
-  type Gap,
-  type Piece,
-  type Reading,
-  readOutput,
-  type ReadQuery,
-} from './output-reading.ts';
+import { type Piece, type Reading, readOutput, type ReadQuery } from './output-reading.ts';
 import { clip, textChars } from './shown-text.ts';
 
 /** After this time a search returns what it has found, and where to go on. */

@@ -186,7 +186,7 @@ async function play(clock: VirtualClock, random: Random, plot: Plot): Promise<Ba
     results += 1;
     for (const { mishap } of due.filter(({ after }) => after === results))
       clock.after(random.next() * oneOf(random, [30, 300]), () =>
-        strike(stage, mishap, () => batch.stop(true)),
+        strike(stage, mishap, () => batch.stop()),
       );
   });
   await runWithPromises(clock, BEGIN_MS, () => false);

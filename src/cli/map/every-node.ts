@@ -171,7 +171,7 @@ async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
   // SIGPIPE means that the reader of the output has gone, as in `run --on all … | head`.
   const end = (signal: StopSignal | 'SIGPIPE'): void => {
     endedBy ??= signal;
-    batch.stop(signal === 'SIGPIPE' ? true : signal);
+    batch.stop(signal === 'SIGPIPE' ? 'SIGTERM' : signal);
   };
   const batch: Batch<NodeReport, SpooledJob> = new Batch(api, {
     ...plan,

@@ -242,7 +242,7 @@ export class MapBatch {
    */
   end(signal: StopSignal | 'SIGPIPE'): void {
     this.#signal ??= signal;
-    this.#batch.stop(signal === 'SIGPIPE' ? true : signal);
+    this.#batch.stop(signal === 'SIGPIPE' ? 'SIGTERM' : signal);
   }
 
   /** All arguments except those whose jobs succeeded in an earlier run. */

@@ -1,7 +1,7 @@
 import { messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import type { ApiClient } from '../api-client.ts';
 import { ranToEnd, refusalReport, type RunReport } from '../run-reports.ts';
-import type { JobSpec, StopSignal } from '../types.ts';
+import type { JobEvent, JobSpec, StopSignal } from '../types.ts';
 import type { JobIo } from '../job-session.ts';
 import type { Dispatch, ItemHandle } from './dispatch.ts';
 import type { WaitingItem } from './waiting-items.ts';
@@ -25,14 +25,19 @@ export interface JobSource<T, O extends JobOutput> {
   readonly cwd: string;
 }
 
-/** One execution of a job: the first one, or a second copy. */
-interface Copy<O> {
-  readonly output: O;
-  readonly handle: ItemHandle;
+/** What the daemon has told of one execution. */
+interface Whereabouts {
   job: string | null;
   node: string | null;
   /** performance.now() when the command began to run; null while it waits for a slot. */
   runningSinceMs: number | null;
+}
+
+/** One execution of a job: the first one, or a second copy. */
+interface Copy<O> {
+  readonly output: O;
+  readonly handle: ItemHandle;
+  readonly whereabouts: Whereabouts;
 }
 
 /**
@@ -57,6 +62,7 @@ export class BatchJob<T, O extends JobOutput> {
   readonly #copies: Copy<O>[] = [];
   readonly #notices: string[] = [];
   #spec: JobSpec | null = null;
+  /** It is `asked` for only once, and becomes `no` when the job is cancelled or has a result. */
   #secondCopy: 'no' | 'allowed' | 'asked' = 'no';
   #end: (run: RunReport) => void = () => undefined;
 
@@ -73,6 +79,7 @@ export class BatchJob<T, O extends JobOutput> {
     this.estimateMs = estimateS === null ? null : estimateS * MS_PER_SECOND;
     this.ended = new Promise((resolve) => (this.#end = resolve));
     this.output = source.outputOf(item);
+
     try {
       const spec = source.specOf(item);
       this.#spec = spec;
@@ -84,11 +91,11 @@ export class BatchJob<T, O extends JobOutput> {
   }
 
   get runningSinceMs(): number | null {
-    return this.#copies[0]?.runningSinceMs ?? null;
+    return this.#copies[0]?.whereabouts.runningSinceMs ?? null;
   }
 
   get isWaiting(): boolean {
-    return this.#copies.some(({ runningSinceMs }) => runningSinceMs === null);
+    return this.#copies.some(({ whereabouts }) => whereabouts.runningSinceMs === null);
   }
 
   cancel(signal: StopSignal = 'SIGTERM'): void {
@@ -115,6 +122,7 @@ export class BatchJob<T, O extends JobOutput> {
     this.#secondCopy = 'no';
     const other = this.#copies.find((one) => one !== kept);
     if (kept === undefined || other === undefined) return null;
+
     this.#copies.splice(this.#copies.indexOf(other), 1);
     this.output = kept.output;
     other.handle.cancel();
@@ -124,16 +132,15 @@ export class BatchJob<T, O extends JobOutput> {
 
   /** Starts a second execution on another node, once and only if the job allows it. */
   async copyElsewhere(): Promise<void> {
-    const job = this.#copies[0]?.job ?? null;
+    const job = this.#copies[0]?.whereabouts.job ?? null;
     if (this.#secondCopy !== 'allowed' || this.#spec === null || job === null) return;
     this.#secondCopy = 'asked';
+
     try {
       const { executed_on_id: node } = await this.#api.call('job', { job });
       if (node === null || this.#secondCopy !== 'asked') return;
-      this.#submit(
-        { ...this.#spec, avoid: [...this.#spec.avoid, node] },
-        this.#source.outputOf(this.item),
-      );
+      const elsewhere = { ...this.#spec, avoid: [...this.#spec.avoid, node] };
+      this.#submit(elsewhere, this.#source.outputOf(this.item));
     } catch {
       // A second execution is only meant to save time, so its failure does not matter.
       this.#secondCopy = 'no';
@@ -141,25 +148,37 @@ export class BatchJob<T, O extends JobOutput> {
   }
 
   #submit(spec: JobSpec, output: O): void {
-    const seen: Omit<Copy<O>, 'handle'> = { output, job: null, node: null, runningSinceMs: null };
+    const whereabouts: Whereabouts = { job: null, node: null, runningSinceMs: null };
     const io: Omit<JobIo, 'stdin'> = {
       onStdout: output.onStdout,
       onStderr: output.onStderr,
       onEvent: (event) => {
         output.onEvent?.(event);
-        if (event.kind === 'state' && event.state !== 'syncing')
-          this.hasBegun = event.state === 'running';
-        if (event.kind === 'accepted') seen.job = event.job;
-        else if (event.state === 'running') {
-          seen.node = event.node ?? seen.node;
-          seen.runningSinceMs ??= performance.now();
-        } else seen.runningSinceMs = null;
+        this.#noteEvent(whereabouts, event);
       },
     };
+
     const handle = this.#dispatch.submit(spec, io, this.estimateMs);
-    const copy: Copy<O> = Object.assign(seen, { handle });
+    const copy = { output, handle, whereabouts };
     this.#copies.push(copy);
     void handle.result.then((run) => this.#onCopyEnded(copy, run));
+  }
+
+  #noteEvent(whereabouts: Whereabouts, event: JobEvent): void {
+    if (event.kind === 'accepted') {
+      whereabouts.job = event.job;
+      return;
+    }
+
+    // Files travel both before and after the command.
+    if (event.state !== 'syncing') this.hasBegun = event.state === 'running';
+
+    if (event.state === 'running') {
+      whereabouts.node = event.node ?? whereabouts.node;
+      whereabouts.runningSinceMs ??= performance.now();
+    } else {
+      whereabouts.runningSinceMs = null;
+    }
   }
 
   /**
@@ -168,11 +187,13 @@ export class BatchJob<T, O extends JobOutput> {
    */
   #onCopyEnded(copy: Copy<O>, run: RunReport): void {
     if (!this.#copies.includes(copy)) return;
+
     const other = this.#copies.find((one) => one !== copy);
     if (other !== undefined && !ranToEnd(run)) return void this.keepOneCopy(other);
+
     const slower = this.keepOneCopy(copy);
     if (slower !== null) {
-      const where = slower.node ?? 'another node';
+      const where = slower.whereabouts.node ?? 'another node';
       this.#notices.push(`it ran on ${where} as well, whose copy was ended: this one was faster`);
     }
     this.#end({ ...run, notices: [...run.notices, ...this.#notices] });

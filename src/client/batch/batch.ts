@@ -6,7 +6,7 @@ import { Dispatch } from './dispatch.ts';
 import { Durations } from './durations.ts';
 import { haltReached, type Halt } from './halt.ts';
 import { BatchJob, type BatchApi, type JobOutput, type JobSource } from './batch-job.ts';
-import { estimates, WaitingItems } from './waiting-items.ts';
+import { estimates, type WaitingItem, WaitingItems } from './waiting-items.ts';
 import type { StopSignal } from '../types.ts';
 
 /**
@@ -14,6 +14,7 @@ import type { StopSignal } from '../types.ts';
  * memory.
  */
 const WINDOW_MAX = 20_000;
+/** How often held-back items and slow jobs are looked at, since time alone changes their lot. */
 const CHECK_MS = 250;
 
 export interface BatchPlan<T, O extends JobOutput> extends JobSource<T, O> {
@@ -80,6 +81,7 @@ export class Batch<T, O extends JobOutput> {
   readonly #startMs = performance.now();
   readonly #waiting = new WaitingItems<T>();
   readonly #durations = new Durations();
+  /** Items that were read, and wait for their estimates. */
   #unqueued: { readonly seq: number; readonly item: T }[] = [];
   #isEstimating = false;
   readonly #unprintedBySeq = new Map<number, BatchJob<T, O>>();
@@ -104,6 +106,7 @@ export class Batch<T, O extends JobOutput> {
       halts: halt !== null,
       onCapacity: () => this.#startMore(),
     });
+
     const batch = makeJobId(Date.now(), randomBytes(16));
     this.#plan =
       plan.areAlone === true
@@ -129,16 +132,10 @@ export class Batch<T, O extends JobOutput> {
     if (this.#fault !== null) throw this.#fault.error;
   }
 
-  /**
-   * Starts no more jobs.
-   * @param cancel whether to end the running jobs, too, or the signal to end them with
-   */
-  stop(cancel: boolean | StopSignal): void {
-    this.#isStopped = true;
-    this.#dispatch.stop();
-    const signal = typeof cancel === 'string' ? cancel : 'SIGTERM';
-    if (cancel !== false) for (const job of this.#running) job.cancel(signal);
-    this.#wakeWaiting();
+  /** Starts no more jobs, and ends the running ones with this signal. */
+  stop(signal: StopSignal = 'SIGTERM'): void {
+    this.#startNoMore();
+    for (const job of this.#running) job.cancel(signal);
   }
 
   /**
@@ -171,14 +168,21 @@ export class Batch<T, O extends JobOutput> {
     };
   }
 
+  get #isFarAhead(): boolean {
+    return this.#readCount - this.#nextToPrint >= WINDOW_MAX;
+  }
+
+  get #hasStartedAll(): boolean {
+    return this.#hasReadAll && this.unstarted === 0;
+  }
+
   async #readItems(): Promise<void> {
     try {
       for await (const item of this.#plan.items) {
         this.#readCount += 1;
         this.#unqueued.push({ seq: this.#readCount, item });
         void this.#enqueue();
-        while (!this.#isStopped && this.#readCount - this.#nextToPrint >= WINDOW_MAX)
-          await this.#nextChange();
+        while (!this.#isStopped && this.#isFarAhead) await this.#nextChange();
         if (this.#isStopped) break;
       }
     } catch (error) {
@@ -195,7 +199,9 @@ export class Batch<T, O extends JobOutput> {
   async #enqueue(): Promise<void> {
     if (this.#isEstimating) return;
     this.#isEstimating = true;
+    // Items that are there at once are all read first, so that the longest of them can start first.
     await nextTurn();
+
     while (this.#unqueued.length > 0) {
       const asked = this.#unqueued;
       this.#unqueued = [];
@@ -203,6 +209,7 @@ export class Batch<T, O extends JobOutput> {
       const seconds = await estimates(this.#api, this.#plan.cwd, commands);
       for (const [at, one] of asked.entries())
         this.#waiting.add({ ...one, estimateS: seconds[at] ?? null });
+
       this.#startMore();
       this.#wakeWaiting();
     }
@@ -214,67 +221,98 @@ export class Batch<T, O extends JobOutput> {
     while (!this.#isStopped && (this.#running.size < width || this.#dispatch.wantsMore)) {
       const onlyNext = isFull?.() === true;
       if (onlyNext && this.#unprintedBySeq.has(this.#nextToPrint)) break;
+
       const inOrder = onlyNext || this.#chosenAsLongest.size >= width - 1;
       const waiting = inOrder ? this.#waiting.takeFirst() : this.#waiting.takeLongest();
       if (waiting === null) break;
-      this.#started += 1;
-      const job = new BatchJob(this.#api, this.#dispatch, this.#plan, waiting);
-      this.#unprintedBySeq.set(waiting.seq, job);
-      this.#running.add(job);
+
+      const job = this.#start(waiting);
       if (!inOrder) this.#chosenAsLongest.add(job);
-      void job.ended.then((run) => this.#onJobEnd(job, run));
     }
     this.#dispatch.flush();
   }
 
+  #start(waiting: WaitingItem<T>): BatchJob<T, O> {
+    this.#started += 1;
+    const job = new BatchJob(this.#api, this.#dispatch, this.#plan, waiting);
+    this.#unprintedBySeq.set(waiting.seq, job);
+    this.#running.add(job);
+    void job.ended.then((run) => this.#onJobEnd(job, run));
+    return job;
+  }
+
   #onJobEnd(job: BatchJob<T, O>, run: RunReport): void {
-    this.#running.delete(job);
-    this.#chosenAsLongest.delete(job);
-    if (!(this.#isStopped && run.reason === 'cancelled')) {
-      this.#finished += 1;
-      if (run.success === false) this.#failed += 1;
-    }
-    if (ranToEnd(run)) this.#durations.add(run.duration_ms, job.estimateMs);
+    this.#recordEnd(job, run);
     try {
       this.#plan.onEnd?.(job, run);
     } catch (error) {
       this.#fail(error);
     }
-    const { halt = null } = this.#plan;
-    if (!this.#isStopped && halt !== null && haltReached(halt, this.#failed, this.#finished)) {
-      const isOver = this.#hasReadAll && this.unstarted === 0 && this.#running.size === 0;
-      if (!isOver) this.#plan.onHalt?.(this.#failed, this.#finished);
-      this.stop(halt.when === 'now');
-      for (const waiting of this.#running) if (!waiting.hasBegun) waiting.cancel();
-    }
-    // The daemon has gone for good, so no further job could run.
-    if ((run.reason === 'lost' || run.reason === 'refused') && this.#api.closed) this.stop(false);
+
+    this.#haltIfReached();
+    const isDaemonGone = (run.reason === 'lost' || run.reason === 'refused') && this.#api.closed;
+    if (isDaemonGone) this.#startNoMore();
+
     this.#startMore();
+    this.#wakeWaiting();
+  }
+
+  #recordEnd(job: BatchJob<T, O>, run: RunReport): void {
+    this.#running.delete(job);
+    this.#chosenAsLongest.delete(job);
+    if (ranToEnd(run)) this.#durations.add(run.duration_ms, job.estimateMs);
+
+    const wasCancelledByStop = this.#isStopped && run.reason === 'cancelled';
+    if (wasCancelledByStop) return;
+    this.#finished += 1;
+    if (run.success === false) this.#failed += 1;
+  }
+
+  #haltIfReached(): void {
+    const { halt = null } = this.#plan;
+    if (this.#isStopped || halt === null) return;
+    if (!haltReached(halt, this.#failed, this.#finished)) return;
+
+    const isOverAnyway = this.#hasStartedAll && this.#running.size === 0;
+    if (!isOverAnyway) this.#plan.onHalt?.(this.#failed, this.#finished);
+
+    if (halt.when === 'now') this.stop();
+    else this.#startNoMore();
+    for (const job of this.#running) if (!job.hasBegun) job.cancel();
+  }
+
+  #startNoMore(): void {
+    this.#isStopped = true;
+    this.#dispatch.stop();
     this.#wakeWaiting();
   }
 
   /** Makes `run` throw the first such error, after the running jobs have ended by themselves. */
   #fail(error: unknown): void {
     this.#fault ??= { error };
-    this.stop(false);
+    this.#startNoMore();
   }
 
   async #printAll(): Promise<void> {
-    for (;;) {
+    while (!this.#hasPrintedAll) {
       const job = this.#unprintedBySeq.get(this.#nextToPrint);
-      if (job !== undefined) {
-        await this.#plan.print(job);
-        this.#unprintedBySeq.delete(this.#nextToPrint);
-      } else if (this.#nextToPrint > this.#readCount && (this.#hasReadAll || this.#isStopped)) {
-        return;
-      } else if (!this.#isStopped) {
+      if (job === undefined && !this.#isStopped) {
         await this.#nextChange();
         continue;
       }
+
+      // In a stopped batch, an item without a job will never get one, and is passed over.
+      if (job !== undefined) await this.#plan.print(job);
+      this.#unprintedBySeq.delete(this.#nextToPrint);
       this.#nextToPrint += 1;
+
       this.#startMore();
       this.#wakeWaiting();
     }
+  }
+
+  get #hasPrintedAll(): boolean {
+    return this.#nextToPrint > this.#readCount && (this.#hasReadAll || this.#isStopped);
   }
 
   /**
@@ -282,18 +320,14 @@ export class Batch<T, O extends JobOutput> {
    * other nodes.
    */
   #copyStragglers(): void {
+    if (this.#isStopped || !this.#hasStartedAll) return;
     const running = [...this.#running];
-    if (
-      this.#isStopped ||
-      !this.#hasReadAll ||
-      this.unstarted > 0 ||
-      running.some(({ isWaiting }) => isWaiting)
-    )
-      return;
+    if (running.some(({ isWaiting }) => isWaiting)) return;
+
     for (const job of running) {
       const dueMs = this.#durations.tailCopyAfterMs(job.estimateMs);
-      if (dueMs !== null && performance.now() - (job.runningSinceMs ?? 0) > dueMs)
-        void job.copyElsewhere();
+      const ranMs = performance.now() - (job.runningSinceMs ?? 0);
+      if (dueMs !== null && ranMs > dueMs) void job.copyElsewhere();
     }
   }
 

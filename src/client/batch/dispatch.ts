@@ -1,7 +1,7 @@
 import { MeshError } from '../../util/index.ts';
 import type { ApiClient } from '../api-client.ts';
 import { refusalReport, type RunReport } from '../run-reports.ts';
-import type { JobSpec, StopSignal } from '../types.ts';
+import type { GroupEvent, JobEvent, JobSpec, StopSignal } from '../types.ts';
 import { PRIORITY_MAX } from '../../protocol/limits.ts';
 import type { JobHandle, JobIo } from '../job-session.ts';
 import { GroupFollower, type GroupMember } from './group-follower.ts';
@@ -54,6 +54,8 @@ interface Item extends GroupMember {
   job: Pick<JobHandle, 'cancel' | 'detach'> | null;
 }
 
+type JobState = Extract<JobEvent, { kind: 'state' }>['state'];
+
 interface SentJob {
   /** Whether the job is a group. It becomes false if the group's last item turns out to be slow. */
   isGroup: boolean;
@@ -78,6 +80,21 @@ function fitsGroup({ retries, idempotent, durable, terminal, stdin, sync }: JobS
 
 const charsOf = ({ command }: JobSpec): number =>
   (command.kind === 'line' ? command.line : command.argv.join()).length;
+
+const isLongInItsStage = ({ sinceMs }: SentJob): boolean =>
+  sinceMs !== undefined && performance.now() - sinceMs > LONG_MS;
+
+/** The state of a job does not tell whether its files are on their way there or home. */
+function stageAfter(before: SentJob['stage'], state: JobState): SentJob['stage'] {
+  if (state === 'running') return 'running';
+  const hasRun = before === 'running' || before === 'returning';
+  return hasRun ? 'returning' : 'starting';
+}
+
+/** Whether it is certain that nothing of a job has run. */
+function isRejected({ reason, job_id: job, error }: RunReport): boolean {
+  return reason === 'refused' && (job !== null || NOT_ACCEPTED.includes(error?.code ?? ''));
+}
 
 /**
  * Submits the items of a batch in their order: as jobs of their own or, once they have proved
@@ -116,17 +133,20 @@ export class Dispatch {
   submit(spec: JobSpec, io: Item['io'], estimateMs: number | null): ItemHandle {
     let end: Item['end'] = () => undefined;
     const result = new Promise<RunReport>((resolve) => (end = resolve));
-    const state = { isAlone: false, isCancelled: false, job: null };
     const item: Item = {
       place: this.#submitted++,
       estimateMs: estimateMs ?? 0,
       spec,
       io,
       end,
-      ...state,
+      isAlone: false,
+      isCancelled: false,
+      job: null,
     };
-    if (this.#plan.groups && fitsGroup(spec)) this.#queue.push(item);
+
+    if (this.#mayJoinGroup(item)) this.#queue.push(item);
     else this.#sendAlone(item);
+
     return {
       result,
       cancel: (signal) => this.#cancel(item, signal),
@@ -141,7 +161,9 @@ export class Dispatch {
   flush(): void {
     while (this.#jobs.size < this.#plan.width) {
       const count = this.#nextCount();
-      if (this.#isQueueFull(count)) return;
+      const isHeldBack = count > 1 ? this.#hasEnoughGroups() : this.#hasEnoughSingles();
+      if (isHeldBack) return;
+
       const [first, ...others] = this.#queue.splice(0, count);
       if (first === undefined) return;
       if (others.length === 0) this.#sendAlone(first);
@@ -149,23 +171,27 @@ export class Dispatch {
     }
   }
 
-  /**
-   * Whether the next job, of this many items, should be held back, since its items may yet form a
-   * better group.
-   */
-  #isQueueFull(items: number): boolean {
-    if (items > 1)
-      return (
-        this.#count(({ isGroup, stage }) => isGroup && stage === 'waiting') >= GROUPS_WAITING_MAX
-      );
+  #mayJoinGroup({ spec }: Item): boolean {
+    return this.#plan.groups && fitsGroup(spec);
+  }
+
+  #hasEnoughGroups(): boolean {
+    const waitingGroups = this.#count(({ isGroup, stage }) => isGroup && stage === 'waiting');
+    return waitingGroups >= GROUPS_WAITING_MAX;
+  }
+
+  /** Whether the next single item should be held back, since it may yet go into a group. */
+  #hasEnoughSingles(): boolean {
     const jobs = [...this.#jobs.values()];
     const waiting = jobs.filter(({ stage }) => stage === 'waiting');
     if (!this.#sizes.hasEnoughJobs(jobs.length, waiting.length)) return false;
-    if (jobs.some(({ isGroup, stage }) => isGroup && stage !== 'waiting')) return true;
-    const isLong = ({ sinceMs = Number.POSITIVE_INFINITY }: SentJob): boolean =>
-      performance.now() - sinceMs > LONG_MS;
-    const areAllStuck = waiting.length === jobs.length && waiting.some(isLong);
-    return !areAllStuck && !jobs.some((job) => job.stage === 'running' && isLong(job));
+
+    const hasGroupUnderWay = jobs.some(({ isGroup, stage }) => isGroup && stage !== 'waiting');
+    if (hasGroupUnderWay) return true;
+
+    const areAllStuck = waiting.length === jobs.length && waiting.some(isLongInItsStage);
+    const hasLongRun = jobs.some((job) => job.stage === 'running' && isLongInItsStage(job));
+    return !areAllStuck && !hasLongRun;
   }
 
   #count(isMeant: (job: SentJob) => boolean): number {
@@ -174,14 +200,18 @@ export class Dispatch {
 
   /** How many items from the front of the queue go into the next job. */
   #nextCount(): number {
-    let chars = 0;
     const wanted = this.#queue.slice(0, this.#sizes.next(this.#queue.length));
     const { shortMs } = this.#sizes;
-    const unfit = wanted.findIndex(
-      ({ isAlone, estimateMs, spec }) =>
-        isAlone || estimateMs > shortMs || (chars += charsOf(spec)) > GROUP_CHARS_MAX,
-    );
-    return Math.max(1, unfit < 0 ? wanted.length : unfit);
+
+    let count = 0;
+    let chars = 0;
+    for (const { isAlone, estimateMs, spec } of wanted) {
+      if (isAlone || estimateMs > shortMs) break;
+      chars += charsOf(spec);
+      if (chars > GROUP_CHARS_MAX) break;
+      count += 1;
+    }
+    return Math.max(1, count);
   }
 
   #cancel(item: Item, signal?: StopSignal): void {
@@ -194,22 +224,11 @@ export class Dispatch {
   #send(sent: SentJob, spec: JobSpec, io: Item['io'], onEnd: (run: RunReport) => void): JobHandle {
     const onEvent: JobIo['onEvent'] = (event) => {
       io.onEvent?.(event);
-      if (event.kind !== 'state') return;
-      sent.sinceMs ??= performance.now();
-      if (event.state === 'queued') return;
-      const before = sent.stage;
-      const hasRun = before === 'running' || before === 'returning';
-      if (event.state === 'running') sent.stage = 'running';
-      else sent.stage = hasRun ? 'returning' : 'starting';
-      if (sent.stage !== before) sent.sinceMs = performance.now();
-      if (before !== 'waiting') return;
-      this.#sizes.noteSlotsHeld(
-        this.#count(({ stage }) => stage === 'starting' || stage === 'running'),
-      );
-      this.#plan.onCapacity();
+      if (event.kind === 'state') this.#noteState(sent, event.state);
     };
     const job = this.#api.submit(spec, { ...io, stdin: null, onEvent });
     this.#jobs.set(job, sent);
+
     const ended = (run: RunReport): void => {
       this.#jobs.delete(job);
       onEnd(run);
@@ -218,9 +237,25 @@ export class Dispatch {
     return job;
   }
 
+  #noteState(sent: SentJob, state: JobState): void {
+    sent.sinceMs ??= performance.now();
+    if (state === 'queued') return;
+
+    const before = sent.stage;
+    sent.stage = stageAfter(before, state);
+    if (sent.stage !== before) sent.sinceMs = performance.now();
+    if (before === 'waiting') this.#onSlotTaken();
+  }
+
+  #onSlotTaken(): void {
+    const slotsHeld = this.#count(({ stage }) => stage === 'starting' || stage === 'running');
+    this.#sizes.noteSlotsHeld(slotsHeld);
+    this.#plan.onCapacity();
+  }
+
   #sendAlone(item: Item): void {
     item.job = this.#send({ isGroup: false, stage: 'waiting' }, item.spec, item.io, (run) => {
-      if (this.#plan.groups && fitsGroup(item.spec) && run.reason === 'exited')
+      if (this.#mayJoinGroup(item) && run.reason === 'exited')
         this.#sizes.noteItem(run.duration_ms, run.dispatch_ms);
       item.end(run);
     });
@@ -228,46 +263,53 @@ export class Dispatch {
 
   #sendGroup(first: Item, others: readonly Item[]): void {
     const items = [first, ...others];
-    const follower = new GroupFollower(items, (back) => {
-      if (follower.members.length === 0) this.#sizes.noteEmptyGroup();
-      this.#requeue(back, follower.members.length === 0);
+    const sent: SentJob = { isGroup: true, stage: 'waiting' };
+    const follower: GroupFollower<Item> = new GroupFollower(items, (notBegun) => {
+      const ranNothing = follower.members.length === 0;
+      if (ranNothing) this.#sizes.noteEmptyGroup();
+      this.#requeue(notBegun, ranNothing);
     });
+
     const commands = items.map(({ spec }) => spec.command);
     const group = { commands, halts: this.#plan.halts, item_ms: Math.round(this.#sizes.meanMs) };
-    const onGroupEvent: JobIo['onGroupEvent'] = (event) => {
+    const onGroupEvent = (event: GroupEvent): void => {
       if (event.kind === 'begun' && event.is_slow) {
         sent.isGroup = false;
         this.#sizes.noteSlow();
       }
-      follower.io.onGroupEvent?.(event);
+      follower.onGroupEvent(event);
     };
-    const sent: SentJob = { isGroup: true, stage: 'waiting' };
-    const job = this.#send(
-      sent,
-      { ...first.spec, group },
-      { ...follower.io, onGroupEvent },
-      (run) => {
-        const isRejected =
-          run.reason === 'refused' &&
-          (run.job_id !== null || NOT_ACCEPTED.includes(run.error?.code ?? ''));
-        if (isRejected && !follower.isCountKnown)
-          return follower.io.onGroupEvent?.({ kind: 'begun', count: 0, sizes: [] });
-        if (run.reason === 'exited' && follower.members.length > 0 && sent.isGroup)
-          this.#sizes.noteItem(run.duration_ms / follower.members.length, run.dispatch_ms);
-        follower.finish(run);
-        this.#plan.onCapacity();
-      },
-    );
-    for (const item of items) {
-      // A halting batch cancels its waiting items. That must not cancel the group while an earlier
-      // item of it runs.
-      const cancel = (signal?: StopSignal): void => {
-        const stage = this.#jobs.get(job)?.stage;
-        if (stage === 'waiting' || (stage !== undefined && follower.current === item))
-          job.cancel(signal);
-      };
-      item.job = { cancel, detach: () => Promise.resolve(false) };
-    }
+    const io = { ...follower.io, onGroupEvent };
+    const onEnd = (run: RunReport): void => this.#onGroupEnd(sent, follower, run);
+    const job = this.#send(sent, { ...first.spec, group }, io, onEnd);
+
+    for (const item of items) item.job = this.#handleInGroup(item, job, follower);
+  }
+
+  /**
+   * A halting batch cancels its waiting items. That must not cancel the group while an earlier item
+   * of it runs.
+   */
+  #handleInGroup(item: Item, job: JobHandle, follower: GroupFollower<Item>): Item['job'] {
+    const cancel = (signal?: StopSignal): void => {
+      const sent = this.#jobs.get(job);
+      if (sent === undefined) return;
+      if (sent.stage === 'waiting' || follower.current === item) job.cancel(signal);
+    };
+    return { cancel, detach: () => Promise.resolve(false) };
+  }
+
+  #onGroupEnd(sent: SentJob, follower: GroupFollower<Item>, run: RunReport): void {
+    // This gives all items back, which then get their own refusals one by one.
+    if (isRejected(run) && !follower.isCountKnown)
+      return follower.onGroupEvent({ kind: 'begun', count: 0, sizes: [] });
+
+    const begun = follower.members.length;
+    if (run.reason === 'exited' && begun > 0 && sent.isGroup)
+      this.#sizes.noteItem(run.duration_ms / begun, run.dispatch_ms);
+
+    follower.finish(run);
+    this.#plan.onCapacity();
   }
 
   /** Puts the items that a group has not begun back in the queue. */
@@ -282,20 +324,16 @@ export class Dispatch {
       item.io.onEvent?.({ kind: 'state', state: 'queued', node: null, detail: 'waits for a slot' });
       if (item.isCancelled) endUnsent(item);
     }
+
     // Restore the original order: if later items filled the output buffer, an earlier one would
     // never be sent.
-    this.#queue = [...items.filter(({ isCancelled }) => !isCancelled), ...this.#queue].sort(
-      (a, b) => a.place - b.place,
-    );
+    const wanted = items.filter(({ isCancelled }) => !isCancelled);
+    this.#queue = [...wanted, ...this.#queue].sort((a, b) => a.place - b.place);
     this.#plan.onCapacity();
   }
 }
 
 function endUnsent({ end, spec }: Item): void {
-  end(
-    refusalReport(
-      new MeshError('cancelled', 'it was cancelled before it began; nothing was run'),
-      spec.cwd,
-    ),
-  );
+  const error = new MeshError('cancelled', 'it was cancelled before it began; nothing was run');
+  end(refusalReport(error, spec.cwd));
 }

@@ -58,21 +58,20 @@ export class Durations {
    * and no other has finished.
    */
   remainingMs({ aheadKnownMs, aheadUnknown, running }: WorkLeft, elapsedMs: number): number | null {
-    const usualMs = this.#count > 0 ? this.#sumMs / this.#count : null;
-    if (
-      usualMs === null &&
-      (aheadUnknown > 0 || running.some(({ estimateMs }) => estimateMs === null))
-    )
-      return null;
-    const left = running.map(({ ranMs, estimateMs }) => {
-      const whole = estimateMs === null ? (usualMs ?? 0) : estimateMs * this.#calibration;
-      return Math.max(whole - ranMs, OVERDUE_SHARE * ranMs);
+    const needsAverage = aheadUnknown > 0 || running.some(({ estimateMs }) => estimateMs === null);
+    if (needsAverage && this.#count === 0) return null;
+    const averageMs = this.#sumMs / Math.max(1, this.#count);
+
+    const runningLeftMs = running.map(({ ranMs, estimateMs }) => {
+      const expectedMs = estimateMs === null ? averageMs : estimateMs * this.#calibration;
+      return Math.max(expectedMs - ranMs, OVERDUE_SHARE * ranMs);
     });
-    const ranMs = running.reduce((sum, job) => sum + job.ranMs, 0);
-    const aheadMs = aheadKnownMs * this.#calibration + aheadUnknown * (usualMs ?? 0);
-    const concurrency = Math.max(1, (this.#sumMs + ranMs) / Math.max(1, elapsedMs));
-    const totalMs = aheadMs + left.reduce((sum, each) => sum + each, 0);
-    return Math.max(totalMs / concurrency, ...left);
+    const aheadMs = aheadKnownMs * this.#calibration + aheadUnknown * averageMs;
+    const workLeftMs = aheadMs + sumOf(runningLeftMs);
+
+    const workDoneMs = this.#sumMs + sumOf(running.map(({ ranMs }) => ranMs));
+    const concurrency = Math.max(1, workDoneMs / Math.max(1, elapsedMs));
+    return Math.max(workLeftMs / concurrency, ...runningLeftMs);
   }
 
   /**
@@ -88,3 +87,5 @@ export class Durations {
     return Math.max(TAIL_AGE_MS_MIN, TAIL_FACTOR * usualMs);
   }
 }
+
+const sumOf = (values: readonly number[]): number => values.reduce((sum, each) => sum + each, 0);

@@ -1,3 +1,4 @@
+// A group is one job for the daemon. This file makes it look like one job for each of its items.
 import { MeshError } from '../../util/index.ts';
 import { ranToEnd, refusalReport, type RunReport } from '../run-reports.ts';
 import type { GroupEvent, JobEvent } from '../types.ts';
@@ -15,11 +16,12 @@ class OutputSplitter {
   #buffered: Uint8Array[] = [];
   /** How many bytes each item but the last still gets; null until that is known. */
   #pending: number[] | null = null;
+  /** The item that gets the next bytes. */
   #index = 0;
 
-  constructor(handlers: readonly Handler[], onDealt: () => void) {
+  constructor(handlers: readonly Handler[], onDelivered: () => void) {
     this.#handlers = handlers;
-    this.#onDelivered = onDealt;
+    this.#onDelivered = onDelivered;
   }
 
   hasDeliveredAll(index: number): boolean {
@@ -38,15 +40,21 @@ class OutputSplitter {
   readonly write: Handler = (bytes) => {
     const pending = this.#pending;
     if (pending === null) return void this.#buffered.push(Buffer.from(bytes));
+
     const waits: Promise<void>[] = [];
-    for (let rest = bytes; rest.byteLength > 0;) {
+    let rest = bytes;
+    while (rest.byteLength > 0) {
       while (pending[this.#index] === 0) this.#index += 1;
-      const left = pending[this.#index];
-      const part = rest.subarray(0, left);
-      if (left !== undefined) pending[this.#index] = left - part.byteLength;
-      rest = rest.subarray(part.byteLength);
-      waits.push(...[this.#handlers[this.#index]?.(part) ?? []].flat());
+      // The last item has no count, and gets all the rest.
+      const dueBytes = pending[this.#index];
+      const piece = rest.subarray(0, dueBytes);
+      if (dueBytes !== undefined) pending[this.#index] = dueBytes - piece.byteLength;
+      rest = rest.subarray(piece.byteLength);
+
+      const handled = this.#handlers[this.#index]?.(piece);
+      if (handled !== undefined) waits.push(handled);
     }
+
     this.#onDelivered();
     return waits.length === 0 ? undefined : Promise.all(waits).then(() => undefined);
   };
@@ -65,6 +73,9 @@ function withLossOf({ error, notices }: RunReport, run: RunReport): RunReport {
   };
 }
 
+/** What members are told when they have begun, if the daemon has not yet said where. */
+const RUNS_SOMEWHERE: JobEvent = { kind: 'state', state: 'running', node: null, detail: '' };
+
 export interface GroupMember {
   readonly io: Omit<JobIo, 'stdin'>;
   end(run: RunReport): void;
@@ -79,21 +90,21 @@ export class GroupFollower<M extends GroupMember> {
   isCountKnown = false;
   readonly #members: M[];
   readonly #giveBack: (members: readonly M[]) => void;
-  readonly #splitters: readonly [OutputSplitter, OutputSplitter];
+  readonly #stdout: OutputSplitter;
+  readonly #stderr: OutputSplitter;
   readonly #runs = new Map<number, RunReport>();
-  #ended = 0;
-  #lastState: JobEvent | null = null;
+  #nextToEnd = 0;
+  #runningEvent = RUNS_SOMEWHERE;
 
   constructor(members: readonly M[], giveBack: (members: readonly M[]) => void) {
     this.#members = [...members];
     this.#giveBack = giveBack;
+
     const endComplete = (): void => this.#endComplete();
     const stdout = members.map(({ io }) => io.onStdout);
     const stderr = members.map(({ io }) => io.onStderr);
-    this.#splitters = [
-      new OutputSplitter(stdout, endComplete),
-      new OutputSplitter(stderr, endComplete),
-    ];
+    this.#stdout = new OutputSplitter(stdout, endComplete);
+    this.#stderr = new OutputSplitter(stderr, endComplete);
   }
 
   /** The members that have begun, or all of them until that is known. */
@@ -109,16 +120,23 @@ export class GroupFollower<M extends GroupMember> {
     return this.isCountKnown ? this.#members.at(-1) : this.#members[0];
   }
 
-  get io(): Omit<JobIo, 'stdin'> {
+  /** The handlers for the group's job. */
+  get io(): Omit<JobIo, 'stdin' | 'onGroupEvent'> {
     return {
-      onStdout: this.#splitters[0].write,
-      onStderr: this.#splitters[1].write,
+      onStdout: this.#stdout.write,
+      onStderr: this.#stderr.write,
       onEvent: (event) => {
-        if (event.kind === 'state' && event.state === 'running') this.#lastState = event;
-        if (event.kind === 'state') this.current?.io.onEvent?.(event);
+        if (event.kind !== 'state') return;
+        if (event.state === 'running') this.#runningEvent = event;
+        this.current?.io.onEvent?.(event);
       },
-      onGroupEvent: (event) => this.#onGroupEvent(event),
     };
+  }
+
+  onGroupEvent(event: GroupEvent): void {
+    if (event.kind === 'item') this.#runs.set(event.index, event.run);
+    else this.#onBegun(event);
+    this.#endComplete();
   }
 
   /**
@@ -126,36 +144,33 @@ export class GroupFollower<M extends GroupMember> {
    * command ended.
    */
   finish(whole: RunReport): void {
-    for (const splitter of this.#splitters) splitter.setSizes([]);
+    this.#stdout.setSizes([]);
+    this.#stderr.setSizes([]);
+
     const lost = new MeshError('lost', "this machine's daemon has no record of how it ended");
     const otherwise = ranToEnd(whole) ? refusalReport(lost, whole.cwd) : whole;
-    for (; this.#ended < this.#members.length; this.#ended++) {
-      const run = this.#runs.get(this.#ended);
-      const hasAll = this.#splitters.every((splitter) => splitter.hasDeliveredAll(this.#ended));
-      const member = this.#members[this.#ended];
+    for (; this.#nextToEnd < this.#members.length; this.#nextToEnd++) {
+      const run = this.#runs.get(this.#nextToEnd);
+      const member = this.#members[this.#nextToEnd];
       if (run === undefined) member?.end(otherwise);
-      else member?.end(hasAll ? run : withLossOf(whole, run));
+      else member?.end(this.#hasAllOutput(this.#nextToEnd) ? run : withLossOf(whole, run));
     }
   }
 
-  #onGroupEvent(event: GroupEvent): void {
-    if (event.kind === 'item') this.#runs.set(event.index, event.run);
-    else {
-      const isNews = !this.isCountKnown;
-      this.isCountKnown = true;
-      const back = this.#members.splice(event.count);
-      const running = this.#lastState ?? {
-        kind: 'state',
-        state: 'running',
-        node: null,
-        detail: '',
-      };
-      for (const { io } of isNews ? this.#members : []) io.onEvent?.(running);
-      for (const [at, splitter] of this.#splitters.entries())
-        splitter.setSizes(event.sizes.map((sizes) => sizes[at] ?? 0));
-      if (back.length > 0) this.#giveBack(back);
-    }
-    this.#endComplete();
+  #onBegun({ count, sizes }: Extract<GroupEvent, { kind: 'begun' }>): void {
+    const isNews = !this.isCountKnown;
+    this.isCountKnown = true;
+    const notBegun = this.#members.splice(count);
+    if (isNews) for (const { io } of this.#members) io.onEvent?.(this.#runningEvent);
+
+    this.#stdout.setSizes(sizes.map(([stdoutBytes]) => stdoutBytes));
+    this.#stderr.setSizes(sizes.map(([, stderrBytes]) => stderrBytes));
+
+    if (notBegun.length > 0) this.#giveBack(notBegun);
+  }
+
+  #hasAllOutput(index: number): boolean {
+    return this.#stdout.hasDeliveredAll(index) && this.#stderr.hasDeliveredAll(index);
   }
 
   /**
@@ -163,13 +178,13 @@ export class GroupFollower<M extends GroupMember> {
    * the group.
    */
   #endComplete(): void {
-    for (
-      let run = this.#runs.get(this.#ended);
-      run !== undefined;
-      run = this.#runs.get(this.#ended)
-    ) {
-      if (!this.#splitters.every((splitter) => splitter.hasDeliveredAll(this.#ended))) return;
-      this.#members[this.#ended++]?.end(run);
+    for (;;) {
+      const index = this.#nextToEnd;
+      const run = this.#runs.get(index);
+      if (run === undefined || !this.#hasAllOutput(index)) return;
+
+      this.#nextToEnd += 1;
+      this.#members[index]?.end(run);
     }
   }
 }

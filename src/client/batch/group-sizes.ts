@@ -66,10 +66,8 @@ export class GroupSizes {
   }
 
   get meanMs(): number {
-    return Math.max(
-      1,
-      this.#latest.reduce((sum, { itemMs }) => sum + itemMs, 0) / this.#latest.length,
-    );
+    const sumMs = this.#latest.reduce((sum, { itemMs }) => sum + itemMs, 0);
+    return Math.max(1, sumMs / this.#latest.length);
   }
 
   /** The longest item that is worth putting into a group. */
@@ -82,10 +80,9 @@ export class GroupSizes {
    * trips as dispatch.
    */
   get #overheadMs(): number {
-    return Math.max(
-      OVERHEAD_MS_MIN,
-      this.#needsSamples ? 0 : 2 * median(this.#latest.map(({ dispatchMs }) => dispatchMs)),
-    );
+    if (this.#needsSamples) return OVERHEAD_MS_MIN;
+    const usualDispatchMs = median(this.#latest.map(({ dispatchMs }) => dispatchMs));
+    return Math.max(OVERHEAD_MS_MIN, 2 * usualDispatchMs);
   }
 
   /**
@@ -95,11 +92,15 @@ export class GroupSizes {
    */
   next(waiting: number): number {
     if (!this.areItemsShort) return 1;
-    const share = Math.ceil(Math.max(waiting / (2 * this.#slots), this.#overheadMs / this.meanMs));
-    const planned = Math.floor(
-      Math.min(PLANNED_MS_MAX, PLANNED_FACTOR * this.#overheadMs) / this.meanMs,
-    );
-    return Math.min(this.#halts ? HALTING.itemsMax : GROUP_ITEMS_MAX, planned, share);
+
+    const fairShare = waiting / (2 * this.#slots);
+    const worthItsOverhead = this.#overheadMs / this.meanMs;
+    const wanted = Math.ceil(Math.max(fairShare, worthItsOverhead));
+
+    const plannedMs = Math.min(PLANNED_MS_MAX, PLANNED_FACTOR * this.#overheadMs);
+    const withinPlannedTime = Math.floor(plannedMs / this.meanMs);
+    const itemsMax = this.#halts ? HALTING.itemsMax : GROUP_ITEMS_MAX;
+    return Math.min(wanted, withinPlannedTime, itemsMax);
   }
 
   /**

@@ -22,9 +22,11 @@ const PERCENT_FINISHED_MIN = 3;
 /** Reads `now,fail=1`, `soon,fail=3`, `soon,fail=10%`, or `never`, which gives null. */
 export function parseHalt(text: string): Result<Halt | null, string> {
   if (text === 'never') return ok(null);
+
   const [, when, digits, percent] = /^(now|soon),fail=(\d+)(%?)$/.exec(text) ?? [];
   const failures = Number(digits);
   const unit = percent === '%' ? 'percent' : 'jobs';
+
   const isGood =
     Number.isSafeInteger(failures) && failures >= 1 && (unit === 'jobs' || failures <= 100);
   if (isGood) return ok({ when: when === 'now' ? 'now' : 'soon', failures, unit });
@@ -52,23 +54,31 @@ export async function enforceHalt(
   jobs: readonly string[],
   before: { readonly finished: number; readonly failed: number },
 ): Promise<void> {
-  const left = new Set(jobs);
+  const unfinished = new Set(jobs);
   let { finished, failed } = before;
   let isHalted = false;
-  await Promise.all(
-    jobs.map(async (job) => {
-      const record = await api.call('wait', { job, wait_ms: null });
-      left.delete(job);
-      finished += 1;
-      if (hasSucceeded(record)) return;
-      failed += 1;
-      if (isHalted || !haltReached(halt, failed, finished)) return;
-      isHalted = true;
-      for (const other of left) {
-        if (halt.when === 'soon' && (await api.call('job', { job: other })).state === 'running')
-          continue;
-        await endJob(api, other);
-      }
-    }),
-  );
+
+  const follow = async (job: string): Promise<void> => {
+    const record = await api.call('wait', { job, wait_ms: null });
+    unfinished.delete(job);
+    finished += 1;
+    if (hasSucceeded(record)) return;
+
+    failed += 1;
+    if (isHalted || !haltReached(halt, failed, finished)) return;
+    isHalted = true;
+    await endOthers(api, halt, unfinished);
+  };
+  await Promise.all(jobs.map(follow));
+}
+
+async function endOthers(
+  api: Pick<BatchApi, 'call'>,
+  { when }: Halt,
+  jobs: ReadonlySet<string>,
+): Promise<void> {
+  for (const job of jobs) {
+    const mayFinish = when === 'soon' && (await api.call('job', { job })).state === 'running';
+    if (!mayFinish) await endJob(api, job);
+  }
 }

@@ -47,8 +47,10 @@ export class WaitingItems<T> {
     this.#inOrder.set(waiting.seq, waiting);
     this.#byDuration.push(waiting);
     this.#isSorted = false;
+
     if (this.#byDuration.length > 2 * this.size + STALE_MAX)
       this.#byDuration = this.#byDuration.filter(({ seq }) => this.#inOrder.has(seq));
+
     if (waiting.estimateS === null) return;
     this.#knownS += waiting.estimateS;
     this.#knownCount += 1;
@@ -65,15 +67,21 @@ export class WaitingItems<T> {
    * their order.
    */
   takeLongest(): WaitingItem<T> | null {
-    if (!this.#isSorted) {
-      const meanS = this.#knownS / Math.max(1, this.#knownCount);
-      const lengthOf = ({ estimateS }: WaitingItem<T>): number => estimateS ?? meanS;
-      this.#byDuration.sort((a, b) => lengthOf(a) - lengthOf(b) || b.seq - a.seq);
-      this.#isSorted = true;
+    if (!this.#isSorted) this.#sortByDuration();
+
+    for (;;) {
+      const longest = this.#byDuration.pop();
+      if (longest === undefined) return null;
+      const wasStillWaiting = this.#inOrder.delete(longest.seq);
+      if (wasStillWaiting) return longest;
     }
-    for (let last = this.#byDuration.pop(); last !== undefined; last = this.#byDuration.pop())
-      if (this.#inOrder.delete(last.seq)) return last;
-    return null;
+  }
+
+  #sortByDuration(): void {
+    const meanS = this.#knownS / Math.max(1, this.#knownCount);
+    const lengthOf = ({ estimateS }: WaitingItem<T>): number => estimateS ?? meanS;
+    this.#byDuration.sort((a, b) => lengthOf(a) - lengthOf(b) || b.seq - a.seq);
+    this.#isSorted = true;
   }
 }
 
@@ -96,17 +104,29 @@ export async function estimates(
 ): Promise<(number | null)[]> {
   const found: (number | null)[] = [];
   try {
-    for (let at = 0; at < commands.length;) {
-      const question: string[] = [];
-      for (let bytes = 0; at < commands.length && bytes < REQUEST_BYTES_MAX; at++) {
-        const command = commands[at] ?? '';
-        question.push(command.length > COMMAND_CHARS_MAX ? '' : command);
-        bytes += Buffer.byteLength(JSON.stringify(question.at(-1))) + 1;
-      }
-      found.push(...(await api.call('estimate', { cwd, commands: question })).seconds);
+    for (const question of inRequests(commands)) {
+      const { seconds } = await api.call('estimate', { cwd, commands: question });
+      found.push(...seconds);
     }
   } catch {
     return found;
   }
   return found;
+}
+
+/** Divides commands into lists that each fit into one request. */
+function* inRequests(commands: readonly string[]): Generator<string[]> {
+  let question: string[] = [];
+  let bytes = 0;
+  for (const command of commands) {
+    const asked = command.length > COMMAND_CHARS_MAX ? '' : command;
+    question.push(asked);
+    bytes += Buffer.byteLength(JSON.stringify(asked)) + 1;
+    if (bytes < REQUEST_BYTES_MAX) continue;
+
+    yield question;
+    question = [];
+    bytes = 0;
+  }
+  if (question.length > 0) yield question;
 }

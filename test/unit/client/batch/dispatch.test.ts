@@ -37,7 +37,7 @@ async function twoGroups(halt: Halt | null = null) {
   const done = batch.run();
   while (groups.length < 2) await nextTurn();
   const [first, second] = groups as [FakeJob, FakeJob];
-  const stop = (): Promise<void> => (batch.stop(true), done);
+  const stop = (): Promise<void> => (batch.stop(), done);
   return { api, first, second, ends, stop };
 }
 
@@ -164,7 +164,7 @@ describe('the jobs of a batch on two slots', () => {
     };
     while (api.jobs.length === 0) await nextTurn();
     expect([await jobsAfter('syncing'), await jobsAfter('running')]).toEqual([4, 20]);
-    batch.stop(true);
+    batch.stop();
     await done;
   });
 
