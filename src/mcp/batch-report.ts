@@ -1,21 +1,16 @@
 // Builds the MCP result of a batch (`parallel_execute`) within the size that clients accept.
 import { messageOf } from '../util/index.ts';
-import {
-  type BatchEntry,
-  boundedRun,
-  brief,
-  briefChanges,
-  briefError,
-  askingForEnd,
-  type ResultTerms,
-} from './run-report.ts';
+import { type BatchEntry, boundedRun, askingForEnd, type ResultTerms } from './run-report.ts';
+import { brief, briefChanges, briefError } from './brief-fields.ts';
 import { RESULT_CHARS_MAX } from './clients.ts';
-import type { OutputFile } from './output-capture.ts';
+import type { OutputCapture } from './output-capture.ts';
+import type { OutputFile } from './output-files.ts';
 import { fitText, jsonChars, escaped, type JsonDocument } from './shown-text.ts';
-import { changeCounts } from '../client/run-reports.ts';
+import { changeCounts, type RunReport } from '../client/run-reports.ts';
 
 const COMMAND_CHARS = { full: 2000, compact: 300, minimal: 80 } as const;
 const COMPACT_CHANGES_MAX = 5;
+const COMPACT_NOTICES_MAX = 2;
 const ERROR_CHARS = { compact: 500, minimal: 160 } as const;
 
 /** How much a batch's result says about each command: the more commands, the less. */
@@ -53,28 +48,45 @@ interface BatchOptions extends ResultTerms {
  * with more.
  */
 export function batchDocument(entries: readonly BatchEntry[], options: BatchOptions): JsonDocument {
-  const envelope = batchSummary(entries, options);
-  let kept: string | null = null;
-  let budget = options.charsMax;
+  const summary = batchSummary(entries, options);
+  let fileNotice: string | null = null;
+
+  // The notice and the count of what is left out need space, too, which the next try takes off.
+  let resultsCharsMax = options.charsMax - jsonChars(summary);
   for (let tries = 1; ; tries++) {
-    const { results, cut } = resultsWithin(entries, budget - jsonChars(envelope), options.shorten);
-    if (cut) kept ??= saveResults(entries, options.openFile);
+    const { results, isCut } = resultsWithin(entries, resultsCharsMax, options.shorten);
+    if (isCut) fileNotice ??= saveResults(entries, options.openFile);
+
     const leftOut = entries.length - results.length;
     const document = {
-      ...envelope,
-      notices: [...envelope.notices, ...(kept === null ? [] : [kept])],
-      ...(leftOut === 0 ? {} : { results_left_out: leftOut }),
+      ...summary,
+      notices: fileNotice === null ? summary.notices : [...summary.notices, fileNotice],
+      ...(leftOut > 0 && { results_left_out: leftOut }),
       results,
     };
+
     const excess = jsonChars(document) - options.charsMax;
     if (excess <= 0 || tries > FITTING_TRIES_MAX) return document;
-    budget -= excess;
+    resultsCharsMax -= excess;
   }
 }
 
-function batchSummary(entries: readonly BatchEntry[], options: BatchOptions) {
-  const succeeded = entries.filter((entry) => entry.outcome.run.success === true).length;
+function batchSummary(
+  entries: readonly BatchEntry[],
+  { notices = [], waitS, wallMs }: BatchOptions,
+) {
   const unfinished = entries.filter(isUnfinished).length;
+  return {
+    notices,
+    succeeded: entries.filter(isSuccess).length,
+    failed: entries.filter(isFailure).length,
+    ...(unfinished > 0 && { unfinished, next: nextStep(unfinished, waitS) }),
+    wall_ms: Math.round(wallMs),
+    ran_on: countsByNode(entries),
+  };
+}
+
+function countsByNode(entries: readonly BatchEntry[]): Record<string, number> {
   const counts = new Map<string, number>();
   for (const { outcome } of entries) {
     if (outcome.run.executed_on === null) continue;
@@ -82,36 +94,27 @@ function batchSummary(entries: readonly BatchEntry[], options: BatchOptions) {
     if (counts.has(name) || counts.size < NODES_COUNTED_MAX)
       counts.set(name, (counts.get(name) ?? 0) + 1);
   }
-  return {
-    notices: [...(options.notices ?? [])],
-    succeeded,
-    failed: entries.filter(isFailure).length,
-    ...(unfinished === 0 ? {} : { unfinished, next: nextStep(unfinished, options.waitS) }),
-    wall_ms: Math.round(options.wallMs),
-    ran_on: Object.fromEntries(counts),
-  };
+  return Object.fromEntries(counts);
 }
 
+const isSuccess = (entry: BatchEntry): boolean => entry.outcome.run.success === true;
 const isFailure = (entry: BatchEntry): boolean => entry.outcome.run.success === false;
 const isUnfinished = (entry: BatchEntry): boolean => entry.outcome.run.state !== 'finished';
 
 const nextStep = (unfinished: number, waitS: number): string =>
   `${unfinished === 1 ? '1 command goes' : `${unfinished} commands go`} on; do not start them again. Call job_output with the job_id of an entry, ${askingForEnd(waitS)}.`;
 
-/** An entry while its outputs are being fitted in. */
+/** An entry before its outputs are fitted in. */
 interface Draft {
   readonly entry: BatchEntry;
   readonly withoutOutput: JsonDocument;
-  readonly shown: { stdout: string; stderr: string };
-  isCut: boolean;
 }
 
-const emptyDraft = (entry: BatchEntry, withoutOutput: JsonDocument): Draft => ({
-  entry,
-  withoutOutput,
-  shown: { stdout: '', stderr: '' },
-  isCut: false,
-});
+interface FittedResults {
+  readonly results: readonly JsonDocument[];
+  /** Whether any output, field or entry is missing from them. */
+  readonly isCut: boolean;
+}
 
 /**
  * Chooses the fullest form of entries that leaves space for outputs. If even the shortest is too
@@ -121,78 +124,134 @@ function resultsWithin(
   entries: readonly BatchEntry[],
   charsMax: number,
   shorten: Shorten = (entry) => entry,
-): { results: JsonDocument[]; cut: boolean } {
+): FittedResults {
   for (const form of BATCH_FORMS) {
-    const slots = entries.map((entry) => emptyDraft(entry, shorten(bareEntry(entry, form))));
-    const bareChars = charsOf(slots);
-    const charsLeft = charsMax - bareChars;
-    const fits =
-      charsLeft >= sum(slots.map((slot) => needOf(slot, 'stdout') + needOf(slot, 'stderr')));
-    if (!fits && bareChars > charsMax * BARE_SHARE_MAX[form]) continue;
-    fill(slots, charsLeft);
-    return {
-      results: slots.map(filledEntry),
-      cut: form !== 'full' || slots.some(({ isCut }) => isCut),
-    };
+    const drafts = entries.map((entry) => ({
+      entry,
+      withoutOutput: shorten(bareEntry(entry, form)),
+    }));
+    const bareChars = charsOf(drafts);
+    const outputChars = sum(outputsOf(drafts).map(({ neededChars }) => neededChars));
+
+    const fitsWhole = bareChars + outputChars <= charsMax;
+    const leavesSpace = bareChars <= charsMax * BARE_SHARE_MAX[form];
+    if (!fitsWhole && !leavesSpace) continue;
+
+    const { results, isCut } = withOutputs(drafts, charsMax - bareChars);
+    return { results, isCut: isCut || form !== 'full' };
   }
-  const some = choose(entries, charsMax * BARE_SHARE_MAX.compact);
-  fill(some, charsMax - charsOf(some));
-  return { results: some.map(filledEntry), cut: true };
+
+  const some = someDrafts(entries, charsMax * BARE_SHARE_MAX.compact);
+  const { results } = withOutputs(some, charsMax - charsOf(some));
+  return { results, isCut: true };
 }
 
 /** As many entries as fit, failures first. Each has its index, since others are missing. */
-function choose(entries: readonly BatchEntry[], charsMax: number): Draft[] {
+function someDrafts(entries: readonly BatchEntry[], charsMax: number): Draft[] {
+  const failuresFirst = [...entries.filter(isFailure), ...entries.filter((one) => !isFailure(one))];
+
   const chosen: Draft[] = [];
   let charsLeft = charsMax;
-  for (const entry of [...entries.filter(isFailure), ...entries.filter((one) => !isFailure(one))]) {
-    const withoutOutput = { index: entry.index, ...bareEntry(entry, 'minimal') };
-    charsLeft -= jsonChars(withoutOutput) + 1;
+  for (const entry of failuresFirst) {
+    const draft = { entry, withoutOutput: { index: entry.index, ...bareEntry(entry, 'minimal') } };
+    charsLeft -= charsOf([draft]);
     if (charsLeft < 0) break;
-    chosen.push(emptyDraft(entry, withoutOutput));
+    chosen.push(draft);
   }
   return chosen.sort((a, b) => a.entry.index - b.entry.index);
 }
 
 const sum = (numbers: readonly number[]): number =>
   numbers.reduce((total, number) => total + number, 0);
-const charsOf = (slots: readonly Draft[]): number =>
-  sum(slots.map(({ withoutOutput }) => jsonChars(withoutOutput) + 1));
 
-/** The characters that an output would add to its entry as JSON, if shown whole. */
-function needOf({ entry, withoutOutput }: Draft, stream: 'stdout' | 'stderr'): number {
-  const chars = entry.outcome[stream].escapedChars(RESULT_CHARS_MAX);
-  return chars === 0 || stream in withoutOutput ? chars : chars + jsonChars({ [stream]: '' });
+/** The length of these entries in a list of JSON, each with its comma. */
+const charsOf = (drafts: readonly Draft[]): number =>
+  sum(drafts.map(({ withoutOutput }) => jsonChars(withoutOutput) + 1));
+
+interface Output {
+  readonly capture: OutputCapture;
+  /** The characters that it would add to its entry as JSON, if shown whole. */
+  readonly neededChars: number;
+}
+
+/** How many characters each output gets. An empty output has no share. */
+type Shares = ReadonlyMap<OutputCapture, number>;
+
+/** The outputs of these entries that are not empty. Of two equal ones, stderr is served first. */
+function outputsOf(drafts: readonly Draft[]): Output[] {
+  const outputs: Output[] = [];
+  for (const { entry, withoutOutput } of drafts) {
+    for (const stream of ['stderr', 'stdout'] as const) {
+      const capture = entry.outcome[stream];
+      const textChars = capture.escapedChars(RESULT_CHARS_MAX);
+      if (textChars === 0) continue;
+
+      const fieldChars = stream in withoutOutput ? 0 : jsonChars({ [stream]: '' });
+      outputs.push({ capture, neededChars: textChars + fieldChars });
+    }
+  }
+  return outputs;
 }
 
 /** Divides the remaining characters among the outputs, those of failures first. */
-function fill(slots: readonly Draft[], charsLeft: number): void {
-  let left = Math.max(0, charsLeft);
-  for (const failures of [true, false]) {
-    const wants = slots
-      .filter(({ entry }) => isFailure(entry) === failures)
-      .flatMap((slot) =>
-        (['stderr', 'stdout'] as const).map((stream) => ({
-          slot,
-          stream,
-          need: needOf(slot, stream),
-        })),
-      )
-      .filter(({ need }) => need > 0)
-      .sort((a, b) => a.need - b.need);
-    // Outputs get equal shares, but none more than it needs (max-min fairness).
-    // If the shares are below SHARE_CHARS_MIN, the first outputs that fit are shown whole instead.
-    for (const [done, { slot, stream, need }] of wants.entries()) {
-      const share = Math.floor(left / (wants.length - done));
-      const isShareUseful = share >= need || share >= SHARE_CHARS_MIN;
-      const wholeOrNothing = need <= left ? need : 0;
-      const useful = isShareUseful ? Math.min(need, share) : wholeOrNothing;
-      left -= useful;
-      const { head, tail } = slot.entry.outcome[stream].text();
-      const fit = useful === 0 ? { text: '', cut: true } : fitText(head, tail, CUT_MARK, useful);
-      slot.shown[stream] = fit.text;
-      slot.isCut ||= fit.cut;
-    }
+function withOutputs(drafts: readonly Draft[], charsLeft: number): FittedResults {
+  const failures = drafts.filter(({ entry }) => isFailure(entry));
+  const others = drafts.filter(({ entry }) => !isFailure(entry));
+
+  const chars = Math.max(0, charsLeft);
+  const ofFailures = shareOut(outputsOf(failures), chars);
+  const ofOthers = shareOut(outputsOf(others), chars - sum([...ofFailures.values()]));
+  const shares = new Map([...ofFailures, ...ofOthers]);
+
+  const filled = drafts.map((draft) => filledEntry(draft, shares));
+  return { results: filled.map(({ result }) => result), isCut: filled.some(({ isCut }) => isCut) };
+}
+
+/**
+ * Outputs get equal shares, but none more than it needs (max-min fairness). If the shares are below
+ * SHARE_CHARS_MIN, the first outputs that fit are shown whole instead.
+ */
+function shareOut(outputs: readonly Output[], chars: number): Shares {
+  const shortestFirst = outputs.toSorted((a, b) => a.neededChars - b.neededChars);
+
+  const shares = new Map<OutputCapture, number>();
+  let charsLeft = chars;
+  for (const [served, { capture, neededChars }] of shortestFirst.entries()) {
+    const equalShare = Math.floor(charsLeft / (outputs.length - served));
+    const wholeOrNothing = neededChars <= charsLeft ? neededChars : 0;
+    const share =
+      equalShare >= SHARE_CHARS_MIN ? Math.min(neededChars, equalShare) : wholeOrNothing;
+
+    shares.set(capture, share);
+    charsLeft -= share;
   }
+  return shares;
+}
+
+/** An entry with its outputs. In the shortest form, an output without text gets no field. */
+function filledEntry({ entry, withoutOutput }: Draft, shares: Shares) {
+  const outputs: Record<string, string> = {};
+  let isCut = false;
+  for (const stream of ['stdout', 'stderr'] as const) {
+    const { text, cut } = shownOutput(entry.outcome[stream], shares);
+    if (stream in withoutOutput || text !== '') outputs[stream] = text;
+    isCut ||= cut;
+  }
+
+  // Without outputs `truncated` is left out: it could come a thousand times, and the batch's notice
+  // covers it.
+  const isMarked = isCut && Object.keys(outputs).length > 0;
+  const result = { ...withoutOutput, ...outputs, ...(isMarked && { truncated: true }) };
+  return { result, isCut };
+}
+
+function shownOutput(capture: OutputCapture, shares: Shares): { text: string; cut: boolean } {
+  const share = shares.get(capture);
+  if (share === undefined) return { text: '', cut: false };
+  if (share === 0) return { text: '', cut: true };
+
+  const { head, tail } = capture.text();
+  return fitText(head, tail, CUT_MARK, share);
 }
 
 /**
@@ -209,6 +268,7 @@ function saveResults(entries: readonly BatchEntry[], openFile: () => OutputFile)
     } finally {
       file.close();
     }
+
     const all = file.truncated ? 'the first results are' : 'all results are';
     return escaped(
       `${what}: ${all} in ${file.path} on this machine, one JSON object a line, in order`,
@@ -226,6 +286,7 @@ function wholeEntry({ index, command, outcome }: BatchEntry): JsonDocument {
   const whole = (stream: 'stdout' | 'stderr'): Record<string, string> => {
     const { head, tail } = outcome[stream].text();
     if (tail === null) return { [stream]: head };
+
     const file = outcome.run.state === 'finished' ? outcome[stream].saveToFile() : null;
     return {
       [stream]: `${head}${CUT_MARK}${tail}`,
@@ -235,46 +296,45 @@ function wholeEntry({ index, command, outcome }: BatchEntry): JsonDocument {
   return { index, command, ...outcome.run, ...whole('stdout'), ...whole('stderr') };
 }
 
-export function bareEntry(entry: BatchEntry, form: BatchForm): JsonDocument {
-  const { run } = entry.outcome;
-  const command = brief(entry.command, COMMAND_CHARS[form]);
+/** An entry in one of the forms, without its outputs. */
+export function bareEntry(
+  { command: line, outcome: { run } }: BatchEntry,
+  form: BatchForm,
+): JsonDocument {
+  const command = brief(line, COMMAND_CHARS[form]);
   if (form === 'full') return { command, ...boundedRun(run) };
-  const outcome = {
-    ...(run.state === 'finished' ? {} : { state: run.state, job_id: run.job_id }),
-    ...(run.reason === 'exited' || run.state !== 'finished' ? {} : { reason: run.reason }),
-    ...(run.signal === null ? {} : { signal: run.signal }),
-    ...briefError(run.error, ERROR_CHARS[form]),
-  };
-  if (form === 'minimal') return { command, return_code: run.return_code, ...outcome };
-  const notices = run.notices.length === 0 ? {} : { notices: boundedRun(run).notices.slice(0, 2) };
-  const { return_code, executed_on, success } = boundedRun(run);
-  const hasChanges = Object.values(changeCounts(run.changes)).some((count) => count > 0);
-  const changes = hasChanges ? { changes: briefChanges(run.changes, COMPACT_CHANGES_MAX) } : {};
+
+  const unusual = unusualFacts(run, ERROR_CHARS[form]);
+  if (form === 'minimal') return { command, return_code: run.return_code, ...unusual };
+  return { command, ...compactRun(run), ...unusual };
+}
+
+/** The fields that only a command has which has not simply exited. */
+function unusualFacts(run: RunReport, errorCharsMax: number): JsonDocument {
+  const { state, reason, signal, job_id } = run;
+  const isFinished = state === 'finished';
   return {
-    command,
-    ...notices,
+    ...(!isFinished && { state, job_id }),
+    ...(isFinished && reason !== 'exited' && { reason }),
+    ...(signal !== null && { signal }),
+    ...briefError(run.error, errorCharsMax),
+  };
+}
+
+function compactRun(run: RunReport): JsonDocument {
+  const { notices, return_code, executed_on, success } = boundedRun(run);
+  const hasChanges = Object.values(changeCounts(run.changes)).some((count) => count > 0);
+  // The output of a failure may be cut, and job_output needs the id.
+  const needsId = success === false && run.job_id !== null;
+
+  return {
+    ...(run.notices.length > 0 && { notices: notices.slice(0, COMPACT_NOTICES_MAX) }),
     return_code,
     executed_on,
     stdout: '',
     stderr: '',
-    ...changes,
+    ...(hasChanges && { changes: briefChanges(run.changes, COMPACT_CHANGES_MAX) }),
     success,
-    // The output of a failure may be cut, and job_output needs the id.
-    ...(success === false && run.job_id !== null ? { job_id: run.job_id } : {}),
-    ...outcome,
-  };
-}
-
-/** An entry with its outputs. In the shortest form, an output without text gets no field. */
-function filledEntry({ withoutOutput, shown: outputs, isCut }: Draft): JsonDocument {
-  const included = Object.entries(outputs).filter(
-    ([stream, text]) => stream in withoutOutput || text !== '',
-  );
-  // Without outputs `truncated` is left out: it could come a thousand times, and the batch's notice
-  // covers it.
-  return {
-    ...withoutOutput,
-    ...Object.fromEntries(included),
-    ...(isCut && included.length > 0 ? { truncated: true } : {}),
+    ...(needsId && { job_id: run.job_id }),
   };
 }

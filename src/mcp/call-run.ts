@@ -8,7 +8,8 @@ import { refusalReport, type RunReport } from '../client/run-reports.ts';
 import type { JobSpec } from '../client/types.ts';
 import { CommandOutput } from './command-output.ts';
 import type { Daemon } from './daemon-connection.ts';
-import { KEPT_BYTES_MAX, type OutputFile } from './output-capture.ts';
+import { KEPT_BYTES_MAX } from './output-capture.ts';
+import type { OutputFile } from './output-files.ts';
 import type { BatchEntry } from './run-report.ts';
 import { isOutOfTime, type ToolCall } from './tool.ts';
 
@@ -56,7 +57,11 @@ export interface CommandsRun {
   readonly closeOutputs: () => void;
 }
 
-type Numbered = readonly [index: number, command: unknown];
+interface Numbered {
+  readonly index: number;
+  /** As the model has sent it, so it may be no string. */
+  readonly command: unknown;
+}
 
 /**
  * Aborting the call's `signal` ends the commands, or leaves them in the background if the call is
@@ -64,14 +69,8 @@ type Numbered = readonly [index: number, command: unknown];
  */
 export async function runCommands(plan: CommandsPlan, call: ToolCall): Promise<CommandsRun> {
   const { entries, progress } = await new CallRun(plan, call).run();
-  const unfinished = entries.flatMap(({ outcome: { run } }) =>
-    run.state === 'finished' || run.job_id === null ? [] : [run.job_id],
-  );
-  const closeOutputs = (): void => {
-    for (const { outcome } of entries)
-      for (const capture of [outcome.stdout, outcome.stderr])
-        capture.close(outcome.run.state === 'finished');
-  };
+  const unfinished = unfinishedJobsOf(entries);
+  const closeOutputs = (): void => entries.forEach(closeOutputsOf);
 
   // The client cancelled the call, so nobody will learn these ids or want the jobs.
   const isCancelled = call.signal.aborted && !isOutOfTime(call.signal);
@@ -79,9 +78,24 @@ export async function runCommands(plan: CommandsPlan, call: ToolCall): Promise<C
   return { entries, unfinished: isCancelled ? [] : unfinished, progress, closeOutputs };
 }
 
+function unfinishedJobsOf(entries: readonly BatchEntry[]): string[] {
+  return entries
+    .map(({ outcome }) => outcome.run)
+    .filter(({ state }) => state !== 'finished')
+    .flatMap(({ job_id: job }) => job ?? []);
+}
+
+function closeOutputsOf({ outcome: { run, stdout, stderr } }: BatchEntry): void {
+  const isWhole = run.state === 'finished';
+  stdout.close(isWhole);
+  stderr.close(isWhole);
+}
+
+/** Runs a call's commands as a batch, and leaves that in the background when the wait is over. */
 class CallRun {
   readonly #plan: CommandsPlan;
   readonly #call: ToolCall;
+  readonly #items: readonly Numbered[];
   readonly #batch: Batch<Numbered, CommandOutput>;
   readonly #ended: BatchEntry[] = [];
   #latestOutput: CommandOutput | undefined;
@@ -98,13 +112,14 @@ class CallRun {
     const { commands, halt } = plan;
     this.#plan = plan;
     this.#call = call;
+    this.#items = commands.map((command, index) => ({ index, command }));
+
+    const lineOf = ({ command }: Numbered): string => (typeof command === 'string' ? command : '');
     this.#batch = new Batch<Numbered, CommandOutput>(plan.daemon.api, {
-      items: commands.entries(),
-      commandOf:
-        commands.length > 1
-          ? ([, command]) => (typeof command === 'string' ? command : '')
-          : undefined,
-      specOf: ([, command]) => this.#begin(command),
+      items: this.#items,
+      // Earlier durations only set the order, which a single command does not need.
+      commandOf: commands.length > 1 ? lineOf : undefined,
+      specOf: ({ command }) => this.#begin(command),
       outputOf: () => this.#newOutput(),
       cwd: plan.template.cwd,
       width: SUBMITTED_MAX,
@@ -114,7 +129,7 @@ class CallRun {
         this.#whyNotStarted = new MeshError('cancelled', text);
       },
       print: async ({ item, ended, output }) => {
-        this.#ended[item[0]] = entryOf(item, await ended, output);
+        this.#ended[item.index] = entryOf(item, await ended, output);
       },
     });
   }
@@ -133,9 +148,7 @@ class CallRun {
     signal.removeEventListener('abort', giveUp);
     clearTimeout(this.#waitTimer);
 
-    const entries = commands.map(
-      (command, at) => this.#ended[at] ?? this.#notStarted([at, command]),
-    );
+    const entries = this.#items.map((item) => this.#ended[item.index] ?? this.#notStarted(item));
     return { entries, progress: this.#batch.progress };
   }
 
@@ -174,10 +187,11 @@ class CallRun {
   #newOutput(): CommandOutput {
     const { commands, daemon } = this.#plan;
     const shareBytes = Math.floor(BATCH_KEPT_BYTES_MAX / (2 * commands.length));
-    const openFile = (name: string): OutputFile | null =>
-      ++this.#streamFiles > STREAM_FILES_MAX
-        ? null
-        : this.#call.files.create(name, daemon.settings.output_max_bytes);
+    const openFile = (name: string): OutputFile | null => {
+      this.#streamFiles += 1;
+      if (this.#streamFiles > STREAM_FILES_MAX) return null;
+      return this.#call.files.create(name, daemon.settings.output_max_bytes);
+    };
 
     this.#latestOutput = new CommandOutput(Math.min(KEPT_BYTES_MAX, shareBytes), openFile);
     return this.#latestOutput;
@@ -187,7 +201,7 @@ class CallRun {
   #notStarted(item: Numbered): BatchEntry {
     let why: unknown = this.#whyNotStarted;
     try {
-      this.#plan.specOf(item[1]);
+      this.#plan.specOf(item.command);
     } catch (error) {
       why = error;
     }
@@ -197,7 +211,7 @@ class CallRun {
 }
 
 function entryOf(
-  [index, command]: Numbered,
+  { index, command }: Numbered,
   run: RunReport,
   { job, stdout, stderr }: CommandOutput,
 ): BatchEntry {
@@ -218,7 +232,8 @@ function entryOf(
 
 function progressText(latest: string, all: number, { finished, failed }: Progress): string {
   if (all === 1) return latest;
-  return [`${finished} of ${all} done${failed === 0 ? '' : `, ${failed} failed`}`, latest]
-    .filter(Boolean)
-    .join('; ');
+
+  const failures = failed === 0 ? '' : `, ${failed} failed`;
+  const counts = `${finished} of ${all} done${failures}`;
+  return latest === '' ? counts : `${counts}; ${latest}`;
 }

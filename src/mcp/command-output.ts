@@ -3,9 +3,11 @@ import { awayText, awayAfter } from '../jobs/rules/node-away-text.ts';
 import type { NodeAway, JobEvent } from '../client/types.ts';
 import type { JobOutput } from '../client/batch/batch-job.ts';
 import { CountingOutput } from '../client/counting-output.ts';
-import { OutputCapture, type OutputFile } from './output-capture.ts';
+import { OutputCapture } from './output-capture.ts';
+import type { OutputFile } from './output-files.ts';
 
 type Output = CountingOutput<OutputCapture>;
+type StateEvent = Extract<JobEvent, { kind: 'state' }>;
 
 /**
  * Takes a command's output, and says for progress messages what it does, or that its node is out of
@@ -40,18 +42,9 @@ export class CommandOutput implements JobOutput {
 
   readonly onEvent = (event: JobEvent): void => {
     if (event.kind === 'accepted') this.job = event.job;
-    else if (event.away !== undefined)
-      this.#lost = event.away && { away: event.away, sinceMs: performance.now() };
-    else {
-      if (event.starts_over !== undefined) this.#startOver(event.starts_over);
-      // A job that waits again is on its way to another node.
-      if (event.state === 'queued') this.#lost = null;
-      // For a running command, `detail` only says why it runs there. `describe` adds its last line
-      // of output.
-      const where = event.node === null ? '' : ` on ${event.node}`;
-      this.#doing =
-        event.state === 'running' || event.detail === '' ? `${event.state}${where}` : event.detail;
-    }
+    else if (event.away === undefined) this.#noteState(event);
+    else if (event.away === null) this.#lost = null;
+    else this.#lost = { away: event.away, sinceMs: performance.now() };
   };
 
   describe(): string {
@@ -59,6 +52,17 @@ export class CommandOutput implements JobOutput {
       return awayText(awayAfter(this.#lost.away, performance.now() - this.#lost.sinceMs));
     const line = this.#latest.collected.lastLine();
     return line === '' ? this.#doing : `${this.#doing}: ${line}`;
+  }
+
+  #noteState({ state, node, detail, starts_over: earlierBytes }: StateEvent): void {
+    if (earlierBytes !== undefined) this.#startOver(earlierBytes);
+    // A job that waits again is on its way to another node.
+    if (state === 'queued') this.#lost = null;
+
+    // For a running command, `detail` only says why it runs there. `describe` adds its last line of
+    // output.
+    const where = node === null ? '' : ` on ${node}`;
+    this.#doing = state === 'running' || detail === '' ? `${state}${where}` : detail;
   }
 
   #startOver(earlierBytes: { readonly stdout: number; readonly stderr: number }): void {

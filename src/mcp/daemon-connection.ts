@@ -58,7 +58,8 @@ export class DaemonConnection {
   /** @throws MeshError if the daemon cannot be reached or started; the next call tries again */
   async daemon(): Promise<Daemon> {
     if (this.#daemon?.api.closed === false) return this.#daemon;
-    return (this.#connecting ??= this.#connect().finally(() => (this.#connecting = null)));
+    this.#connecting ??= this.#connect().finally(() => (this.#connecting = null));
+    return this.#connecting;
   }
 
   /**
@@ -83,20 +84,25 @@ export class DaemonConnection {
   async #connect(): Promise<Daemon> {
     for (let tries = 1; ; tries++) {
       try {
-        const api = await this.#open();
-        if (this.#ended) {
-          api.close();
-          throw new MeshError('cancelled', 'the MCP server is ending; nothing was run');
-        }
-        const { mcp, name } = await api.call('settings', {});
-        this.#daemon = { api, settings: mcp, ownName: name };
-        void this.#restartIfLost(api);
-        return this.#daemon;
+        return await this.#connectOnce();
       } catch (error) {
         if (!hasCode(error, 'lost') || tries >= TRIES_MAX) throw error;
         await delay(TRY_AGAIN_MS);
       }
     }
+  }
+
+  async #connectOnce(): Promise<Daemon> {
+    const api = await this.#open();
+    if (this.#ended) {
+      api.close();
+      throw new MeshError('cancelled', 'the MCP server is ending; nothing was run');
+    }
+
+    const { mcp, name } = await api.call('settings', {});
+    this.#daemon = { api, settings: mcp, ownName: name };
+    void this.#restartIfLost(api);
+    return this.#daemon;
   }
 
   /**
@@ -111,8 +117,11 @@ export class DaemonConnection {
       if (this.#ended || api.closed) return;
       // Somebody else has started a daemon, so that one is watched now.
       if (api.whenClosed !== lost) continue;
+
       try {
-        (await this.#open()).close();
+        // Opening starts the daemon. The calls that wait find it through their own connection.
+        const starter = await this.#open();
+        starter.close();
       } catch (error) {
         this.#warn(`the daemon went away and could not be started again: ${messageOf(error)}`);
         return;

@@ -57,39 +57,54 @@ export async function outputDocument(
   query: OutputQuery,
   program: OwnProgram,
 ): Promise<JsonDocument> {
+  const { reading, undecided } = await waitAndRead(api, query);
+  const record = await recordAfter(api, reading);
+  const facts = { ...(await testsOf(record, program, query.charsMax)), ...jobFacts(record) };
+
+  const charsLeft = query.charsMax - jsonChars(facts) - jsonChars(jobNotices(record)) - SLACK_CHARS;
+  const lastLines = await lastLinesAfter(api, reading.piece(charsLeft), query);
+  const piece = reading.piece(charsLeft - jsonChars(lastLines));
+
+  const ownNotices =
+    undecided === null ? pieceNotices(piece, query) : stdoutWaitsNotices(undecided);
+  const next = nextCall(record, piece, query);
+  return {
+    notices: jobNotices(record, ownNotices),
+    stream: query.stream,
+    offset: piece.offset,
+    next_offset: offsetAfter(piece),
+    at_end: piece.isEnd,
+    output: escaped(piece.text),
+    ...lastLines,
+    ...facts,
+    ...(next !== null && { next }),
+  };
+}
+
+/** The output of a new attempt begins at 0. */
+const offsetAfter = ({ runAgain, nextOffset }: Piece): number =>
+  runAgain === null ? nextOffset : 0;
+
+interface AwaitedReading {
+  readonly reading: Reading;
+  /** The job's record if nothing was read, since a second try may yet replace this stdout. */
+  readonly undecided: JobRecord | null;
+}
+
+async function waitAndRead(api: DaemonApi, query: OutputQuery): Promise<AwaitedReading> {
   if (query.isUntilEnd) await waitForEnd(api, query);
   const readUntilMs = performance.now() + (query.isUntilEnd ? 0 : query.waitMs);
   const withWaitLeft = () => ({ ...query, waitMs: Math.max(0, readUntilMs - performance.now()) });
 
   const needsVerdict = query.stream !== 'stderr' && query.offset === 0;
-  const waiting = needsVerdict ? await waitForVerdict(api, query.job, withWaitLeft()) : null;
-  const reading = waiting === null ? await read(api, withWaitLeft()) : nothingRead(waiting);
+  const undecided = needsVerdict ? await waitForVerdict(api, query.job, withWaitLeft()) : null;
+  if (undecided !== null) return { reading: nothingRead(undecided), undecided };
 
-  const { job, hasEnded } = reading;
-  const record = await (hasEnded
-    ? api.call('wait', { job, wait_ms: END_WAIT_MS_MAX })
-    : api.call('job', { job }));
-  const facts = { ...(await testsOf(record, program, query.charsMax)), ...jobFacts(record) };
+  return { reading: await read(api, withWaitLeft()), undecided: null };
+}
 
-  const charsLeft = query.charsMax - jsonChars(facts) - jsonChars(jobNotices(record)) - SLACK_CHARS;
-  const lastLines =
-    waiting === null ? await lastLinesAfter(api, reading.piece(charsLeft), query) : {};
-  const piece = reading.piece(charsLeft - jsonChars(lastLines));
-  const next = nextCall(record, piece, query);
-  return {
-    notices: jobNotices(
-      record,
-      waiting === null ? pieceNotices(piece, query) : stdoutWaitsNotices(waiting),
-    ),
-    stream: query.stream,
-    offset: piece.offset,
-    next_offset: piece.runAgain === null ? piece.nextOffset : 0,
-    at_end: piece.isEnd,
-    output: escaped(piece.text),
-    ...lastLines,
-    ...facts,
-    ...(next === null ? {} : { next }),
-  };
+function recordAfter(api: DaemonApi, { job, hasEnded }: Reading): Promise<JobRecord> {
+  return hasEnded ? api.call('wait', { job, wait_ms: END_WAIT_MS_MAX }) : api.call('job', { job });
 }
 
 async function read(api: DaemonApi, query: OutputQuery): Promise<Reading> {
@@ -127,19 +142,20 @@ async function testsOf(
   // The job that submits the parts of a split suite has a title with WHOLE_RUN in its command.
   const isSplit =
     state === 'finished' && batch !== undefined && readPartTitle(command)?.what === WHOLE_RUN;
-  const tests = isSplit ? (await shortSplitFactsOf(program, batch, charsMax))?.tests : undefined;
-  return tests === undefined ? {} : { tests };
+  if (!isSplit) return {};
+
+  const facts = await shortSplitFactsOf(program, batch, charsMax);
+  return facts?.tests === undefined ? {} : { tests: facts.tests };
 }
 
 /** Waits in short steps, since a request to the daemon can't be aborted. */
 async function waitForEnd(api: DaemonApi, { job, waitMs, signal }: OutputQuery): Promise<void> {
   const endMs = performance.now() + waitMs;
-  for (let leftMs = waitMs; leftMs > 0 && !signal.aborted; leftMs = endMs - performance.now())
-    if (
-      (await api.call('wait', { job, wait_ms: Math.ceil(Math.min(RECHECK_MS, leftMs)) })).state ===
-      'finished'
-    )
-      return;
+  for (let leftMs = waitMs; leftMs > 0 && !signal.aborted; leftMs = endMs - performance.now()) {
+    const stepMs = Math.ceil(Math.min(RECHECK_MS, leftMs));
+    const { state } = await api.call('wait', { job, wait_ms: stepMs });
+    if (state === 'finished') return;
+  }
 }
 
 /**
@@ -198,7 +214,7 @@ function noMatchText({ offset, nextOffset }: Piece, { pattern }: SearchTerms): s
 function nextCall(record: JobRecord, piece: Piece, query: OutputQuery): string | null {
   const stream = query.stream === 'merged' ? '' : `, stream "${query.stream}"`;
   const call = `job_output with job_id "${record.job}"`;
-  const offset = piece.runAgain === null ? piece.nextOffset : 0;
+  const offset = offsetAfter(piece);
 
   if (query.search !== null && piece.isCut)
     return `There is more to search: ${call}${stream}, the same grep and offset ${offset}.`;

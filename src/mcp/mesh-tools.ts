@@ -4,7 +4,7 @@ import { allowedCommand, requestedJob, shellLineOf } from './requested-job.ts';
 import { bashArguments, noArguments } from './run-arguments.ts';
 import { defineTool } from './tool.ts';
 import { explainSchema, statusSchema } from './result-schemas.ts';
-import { asManyAsFit, briefNotices, ERROR_CHARS_MAX, briefError } from './run-report.ts';
+import { asManyAsFit, briefNotices, ERROR_CHARS_MAX, briefError } from './brief-fields.ts';
 import { withToolArgs, jsonChars, escaped, escapeDeep, type JsonDocument } from './shown-text.ts';
 
 /** With more nodes, their capabilities are left out: they would bury what a model looks for. */
@@ -18,7 +18,14 @@ export const clusterStatus = defineTool({
   arguments: noArguments,
   outputSchema: statusSchema,
   readOnly: true,
-  none: { mesh_id: null, local_node: null, daemon_pid: null, notices: [], nodes: [], nearby: [] },
+  emptyResult: {
+    mesh_id: null,
+    local_node: null,
+    daemon_pid: null,
+    notices: [],
+    nodes: [],
+    nearby: [],
+  },
   answer: async (_, { connection, client }) => {
     const report = await connection.ask(({ api }) => api.call('status', {}));
     const document = statusDocument(report, client.resultCharsMax);
@@ -33,7 +40,7 @@ export const explainRoute = defineTool({
   arguments: bashArguments,
   outputSchema: explainSchema,
   readOnly: true,
-  none: {
+  emptyResult: {
     notices: [],
     class: null,
     class_reason: '',
@@ -46,6 +53,7 @@ export const explainRoute = defineTool({
     rejected: [],
   },
   answer: ({ command: line, auto_route, ...placement }, call) => {
+    // Checked first, so that a bad command is refused before any directory is looked at.
     shellLineOf(line);
     return call.connection.ask(async ({ api, settings }) => {
       // The kind `bash` lets the daemon choose the node as for cluster_bash: commands that are not
@@ -53,6 +61,7 @@ export const explainRoute = defineTool({
       const target = { kind: auto_route ? 'bash' : 'local' } as const;
       const template = await requestedJob(placement, target, call, settings);
       const command = allowedCommand(line, template, settings);
+
       const report = await api.call('explain', { spec: { command, ...template } });
       const document = explainDocument(report, call.client.resultCharsMax);
       return { document, isError: report.error !== undefined };
@@ -74,9 +83,11 @@ export function statusDocument(report: StatusReport, charsMax: number): JsonDocu
     nearby: nearby.slice(0, NEARBY_MAX).map(({ address }) => escapeDeep({ address })),
     ...leftOut('nearby_left_out', nearby.length - NEARBY_MAX),
   });
-  const many = nodes.length > NODES_WITH_CAPABILITIES_MAX;
-  const whole = document(nodes.map((node) => (many ? without(node, ['capabilities']) : node)));
+
+  const areMany = nodes.length > NODES_WITH_CAPABILITIES_MAX;
+  const whole = document(areMany ? nodes.map((node) => without(node, ['capabilities'])) : nodes);
   if (jsonChars(whole) <= charsMax) return whole;
+
   // If not all nodes fit, this one and the reachable ones come first.
   const rank = (node: NodeReport): number => {
     if (node.id === report.local_node) return 0;
@@ -94,12 +105,7 @@ export function statusDocument(report: StatusReport, charsMax: number): JsonDocu
  */
 function withoutRepeats(document: JsonDocument): JsonDocument {
   const nodes = document['nodes'] as readonly Partial<NodeReport>[];
-  const lists = nodes.flatMap(({ capabilities = [] }) =>
-    capabilities.length === 0 ? [] : [new Set(capabilities)],
-  );
-  const common = new Set(
-    [...(lists[0] ?? [])].filter((name) => lists.every((list) => list.has(name))),
-  );
+  const common = commonCapabilities(nodes);
   return {
     ...document,
     nodes: nodes.map(({ capabilities = [], ...node }) => ({
@@ -108,6 +114,15 @@ function withoutRepeats(document: JsonDocument): JsonDocument {
     })),
     all_have: [...common],
   };
+}
+
+/** What every node has whose capabilities are known. */
+function commonCapabilities(nodes: readonly Partial<NodeReport>[]): Set<string> {
+  const known = nodes
+    .map(({ capabilities }) => new Set(capabilities))
+    .filter(({ size }) => size > 0);
+  const [first = []] = known;
+  return new Set([...first].filter((name) => known.every((ofNode) => ofNode.has(name))));
 }
 
 function without(node: NodeReport, keys: readonly (keyof NodeReport)[]): Partial<NodeReport> {

@@ -1,9 +1,6 @@
-import { closeSync, mkdirSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
-import { HeadAndTail, KIB, messageOf, MIB } from '../util/index.ts';
+import { HeadAndTail, KIB, messageOf } from '../util/index.ts';
 import { bytesOfText, escaped, textCharsUpTo, decode } from './shown-text.ts';
-import { ifThere } from '../platform/if-there.ts';
-import { writeWhole } from '../platform/descriptors.ts';
+import type { OutputFile } from './output-files.ts';
 
 /** How much of one output stream stays in memory: a little more than one result can show. */
 export const KEPT_BYTES_MAX = 64 * KIB;
@@ -24,9 +21,10 @@ export class OutputCapture {
   readonly #openFile: () => OutputFile | null;
   #file: OutputFile | null = null;
   #fileTried = false;
+  /** The last answer of `escapedChars`, which a batch asks for many times. */
   #measured: { readonly bytes: number; readonly enough: number; readonly chars: number } | null =
     null;
-  #last: Uint8Array = new Uint8Array(0);
+  #lastBytes: Uint8Array = new Uint8Array(0);
 
   /** `openFile` returns null if this stream gets no file. */
   constructor(keptBytesMax: number, openFile: () => OutputFile | null) {
@@ -46,8 +44,9 @@ export class OutputCapture {
       this.#write(bytes);
     }
     this.#kept.push(bytes);
-    const before = bytes.byteLength < LAST_LINE_BYTES_MAX ? [this.#last] : [];
-    this.#last = Buffer.concat([...before, bytes]).subarray(-LAST_LINE_BYTES_MAX);
+
+    const before = bytes.byteLength < LAST_LINE_BYTES_MAX ? [this.#lastBytes] : [];
+    this.#lastBytes = Buffer.concat([...before, bytes]).subarray(-LAST_LINE_BYTES_MAX);
   }
 
   /** The output as text. `tail` is null if `head` is all of it. */
@@ -70,6 +69,7 @@ export class OutputCapture {
   escapedChars(enough: number): number {
     if (this.#measured?.bytes === this.totalBytes && this.#measured.enough >= enough)
       return this.#measured.chars;
+
     const { head, tail } = this.text();
     const chars = textCharsUpTo(head, enough) + (tail === null ? 0 : textCharsUpTo(tail, enough));
     this.#measured = { bytes: this.totalBytes, enough, chars };
@@ -81,7 +81,7 @@ export class OutputCapture {
    * its beginning.
    */
   lastLine(): string {
-    const lines = new TextDecoder().decode(withoutPartialStart(this.#last)).split(/[\r\n]+/);
+    const lines = new TextDecoder().decode(withoutPartialStart(this.#lastBytes)).split(/[\r\n]+/);
     return escaped(lines.findLast((line) => line.trim() !== '')?.trim() ?? '');
   }
 
@@ -140,89 +140,4 @@ function withoutPartialStart(bytes: Uint8Array): Uint8Array {
   let from = 0;
   while (from < CONTINUATION_BYTES_MAX && ((bytes[from] ?? 0) & 0xc0) === 0x80) from += 1;
   return bytes.subarray(from);
-}
-
-/** Size limit of one file. The result still shows the end of a longer output. */
-export const OUTPUT_FILE_BYTES_MAX = 64 * MIB;
-/** Limits of the folder: the oldest files are removed before a new one is made. */
-export const OUTPUT_FILES_MAX = 100;
-export const OUTPUT_FOLDER_BYTES_MAX = 512 * MIB;
-
-/** A file of one whole output, or of a batch's results, up to `bytesMax`. */
-export class OutputFile {
-  readonly path: string;
-  readonly bytesMax: number;
-  truncated = false;
-  readonly #descriptor: number;
-  #bytes = 0;
-
-  constructor(path: string, bytesMax: number) {
-    this.path = path;
-    this.bytesMax = bytesMax;
-    this.#descriptor = openSync(path, 'wx', 0o600);
-  }
-
-  /**
-   * Leaves out bytes beyond the limit, see `truncated`.
-   * @throws system errors such as ENOSPC
-   */
-  write(bytes: Uint8Array): void {
-    const kept = bytes.subarray(0, this.bytesMax - this.#bytes);
-    this.truncated ||= kept.byteLength < bytes.byteLength;
-    this.#bytes += writeWhole(this.#descriptor, kept);
-  }
-
-  close(): void {
-    closeSync(this.#descriptor);
-  }
-
-  remove(): void {
-    this.close();
-    rmSync(this.path, { force: true });
-  }
-}
-
-/**
- * Keeps outputs of which a result shows only a part, in files of this machine. MCP servers may
- * share the folder.
- */
-export class OutputFiles {
-  readonly #folder: string;
-
-  /**
-   * @param folder a folder of its own below MESHWORK_HOME/jobs; it is made together with the first
-   *   file
-   */
-  constructor(folder: string) {
-    this.#folder = folder;
-  }
-
-  /**
-   * Removes the oldest files first if the folder is full. `name` is unique, such as `JOB.stdout`.
-   */
-  create(name: string, bytesMax = OUTPUT_FILE_BYTES_MAX): OutputFile {
-    mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    this.#deleteOldestForSpace();
-    return new OutputFile(join(this.#folder, name), Math.min(bytesMax, OUTPUT_FILE_BYTES_MAX));
-  }
-
-  #deleteOldestForSpace(): void {
-    const files = readdirSync(this.#folder)
-      .flatMap((name) => {
-        const path = join(this.#folder, name);
-        // Another server may have removed the file at the same moment.
-        const stats = ifThere(() => statSync(path));
-        return stats === null ? [] : [{ path, bytes: stats.size, changedMs: stats.mtimeMs }];
-      })
-      .sort((a, b) => a.changedMs - b.changedMs);
-    let bytes = files.reduce((sum, file) => sum + file.bytes, 0);
-    let count = files.length;
-    for (const file of files) {
-      if (count < OUTPUT_FILES_MAX && bytes <= OUTPUT_FOLDER_BYTES_MAX - OUTPUT_FILE_BYTES_MAX)
-        return;
-      rmSync(file.path, { force: true });
-      count -= 1;
-      bytes -= file.bytes;
-    }
-  }
 }

@@ -58,13 +58,16 @@ export interface Reading extends Pick<Piece, 'job' | 'hasEnded'> {
 export async function readOutput(api: DaemonApi, query: ReadQuery): Promise<OutputRead> {
   const deadlineMs = performance.now() + query.waitMs;
   const leftMs = (): number => Math.max(0, deadlineMs - performance.now());
+
   let reading = await readOnce(api, query, null);
   // The first read ended at a gap without any bytes. The second one starts after the gap.
   if (reading.isAtGap)
     reading = await readOnce(api, { ...query, offset: reading.offset }, null, reading.gaps);
+
   while (!reading.hasUpdate && !query.signal.aborted && leftMs() > 0) {
     reading = await readOnce(api, query, leftMs());
     if (reading.hasUpdate || leftMs() === 0) break;
+
     // The job waits for a slot or for its node, so it has no output to follow yet.
     await api.call('wait', {
       job: reading.job,
@@ -76,9 +79,19 @@ export async function readOutput(api: DaemonApi, query: ReadQuery): Promise<Outp
 
 /** Stands for a read of output that may not be shown yet. */
 export function nothingRead({ job, attempt }: Pick<Piece, 'job' | 'attempt'>): Reading {
-  const flags = { hasEnded: false, isEnd: false, isCut: false };
-  const empty = { offset: 0, text: '', nextOffset: 0, gaps: [], runAgain: null };
-  return { job, hasEnded: false, piece: () => ({ job, attempt, ...flags, ...empty }) };
+  const empty: Piece = {
+    job,
+    attempt,
+    hasEnded: false,
+    offset: 0,
+    text: '',
+    nextOffset: 0,
+    isEnd: false,
+    isCut: false,
+    gaps: [],
+    runAgain: null,
+  };
+  return { job, hasEnded: false, piece: () => empty };
 }
 
 /** Where the last lines of a job's output begin, but not before the query's offset. */
@@ -114,6 +127,7 @@ async function readOnce(
   const stop = new AbortController();
   const stopIn = (ms: number): void => void pause(ms, stop.signal).then(() => stop.abort());
   if (followMs !== null) stopIn(followMs);
+
   const io: LogsIo = {
     onBytes: (bytes) => {
       if (followMs !== null && reading.takenBytes === 0) stopIn(Math.min(GATHER_MS, followMs));
@@ -129,12 +143,11 @@ async function readOnce(
     },
     signal: AbortSignal.any([stop.signal, query.signal]),
   };
+
   const { job, stream, offset } = query;
-  reading.finish(
-    await api
-      .logs({ job, stream, offset, follow: followMs !== null }, io)
-      .finally(() => stop.abort()),
-  );
+  const request = { job, stream, offset, follow: followMs !== null };
+  const answer = await api.logs(request, io).finally(() => stop.abort());
+  reading.finish(answer);
   return reading;
 }
 

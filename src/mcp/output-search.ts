@@ -23,9 +23,15 @@ interface ShownLine {
   readonly text: string;
 }
 
-interface Searched extends Reading {
-  /** Null unless all output so far was searched in vain. */
-  readonly inVain: { readonly wholeLinesEnd: number; readonly outputEnd: number } | null;
+/** What one read of the output has found. */
+interface Searched extends Pick<Piece, 'job' | 'attempt' | 'hasEnded' | 'gaps'> {
+  readonly lines: readonly ShownLine[];
+  /** Whether all output so far was searched. */
+  readonly isThrough: boolean;
+  /** Where the next search begins. A running job may add to its last line, so in front of that. */
+  readonly searchedUpTo: number;
+  /** The offset after the last byte that was read. */
+  readonly readUpTo: number;
 }
 
 /**
@@ -39,15 +45,21 @@ export async function searchOutput(
 ): Promise<Reading> {
   const deadlineMs = performance.now() + query.waitMs;
   let searched = await searchOnce(api, query, terms);
-  while (searched.inVain !== null && !searched.hasEnded && performance.now() < deadlineMs) {
-    const { wholeLinesEnd, outputEnd } = searched.inVain;
-    await readOutput(api, { ...query, offset: outputEnd, waitMs: deadlineMs - performance.now() });
-    searched = await searchOnce(api, { ...query, offset: wholeLinesEnd }, terms);
+  while (mayMatchLater(searched) && performance.now() < deadlineMs) {
+    // This read only waits for more output.
+    const waitMs = deadlineMs - performance.now();
+    await readOutput(api, { ...query, offset: searched.readUpTo, waitMs });
+    searched = await searchOnce(api, { ...query, offset: searched.searchedUpTo }, terms);
   }
 
-  const { job, hasEnded, piece } = searched;
-  return { job, hasEnded, piece: (charsMax) => ({ ...piece(charsMax), offset: query.offset }) };
+  const { job, hasEnded } = searched;
+  const piece = (charsMax: number): Piece =>
+    pieceOf(searched, query.offset, Math.min(charsMax, query.bytesMax));
+  return { job, hasEnded, piece };
 }
+
+const mayMatchLater = ({ isThrough, lines, hasEnded }: Searched): boolean =>
+  isThrough && lines.length === 0 && !hasEnded;
 
 async function searchOnce(
   api: DaemonApi,
@@ -80,32 +92,41 @@ async function searchOnce(
     },
   );
 
-  // A running job may add to its last line, so the next search begins in front of that line.
   const isThrough = !enough.signal.aborted && !signal.aborted;
   const hasEnded = isThrough && read.ended;
   const wholeLinesEnd = search.searchedUpTo;
   if (isThrough) keep(search.finish());
-  const searchedUpTo = hasEnded ? search.searchedUpTo : wholeLinesEnd;
 
-  const piece = (charsMax: number): Piece => {
-    const count = countWithin(lines, Math.min(charsMax, bytesMax));
-    const shown = lines.slice(0, count);
-    return {
-      job: read.job,
-      attempt: read.attempt,
-      hasEnded,
-      offset,
-      text: shown.map(({ text }) => text).join(''),
-      nextOffset: lines[count]?.offset ?? searchedUpTo,
-      isEnd: hasEnded && count === lines.length,
-      isCut: !isThrough || count < lines.length,
-      gaps,
-      runAgain: null,
-    };
+  return {
+    job: read.job,
+    attempt: read.attempt,
+    hasEnded,
+    gaps,
+    lines,
+    isThrough,
+    searchedUpTo: hasEnded ? search.searchedUpTo : wholeLinesEnd,
+    readUpTo: read.next_offset,
   };
-  const isInVain = isThrough && lines.length === 0;
-  const inVain = isInVain ? { wholeLinesEnd, outputEnd: read.next_offset } : null;
-  return { job: read.job, hasEnded, piece, inVain };
+}
+
+/** The first lines that were found, as many as fit. */
+function pieceOf(searched: Searched, offset: number, charsMax: number): Piece {
+  const { job, attempt, hasEnded, gaps, lines } = searched;
+  const shown = lines.slice(0, countWithin(lines, charsMax));
+  const firstLeftOut = lines[shown.length];
+
+  return {
+    job,
+    attempt,
+    hasEnded,
+    offset,
+    text: shown.map(({ text }) => text).join(''),
+    nextOffset: firstLeftOut?.offset ?? searched.searchedUpTo,
+    isEnd: hasEnded && firstLeftOut === undefined,
+    isCut: !searched.isThrough || firstLeftOut !== undefined,
+    gaps,
+    runAgain: null,
+  };
 }
 
 function shownLine(line: FoundLine): ShownLine {
@@ -113,8 +134,8 @@ function shownLine(line: FoundLine): ShownLine {
   const isLong = whole.length > LINE_CHARS_MAX;
   const from = isLong ? Math.max(0, (line.matchAt ?? 0) - CHARS_BEFORE_MATCH) : 0;
   // Half of a surrogate pair is no character.
-  const part = from === 0 ? whole : `…${whole.slice(from).replace(/^[\uDC00-\uDFFF]/, '')}`;
-  return { offset: line.offset, text: `${prefixOf(line)}${clip(part, LINE_CHARS_MAX)}\n` };
+  const shown = from === 0 ? whole : `…${whole.slice(from).replace(/^[\uDC00-\uDFFF]/, '')}`;
+  return { offset: line.offset, text: `${prefixOf(line)}${clip(shown, LINE_CHARS_MAX)}\n` };
 }
 
 /** How many of the first lines fit. One always does, so that every call makes progress. */

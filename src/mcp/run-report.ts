@@ -2,8 +2,8 @@
 // necessary.
 import { countOf, formatSize } from '../util/index.ts';
 import { NO_CHANGES } from '../protocol/sync/changes.ts';
-import { changeCounts, isExplained, type RunReport } from '../client/run-reports.ts';
-import type { Changes, LeftThere } from '../client/types.ts';
+import { isExplained, type RunReport } from '../client/run-reports.ts';
+import type { LeftThere } from '../client/types.ts';
 import { RESULT_CHARS_MAX } from './clients.ts';
 import { KEPT_BYTES_MAX, type OutputCapture } from './output-capture.ts';
 import {
@@ -14,13 +14,17 @@ import {
   escapeDeep,
   type JsonDocument,
 } from './shown-text.ts';
+import {
+  brief,
+  briefChanges,
+  briefError,
+  briefNotices,
+  briefPath,
+  ERROR_CHARS_MAX,
+} from './brief-fields.ts';
 
-export const NOTICES_MAX = 12;
-const NOTICE_CHARS_MAX = 800;
 const LINE_CHARS_MAX = 2000;
 const PATH_CHARS_MAX = 5000;
-/** Errors may list nodes or jobs, so they may be longer. */
-export const ERROR_CHARS_MAX = 8000;
 const TOOLS_MAX = 32;
 const FITTING_TRIES_MAX = 4;
 /**
@@ -61,24 +65,6 @@ export function meshworkFailed({ error, reason }: RunReport): boolean {
   return error !== undefined || ['refused', 'lost', 'unknown', 'cancelled'].includes(reason ?? '');
 }
 
-export const brief = (text: string, charsMax: number): string =>
-  fitText(text, null, ' … ', charsMax).text;
-
-export const briefError = (
-  error: RunReport['error'] | null,
-  charsMax: number,
-): Pick<RunReport, 'error'> =>
-  error ? { error: { code: error.code, message: brief(error.message, charsMax) } } : {};
-
-export function briefNotices(notices: readonly string[]): string[] {
-  const texts = notices
-    .slice(0, NOTICES_MAX)
-    .map((notice) => brief(withToolArgs(notice), NOTICE_CHARS_MAX));
-  return notices.length > texts.length
-    ? [...texts, `${notices.length - texts.length} more notices`]
-    : texts;
-}
-
 /**
  * Shortens and escapes a run object that has no outputs yet. Adds a notice on products that did not
  * come back.
@@ -104,11 +90,13 @@ export function runDocument(outcome: JobOutcome, { charsMax, waitS }: ResultTerm
   const run = boundedRun(outcome.run);
   const next = nextStep(outcome.run, waitS);
   const bare = next === null ? run : { ...run, next };
+
   let charsLeft = charsMax - jsonChars(bare);
   for (let tries = 1; ; tries++) {
     const document = withOutputs(bare, outcome, charsLeft);
     const excess = jsonChars(document) - charsMax;
     if (excess <= 0 || tries > FITTING_TRIES_MAX) return document;
+
     // Notices about cut output need space as well, so less is left for the output. The last try
     // shows no output.
     charsLeft = tries < FITTING_TRIES_MAX ? charsLeft - excess - UNUSED_CHARS_MAX : 0;
@@ -120,26 +108,32 @@ export function runDocument(outcome: JobOutcome, { charsMax, waitS }: ResultTerm
  * the rest.
  */
 function withOutputs(bare: RunReport, outcome: JobOutcome, charsLeft: number): JsonDocument {
-  const need = (capture: OutputCapture): number =>
-    capture.text().tail === null ? capture.escapedChars(RESULT_CHARS_MAX) : KEPT_BYTES_MAX;
-  // A short stream is shown whole; two long ones share the space.
-  const shareBeside = (other: OutputCapture): number =>
-    Math.max(Math.floor(charsLeft / 2), charsLeft - need(other));
-  const shares = { stdout: shareBeside(outcome.stderr), stderr: shareBeside(outcome.stdout) };
-  const notices = [...bare.notices];
-  const fitted = { stdout: '', stderr: '' };
+  const shares = sharesOf(outcome, charsLeft);
+
+  const shown = { stdout: '', stderr: '' };
+  const cutNotices: string[] = [];
   for (const stream of STREAMS) {
     const { head, tail } = outcome[stream].text();
     const fit = fitText(head, tail, CUT_MARK, shares[stream]);
-    fitted[stream] = fit.text;
-    if (fit.cut) notices.push(escaped(cutNotice(stream, outcome, fit.headChars)));
+    shown[stream] = fit.text;
+    if (fit.cut) cutNotices.push(escaped(cutNotice(stream, outcome, fit.headChars)));
   }
+
   return {
     ...bare,
-    notices,
-    ...fitted,
-    truncated: bare.truncated || notices.length > bare.notices.length,
+    notices: [...bare.notices, ...cutNotices],
+    ...shown,
+    truncated: bare.truncated || cutNotices.length > 0,
   };
+}
+
+/** A short output is shown whole; two long ones share the space. */
+function sharesOf({ stdout, stderr }: JobOutcome, charsLeft: number) {
+  const needOf = (capture: OutputCapture): number =>
+    capture.text().tail === null ? capture.escapedChars(RESULT_CHARS_MAX) : KEPT_BYTES_MAX;
+  const shareBeside = (other: OutputCapture): number =>
+    Math.max(Math.floor(charsLeft / 2), charsLeft - needOf(other));
+  return { stdout: shareBeside(stderr), stderr: shareBeside(stdout) };
 }
 
 /** Says how to follow a job that goes on; null if it has ended. */
@@ -159,51 +153,25 @@ function cutNotice(stream: 'stdout' | 'stderr', outcome: JobOutcome, headChars: 
   const capture = outcome[stream];
   const { job_id, state } = outcome.run;
   const size = `${stream} is cut here (${capture.totalBytes} bytes in all)`;
-  const call =
+  const howToReadOn =
     job_id === null
-      ? ''
-      : `; job_output with job_id "${job_id}", stream "${stream}" and offset ${capture.offsetAt(headChars)} reads on, and its grep searches`;
-  if (state !== 'finished') return `${size}${call}`;
-  const whole = capture.saveToFile();
-  if (capture.fileError !== null)
-    return `${size}${call}; the whole could not be kept here: ${capture.fileError}`;
-  if (whole === null) return `${size}${call}`;
-  const what = whole.truncated ? `its first ${formatSize(whole.bytesMax)} are` : 'all of it is';
-  return `${size}${call}; ${what} also in ${whole.path} on this machine, to read or search`;
+      ? null
+      : `job_output with job_id "${job_id}", stream "${stream}" and offset ${capture.offsetAt(headChars)} reads on, and its grep searches`;
+  const whereWhole = state === 'finished' ? saveWhole(capture) : null;
+  return [size, howToReadOn, whereWhole].filter((clause) => clause !== null).join('; ');
 }
 
-/** How many entries of each list of changes are shown; `more` counts the others. */
-const LISTED_MAX = 25;
-const LEFT_LISTED_MAX = 10;
-const CHANGED_PATH_CHARS_MAX = 240;
-
-const path = (text: string): string => fitText(text, null, '…', CHANGED_PATH_CHARS_MAX).text;
-
 /**
- * A job's changes, shortened for a model: limited lists with escaped names, and the number of
- * further entries.
+ * Keeps an output in a file.
+ * @returns where that is, or why it has failed; null if this output gets no file
  */
-export function briefChanges(changes: Changes, listedMax = LISTED_MAX): Changes {
-  const some = (names: readonly string[]): string[] => names.slice(0, listedMax).map(path);
-  const left = changes.left_there
-    .slice(0, Math.min(listedMax, LEFT_LISTED_MAX))
-    .map((one): LeftThere => ({ ...one, path: path(one.path) }));
-  const listed = {
-    returned: some(changes.returned),
-    deleted: some(changes.deleted),
-    conflicts: some(changes.conflicts),
-    held_back: some(changes.held_back),
-    left_there: left,
-  };
-  const counts = changeCounts(changes);
-  const more = {
-    returned: counts.returned - listed.returned.length,
-    deleted: counts.deleted - listed.deleted.length,
-    conflicts: counts.conflicts - listed.conflicts.length,
-    held_back: counts.heldBack - listed.held_back.length,
-    left_there: counts.leftThere - left.length,
-  };
-  return Object.values(more).some((count) => count > 0) ? { ...listed, more } : listed;
+function saveWhole(capture: OutputCapture): string | null {
+  const file = capture.saveToFile();
+  if (capture.fileError !== null) return `the whole could not be kept here: ${capture.fileError}`;
+  if (file === null) return null;
+
+  const what = file.truncated ? `its first ${formatSize(file.bytesMax)} are` : 'all of it is';
+  return `${what} also in ${file.path} on this machine, to read or search`;
 }
 
 const LEFT_NAMED_MAX = 3;
@@ -216,31 +184,13 @@ function leftNotice({ changes, notices, executed_on: node }: RunReport): string[
   const unexplained = changes.left_there.filter((left) => !isExplained(left, notices));
   const count = unexplained.length + (changes.more?.left_there ?? 0);
   if (count === 0) return [];
-  const named = unexplained
-    .slice(0, LEFT_NAMED_MAX)
-    .map(
-      (left) => `${path(left.path)} (${countOf(left.files, 'file')}, ${formatSize(left.bytes)})`,
-    );
+
+  const named = unexplained.slice(0, LEFT_NAMED_MAX).map(leftText);
   const more = count > named.length ? ` and ${count - named.length} more` : '';
   return [
     `git-ignored products stayed on ${node ?? 'that machine'}: ${named.join(', ')}${more}; outputs brings them`,
   ];
 }
 
-/** Builds the document from as many leading items as fit, found by binary search. */
-export function asManyAsFit<T>(
-  items: readonly T[],
-  charsMax: number,
-  document: (some: readonly T[]) => JsonDocument,
-): JsonDocument {
-  const whole = document(items);
-  if (jsonChars(whole) <= charsMax) return whole;
-  let fits = 0;
-  let tooMany = items.length;
-  while (tooMany - fits > 1) {
-    const middle = Math.floor((fits + tooMany) / 2);
-    if (jsonChars(document(items.slice(0, middle))) <= charsMax) fits = middle;
-    else tooMany = middle;
-  }
-  return document(items.slice(0, fits));
-}
+const leftText = ({ path, files, bytes }: LeftThere): string =>
+  `${briefPath(path)} (${countOf(files, 'file')}, ${formatSize(bytes)})`;

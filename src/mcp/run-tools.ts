@@ -1,6 +1,7 @@
 // The MCP tools that run commands, one at a time or as a batch.
 import { assert, messageOf } from '../util/index.ts';
 import { enforceHalt, type Halt, parseHalt } from '../client/batch/halt.ts';
+import type { JobTemplate } from '../client/job-spec.ts';
 import { nullIfRefused, type RunReport } from '../client/run-reports.ts';
 import {
   askSplitOffer,
@@ -62,7 +63,7 @@ export const parallelExecute = defineTool({
   outputSchema: batchSchema,
   readOnly: false,
   alwaysLoad: true,
-  none: { notices: [], succeeded: 0, failed: 0, wall_ms: 0, ran_on: {}, results: [] },
+  emptyResult: { notices: [], succeeded: 0, failed: 0, wall_ms: 0, ran_on: {}, results: [] },
   answer: ({ commands, halt = 'never', ...args }, call) => {
     const parsed = parseHalt(halt);
     return runBatch(commands, parsed.ok ? parsed.value : null, args, call);
@@ -76,38 +77,42 @@ async function runOne(
 ): Promise<ToolResult> {
   // Checked first, so that a bad command is refused before any directory is looked at.
   shellLineOf(args.command);
-  const { plan, terms } = await planCall(args, target, call);
-  const { daemon, template } = plan;
-  const asked = { ...template, command: allowedCommand(args.command, template, daemon.settings) };
-  const job = await splitOrWhole(daemon.api, asked, args.split, call);
+  const plan = await planCall(args, target, call);
+  const job = await splitOrWhole(plan.daemon.api, specOf(args.command, plan), args.split, call);
 
   const commands = [args.command];
   const ran = await runCommands({ ...plan, commands, halt: null, specOf: () => job.spec }, call);
   try {
     const [entry] = ran.entries;
     assert(entry !== undefined, 'every command has an entry');
-    const reported = await job.finish(entry.outcome.run);
-    const notices = [
-      ...placeOfFailure(reported, daemon.ownName),
-      ...missingDirectory(reported, asked),
-      ...reported.notices,
-      ...(await lackingVariables(ran.entries, plan, call)),
-    ];
-
-    const run = { ...reported, notices };
-    const unfinished = run.state === 'finished' ? null : run.job_id;
-    return {
-      document: runDocument({ ...entry.outcome, run }, terms),
-      isError: meshworkFailed(run),
-      ...(unfinished === null ? {} : { job: unfinished }),
-    };
+    return await resultOfOne(entry, job, plan, call);
   } finally {
     ran.closeOutputs();
   }
 }
 
-/** Makes the file names of this server's batches unique. */
-let batches = 0;
+async function resultOfOne(
+  entry: BatchEntry,
+  job: SingleJob,
+  plan: PlannedCall,
+  call: ToolCall,
+): Promise<ToolResult> {
+  const reported = await job.finish(entry.outcome.run);
+  const notices = [
+    ...placeOfFailure(reported, plan.daemon.ownName),
+    ...missingDirectory(reported, plan.template),
+    ...reported.notices,
+    ...(await lackingVariables([entry], plan, call)),
+  ];
+
+  const run = { ...reported, notices };
+  const unfinished = run.state === 'finished' ? null : run.job_id;
+  return {
+    document: runDocument({ ...entry.outcome, run }, plan.terms),
+    isError: meshworkFailed(run),
+    ...(unfinished !== null && { job: unfinished }),
+  };
+}
 
 /** @param commands unchecked: one that is no valid shell line makes only its own entry fail */
 async function runBatch(
@@ -116,48 +121,71 @@ async function runBatch(
   args: RunArguments,
   call: ToolCall,
 ): Promise<ToolResult> {
-  const { plan, terms } = await planCall(args, { kind: 'any' }, call);
-  const { daemon, template } = plan;
-  const specOf = (given: unknown): JobSpec => ({
-    ...template,
-    command: allowedCommand(given, template, daemon.settings),
-    // Only ports that lead `back` here are tunnelled: another job of the batch may run here and
-    // need the others.
-    ...(commands.length > 1 ? { ports: 'back' } : {}),
-  });
+  const plan = await planCall(args, { kind: 'any' }, call);
+  const specInBatch = commands.length > 1 ? specAmongOthers : specOf;
 
-  const ran = await runCommands({ ...plan, commands, halt, specOf }, call);
+  const ran = await runCommands(
+    { ...plan, commands, halt, specOf: (command) => specInBatch(command, plan) },
+    call,
+  );
   try {
-    const notices = [
-      ...keepHalting(daemon.api, halt, ran, call),
-      ...(await lackingVariables(ran.entries, plan, call)),
-    ];
-    const wallMs = performance.now() - plan.startedMs;
-    const shorten = call.client.showsResultsToModel ? entryForModels : undefined;
-    const openFile = () =>
-      call.files.create(`batch-${Date.now().toString(36)}-${process.pid}-${++batches}.jsonl`);
-    return {
-      document: batchDocument(ran.entries, { ...terms, shorten, notices, wallMs, openFile }),
-      isError: ran.entries.every(({ outcome }) => meshworkFailed(outcome.run)),
-    };
+    const haltNotices = keepHalting(plan.daemon.api, halt, ran, call);
+    const variableNotices = await lackingVariables(ran.entries, plan, call);
+    return resultOfBatch(ran.entries, [...haltNotices, ...variableNotices], plan, call);
   } finally {
     ran.closeOutputs();
   }
 }
 
-async function planCall(
-  args: RunArguments,
-  target: Target,
-  call: ToolCall,
-): Promise<{ plan: CallPlan; terms: ResultTerms }> {
+function resultOfBatch(
+  entries: readonly BatchEntry[],
+  notices: readonly string[],
+  { terms, startedMs }: PlannedCall,
+  { client, files }: ToolCall,
+): ToolResult {
+  const document = batchDocument(entries, {
+    ...terms,
+    notices,
+    wallMs: performance.now() - startedMs,
+    shorten: client.showsResultsToModel ? entryForModels : undefined,
+    openFile: () => files.create(newBatchFileName()),
+  });
+  return { document, isError: entries.every(({ outcome }) => meshworkFailed(outcome.run)) };
+}
+
+let batchFiles = 0;
+
+/** A name that no other batch has, also of another server that shares the folder. */
+function newBatchFileName(): string {
+  batchFiles += 1;
+  return `batch-${Date.now().toString(36)}-${process.pid}-${batchFiles}.jsonl`;
+}
+
+interface PlannedCall extends CallPlan {
+  readonly terms: ResultTerms;
+}
+
+async function planCall(args: RunArguments, target: Target, call: ToolCall): Promise<PlannedCall> {
   const startedMs = performance.now();
   const daemon = await call.connection.daemon();
   const template = await requestedJob(args, target, call, daemon.settings);
+
   const { waitMs, usualS } = waitOf(args, daemon.settings, call.client);
-  return {
-    plan: { daemon, template, startedMs, waitMs },
-    terms: { charsMax: call.client.resultCharsMax, waitS: usualS },
-  };
+  const terms = { charsMax: call.client.resultCharsMax, waitS: usualS };
+  return { daemon, template, startedMs, waitMs, terms };
+}
+
+/** @throws MeshError if the command may not run */
+function specOf(command: unknown, { template, daemon }: CallPlan): JobSpec {
+  return { ...template, command: allowedCommand(command, template, daemon.settings) };
+}
+
+/**
+ * Only ports that lead `back` here are tunnelled: another job of the batch may run here and need
+ * the others.
+ */
+function specAmongOthers(command: unknown, plan: CallPlan): JobSpec {
+  return { ...specOf(command, plan), ports: 'back' };
 }
 
 /**
@@ -186,7 +214,7 @@ function placeOfFailure(run: RunReport, ownName: string): string[] {
   return [`this failed on ${node}, not on this machine; auto_route false runs it here`];
 }
 
-function missingDirectory({ error }: RunReport, { sync, target }: JobSpec): string[] {
+function missingDirectory({ error }: RunReport, { sync, target }: JobTemplate): string[] {
   const isMissingThere = error?.code === 'cwd_missing' && sync === null && target.kind === 'node';
   return isMissingThere ? ['cwd "~" runs it in the home folder of that machine'] : [];
 }
@@ -196,9 +224,10 @@ const READS_VARIABLES = /\$|env\b/;
 /** In the result of a longer batch, one notice more is not worth the questions to the daemon. */
 const CLASSIFIED_MAX = 20;
 
+/** A notice if the client has kept variables from the server that the commands may have needed. */
 async function lackingVariables(
   entries: readonly BatchEntry[],
-  { daemon, template }: CallPlan,
+  plan: CallPlan,
   { client, withheld }: ToolCall,
 ): Promise<string[]> {
   const ran = entries.filter(({ outcome }) => outcome.run.reason !== 'refused');
@@ -208,22 +237,28 @@ async function lackingVariables(
   const hasFailed = ran.some(({ outcome }) => outcome.run.success === false);
   const notice = await withheld.noticeFor(client.withholding, {
     lines,
-    given: template.env,
+    given: plan.template.env,
     hasFailed,
   });
   if (notice === null) return [];
-  const mayBeAllLight =
-    !hasFailed &&
-    lines.length <= CLASSIFIED_MAX &&
-    !lines.some((line) => READS_VARIABLES.test(line));
-  if (!mayBeAllLight) return [notice];
 
-  // Commands such as `ls` and `echo` have passed as they would with the variables.
+  const wereNotNeeded = !hasFailed && (await needNoVariables(lines, plan));
+  return wereNotNeeded ? [] : [notice];
+}
+
+/** Commands such as `ls` and `echo` do the same without the user's variables. */
+async function needNoVariables(
+  lines: readonly string[],
+  { daemon, template }: CallPlan,
+): Promise<boolean> {
+  if (lines.length > CLASSIFIED_MAX) return false;
+  if (lines.some((line) => READS_VARIABLES.test(line))) return false;
+
   const specs = lines.map((line) => ({ ...template, command: shellLineOf(line) }));
   const classes = await Promise.all(
     specs.map((spec) => daemon.api.call('classify', { spec }).catch(nullIfRefused)),
   );
-  return classes.every((classified) => classified?.class === 'light') ? [] : [notice];
+  return classes.every((classified) => classified?.class === 'light');
 }
 
 /** The job to submit for a single command. */
@@ -244,7 +279,8 @@ async function splitOrWhole(
     spec,
     finish: (run) => withSplitNotices(api, spec, run, why),
   });
-  if (!(split ?? (await askSplitOffer(api, spec, null)).auto)) return whole();
+  const isWanted = split ?? (await askSplitOffer(api, spec, null)).auto;
+  if (!isWanted) return whole();
 
   const job = await splitJobOf(api, spec, program);
   if (typeof job === 'string') return whole(job);
@@ -254,6 +290,7 @@ async function splitOrWhole(
       run.state === 'finished'
         ? await shortSplitFactsOf(program, job.batch, client.resultCharsMax)
         : null;
+    // The tests stand right after the notices, where a model reads first.
     const { notices, tests, ...rest } = withSplitFacts(run, facts);
     return { notices, ...(tests && { tests }), ...rest };
   };

@@ -12,6 +12,8 @@ import {
   ListResourceTemplatesRequestSchema,
   ListToolsRequestSchema,
   McpError,
+  type ProgressNotification,
+  type ProgressToken,
   ReadResourceRequestSchema,
   ResultSchema,
   RootsListChangedNotificationSchema,
@@ -19,12 +21,12 @@ import {
 } from '@modelcontextprotocol/sdk/types.js';
 import { errorCodeOf, formatDuration, messageOf, MIB, VERSION } from '../util/index.ts';
 import { waitUpTo } from '../platform/pause.ts';
-import { jobResource, type JobResources } from './job-tools.ts';
+import { jobResource, type JobResources } from './job-resources.ts';
 import type { Caller } from './callers.ts';
 import type { Client } from './clients.ts';
 import { formForModels, resultText, withOptionalFields } from './short-forms.ts';
 import { clip, escaped } from './shown-text.ts';
-import type { Tool, ToolContext, ToolResult } from './tool.ts';
+import type { Tool, CallContext, ToolResult } from './tool.ts';
 
 /** Size limit of one message: thousands of commands fit, endless lines don't. */
 const MESSAGE_BYTES_MAX = 64 * MIB;
@@ -52,7 +54,7 @@ const AFTER_PROGRESS_MS = 50;
  */
 const ROOTS_MS_MAX = 3000;
 
-interface ServeOptions {
+export interface ServeOptions {
   readonly resources: JobResources;
   /**
    * The tools that the client's hooks call, by name. They are left out of the tool list, so no model
@@ -81,46 +83,15 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions) 
     { name: 'meshwork', title: 'meshwork', version: VERSION },
     { capabilities: { tools: {}, resources: {} }, instructions: INSTRUCTIONS },
   );
-  const ending = new AbortController();
-  const calls = new Set<Promise<CallToolResult>>();
-  let protocol = '';
-  let known: Client | undefined;
-  const client = (): Client =>
-    (known ??= options.clientNamed(server.getClientVersion()?.name ?? ''));
-  server.setRequestHandler(ListToolsRequestSchema, () => ({
-    tools: tools.map((tool) => toListedTool(tool, client())),
-  }));
-  server.setRequestHandler(CallToolRequestSchema, (request, extra) => {
-    const { name, arguments: args, _meta: meta } = request.params;
-    const hook = options.hooks.get(name);
-    if (hook !== undefined) return { content: [{ type: 'text', text: hook(args) ?? '' }] };
-    const tool = tools.find((one) => one.name === name);
-    if (tool === undefined)
-      throw new McpError(ErrorCode.InvalidParams, `Unknown tool: ${clip(name, 100)}`);
-    if (calls.size >= CALLS_MAX)
-      throw new McpError(
-        ErrorCode.InvalidRequest,
-        `more than ${CALLS_MAX} calls at once; nothing was run`,
-      );
-    const progressToken = meta?.progressToken;
-    const notify = (message: string, progress: number): Promise<void> =>
-      extra.sendNotification({
-        method: 'notifications/progress',
-        params: { progressToken: progressToken ?? '', progress, message },
-      });
-    const call = callTool(tool, args, {
-      signal: AbortSignal.any([extra.signal, ending.signal]),
-      client: client(),
-      caller: options.callerOf(meta),
-      notify: progressToken === undefined ? null : notify,
-      readsStructure: protocol >= STRUCTURED_SINCE,
-      warn: options.warn,
-    });
-    calls.add(call);
-    return call.finally(() => calls.delete(call));
+  const transport = new StdioServerTransport(process.stdin, process.stdout, {
+    maxBufferSize: MESSAGE_BYTES_MAX,
   });
+
+  const calls = new RunningCalls();
+  answerToolRequests(server, tools, calls, watchClient(server, transport, options), options);
   serveResources(server, options.resources);
   if (options.onRoots !== null) askForRoots(server, options.onRoots);
+
   const whenClosed = new Promise<void>((resolve) => {
     // The library has these two fields instead of events.
     Object.assign(server, {
@@ -128,28 +99,107 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions) 
       onerror: (error: Error) => options.warn(messageOf(error)),
     });
   });
-  const transport = new StdioServerTransport(process.stdin, process.stdout, {
-    maxBufferSize: MESSAGE_BYTES_MAX,
-  });
-  // The library does not tell which protocol version was agreed on, so the client's first message
-  // is read here. If it asks for a later one, the library answers with its latest, which also has
-  // structured content.
-  Object.assign(transport, {
-    onmessage: (message: JSONRPCMessage) => (protocol = protocolOf(message) ?? protocol),
-  });
   await server.connect(transport);
+
   return {
     /** Resolves after `end`, or once a message was too long. The end of stdin does not count. */
     whenClosed,
     /** Aborts every call, waits for them for at most `waitMsMax`, and closes the transport. */
     end: async (waitMsMax: number): Promise<void> => {
-      ending.abort();
-      await waitUpTo(Promise.allSettled(calls), waitMsMax);
+      await calls.abortAll(waitMsMax);
       // The results of these calls are written in the next turn of the event loop.
       await delay(0);
       await server.close();
     },
   };
+}
+
+/** The calls of tools that have no result yet. */
+class RunningCalls {
+  readonly #calls = new Set<Promise<CallToolResult>>();
+  readonly #ending = new AbortController();
+
+  /** @param signal aborted when the client gives this call up */
+  run(
+    signal: AbortSignal,
+    start: (signal: AbortSignal) => Promise<CallToolResult>,
+  ): Promise<CallToolResult> {
+    if (this.#calls.size >= CALLS_MAX) {
+      const text = `more than ${CALLS_MAX} calls at once; nothing was run`;
+      throw new McpError(ErrorCode.InvalidRequest, text);
+    }
+
+    const call = start(AbortSignal.any([signal, this.#ending.signal]));
+    this.#calls.add(call);
+    return call.finally(() => this.#calls.delete(call));
+  }
+
+  async abortAll(waitMsMax: number): Promise<void> {
+    this.#ending.abort();
+    await waitUpTo(Promise.allSettled(this.#calls), waitMsMax);
+  }
+}
+
+/** What the client has told of itself. Ask only after its first message. */
+interface Introduction {
+  readonly client: () => Client;
+  readonly readsStructure: () => boolean;
+}
+
+function watchClient(
+  server: Server,
+  transport: StdioServerTransport,
+  { clientNamed }: Pick<ServeOptions, 'clientNamed'>,
+): Introduction {
+  // The library does not tell which protocol version was agreed on, so the client's first message
+  // is read here. If it asks for a later one, the library answers with its latest, which also has
+  // structured content.
+  let protocol = '';
+  Object.assign(transport, {
+    onmessage: (message: JSONRPCMessage) => (protocol = protocolOf(message) ?? protocol),
+  });
+
+  let client: Client | undefined;
+  return {
+    client: () => (client ??= clientNamed(server.getClientVersion()?.name ?? '')),
+    readsStructure: () => protocol >= STRUCTURED_SINCE,
+  };
+}
+
+function answerToolRequests(
+  server: Server,
+  tools: readonly Tool[],
+  calls: RunningCalls,
+  { client, readsStructure }: Introduction,
+  { hooks, callerOf, warn }: Pick<ServeOptions, 'hooks' | 'callerOf' | 'warn'>,
+): void {
+  server.setRequestHandler(ListToolsRequestSchema, () => ({
+    tools: tools.map((tool) => toListedTool(tool, client())),
+  }));
+
+  server.setRequestHandler(CallToolRequestSchema, (request, extra) => {
+    const { name, arguments: args, _meta: meta } = request.params;
+    const hook = hooks.get(name);
+    if (hook !== undefined) return { content: [{ type: 'text', text: hook(args) ?? '' }] };
+
+    const tool = toolNamed(name, tools);
+    return calls.run(extra.signal, async (signal) => {
+      const context = { signal, client: client(), caller: callerOf(meta) };
+      const sendProgress = progressSender(meta?.progressToken, extra.sendNotification, warn);
+      const isStructured = readsStructure();
+
+      const result = await runWithProgress(tool, args, context, sendProgress);
+      return context.client.showsResultsToModel
+        ? toResultForModel(result)
+        : toCallResult(result, isStructured);
+    });
+  });
+}
+
+function toolNamed(name: string, tools: readonly Tool[]): Tool {
+  const tool = tools.find((one) => one.name === name);
+  if (tool !== undefined) return tool;
+  throw new McpError(ErrorCode.InvalidParams, `Unknown tool: ${clip(name, 100)}`);
 }
 
 function protocolOf(message: JSONRPCMessage): string | null {
@@ -164,13 +214,8 @@ function askForRoots(server: Server, onRoots: (uris: Promise<readonly string[]>)
   const ask = (): void => {
     if (server.getClientCapabilities()?.roots === undefined) return;
     const before = known;
-    // The library's `listRoots` is not used: it rejects the whole list if one root is not a
-    // `file://` URI.
-    known = server.request({ method: 'roots/list' }, ResultSchema, { timeout: ROOTS_MS_MAX }).then(
-      ({ roots }) =>
-        Array.isArray(roots)
-          ? roots.map((root: { uri?: unknown } | null) => String(root?.uri))
-          : before,
+    known = requestRoots(server).then(
+      (uris) => uris ?? before,
       () => before,
     );
     onRoots(known);
@@ -180,41 +225,52 @@ function askForRoots(server: Server, onRoots: (uris: Promise<readonly string[]>)
 }
 
 /**
+ * The library's `listRoots` is not used: it rejects the whole list if one root is not a `file://`
+ * URI.
+ * @returns null if the answer is no list
+ */
+async function requestRoots(server: Server): Promise<string[] | null> {
+  const request = { method: 'roots/list' } as const;
+  const { roots } = await server.request(request, ResultSchema, { timeout: ROOTS_MS_MAX });
+  if (!Array.isArray(roots)) return null;
+  return roots.map((root: { uri?: unknown } | null) => String(root?.uri));
+}
+
+/**
  * Serves jobs as resources. Here errors must be protocol errors, since a resource has no field for
  * them.
  */
 function serveResources(server: Server, resources: JobResources): void {
-  const answer = async <T>(ask: () => Promise<T>): Promise<T> => {
-    try {
-      return await ask();
-    } catch (error) {
-      const code = errorCodeOf(error);
-      const text = clip(escaped(`${code}: ${messageOf(error)}`), RESOURCE_ERROR_CHARS_MAX);
-      throw new McpError(
-        code.startsWith('job_') ? RESOURCE_NOT_FOUND : ErrorCode.InternalError,
-        text,
-      );
-    }
-  };
-  server.setRequestHandler(ListResourcesRequestSchema, () =>
-    answer(async () => ({
-      resources: (await resources.list()).map((resource) => ({
-        ...resource,
-        mimeType: 'application/json',
-      })),
-    })),
-  );
+  const mimeType = 'application/json';
+
+  server.setRequestHandler(ListResourcesRequestSchema, async () => {
+    const listed = await resources.list().catch(throwAsProtocolError);
+    return { resources: listed.map((resource) => ({ ...resource, mimeType })) };
+  });
+
   server.setRequestHandler(ListResourceTemplatesRequestSchema, () => ({
     resourceTemplates: [resources.template],
   }));
-  server.setRequestHandler(ReadResourceRequestSchema, ({ params: { uri } }) =>
-    answer(async () => ({
-      contents: [
-        { uri, mimeType: 'application/json', text: JSON.stringify(await resources.read(uri)) },
-      ],
-    })),
-  );
+
+  server.setRequestHandler(ReadResourceRequestSchema, async ({ params: { uri } }) => {
+    const document = await resources.read(uri).catch(throwAsProtocolError);
+    return { contents: [{ uri, mimeType, text: JSON.stringify(document) }] };
+  });
 }
+
+function throwAsProtocolError(error: unknown): never {
+  const code = errorCodeOf(error);
+  const text = clip(escaped(`${code}: ${messageOf(error)}`), RESOURCE_ERROR_CHARS_MAX);
+  throw new McpError(code.startsWith('job_') ? RESOURCE_NOT_FOUND : ErrorCode.InternalError, text);
+}
+
+const HINTS_FOR_READING = { readOnlyHint: true, openWorldHint: false };
+const HINTS_FOR_CHANGING = {
+  readOnlyHint: false,
+  destructiveHint: true,
+  idempotentHint: false,
+  openWorldHint: true,
+};
 
 function toListedTool(tool: Tool, client: Client): ListedTool {
   const { name, title, description, inputSchema, readOnly } = tool;
@@ -227,51 +283,55 @@ function toListedTool(tool: Tool, client: Client): ListedTool {
     description,
     inputSchema: inputSchema as ListedTool['inputSchema'],
     outputSchema: outputSchema as ListedTool['inputSchema'],
-    annotations: readOnly
-      ? { title, readOnlyHint: true, openWorldHint: false }
-      : {
-          title,
-          readOnlyHint: false,
-          destructiveHint: true,
-          idempotentHint: false,
-          openWorldHint: true,
-        },
+    annotations: { title, ...(readOnly ? HINTS_FOR_READING : HINTS_FOR_CHANGING) },
     ...(tool.alwaysLoad === true ? { _meta: { 'anthropic/alwaysLoad': true } } : {}),
   };
 }
 
-interface CallOptions extends Omit<ToolContext, 'progress'> {
-  readonly notify: ((message: string, progress: number) => Promise<void>) | null;
-  readonly readsStructure: boolean;
-  readonly warn: (text: string) => void;
+type SendProgress = (doing: string, elapsedMs: number) => void;
+
+/** Null if the client wants no progress messages for this call. */
+function progressSender(
+  progressToken: ProgressToken | undefined,
+  send: (notification: ProgressNotification) => Promise<void>,
+  warn: ServeOptions['warn'],
+): SendProgress | null {
+  if (progressToken === undefined) return null;
+
+  return (doing, elapsedMs) => {
+    const text = `${formatDuration(elapsedMs)}, ${doing}`.replaceAll(/\s+/g, ' ');
+    const message = clip(escaped(text), PROGRESS_CHARS_MAX);
+    // MCP requires that the value grows with every message, as elapsed time does.
+    const params = { progressToken, progress: Math.round(elapsedMs), message };
+    send({ method: 'notifications/progress', params }).catch((error: unknown) =>
+      warn(messageOf(error)),
+    );
+  };
 }
 
 /** Runs a tool. Until it has ended, sends progress messages if the client wants them. */
-async function callTool(tool: Tool, args: unknown, options: CallOptions): Promise<CallToolResult> {
-  const { signal, client, caller, notify } = options;
+async function runWithProgress(
+  tool: Tool,
+  args: unknown,
+  context: Omit<CallContext, 'progress'>,
+  sendProgress: SendProgress | null,
+): Promise<ToolResult> {
+  if (sendProgress === null) return tool.run(args, { ...context, progress: () => undefined });
+
   const startedMs = performance.now();
   let describe = (): string => 'starting';
-  let notifiedMs = Number.NEGATIVE_INFINITY;
-  const tick = (): void => {
-    const elapsedMs = performance.now() - startedMs;
-    notifiedMs = performance.now();
-    const text = `${formatDuration(elapsedMs)}, ${describe()}`.replaceAll(/\s+/g, ' ');
-    const message = clip(escaped(text), PROGRESS_CHARS_MAX);
-    // MCP requires that the value grows with every message, as elapsed time does.
-    notify?.(message, Math.round(elapsedMs)).catch((error: unknown) =>
-      options.warn(messageOf(error)),
-    );
-  };
-  const timer = notify === null ? undefined : setInterval(tick, PROGRESS_MS);
-  const progress: ToolContext['progress'] = (given) => void (describe = given);
-  const result = await tool
-    .run(args, { signal, progress, client, caller })
-    .finally(() => clearInterval(timer));
-  const sinceProgressMs = performance.now() - notifiedMs;
-  if (sinceProgressMs < AFTER_PROGRESS_MS) await delay(AFTER_PROGRESS_MS - sinceProgressMs);
-  return client.showsResultsToModel
-    ? toResultForModel(result)
-    : toCallResult(result, options.readsStructure);
+  let sentMs = Number.NEGATIVE_INFINITY;
+  const timer = setInterval(() => {
+    sentMs = performance.now();
+    sendProgress(describe(), sentMs - startedMs);
+  }, PROGRESS_MS);
+
+  const progress: CallContext['progress'] = (given) => void (describe = given);
+  const result = await tool.run(args, { ...context, progress }).finally(() => clearInterval(timer));
+
+  const sinceSentMs = performance.now() - sentMs;
+  if (sinceSentMs < AFTER_PROGRESS_MS) await delay(AFTER_PROGRESS_MS - sinceSentMs);
+  return result;
 }
 
 /** Some clients show only the text and others only the structured content, so both are short. */

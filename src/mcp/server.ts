@@ -1,11 +1,12 @@
 // The MCP server, by which coding agents use the mesh.
 //
 // An agent starts `meshwork mcp`, and talks to it on stdin and stdout. This file lists the tools.
-// `run-tools.ts` has those that run commands, `job-tools.ts` those about earlier jobs and their
-// changes, and `mesh-tools.ts` the status. Each asks the daemon through `src/client`, and `tool.ts`
-// checks what a model sends. A model pays for every word, so results are cut to the size that
-// `clients.ts` names and shortened (`short-forms.ts`), and long output goes to files
-// (`output-capture.ts`). `sdk-server.ts` is the only file that knows the MCP library.
+// `run-tools.ts` has those that run commands, `job-tools.ts` those about earlier jobs,
+// `shelf-tools.ts` those about their changes, and `mesh-tools.ts` the status. Each asks the daemon
+// through `src/client`, and `tool.ts` checks what a model sends. A model pays for every word, so
+// results are cut to the size that `clients.ts` names and shortened (`short-forms.ts`), and long
+// output goes to files (`output-files.ts`). `sdk-server.ts` is the only file that knows the MCP
+// library.
 // docs/reference/mcp.md is the contract.
 
 import { Console } from 'node:console';
@@ -21,12 +22,14 @@ import type { OwnProgram } from '../client/split/own-run.ts';
 import { Callers } from './callers.ts';
 import { clientNamed } from './clients.ts';
 import { DaemonConnection, type DaemonApi } from './daemon-connection.ts';
-import { jobCancel, jobDiff, jobList, jobOutput, JobResources, jobUndo } from './job-tools.ts';
+import { jobCancel, jobList, jobOutput } from './job-tools.ts';
+import { jobDiff, jobUndo } from './shelf-tools.ts';
+import { JobResources } from './job-resources.ts';
 import { clusterStatus, explainRoute } from './mesh-tools.ts';
-import { markingSeenEnds, type ToolParts } from './tool.ts';
-import { OutputFiles } from './output-capture.ts';
+import { markingSeenEnds, type ServerContext, type Tool } from './tool.ts';
+import { OutputFiles } from './output-files.ts';
 import { clusterBash, offloadTo, parallelExecute } from './run-tools.ts';
-import { serveTools } from './sdk-server.ts';
+import { type ServeOptions, serveTools } from './sdk-server.ts';
 import { WithheldVariables } from './withheld-variables.ts';
 import { WorkingDirectory } from './working-directory.ts';
 import { STOP_SIGNALS } from '../platform/shared-signals.ts';
@@ -62,45 +65,63 @@ const LINGER_MS_MAX = 300;
 export async function runMcpServer(program: OwnProgram): Promise<number> {
   // A library that prints to stdout would break the protocol.
   globalThis.console = new Console(process.stderr, process.stderr);
-  const warn = (text: string): void => void process.stderr.write(`meshwork: ${text}\n`);
-  const ended = endOfClient();
-  const connection = new DaemonConnection(() => connectOrStart(program), { warn });
+  const clientEnded = endOfClient();
+
   const projectDir = process.env['CLAUDE_PROJECT_DIR'] || null;
-  const directory = new WorkingDirectory(projectDir ?? shownFolder());
-  const files = new OutputFiles(join(program.home.jobs, 'mcp-output'));
-  const { env } = process;
-  const withheld = new WithheldVariables(env);
-  const parts: ToolParts = { connection, directory, files, program, env, withheld, warn };
-  const seen = process.env['CLAUDE_CODE_SESSION_ID']
-    ? new SeenEnds(program.home, sessionOf(process.env, ''))
-    : null;
-  seen?.sweep();
-  const tools = TOOLS.map((tool) =>
-    seen === null ? tool(parts) : markingSeenEnds(tool(parts), seen),
-  );
-  const onUnknown = noteUnknown('Claude Code', program.home.agentsLog);
+  const context = serverContextOf(program, projectDir ?? shownFolder());
   const callers = new Callers(process.env);
-  const served = await serveTools(tools, {
-    resources: new JobResources(parts),
-    hooks: new Map([
-      ['claude_hook', (event) => answerClaude(event, process.env, process.ppid, onUnknown)],
-      ['claude_caller', (event) => callers.announce(event)],
-    ]),
+  const served = await serveTools(toolsOf(context), {
+    resources: new JobResources(context),
+    hooks: hooksOfClaudeCode(program, callers),
     clientNamed: (name) => clientNamed(name, process.env),
     callerOf: (meta) => callers.callerOf(meta),
     // Without CLAUDE_PROJECT_DIR the client is asked for its roots: editors start servers in the
     // home directory.
-    onRoots: projectDir === null ? (uris) => directory.setClientRoots(uris) : null,
+    onRoots: projectDir === null ? (uris) => context.directory.setClientRoots(uris) : null,
     warn,
   });
+
   // Starts the daemon in the background, so that it runs when the first call comes.
-  connection.daemon().catch((error: unknown) => warn(messageOf(error)));
-  await Promise.race([ended, served.whenClosed]);
+  context.connection.daemon().catch((error: unknown) => warn(messageOf(error)));
+  await Promise.race([clientEnded, served.whenClosed]);
+
   await served.end(END_WAIT_MS_MAX);
-  connection.end();
+  context.connection.end();
   process.stdin.destroy();
   setTimeout(() => process.exit(0), LINGER_MS_MAX).unref();
   return 0;
+}
+
+const warn = (text: string): void => void process.stderr.write(`meshwork: ${text}\n`);
+
+function serverContextOf(program: OwnProgram, ownDirectory: string): ServerContext {
+  return {
+    connection: new DaemonConnection(() => connectOrStart(program), { warn }),
+    directory: new WorkingDirectory(ownDirectory),
+    files: new OutputFiles(join(program.home.jobs, 'mcp-output')),
+    program,
+    env: process.env,
+    withheld: new WithheldVariables(process.env),
+    warn,
+  };
+}
+
+/** In Claude Code a hook reports the ends of jobs, so there the tools note which they have shown. */
+function toolsOf(context: ServerContext): Tool[] {
+  const tools = TOOLS.map((makeTool) => makeTool(context));
+  if (!context.env['CLAUDE_CODE_SESSION_ID']) return tools;
+
+  const seen = new SeenEnds(context.program.home, sessionOf(context.env, ''));
+  seen.sweep();
+  return tools.map((tool) => markingSeenEnds(tool, seen));
+}
+
+function hooksOfClaudeCode({ home }: OwnProgram, callers: Callers): ServeOptions['hooks'] {
+  const onUnknown = noteUnknown('Claude Code', home.agentsLog);
+  return new Map([
+    ['claude_hook', (event) => answerClaude(event, process.env, process.ppid, onUnknown)],
+    ['claude_caller', (event) => callers.announce(event)],
+  ]);
 }
 
 /**
@@ -123,13 +144,14 @@ async function connectOrStart({ home, cliPath }: OwnProgram): Promise<DaemonApi>
  */
 function endOfClient(): Promise<void> {
   return new Promise((resolve) => {
-    let asked = false;
     process.stdin.once('end', resolve).once('close', resolve);
     for (const stream of [process.stdin, process.stdout]) stream.on('error', () => resolve());
+
+    let hadSignal = false;
     for (const signal of STOP_SIGNALS) {
       process.on(signal, () => {
-        if (asked) process.exit(0);
-        asked = true;
+        if (hadSignal) process.exit(0);
+        hadSignal = true;
         resolve();
       });
     }

@@ -79,22 +79,19 @@ export function fitText(
 ): FittedText {
   if (tail === null && textCharsUpTo(head, charsMax) <= charsMax)
     return { text: escaped(head), cut: false, headChars: head.length };
+
   const charsLeft = charsMax - textChars(mark);
   if (charsLeft <= 0) return { text: '', cut: true, headChars: 0 };
-  // Within JSON no character is shorter than in the text, so only this many characters can fit.
-  const first = Array.from(head.slice(0, charsLeft));
-  const last = Array.from((tail ?? head).slice(-charsLeft));
-  const tailNeed = textCharsUpTo(tail ?? head, charsLeft);
-  const headKept = takeFrom(
-    first,
-    Math.max(Math.floor(charsLeft * HEAD_SHARE), charsLeft - tailNeed),
-  );
-  const tailKept = takeFrom(
-    last.toReversed(),
-    charsLeft - textChars(headKept.join('')),
-  ).toReversed();
-  const kept = headKept.join('');
-  return { text: escaped(`${kept}${mark}${tailKept.join('')}`), cut: true, headChars: kept.length };
+
+  // The beginning also gets what a short end does not need.
+  const end = tail ?? head;
+  const besideWholeEnd = charsLeft - textCharsUpTo(end, charsLeft);
+  const headCharsMax = Math.max(Math.floor(charsLeft * HEAD_SHARE), besideWholeEnd);
+
+  // Within JSON no character is shorter than in the text, so at most `charsLeft` of them can fit.
+  const keptHead = takeFirst(head.slice(0, charsLeft), headCharsMax);
+  const keptEnd = takeLast(end.slice(-charsLeft), charsLeft - textChars(keptHead));
+  return { text: escaped(`${keptHead}${mark}${keptEnd}`), cut: true, headChars: keptHead.length };
 }
 
 /**
@@ -104,13 +101,17 @@ export function fitText(
 export const prefixWithin = (text: string, charsMax: number): string =>
   textCharsUpTo(text, charsMax) <= charsMax
     ? text
-    : takeFrom(Array.from(text.slice(0, Math.max(0, charsMax))), charsMax).join('');
+    : takeFirst(text.slice(0, Math.max(0, charsMax)), charsMax);
 
 /** As `prefixWithin`, but the longest end of the text. */
 export const suffixWithin = (text: string, charsMax: number): string =>
-  textCharsUpTo(text, charsMax) <= charsMax
-    ? text
-    : takeFrom(Array.from(text).toReversed(), charsMax).toReversed().join('');
+  textCharsUpTo(text, charsMax) <= charsMax ? text : takeLast(text, charsMax);
+
+const takeFirst = (text: string, charsMax: number): string =>
+  takeFrom(Array.from(text), charsMax).join('');
+
+const takeLast = (text: string, charsMax: number): string =>
+  takeFrom(Array.from(text).toReversed(), charsMax).toReversed().join('');
 
 function takeFrom(characters: readonly string[], charsMax: number): string[] {
   let chars = 0;
@@ -167,6 +168,8 @@ export function textSlice(
   const text = decode(wanted, isWhole);
   if (isWhole) return { text, bytes: wanted.byteLength };
   if (text !== '') return { text, bytes: bytesOfText(wanted, text.length) };
+
+  // Not even one character fits.
   const [first = ''] = decode(bytes, isEnd);
   return { text: first, bytes: bytesOfText(bytes, first.length) };
 }

@@ -1,6 +1,6 @@
 // Shortens the report of a split test suite for a tool's result.
 import { type OwnProgram, readSplitFacts, type SplitFacts } from '../client/split/own-run.ts';
-import { brief } from './run-report.ts';
+import { brief } from './brief-fields.ts';
 
 const MESSAGE_CHARS_MAX = 700;
 const NAME_CHARS_MAX = 200;

@@ -7,14 +7,14 @@ import { refusalReport } from '../client/run-reports.ts';
 import type { Caller } from './callers.ts';
 import type { Client } from './clients.ts';
 import type { DaemonConnection } from './daemon-connection.ts';
-import type { OutputFiles } from './output-capture.ts';
+import type { OutputFiles } from './output-files.ts';
 import type { WithheldVariables } from './withheld-variables.ts';
 import type { WorkingDirectory } from './working-directory.ts';
 import type { JsonDocument } from './shown-text.ts';
 import { boundedRun } from './run-report.ts';
 
-/** What a tool's call gets from the server. Only sdk-server.ts knows the MCP library. */
-export interface ToolContext {
+/** What one call has for itself. Only sdk-server.ts knows the MCP library. */
+export interface CallContext {
   /**
    * Aborted when the client no longer waits or the server ends. `isOutOfTime` says whether the
    * commands may go on.
@@ -63,11 +63,11 @@ export interface Tool {
   /** Whether clients that load tools on demand should show this one to the model from the start. */
   readonly alwaysLoad?: true;
   /** Never throws because of bad input: the result has `isError` then. */
-  readonly run: (args: unknown, context: ToolContext) => Promise<ToolResult>;
+  readonly run: (args: unknown, context: CallContext) => Promise<ToolResult>;
 }
 
 /** What all calls of one server share. */
-export interface ToolParts {
+export interface ServerContext {
   readonly connection: DaemonConnection;
   readonly directory: WorkingDirectory;
   readonly files: OutputFiles;
@@ -77,7 +77,8 @@ export interface ToolParts {
   readonly warn: (text: string) => void;
 }
 
-export type ToolCall = ToolParts & ToolContext;
+export type ToolCall = ServerContext & CallContext;
+
 /** A tool's result, which is no error unless it says so. */
 type Answer = Omit<ToolResult, 'isError'> & Partial<ToolResult>;
 
@@ -87,7 +88,7 @@ interface ToolOptions<S extends z.ZodType> extends Omit<Tool, 'inputSchema' | 'r
   /**
    * The fields of an error's document besides `error`. By default they are those of a run object.
    */
-  readonly none?: JsonDocument;
+  readonly emptyResult?: JsonDocument;
 }
 
 /**
@@ -97,26 +98,30 @@ interface ToolOptions<S extends z.ZodType> extends Omit<Tool, 'inputSchema' | 'r
 export function defineTool<S extends z.ZodType>({
   arguments: schema,
   answer,
-  none,
+  emptyResult,
   ...facts
 }: ToolOptions<S>) {
-  return (parts: ToolParts): Tool => ({
+  return (server: ServerContext): Tool => ({
     ...facts,
     inputSchema: jsonSchemaOf(schema, 'input'),
     run: async (args, context) => {
       const parsed = parseArguments(schema, args);
+      if (!parsed.ok) return errorResult(parsed.error, emptyResult);
+
       try {
-        if (!parsed.ok) throw parsed.error;
-        return { isError: false, ...(await answer(parsed.value, { ...parts, ...context })) };
+        const answered = await answer(parsed.value, { ...server, ...context });
+        return { isError: false, ...answered };
       } catch (error) {
-        const refusal = boundedRun(refusalReport(error, null));
-        return {
-          document: none === undefined ? { ...refusal } : { ...none, error: refusal.error },
-          isError: true,
-        };
+        return errorResult(error, emptyResult);
       }
     },
   });
+}
+
+function errorResult(error: unknown, emptyResult: JsonDocument | undefined): ToolResult {
+  const refusal = boundedRun(refusalReport(error, null));
+  const document = emptyResult === undefined ? refusal : { ...emptyResult, error: refusal.error };
+  return { document, isError: true };
 }
 
 /**
@@ -124,17 +129,22 @@ export function defineTool<S extends z.ZodType>({
  * their end again.
  */
 export function markingSeenEnds(tool: Tool, seen: SeenEnds): Tool {
-  const noted = (result: ToolResult): ToolResult => {
-    const jobs = result.document['jobs'] ?? result.document['results'];
-    for (const job of Array.isArray(jobs) ? jobs.filter(isTable) : [result.document])
-      if (job['state'] === 'finished' && typeof job['job_id'] === 'string')
-        seen.mark(job['job_id']);
+  const runAndMark: Tool['run'] = async (args, context) => {
+    const result = await tool.run(args, context);
+    for (const job of finishedJobsIn(result.document)) seen.mark(job);
     return result;
   };
-  return {
-    ...tool,
-    run: (args, context) => seen.whileReading(() => tool.run(args, context).then(noted)),
-  };
+  return { ...tool, run: (args, context) => seen.whileReading(() => runAndMark(args, context)) };
+}
+
+/** A document is about one job, or lists several under `jobs` or `results`. */
+function finishedJobsIn(document: JsonDocument): string[] {
+  const listed = document['jobs'] ?? document['results'];
+  const jobs = Array.isArray(listed) ? listed.filter(isTable) : [document];
+  return jobs
+    .filter((job) => job['state'] === 'finished')
+    .map((job) => job['job_id'])
+    .filter((id) => typeof id === 'string');
 }
 
 const ISSUES_SHOWN_MAX = 5;
@@ -149,6 +159,7 @@ export function parseArguments<S extends z.ZodType>(
     : args;
   const parsed = schema.safeParse(given ?? {});
   if (parsed.success) return ok(parsed.data);
+
   const shown = parsed.error.issues.slice(0, ISSUES_SHOWN_MAX).map(issueText);
   const more = parsed.error.issues.length - shown.length;
   const text = more > 0 ? `${shown.join('; ')}; and ${more} more` : shown.join('; ');
@@ -157,8 +168,10 @@ export function parseArguments<S extends z.ZodType>(
 
 function issueText(issue: z.core.$ZodIssue): string {
   if (issue.code === 'unrecognized_keys') {
-    return `unknown argument${issue.keys.length === 1 ? '' : 's'} ${issue.keys.map((key) => `\`${key}\``).join(', ')}`;
+    const names = issue.keys.map((key) => `\`${key}\``).join(', ');
+    return `unknown ${issue.keys.length === 1 ? 'argument' : 'arguments'} ${names}`;
   }
+
   const where = issue.path.length === 0 ? 'arguments' : `\`${issue.path.join('.')}\``;
   return issue.message.endsWith('received undefined')
     ? `${where} is missing`

@@ -43,7 +43,8 @@ export class WithheldVariables {
     { clientName, remedy }: Withholding,
     { lines, given, hasFailed }: RanCommands,
   ): Promise<string | null> {
-    const withheld = await (this.#names ??= this.#findNames());
+    this.#names ??= this.#findNames();
+    const withheld = await this.#names;
     if (withheld === null)
       return `${clientName} does not pass on all of the user's variables, so a command may lack some: ${FOR_ONE_CALL}`;
 

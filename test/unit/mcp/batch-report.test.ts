@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { batchDocument } from '../../../src/mcp/batch-report.ts';
-import { OutputFiles } from '../../../src/mcp/output-capture.ts';
+import { OutputFiles } from '../../../src/mcp/output-files.ts';
 import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
 import type { BatchEntry } from '../../../src/mcp/run-report.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';

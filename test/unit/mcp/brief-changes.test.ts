@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { bareEntry, batchDocument } from '../../../src/mcp/batch-report.ts';
 import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
-import { briefChanges } from '../../../src/mcp/run-report.ts';
+import { briefChanges } from '../../../src/mcp/brief-fields.ts';
 import { INSTRUCTIONS } from '../../../src/mcp/sdk-server.ts';
 import { jsonChars } from '../../../src/mcp/shown-text.ts';
 import type { Changes } from '../../../src/client/types.ts';

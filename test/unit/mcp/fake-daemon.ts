@@ -2,8 +2,8 @@ import { MeshError } from '../../../src/util/errors.ts';
 import { DaemonConnection, type DaemonApi } from '../../../src/mcp/daemon-connection.ts';
 import { UNKNOWN_CLIENT } from '../../../src/mcp/clients.ts';
 import { WithheldVariables } from '../../../src/mcp/withheld-variables.ts';
-import { OutputFiles } from '../../../src/mcp/output-capture.ts';
-import type { ToolContext, ToolParts } from '../../../src/mcp/tool.ts';
+import { OutputFiles } from '../../../src/mcp/output-files.ts';
+import type { CallContext, ServerContext } from '../../../src/mcp/tool.ts';
 import { homeAt } from '../../../src/settings/home-paths.ts';
 import { WorkingDirectory } from '../../../src/mcp/working-directory.ts';
 import type { ApiResults, JobRecord, JobSpec, RunObject } from '../../../src/client/types.ts';
@@ -162,7 +162,7 @@ export const recordOf = (fields: Partial<JobRecord> = {}): JobRecord => ({
 });
 export const FINISHED = { state: 'finished', return_code: 3, reason: 'exited' } as const;
 
-export function partsOf(open: () => Promise<DaemonApi>): ToolParts {
+export function serverOpening(open: () => Promise<DaemonApi>): ServerContext {
   return {
     connection: new DaemonConnection(open),
     directory: new WorkingDirectory(OUTSIDE_GIT, '/nobody'),
@@ -174,8 +174,9 @@ export function partsOf(open: () => Promise<DaemonApi>): ToolParts {
     warn: () => undefined,
   };
 }
-export const of = (daemon: FakeDaemon): ToolParts => partsOf(() => Promise.resolve(daemon));
-export const quiet = (signal = new AbortController().signal): ToolContext => ({
+export const of = (daemon: FakeDaemon): ServerContext =>
+  serverOpening(() => Promise.resolve(daemon));
+export const quiet = (signal = new AbortController().signal): CallContext => ({
   signal,
   progress: () => undefined,
   client: UNKNOWN_CLIENT,

@@ -1,6 +1,7 @@
 import { realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { OutputCapture, type OutputFile } from '../../../src/mcp/output-capture.ts';
+import { OutputCapture } from '../../../src/mcp/output-capture.ts';
+import type { OutputFile } from '../../../src/mcp/output-files.ts';
 import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
 import { type JobOutcome, runDocument } from '../../../src/mcp/run-report.ts';
 import { refusalReport, type RunReport } from '../../../src/client/run-reports.ts';

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { MeshError } from '../../../src/util/errors.ts';
-import { JobResources, jobCancel, jobList, jobOutput } from '../../../src/mcp/job-tools.ts';
+import { jobCancel, jobList, jobOutput } from '../../../src/mcp/job-tools.ts';
+import { JobResources } from '../../../src/mcp/job-resources.ts';
 import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
 import { FakeDaemon, FINISHED, logOf, of, quiet, recordOf } from './fake-daemon.ts';
 

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { refusalReport } from '../../../src/client/run-reports.ts';
-import { OutputFiles } from '../../../src/mcp/output-capture.ts';
+import { OutputFiles } from '../../../src/mcp/output-files.ts';
 import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
 import { meshworkFailed } from '../../../src/mcp/run-report.ts';
 import { escapeDeep } from '../../../src/mcp/shown-text.ts';

@@ -9,7 +9,7 @@ import type {
   RunObject,
   StatusReport,
 } from '../../../src/client/types.ts';
-import { ENDED, FakeDaemon, of, partsOf, quiet } from './fake-daemon.ts';
+import { ENDED, FakeDaemon, of, serverOpening, quiet } from './fake-daemon.ts';
 import { PLAIN_JOB, SHIPPED } from '../../fixtures/plain-spec.ts';
 
 describe('cluster_bash', () => {
@@ -90,7 +90,7 @@ describe('cluster_bash', () => {
     });
     const second = new FakeDaemon();
     const daemons = [first, second];
-    const tool = clusterBash(partsOf(() => Promise.resolve(daemons.shift() ?? second)));
+    const tool = clusterBash(serverOpening(() => Promise.resolve(daemons.shift() ?? second)));
     expect(await tool.run({ command: 'make' }, quiet())).toMatchObject({
       isError: true,
       document: { reason: 'lost', stdout: 'half', job_id: 'JOB1', error: { code: 'lost' } },
@@ -102,7 +102,7 @@ describe('cluster_bash', () => {
   it('cluster_bash says why the daemon cannot be reached, and tries again next time', async () => {
     let tries = 0;
     const tool = clusterBash(
-      partsOf(() => {
+      serverOpening(() => {
         tries += 1;
         return tries === 1
           ? Promise.reject(new MeshError('port_in_use', 'port 1 is taken'))
@@ -241,7 +241,7 @@ describe('cluster_status', () => {
   it('cluster_status asks once more where the connection is lost, then says so', async () => {
     let opened = 0;
     const tool = clusterStatus(
-      partsOf(() => {
+      serverOpening(() => {
         opened += 1;
         return Promise.resolve(new FakeDaemon());
       }),

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { err, type MeshError, ok } from '../../../src/util/index.ts';
-import { repositoryAround, WorkingDirectory } from '../../../src/mcp/working-directory.ts';
+import { WorkingDirectory } from '../../../src/mcp/working-directory.ts';
+import { repositoryAround } from '../../../src/mcp/work-trees.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
