@@ -249,7 +249,10 @@ const { CATCHERS_FOLDER, CAUGHT_IN_PATH, NODE_CATCHER } = await exportsOf(
 await cp(`src/client/split/catchers/${NODE_CATCHER}`, `dist/${CATCHERS_FOLDER}/${NODE_CATCHER}`);
 await chmod(`dist/${CATCHERS_FOLDER}/${NODE_CATCHER}`, 0o644);
 for (const name of CAUGHT_IN_PATH) {
-  await cp('src/client/split/catchers/catch-in-path.sh', `dist/${CATCHERS_FOLDER}/${name}/${name}`);
+  await cp(
+    'src/client/split/catchers/former-catcher.sh',
+    `dist/${CATCHERS_FOLDER}/${name}/${name}`,
+  );
   await chmod(`dist/${CATCHERS_FOLDER}/${name}/${name}`, 0o755);
 }
 await writeFile('dist/meshwork.1', execFileSync(process.execPath, ['dist/cli.js', 'manual']));

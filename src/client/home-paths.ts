@@ -19,3 +19,4 @@ export {
   removeEmptyFolders,
   tidyMadeFolders,
 } from '../settings/made-folders.ts';
+export { folderForPath } from '../settings/path-folder.ts';

@@ -40,7 +40,7 @@ const SENDS_PROJECT: SyncSpec = {
 };
 
 /** What a command inherits that only this process knows. */
-function callersContext(): Pick<JobSpec, 'context'> {
+export function callersContext(): Pick<JobSpec, 'context'> {
   const limits = callersLimits();
   const niceness = getPriority();
   const context = {

@@ -75,6 +75,12 @@ export function exportedFunctions(variables: Variables): Functions {
 const MAKE_VARIABLES = ['MAKEFLAGS', 'MFLAGS', 'GNUMAKEFLAGS', 'CARGO_MAKEFLAGS'];
 const JOB_SERVER = /(?:^| )--jobserver-(?:auth|fds|style)=(?:\\.|[^ ])*/g;
 
+/** The descriptors of the pipe that a calling make has named as its job server. */
+export const jobServerDescriptors = (variables: Variables): number[] =>
+  MAKE_VARIABLES.flatMap(
+    (name) => /--jobserver-\w+=(\d+),(\d+)/.exec(variables[name] ?? '')?.slice(1) ?? [],
+  ).map(Number);
+
 /**
  * Removes the job server of a make that called meshwork: no job inherits the server's descriptors,
  * and no other node has its pipe. The `-j` that remains makes an inner make start a server of its

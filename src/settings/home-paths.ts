@@ -31,6 +31,7 @@ import {
 } from './home-contents.ts';
 import { missingFolders, noteMadeFolders } from './made-folders.ts';
 import { homeRisk } from './home-risk.ts';
+import { removeFolderForPath } from './path-folder.ts';
 
 /**
  * A node's files, by their paths within MESHWORK_HOME. `home-contents.ts` has to know each, or it
@@ -57,8 +58,8 @@ const HOME_PATHS = {
   loadHistory: 'jobs/load',
   /** How long the split runs of each test suite took. */
   suites: 'jobs/suites',
-  /** The scripts by which a split run catches compilers and build tools. */
-  buildCatchers: 'jobs/build-catchers',
+  /** The scripts by which a split run catches compilers, build tools and test runners. */
+  catchers: 'jobs/build-catchers',
   originJournal: 'jobs/origin.journal',
   /** Trees of other nodes' projects (`for/`), and what this node knows of its own projects. */
   workspaces: 'workspaces',
@@ -228,6 +229,8 @@ export function removeHome(home: Home): string | null {
   const wasOfNode = isOfNode(home);
   // A link whose folder is gone would count as a file of the user's.
   if (wasOfNode) remove(() => restorePlainPath(home.trees));
+  // Its record lies in the home, so it goes first.
+  remove(() => removeFolderForPath(home));
   const paths = nodeOwnedPaths(home);
   for (const path of paths) {
     // After a fault the journals stay, by which the next try knows that a node has run here.

@@ -5,6 +5,9 @@
 export const isAtOrBelow = (folder: string, path: string): boolean =>
   folder === '/' || path === folder || path.startsWith(`${folder}/`);
 
+/** Whether a shell, make and a PATH all take this path as it is, without quotes. */
+export const isPlainPath = (path: string): boolean => /^\/[\p{L}\p{M}\p{N}_@+./-]*$/u.test(path);
+
 /**
  * Makes a glob for this path. Braces become `?`, as a `\` does not quote them, so other names may
  * fit, too.

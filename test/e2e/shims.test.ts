@@ -1,9 +1,10 @@
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { cleanEnv, CLI, type RunOptions, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
+import { buildAt, FIFTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { jobsAt } from '../fixtures/side-steps.ts';
 
@@ -139,6 +140,8 @@ describe('a heavy command', () => {
       '! make test-fails && for i in 1 2; do make; done',
       'fails on tower\nall on tower\nall on tower\n',
     ],
+    ['make & wait', 'all on tower\n'],
+    ['$(readlink -f $(which make)) all', 'all on tower\n'],
     ['timeout 60 make && timeout 60 ./gradlew build', 'all on tower\nbuild on tower\n'],
   ])('a heavy command behind a shim runs there in `%s`', async (line, out) => {
     expect(await typed(line)).toMatchObject({ code: 0, out: expect.stringContaining(out) });
@@ -257,6 +260,10 @@ describe('the real program runs at once', () => {
     expect(await typed('make logs 3>../third && cat ../third')).toEqual(IN_PLACE);
   });
 
+  it('a shim runs the real program at once if its caller ignores a signal that would end a job', async () => {
+    expect(await typed("trap '' TERM; make")).toEqual(IN_PLACE);
+  });
+
   it('a shim runs the real program at once without a daemon', async () => {
     expect(
       await typed('make', { env: { MESHWORK_HOME: join(mesh.root, "nobody's home") } }),
@@ -299,6 +306,34 @@ describe('the real program runs at once', () => {
     const { out } = await typed(`PATH=${own}:$PATH; ${startLine('bash')}; ${calls}`);
     expect(out).toMatch(/^(\d+\n)\1{6}$/);
   });
+});
+
+describe('with a blank in MESHWORK_HOME', () => {
+  /** The node `desk` by another path. */
+  function withBlank(name: string): Record<string, string> {
+    const home = join(mesh.folder(name), 'Application Support');
+    symlinkSync(mesh.node('desk').home, home);
+    return { HOME: mesh.folder(name), MESHWORK_HOME: home };
+  }
+
+  it("a shim's path needs no quotes although MESHWORK_HOME has a blank", async () => {
+    const ran = await typed('$(which make) && $(readlink -f $(which make))', {
+      env: withBlank('mac'),
+    });
+    expect(ran).toMatchObject({ code: 0, out: 'all on tower\n'.repeat(2) });
+  });
+
+  it.runIf(hasCommit(FIFTH_RELEASE))(
+    'a shell with the shims of 1.1.0 keeps working once another shell has made the new ones',
+    async () => {
+      const ofRelease = `eval "$('${process.execPath}' '${buildAt(FIFTH_RELEASE).cli}' shims bash)"`;
+      const calls = 'make && ./gradlew build && command -v make';
+      const ran = await typed(`${ofRelease}; meshwork shims bash >/dev/null; ${calls}`, {
+        env: withBlank('upgraded'),
+      });
+      expect(ran.out).toMatch(/^all on tower\nbuild on tower\n.*Application Support.*\/make\n$/);
+    },
+  );
 });
 
 it('the shim of node leaves the shims to agents and scripts that node starts', async () => {

@@ -6,7 +6,9 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
 import { commandHistory } from '../../src/client/split/suite-history.ts';
 import { homeAt } from '../../src/settings/home-paths.ts';
+import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/until.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 import {
@@ -55,6 +57,71 @@ function nodeProject(scripts: Files, more: Files = {}): SplitProject {
     ...more,
   });
 }
+
+describe('what a caught runner inherits', { timeout: SPLIT_MS_MAX }, () => {
+  /** Each of the project's two tests passes if this line of bash succeeds. */
+  const projectThatChecks = (line: string): SplitProject => {
+    const test = `require('node:test')('t', () => void require('node:child_process').execFileSync('bash', ['-c', ${JSON.stringify(line)}]));`;
+    return mesh.project({ 'a.test.js': test, 'b.test.js': test });
+  };
+
+  it('the parts of a suite inherit the umask, limits, functions and variables that the command has set', async () => {
+    const project = projectThatChecks(
+      'greet && printenv CFLAGS_a.o && [ "$(umask) $(ulimit -t)" = "0027 500" ]',
+    );
+    const before = 'greet() { :; }; export -f greet; umask 027; ulimit -t 500';
+    const run = await project.split(`${before}; env CFLAGS_a.o=-O0 node --test`);
+    expect(run).toMatchObject({ code: 0, tests: { passed: 2 }, executed_on: 'here, there' });
+  });
+
+  it('the parts of a suite ignore the signals that its caller ignores', async () => {
+    const settings = '[split]\nlist = "echo a; echo b"\nrun = "suite {}"\n';
+    const project = mesh.project({
+      'bin/suite': '#!/bin/sh\nkill -USR2 $$\n',
+      script: "#!/bin/sh\ntrap '' USR2\nsuite\n",
+      '.meshwork.toml': settings,
+    });
+    const run = await project.split('./script', {
+      env: { PATH: `${project.root}/bin:${mesh.path}` },
+    });
+    expect(run).toMatchObject({ code: 0, tests: { passed: 2 } });
+  });
+
+  it('a suite whose runner has a further descriptor runs whole, and with that descriptor', async () => {
+    const project = mesh.project({ 'a.test.js': "require('node:test')('t', () => {});" });
+    const line = 'node --test --test-reporter=tap --test-reporter-destination=/dev/fd/7 7>report';
+    const run = await project.split(line);
+    expect(run.notices).toEqual([expect.stringMatching(/runs whole.*descriptor 7/)]);
+    expect(project.text('report')).toContain('# pass 1');
+  });
+
+  it('a suite whose runner is given input runs whole', async () => {
+    const run = await projectThatChecks('true').split('node --test <hook');
+    expect(run.notices).toEqual([expect.stringMatching(/runs whole.*given input/)]);
+  });
+});
+
+describe.skipIf(lacks('Linux'))('DYLD_* on a Mac', { timeout: SPLIT_MS_MAX }, () => {
+  /** With these, the run's first process sees a Mac. The imitation removes its own option. */
+  const onMac = (): string[] => [
+    `--env=NODE_OPTIONS=${new ImitatedMac().env.NODE_OPTIONS} --no-warnings`,
+  ];
+
+  it('a catcher on a Mac restores the DYLD_* that --env has given', async () => {
+    // This is what macOS does when it starts the catcher's shell.
+    const script = '#!/bin/sh\nunset DYLD_LIBRARY_PATH\nnode -p process.env.DYLD_LIBRARY_PATH\n';
+    const options = [...onMac(), "--env=DYLD_LIBRARY_PATH=/it's/lib"];
+    const run = await mesh.project({ script }).split('./script', { options });
+    expect(run.stdout).toBe("/it's/lib\n");
+  });
+
+  it('a command that sets DYLD_* on a Mac meets no catcher in its PATH, and is told so', async () => {
+    const line = 'export DYLD_LIBRARY_PATH=lib; echo "$PATH"';
+    const run = await mesh.project({}).split(line, { options: onMac() });
+    expect(run.stdout).not.toContain('catchers');
+    expect(run.notices).toEqual([expect.stringMatching(/runs whole.*DYLD_.*--env/)]);
+  });
+});
 
 describe('the command of a split run', { timeout: SPLIT_MS_MAX }, () => {
   it('the command of a split run runs once and here, with the steps before and after its runner', async () => {

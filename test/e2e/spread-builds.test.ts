@@ -1,5 +1,5 @@
 /** `run --split` with real build tools, compilers and distcc. */
-import { existsSync, renameSync } from 'node:fs';
+import { existsSync, mkdirSync, renameSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { shellWords } from '../../src/client/split/shell-lines.ts';
@@ -137,6 +137,46 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     const { notices } = await project.split(`make -j2 CC=${mesh.path}/gcc`);
     expect(await project.spread(`${commandIn(notices)} -B`)).toMatchObject(ON_BOTH);
   });
+
+  it("a spread build gives the objects of another node the command's umask", async () => {
+    const project = mesh.project(filesWith());
+    expect(await project.spread('umask 077 && make -j2')).toMatchObject(ON_BOTH);
+    const modes = UNITS.map((unit) => statSync(join(project.root, `out/${unit}.o`)).mode & 0o777);
+    expect(new Set(modes)).toEqual(new Set([0o600]));
+  });
+
+  it('a spread build compiles here what runs under a limit that the command has set', async () => {
+    const run = await mesh.project(filesWith()).split('ulimit -t 500 && make -j2');
+    expect(run).toMatchObject(onlyHere(/had to compile here, because of `ulimit -t`$/));
+  });
+
+  it('a spread build takes its compiler and the tools beside it from `which`', async () => {
+    const head = 'CC := $(realpath $(shell which gcc))\nBIN := $(dir $(shell which gcc))\n';
+    const project = mesh.project({
+      ...filesWith(),
+      Makefile: `${head}${MAKEFILE}image: all\n\t$(BIN)objcopy out/unit1.o image\n`,
+    });
+    expect(await project.spread('make -j2 image')).toMatchObject(ON_BOTH);
+  });
+
+  it('a spread build has only plain paths in its PATH, although TMPDIR has a blank', async () => {
+    const project = mesh.project(filesWith());
+    const env = { ...project.options.env, TMPDIR: join(project.root, 'my tmp') };
+    mkdirSync(env.TMPDIR);
+    const words = ['run', '--split', '--', 'echo "$PATH"'];
+    expect(await mesh.node('here').must(words, { ...project.options, env })).toMatch(/^\S+\n?$/);
+  });
+
+  it.skipIf(lacks('ninja'))(
+    'a spread build runs no more other steps of ninja at once than this machine has slots',
+    async () => {
+      const rules = `rule cc\n  command = cc -c $in -o $out
+rule link\n  command = mkdir busy && sleep 0.1 && rmdir busy && touch $out\n`;
+      const steps = UNITS.map((unit) => `build ${unit}.o: cc ${unit}.c\nbuild ${unit}: link\n`);
+      const project = mesh.project({ ...filesWith(), 'build.ninja': rules + steps.join('') });
+      expect(await project.split('ninja')).toMatchObject({ return_code: 0 });
+    },
+  );
 
   it('a spread build leaves a plain make serial, and gives the -j to type', async () => {
     expect(await mesh.project(filesWith()).split('make')).toMatchObject(onlyHere(/`make -j2`/));

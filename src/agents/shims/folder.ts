@@ -1,24 +1,19 @@
 // Creates the folder of shims (scripts that send heavy calls to meshwork), and the code that puts
 // it first in PATH.
 import { createHash } from 'node:crypto';
-import {
-  accessSync,
-  constants,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import { fillScript, isShimFolder, quoted, SHIM_FOLDER_PREFIX } from '../../util/index.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { shownFolder } from '../../platform/current-folder.ts';
-import { ensureHome, type Home } from '../../client/home-paths.ts';
+import {
+  isProgram,
+  passThroughScript,
+  starterScript,
+  writeIfChanged,
+} from '../../platform/pass-through.ts';
+import { ensureHome, folderForPath, type Home, homeAt } from '../../client/home-paths.ts';
 import { lockedPrograms } from './lock-notes.ts';
 import type { ShimParts } from './rules.ts';
 import { system } from '../../platform/system/this-system.ts';
@@ -30,14 +25,6 @@ const PRIVATE_MODE = 0o700;
 /** Called by this name, shim.sh takes its first argument as the program. */
 const PROGRAM = 'meshwork-shim';
 /**
- * Dash, the sh of Debian, drops exported functions and variables with names such as `a.b`, so bash
- * runs the shims on Linux. With -p, bash passes these on, but does not read BASH_ENV or import
- * functions and options itself.
- */
-const BASH = '/bin/bash';
-/** Under bash, a shim reads the caller's SHELLOPTS from this file, which only Linux has. */
-const PROC_ENVIRON = '/proc/self/environ';
-/**
  * Programs in these folders of a project are called by path, which bypasses the PATH, so they get
  * shell functions.
  */
@@ -47,23 +34,6 @@ const PROJECT_FOLDERS = ['.venv/bin', 'venv/bin', 'node_modules/.bin'];
  * Without one, `./configure` would write the paths of shims into makefiles.
  */
 const USUAL_PATHS = ['./gradlew', './mvnw', './configure', '.venv/bin/pytest', '.venv/bin/python'];
-
-const isProgram = (path: string): boolean =>
-  ifThere(
-    () => statSync(path).isFile() && accessSync(path, constants.X_OK) === undefined,
-    UNREADABLE,
-  ) === true;
-
-/**
- * Writes a file unless it has this text already. The write is atomic, since other shells may write
- * or read it.
- */
-function writeIfChanged(path: string, text: string): void {
-  if (ifThere(() => readFileSync(path, 'utf8')) === text) return;
-  mkdirSync(dirname(path), { recursive: true, mode: PRIVATE_MODE });
-  writeFileSync(`${path}.${process.pid}`, text, { mode: PRIVATE_MODE });
-  renameSync(`${path}.${process.pid}`, path);
-}
 
 /**
  * Creates the shims for a shell with this environment and the current directory. Only installed
@@ -111,18 +81,37 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
     cli: cliPath,
   };
   const program = join(home.shims, PROGRAM);
-  const script = parts.script.replaceAll(/@(home|socket|node|cli)@/g, (_, name: string) =>
-    quoted(own[name] ?? ''),
+  const script = passThroughScript(parts.script).replaceAll(
+    /@(home|socket|node|cli)@/g,
+    (_, name: string) => quoted(own[name] ?? ''),
   );
-  const hasBash = isProgram(BASH) && existsSync(PROC_ENVIRON);
-  writeIfChanged(program, hasBash ? script.replace('/bin/sh', `${BASH} -p`) : script);
-  const hash = createHash('sha256').update(names.join('/')).digest('hex').slice(0, HASH_CHARS);
-  const folder = join(home.shims, `${SHIM_FOLDER_PREFIX}${hash}`);
-  mkdirSync(folder, { recursive: true, mode: PRIVATE_MODE });
-  for (const name of [...names, PROGRAM].filter((one) => !existsSync(join(folder, one))))
-    ifThere(() => symlinkSync(`../${PROGRAM}`, join(folder, name)), ['EEXIST']);
+  // Shells of release 1.1 have links to this file in their PATH, wherever the newer shims lie.
+  writeIfChanged(program, script);
+  const folder = makeFolderOfShims(homeAt(folderForPath(home, env)).shims, script, names);
   const command = [process.execPath, cliPath, '--home', home.path, 'shims'];
   return { folder, program, paths: [...new Set(paths)], command };
+}
+
+/**
+ * Makes the folder that goes into the PATH. Its shims are links to one starter for each program, so
+ * that a shim can tell a link to any other shim of its name.
+ */
+function makeFolderOfShims(parent: string, script: string, names: readonly string[]): string {
+  const folderFor = (text: string): string =>
+    SHIM_FOLDER_PREFIX + createHash('sha256').update(text).digest('hex').slice(0, HASH_CHARS);
+  writeIfChanged(join(parent, PROGRAM), script);
+
+  const starter = starterScript({ script: quoted(join(parent, PROGRAM)) });
+  const starters = folderFor(starter);
+  for (const name of names.filter((one) => !existsSync(join(parent, starters, one))))
+    writeIfChanged(join(parent, starters, name), starter);
+
+  const folder = join(parent, folderFor([starters, ...names].join('/')));
+  const targetOf = (name: string): string => join('..', name === PROGRAM ? '' : starters, name);
+  mkdirSync(folder, { recursive: true, mode: PRIVATE_MODE });
+  for (const name of [...names, PROGRAM].filter((one) => !existsSync(join(folder, one))))
+    ifThere(() => symlinkSync(targetOf(name), join(folder, name)), ['EEXIST']);
+  return folder;
 }
 
 /**

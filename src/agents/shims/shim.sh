@@ -1,24 +1,15 @@
 #!/bin/sh
-# shellcheck disable=SC1090,SC2048,SC2194,SC3028,SC3045
+# shellcheck disable=SC1090,SC2048,SC2154,SC2194,SC3045
 # This program has many names (make, npm, cargo …), under which a shell finds it before the real ones. It hands a call
 # that may be heavy to `meshwork run --auto`, and any other call to the real program, without forking.
-# On Linux, folder.ts replaces the first line so that bash runs it. It must work in any other POSIX shell, too.
+# On Linux, pass-through.ts replaces the first line so that bash runs it. It must work in any other POSIX shell, too.
 # Its variables begin with mw_, since setting one that the caller exports would change it for the real program.
 mw_home=@home@ mw_socket=@socket@ mw_node=@node@ mw_cli=@cli@
 mw_program=${0##*/}
 # The functions for `./gradlew` and the like call the shim by its own name, and give it their program as an argument.
 if [ "$mw_program" = meshwork-shim ]; then mw_program=$1; shift; fi
 
-# Bash has put its own options into SHELLOPTS and BASHOPTS. If the caller exports these, the program gets the caller's.
-mw_exec() {
-  case $- in *p*) case ${SHELLOPTS@a}${BASHOPTS@a} in *x*)
-    while IFS= read -r -d '' mw_entry; do
-      case $mw_entry in SHELLOPTS=* | BASHOPTS=*) set -- "$mw_entry" "$@" ;; esac
-    done </proc/$$/environ
-    exec /usr/bin/env "$@"
-  esac esac
-  exec "$@"
-}
+@pass_through@
 
 # Without the shims in the PATH, the next program of this name is the real one, and its children meet no shim.
 mw_rest=$PATH: mw_path=''
@@ -36,7 +27,9 @@ case $0 in */@prefix@* | */meshwork-shim) ;; *)
   PATH=$mw_path mw_rest=$mw_path:
   while [ "$mw_rest" ]; do
     mw_real=${mw_rest%%:*}/$mw_program mw_rest=${mw_rest#*:}
-    [ -f "$mw_real" ] && [ -x "$mw_real" ] && ! [ "$mw_real" -ef "$0" ] && mw_exec "$mw_real" "$@"
+    # A link to a shim of release 1.1 leads to this very script.
+    [ "$mw_real" -ef "$0" ] || [ "$mw_real" -ef "$mw_home/shims/meshwork-shim" ] && continue
+    [ -f "$mw_real" ] && [ -x "$mw_real" ] && mw_exec "$mw_real" "$@"
   done
   echo "meshwork: $0 leads to a shim, and the PATH has no real $mw_program. Link it to the real program" >&2
   exit 127
@@ -167,10 +160,9 @@ mw_may_lock() {
 mw_rule=$mw_home/shims/rules/${mw_program##*/}
 [ -f "$mw_rule" ] && . "$mw_rule" || mw_may_lock "$mw_program" "$@" || mw_run_real "$@"
 
-# A job would not inherit an extra descriptor, as in `make 3>log`. Shells and editors keep their own ones above 9.
-for mw_file in 3 4 5 6 7 8 9; do
-  [ -e /dev/fd/$mw_file ] && mw_run_real "$@"
-done
+# A job would not inherit an extra descriptor, as in `make 3>log`.
+mw_find_open_descriptors
+[ -z "$mw_open" ] || mw_run_real "$@"
 # A job consumes all of stdin, even if its command reads none. If the calling shell shares it, a loop may need it.
 if [ /dev/stdin -ef "/proc/$PPID/fd/0" ]; then
   [ -f /dev/stdin ] && [ -s /dev/stdin ] && mw_run_real "$@"
@@ -182,7 +174,11 @@ true 2>/dev/null >>"$mw_home/shims/writable" || mw_run_real "$@"
 [ -x "$mw_node" ] && [ -f "$mw_cli" ] || mw_run_real "$@"
 PATH=$mw_path
 command -v "$mw_program" >/dev/null || mw_run_real "$@"
-# Node.js resets an ignored SIGHUP when it starts. So nohup is detected here: only under it does a shell survive SIGHUP.
-mw_nohup=''
-{ /bin/sh -c 'kill -HUP $$'; } 2>/dev/null && mw_nohup=yes
+# A job can outlast a hangup, as under nohup. A script ignores INT and QUIT for any `make &`, without meaning to.
+# Whoever ignores other signals relies on that, and a job would end by them.
+case $(mw_print_ignored_signals) in
+  '' | 'INT QUIT ') mw_nohup='' ;;
+  'HUP ' | 'HUP INT QUIT ') mw_nohup=yes ;;
+  *) mw_run_real "$@" ;;
+esac
 mw_exec "$mw_node" "$mw_cli" --home "$mw_home" run --auto --shim ${mw_nohup:+--nohup} -- "$mw_program" "$@"

@@ -11,6 +11,12 @@ import { environmentOf } from '../../client/job-spec.ts';
 import type { CallResult } from '../../client/split/call-result.ts';
 import { byNameInPath, withoutCatchers } from '../../client/split/catching.ts';
 import { CaughtCall, type CaughtCallOptions, runWhole } from '../../client/split/caught-call.ts';
+import {
+  type Inheritance,
+  readInheritance,
+  TOLD_INHERITANCE,
+  withInheritance,
+} from '../../client/split/inheritance.ts';
 import { lineMakerOf } from '../../client/split/rerun-line.ts';
 import type { RunnerCall, Variables } from '../../client/split/runner.ts';
 import { CUSTOM_RUNNER, customRunner } from '../../client/split/runners/custom/custom-runner.ts';
@@ -49,11 +55,13 @@ export async function splitCallCommand(words: readonly string[]): Promise<number
     ...process.env,
     NODE_OPTIONS: nodeOptions,
     NODE_V8_COVERAGE: v8Coverage || undefined,
+    [TOLD_INHERITANCE]: undefined,
   };
   const call = callOf(argv.slice(0, Number(count)), argv.slice(Number(count)), given, orders);
   const streams = ownStreams();
-  const here = new ChildPrograms(call, session.makeScratchFolder(), streams);
-  onStop((signal) => here.stop(signal));
+  const inheritance = readInheritance(process.env);
+  const here = new ChildPrograms(call, session.makeScratchFolder(), streams, inheritance);
+  onStop(inheritance, (signal) => here.stop(signal));
   if (!runner.runsTests(call)) return here.show([...call.program, ...call.args]);
 
   const lineOf = lineMakerOf(call, orders);
@@ -92,6 +100,7 @@ type CallParts = Pick<CaughtCallOptions, 'runner' | 'call' | 'here' | 'streams'>
 
 async function resultOf(parts: CallParts, orders: SessionOrders): Promise<CallResult> {
   const { call } = parts;
+  const { inheritance } = parts.here;
   // A client sends its process's environment along with its jobs.
   for (const [name, value] of Object.entries(call.env)) {
     if (value === undefined) delete process.env[name];
@@ -100,7 +109,11 @@ async function resultOf(parts: CallParts, orders: SessionOrders): Promise<CallRe
   const home = resolveHome(orders.home, process.env);
   setCommandHome(isDefaultHome(home) ? null : quote(home.path));
   const named = orders.namedVariables.filter((name) => call.env[name] !== undefined);
-  const spec = { ...orders.spec, cwd: call.cwd, ...environmentOf(named, call.env, '--env') };
+  const spec = {
+    ...withInheritance(orders.spec, inheritance),
+    cwd: call.cwd,
+    ...environmentOf(named, call.env, '--env'),
+  };
   let caught: CaughtCall;
   const connecting = connectNextDaemon(home);
   try {
@@ -116,7 +129,7 @@ async function resultOf(parts: CallParts, orders: SessionOrders): Promise<CallRe
       if (error instanceof MeshError) return await resultWithoutDaemon(parts, error);
       throw error;
     }
-    onStop((signal) => caught.cancel(signal));
+    onStop(inheritance, (signal) => caught.cancel(signal));
     return await caught.run();
   } finally {
     await Promise.allSettled([connecting.then((api) => api.close())]);
@@ -142,11 +155,14 @@ async function resultWithoutDaemon(
 }
 
 /**
- * Calls `stop` for each signal. They often come twice: to the process group, and passed on by a
- * package manager.
+ * Calls `stop` for each signal that the caller does not ignore. They often come twice: to the process
+ * group, and passed on by a package manager.
  */
-function onStop(stop: (signal: StopSignal) => void): void {
-  for (const signal of STOP_SIGNALS) process.on(signal, () => stop(signal));
+function onStop({ ignoredSignals }: Inheritance, stop: (signal: StopSignal) => void): void {
+  for (const signal of STOP_SIGNALS) {
+    const isIgnored = ignoredSignals.some((name) => `SIG${name}` === signal);
+    process.on(signal, () => isIgnored || stop(signal));
+  }
   const parent = process.ppid;
   const timer = setInterval(() => {
     if (process.ppid === parent) return;

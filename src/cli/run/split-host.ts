@@ -2,7 +2,7 @@
 // catchers around it, spreads the compilations that they catch, and then sums up those and the
 // calls of test runners.
 import { realpathSync } from 'node:fs';
-import { delimiter, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { type JobId, messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import { writeJsonFile } from '../../platform/json-file.ts';
 import { pause } from '../../platform/pause.ts';
@@ -10,8 +10,17 @@ import { system } from '../../platform/system/this-system.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
 import { withBuildFacts } from '../../client/split/builds/build-log.ts';
 import { SpreadBuild } from '../../client/split/builds/spread-build.ts';
-import { catchingVariables, withoutCatchers } from '../../client/split/catching.ts';
+import {
+  catchingVariables,
+  installRunnerCatchers,
+  withoutCatchers,
+} from '../../client/split/catching.ts';
 import { writeJunit } from '../../client/split/junit.ts';
+import {
+  copyOfLoaderVariables,
+  LOADER_NOTICE,
+  namesLoaderVariable,
+} from '../../client/split/loader-variables.ts';
 import { lineOf, reportFileOf, type SplitFacts } from '../../client/split/own-run.ts';
 import { type SplitSettings, splitSettingsAt } from '../../client/split/project-split.ts';
 import {
@@ -72,7 +81,7 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
     const isCancelled = stoppedBy() !== null;
     const untested = isCancelled
       ? (ofBuild ?? { notices: [] })
-      : withoutTests(call, settings, ofBuild);
+      : withoutTests(call, spec, settings, ofBuild);
     const facts =
       summary === null
         ? untested
@@ -117,17 +126,26 @@ function ordersOf(
 }
 
 function runWithCatchers(
-  { options, cliPath }: JobCall,
+  { home, options, cliPath }: JobCall,
   spec: JobSpec,
   session: Session,
   orders: SessionOrders,
-  buildCatchers: string,
+  buildCatchers: readonly string[],
 ): Promise<number> {
   const { command } = spec;
-  const catching = catchingVariables(process.env, session.folder, cliPath);
-  const ownCatchers = installOwnCatchers(session.folder, orders, process.env);
-  const PATH = [...ownCatchers, buildCatchers, catching['PATH']].join(delimiter);
-  const env = { ...spec.env, ...catching, PATH };
+  const catchers = wouldLoseLoaderVariables(spec)
+    ? []
+    : [
+        ...installOwnCatchers(session.folder, orders, process.env),
+        ...buildCatchers,
+        ...installRunnerCatchers(home, process.env, session.folder, cliPath),
+      ];
+  const env = {
+    ...spec.env,
+    ...catchingVariables(process.env, session.folder, cliPath, catchers),
+    ...(system.protectsOwnPrograms && copyOfLoaderVariables({ ...process.env, ...spec.env })),
+  };
+
   // In another folder, the same words are another suite.
   const isReplaced = orders.spec.cwd === orders.root && standsFor(orders.split, command);
   if (!isReplaced) return runInPlace({ ...spec, env }, options, '');
@@ -135,6 +153,9 @@ function runWithCatchers(
   const argv = [session.callScript, CUSTOM_RUNNER, '1', ...words];
   return runInPlace({ ...spec, env, command: { kind: 'argv', argv } }, options, '');
 }
+
+const wouldLoseLoaderVariables = ({ command }: JobSpec): boolean =>
+  system.protectsOwnPrograms && namesLoaderVariable(lineOf(command));
 
 async function endedCalls(session: Session): Promise<NotedCall[]> {
   const isRunning = ({ pid, result }: NotedCall): boolean =>
@@ -152,14 +173,16 @@ async function endedCalls(session: Session): Promise<NotedCall[]> {
 /** The facts of a command that has started no test runner. */
 function withoutTests(
   call: JobCall,
+  spec: JobSpec,
   settings: SplitSettings,
   ofBuild: SplitFacts | null,
 ): SplitFacts {
-  if (ofBuild === null) return nothingCaught(call, settings);
+  const facts = wouldLoseLoaderVariables(spec) ? { notices: [LOADER_NOTICE] } : ofBuild;
+  if (facts === null) return nothingCaught(call, settings);
   const { junit } = call.options;
-  if (junit === undefined) return ofBuild;
+  if (junit === undefined) return facts;
   const unwritten = `${junit} is not written: no runner that meshwork knows was started here`;
-  return { ...ofBuild, notices: [...ofBuild.notices, unwritten] };
+  return { ...facts, notices: [...facts.notices, unwritten] };
 }
 
 /** A build tool may as well have run the project's own suite, as `make check` does. */

@@ -1,17 +1,30 @@
 // Puts the catchers of `catchers/` into a command's environment, and takes them out again for a
 // runner that was caught, so that a runner which a test starts is left alone.
-import { accessSync, constants, realpathSync, statSync } from 'node:fs';
+import { realpathSync, writeFileSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
-import { isAtOrBelow } from '../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { fillScript, isAtOrBelow, quoted } from '../../util/index.ts';
+import {
+  isProgram,
+  passThroughScript,
+  starterScript,
+  writeIfChanged,
+} from '../../platform/pass-through.ts';
+import type { Home } from '../types.ts';
 import { CATCHERS_FOLDER, CAUGHT_IN_PATH, NODE_CATCHER } from './catcher-files.ts';
+import { installCatcherFolder } from './catcher-folders.ts';
+import CATCH_IN_PATH from './catchers/catch-in-path.sh' with { type: 'text' };
+import { LOADER_COPY } from './loader-variables.ts';
 import type { Variables } from './runner.ts';
 import { pythonFolderOf, SESSION_PREFIX } from './session.ts';
 
 const NODE_CATCHER_OPTION = new RegExp(String.raw`--require="[^"]*/${NODE_CATCHER}" ?`, 'g');
 
-/** The name of the folder in MESHWORK_HOME that has the catchers of builds. */
-export const BUILD_CATCHERS = 'build-catchers';
+const PATH_SCRIPT = 'catch-in-path.sh';
+/** From this file of the session, catch-in-node.cjs learns where the catcher `node` lies. */
+const NODE_FOLDER_NOTE = 'node-catcher';
+
+/** The name of the folder that has all catchers. Those of earlier releases know it, too. */
+export const CATCHERS = 'build-catchers';
 /** Where a build calls a compiler by its path, this program stands before it, and is caught. */
 export const LAUNCHER = 'env';
 
@@ -19,31 +32,55 @@ export const foldersOf = (list: string | undefined): string[] =>
   list ? list.split(delimiter) : [];
 const isInSession = (folder: string): boolean =>
   [folder, dirname(folder)].some((one) => basename(one).startsWith(SESSION_PREFIX));
-const isBuildCatcher = (folder: string): boolean => folder.includes(`/${BUILD_CATCHERS}/`);
-const isPathCatcher = (folder: string): boolean =>
-  basename(dirname(folder)) === CATCHERS_FOLDER && CAUGHT_IN_PATH.includes(basename(folder));
+export const isCatcher = (path: string): boolean => path.includes(`/${CATCHERS}/`);
+
+/**
+ * Each catcher has a folder of its own, which it takes out of the PATH.
+ * @param cliPath that of dist/cli.js
+ * @returns the folders that come first in the PATH
+ */
+export function installRunnerCatchers(
+  home: Home,
+  given: Variables,
+  session: string,
+  cliPath: string,
+): string[] {
+  const values = { node_catcher: quoted(nodeCatcherOf(cliPath)) };
+  const script = `${passThroughScript(fillScript(CATCH_IN_PATH, values))}\n`;
+  const folder = installCatcherFolder(home, [script, CAUGHT_IN_PATH], (draft, final) => {
+    writeIfChanged(join(draft, PATH_SCRIPT), script);
+    for (const name of CAUGHT_IN_PATH) {
+      const words = { script: quoted(join(final, PATH_SCRIPT)), mw_name: name };
+      writeIfChanged(join(draft, name, name), starterScript(words));
+    }
+  });
+
+  // A script that looks for a program must not find a catcher in the place of one that is not
+  // installed.
+  const env = withoutCatchers(given);
+  const installed = CAUGHT_IN_PATH.filter((name) => findInPath(name, env) !== null);
+  if (installed.includes('node'))
+    writeFileSync(join(session, NODE_FOLDER_NOTE), join(folder, 'node'));
+  return installed.map((name) => join(folder, name));
+}
+
+const nodeCatcherOf = (cliPath: string): string =>
+  join(dirname(cliPath), CATCHERS_FOLDER, NODE_CATCHER);
 
 /**
  * The variables with which a command's test runners report to this session.
- * @param cliPath that of dist/cli.js
+ * @param catchers these folders come first in the PATH
  */
 export function catchingVariables(
   given: Variables,
   session: string,
   cliPath: string,
+  catchers: readonly string[],
 ): Record<string, string> {
   const env = withoutCatchers(given);
-  const catchers = join(dirname(cliPath), CATCHERS_FOLDER);
-  // A script that looks for a program must not find a catcher in the place of one that is not
-  // installed.
-  const installed = CAUGHT_IN_PATH.filter((name) => findInPath(name, env) !== null);
   return {
-    PATH: [
-      ...installed.map((name) => join(catchers, name)),
-      session,
-      ...foldersOf(env['PATH']),
-    ].join(delimiter),
-    NODE_OPTIONS: [`--require="${join(catchers, NODE_CATCHER)}"`, env['NODE_OPTIONS'] ?? []]
+    PATH: [...catchers, session, ...foldersOf(env['PATH'])].join(delimiter),
+    NODE_OPTIONS: [`--require="${nodeCatcherOf(cliPath)}"`, env['NODE_OPTIONS'] ?? []]
       .flat()
       .join(' '),
     PYTHONPATH: [...foldersOf(env['PYTHONPATH']), pythonFolderOf(session)].join(delimiter),
@@ -56,7 +93,7 @@ export function catchingVariables(
  */
 export function withoutCatchers(env: Variables): Variables {
   const path = foldersOf(env['PATH']).filter(
-    (folder) => !isInSession(folder) && !isPathCatcher(folder) && !isBuildCatcher(folder),
+    (folder) => !isInSession(folder) && !isCatcher(folder),
   );
   const pythonPath = foldersOf(env['PYTHONPATH']).filter((folder) => !isInSession(folder));
   return {
@@ -64,6 +101,7 @@ export function withoutCatchers(env: Variables): Variables {
     PATH: path.join(delimiter) || undefined,
     NODE_OPTIONS: env['NODE_OPTIONS']?.replaceAll(NODE_CATCHER_OPTION, '').trim() || undefined,
     PYTHONPATH: pythonPath.join(delimiter) || undefined,
+    ...(LOADER_COPY in env && { [LOADER_COPY]: undefined }),
     ...(env['CCACHE_PREFIX'] === LAUNCHER && { CCACHE_PREFIX: undefined }),
   };
 }
@@ -74,11 +112,6 @@ export function findInPath(name: string, env: Variables): string | null {
       .map((folder) => join(folder, name))
       .find(isProgram) ?? null
   );
-}
-
-function isProgram(path: string): boolean {
-  const isFile = ifThere(() => statSync(path).isFile(), UNREADABLE) === true;
-  return isFile && ifThere(() => accessSync(path, constants.X_OK), UNREADABLE) !== null;
 }
 
 /**

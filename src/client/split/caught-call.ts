@@ -11,6 +11,7 @@ import type { Home, JobSpec, StopSignal } from '../types.ts';
 import { CallNodes } from './call-nodes.ts';
 import type { CallResult, JudgedCase, PartReport, Place } from './call-result.ts';
 import { underCoverageTool } from './coverage-tools.ts';
+import { signalLines, whyNoPartsInherit } from './inheritance.ts';
 import { writeJunit } from './junit.ts';
 import { KnownHere } from './known-here.ts';
 import { nodesOf } from './lanes.ts';
@@ -110,6 +111,9 @@ export class CaughtCall {
 
   async #reachVerdict(): Promise<Verdict> {
     const { runner, call, here } = this.#options;
+    const whyWhole = whyNoPartsInherit(here.inheritance);
+    if (whyWhole !== null) return this.#runWhole(whyWhole);
+
     const jobs = this.#newJobs();
     let ownFiles: readonly string[];
     let prepared: Prepared;
@@ -131,11 +135,9 @@ export class CaughtCall {
   #newJobs(): PartJobs {
     // Parts get no time limit and no retries: the limit is for the whole command, and lost parts
     // are planned anew.
-    const jobs = new PartJobs(this.#options.api, {
-      ...this.#options.spec,
-      timeout_ms: null,
-      retries: 0,
-    });
+    const { api, spec, here } = this.#options;
+    const ofParts = { ...spec, timeout_ms: null, retries: 0 };
+    const jobs = new PartJobs(api, ofParts, signalLines(here.inheritance));
     this.#allJobs.push(jobs);
     return jobs;
   }

@@ -13,6 +13,7 @@ const presetSchema = z.object({
   binaryDir: z.string().optional(),
   configurePreset: z.string().optional(),
   jobs: z.number().optional(),
+  nativeToolOptions: z.array(z.string()).optional(),
   output: z
     .object({ outputJUnitFile: z.string().optional(), outputLogFile: z.string().optional() })
     .optional(),

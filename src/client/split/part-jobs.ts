@@ -160,6 +160,7 @@ interface Item {
 
 export class PartJobs {
   readonly #spec: JobSpec;
+  readonly #firstLines: readonly string[];
   readonly #items = new PassThrough({ objectMode: true });
   readonly #open = new Set<Item>();
   readonly #batch: Batch<Item, PartOutput>;
@@ -169,9 +170,11 @@ export class PartJobs {
   /**
    * @param spec has the user's command, for the jobs' titles, and the batch, by which `undo` knows
    *   them all
+   * @param firstLines each job runs these before its own shell line
    */
-  constructor(api: BatchApi, spec: JobSpec) {
+  constructor(api: BatchApi, spec: JobSpec, firstLines: readonly string[]) {
     this.#spec = spec;
+    this.#firstLines = firstLines;
     this.#batch = new Batch<Item, PartOutput>(api, {
       items: this.#items,
       specOf: (item) => item.spec,
@@ -190,7 +193,7 @@ export class PartJobs {
   start({ what, text, live, spec: own }: PartRequest): StartedPart {
     const output = new PartOutput(live);
     if (this.#isOver) return { output, ended: Promise.resolve(this.#unsent()) };
-    const body = withFiles(text, output.delimiter);
+    const body = withFiles([...this.#firstLines, text].join('\n'), output.delimiter);
     const command = {
       kind: 'line',
       line: `${partTitle(lineOf(this.#spec.command), what)}\n${body}`,

@@ -13,8 +13,10 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fillScript } from '../../util/index.ts';
+import { fillScript, isPlainPath } from '../../util/index.ts';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { writeJsonFile } from '../../platform/json-file.ts';
+import { passThroughScript } from '../../platform/pass-through.ts';
 import type { JobSpec } from '../types.ts';
 import type { CallResult } from './call-result.ts';
 import CALL_SCRIPT from './catchers/call.sh' with { type: 'text' };
@@ -76,12 +78,11 @@ export class Session {
 
   /** @param meshwork the words that start this program */
   static create(orders: SessionOrders, meshwork: readonly string[]): Session {
-    const session = new Session(realpathSync(mkdtempSync(join(tmpdir(), SESSION_PREFIX))));
+    const session = new Session(makeSessionFolder());
     mkdirSync(session.#callsFolder);
     writeJsonFile(session.#ordersFile, orders);
-    writeFileSync(session.callScript, fillScript(CALL_SCRIPT, { meshwork: shellWords(meshwork) }), {
-      mode: 0o700,
-    });
+    const call = passThroughScript(fillScript(CALL_SCRIPT, { meshwork: shellWords(meshwork) }));
+    writeFileSync(session.callScript, call, { mode: 0o700 });
     installPytestPlugin(pythonFolderOf(session.folder));
     return session;
   }
@@ -125,6 +126,14 @@ export class Session {
   remove(): void {
     rmSync(this.folder, { recursive: true, force: true, maxRetries: 2 });
   }
+}
+
+/** The folder enters the PATH, so it lies in TMPDIR only if that has a plain path. */
+function makeSessionFolder(): string {
+  const makeIn = (parent: string): string =>
+    realpathSync(mkdtempSync(join(parent, SESSION_PREFIX)));
+  if (isPlainPath(realpathSync(tmpdir()))) return makeIn(tmpdir());
+  return ifThere(() => makeIn('/tmp'), [...UNREADABLE, 'EROFS']) ?? makeIn(tmpdir());
 }
 
 function installPytestPlugin(folder: string): void {

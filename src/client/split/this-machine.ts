@@ -1,8 +1,9 @@
 // Runs the programs of a caught call that stay on this machine, as children of the process that
 // handles the call.
 import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process';
-import { messageOf, MIB, systemCodeOf } from '../../util/index.ts';
+import { droppedByShell, messageOf, MIB, systemCodeOf, wrapInShell } from '../../util/index.ts';
 import type { StopSignal } from '../types.ts';
+import { type Inheritance, INHERITS_NOTHING, linesForChild } from './inheritance.ts';
 import type { Write } from './part-jobs.ts';
 import {
   type Answer,
@@ -28,13 +29,20 @@ export interface CallStreams {
 
 export class ChildPrograms implements ThisMachine {
   readonly scratch: string;
+  readonly inheritance: Inheritance;
   readonly #call: RunnerCall;
   readonly #streams: CallStreams;
   readonly #running = new Set<ChildProcess>();
   #stoppedBy: StopSignal | null = null;
 
-  constructor(call: RunnerCall, scratch: string, streams: CallStreams) {
+  constructor(
+    call: RunnerCall,
+    scratch: string,
+    streams: CallStreams,
+    inheritance = INHERITS_NOTHING,
+  ) {
     this.scratch = scratch;
+    this.inheritance = inheritance;
     this.#call = call;
     this.#streams = streams;
   }
@@ -73,7 +81,11 @@ export class ChildPrograms implements ThisMachine {
 
   async show(argv: readonly string[], options: ProgramOptions = {}): Promise<number> {
     this.#streams.showProgress(null);
-    const { exitCode, fault } = await this.#run(argv, options, 'inherit');
+    const open = [0, 1, 2, ...this.inheritance.descriptors];
+    const stdio = Array.from({ length: Math.max(...open) + 1 }, (_, fd) =>
+      open.includes(fd) ? fd : 'ignore',
+    );
+    const { exitCode, fault } = await this.#run(argv, options, stdio);
     if (fault !== null) this.announce(fault);
     return exitCode;
   }
@@ -87,15 +99,23 @@ export class ChildPrograms implements ThisMachine {
   }
 
   #run(
-    [program = '', ...args]: readonly string[],
-    { env, cwd = this.#call.cwd }: ProgramOptions,
+    argv: readonly string[],
+    { env: own, cwd = this.#call.cwd }: ProgramOptions,
     stdio: StdioOptions,
     onStart?: (child: ChildProcess) => void,
   ): Promise<{ readonly exitCode: number; readonly fault: string | null }> {
     if (this.#stoppedBy !== null)
       return Promise.resolve({ exitCode: signalExitCode(this.#stoppedBy), fault: null });
+
+    const env = { ...this.#call.env, ...own };
+    const last = linesForChild(this.inheritance);
+    const [program = '', ...args] =
+      last.length === 0
+        ? argv
+        : wrapInShell({ kind: 'argv', argv: [...argv] }, { last, carried: droppedByShell(env) });
+
     return new Promise((resolve) => {
-      const child = spawn(program, args, { cwd, env: { ...this.#call.env, ...env }, stdio });
+      const child = spawn(program, args, { cwd, env, stdio });
       this.#running.add(child);
       onStart?.(child);
       child.once('error', (error) => {

@@ -53,7 +53,7 @@ describe('MESHWORK_HOME', () => {
     for (const path of [
       home.identity,
       home.suites,
-      home.buildCatchers,
+      home.catchers,
       home.trees,
       home.conflicts,
       home.gitIdentities,

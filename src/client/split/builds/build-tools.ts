@@ -13,6 +13,7 @@ import { foldersOf, LAUNCHER, withoutCatchers } from '../catching.ts';
 import { presetWithParents, treeOfPreset } from '../cmake-presets.ts';
 import { line, shellWords } from '../shell-lines.ts';
 import type { BuildCatchers } from './build-catchers.ts';
+import { type Builder, builderOfCmake, builderOfNinja } from './builders.ts';
 import type { ProgramCall, StartChanges } from './caught-programs.ts';
 
 const CMAKE_CACHE = 'CMakeCache.txt';
@@ -27,8 +28,7 @@ const MESON_BUILDS: readonly string[] = ['compile', 'install', 'test'];
 
 export interface ToolContext {
   readonly catchers: BuildCatchers;
-  /** The free slots of the mesh; null if the build can't be spread. */
-  readonly jobCount: number | null;
+  readonly canSpread: boolean;
   /** The folder in which the user has typed the command. */
   readonly commandFolder: string;
 }
@@ -38,6 +38,8 @@ export interface ToolPlan extends StartChanges {
   readonly builds?: 'serial' | 'parallel';
   /** If the build seems to call its compilers by their paths: what the user can do about that. */
   readonly remedy?: string | null;
+  /** Set if the build may get more jobs: the user has chosen no number, and its compilers are caught. */
+  readonly builder?: Builder | null;
 }
 
 export function planTool(call: ProgramCall, context: ToolContext): ToolPlan {
@@ -58,30 +60,37 @@ export function planTool(call: ProgramCall, context: ToolContext): ToolPlan {
 
 /** ccache looks into its cache first, and starts the launcher only for what it lacks. */
 export const planCcache = (call: ProgramCall, catchers: BuildCatchers): StartChanges => ({
-  env: withLauncher(call, catchers, ['compilers', 'tools']),
+  env: withOnlyLauncher(call, catchers),
 });
 
 const uncaught = ({ env }: ProgramCall): StartChanges['env'] => ({
   PATH: withoutCatchers(env)['PATH'] ?? '',
 });
 
-/** @param dropped these catchers leave the PATH, since the build may configure its tree again */
+/**
+ * @param compilers the catchers that replace those of compilers in the PATH. A build that may
+ *   configure its tree again gets none
+ * @param dropped these leave the PATH, too
+ */
 function withLauncher(
   { env }: ProgramCall,
   catchers: BuildCatchers,
-  dropped: readonly (keyof BuildCatchers)[],
+  compilers: readonly string[],
+  dropped: readonly string[],
 ): StartChanges['env'] {
-  const unwanted = [catchers.launcher, ...dropped.map((kind) => catchers[kind])];
-  const others = foldersOf(env.PATH).filter((folder) => !unwanted.includes(folder));
+  const replacementOf = (folder: string): string[] => {
+    const at = Math.max(catchers.compilers.indexOf(folder), catchers.toolchains.indexOf(folder));
+    if (at >= 0) return compilers.slice(at, at + 1);
+    return [catchers.launcher, ...dropped].includes(folder) ? [] : [folder];
+  };
   return {
-    PATH: [catchers.launcher, ...others].join(delimiter),
+    PATH: [catchers.launcher, ...foldersOf(env.PATH).flatMap(replacementOf)].join(delimiter),
     CCACHE_PREFIX: env.CCACHE_PREFIX || LAUNCHER,
   };
 }
 
-/** Whether the call may get the mesh's free slots as its number of jobs. */
-export const wantsJobCount = (call: ProgramCall): boolean =>
-  (basename(call.program) === 'ninja' || call.args[0] === '--build') && !hasJobCount(call);
+const withOnlyLauncher = (call: ProgramCall, catchers: BuildCatchers): StartChanges['env'] =>
+  withLauncher(call, catchers, [], [catchers.tools]);
 
 const hasJobCount = ({ args, env }: ProgramCall): boolean =>
   [...args, ...env.MAKEFLAGS.split(' ')].some(setsJobCount);
@@ -108,34 +117,30 @@ function planCmake(call: ProgramCall, context: ToolContext): ToolPlan {
   const [mode] = call.args;
   // `cmake -E env` and its like run other programs, which are caught in their turn.
   if (mode === '-E') return { env: {} };
-  const env = withLauncher(call, context.catchers, ['compilers', 'tools']);
+  const env = withOnlyLauncher(call, context.catchers);
   if (mode === '--workflow' || call.args.includes('-P')) return { env };
   if (mode !== '--build') return planConfiguring(call, context);
   const { tree, hasJobs } = cmakeBuildOf(call);
   if (tree === null) return { env, builds: 'parallel' };
   const remedy = cmakeRemedy(tree, context);
   const isChosen = hasJobs || hasJobCount(call) || call.env.CMAKE_BUILD_PARALLEL_LEVEL !== '';
-  const count = isChosen ? null : jobCountFor(remedy, context);
-  const level = count === null ? {} : { CMAKE_BUILD_PARALLEL_LEVEL: String(count) };
-  return { env: { ...env, ...level }, builds: 'parallel', remedy };
+  const builder =
+    isChosen || remedy !== null ? null : builderOfCmake(call, tree, textOf(tree, CMAKE_CACHE));
+  return { env, builds: 'parallel', remedy, builder };
 }
 
-/** The tree of `cmake --build` if it can be told, and whether a preset sets the number of jobs. */
+/** The tree of `cmake --build` if it can be told, and whether a preset may set the jobs. */
 function cmakeBuildOf({ args, cwd }: ProgramCall): { tree: string | null; hasJobs: boolean } {
   const [name] = valuesOf(args, '--preset');
   if (name === undefined) return { tree: resolve(cwd, args[1] ?? ''), hasJobs: false };
   const presets = presetWithParents('buildPresets', name, cwd) ?? [];
   const [configuring = ''] = presets.flatMap(({ configurePreset }) => configurePreset ?? []);
-  const hasJobs = presets.some(({ jobs }) => jobs !== undefined);
+  const hasJobs = presets.some((preset) => (preset.jobs ?? preset.nativeToolOptions) !== undefined);
   return { tree: treeOfPreset(configuring, cwd), hasJobs };
 }
 
-/** Compilers that are not caught would all run here at once, so their build gets no more jobs. */
-const jobCountFor = (remedy: string | null, { jobCount }: ToolContext): number | null =>
-  remedy === null ? jobCount : null;
-
-function planConfiguring(call: ProgramCall, { jobCount }: ToolContext): ToolPlan {
-  if (jobCount === null || !configuresNewTree(call)) return { env: uncaught(call) };
+function planConfiguring(call: ProgramCall, { canSpread }: ToolContext): ToolPlan {
+  if (!canSpread || !configuresNewTree(call)) return { env: uncaught(call) };
   const launchers = CMAKE_LAUNCHERS.map((name) => [name, call.env[name] || LAUNCHER]);
   return { env: { ...uncaught(call), ...Object.fromEntries(launchers) } };
 }
@@ -164,12 +169,12 @@ function planNinja(call: ProgramCall, context: ToolContext): ToolPlan {
   const tree = treeOf(call);
   const isOfCmake = isCmakeTree(tree);
   const remedy = isOfCmake ? cmakeRemedy(tree, context) : mesonRemedy(tree, context);
-  const count = hasJobCount(call) ? null : jobCountFor(remedy, context);
+  const { catchers } = context;
   return {
-    env: withLauncher(call, context.catchers, isOfCmake ? ['compilers', 'tools'] : ['tools']),
-    firstArgs: count === null ? [] : [`-j${count}`],
+    env: withLauncher(call, catchers, isOfCmake ? [] : catchers.toolchains, [catchers.tools]),
     builds: 'parallel',
     remedy,
+    builder: hasJobCount(call) || remedy !== null ? null : builderOfNinja(call, !isOfCmake),
   };
 }
 
@@ -199,8 +204,11 @@ function mesonRemedy(tree: string, context: ToolContext): string | null {
 function planMake(call: ProgramCall, context: ToolContext): ToolPlan {
   const tree = treeOf(call);
   const isOfCmake = isCmakeTree(tree);
+  const { catchers } = context;
   return {
-    env: withLauncher(call, context.catchers, isOfCmake ? ['compilers', 'tools'] : []),
+    env: isOfCmake
+      ? withOnlyLauncher(call, catchers)
+      : withLauncher(call, catchers, catchers.toolchains, []),
     builds: hasJobCount(call) ? 'parallel' : 'serial',
     remedy: isOfCmake ? cmakeRemedy(tree, context) : makeRemedy(call, tree),
   };

@@ -1,16 +1,20 @@
 #!/bin/sh
-# shellcheck disable=SC2317,SC2329
-# Stands first in the PATH of a split run, under the names of compilers and build tools, and as the
-# launcher `env`. It tells the run's first process of the call, and does what that answers (see
-# caught-programs.ts). Outside of a split run it only starts the real program.
-mw_name=${0##*/}
+# shellcheck disable=SC2086,SC2154,SC2317,SC2329
+# Stands first in the PATH of a split run, under the names of compilers and build tools, as `which`,
+# and as the launcher `env`. It tells the run's first process of the call, and does what that answers
+# (see caught-programs.ts). Outside of a split run it only starts the real program.
+# Its starter has set mw_folder, mw_kind and mw_name, and mw_stands_for if it is bound to one program.
+@pass_through@
+mw_restore_loader_variables
+
 mw_own=${0%/*}
 mw_calls='' mw_real='' mw_plain_path=''
 
-mw_rest=$PATH:
-while [ -n "$mw_rest" ]; do
-  mw_entry=${mw_rest%%:*}
-  mw_rest=${mw_rest#*:}
+# This runs for each file of a build, and bash cuts a long text slowly by patterns.
+mw_entries=$PATH:
+set -f
+IFS=:
+for mw_entry in $mw_entries; do
   case $mw_entry in
     # A program of this name that stands before this script is a wrapper, which has called it.
     "$mw_own") mw_real='' ;;
@@ -23,33 +27,40 @@ while [ -n "$mw_rest" ]; do
       ;;
   esac
 done
+unset IFS
+set +f
 mw_plain_path=${mw_plain_path#:}
+mw_real=${mw_stands_for:-$mw_real}
+[ "$mw_kind" != step ] || mw_real=/bin/sh
 
 mw_run_uncaught() {
   PATH=$mw_plain_path
-  exec "${mw_real:-$mw_name}" "$@"
+  mw_exec "${mw_real:-$mw_name}" "$@"
 }
 [ -n "$mw_real" ] || mw_run_uncaught "$@"
 
-mw_kind=${mw_own##*/}
 if [ "$mw_kind" = launcher ]; then
   case ${1-} in
-    *=* | */@catchers@/*) exec "$mw_real" "$@" ;;
+    *=* | */@catchers@/*) mw_exec "$mw_real" "$@" ;;
     /*cc | /*cc-[0-9]* | /*++ | /*++-[0-9]* | /*clang | /*clang-[0-9]*) mw_real=$1 ;;
-    *) exec "$mw_real" "$@" ;;
+    *) mw_exec "$mw_real" "$@" ;;
   esac
   shift
 fi
-if [ "$mw_kind" != tools ]; then
-  case " $* " in *" -c "*) ;; *) mw_run_uncaught "$@" ;; esac
-fi
+case $mw_kind in
+  compiler | launcher) case " $* " in *" -c "*) ;; *) mw_run_uncaught "$@" ;; esac ;;
+  which) [ $# = 1 ] || mw_run_uncaught "$@" ;;
+  # make exports what its command line sets.
+  step) [ "${SHELL-}" != "$0" ] || unset SHELL ;;
+esac
 
 mw_call=$mw_calls/$$
 mw_begin_call() {
   # A process that can't see the first one, as in a sandbox, has an id that means nothing there.
   [ -n "$mw_calls" ] && read -r mw_entry <"$mw_calls/pid" && kill -0 "$mw_entry" &&
-    command -p mkfifo "$mw_call.answer" &&
-    printf '%s\0' "$mw_kind" "$mw_real" "$PWD" @variables@ "$@" >"$mw_call.words"
+    command -p mkfifo -m 600 "$mw_call.answer" &&
+    { umask && printf '\0%s' "$mw_kind" "$mw_real" "$PWD" @variables@ "$@"; } >"$mw_call.words" &&
+    [ -r "$mw_call.words" ]
 }
 mw_begin_call "$@" 2>/dev/null || mw_run_uncaught "$@"
 
@@ -62,17 +73,43 @@ mw_ask() {
   mw_tell "$1" && IFS= read -r mw_answer
 }
 
-mw_compile_here() {
-  PATH=$mw_plain_path "$mw_real" "$@"
+mw_run_and_exit() {
+  ("$@")
   mw_code=$?
   mw_tell "$mw_code"
   exit "$mw_code"
 }
 
+mw_compile_here() {
+  mw_run_and_exit mw_run_uncaught "$@"
+}
+
+# As make does, this starts a line of plain words without a shell, which might drop variables.
+mw_start_step() {
+  case $#:$2 in
+    *[!\ [:alnum:]_@%+=:,./-]*) ;;
+    2:/* | '2:env '*) mw_exec $2 ;;
+  esac
+  mw_exec "$mw_real" "$@"
+}
+
+# This takes ninja's path, its tree and its manifest. It fails if ninja can't read the manifest, and
+# ends the call if ninja can't renew it.
+mw_renew_manifest() {
+  if ! "$1" -C "$2" -f "$3" -t query "$3" >/dev/null 2>&1; then
+    "$1" -C "$2" -f "$3" -t targets >/dev/null 2>&1
+    return
+  fi
+  mw_said=$(cd -P "$2" && mw_exec "$1" -j1 -f "$3" "$3")
+  mw_code=$?
+  [ "$mw_code" = 0 ] || { printf '%s\n' "$mw_said"; exit "$mw_code"; }
+  printf %s "${mw_said%ninja: no work to do.}"
+}
+
 # distcc preprocesses the source, and writes its request to what it takes for ssh. Its own messages
 # are dropped, since the file compiles here after any fault.
 mw_make_request() {
-  PATH=$mw_plain_path:${mw_own%/*} TMPDIR=$mw_call DISTCC_DIR=$mw_call DISTCC_LOG=/dev/null \
+  PATH=$mw_plain_path:$mw_folder TMPDIR=$mw_call DISTCC_DIR=$mw_call DISTCC_LOG=/dev/null \
     DISTCC_HOSTS=@node DISTCC_SSH=@keeper@ DISTCC_FALLBACK=0 DISTCC_SKIP_LOCAL_RETRY=1 \
     DISTCC_BACKOFF_PERIOD=60 DISTCC_NO_REWRITE_CROSS=1 \
     distcc "$mw_real" "$@" </dev/null >"$mw_call/messages" 2>&1

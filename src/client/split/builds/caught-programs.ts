@@ -3,6 +3,7 @@
 // through its own pipe PID.answer, and reports the exit code as `PID CODE`. So a compilation costs
 // a shell, and no start of Node.js.
 import { execFileSync } from 'node:child_process';
+import { hash } from 'node:crypto';
 import {
   constants,
   mkdirSync,
@@ -13,16 +14,15 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { Socket } from 'node:net';
-import { delimiter, join, resolve } from 'node:path';
+import { basename, delimiter, join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { KIB, quoted } from '../../../util/index.ts';
 import { closing } from '../../../platform/descriptors.ts';
 import { ifThere } from '../../../platform/if-there.ts';
 import { shellWords } from '../shell-lines.ts';
+import CATCH_BUILD from './catch-build.sh' with { type: 'text' };
 import { type CompileRequest, readRequest } from './distcc-messages.ts';
 
-/** This folder lies in the session's. */
-export const CALLS_FOLDER = 'build';
 /** The exit code of distcc once keep-request.sh has its request. */
 export const REQUEST_KEPT = 75;
 /** These change what a compiler makes, and do not go along to other nodes. */
@@ -45,8 +45,14 @@ export const TOLD_VARIABLES = [
   'CMAKE_C_COMPILER_LAUNCHER',
   'CXX',
   'MAKEFLAGS',
+  'MFLAGS',
   'PATH',
 ] as const;
+/**
+ * This folder lies in the session's. A tree may have noted the catcher of another release, which
+ * talks otherwise. That one does not find the folder, and runs its program uncaught.
+ */
+export const CALLS_FOLDER = `build-${hash('sha256', CATCH_BUILD + TOLD_VARIABLES.join()).slice(0, 8)}`;
 
 const RUN_UNCAUGHT = 'mw_run_uncaught "$@"';
 /** An answer is written at once, so it has to fit into a named pipe of macOS. */
@@ -56,8 +62,14 @@ const GONE_CHECK_MS = 500;
 
 export type ToldVariables = Readonly<Record<(typeof TOLD_VARIABLES)[number], string>>;
 
+/** A `launcher` stands before a compiler, and a `step` is a line that make gives to its shell. */
+export type CallKind = 'compiler' | 'launcher' | 'step' | 'tool' | 'which';
+
 export interface ProgramCall {
-  readonly isBuildTool: boolean;
+  readonly kind: CallKind;
+  /** The catcher's process. */
+  readonly pid: number;
+  readonly umask: number;
   /** The path of the real program. */
   readonly program: string;
   readonly args: readonly string[];
@@ -71,6 +83,7 @@ export interface StartChanges {
   readonly env: Partial<ToldVariables>;
   /** These come before the caller's arguments. */
   readonly firstArgs?: readonly string[];
+  readonly lastArgs?: readonly string[];
 }
 
 /** A catcher that waits to be told what to do. */
@@ -97,9 +110,37 @@ export class CaughtProgram {
   }
 
   /** Has the catcher become the program. */
-  start({ env, firstArgs = [] }: StartChanges): void {
-    const settings = Object.entries(env).map(([name, value]) => `export ${name}=${quoted(value)};`);
-    this.#answerLast(`${settings.join(' ')} exec "$mw_real" ${shellWords(firstArgs)} "$@"`);
+  start({ env, firstArgs = [], lastArgs = [] }: StartChanges): void {
+    const args = `${shellWords(firstArgs)} "$@" ${shellWords(lastArgs)}`;
+    this.#answerLast(`${exportsOf(env)} mw_exec "$mw_real" ${args}`);
+  }
+
+  /** Ends the catcher as `which` ends that has found a program. */
+  printPath(path: string): void {
+    this.#answerLast(`printf '%s\\n' ${quoted(path)}; exit`);
+  }
+
+  /** Has the catcher become the step. */
+  startStep(): void {
+    this.#answerLast('mw_start_step "$@"');
+  }
+
+  /** Runs the step, and waits for its end. */
+  async runStep(env: StartChanges['env']): Promise<void> {
+    await this.#run(`${exportsOf(env)} mw_run_and_exit mw_start_step "$@"`);
+    this.#end();
+  }
+
+  /**
+   * Has ninja bring its manifest up to date, as it does before each build.
+   * @returns whether ninja can build by that manifest
+   */
+  async renewManifest(
+    env: StartChanges['env'],
+    ninja: Readonly<Record<'program' | 'tree' | 'manifest', string>>,
+  ): Promise<boolean> {
+    const words = shellWords([ninja.program, ninja.tree, ninja.manifest]);
+    return (await this.#run(`${exportsOf(env)} mw_renew_manifest ${words}`)) === 0;
   }
 
   /** Ends the catcher as a compiler ends that has written its object. */
@@ -166,6 +207,11 @@ export class CaughtProgram {
   }
 }
 
+const exportsOf = (env: StartChanges['env']): string =>
+  Object.entries(env)
+    .map(([name, value]) => `export ${name}=${quoted(value)};`)
+    .join(' ');
+
 /** U+FFFD stands for bytes of the call that were not UTF-8, and would not get back as they came. */
 const isAnswerable = (line: string): boolean =>
   !/[\n\uFFFD]/.test(line) && Buffer.byteLength(line) < ANSWER_BYTES_MAX;
@@ -181,12 +227,15 @@ function writeAnswer(pipe: string, line: string, onceOpen?: () => void): boolean
 }
 
 function readCall(file: string): ProgramCall {
-  const [kind, program = '', cwd = '', ...rest] = readFileSync(file, 'utf8').split('\0');
+  const words = readFileSync(file, 'utf8').split('\0');
+  const [umask = '', kind, program = '', cwd = '', ...rest] = words;
   const values = TOLD_VARIABLES.map((name, at) => [name, rest[at] ?? '']);
   return {
-    isBuildTool: kind === 'tools',
+    kind: kind as CallKind,
+    pid: Number(basename(file, '.words')),
+    umask: Number.parseInt(umask, 8),
     program: resolve(cwd, program),
-    args: rest.slice(TOLD_VARIABLES.length, -1),
+    args: rest.slice(TOLD_VARIABLES.length),
     cwd,
     env: Object.fromEntries(values) as ToldVariables,
   };

@@ -191,7 +191,8 @@ export class CompileQueue {
     }
     if (!isSourceClean || !isSilentSuccess(answer)) return this.#keepHere(file, HAD_MESSAGES);
     // `resolve` would take `..` by its letters, where the compiler follows links.
-    placeObject(isAbsolute(object) ? object : `${file.call.cwd}/${object}`, answer.object);
+    const path = isAbsolute(object) ? object : `${file.call.cwd}/${object}`;
+    placeObject(path, answer.object, file.call.umask);
     this.#options.log.countCompiled(slot.node);
     file.succeed();
   }
@@ -211,13 +212,17 @@ const isSilentSuccess = ({ status, messages, object }: CompileAnswer): boolean =
   status === 0 && messages === '' && object.length > 0;
 
 /** A build would take half an object for a whole one, so it appears at once. */
-function placeObject(path: string, content: Buffer): void {
+function placeObject(path: string, content: Buffer, umask: number): void {
   const draft = `${path}.meshwork-${process.pid}`;
+  // Setting the mode instead would override the default ACL of a folder.
+  const ownUmask = process.umask(umask);
   try {
     writeFileSync(draft, content);
     renameSync(draft, path);
   } catch (error) {
     rmSync(draft, { force: true });
     throw error;
+  } finally {
+    process.umask(ownUmask);
   }
 }

@@ -4,10 +4,12 @@
 // `build-catchers.ts` puts the catchers into the PATH, and `caught-programs.ts` talks to them. A
 // build tool starts as `build-tools.ts` says. A compiler's call goes to `compile-queue.ts`, which
 // runs it here or hands distcc's request to a slot of another node (`compile-slot.ts`).
+// `local-steps.ts` holds back the build's other steps, and `program-lookups.ts` answers `which`.
 import { realpathSync } from 'node:fs';
-import { basename, delimiter } from 'node:path';
+import { basename } from 'node:path';
 import { messageOf } from '../../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import { limitsOf, ownLimits } from '../../../platform/system/limits.ts';
 import { connectNextDaemon } from '../../api-client.ts';
 import type { ApiClient, Home, JobSpec } from '../../types.ts';
 import { findInPath, withoutCatchers } from '../catching.ts';
@@ -15,7 +17,7 @@ import { lineOf, type SplitFacts } from '../own-run.ts';
 import { type BuildCatchers, COMPILER_NAME, installBuildCatchers } from './build-catchers.ts';
 import { BuildLog } from './build-log.ts';
 import { BuildNodes } from './build-nodes.ts';
-import { planCcache, planTool, wantsJobCount } from './build-tools.ts';
+import { planCcache, planTool } from './build-tools.ts';
 import {
   type CaughtProgram,
   CaughtPrograms,
@@ -25,9 +27,13 @@ import {
 import { CompileQueue, type Sending } from './compile-queue.ts';
 import { readCompilerArguments } from './compiler-arguments.ts';
 import { type Compiler, installCommandFor } from './compilers.ts';
+import { LocalSteps } from './local-steps.ts';
+import { ProgramLookups } from './program-lookups.ts';
 
 /** A compiler that is a link to one of these is already spread as the user wants it. */
 const OTHER_SPREADERS: readonly string[] = ['distcc', 'icecc', 'sccache'];
+/** A compiler may fail by these options of `ulimit`, and would not on another node. */
+const COMPILER_LIMITS: readonly string[] = ['d', 'f', 's', 't', 'v'];
 const CMAKE_BY_PATH = /\/bin\/cmake['"]?\s/;
 const BUILDER_BY_PATH = /\/bin\/(?:g?make|ninja)\b/;
 
@@ -48,6 +54,8 @@ export class SpreadBuild {
   readonly #run: JobSpec;
   readonly #catchers: BuildCatchers;
   readonly #programs: CaughtPrograms;
+  readonly #localSteps: LocalSteps;
+  readonly #lookups: ProgramLookups;
   readonly #log = new BuildLog();
   #api: ApiClient | null = null;
   /** A text says why the build runs whole. Null until the first call. */
@@ -63,9 +71,10 @@ export class SpreadBuild {
     this.#home = home;
     this.#run = run;
     this.#catchers = installBuildCatchers(home, withoutCatchers(process.env));
+    this.#localSteps = new LocalSteps(session, this.#catchers.stepShell);
+    this.#lookups = new ProgramLookups(this.#catchers.lookups);
     this.#programs = new CaughtPrograms(session, (program) => {
-      const handled = program.call.isBuildTool ? this.#onTool(program) : this.#onCompiler(program);
-      handled.catch((error: unknown) => {
+      this.#onCall(program).catch((error: unknown) => {
         this.#log.note(`${basename(program.call.program)} ran uncaught: ${messageOf(error)}`);
         program.runUncaught();
       });
@@ -73,12 +82,12 @@ export class SpreadBuild {
   }
 
   /** What comes first in the command's PATH. A CMake that is not caught would note the catchers. */
-  get path(): string {
-    const { compilers, tools, launcher } = this.#catchers;
+  get path(): string[] {
+    const { compilers, tools, launcher, which } = this.#catchers;
     const line = lineOf(this.#run.command);
-    if (CMAKE_BY_PATH.test(line)) return launcher;
+    if (CMAKE_BY_PATH.test(line)) return [which, launcher];
     // Otherwise the catcher of the build tool adds the launcher, so that no other `env` is caught.
-    return [compilers, tools, ...(BUILDER_BY_PATH.test(line) ? [launcher] : [])].join(delimiter);
+    return [which, ...compilers, tools, ...(BUILDER_BY_PATH.test(line) ? [launcher] : [])];
   }
 
   /**
@@ -135,18 +144,41 @@ export class SpreadBuild {
     return { nodes, queue };
   }
 
+  async #onCall(program: CaughtProgram): Promise<void> {
+    switch (program.call.kind) {
+      case 'tool':
+        return this.#onTool(program);
+      case 'step':
+        return this.#localSteps.run(program);
+      case 'which':
+        return this.#onWhich(program);
+      default:
+        return this.#onCompiler(program);
+    }
+  }
+
+  #onWhich(which: CaughtProgram): void {
+    const path = this.#lookups.answer(which.call.args[0] ?? '', which.call.env);
+    if (path === null) which.runUncaught();
+    else which.printPath(path);
+  }
+
   async #onTool(tool: CaughtProgram): Promise<void> {
     const spreading = await this.#begin();
-    if (typeof spreading !== 'string' && wantsJobCount(tool.call))
-      await spreading.nodes.waitForFreshLoad();
+    const nodes = typeof spreading === 'string' ? null : spreading.nodes;
     const plan = planTool(tool.call, {
       catchers: this.#catchers,
-      jobCount: typeof spreading === 'string' ? null : spreading.nodes.freeSlots,
+      canSpread: nodes !== null,
       commandFolder: this.#run.cwd,
     });
-    if (plan.builds !== undefined) this.#builds.add(plan.builds);
-    this.#remedy ??= plan.remedy ?? null;
-    tool.start(plan);
+    const { builds, builder = null, remedy = null } = plan;
+    if (builds !== undefined) this.#builds.add(builds);
+    this.#remedy ??= remedy;
+    if (nodes === null || builder === null) return tool.start(plan);
+
+    await nodes.waitForFreshLoad();
+    const options = await this.#localSteps.optionsFor(tool, plan, builder, nodes);
+    tool.start({ ...plan, ...(options.length > 0 && builder.place(options)) });
   }
 
   async #onCompiler(file: CaughtProgram): Promise<void> {
@@ -173,12 +205,22 @@ export class SpreadBuild {
     };
     const variable = COMPILER_VARIABLES.find((name) => call.env[name] !== '');
     if (variable !== undefined) return keep(`the variable ${variable}`);
+    const limit = loweredLimitOf(call);
+    if (limit !== undefined) return keep(`\`ulimit -${limit}\``);
     const file = readCompilerArguments(call.args);
     if (typeof file === 'string') return keep(file);
     const { compiler, nodes } = await buildNodes.survey(call.program);
     if (compiler === null) return keep('a compiler that is neither gcc nor clang');
     return { ...file, nodes, argsThere: argsThereFor(compiler, call.cwd) };
   }
+}
+
+/** A limit that the command has lowered for this call. Only Linux tells that. */
+function loweredLimitOf({ pid }: ProgramCall): string | undefined {
+  const limits = limitsOf(pid);
+  return COMPILER_LIMITS.find(
+    (option) => (limits?.[option]?.soft ?? Infinity) < (ownLimits()[option]?.soft ?? 0),
+  );
 }
 
 /** What configure tries out is about this machine, and is no file of the build. */

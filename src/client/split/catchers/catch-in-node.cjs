@@ -38,23 +38,44 @@ function isOwnRunner(session, [script = '', ...args]) {
   return process.cwd() === root && calls.some((call) => call.join('\0') === words);
 }
 
-function handOver(call, runner) {
+/** The descriptors beyond stderr that the catcher `node` has seen in this very process. */
+function takeOpenDescriptors() {
+  const [pid, open = ''] = (process.env.MW_OPEN_DESCRIPTORS ?? '').split(':');
+  delete process.env.MW_OPEN_DESCRIPTORS;
+  return pid === String(process.pid) ? open.trim().split(' ').map(Number) : [];
+}
+
+/** macOS removes these when it starts a shell script, which restores them from this copy. */
+function copyOfLoaderVariables() {
+  return Object.entries(process.env)
+    .filter(([name]) => /^DYLD_\w+$/.test(name))
+    .map(([name, value]) => `${name}='${value.replaceAll("'", String.raw`'\''`)}'`)
+    .join(' ');
+}
+
+function handOver(call, runner, descriptors) {
   const { execPath, execArgv, argv } = process;
   const program = runner === 'node' ? [execPath, ...execArgv] : [execPath, ...execArgv, argv[1]];
   const args = argv.slice(runner === 'node' ? 1 : 2);
   const { spawnSync } = require('node:child_process');
   const words = [runner, String(program.length), ...program, ...args];
-  const { status, signal, error } = spawnSync(call, words, { stdio: 'inherit' });
+  const stdio = Array.from({ length: Math.max(2, ...descriptors) + 1 }, (_, fd) =>
+    fd <= 2 || descriptors.includes(fd) ? fd : 'ignore',
+  );
+  const env = { ...process.env, MW_LOADER_VARIABLES: copyOfLoaderVariables() };
+  const { status, signal, error } = spawnSync(call, words, { stdio, env });
   if (error !== undefined) throw error;
   process.exit(status ?? SIGNAL_BASE + require('node:os').constants.signals[signal]);
 }
 
 /**
- * The script `node` of this folder has left the PATH. Children need it again if they replace
+ * The catcher `node` has left the PATH. Children need it again if they replace
  * NODE_OPTIONS.
  */
-function restoreNodeCatcher(folders) {
-  const catcher = join(__dirname, 'node');
+function restoreNodeCatcher(session, folders) {
+  const note = join(session, 'node-catcher');
+  if (!existsSync(note)) return;
+  const catcher = readFileSync(note, 'utf8');
   if (!folders.includes(catcher)) process.env.PATH = [catcher, ...folders].join(delimiter);
 }
 
@@ -74,14 +95,15 @@ function main() {
   const session = folders.find((folder) => basename(folder).startsWith('meshwork-split-'));
   if (session === undefined || !existsSync(join(session, 'call'))) return;
   if (!require('node:worker_threads').isMainThread) return;
+  const descriptors = takeOpenDescriptors();
   const runner =
     runnerOf(process.argv[1]) ??
     (isOwnRunner(session, process.argv.slice(1)) ? 'custom' : undefined);
-  if (runner === undefined) restoreNodeCatcher(folders);
+  if (runner === undefined) restoreNodeCatcher(session, folders);
   // Without the run in the PATH, the runners that this one's tests start are left alone.
   else if (isBoundToProcess())
     process.env.PATH = folders.filter((folder) => folder !== session).join(delimiter);
-  else handOver(join(session, 'call'), runner);
+  else handOver(join(session, 'call'), runner, descriptors);
 }
 
 main();

@@ -1,9 +1,12 @@
 #!/bin/sh
+# shellcheck disable=SC2154
 # Stands first in the PATH of a split run, under the name of a program. It hands calls that may run tests to meshwork,
 # and restores the variables by which runners within Node.js and Python are caught, since scripts often replace those.
 # Outside of a split run it only starts the real program, so a build tree that has noted its path goes on working.
-mw_name=${0##*/}
-mw_own=${0%/*}
+# Its starter has set mw_name.
+@pass_through@
+mw_restore_loader_variables
+
 mw_session=
 mw_path=
 mw_rest=$PATH:
@@ -11,18 +14,21 @@ mw_rest=$PATH:
 while [ -n "$mw_rest" ]; do
   mw_entry=${mw_rest%%:*}
   mw_rest=${mw_rest#*:}
-  [ "$mw_entry" = "$mw_own" ] && continue
+  [ "$mw_entry/$mw_name" -ef "$0" ] && continue
   mw_path=$mw_path:$mw_entry
   case $mw_entry in
     */meshwork-split-*) [ -z "$mw_session" ] && [ -x "$mw_entry/call" ] && mw_session=$mw_entry ;;
   esac
 done
 PATH=${mw_path#:}
-[ -n "$mw_session" ] || exec "$mw_name" "$@"
+[ -n "$mw_session" ] || mw_exec "$mw_name" "$@"
 
 case $mw_name in
   node)
-    mw_catcher="--require=\"${mw_own%/*}/catch-in-node.cjs\""
+    # Within Node.js, these can't be told from its own descriptors.
+    mw_find_open_descriptors "$@"
+    [ -z "$mw_open" ] || export MW_OPEN_DESCRIPTORS="$$:$mw_open"
+    mw_catcher=--require=\"@node_catcher@\"
     case ${NODE_OPTIONS-} in
       *catch-in-node.cjs*) ;;
       *) export NODE_OPTIONS="$mw_catcher${NODE_OPTIONS:+ $NODE_OPTIONS}" ;;
@@ -38,13 +44,13 @@ case $mw_name in
       *) export PYTHONPATH="${PYTHONPATH:+$PYTHONPATH:}$mw_session/python" ;;
     esac
     ;;
-  ctest) exec "$mw_session/call" ctest 1 ctest "$@" ;;
+  ctest) mw_exec "$mw_session/call" ctest 1 ctest "$@" ;;
   *)
     for mw_word; do
       case $mw_word in
-        test | t) exec "$mw_session/call" "$mw_name" 1 "$mw_name" "$@" ;;
+        test | t) mw_exec "$mw_session/call" "$mw_name" 1 "$mw_name" "$@" ;;
       esac
     done
     ;;
 esac
-exec "$mw_name" "$@"
+mw_exec "$mw_name" "$@"

@@ -1,6 +1,9 @@
 #!/bin/sh
 # Stands first in the PATH of a split run, under the name of the runner that the project's [split] describes. It hands a
 # call to meshwork only if the lines of [split] stand for it, and starts the real program for any other.
+@pass_through@
+mw_restore_loader_variables
+
 mw_own=${0%/*}
 mw_rest=$PATH:
 mw_path=
@@ -17,7 +20,7 @@ mw_root=@root@
 if [ "$(pwd -P)" = "$mw_root" ]; then
   # shellcheck disable=SC2043
   for mw_call in @calls@; do
-    [ "$mw_words" = "$mw_call" ] && exec "${mw_own%/*}/call" @runner@ 1 "${0##*/}" "$@"
+    [ "$mw_words" = "$mw_call" ] && mw_exec "${mw_own%/*}/call" @runner@ 1 "${0##*/}" "$@"
   done
 fi
-exec "${0##*/}" "$@"
+mw_exec "${0##*/}" "$@"

@@ -31,8 +31,17 @@ def pytest_addoption():
         return
     os.environ.pop("PYTEST_VERSION", None)
     os.environ.pop("COVERAGE_RUN", None)
+    os.environ["MW_LOADER_VARIABLES"] = copy_of_loader_variables()
     # The process is replaced, so that `coverage run` does not save its empty data over that of the tests.
     os.execv(CALL, [CALL, "pytest", str(len(program))] + program + sys.argv[1:])
+
+
+def copy_of_loader_variables():
+    """macOS removes these when it starts a shell script, which restores them from this copy."""
+    from shlex import quote
+
+    names = [name for name in os.environ if name.startswith("DYLD_") and name.isidentifier()]
+    return " ".join(quote(name + "=" + os.environ[name]) for name in names)
 
 
 def hide_from_coverage():

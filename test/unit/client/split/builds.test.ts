@@ -101,7 +101,7 @@ describe('a build tool', () => {
   const newFolder = temporaryFolders();
   const planOf = (line: string, given: Partial<ToldVariables> = {}) => {
     const cwd = newFolder();
-    const cache = 'CMAKE_C_FLAGS:STRING=\n';
+    const cache = 'CMAKE_C_FLAGS:STRING=\nCMAKE_GENERATOR:INTERNAL=Ninja\n';
     writeTree(cwd, {
       'CMakePresets.json': JSON.stringify(PRESETS),
       'earlier/CMakeCache.txt': cache,
@@ -109,26 +109,40 @@ describe('a build tool', () => {
     });
     const [program = '', ...args] = line.split(' ');
     const unset = Object.fromEntries(TOLD_VARIABLES.map((name) => [name, ''])) as ToldVariables;
-    const catchers = { compilers: '/compilers', tools: '/tools', launcher: '/launcher' };
-    const call = { isBuildTool: true, program, args, cwd, env: { ...unset, ...given } };
-    return planTool(call, { catchers, jobCount: 7, commandFolder: cwd });
+    const catchers = {
+      compilers: ['/compilers'],
+      toolchains: ['/toolchain'],
+      tools: '/tools',
+      launcher: '/launcher',
+      which: '/which',
+      stepShell: '/step/sh',
+      lookups: '/lookups',
+    };
+    const env = { ...unset, ...given };
+    const call = { kind: 'tool', pid: 1, umask: 0o22, program, args, cwd, env } as const;
+    return planTool(call, { catchers, canSpread: true, commandFolder: cwd });
   };
 
   it.each([
-    ['ninja', {}, '-j7'],
+    ['ninja', {}, { firstArgs: ['-j7'] }],
+    ['ninja -f other', {}, { lastArgs: ['-j7'] }],
     ['ninja -j 1', {}, undefined],
+    ['ninja -vn', {}, undefined],
     ['ninja', { MAKEFLAGS: ' -j2 --jobserver-auth=3,4' }, undefined],
     ['make', {}, undefined],
-    ['cmake --build open', {}, '7'],
+    ['cmake --build open', {}, { lastArgs: ['--', '-j7'] }],
+    ['cmake --build open -- -k0', {}, { lastArgs: ['-j7'] }],
     ['cmake --build open -- -j2', {}, undefined],
     ['cmake --build open', { CMAKE_BUILD_PARALLEL_LEVEL: '1' }, undefined],
-    ['cmake --build --preset all', {}, '7'],
+    ['cmake --build --preset all', {}, { lastArgs: ['--', '-j7'] }],
     ['cmake --build --preset=slowly', {}, undefined],
     ['cmake --build earlier', {}, undefined],
-  ])('a build tool that is called as `%s` with %j gets the job count %s', (line, given, count) => {
-    const { env, firstArgs } = planOf(line, given);
-    expect(firstArgs?.[0] ?? env.CMAKE_BUILD_PARALLEL_LEVEL).toBe(count);
-  });
+  ])(
+    'a build tool that is called as `%s` with %j gets its job count as %j',
+    (line, given, args) => {
+      expect(planOf(line, given).builder?.place(['-j7'])).toEqual(args);
+    },
+  );
 
   it('a build tool keeps its other arguments in the command that is offered for a compiler with a path', () => {
     expect(planOf('make -j4 CC=/usr/bin/gcc CXX=g++ all').remedy).toMatch(

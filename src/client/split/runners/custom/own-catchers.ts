@@ -4,6 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fillScript, quoted } from '../../../../util/index.ts';
 import { writeJsonFile } from '../../../../platform/json-file.ts';
+import { passThroughScript } from '../../../../platform/pass-through.ts';
 import CATCHER from '../../catchers/catch-own-runner.sh' with { type: 'text' };
 import { findInPath } from '../../catching.ts';
 import type { Variables } from '../../runner.ts';
@@ -29,7 +30,8 @@ export function installOwnCatchers(
   if (calls.length === 0) return [];
   const folder = join(session, 'own-runner');
   const spelled = calls.map((words) => quoted([...words, '.'].join('\n'))).join(' ');
-  const script = fillScript(CATCHER, { root: quoted(root), calls: spelled, runner: CUSTOM_RUNNER });
+  const values = { root: quoted(root), calls: spelled, runner: CUSTOM_RUNNER };
+  const script = passThroughScript(fillScript(CATCHER, values));
   mkdirSync(folder);
   for (const [name = ''] of calls) writeFileSync(join(folder, name), script, { mode: 0o700 });
   return [folder];
