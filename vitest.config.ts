@@ -22,7 +22,10 @@ class LongestFirst extends BaseSequencer {
     // Every machine must find the same order, so the durations that vitest remembers don't count.
     const bytesOf = ({ moduleId }: TestSpecification): number => statSync(moduleId).size;
     return files
-      .toSorted((a, b) => rank(a) - rank(b) || bytesOf(b) - bytesOf(a) || (a.moduleId < b.moduleId ? -1 : 1))
+      .toSorted(
+        (a, b) =>
+          rank(a) - rank(b) || bytesOf(b) - bytesOf(a) || (a.moduleId < b.moduleId ? -1 : 1),
+      )
       .filter((_, at) => at % count === index - 1);
   }
 }
@@ -34,7 +37,9 @@ const LONG = IS_SHORT_RUN ? ['**/*.long.test.ts', '**/*.long.alone.test.ts'] : [
 const EACH_FILE = ['test/fixtures/worker-title.ts', 'test/fixtures/seed-properties.ts'];
 
 /** Test files, by what all their tests need. Where the machine lacks that, they are left out, and scripts/test says so. */
-const NEEDS = JSON.parse(readFileSync(new URL('test/needs.json', import.meta.url), 'utf8')) as Record<string, string[]>;
+const NEEDS = JSON.parse(
+  readFileSync(new URL('test/needs.json', import.meta.url), 'utf8'),
+) as Record<string, string[]>;
 const SKIPPED = Object.entries(NEEDS).flatMap(([need, listed]) => {
   const files = IS_SHORT_RUN ? listed.filter((file) => file.startsWith('test/unit/')) : listed;
   const remedy = files.length === 0 ? null : remedyFor(need);
@@ -52,7 +57,9 @@ const shellFiles = {
       : null,
 };
 
-const { version } = JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8')) as { version: string };
+const { version } = JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8')) as {
+  version: string;
+};
 
 /** One project per suite, so that `vitest run --project unit` runs that suite alone. */
 const suite = (name: string, timeoutMs: number, more: Partial<ProjectConfig>) => ({
@@ -82,7 +89,7 @@ const ALONE = { include: ['test/unit/**/*.alone.test.ts'] };
 const BUILT = {
   isolate: false,
   globalSetup: ['test/fixtures/build-once.ts'],
-  setupFiles: [...EACH_FILE, 'test/fixtures/audit-after-each.ts'],
+  setupFiles: [...EACH_FILE, 'test/fixtures/check-after-each.ts'],
 };
 
 /** These bounds only end a test that hangs. They leave room for a slow machine that runs four files at once. */
@@ -105,7 +112,9 @@ export default defineConfig({
       suite('netns', BUILT_MS_MAX, BUILT),
       suite('e2e', BUILT_MS_MAX, BUILT),
       // The real clients are large: `scripts/test --agents` installs them, and runs nothing else.
-      ...(process.env['MESHWORK_CLAUDE'] === undefined ? [] : [suite('agents', BUILT_MS_MAX, BUILT)]),
+      ...(process.env['MESHWORK_CLAUDE'] === undefined
+        ? []
+        : [suite('agents', BUILT_MS_MAX, BUILT)]),
     ],
   },
 });

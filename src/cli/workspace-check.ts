@@ -1,8 +1,8 @@
-// `meshwork workspaces check`: asks the daemon to audit this project's trees, and prints each
+// `meshwork workspaces check`: asks the daemon to check this project's trees, and prints each
 // difference with its reason.
 import { countOf, escapeControls, formatSize } from '../util/index.ts';
 import { currentFolder } from '../platform/current-folder.ts';
-import type { AuditReport, DifferenceReason, ReportedDifference } from '../protocol/sync/audit.ts';
+import type { CheckReport, DifferenceReason, ReportedDifference } from '../protocol/sync/check.ts';
 import { askDaemon, type CliContext } from './command-context.ts';
 import { colourWanted, printReport } from './output.ts';
 import { type Cell, type Paint, painter, textTable } from './text-table.ts';
@@ -58,13 +58,13 @@ export async function checkWorkspacesCommand(
 ): Promise<number> {
   const params = { cwd: currentFolder(), ...(node === undefined ? {} : { node }) };
   const report = await askDaemon(context.connect, 'workspaces_check', params);
-  printReport(context, report, () => auditView(report, node, painter(colourWanted())));
+  printReport(context, report, () => checkView(report, node, painter(colourWanted())));
   if (report.ok) return 0;
   return report.trees.length === 0 ? EXIT_UNCHECKED : EXIT_UNEXPLAINED;
 }
 
-function auditView(
-  { root, trees, unchecked }: AuditReport,
+function checkView(
+  { root, trees, unchecked }: CheckReport,
   named: string | undefined,
   paint: Paint,
 ): string {
@@ -78,7 +78,7 @@ function auditView(
   return [...trees.map((tree) => treeView(tree, paint)), ...skipped].join('\n');
 }
 
-function treeView(tree: AuditReport['trees'][number], paint: Paint): string {
+function treeView(tree: CheckReport['trees'][number], paint: Paint): string {
   const { differences, more } = tree;
   const node = escapeControls(tree.node);
   const lines = [
@@ -109,7 +109,7 @@ function differencesTextOf({
   differences,
   more,
   unexplained,
-}: AuditReport['trees'][number]): string {
+}: CheckReport['trees'][number]): string {
   const count = differences.length + more;
   if (count === 0) return 'no difference';
   if (unexplained > 0) return `${countOf(count, 'difference')}, ${unexplained} without a reason`;

@@ -1,11 +1,11 @@
 // Carries out `meshwork workspaces check`: finds the nodes that have a tree of a project, and has
-// each tree audited.
+// each tree checked.
 import { cliCommand, err, MeshError, type NodeId, type Result } from '../util/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 import { lookupNode } from '../mesh/rules/node-lookup.ts';
 import { whenResponsive } from '../platform/user-files.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
-import { AUDIT_PROTOCOL, type AuditReport, type TreeAudit } from '../protocol/sync/audit.ts';
+import { CHECK_PROTOCOL, type CheckReport, type TreeCheck } from '../protocol/sync/check.ts';
 import { type Project, type ProjectFiles, settingsOf } from '../sync/index.ts';
 import type { LocalProjects } from './local-projects.ts';
 import { nodesWithNames } from './node-views.ts';
@@ -24,14 +24,14 @@ interface NamedNode {
 export async function checkWorkspaces(
   options: WorkspaceCheckOptions,
   { cwd, node: typed }: ApiParams<'workspaces_check'>,
-): Promise<AuditReport> {
+): Promise<CheckReport> {
   const project = await projectAt(options, cwd);
-  const trees: AuditReport['trees'][number][] = [];
-  const unchecked: AuditReport['unchecked'][number][] = [];
+  const trees: CheckReport['trees'][number][] = [];
+  const unchecked: CheckReport['unchecked'][number][] = [];
   for (const node of nodesToCheck(options, project, typed)) {
-    const audited = await auditOn(options, project, node);
-    if (!audited.ok) unchecked.push({ ...node, why: audited.error });
-    else if (audited.value !== null) trees.push({ ...node, ...audited.value });
+    const checked = await checkTreeOn(options, project, node);
+    if (!checked.ok) unchecked.push({ ...node, why: checked.error });
+    else if (checked.value !== null) trees.push({ ...node, ...checked.value });
   }
   const isAllUnchecked = trees.length === 0 && unchecked.length > 0;
   const ok = !isAllUnchecked && trees.every(({ unexplained }) => unexplained === 0);
@@ -64,17 +64,17 @@ function nodesToCheck(
     .map(({ id, name }) => ({ node: name, node_id: id }));
 }
 
-async function auditOn(
+async function checkTreeOn(
   { link: linkTo, projects }: WorkspaceCheckOptions,
   project: Project,
   { node: nodeName, node_id: node }: NamedNode,
-): Promise<Result<TreeAudit | null, string>> {
+): Promise<Result<TreeCheck | null, string>> {
   const link = linkTo(node);
   if (link === null) return err('it is not linked to this node now');
-  if (link.protocol < AUDIT_PROTOCOL)
+  if (link.protocol < CHECK_PROTOCOL)
     return err(
       `its release can't check a tree. \`${cliCommand(`upgrade ${nodeName}`)}\` brings it this one`,
     );
   const scan = projects.service.scanRequest(project, await settingsOf(project));
-  return projects.rounds.audit({ scan, node, nodeName }, link);
+  return projects.rounds.check({ scan, node, nodeName }, link);
 }

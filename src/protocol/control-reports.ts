@@ -2,7 +2,7 @@
 // answer to each request of control-requests.ts.
 import type { ResultName } from './result-fields.ts';
 import type { ArchName, OsName } from './facts.ts';
-import type { AuditReport } from './sync/audit.ts';
+import type { CheckReport } from './sync/check.ts';
 import type { Changes } from './sync/changes.ts';
 import type { DoctorReport } from './doctor.ts';
 import type { LoadHistoryReport, LogRead } from './job-query.ts';
@@ -483,7 +483,7 @@ export interface ApiResults {
     readonly bytes: number;
     readonly notices: readonly string[];
   };
-  readonly workspaces_check: AuditReport;
+  readonly workspaces_check: CheckReport;
   /**
    * The real paths of the project and of its tree. Null without a project or a tree, or if the node
    * does not say.

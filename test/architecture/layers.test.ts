@@ -87,7 +87,7 @@ const SYNC_THREAD = [
   'thread',
   'trees',
   'packages',
-  'audit',
+  'check',
   'round',
   'shelf',
   'endpoint',

@@ -52,7 +52,7 @@ const USES: Readonly<Record<string, string>> = {
   'settings/home-paths.ts': 'names it',
   'sync/index.ts': 'exports its name',
   'sync/origin/project-settings.ts': 'has it parsed',
-  'sync/round/steps/check-contents.ts': 'has it parsed',
+  'sync/round/deciding/check-contents.ts': 'has it parsed',
   'sync/scan/project-root.ts': 'asks whether it exists',
 };
 

@@ -13,8 +13,8 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { AuditReport } from '../../src/protocol/sync/audit.ts';
-import { auditOf, differencesIn } from '../fixtures/audit.ts';
+import type { CheckReport } from '../../src/protocol/sync/check.ts';
+import { checkWorkspaces, differencesIn } from '../fixtures/workspaces-check.ts';
 import { lacks } from '../fixtures/needs.ts';
 import type { PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
@@ -27,12 +27,12 @@ async function check(
   ...words: string[]
 ): Promise<{ code: number; lines: string[] }> {
   const { code, stdout } = await project.cli('workspaces', 'check', ...words, '--json');
-  return { code, lines: differencesIn(JSON.parse(stdout) as AuditReport, () => true) };
+  return { code, lines: differencesIn(JSON.parse(stdout) as CheckReport, () => true) };
 }
 
 /** As `check`, for nodes in this process, and without a process of the command line. */
 async function listed(project: PlayedProject): Promise<string[]> {
-  return differencesIn(await auditOf(inProcess.node('here'), project.root), () => true);
+  return differencesIn(await checkWorkspaces(inProcess.node('here'), project.root), () => true);
 }
 
 /** Changes a file's content, and leaves its size and its time of modification as they were. */

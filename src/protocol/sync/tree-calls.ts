@@ -4,7 +4,7 @@
 import { z } from 'zod';
 import { MIB } from '../../util/index.ts';
 import { agreedUpdateSchema, agreedVersionSchema } from './agreed-update.ts';
-import { diskStateSchema, installStateSchema } from './audit.ts';
+import { diskStateSchema, installStateSchema } from './check.ts';
 import { contentHashSchema, entrySchema, filePathSchema, EXCLUSION_REASONS } from './file-entry.ts';
 import { gitFingerprintsSchema } from './git-calls.ts';
 import { jobIdSchema } from '../jobs.ts';

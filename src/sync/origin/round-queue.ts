@@ -7,7 +7,7 @@ import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type {
-  AuditRequest,
+  CheckRequest,
   CallTree,
   RoundFault,
   RoundOutcome,
@@ -39,7 +39,7 @@ const RETRIED_ROUND_TIMEOUT_MS = 2000;
 const ROUND_REUSE_MS = 1000;
 
 export interface RoundQueueOptions extends ThisNode, RoundRecordsOptions {
-  readonly files: Pick<ProjectFiles, 'round' | 'audit'>;
+  readonly files: Pick<ProjectFiles, 'round' | 'check'>;
   readonly secrets: SecretDecisions;
 }
 
@@ -106,13 +106,13 @@ export class RoundQueue {
   }
 
   /** Has the sync thread compare a project with its shared tree on a node, between two rounds. */
-  audit(
+  check(
     target: Pick<TreeTerms, 'scan' | 'node' | 'nodeName'>,
     link: TreeLink,
-  ): ReturnType<ProjectFiles['audit']> {
+  ): ReturnType<ProjectFiles['check']> {
     const { files, config, home } = this.#options;
     const terms = { ...target, tree: SHARED_TREE };
-    const request: AuditRequest = {
+    const request: CheckRequest = {
       ...terms,
       protocol: link.protocol,
       isFar: isWorthCompressing(link),
@@ -121,7 +121,7 @@ export class RoundQueue {
       conflicts: home.conflicts,
     };
     const channel = this.openChannel(link);
-    return files.audit(request, (call) => channel.call(call, START_ROUND_TIMEOUT_MS));
+    return files.check(request, (call) => channel.call(call, START_ROUND_TIMEOUT_MS));
   }
 
   /** The jobs whose changes no full round has brought yet, the oldest first. */

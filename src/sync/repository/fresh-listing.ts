@@ -1,5 +1,5 @@
 // Asks git itself for the refs, HEAD and index of a repository. Rounds read the files of `.git` and
-// cache what they find, so an audit can hold this listing against what they believe.
+// cache what they find, so `workspaces check` can hold this listing against what they believe.
 import { type GitState, INDEX, linesOf, SYMBOLIC } from '../rules/git-state.ts';
 import type { Repository } from './repository.ts';
 import { isRefThatTravels } from './state-reader.ts';

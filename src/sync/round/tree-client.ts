@@ -304,7 +304,7 @@ export class TreeClient implements Endpoint {
     return (await this.#call({ op: 'siblings', sample })).value;
   }
 
-  async audit(question: Omit<TreeCallOf<'audit'>, 'op'>): Promise<TreeAnswer<'audit'>> {
+  async diskStates(question: Omit<TreeCallOf<'audit'>, 'op'>): Promise<TreeAnswer<'audit'>> {
     return (await this.#call({ op: 'audit', ...question })).value;
   }
 

@@ -223,7 +223,7 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
 }
 
 /** Names the tree that `workspaces check` is to compare with its project. */
-export type AuditRequest = ShelfTerms &
+export type CheckRequest = ShelfTerms &
   Pick<RoundRequest, 'scan' | 'node' | 'nodeName' | 'tree' | 'protocol' | 'isFar' | 'jobs'>;
 
 export interface RoundFault {

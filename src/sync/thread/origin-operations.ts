@@ -6,11 +6,11 @@ import { bytesOfText, DAY_MS, KeyedQueue, ok, type Result, textOfBytes } from '.
 import { isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-reports.ts';
-import type { TreeAudit } from '../../protocol/sync/audit.ts';
+import type { TreeCheck } from '../../protocol/sync/check.ts';
 import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
-import { auditTree } from '../audit/audit.ts';
+import { checkTree } from '../check/check-tree.ts';
 import type {
-  AuditRequest,
+  CheckRequest,
   CallTree,
   RoundOutcome,
   RoundRequest,
@@ -123,11 +123,11 @@ export class OriginOperations {
 
   /**
    * Compares a project with a tree afresh, while no round runs.
-   * @returns as `auditTree`
+   * @returns as `checkTree`
    */
-  audit(request: AuditRequest, ask: CallTree): Promise<Result<TreeAudit | null, string>> {
+  check(request: CheckRequest, ask: CallTree): Promise<Result<TreeCheck | null, string>> {
     const scan = this.#withSentSecrets(request.scan);
-    return this.enqueue(scan.project, (store) => auditTree(store, { ...request, scan }, ask));
+    return this.enqueue(scan.project, (store) => checkTree(store, { ...request, scan }, ask));
   }
 
   /**

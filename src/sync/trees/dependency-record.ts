@@ -7,7 +7,7 @@ import { TICK_MS } from '../../platform/disk-clock.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, parseJson } from '../../util/index.ts';
-import { type Found, type FoundPath, walkAfresh } from '../audit/fresh-walk.ts';
+import { type Found, type FoundPath, walkAfresh } from '../check/fresh-walk.ts';
 import { NOTE, parseNote } from '../executor/prepare-stamps.ts';
 import { nativePath } from '../files/byte-files.ts';
 import { StoredMap } from '../files/stored-map.ts';

@@ -8,7 +8,7 @@ import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import { AHEAD_FILE_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
-import type { Found } from '../audit/fresh-walk.ts';
+import type { Found } from '../check/fresh-walk.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { describeFailure } from '../repository/failure.ts';
 import type { Repository } from '../repository/repository.ts';

@@ -7,7 +7,7 @@ import { bytesOfText } from '../../util/index.ts';
 import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { type Found, type NextStep, walkAfresh } from '../audit/fresh-walk.ts';
+import { type Found, type NextStep, walkAfresh } from '../check/fresh-walk.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
 import { PNPM_STATE } from '../rules/sent-dependencies.ts';
 import { isSelfChecking, recordOf } from '../rules/tool-caches.ts';

@@ -6,7 +6,7 @@ import { closing } from '../../platform/descriptors.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { folderOf, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';
 import { MIB } from '../../util/index.ts';
-import type { FoundPath } from '../audit/fresh-walk.ts';
+import type { FoundPath } from '../check/fresh-walk.ts';
 import { readRegular } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import { RECIPES } from '../rules/dependency-recipes.ts';

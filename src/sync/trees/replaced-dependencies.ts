@@ -15,7 +15,7 @@ import { ifThere } from '../../platform/if-there.ts';
 import { contentOfLink } from '../../protocol/sync/agreed-update.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { MIB } from '../../util/index.ts';
-import type { Found, FoundPath } from '../audit/fresh-walk.ts';
+import type { Found, FoundPath } from '../check/fresh-walk.ts';
 import { bufferOf } from '../files/byte-files.ts';
 import { openRegular } from '../files/file-content.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';

@@ -1,7 +1,7 @@
 // All that happens to the dependency folders of a tree while they do not travel: the installer
 // makes them, commands write into them, and they go when the origin's own are to be sent.
 import type { Stats } from 'node:fs';
-import type { InstallState } from '../../protocol/sync/audit.ts';
+import type { InstallState } from '../../protocol/sync/check.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import type { Entries } from '../../protocol/sync/file-entry.ts';
 import type { TreeAnswer } from '../../protocol/sync/tree-calls.ts';

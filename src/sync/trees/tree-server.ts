@@ -25,7 +25,7 @@ import {
   type Result,
   unreachable,
 } from '../../util/index.ts';
-import { readDiskStates } from '../audit/disk-states.ts';
+import { readDiskStates } from '../check/disk-states.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import { FolderEndpoint } from '../endpoint/folder-endpoint.ts';
 import { writeUvRecords } from '../endpoint/install-records.ts';

@@ -27,7 +27,7 @@ export function recordPass(round: Round, pass: CompletedPass): Pick<RoundOutcome
   recordUnfinishedPaths(syncState, pass);
   if (report.runningJobs.length > 0) recordSentDuringJobs(round, pass);
   recordScans(syncState, pass);
-  recordSecretsForAudit(round, pass);
+  recordSecretsForCheck(round, pass);
   if (request.kind === 'outward') return { hasPending: false };
 
   forgetSentBeforeRunningJobs(syncState, pass.situation);
@@ -80,7 +80,7 @@ function recordScans(syncState: SyncState, { situation, decided }: CompletedPass
   });
 }
 
-function recordSecretsForAudit({ request, syncState }: Round, { situation }: CompletedPass): void {
+function recordSecretsForCheck({ request, syncState }: Round, { situation }: CompletedPass): void {
   const { here, there } = situation.scans;
   const sentNow = here.secrets;
   const madeThere = pathsWhere(

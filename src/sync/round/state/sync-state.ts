@@ -69,16 +69,16 @@ export interface SyncFacts {
   readonly prepared?: readonly string[];
   /** `sentSecrets` covers all that is agreed. Release 1.1.0 kept no such record. */
   readonly hasRecordOfSecrets?: true;
-  /** An audit explains differences by the terms of the last round. Release 1.0.0 stored none. */
+  /** `workspaces check` explains differences by these terms. Release 1.0.0 stored none. */
   readonly lastTerms?: LastTerms | undefined;
   /**
-   * The secrets that were sent, by which an audit knows those that must be gone. Rounds only add to
-   * it, so it still holds if they have lost track of one.
+   * The secrets that were sent, by which `workspaces check` knows those that must be gone. Rounds
+   * only add to it, so it still holds if they have lost track of one. The name is a stored one.
    */
-  readonly secretsForAudit?: SecretsForAudit | undefined;
+  readonly secretsForAudit?: SecretsForCheck | undefined;
 }
 
-interface SecretsForAudit {
+interface SecretsForCheck {
   readonly ever: readonly string[];
   /** Those that the round before the last job's start has sent, or a later one. */
   readonly sinceLastStart: readonly string[];

@@ -172,7 +172,7 @@ export class RoundsRig {
       tell: () => undefined,
       ...shared,
       files: {
-        audit: () => Promise.reject(new Error('this rig has no audit')),
+        check: () => Promise.reject(new Error('this rig has no check')),
         round: (request, ask) => this.#round(request, ask),
       },
       projects,

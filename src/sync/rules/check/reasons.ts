@@ -1,7 +1,7 @@
 // Says why a project and a tree may differ in a path. A reason is either a rule that keeps the path
 // from travelling, or a change that the next round is going to carry. Anything else has no reason.
 // The engine only claims that a rule applies: `proofs.ts` decides whether it does.
-import type { DiskState } from '../../../protocol/sync/audit.ts';
+import type { DiskState } from '../../../protocol/sync/check.ts';
 import type { Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { folderOf, isWithin } from '../../../protocol/sync/tree-path.ts';
 import type { RoundScope } from '../round/carried-products.ts';
@@ -12,7 +12,7 @@ import type { Difference, Explanation, Judgement } from './differences.ts';
 import { reasonOfInstall } from './own-installs.ts';
 import { type Claim, type Evidence, proverOf } from './proofs.ts';
 
-/** What the rounds with a tree believe and intend. An audit holds the disks against it. */
+/** What the rounds with a tree believe and intend. The check holds the disks against it. */
 export interface RoundsAccount {
   /** What the next round would work on. */
   readonly scope: RoundScope;

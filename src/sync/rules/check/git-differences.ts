@@ -1,7 +1,7 @@
 // Finds the refs, HEAD and index entries in which a repository differs between a project and a
 // tree, and says why each may. They are reported under the names of git's files for them.
 import { textOfBytes } from '../../../util/index.ts';
-import type { DifferenceReason, ReportedDifference } from '../../../protocol/sync/audit.ts';
+import type { DifferenceReason, ReportedDifference } from '../../../protocol/sync/check.ts';
 import { childPath } from '../../../protocol/sync/tree-path.ts';
 import {
   deltaOf,

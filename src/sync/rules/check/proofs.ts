@@ -1,7 +1,7 @@
-// The engine of rounds says why it passes a path over. An audit takes that for a claim, and this
-// file has, for each reason, what the disks or a record must show before the claim counts.
+// The engine of rounds says why it passes a path over. `workspaces check` takes that for a claim,
+// and this file has, for each reason, what the disks or a record must show before the claim counts.
 import { isAtOrBelow } from '../../../util/index.ts';
-import type { DiskState, LastingReason } from '../../../protocol/sync/audit.ts';
+import type { DiskState, LastingReason } from '../../../protocol/sync/check.ts';
 import { TREE_PATH_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
 import {
   childPath,
@@ -18,7 +18,7 @@ import { type InstallEvidence, isInstalledByNode } from './own-installs.ts';
 /** A longer path, joined to the project's root, may exceed the limit that macOS has for paths. */
 const ALWAYS_READABLE_PATH_BYTES_MAX = 512;
 
-/** What an audit has found out by itself. None of it comes from a scan's list of exclusions. */
+/** What the check has found out by itself. None of it comes from a scan's list of exclusions. */
 export interface Evidence extends BothDisks {
   /** Whether the settings, or the ignore files as they are on the disk here now, name a path. */
   readonly isLeftOut: (path: string, isFolder: boolean) => boolean;

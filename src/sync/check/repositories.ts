@@ -1,5 +1,5 @@
 // Compares each repository that travels with its twin in the tree, by asking git on both sides.
-import { GIT_LISTING_PROTOCOL, type ReportedDifference } from '../../protocol/sync/audit.ts';
+import { GIT_LISTING_PROTOCOL, type ReportedDifference } from '../../protocol/sync/check.ts';
 import { gitDeltaSchema, OBJECT_BYTES, readAnswerSchema } from '../../protocol/sync/git-calls.ts';
 import { childPath, isWithin } from '../../protocol/sync/tree-path.ts';
 import { AgreedStates } from '../repository/agreed-states.ts';
@@ -14,8 +14,8 @@ import {
   type ListedRepository,
   type Listings,
   type RepositoryAccount,
-} from '../rules/audit/git-differences.ts';
-import type { RoundsAccount } from '../rules/audit/reasons.ts';
+} from '../rules/check/git-differences.ts';
+import type { RoundsAccount } from '../rules/check/reasons.ts';
 import {
   type GitState,
   INDEX,

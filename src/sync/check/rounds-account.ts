@@ -1,7 +1,7 @@
 // Asks the engine of rounds what it believes of a project and a tree, and what its next round would
-// carry. The rest of the audit holds that against the disks.
+// carry. The rest of the check holds that against the disks.
 import { isTemporary } from '../files/byte-files.ts';
-import type { RoundsAccount } from '../rules/audit/reasons.ts';
+import type { RoundsAccount } from '../rules/check/reasons.ts';
 import { CLONES_MAX, repositoriesOfRound } from '../round/steps/clones.ts';
 import type { RoundParts, Scans } from '../round/situation.ts';
 import { scopeOfScans } from '../round/steps/differences.ts';

@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { type Found, type NextStep, walkAfresh } from '../../../../src/sync/audit/fresh-walk.ts';
+import { type Found, type NextStep, walkAfresh } from '../../../../src/sync/check/fresh-walk.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();

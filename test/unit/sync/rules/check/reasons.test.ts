@@ -1,9 +1,9 @@
-/** The engine of rounds claims a reason for a difference, and the audit accepts it only with proof. */
+/** The engine of rounds claims a reason for a difference, and the check accepts it only with proof. */
 import { expect, it } from 'vitest';
-import type { DiskState } from '../../../../../src/protocol/sync/audit.ts';
+import type { DiskState } from '../../../../../src/protocol/sync/check.ts';
 import type { ExclusionReason } from '../../../../../src/protocol/sync/file-entry.ts';
-import type { Evidence } from '../../../../../src/sync/rules/audit/proofs.ts';
-import { judgeOf, type RoundsAccount } from '../../../../../src/sync/rules/audit/reasons.ts';
+import type { Evidence } from '../../../../../src/sync/rules/check/proofs.ts';
+import { judgeOf, type RoundsAccount } from '../../../../../src/sync/rules/check/reasons.ts';
 import type { RoundScope } from '../../../../../src/sync/rules/round/carried-products.ts';
 
 const FILE: DiskState = { kind: 'file', size: 1, mode: 0o644 };

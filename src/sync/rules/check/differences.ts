@@ -4,8 +4,8 @@ import type {
   DifferenceReason,
   DiskState,
   ReportedDifference,
-  TreeAudit,
-} from '../../../protocol/sync/audit.ts';
+  TreeCheck,
+} from '../../../protocol/sync/check.ts';
 import { foldersAbove } from '../round/path-states.ts';
 
 const DIFFERENCES_LISTED_MAX = 200;
@@ -99,7 +99,7 @@ export function summaryOf(
   all: readonly JudgedDifference[],
   inGit: readonly ReportedDifference[],
   filesAlike: number,
-): TreeAudit {
+): TreeCheck {
   const foldersOfOneSide = new Set(all.filter(isFolderOfOneSide).map(({ path }) => path));
   const sums = new Map<string, ReportedDifference>();
   for (const one of withoutMereContainers(all)) {

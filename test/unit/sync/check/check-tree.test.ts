@@ -1,4 +1,4 @@
-/** The proofs of an audit accept what the real engine leaves out, on real disks. */
+/** The proofs of `workspaces check` accept what the real engine leaves out, on real disks. */
 import { expect, it } from 'vitest';
 import { assumeFilesClosed } from '../../../fixtures/closed-files.ts';
 import { RoundTrips, sh } from '../../../fixtures/round-trips.ts';

@@ -1,4 +1,4 @@
-// Gathers what `rules/audit/proofs.ts` needs besides the two walks. It reads ignore files and the
+// Gathers what `rules/check/proofs.ts` needs besides the two walks. It reads ignore files and the
 // heads of built files anew, and takes the terms of the last round from their record.
 import { posix } from 'node:path';
 import { bytesOfText, isAtOrBelow, normalisedText } from '../../util/index.ts';
@@ -12,9 +12,9 @@ import { Patterns } from '../patterns/ignore-matcher.ts';
 import type { RoundParts, Scans } from '../round/situation.ts';
 import { budgetForProducts, SECRET_MODE } from '../round/steps/differences.ts';
 import { installedThere } from '../round/steps/kept-dependencies.ts';
-import type { BothDisks, DiskStates } from '../rules/audit/differences.ts';
-import type { InstallEvidence } from '../rules/audit/own-installs.ts';
-import type { Evidence } from '../rules/audit/proofs.ts';
+import type { BothDisks, DiskStates } from '../rules/check/differences.ts';
+import type { InstallEvidence } from '../rules/check/own-installs.ts';
+import type { Evidence } from '../rules/check/proofs.ts';
 import { excludesBeside, PLAIN_EXCLUDES } from '../rules/dependency-recipes.ts';
 import { HEAD_BYTES, isBuildState, isUnportableContent } from '../rules/machine-code.ts';
 import { dependenciesForRecord } from '../rules/remakeable.ts';

@@ -1,8 +1,8 @@
-// Audits one tree of a project, for `meshwork workspaces check`. What differs is found by fresh
+// Checks one tree of a project, for `meshwork workspaces check`. What differs is found by fresh
 // walks and by git alone. The engine of rounds is asked only for its reasons, and each is checked. A
 // difference without a reason that holds is a fault.
 import { err, MeshError, ok, type Result } from '../../util/index.ts';
-import type { DiskState, TreeAudit } from '../../protocol/sync/audit.ts';
+import type { DiskState, TreeCheck } from '../../protocol/sync/check.ts';
 import {
   type BothDisks,
   type Difference,
@@ -13,13 +13,13 @@ import {
   type JudgedDifference,
   summaryOf,
   withoutMereContainers,
-} from '../rules/audit/differences.ts';
-import { judgeOf } from '../rules/audit/reasons.ts';
+} from '../rules/check/differences.ts';
+import { judgeOf } from '../rules/check/reasons.ts';
 import type { RoundParts } from '../round/situation.ts';
 import type { ProjectStore } from '../round/state/project-store.ts';
 import { Report } from '../round/notices/report.ts';
 import { RoundError, TreeClient } from '../round/tree-client.ts';
-import type { AuditRequest, CallTree, RoundRequest } from '../thread/origin-interface.ts';
+import type { CheckRequest, CallTree, RoundRequest } from '../thread/origin-interface.ts';
 import { type DiskQuestion, readDiskStates } from './disk-states.ts';
 import { gatherEvidence } from './evidence.ts';
 import { compareRepositories } from './repositories.ts';
@@ -30,11 +30,11 @@ import { accountOfRounds } from './rounds-account.ts';
  * no reason, it corrects what both scanners believe, so that the next round sees the difference.
  * @returns null if that node has no such tree; or, as a message, why the tree can't be checked now
  */
-export async function auditTree(
+export async function checkTree(
   store: ProjectStore,
-  request: AuditRequest,
+  request: CheckRequest,
   ask: CallTree,
-): Promise<Result<TreeAudit | null, string>> {
+): Promise<Result<TreeCheck | null, string>> {
   const syncState = store.syncState(request.node, request.tree);
   const terms = syncState.facts.lastTerms;
   if (terms === undefined)
@@ -51,7 +51,7 @@ export async function auditTree(
     report: new Report(),
   };
   try {
-    return ok(await audit(parts));
+    return ok(await compareAndJudge(parts));
   } catch (error) {
     if (error instanceof RoundError)
       return error.fault.code === 'gone' ? ok(null) : err(error.message);
@@ -72,7 +72,7 @@ const NO_JOB_STARTS = {
   bytesMax: 0,
 } as const;
 
-async function audit(parts: RoundParts): Promise<TreeAudit> {
+async function compareAndJudge(parts: RoundParts): Promise<TreeCheck> {
   const disks = await readBothDisks(parts);
   // The engine scans after the walks, so it has had the chance to see every change that they have
   // seen.
@@ -104,7 +104,7 @@ async function askBothDisks(
   const project = { root: store.project.root, side: 'project', scanner: store.scanner } as const;
   const [here, there] = await Promise.all([
     readDiskStates(project, question),
-    tree.audit(question),
+    tree.diskStates(question),
   ]);
   return { here: new Map(here), there: new Map(there) };
 }

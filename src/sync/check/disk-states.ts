@@ -1,7 +1,7 @@
-// Reads what lies in a project or a tree for an audit, by fresh walks. Both nodes use this for
-// their own side.
+// Reads what lies in a project or a tree for `workspaces check`, by fresh walks. Both nodes use
+// this for their own side.
 import { MeshError } from '../../util/index.ts';
-import type { DiskState } from '../../protocol/sync/audit.ts';
+import type { DiskState } from '../../protocol/sync/check.ts';
 import { FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import type { TreeCallOf } from '../../protocol/sync/tree-calls.ts';
@@ -15,8 +15,8 @@ const FILE_MODE_BITS = 0o777;
 
 export type DiskQuestion = Omit<TreeCallOf<'audit'>, 'op'>;
 
-/** One side of an audit. */
-export interface AuditedFolder {
+/** One side of a check. */
+export interface CheckedFolder {
   readonly root: string;
   readonly side: 'project' | 'tree';
   /** It is never asked what a file holds. It is only corrected. */
@@ -28,7 +28,7 @@ export interface AuditedFolder {
 
 /** @throws MeshError `too_large`, or the system's error if the root can't be read */
 export async function readDiskStates(
-  folder: AuditedFolder,
+  folder: CheckedFolder,
   question: DiskQuestion,
 ): Promise<[string, DiskState][]> {
   if (question.paths === null) return listAll(folder);
@@ -41,7 +41,7 @@ export async function readDiskStates(
   return states;
 }
 
-async function listAll({ root, side }: AuditedFolder): Promise<[string, DiskState][]> {
+async function listAll({ root, side }: CheckedFolder): Promise<[string, DiskState][]> {
   const states = new Map<string, DiskState>();
   await walkAfresh(root, side, (found) => {
     if (states.size >= MANIFEST_ENTRIES_MAX) {
@@ -56,7 +56,7 @@ async function listAll({ root, side }: AuditedFolder): Promise<[string, DiskStat
 }
 
 async function hashSome(
-  { root, side, scanner }: AuditedFolder,
+  { root, side, scanner }: CheckedFolder,
   paths: readonly string[],
   corrects: boolean,
 ): Promise<[string, DiskState][]> {

@@ -4,8 +4,8 @@ import type { NodeId } from '../../util/index.ts';
 import { contentHashSchema, type ExclusionReason } from './file-entry.ts';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 
-/** Nodes answer the call `audit` since this version of the protocol. */
-export const AUDIT_PROTOCOL = 5;
+/** Nodes answer the call of a check, which is named `audit` on the wire, since this version of the protocol. */
+export const CHECK_PROTOCOL = 5;
 /** Since this version, they also have git list a repository afresh. */
 export const GIT_LISTING_PROTOCOL = 6;
 
@@ -78,7 +78,7 @@ export interface ReportedDifference {
   readonly disproved?: DifferenceReason;
 }
 
-export interface TreeAudit {
+export interface TreeCheck {
   /** How many files were found with the same content on both sides. */
   readonly files_alike: number;
   /** Those without a reason come first. */
@@ -89,13 +89,13 @@ export interface TreeAudit {
   readonly unexplained: number;
 }
 
-export interface AuditReport {
+export interface CheckReport {
   /**
    * False if a difference has no reason, or if there are trees and none of them could be checked.
    */
   readonly ok: boolean;
   readonly root: string;
-  readonly trees: readonly (TreeAudit & { readonly node: string; readonly node_id: NodeId })[];
+  readonly trees: readonly (TreeCheck & { readonly node: string; readonly node_id: NodeId })[];
   /** The nodes that have a tree of the project, but could not be checked. */
   readonly unchecked: readonly {
     readonly node: string;

@@ -1,5 +1,5 @@
 // The proof of the reason `dependency`: that the node has this path from an install of its own.
-import type { DifferenceReason, InstallState } from '../../../protocol/sync/audit.ts';
+import type { DifferenceReason, InstallState } from '../../../protocol/sync/check.ts';
 import { MADE_FOLDER_MARKS, recipesFor } from '../dependency-recipes.ts';
 import { rootAmong } from '../round/left-there.ts';
 import { foldersAbove } from '../round/path-states.ts';
