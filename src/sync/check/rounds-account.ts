@@ -2,10 +2,10 @@
 // carry. The rest of the check holds that against the disks.
 import { isTemporary } from '../files/byte-files.ts';
 import type { RoundsAccount } from '../rules/check/reasons.ts';
-import { CLONES_MAX, repositoriesOfRound } from '../round/steps/clones.ts';
+import { CLONES_MAX, repositoriesOfRound } from '../round/comparing/clones.ts';
 import type { RoundParts, Scans } from '../round/situation.ts';
-import { scopeOfScans } from '../round/steps/differences.ts';
-import { scanBoth } from '../round/steps/scan-both.ts';
+import { scopeOfScans } from '../round/comparing/differences.ts';
+import { scanBoth } from '../round/comparing/scan-both.ts';
 
 interface Account {
   readonly account: RoundsAccount;

@@ -25,7 +25,7 @@ import { compareEndpoints, type OnlyCleared } from './steps/compare.ts';
 import { concludePass, finishEndpoints } from './steps/conclude.ts';
 import { decide } from './steps/decide.ts';
 import { bringGitObjects, moveGitRefs } from './steps/git-steps.ts';
-import { CHANGED_MEANWHILE } from './steps/place-there.ts';
+import { CHANGED_MEANWHILE } from './placing/place-there.ts';
 import { placeFiles } from './steps/place.ts';
 import { shelveChanges } from './steps/shelve-changes.ts';
 import { withdrawSecrets } from './steps/withdraw-secrets.ts';

@@ -30,7 +30,7 @@ import { recoverHere } from '../round/state/intentions.ts';
 import { confirmCount } from '../round/state/round-counts.ts';
 import { identitiesIn, ProjectStore, SHELF_FILE } from '../round/state/project-store.ts';
 import { quotedCommand } from '../round/notices/report.ts';
-import { withDependenciesSentSince } from '../round/steps/kept-dependencies.ts';
+import { withDependenciesSentSince } from '../round/comparing/kept-dependencies.ts';
 import { runRound } from '../round/round.ts';
 import { keepWithinLimit } from '../round/shelving/shelf-limit.ts';
 import { outdate, type OutdatedFile, restoreTimes } from '../round/shelving/outdated-files.ts';

@@ -24,7 +24,7 @@ import {
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { ShelfFile, ShelfSet } from '../../shelf/shelf.ts';
 import type { ProjectStore } from '../state/project-store.ts';
-import { staysExcluded } from '../steps/safe-renames.ts';
+import { staysExcluded } from '../comparing/safe-renames.ts';
 import type { Unshelving } from './unshelve-plan.ts';
 
 interface UnshelvedSet {

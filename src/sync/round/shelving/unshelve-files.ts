@@ -19,9 +19,9 @@ import { type ShelfFile, shelvedIgnoredRoot } from '../../shelf/shelf.ts';
 import { backUpHere } from '../contents/hash-and-back-up.ts';
 import { quotedCommand, type Report } from '../notices/report.ts';
 import type { ProjectStore } from '../state/project-store.ts';
-import { whyExpendableByShelf } from '../steps/expendable.ts';
-import { writeHere } from '../steps/place-here.ts';
-import { relinkHere } from '../steps/relink.ts';
+import { whyExpendableByShelf } from '../placing/expendable.ts';
+import { writeHere } from '../placing/place-here.ts';
+import { relinkHere } from '../placing/relink.ts';
 import {
   planUnshelving,
   type UnshelvePlan,

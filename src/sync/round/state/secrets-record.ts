@@ -7,7 +7,7 @@ import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { fileOf, isFileOrLink, pathsWhere } from '../../rules/round/path-states.ts';
 import { SecretConsent } from '../../scan/secret-filter.ts';
 import type { RoundParts, Situation } from '../situation.ts';
-import { SECRET_MODE } from '../steps/differences.ts';
+import { SECRET_MODE } from '../comparing/differences.ts';
 
 /** Brings the record up to date with a pass's scans. Call it before anything is sent. */
 export function recordSecrets(parts: RoundParts, { scans, states }: Situation): void {

@@ -11,12 +11,12 @@ import { namesOfPaths, quotedCommand } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
 import type { Compared, Scans, Situation } from '../situation.ts';
 import { RoundError, type ScanThere } from '../tree-client.ts';
-import { repositoriesOfRound } from './clones.ts';
-import { compareAndMendAgreedState } from './differences.ts';
+import { repositoriesOfRound } from '../comparing/clones.ts';
+import { compareAndMendAgreedState } from '../comparing/differences.ts';
 import { openGit } from './git-steps.ts';
-import { clearOtherInstalls } from './kept-dependencies.ts';
-import { recoverRenames, renameFolders } from './renaming.ts';
-import { scanBoth } from './scan-both.ts';
+import { clearOtherInstalls } from '../comparing/kept-dependencies.ts';
+import { recoverRenames, renameFolders } from '../comparing/renaming.ts';
+import { scanBoth } from '../comparing/scan-both.ts';
 
 /**
  * After renaming folders, a pass scans again and may find more renames within them. This limits the

@@ -17,10 +17,10 @@ import { type Conclusion, NOTHING_CONCLUDED, type Round } from '../running-round
 import { isTreeIdle, type Situation } from '../situation.ts';
 import { takeNewsOfCopies } from '../state/agreed-updates.ts';
 import { type CompletedPass, recordPass } from '../state/record-pass.ts';
-import { noticesOfMissingGit, reportClonesLeft } from './clones.ts';
-import { lateDependencyNotices } from './kept-dependencies.ts';
+import { noticesOfMissingGit, reportClonesLeft } from '../comparing/clones.ts';
+import { lateDependencyNotices } from '../comparing/kept-dependencies.ts';
 import { bringOutputs } from './out-files.ts';
-import { CHANGED_MEANWHILE } from './place-there.ts';
+import { CHANGED_MEANWHILE } from '../placing/place-there.ts';
 
 export async function concludePass(round: Round, pass: CompletedPass): Promise<Conclusion> {
   const { kind, starting } = round.request;

@@ -23,16 +23,16 @@ import { blockedWhileOpen, notOutward, postponedPaths } from '../../rules/round/
 import type { Loser, Reconciled } from '../../rules/round/reconcile.ts';
 import { Fetcher, type Wanted } from '../contents/fetcher.ts';
 import { type Compared, isTreeIdle, type RoundParts, type Situation } from '../situation.ts';
-import { findHeldChanges } from './hold-changes.ts';
-import { reconcileAndMerge } from './merge-conflicts.ts';
-import { comesAsHardLink } from './place-there.ts';
+import { findHeldChanges } from '../deciding/hold-changes.ts';
+import { reconcileAndMerge } from '../deciding/merge-conflicts.ts';
+import { comesAsHardLink } from '../placing/place-there.ts';
 import {
   hashRaisedFiles,
   type ProductTimes,
   productTimesOf,
   raiseTimes,
   withPostponedProducts,
-} from './raise-times.ts';
+} from '../deciding/raise-times.ts';
 
 export interface Decided extends HeldChanges {
   /** What each path is to hold on both endpoints after the round, except the postponed ones. */

@@ -26,10 +26,10 @@ import { pluralize } from '../notices/report.ts';
 import type { ShelfWriter } from '../shelving/shelf-writer.ts';
 import { type Compared, firstStartMs, type RoundParts, type Situation } from '../situation.ts';
 import type { Decided } from './decide.ts';
-import { whyExpendableByShelf } from './expendable.ts';
-import { gatherHoldRules } from './hold-changes.ts';
-import { writeHere } from './place-here.ts';
-import { shelve } from './shelve-versions.ts';
+import { whyExpendableByShelf } from '../placing/expendable.ts';
+import { gatherHoldRules } from '../deciding/hold-changes.ts';
+import { writeHere } from '../placing/place-here.ts';
+import { shelve } from '../shelving/shelve-versions.ts';
 
 export interface Outputs {
   /** The files that were to come and could not be written here, and why. */

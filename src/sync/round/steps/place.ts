@@ -12,13 +12,18 @@ import { type Compared, isTreeIdle, type Situation } from '../situation.ts';
 import { recordSecrets } from '../state/secrets-record.ts';
 import { RoundError } from '../tree-client.ts';
 import type { Decided } from './decide.ts';
-import { whyExpendableInRound } from './expendable.ts';
-import { sendInstallRecords } from './kept-dependencies.ts';
-import { placeHere } from './place-here.ts';
-import { CHANGED_MEANWHILE, Sender, type SendResult, type Unplaced } from './place-there.ts';
-import { type Placed, relinkHere, relinkThere } from './relink.ts';
-import { clearRemovedThere } from './removed-folders.ts';
-import { renameFiles } from './renaming.ts';
+import { whyExpendableInRound } from '../placing/expendable.ts';
+import { sendInstallRecords } from '../comparing/kept-dependencies.ts';
+import { placeHere } from '../placing/place-here.ts';
+import {
+  CHANGED_MEANWHILE,
+  Sender,
+  type SendResult,
+  type Unplaced,
+} from '../placing/place-there.ts';
+import { type Placed, relinkHere, relinkThere } from '../placing/relink.ts';
+import { clearRemovedThere } from '../placing/removed-folders.ts';
+import { renameFiles } from '../comparing/renaming.ts';
 
 export interface PlacedFiles {
   /** The paths that could not be placed here, and those that changed while they were sent. */

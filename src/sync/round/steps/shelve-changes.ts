@@ -2,8 +2,8 @@
 import type { Round } from '../running-round.ts';
 import type { Situation } from '../situation.ts';
 import type { Decided } from './decide.ts';
-import { dropToolRecords } from './drop-tool-records.ts';
-import { shelve } from './shelve-versions.ts';
+import { dropToolRecords } from '../shelving/drop-tool-records.ts';
+import { shelve } from '../shelving/shelve-versions.ts';
 
 /** Fills the shelf, and drops the records of build tools that the plan would make wrong. */
 export async function shelveChanges(

@@ -14,8 +14,8 @@ import type { Round } from '../running-round.ts';
 import { intendedCall } from '../state/intentions.ts';
 import { secretsOfOtherJobs, secretsToWithdraw } from '../state/secrets-record.ts';
 import { RoundError } from '../tree-client.ts';
-import { whyExpendableByShelf } from './expendable.ts';
-import { CHANGED_MEANWHILE, RECEIPTS_PROTOCOL } from './place-there.ts';
+import { whyExpendableByShelf } from '../placing/expendable.ts';
+import { CHANGED_MEANWHILE, RECEIPTS_PROTOCOL } from '../placing/place-there.ts';
 
 /** How often the removal of a secret is tried if the file changes meanwhile. */
 const TRIES_MAX = 3;

@@ -15,9 +15,9 @@ import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import type { Round } from '../running-round.ts';
 import type { RoundParts, Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
-import type { Decided } from './decide.ts';
-import { whyExpendableByShelf } from './expendable.ts';
-import { writeHere } from './place-here.ts';
+import type { Decided } from '../steps/decide.ts';
+import { whyExpendableByShelf } from '../placing/expendable.ts';
+import { writeHere } from '../placing/place-here.ts';
 import { shelve, withoutConflicts } from './shelve-versions.ts';
 
 /** A tool writes its record after its products, or at most this long before them. */

@@ -30,7 +30,7 @@ import { fromDotName } from '../../rules/tool-config-files.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { ScanRequest } from '../../thread/executor-interface.ts';
 import { type RoundParts, type Situation, withheldIn } from '../situation.ts';
-import { gatherHoldRules } from './hold-changes.ts';
+import { gatherHoldRules } from '../deciding/hold-changes.ts';
 
 /**
  * Whether nothing but a rename can bring this change. A disk that takes both names for one would

@@ -8,7 +8,7 @@ import type { RoundScope } from '../../rules/round/carried-products.ts';
 import { entryAfter, foldersAbove, pathsWhere } from '../../rules/round/path-states.ts';
 import { namesOfPaths } from '../notices/report.ts';
 import type { RoundParts, RoundRepositories, Scans, Situation } from '../situation.ts';
-import type { Decided } from './decide.ts';
+import type { Decided } from '../steps/decide.ts';
 
 /**
  * Each clone costs every round a look at its `.git`, and its first round about twenty git

@@ -32,7 +32,7 @@ import type { ShelfWriter } from '../shelving/shelf-writer.ts';
 import type { Compared, RoundParts, Scans, Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import { safeRenames, renamesThatBypassNoHold } from './safe-renames.ts';
-import { shelve, withoutConflicts } from './shelve-versions.ts';
+import { shelve, withoutConflicts } from '../shelving/shelve-versions.ts';
 
 /**
  * The protocol from which a node renames files in its trees. A mirror, which stands for an older

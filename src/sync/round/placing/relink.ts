@@ -23,7 +23,7 @@ import {
 } from '../../rules/round/path-states.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { ProjectStore } from '../state/project-store.ts';
-import { findPathsThatRun } from './hold-changes.ts';
+import { findPathsThatRun } from '../deciding/hold-changes.ts';
 
 /** What a round, `undo` or `apply` has just done to one endpoint. */
 export interface Placed {

@@ -7,7 +7,7 @@ import { hasSameContent } from '../../rules/round/path-states.ts';
 import type { ShelfFile } from '../../shelf/shelf.ts';
 import type { RoundParts } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
-import type { Decided } from './decide.ts';
+import type { Decided } from '../steps/decide.ts';
 
 /** Identifies a link or a hashed file at a path. Anything else has no known content, and no key. */
 function versionKey(path: string, entry: Entry | undefined): string | null {

@@ -18,7 +18,7 @@ import type { Scan } from '../../scan/scan-types.ts';
 import { namesOfPaths, quotedCommand } from '../notices/report.ts';
 import { firstStartMs, type RoundParts, type Situation } from '../situation.ts';
 import { RoundError } from '../tree-client.ts';
-import { installedThere, removeInstalls } from './kept-dependencies.ts';
+import { installedThere, removeInstalls } from '../comparing/kept-dependencies.ts';
 
 /**
  * Tools make these caches again from the files beside them. Other caches, such as `.tox`, may hold

@@ -26,11 +26,11 @@ import { recordOf } from '../../rules/tool-caches.ts';
 import type { ShelfFile } from '../../shelf/shelf.ts';
 import { backUpHere } from '../contents/hash-and-back-up.ts';
 import type { Fetcher } from '../contents/fetcher.ts';
-import type { ShelfWriter } from '../shelving/shelf-writer.ts';
+import type { ShelfWriter } from './shelf-writer.ts';
 import { type Compared, provenanceOf, type RoundParts, type Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
-import type { Decided } from './decide.ts';
-import { withRealMode } from './place-here.ts';
+import type { Decided } from '../steps/decide.ts';
+import { withRealMode } from '../placing/place-here.ts';
 
 /** The mode by which git marks a symbolic link. */
 const LINK_MODE = 0o120_000;
