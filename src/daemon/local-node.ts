@@ -151,6 +151,10 @@ export class LocalNode {
         if (purge && !force) await refuseToLoseOnlyCopies(this.#parts);
         return control.leave({ force, purge, givesUp });
       },
+      leave_as_copy: async ({ force, purge }) => {
+        if (purge && !force) await refuseToLoseOnlyCopies(this.#parts);
+        return control.leaveAsCopy({ force, purge });
+      },
       promote: async ({ node }) => control.promote(node, nodesWithNames(this.#parts)),
       revoke: async ({ node }) => control.revoke(node, nodesWithNames(this.#parts)),
       drain: (params) => drain.change(params),
@@ -325,6 +329,7 @@ function doctorReportOf(parts: NodeParts): DoctorReport {
     control_groups: config.exec.contain === 'auto' ? cgroupsProblem() : 'exec.contain is "off"',
     login: login.warning,
     admins: admins.map(({ node }) => (node === self ? ownName : nameOf(node))),
+    doubles: mesh.doubles.findings,
     audit_loss: audit.lossNotice(),
     audit_last: audit.lastHash(),
     local_network: parts.facts().os === 'darwin' ? permissionAdvice(process.execPath) : null,

@@ -36,10 +36,20 @@ export function nodeViews(
   const weMaySubmit = ourRoles.includes('submit');
   const others = mesh.members.filter(({ id }) => id !== self);
   return [
-    { id: self, name: facts.name, isSelf: true, facts, load, loadAtMs: nowMs, ...ALWAYS_USABLE },
+    {
+      id: self,
+      name: facts.name,
+      isSelf: true,
+      facts,
+      load,
+      loadAtMs: nowMs,
+      ...ALWAYS_USABLE,
+      ...optionalField('barred', mesh.doubles.whyBarred(self)),
+    },
     ...others.map((member): NodeView => ({
       ...optionalField('refusedSinceMs', mesh.refusedSinceMs(member.id)),
       ...optionalField('mismatch', mesh.mismatchOf(member.id)),
+      ...optionalField('barred', mesh.doubles.whyBarred(member.id)),
       ...absenceFields(mesh, member.id),
       id: member.id,
       name: member.facts.name,
@@ -68,6 +78,7 @@ export function unseenMembers(mesh: Mesh, self: NodeId): UnseenMember[] {
     id,
     name: name ?? id.slice(0, ID_CHARS_SHOWN),
     ...optionalField('mismatch', mesh.mismatchOf(id)),
+    ...optionalField('barred', mesh.doubles.whyBarred(id)),
   }));
 }
 

@@ -1,7 +1,8 @@
 import { renewIdentity, type LoadedIdentity } from './identity/identity.ts';
+import { keepFormerIdentity } from './identity/former-identity.ts';
 import { loadRoster, saveRoster } from './stored-state.ts';
 import { createGenesis, signGrant, signRevoke } from './identity/signatures.ts';
-import { MeshError, namesOf, type NodeId, cliCommand } from '../util/index.ts';
+import { MeshError, namesOf, type NodeId, cliCommand, quoteWord } from '../util/index.ts';
 import { pollFor } from '../platform/pause.ts';
 import type { Address } from './transport/link-interface.ts';
 import type {
@@ -208,25 +209,24 @@ export class JoinAndLeave {
     });
   }
 
-  /** Leaves the mesh, and starts a new mesh of this node alone with a new key. */
+  /**
+   * Leaves the mesh, and starts a new mesh of this node alone with a new key. The old key is
+   * revoked, unless a double of this node is known to use it.
+   */
   leave({ force, purge, givesUp = false }: LeaveRequest): Promise<LeaveReport> {
     return this.#oneAtATime(async () => {
       const old = this.mesh;
+      await waitUntil(() => this.#knowsItsPlace(), FIRST_LINK_MS_MAX);
+      if (old.doubles.ownRole !== null) return this.#leaveKeyToDouble(purge);
+
       const orphans = leftWithoutAdmin(old, this.id);
       if (orphans.length > 0 && !force) {
         const text = `this node is the only admin of ${namesOf(orphans)}: without it nobody can invite or revoke there; nothing was changed. ${secondAdminAdvice(orphans)}. \`${cliCommand(purge ? 'leave --purge --force' : 'leave --force')}\` leaves them without one`;
         throw refused(text);
       }
       if (!purge) requireDiskSpace(this.#options.home);
-      // Waits a moment for a link, because without one no other member learns that this node
-      // leaves.
-      await waitUntil(
-        () => old.trust.members.size <= 1 || old.links.peers.length > 0,
-        FIRST_LINK_MS_MAX,
-      );
       const notices = this.#leaveNotices(old);
       const already = old.trust.members.size === 1 ? ({ already: true } as const) : {};
-      const { port } = old;
       if (old.trust.members.size > 1) {
         notices.push(...(await this.#options.settleDataLeftBehind(purge, givesUp)));
         const revoke = this.#revocationOf(this.id);
@@ -234,14 +234,67 @@ export class JoinAndLeave {
         old.roster.add(revoke);
       }
       if (purge) return { left_mesh_id: old.id, mesh_id: old.id, ...already, notices };
-      await old.stop('left the mesh');
-      this.#identity = await renewIdentity(this.#options.home.identity, Date.now());
-      this.#inviter = this.#newInviter();
-      const next = this.#meshOfOne();
-      await this.#enterMesh(next, port);
-      this.#options.audit.append({ event: 'trust', by: this.id, outcome: `left mesh ${old.id}` });
-      return { left_mesh_id: old.id, mesh_id: next.meshId, ...already, notices };
+      await this.#beginAlone('left the mesh');
+      return { left_mesh_id: old.id, mesh_id: this.mesh.id, ...already, notices };
     });
+  }
+
+  /**
+   * Gives a copy of another node's MESHWORK_HOME its own identity, whether or not that node runs.
+   * @throws MeshError `refused` on the original, unless `force` is set
+   */
+  leaveAsCopy({ force, purge }: LeaveRequest): Promise<LeaveReport> {
+    return this.#oneAtATime(async () => {
+      await waitUntil(() => this.#knowsItsPlace(), FIRST_LINK_MS_MAX);
+      if (this.mesh.doubles.ownRole === 'original' && !force) {
+        const remedy = `Run this on the copy, which \`${cliCommand('status')}\` names. With --force, the copy takes the place of this node`;
+        throw refused(`this node is the original; nothing was changed. ${remedy}`);
+      }
+      return this.#leaveKeyToDouble(purge);
+    });
+  }
+
+  /**
+   * Whether a node that has just started has heard from a member, or of a double. Without a link no
+   * other member learns that it leaves, and a member tells of doubles before anything else.
+   */
+  #knowsItsPlace(): boolean {
+    const { doubles, trust, members } = this.mesh;
+    const hasHeardMember = members.some(({ id, reachable }) => id !== this.id && reachable);
+    const isSettled = trust.members.size <= 1 || hasHeardMember;
+    return doubles.ownRole !== null || (isSettled && !doubles.search.isInFirstRound);
+  }
+
+  /** Tells the mesh nothing, since the key, and what others store for it, belong to the double. */
+  async #leaveKeyToDouble(purge: boolean): Promise<LeaveReport> {
+    const { home } = this.#options;
+    const { id: leftId } = this.mesh;
+    const stays = `the identity of ${this.#options.name} is not revoked: it stays with the other machine that has it`;
+    if (purge) return { left_mesh_id: leftId, mesh_id: leftId, notices: [stays] };
+
+    requireDiskSpace(home);
+    const kept = keepFormerIdentity(home);
+    // To the others, this daemon of the old identity has stopped.
+    await this.#beginAlone('asked to');
+
+    const copyBack = `cp -R ${quoteWord(`${kept}/.`)} ${quoteWord(home.path)}`;
+    const notices = [
+      stays,
+      `settings, jobs and files are kept. \`${cliCommand('join --name NAME')}\` with a token of \`meshwork invite\` lets this node in under a name of its own`,
+      `to take this back: \`${cliCommand('down')} && ${copyBack}\``,
+    ];
+    return { left_mesh_id: leftId, mesh_id: this.mesh.id, notices };
+  }
+
+  /** Ends the present mesh, and enters one of this node alone, with a new key. */
+  async #beginAlone(reason: string): Promise<void> {
+    const { id: leftId, port } = this.mesh;
+    await this.mesh.stop(reason);
+
+    this.#identity = await renewIdentity(this.#options.home.identity, Date.now());
+    this.#inviter = this.#newInviter();
+    await this.#enterMesh(this.#meshOfOne(), port);
+    this.#options.audit.append({ event: 'trust', by: this.id, outcome: `left mesh ${leftId}` });
   }
 
   /**

@@ -20,6 +20,7 @@ import { parsePeerMessage } from '../protocol/peer-messages.ts';
 import { mismatchText, UNRELEASED_TEXT } from '../protocol/version.ts';
 import type { TunnelMessage } from '../protocol/ports.ts';
 import type { TreeMessage } from '../protocol/sync/tree-session.ts';
+import { DoubleGuard } from './doubles/double-guard.ts';
 import { advertisedAddresses } from './known-addresses.ts';
 import { LinkTable, type Peer } from './link-table.ts';
 import { MissingLinks } from './missing-links/missing-links.ts';
@@ -110,6 +111,7 @@ export class Mesh {
   readonly id: MeshId;
   readonly submitOnly: boolean;
   readonly links: LinkTable;
+  readonly doubles: DoubleGuard;
   readonly roster: TrustService;
   readonly transport: WebSocketTransport;
   readonly nearby = new NearbyMachines();
@@ -150,6 +152,13 @@ export class Mesh {
       onChanged: (trust, removed) => this.#trustChanged(trust, removed),
     });
     this.#membership = new Membership({ self, mesh: options.meshId, incarnation, random });
+    this.doubles = new DoubleGuard({
+      ...options,
+      trust: () => this.trust,
+      nameOf: (node) => this.nameOf(node),
+      dialOwnKey: (address) => this.transport.dial({ ...address, expectedPeer: self }),
+      onChanged: () => this.#doublesChanged(),
+    });
     this.transport = new WebSocketTransport({
       ...identity,
       nodeId: self,
@@ -158,7 +167,14 @@ export class Mesh {
         if (this.trust.members.has(peer)) return 'trusted';
         return this.trust.revoked.has(peer) ? 'revoked' : 'unknown';
       },
-      hello: () => ({ mesh: this.id, incarnation, name: options.name, ownPaths: this.ownPaths }),
+      hello: () => ({
+        mesh: this.id,
+        incarnation,
+        name: options.name,
+        ownPaths: this.ownPaths,
+        daemon: this.doubles.self,
+      }),
+      avoidsEarlierReleases: () => this.doubles.avoidsEarlierReleases,
       sshKey: home.sshKey,
       log,
     });
@@ -171,8 +187,10 @@ export class Mesh {
       self,
       random,
       log,
-      dial: (address, expectedPeer, signal) =>
-        this.transport.dial({ ...address, expectedPeer, signal }),
+      dial: async (address, expectedPeer, signal) => {
+        const dialled = await this.transport.dial({ ...address, expectedPeer, signal });
+        return this.doubles.screenDialled(dialled, address);
+      },
       onUp: (peer) => this.#linkUp(peer),
       onDown: (peer, reason) => this.#linkDown(peer, reason),
       onMismatch: (peer, text) => this.#noteMismatch(peer, { text, instance: null }),
@@ -202,7 +220,10 @@ export class Mesh {
     try {
       const listening = await mesh.transport.listen({
         ...options.listen,
-        onLink: (link) => mesh.links.accept(link),
+        onLink: (link) =>
+          void mesh.doubles
+            .admits(link)
+            .then((isAdmitted) => isAdmitted && mesh.links.accept(link)),
         onPair: options.onPair,
         onRefused: ({ peer, fault }) => {
           if (fault.kind === 'protocol_mismatch')
@@ -267,7 +288,11 @@ export class Mesh {
    */
   refusalOf(id: NodeId): string | null {
     const refusal = this.#refusals.get(id);
-    return this.mismatchOf(id) ?? (refusal === undefined ? null : `was refused: it ${refusal}`);
+    return (
+      this.doubles.whyBarred(id) ??
+      this.mismatchOf(id) ??
+      (refusal === undefined ? null : `was refused: it ${refusal}`)
+    );
   }
 
   get discovery(): DiscoveryState {
@@ -295,6 +320,7 @@ export class Mesh {
     const term = expiryNotice(this.trust, nodeId, Date.now(), this.revocationReporter);
     return [
       ...(term === null ? [] : [term]),
+      ...this.doubles.findings.map(({ found }) => found),
       ...[...this.#mismatches].map(([peer, { text }]) => `the node ${this.nameOf(peer)} ${text}`),
       ...meshNotices(this.trust, this.#refusals),
       ...this.missingLinks.notices,
@@ -318,6 +344,7 @@ export class Mesh {
   /** Tells the members this node's new facts, and its present addresses. */
   factsChanged(facts: Facts): void {
     this.#facts = facts;
+    this.doubles.listensAt(this.addresses);
     this.#announced = this.addresses.map(formatHostPort).join();
     this.#membershipLoop.post({ kind: 'local_changed', facts, addresses: this.addresses });
   }
@@ -350,6 +377,13 @@ export class Mesh {
     this.#options.discovery?.refresh();
   }
 
+  #doublesChanged(): void {
+    // Peers may hold a record of the copy that has the same numbers as this node's own.
+    if (this.#facts !== null && this.doubles.ownRole !== null) this.factsChanged(this.#facts);
+    this.links.dialAllNow();
+    this.#options.onChanged();
+  }
+
   /** Tells the linked peers that this node leaves the mesh. Waits for that LEAVE_MS_MAX at most. */
   async sayGoodbye(): Promise<void> {
     const left = new Promise<void>((resolve) => (this.#onLeft = resolve));
@@ -359,6 +393,7 @@ export class Mesh {
 
   async stop(reason: string): Promise<void> {
     this.#addresses.flush();
+    this.doubles.stop();
     this.links.stop(reason);
     this.roster.stop();
     this.#membershipLoop.remove();
@@ -375,6 +410,7 @@ export class Mesh {
     // The load is set before the first link, so that the first heartbeat has it and the peer can
     // send jobs at once.
     this.loadSampled(load);
+    void this.doubles.search.start();
     for (const [id, addresses] of loadAddresses(home.members, log)) {
       if (this.trust.members.has(id)) this.links.want(id, addresses);
     }
@@ -400,7 +436,8 @@ export class Mesh {
    * nearby.
    */
   #onHint(hint: PeerHint): void {
-    if (hint.claimedId === this.#options.identity.identity.nodeId) return;
+    if (hint.claimedId === this.#options.identity.identity.nodeId)
+      return void this.doubles.search.lookAt(hint);
     const claimed = hint.claimedId as NodeId;
     if (this.trust.members.has(claimed)) this.links.want(claimed, [hint]);
     else this.nearby.add(hint, nowMs());
@@ -435,7 +472,7 @@ export class Mesh {
       kind: 'link_up',
       peer: peer.id,
       link: peer.number,
-      instance: peer.instance,
+      instance: this.doubles.runOf(peer.id) ?? peer.instance,
     });
     this.#options.onPeerUp(peer.id);
     this.#options.onChanged();
@@ -471,6 +508,8 @@ export class Mesh {
           this.#options.onChanged();
         }
         return;
+      case 'doubles':
+        return this.doubles.receive(peer.id, message);
       case 'trust':
         return this.roster.post({ kind: 'message', peer: peer.id, message });
       case 'job':

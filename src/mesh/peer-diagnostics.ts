@@ -17,6 +17,8 @@ const CLOCK_SAMPLES_MAX = 8;
  */
 const STOP_REASONS: readonly string[] = ['asked to', 'SIGTERM', 'SIGINT', 'SIGHUP'];
 
+export const isStopReason = (reason: string): boolean => STOP_REASONS.includes(reason);
+
 type Heartbeat = MemberMessageOf<'member.heartbeat'>;
 
 /** Adds this node's time to a heartbeat, so that the peer's `doctor` can compare the clocks. */
@@ -68,7 +70,7 @@ export class PeerDiagnostics {
    * them.
    */
   linkDown(peer: NodeId, reason: string): void {
-    if (STOP_REASONS.includes(reason)) this.#stopped.set(peer, true);
+    if (isStopReason(reason)) this.#stopped.set(peer, true);
     this.#dials.delete(peer);
     this.#clocks.delete(peer);
     this.#overloadedSince.delete(peer);

@@ -494,6 +494,7 @@ export interface ApiResults {
   readonly invite: InviteReport;
   readonly join: JoinReport;
   readonly leave: LeaveReport;
+  readonly leave_as_copy: LeaveReport;
   readonly promote: PromoteReport;
   readonly revoke: RevokeReport;
   readonly drain: DrainReport;

@@ -228,6 +228,11 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
     /** With `purge`: other nodes also remove trees that hold only copies. */
     gives_up: z.boolean().optional(),
   }),
+  /**
+   * Leaves without revoking the key, which another machine has, too. It is no option of `leave`,
+   * since an older daemon would ignore that, and revoke the key.
+   */
+  request('leave_as_copy', { force: z.boolean(), purge: z.boolean() }),
   request('down', { drain: z.boolean() }),
 ]);
 export type ApiRequest = z.infer<typeof apiRequestSchema>;

@@ -12,6 +12,14 @@ export interface Check {
   readonly remedy: string | null;
 }
 
+/** An identity that is on two machines. */
+export interface DoubleFinding {
+  /** The name of the node. */
+  readonly name: string;
+  readonly found: string;
+  readonly remedy: string;
+}
+
 /** What became of the last attempt to reach an address. */
 export interface DialAnswer {
   readonly address: string;
@@ -78,6 +86,8 @@ export interface DoctorReport {
   /** What was wrong with the login environment when the daemon started. */
   readonly login: string | null;
   readonly admins: readonly string[];
+  /** Older daemons omit it. */
+  readonly doubles?: readonly DoubleFinding[];
   /** Hash of the last line that was written to the audit log. */
   readonly audit_last: string;
   /**

@@ -1,6 +1,7 @@
 // The handshake of a link between two nodes: WebSocket subprotocols, headers and the first message.
 import { z } from 'zod';
 import { err, isMeshId, type MeshId, ok, parseJson, type Result } from '../util/index.ts';
+import { daemonSchema } from './doubles.ts';
 import type { ProtocolRange } from './version.ts';
 import { nodeNameSchema } from './trust.ts';
 
@@ -54,6 +55,8 @@ export const helloSchema = z.object({
    * release.
    */
   own_paths: z.boolean().optional(),
+  /** Since DOUBLES_PROTOCOL. */
+  daemon: daemonSchema.optional(),
   /** Chosen by the side that dials, repeated by the other. */
   link_id: z.string().regex(LINK_ID),
 });

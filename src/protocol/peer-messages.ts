@@ -1,5 +1,6 @@
 import type { z } from 'zod';
 import { err, ok, type Result } from '../util/index.ts';
+import { doublesMessageSchema } from './doubles.ts';
 import { queryMessageSchema } from './job-query.ts';
 import { jobMessageSchema } from './jobs.ts';
 import { memberMessageSchema } from './membership.ts';
@@ -10,6 +11,7 @@ import { treeMessageSchema } from './sync/tree-session.ts';
 /** The schema of each family of messages. A message's type begins with its family and a dot. */
 const FAMILIES = {
   member: memberMessageSchema,
+  doubles: doublesMessageSchema,
   trust: trustMessageSchema,
   job: jobMessageSchema,
   query: queryMessageSchema,

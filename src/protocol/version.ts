@@ -26,6 +26,7 @@ export interface ProtocolRange {
  *   A tree lists what was written at left-out paths, records who has made its dependencies, shows
  *   hard links in them, and copies files from the trees of other work trees. Heartbeats tell
  *   of missing links. Messages name the kinds of those sentences on which their receiver acts.
+ *   Daemons tell of doubles.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 6 };
 /**

@@ -50,6 +50,7 @@ const NODE_FILES = new Set([
   'jobs/load',
   'jobs/marks.json',
   'jobs/track-record.json',
+  'lineage.json',
   'members.json',
   'runner-groups',
   'runner.key',

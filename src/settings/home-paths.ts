@@ -84,6 +84,8 @@ const HOME_PATHS = {
   trust: 'trust.json',
   members: 'members.json',
   state: 'state.json',
+  /** Tells a copy of this folder from its original. */
+  lineage: 'lineage.json',
   service: 'service.json',
   drained: 'drained',
   /** Exists once `status` has said why a Linux builder stands idle. */

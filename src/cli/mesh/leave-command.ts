@@ -10,6 +10,7 @@ import type { ApiClient } from '../../client/types.ts';
 interface LeaveOptions {
   readonly purge?: boolean;
   readonly force?: boolean;
+  readonly copy?: boolean;
 }
 
 /**
@@ -20,7 +21,7 @@ export const NO_LISTEN_FLAGS = ['--listen', '127.0.0.1:0', '--no-mdns'];
 
 /**
  * `leave`: takes this node out of its mesh, into one of its own with a new key. `--purge` then
- * removes the node.
+ * removes the node. With `--copy`, the old key stays valid for the machine that it was copied from.
  */
 export async function leaveCommand(context: CliContext, options: LeaveOptions): Promise<void> {
   const { purge = false, force = false } = options;
@@ -34,7 +35,8 @@ export async function leaveCommand(context: CliContext, options: LeaveOptions): 
   // A daemon started only for this gets NO_LISTEN_FLAGS, unless a service would keep them for later
   // starts.
   const flags = isPassing && (await installedService(context.home)) === null ? NO_LISTEN_FLAGS : [];
-  const leave = (api: ApiClient) => api.call('leave', { force, purge });
+  const method = options.copy === true ? 'leave_as_copy' : 'leave';
+  const leave = (api: ApiClient) => api.call(method, { force, purge });
   const left = await withDaemon(context, leave, { flags, isPassing, staysUp: !isPassing }).catch(
     (error: unknown) => leaveWithoutDaemon(context, options, error),
   );

@@ -94,6 +94,7 @@ export function addMeshCommands(program: CliCommand, parts: CliParts): void {
     .runs(joinCommand);
   program
     .subcommand('leave', 'take this node out of its mesh')
+    .option('--copy', "give a copy of a node's files its own identity; the original stays a member")
     .option('--purge', 'then end the daemon and remove all files of this node')
     .option(
       '--force',

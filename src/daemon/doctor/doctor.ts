@@ -85,7 +85,12 @@ export async function examine(
     const failedBuilds = (error: unknown): Check[] => [checkOf(node, failedCheck('builds', error))];
     const builds =
       api === null || report === null ? [] : await buildChecks(api).catch(failedBuilds);
-    const checks = groupedByNode([...own.map((one) => checkOf(node, one)), ...peers, ...builds]);
+    const checks = groupedByNode([
+      ...own.map((one) => checkOf(node, one)),
+      ...doubleChecks(report),
+      ...peers,
+      ...builds,
+    ]);
     if (trial === null) return checks;
     const tried =
       api === null || report === null
@@ -133,6 +138,11 @@ const unansweredFindings = ({ unanswered }: DoctorReport): readonly Finding[] =>
 
 const runnerFinding = ({ runner }: DoctorReport): Finding =>
   runner === null ? pass('runner', 'answers') : fault('runner', runner, commandIn(runner));
+
+const doubleChecks = (report: DoctorReport | null): readonly Check[] =>
+  (report?.doubles ?? []).map(({ name, found, remedy }) =>
+    checkOf(name, fault('identity', found, remedy)),
+  );
 
 /** Reports nodes that share a name, since the user can't choose between them by name. */
 const nameFindings = ({ id, name, peers }: DoctorReport): readonly Finding[] =>

@@ -33,11 +33,13 @@ type DatagramClass = { readonly kind: 'query' | 'response' | 'irrelevant' | 'exc
  */
 export class DatagramGate {
   readonly #ownLabel: string;
+  readonly #isOwnSource: (source: string) => boolean;
   readonly #all: TokenBucket;
   readonly #sources = new RecentMap<string, TokenBucket>(SOURCES_MAX);
 
-  constructor(ownId: string, nowMs: number) {
+  constructor(ownId: string, nowMs: number, isOwnSource: (source: string) => boolean) {
     this.#ownLabel = label(ownId);
+    this.#isOwnSource = isOwnSource;
     this.#all = new TokenBucket(ALL_PER_SECOND_MAX, ALL_BURST_MAX, nowMs);
   }
 
@@ -53,9 +55,9 @@ export class DatagramGate {
     // §4.1.4).
     const isOurType = text.includes(TYPE_LABEL);
     const isAboutUs = text.includes(this.#ownLabel);
-    // Responses about this node are its own packets, which multicast returns to the sender.
+    // Multicast returns this node's own responses to it. Those from elsewhere show a double.
     const isRelevant = isResponse
-      ? isOurType && !isAboutUs
+      ? isOurType && !(isAboutUs && this.#isOwnSource(source))
       : isOurType || isAboutUs || text.includes(LISTING_LABEL);
     if (!isRelevant) return { kind: 'irrelevant' };
     const records = COUNTS_AT.reduce((sum, offset) => sum + datagram.readUInt16BE(offset), 0);

@@ -42,12 +42,10 @@ interface Known {
 
 /** Turns answers from the network into a limited number of well-formed hints. */
 export class HintFilter {
-  readonly #ownId: string;
   readonly #known = new RecentMap<string, Known>(KNOWN_MAX);
   readonly #rate: TokenBucket;
 
-  constructor(ownId: string, nowMs: number) {
-    this.#ownId = ownId;
+  constructor(nowMs: number) {
     this.#rate = new TokenBucket(FORWARDED_PER_SECOND_MAX, FORWARDED_BURST_MAX, nowMs);
   }
 
@@ -61,7 +59,7 @@ export class HintFilter {
    */
   offer(sighting: Sighting, nowMs: number): readonly PeerHint[] {
     const { id, name, port, source } = sighting;
-    if (typeof id !== 'string' || !isNodeId(id) || id === this.#ownId) return [];
+    if (typeof id !== 'string' || !isNodeId(id)) return [];
     if (typeof port !== 'number' || !Number.isInteger(port) || port < 1 || port > 65_535) return [];
     const claimed = [...sighting.addresses].sort((a, b) => isIP(a) - isIP(b));
     const hosts = [...new Set([source, ...claimed])].filter(isDialable).slice(0, ADDRESSES_MAX);

@@ -26,8 +26,10 @@ const post = (message: FromThread): void => port.postMessage(message);
 // The settings need no validation, since the daemon and this thread come from the same build.
 const settings = workerData as Announcement;
 const { nodeId, onlyHost } = settings;
-const filter = new HintFilter(nodeId, performance.now());
-const gate = new DatagramGate(nodeId, performance.now());
+const filter = new HintFilter(performance.now());
+const gate = new DatagramGate(nodeId, performance.now(), (source) =>
+  links.some(({ addresses }) => addresses.includes(source)),
+);
 /**
  * The mDNS socket of each network interface (here called a link). This map and the next use its
  * `key`.

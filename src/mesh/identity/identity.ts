@@ -29,8 +29,8 @@ import { type Identity, nodeIdOf } from './signatures.ts';
 
 const IDENTITY_DIR_MODE = 0o700;
 const PRIVATE_AND_DURABLE = { mode: 0o600, flush: true };
-const KEY_FILE = 'key.pem';
-const CERT_FILE = 'cert.pem';
+export const KEY_FILE = 'key.pem';
+export const CERT_FILE = 'cert.pem';
 /** A key or a small certificate has less than 1 KiB in PEM. */
 const PEM_BYTES_MAX = 16 * 1024;
 

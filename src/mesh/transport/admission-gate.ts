@@ -336,6 +336,7 @@ export type RefusalKind =
   | 'untrusted'
   | 'revoked'
   | 'self'
+  | 'earlier_release'
   | 'origin'
   | 'path'
   | 'subprotocol'

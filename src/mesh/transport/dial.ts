@@ -37,6 +37,7 @@ import {
 } from '../../protocol/version.ts';
 import { formatAddress, knockOf, normaliseHost } from './admission-gate.ts';
 import {
+  avoidsProtocol,
   HANDSHAKE_MS,
   helloOf,
   type LocalPeer,
@@ -90,14 +91,16 @@ interface SecureConnection {
 type KeyCheck = (key: PeerKey) => DialFailure | null;
 
 /**
- * The rule for links: the key must be trusted, not our own, and the expected one if there is one.
+ * The rule for links: the key must be trusted, and the expected one if there is one. Our own key
+ * passes only if it is expected.
  */
 function keyCheckForLink(dial: Dial, expectedPeer: NodeId | null): KeyCheck {
   const { local, at } = dial;
   return (key) => {
     if (expectedPeer !== null && key.peer !== expectedPeer)
       return keyCheckForKey(dial, expectedPeer)(key);
-    if (key.peer === local.nodeId) return { kind: 'other', message: `${at} is this node itself` };
+    if (key.peer === local.nodeId && expectedPeer === null)
+      return { kind: 'other', message: `${at} is this node itself` };
     const trust = local.authorize(key.peer, key.spki);
     if (trust === 'trusted') return null;
     return {
@@ -318,6 +321,11 @@ async function linkOver(
 ): Promise<Dialled<PeerLink>> {
   const control = await openSocket(dial, first, CONTROL_SUBPROTOCOL);
   if (!control.ok) return control;
+  if (avoidsProtocol(dial.local, control.value.protocol)) {
+    control.value.socket.terminate();
+    const message = `${dial.at} has an earlier release, which could take this node for its original`;
+    return err({ kind: 'other', message });
+  }
   const linkId = base32(randomBytes(16));
   const half = await exchangeHello(dial, control.value, first, linkId, linkState);
   if (!half.ok) return half;

@@ -1,6 +1,7 @@
 // The interfaces between the mesh and its transport: links to peers, dialling, listening and
 // pairing.
 import type { MeshId, NodeId } from '../../util/index.ts';
+import type { Daemon } from '../../protocol/doubles.ts';
 import type { Route } from '../../protocol/link-causes.ts';
 import type { DialAddress } from '../../protocol/membership.ts';
 import type { ProtocolRange } from '../../protocol/version.ts';
@@ -19,6 +20,8 @@ export interface PeerLink {
    * to an older.
    */
   readonly peerIncarnation: number;
+  /** Null if the peer's release does not describe its daemon. */
+  readonly peerDaemon: Daemon | null;
   readonly protocol: number;
   /** Whether commands at the peer see projects at the projects' own paths. */
   readonly ownPaths: boolean;
@@ -34,6 +37,10 @@ export interface PeerLink {
   readonly speed: LinkSpeed;
   /** Asks for a pong, which peers of every release send. */
   ping(): void;
+  /** Pings, and calls `onAnswer` once the peer is proven to have been alive after this call. */
+  askForAnswer(onAnswer: () => void): void;
+  /** Settles with the reason of the link's end, whether or not a receiver is attached. */
+  readonly ended: Promise<string>;
   /**
    * Returns false if the link is closed, or had to be closed because too many control bytes were
    * queued.
@@ -92,6 +99,7 @@ export interface HelloFacts {
   readonly incarnation: number;
   readonly name: string;
   readonly ownPaths: boolean;
+  readonly daemon?: Daemon;
 }
 
 export type Trust = 'trusted' | 'unknown' | 'revoked';
@@ -135,7 +143,7 @@ export interface Listening {
 }
 
 export interface DialOptions extends Address {
-  /** The id that belongs to the key found there; null accepts any trusted key. */
+  /** The id that belongs to the key found there; null accepts any trusted key but our own. */
   readonly expectedPeer: NodeId | null;
   readonly signal?: AbortSignal;
   /**

@@ -18,6 +18,7 @@ import {
   systemCodeOf,
 } from '../../util/index.ts';
 import type { Listening, ListenOptions } from './link-interface.ts';
+import { DOUBLES_PROTOCOL } from '../../protocol/doubles.ts';
 import {
   BULK_SUBPROTOCOL,
   CONTROL_SUBPROTOCOL,
@@ -47,6 +48,7 @@ import { HalfLinks, type HalfLinksOptions } from './half-links.ts';
 import { InboundConnection } from './inbound-connection.ts';
 import { servePairing } from './pairing.ts';
 import {
+  avoidsProtocol,
   exporterOf,
   HANDSHAKE_MS,
   type LocalPeer,
@@ -185,11 +187,7 @@ export class LinkListener {
     const { local, bounds } = this.#options;
     const key = peerKeyOf(socket, local.nodeIdOf);
     inbound.key = key;
-    if (
-      key !== null &&
-      key.peer !== local.nodeId &&
-      local.authorize(key.peer, key.spki) === 'trusted'
-    ) {
+    if (key !== null && local.authorize(key.peer, key.spki) === 'trusted') {
       const release = bounds.admitSocket(key.peer, performance.now());
       inbound.trust(release);
       if (release === null) {
@@ -298,11 +296,15 @@ function checkUpgrade(request: IncomingMessage, key: PeerKey | null, local: Loca
     return refuse(400, 'subprotocol');
   }
   if (key === null) return refuse(401, 'no_certificate');
-  if (key.peer === local.nodeId) return refuse(403, 'self');
+  // A double of this node may link, so that both learn of each other.
+  const { newest } = protocolsOf(headers[PROTOCOLS_HEADER]);
+  const mayBeDouble = newest >= DOUBLES_PROTOCOL && subprotocol !== PAIR_SUBPROTOCOL;
+  if (key.peer === local.nodeId && !mayBeDouble) return refuse(403, 'self');
   const trust = local.authorize(key.peer, key.spki);
   if (trust === 'revoked') return refuse(403, 'revoked');
   if (subprotocol === PAIR_SUBPROTOCOL) return ok({ kind: 'pair', key });
   if (trust !== 'trusted') return refuse(403, 'untrusted');
+  if (avoidsProtocol(local, newest)) return refuse(503, 'earlier_release');
   if (subprotocol === CONTROL_SUBPROTOCOL) return ok({ kind: 'control', key });
   const linkId = headers[LINK_ID_HEADER];
   if (typeof linkId !== 'string' || !LINK_ID.test(linkId)) return refuse(409, 'unmatched_bulk');

@@ -65,6 +65,7 @@ export class PeerSocketLink implements PeerLink {
   readonly peer: PeerLink['peer'];
   readonly peerSpki: Uint8Array;
   readonly peerIncarnation: number;
+  readonly peerDaemon: PeerLink['peerDaemon'];
   readonly protocol: number;
   readonly ownPaths: boolean;
   readonly peerName: string;
@@ -89,6 +90,9 @@ export class PeerSocketLink implements PeerLink {
   readonly #waiting: LinkMessage[] = [];
   #waitingBytes = 0;
   endReason: string | null = null;
+  #settleEnded: (reason: string) => void = () => undefined;
+  readonly ended = new Promise<string>((resolve) => (this.#settleEnded = resolve));
+  readonly #awaitedAnswers = new Set<{ readonly askedAtMs: number; onAnswer(): void }>();
   readonly #heardAtMs = new Map<WebSocket, number>();
   #lastHeardAtMs = performance.now();
   #tickedAtMs = performance.now();
@@ -99,6 +103,8 @@ export class PeerSocketLink implements PeerLink {
     this.peer = facts.key.peer;
     this.peerSpki = facts.key.spki;
     this.peerIncarnation = facts.hello.incarnation;
+    const { daemon } = facts.hello;
+    this.peerDaemon = daemon?.node === this.peer ? daemon : null;
     this.protocol = facts.hello.protocol;
     this.ownPaths = facts.hello.own_paths === true;
     this.peerName = facts.hello.name;
@@ -122,12 +128,23 @@ export class PeerSocketLink implements PeerLink {
     if (this.endReason === null) socket.ping(`${performance.now()} ${this.#sentBytes}`);
   }
 
+  askForAnswer(onAnswer: () => void): void {
+    this.#awaitedAnswers.add({ askedAtMs: performance.now(), onAnswer });
+    this.ping();
+  }
+
   #onPong(socket: WebSocket, stamp: Buffer): void {
     const [sentAtMs = 0, bytes = 0] = stamp.toString().split(' ').map(Number);
     if (!(sentAtMs > 0 && Number.isSafeInteger(bytes))) return;
     if (socket !== this.#control) return this.#meter.onBulkPong(sentAtMs, bytes, performance.now());
     this.#meter.onControlPong(sentAtMs, performance.now());
     if (this.#meter.needsMorePings) this.ping();
+
+    for (const awaited of this.#awaitedAnswers) {
+      if (awaited.askedAtMs > sentAtMs) continue;
+      this.#awaitedAnswers.delete(awaited);
+      awaited.onAnswer();
+    }
   }
 
   /** Completes the link by its bulk socket, which is closed if the link has ended meanwhile. */
@@ -286,6 +303,7 @@ export class PeerSocketLink implements PeerLink {
     this.#facts.onClosed?.();
     const handlers = this.#handlers;
     if (handlers !== null) queueMicrotask(() => handlers.onClose(reason));
+    this.#settleEnded(reason);
   }
 }
 

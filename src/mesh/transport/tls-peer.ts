@@ -3,6 +3,7 @@ import { constants, type KeyObject } from 'node:crypto';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import type { NodeId } from '../../util/index.ts';
 import type { HelloFacts, Trust } from './link-interface.ts';
+import { DOUBLES_PROTOCOL } from '../../protocol/doubles.ts';
 import { type Hello, PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../protocol/hello.ts';
 
 /**
@@ -18,16 +19,22 @@ export interface LocalPeer {
   readonly authorize: (peer: NodeId, spki: Uint8Array) => Trust;
   /** Called for every hello, since the facts change. */
   readonly hello: () => HelloFacts;
+  /** While this is true, no hello goes to a node that does not know of doubles. */
+  readonly avoidsEarlierReleases?: () => boolean;
   /** A key for links through ssh, if that file exists. `meshwork add --link-key` makes it. */
   readonly sshKey?: string;
 }
 
 /** The first message that this node sends on a link's control socket. */
 export function helloOf(local: LocalPeer, linkId: string, protocol: number): Hello {
-  const { mesh, incarnation, name, ownPaths } = local.hello();
+  const { mesh, incarnation, name, ownPaths, daemon } = local.hello();
   const later = protocol === 1 ? {} : { own_paths: ownPaths };
-  return { type: 'hello', protocol, mesh, incarnation, name, ...later, link_id: linkId };
+  const own = protocol < DOUBLES_PROTOCOL || daemon === undefined ? {} : { daemon };
+  return { type: 'hello', protocol, mesh, incarnation, name, ...later, ...own, link_id: linkId };
 }
+
+export const avoidsProtocol = (local: LocalPeer, protocol: number): boolean =>
+  protocol < DOUBLES_PROTOCOL && local.avoidsEarlierReleases?.() === true;
 
 /** A key that the other side has proved to own, by TLS. */
 export interface PeerKey {

@@ -54,6 +54,12 @@ class FakeLink implements PeerLink {
 
   readonly heardAtMs = 0;
   readonly speed = {};
+  readonly peerDaemon = null;
+  readonly ended = new Promise<string>(() => undefined);
+
+  askForAnswer(): void {
+    // Doubles are not looked at here.
+  }
 
   ping(): void {
     // Silence is not looked at here.

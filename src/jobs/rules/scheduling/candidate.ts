@@ -32,6 +32,11 @@ export interface NodeView extends LinkSpeed {
    * name.
    */
   readonly mismatch?: string;
+  /**
+   * Set if its identity, or this node's, is on two machines, so that a job could go to the wrong
+   * one: the reason, as a phrase to follow its name.
+   */
+  readonly barred?: string;
   /** Whether commands on that node see a project at the same path as on this node. */
   readonly ownPaths: boolean;
   /** Whether the roles allow this node to submit jobs, and that node to run them. */
@@ -47,6 +52,7 @@ export interface UnseenMember {
   readonly id: NodeId;
   readonly name: string;
   readonly mismatch?: string;
+  readonly barred?: string;
 }
 
 export interface Candidate extends NodeView {

@@ -56,6 +56,7 @@ export function assessNode(
     : { ...given, facts: fitVersions(request, self.facts, given.facts, context.rules).facts };
   const hasTool = toolCheck(node, request, context);
   const stated = [
+    ...barredReasons(node, request),
     ...stateReasons(node),
     ...requirementReasons(request.requires, node.facts, node.load, hasTool),
   ];
@@ -197,6 +198,12 @@ export const reasonsOf = (item: Assessment): Reason[] => [
  */
 export const isAutomatic = ({ target }: Pick<PlacementRequest, 'target'>): boolean =>
   target.kind === 'bash' || target.kind === 'any';
+
+/** A copy still runs its own commands, unless they name the node, which may mean the original. */
+function barredReasons({ barred, isSelf }: Candidate, { target }: PlacementRequest): Reason[] {
+  const staysHere = isSelf && target.kind !== 'node';
+  return barred === undefined || staysHere ? [] : [reasonOf('denied', barred)];
+}
 
 function stateReasons(node: Candidate): Reason[] {
   const reasons: Reason[] = [];

@@ -223,8 +223,9 @@ const UNSEEN_REASONS: readonly Reason[] = [
   reasonOf('unreachable', 'has no link to this node'),
 ];
 
-function unseenRejection({ id, name, mismatch }: UnseenMember): Rejection {
-  const reasons = mismatch === undefined ? UNSEEN_REASONS : [reasonOf('other', mismatch)];
+function unseenRejection({ id, name, mismatch, barred }: UnseenMember): Rejection {
+  const cause = barred ?? mismatch;
+  const reasons = cause === undefined ? UNSEEN_REASONS : [reasonOf('other', cause)];
   return { id, name, reasons, fitsWithAnyOs: false, isTemporary: false };
 }
 

@@ -9,11 +9,8 @@ import { MEMBER_SILENCE_MS } from '../../../protocol/timings.ts';
  */
 interface Contact {
   link: number | null;
-  /**
-   * The incarnation with which the peer's process started. A different one means that the peer
-   * restarted.
-   */
-  readonly instance: number;
+  /** Stands for the run of the peer's daemon. A different one means that the peer restarted. */
+  readonly instance: number | string;
   heardMs: number;
   /**
    * Sequence number of the newest heartbeat since the peer's process started; -1 before the first.
@@ -56,7 +53,7 @@ export class Contacts {
    * Notes a new link. If the peer has restarted, its heartbeats count from the start again; its
    * load stays known.
    */
-  linkUp(peer: NodeId, link: number, instance: number, nowMs: number): void {
+  linkUp(peer: NodeId, link: number, instance: Contact['instance'], nowMs: number): void {
     const before = this.#contacts.get(peer);
     const { load = null, loadAtMs = null } = before ?? {};
     const seq = before?.instance === instance ? before.seq : -1;

@@ -20,7 +20,8 @@ export type MembershipInput =
       readonly kind: 'link_up';
       readonly peer: NodeId;
       readonly link: number;
-      readonly instance: number;
+      /** Differs for each run of the peer's daemon. */
+      readonly instance: number | string;
     }
   | { readonly kind: 'link_down'; readonly peer: NodeId; readonly link: number }
   | { readonly kind: 'dial_refused'; readonly peer: NodeId }

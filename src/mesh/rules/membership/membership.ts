@@ -188,7 +188,7 @@ export class Membership {
   }
 
   /** Sends a peer this node's digest and load. The link of a node that is not trusted is closed. */
-  #linkUp(peer: NodeId, link: number, instance: number): void {
+  #linkUp(peer: NodeId, link: number, instance: number | string): void {
     if (!this.#trusted.has(peer) || peer === this.#options.self) {
       return this.#emit({ kind: 'close_link', peer, reason: 'not trusted' });
     }
@@ -365,9 +365,10 @@ export class Membership {
     const { record } = item;
     if (record.mesh !== this.#options.mesh) return;
     if (record.id === this.#options.self) {
-      // A record from a run that this node forgot, as after a restored disk. If genuine, the
-      // incarnation is raised.
-      if (record.incarnation > this.#self.incarnation) this.#askToVerify(item, from);
+      // A record from a run that this node forgot, as after a restored disk, or from a double. If
+      // genuine, the incarnation is raised.
+      const own = { incarnation: this.#self.incarnation, version: this.#self.version };
+      if (isNewer(record, own)) this.#askToVerify(item, from);
       else this.#onAccused(record.incarnation, item.state);
       return;
     }

@@ -45,6 +45,10 @@ export class SelfRecord {
     return this.#incarnation;
   }
 
+  get version(): number {
+    return this.#version;
+  }
+
   get announced(): SignedRecord | null {
     return this.#announced;
   }

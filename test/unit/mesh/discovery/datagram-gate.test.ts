@@ -20,6 +20,9 @@ function datagram(kind: 'query' | 'response', labels: readonly string[], records
   return Buffer.concat([header, ...name, Buffer.from([0])]);
 }
 
+const OWN_SOURCE = '10.0.0.2';
+const newGate = (): DatagramGate => new DatagramGate(OWN, 0, (source) => source === OWN_SOURCE);
+
 describe('DatagramGate', () => {
   it.each([
     ['a query for our type', datagram('query', TYPE), 'query'],
@@ -44,11 +47,16 @@ describe('DatagramGate', () => {
       'excess',
     ],
   ])('DatagramGate judges %s', (_what, bytes, verdict) => {
-    expect(new DatagramGate(OWN, 0).check(bytes, '10.0.0.2', 0).kind).toBe(verdict);
+    expect(newGate().check(bytes, OWN_SOURCE, 0).kind).toBe(verdict);
+  });
+
+  it('DatagramGate lets an answer with our id pass if another machine has sent it', () => {
+    const answer = datagram('response', [OWN, ...TYPE]);
+    expect(newGate().check(answer, '10.0.0.3', 0).kind).toBe('response');
   });
 
   it('DatagramGate holds a flooding source back, and not the others', () => {
-    const gate = new DatagramGate(OWN, 0);
+    const gate = newGate();
     const answer = datagram('response', [PEER, ...TYPE]);
     const verdicts = Array.from({ length: 10_000 }, () => gate.check(answer, '10.0.0.66', 0).kind);
     expect(verdicts.filter((kind) => kind === 'response')).toHaveLength(SOURCE_BURST_MAX);
@@ -57,7 +65,7 @@ describe('DatagramGate', () => {
   });
 
   it('DatagramGate holds all back when the sources are forged', () => {
-    const gate = new DatagramGate(OWN, 0);
+    const gate = newGate();
     const answer = datagram('response', [PEER, ...TYPE]);
     const verdicts = Array.from(
       { length: 10_000 },

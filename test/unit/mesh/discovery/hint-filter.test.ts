@@ -10,7 +10,6 @@ import {
   type Sighting,
 } from '../../../../src/mesh/discovery/hint-filter.ts';
 
-const OWN = 'o'.repeat(52);
 const PEER = 'p'.repeat(52);
 const LATER_MS = 60_000;
 
@@ -26,7 +25,7 @@ const sighting = (over: Partial<Sighting> = {}): Sighting => ({
 
 describe('HintFilter', () => {
   it('HintFilter passes a new announcement on, its packet source first, with no name', () => {
-    const hints = new HintFilter(OWN, 0).offer(
+    const hints = new HintFilter(0).offer(
       sighting({ addresses: ['192.168.1.2', '10.0.0.2', 'fd00::2'] }),
       0,
     );
@@ -40,7 +39,6 @@ describe('HintFilter', () => {
   });
 
   it.each<[string, Partial<Sighting>]>([
-    ['its own id', { id: OWN }],
     ['no id', { id: undefined }],
     ['a short id', { id: 'abc' }],
     ['an id with a path', { id: '../../etc/passwd' }],
@@ -54,13 +52,13 @@ describe('HintFilter', () => {
       { source: '127.0.0.1', addresses: ['0.0.0.0', '224.0.0.1', 'fe80::1', '::1', 'x', ''] },
     ],
   ])('HintFilter drops %s', (_what, over) => {
-    const filter = new HintFilter(OWN, 0);
+    const filter = new HintFilter(0);
     expect(filter.offer(sighting(over), 0)).toEqual([]);
     expect(filter.size).toBe(0);
   });
 
   it('HintFilter says the same once per interval, and a changed address at once', () => {
-    const filter = new HintFilter(OWN, 0);
+    const filter = new HintFilter(0);
     expect(filter.offer(sighting(), 0)).toHaveLength(1);
     expect(filter.offer(sighting(), REPEAT_MS - 1)).toEqual([]);
     expect(filter.offer(sighting({ addresses: ['10.0.0.3'] }), REPEAT_MS - 1)).toHaveLength(2);
@@ -70,11 +68,11 @@ describe('HintFilter', () => {
 
   it('HintFilter cuts the addresses of one announcement', () => {
     const addresses = Array.from({ length: 50 }, (_, n) => `10.0.1.${n}`);
-    expect(new HintFilter(OWN, 0).offer(sighting({ addresses }), 0)).toHaveLength(ADDRESSES_MAX);
+    expect(new HintFilter(0).offer(sighting({ addresses }), 0)).toHaveLength(ADDRESSES_MAX);
   });
 
   it('HintFilter takes few names from one source, so that a forger there leaves room for others', () => {
-    const filter = new HintFilter(OWN, 0);
+    const filter = new HintFilter(0);
     let passed = 0;
     for (let n = 0; n < 5000; n++) passed += filter.offer(sighting({ id: idOf(n) }), n).length;
     expect(passed).toBe(KNOWN_PER_SOURCE_MAX);
@@ -82,7 +80,7 @@ describe('HintFilter', () => {
   });
 
   it('HintFilter is bounded in number and rate when the sources are forged too, and works again afterwards', () => {
-    const filter = new HintFilter(OWN, 0);
+    const filter = new HintFilter(0);
     let passed = 0;
     const seconds = 10;
     for (let n = 0; n < 5000; n++) {
@@ -98,7 +96,7 @@ describe('HintFilter', () => {
   });
 
   it('HintFilter offers again what the rate held back', () => {
-    const filter = new HintFilter(OWN, 0);
+    const filter = new HintFilter(0);
     const all = Array.from({ length: FORWARDED_BURST_MAX + 1 }, (_, n) =>
       sighting({ id: idOf(n), source: `10.2.0.${n}`, addresses: [] }),
     );

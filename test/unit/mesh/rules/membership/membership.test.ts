@@ -176,6 +176,12 @@ describe('this node accused', () => {
     expect(rig.kinds('persist_incarnation')).toHaveLength(2);
   });
 
+  test("a node overrides a double's record of the same incarnation and a higher version", () => {
+    const { rig } = linkedRig();
+    rig.records(B, item(A, 1, { version: 9 }));
+    expect(rig.core.selfRecord()?.record.incarnation).toBe(2);
+  });
+
   test('a claim about an incarnation that a node never had moves it only with its own signature', () => {
     const { rig } = linkedRig();
     rig.answers.verify = false;
