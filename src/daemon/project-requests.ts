@@ -39,6 +39,7 @@ import { type OnlyCopies, onlyCopiesText } from '../protocol/sync/only-copies.ts
 import { onlyCopiesAtStake, type OnlyCopiesOptions } from './data-left-behind.ts';
 import { findTreeRoot, type TreeRootOptions } from './tree-root.ts';
 import { checkWorkspaces } from './workspace-check.ts';
+import { writeLogHandlers } from './write-log-requests.ts';
 import type { AttemptJournal, CommandMarks, OriginService, TrackStore } from '../jobs/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 
@@ -69,6 +70,7 @@ export class ProjectRequests {
   }
 
   readonly handlers = {
+    ...writeLogHandlers(() => this.#options),
     apply: (params, signal) => this.apply(params, signal),
     undo: (params) => this.undo(params),
     diff: (params) => this.diff(params),

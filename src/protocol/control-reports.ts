@@ -4,6 +4,7 @@ import type { ResultName } from './result-fields.ts';
 import type { ArchName, OsName } from './facts.ts';
 import type { CheckReport } from './sync/check.ts';
 import type { Changes } from './sync/changes.ts';
+import type { PartWrites } from './sync/part-writes.ts';
 import type { DoctorReport } from './doctor.ts';
 import type { LoadHistoryReport, LogRead } from './job-query.ts';
 import type { NodeAway, JobPort, JobRecord } from './job-record.ts';
@@ -433,6 +434,11 @@ export interface ApiResults {
       Record<string, { readonly tools: Record<string, string>; readonly lockfiles: string }>
     > | null;
   };
+  /** The root is null outside of a project, and no log is open then. */
+  readonly writes_open: { readonly root: string | null };
+  readonly writes_part_ended: Readonly<Record<string, never>>;
+  readonly writes_judge: PartWrites;
+  readonly writes_close: { readonly taken_back: boolean };
   readonly unmark: { readonly unmarked: string };
   readonly attach: RunObject;
   readonly detach: { readonly detached: boolean };

@@ -11,9 +11,11 @@ import {
   jobSpecSchema,
   PATH_CHARS_MAX,
   portSchema,
+  syncSpecSchema,
   terminalSizeSchema,
 } from './job-spec.ts';
 import { steeringSchema } from './steering.ts';
+import { WRITING_PARTS_MAX, writingPartSchema } from './sync/part-writes.ts';
 import { nodeIdSchema } from './trust.ts';
 import { upgradeEndSchema, upgradeStepSchema } from './upgrade.ts';
 
@@ -94,6 +96,22 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('unmark', { id: z.string().max(64) }),
   /** Asks for the tools of other nodes and a hash of the lockfiles of the job's project. */
   request('circumstances', { spec: jobSpecSchema }),
+  /**
+   * Begins a log of who changes which file of the project, for the parts of a split suite. The
+   * client chooses its id.
+   */
+  request('writes_open', { log: jobIdSchema, cwd: absolutePath, sync: syncSpecSchema }),
+  /** A part has ended in the project's own folder. The changes there since the last one are its. */
+  request('writes_part_ended', { log: jobIdSchema, job: jobIdSchema }),
+  request('writes_judge', {
+    log: jobIdSchema,
+    parts: z.array(writingPartSchema).max(WRITING_PARTS_MAX),
+  }),
+  /** Ends the log. What the jobs of `take_back` have changed on other nodes is undone first. */
+  request('writes_close', {
+    log: jobIdSchema,
+    take_back: z.array(jobIdSchema).max(WRITING_PARTS_MAX),
+  }),
   request('cancel', { job: jobName }),
   /**
    * Sent before `cancel`: the first signal that the command gets. A daemon of the first release

@@ -8,8 +8,8 @@
 // dependencies. Both run in the daemon's main thread, and touch no project file themselves. All
 // other folders run in a thread of their own (`thread/`), since file calls may block: `scan/` lists
 // a folder, `round/` has the steps, `endpoint/` places files, `repository/` does git's part, and
-// `trees/` serves an origin's calls. Begin with the table above `reconcile` in
-// `rules/round/reconcile.ts`. docs/files.md has the user's view.
+// `trees/` serves an origin's calls. `writes/` logs what the parts of a split suite change. Begin
+// with the table above `reconcile` in `rules/round/reconcile.ts`. docs/files.md has the user's view.
 
 export { DependencyInstaller } from './executor/dependency-installer.ts';
 export type { ProjectPlace } from './executor/project-path.ts';

@@ -45,6 +45,9 @@ const HALVES: Files = {
   'test_two.py': 'import lib\ndef test_it(): lib.two()\n',
 };
 
+/** Without this, a hook at the end of the session alone would keep a suite whole. */
+const INDEPENDENT: Files = { '.meshwork.toml': '[split]\nindependent = true\n' };
+
 const expectSplit = (split: SplitRan, counts: Partial<SplitRan['tests']>): void => {
   expect(split.notices.join('\n')).not.toContain('whole');
   expect(nodesOf(split)).toEqual(BOTH);
@@ -269,8 +272,12 @@ def test_it():
       async (_, condition) => {
         const plugin = `def pytest_sessionfinish(session):
     if ${condition}: open("report.txt", "w").write(str(len(session.items)))`;
-        const { split } = await mesh.project({ ...PAIR, 'conftest.py': plugin }).compare('pytest');
-        expectWhole(split, 'changes report.txt', { passed: 2 });
+        const { split } = await mesh
+          .project({ ...PAIR, ...INDEPENDENT, 'conftest.py': plugin })
+          .compare('pytest');
+        expectWhole(split, 'the suite runs whole: pytest or a plugin changes report.txt', {
+          passed: 2,
+        });
       },
     );
 
@@ -310,13 +317,15 @@ describe.skipIf(WITH_SYRUPY === null)('a split run with syrupy', { timeout: SPLI
       '__snapshots__/test_b.ambr': snapshotOf(value),
     });
 
-  it("a split run with syrupy passes although each part takes the other's snapshots for unused", async () => {
+  it("a split run with syrupy runs whole, since each part would take the other's snapshots for unused", async () => {
     const { split } = await projectWith(1).compare('pytest');
-    expect([split.code, split.tests.passed]).toEqual([0, 2]);
+    expect(split.code).toBe(0);
+    expectWhole(split, 'the plugin syrupy', { passed: 2 });
   });
 
   it('a split run with syrupy updates the snapshots of all files, and deletes none', async () => {
     const project = projectWith(0);
+    project.write(INDEPENDENT);
     const { split } = await project.compare('pytest --snapshot-update');
     expectWhole(split, 'changes __snapshots__/', { passed: 2 });
     expect(project.text('__snapshots__/test_b.ambr')).toBe(snapshotOf(1));

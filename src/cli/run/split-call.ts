@@ -124,6 +124,7 @@ async function resultOf(parts: CallParts, orders: SessionOrders): Promise<CallRe
         home,
         spec,
         root: orders.root,
+        isIndependent: orders.split.independent,
       });
     } catch (error) {
       if (error instanceof MeshError) return await resultWithoutDaemon(parts, error);
@@ -140,9 +141,10 @@ async function resultWithoutDaemon(
   { runner, call, here }: CallParts,
   error: MeshError,
 ): Promise<CallResult> {
-  const { exitCode, report } = await runWhole(runner, call, here);
+  const { exitCode, report, ranNoTest } = await runWhole(runner, call, here);
   return {
     exitCode,
+    ranNoTest,
     noun: 'file',
     units: report?.ran.size ?? 0,
     cases: report?.cases.map((one) => ({ ...one, node: '' })) ?? null,

@@ -28,6 +28,7 @@ import {
   listingNoticeOf,
   wordsOfLine,
 } from '../../client/split/runners/custom/custom-runner.ts';
+import { uncaughtCtestNotice } from '../../client/split/runners/ctest/uncaught.ts';
 import { installOwnCatchers } from '../../client/split/runners/custom/own-catchers.ts';
 import { standsFor } from '../../client/split/runners/custom/stands-for.ts';
 import {
@@ -71,7 +72,10 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
     const tookMs = performance.now() - beganMs;
     await waitForSharedSignal({ exitCode }, () => stoppedBy() !== null);
     const hasTested = session.readCalls().length > 0;
-    const noticeIfInVain = hasTested ? null : nothingSpread(settings);
+    const ofCtest = hasTested
+      ? null
+      : uncaughtCtestNotice(spec.cwd, lineOf(spec.command), performance.timeOrigin + beganMs);
+    const noticeIfInVain = hasTested || ofCtest !== null ? null : nothingSpread(settings);
     const ofBuild = await build.end({ tookMs, isCancelled: stoppedBy() !== null, noticeIfInVain });
     const calls = await endedCalls(session);
     const summary =
@@ -81,7 +85,7 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
     const isCancelled = stoppedBy() !== null;
     const untested = isCancelled
       ? (ofBuild ?? { notices: [] })
-      : withoutTests(call, spec, settings, ofBuild);
+      : withoutTests(call, spec, settings, withNotice(ofBuild, ofCtest));
     const facts =
       summary === null
         ? untested
@@ -168,6 +172,10 @@ async function endedCalls(session: Session): Promise<NotedCall[]> {
     if (!calls.some(isRunning) || performance.now() > untilMs) return session.readCalls();
     await pause(POLL_MS);
   }
+}
+
+function withNotice(facts: SplitFacts | null, notice: string | null): SplitFacts | null {
+  return notice === null ? facts : { ...facts, notices: [...(facts?.notices ?? []), notice] };
 }
 
 /** The facts of a command that has started no test runner. */

@@ -62,6 +62,13 @@ export class CallNodes {
     );
   }
 
+  /** @param ownFiles globs of files that must not travel */
+  syncWithout(ownFiles: readonly string[]): JobSpec['sync'] {
+    const { sync } = this.#spec;
+    if (sync === null) return null;
+    return { ...sync, exclude: [...sync.exclude, ...ownFiles], handed_over: [...ownFiles] };
+  }
+
   /**
    * The fields that pin a job to a node.
    * @param ownFiles globs of files that must not travel
@@ -83,10 +90,7 @@ export class CallNodes {
     const tools = this.explained.tools.map((tool) => `tool:${tool}`);
     return {
       target: { kind: 'node', node: id },
-      sync:
-        sync === null
-          ? null
-          : { ...sync, exclude: [...sync.exclude, ...ownFiles], handed_over: [...ownFiles] },
+      sync: this.syncWithout(ownFiles),
       requires: { ...requires, capabilities: [...new Set([...requires.capabilities, ...tools])] },
       locks: isHere ? undefined : locks,
     };

@@ -38,6 +38,8 @@ export interface CallResult {
   readonly aloneMs: number | null;
   /** It was stopped before its end, as by Ctrl-C, so its exit code says nothing about its tests. */
   readonly isCancelled?: true;
+  /** As in `WholeRun`. */
+  readonly ranNoTest?: boolean | undefined;
   /** Set if meshwork could not bring the call to a verdict. */
   readonly error?: RunReport['error'];
 }

@@ -2,8 +2,10 @@
 // safe and pays, and otherwise whole. Whatever is unknown leads to the whole run, whose result is
 // the one that the user would have got.
 import { hash } from 'node:crypto';
-import { resolve } from 'node:path';
-import { MeshError, messageOf, MIB } from '../../util/index.ts';
+import { readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { cliCommand, isJobId, MeshError, messageOf, MIB } from '../../util/index.ts';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import type { BatchApi } from '../batch/batch-job.ts';
 import { ranToEnd, type RunReport } from '../run-reports.ts';
@@ -11,15 +13,24 @@ import type { Home, JobSpec, StopSignal } from '../types.ts';
 import { CallNodes } from './call-nodes.ts';
 import type { CallResult, JudgedCase, PartReport, Place } from './call-result.ts';
 import { underCoverageTool } from './coverage-tools.ts';
+import { type Dependence, describeDependence } from './dependence.ts';
 import { signalLines, whyNoPartsInherit } from './inheritance.ts';
 import { writeJunit } from './junit.ts';
 import { KnownHere } from './known-here.ts';
 import { nodesOf } from './lanes.ts';
+import { PartFiles } from './part-files.ts';
 import { PartJobs } from './part-jobs.ts';
-import { exitCodeOf, Parts, resultsOf } from './parts.ts';
+import { exitCodeOf, Parts, type PartsEnd, resultsOf } from './parts.ts';
 import { type Plan, planOf } from './plan.ts';
 import type { ProjectLines } from './project-split.ts';
-import { CannotSplit, type Report, type Runner, type RunnerCall, type Suite } from './runner.ts';
+import {
+  CannotSplit,
+  type Report,
+  type Runner,
+  type RunnerCall,
+  type Suite,
+  type WholeRun,
+} from './runner.ts';
 import { shellWords } from './shell-lines.ts';
 import { type CallHistory, callHistory, type HistoryFile } from './suite-history.ts';
 import { type CallStreams, type ChildPrograms } from './this-machine.ts';
@@ -39,6 +50,8 @@ export interface CaughtCallOptions {
   /** The job as the user described it, with the call's folder and variables. */
   readonly spec: JobSpec;
   readonly root: string;
+  /** The setting `[split] independent`. */
+  readonly isIndependent: boolean;
   readonly runner: Runner & Partial<ProjectLines>;
   readonly call: RunnerCall;
   readonly here: ChildPrograms;
@@ -55,7 +68,20 @@ interface Prepared {
 }
 
 /** How the call has ended. What holds for all its attempts, such as notices, is added to this. */
-type Verdict = Pick<CallResult, 'exitCode' | 'cases' | 'places' | 'isCancelled' | 'error'>;
+type Verdict = Pick<
+  CallResult,
+  'exitCode' | 'cases' | 'places' | 'isCancelled' | 'ranNoTest' | 'error'
+>;
+
+/** Why a call is not split. `why` completes the words of `describeUnsplit`. */
+type Unsplit =
+  | { readonly kind: 'no gain'; readonly node: string; readonly why: string }
+  | { readonly kind: 'not possible'; readonly why: string };
+
+function describeUnsplit(unsplit: Unsplit): string {
+  if (unsplit.kind === 'no gain') return `the suite ran whole on ${unsplit.node}: ${unsplit.why}`;
+  return `the suite runs whole: ${unsplit.why}`;
+}
 
 export class CaughtCall {
   readonly #options: CaughtCallOptions;
@@ -67,6 +93,9 @@ export class CaughtCall {
   readonly #allJobs: PartJobs[] = [];
   #suite: Suite | null = null;
   #parts: Parts | null = null;
+  #files: PartFiles | null = null;
+  #areChangesTakenBack = false;
+  #unsplit: Unsplit | null = null;
   #aloneMs: number | null = null;
   #stoppedBy: StopSignal | null = null;
 
@@ -98,11 +127,14 @@ export class CaughtCall {
     const verdict = await this.#reachVerdict().finally(() =>
       Promise.all(this.#allJobs.map((jobs) => jobs.stop())),
     );
+    this.#files?.close();
+
+    const unsplit = this.#unsplit === null ? [] : [describeUnsplit(this.#unsplit)];
     return {
       ...verdict,
       noun: this.#suite?.noun ?? 'file',
       units: this.#suite?.units.length ?? new Set(verdict.cases?.map(({ unit }) => unit)).size,
-      notices: [...this.#notices],
+      notices: [...this.#notices, ...unsplit],
       parts: this.#partReports,
       changes: this.#runs.reduce((all, { changes }) => joinedChanges(all, changes), NO_CHANGES),
       aloneMs: this.#aloneMs,
@@ -124,9 +156,10 @@ export class CaughtCall {
     } catch (error) {
       return this.#runWhole(whyOf(error));
     }
+
     const { single } = prepared.plan;
     if (single !== null)
-      this.#notices.add(`the suite ran whole on ${single.node.name}: ${single.why}`);
+      this.#unsplit = { kind: 'no gain', node: single.node.name, why: single.why };
     const runsInPlace = single?.node.isHere === true && this.#nodes.mayRunInPlace;
     if (runsInPlace && runner.runWhole !== undefined) return this.#runPlannedHere(prepared);
     return this.#runParts(prepared, jobs, ownFiles);
@@ -177,11 +210,16 @@ export class CaughtCall {
     const suite = underCoverageTool(resolved, call, root, spec);
     if (suite.units.length === 0) throw new CannotSplit(`its runner lists no ${suite.noun}`);
     this.#suite = suite;
+
+    const { hookAfterAll: hook } = suite;
+    if (hook !== undefined && suite.units.length > 1 && !this.#options.isIndependent)
+      throw new CannotSplit(describeDependence({ kind: 'shared memory', hook }));
     const history = await this.#historyFile.read();
-    if (history.stays_whole?.settings === settingsHashOf(suite))
+    if (history.stays_whole?.settings === this.#settingsHashOf(suite))
       throw new CannotSplit(
         `${history.stays_whole.why}. It is not split again until its settings change`,
       );
+
     const nodes = nodesOf(explained, status, suite, history);
     const needsSamePaths = 'its results can be merged only from nodes with the same paths';
     if (nodes.length === 0) throw new CannotSplit(needsSamePaths);
@@ -203,15 +241,28 @@ export class CaughtCall {
     jobs: PartJobs,
     ownFiles: readonly string[],
   ): Promise<Verdict> {
+    const { api, call, streams, isIndependent } = this.#options;
+    try {
+      this.#files = await PartFiles.watch(api, call.cwd, this.#nodes.syncWithout(ownFiles));
+    } catch (error) {
+      return this.#runWhole(unwatchedText(messageOf(error)));
+    }
     if (this.#stoppedBy !== null) return this.#cancelled();
-    const { api, streams } = this.#options;
+
     const specOn = ({ id }: { readonly id: string }) => this.#nodes.specOn(id, ownFiles);
-    const parts = new Parts({ ...prepared, api, jobs, streams, specOn });
+    const files = this.#files;
+    const parts = new Parts({ ...prepared, api, jobs, streams, files, isIndependent, specOn });
     this.#parts = parts;
     const end = await parts.run();
+
     this.#runs.push(...parts.runs);
     this.#partReports.push(...parts.reports);
-    for (const notice of parts.notices) this.#notices.add(notice);
+    // The notices of dependent parts are about conflicts and results that are now taken back.
+    if (end.kind !== 'dependent') for (const notice of parts.notices) this.#notices.add(notice);
+    return this.#conclude(prepared, parts, end);
+  }
+
+  async #conclude(prepared: Prepared, parts: Parts, end: PartsEnd): Promise<Verdict> {
     switch (end.kind) {
       case 'cancelled':
         return { ...this.#cancelled(), cases: parts.cases, places: placesOf(parts) };
@@ -221,8 +272,29 @@ export class CaughtCall {
           : lost(`${end.why}, and no other node is left`);
       case 'no verdict':
         return this.#runWholeFromNowOn(prepared, end.why);
-      default:
+      case 'dependent':
+        return this.#runDependentWhole(prepared, end.dependence);
+      case 'unwatched':
+        return this.#runWhole(unwatchedText(end.why));
+      case 'judged':
         return this.#merge(prepared, parts);
+    }
+  }
+
+  /** The whole run is to find the files as the parts have found them. */
+  async #takeBackChanges(): Promise<void> {
+    const files = this.#files;
+    if (files === null || this.#areChangesTakenBack) return;
+    this.#areChangesTakenBack = true;
+
+    const jobs = this.#runs.flatMap(({ job_id: job }) => (job !== null && isJobId(job) ? job : []));
+    try {
+      const shelved = await files.takeBack(jobs);
+      if (shelved === null) return;
+      const diff = cliCommand(`diff ${shelved}`);
+      this.#notices.add(`the changes of its parts on other nodes were taken back: \`${diff}\``);
+    } catch (error) {
+      this.#notices.add(`the changes of its parts can't be taken back: ${messageOf(error)}`);
     }
   }
 
@@ -277,26 +349,57 @@ export class CaughtCall {
    * If the whole run fails, too, a test may have crashed the part, and the next run tries parts
    * again.
    */
-  async #runWholeFromNowOn({ suite, history }: Prepared, why: string): Promise<Verdict> {
+  async #runWholeFromNowOn(prepared: Prepared, why: string): Promise<Verdict> {
     const verdict = await this.#runWhole(why);
-    if (verdict.exitCode !== 0 || verdict.isCancelled === true) return verdict;
-    const stays_whole = { settings: settingsHashOf(suite), why: `when it was last split, ${why}` };
-    await this.#store({ ...history, stays_whole });
+    if (verdict.exitCode === 0 && verdict.isCancelled !== true)
+      await this.#keepWhole(prepared, why);
     return verdict;
+  }
+
+  /**
+   * If the whole run leaves the file of a clash alone, the user may have changed it, or a test did
+   * so only once. The next run then tries parts again.
+   */
+  async #runDependentWhole(prepared: Prepared, dependence: Dependence): Promise<Verdict> {
+    const why = describeDependence(dependence);
+    const stampOfClash = (): string | undefined =>
+      dependence.kind === 'files' ? this.#files?.stampOf(dependence.clash) : undefined;
+
+    await this.#takeBackChanges();
+    const stampBefore = stampOfClash();
+    const verdict = await this.#runWhole(why);
+
+    const willRecur = stampBefore === undefined || stampOfClash() !== stampBefore;
+    if (willRecur && verdict.isCancelled !== true) await this.#keepWhole(prepared, why);
+    return verdict;
+  }
+
+  #keepWhole({ suite, history }: Prepared, why: string): Promise<void> {
+    const settings = this.#settingsHashOf(suite);
+    return this.#store({
+      ...history,
+      stays_whole: { settings, why: `when it was last split, ${why}` },
+    });
+  }
+
+  /** Covers the runner's settings, and those of the project that may allow a split. */
+  #settingsHashOf({ settings }: Suite): string {
+    const { root, isIndependent } = this.#options;
+    const ignored = ifThere(() => readFileSync(join(root, '.meshworkignore'), 'utf8'), UNREADABLE);
+    return hash('sha256', JSON.stringify([settings, isIndependent, ignored]), 'hex');
   }
 
   async #runWhole(why: string): Promise<Verdict> {
     if (this.#stoppedBy !== null) return this.#cancelled();
-    for (const notice of this.#notices)
-      if (notice.startsWith('the suite ran whole')) this.#notices.delete(notice);
-    this.#notices.add(`the suite runs whole: ${why}`);
+    this.#unsplit = { kind: 'not possible', why };
+    await this.#takeBackChanges();
     return this.#nodes.mayRunInPlace ? (await this.#runInPlace()).verdict : this.#runAsOneJob();
   }
 
   async #runInPlace(): Promise<{ readonly verdict: Verdict; readonly report: Report | null }> {
     const { runner, call, here } = this.#options;
     const place = this.#nodes.here;
-    const { exitCode, report } = await runWhole(runner, call, here);
+    const { exitCode, report, ranNoTest } = await runWhole(runner, call, here);
     // A runner reports the tests that the signal has ended as failed.
     if (this.#stoppedBy !== null)
       return {
@@ -304,7 +407,7 @@ export class CaughtCall {
         report: null,
       };
     const cases = report?.cases.map((one) => ({ ...one, node: place.name })) ?? null;
-    return { verdict: { exitCode, cases, places: [place] }, report };
+    return { verdict: { exitCode, cases, places: [place], ranNoTest }, report };
   }
 
   /** Runs the call unchanged on the best of the nodes that the user's options allow. */
@@ -362,7 +465,11 @@ export class CaughtCall {
 }
 
 /** Runs a call as it was caught, and has its adapter observe it if that can. */
-export async function runWhole(runner: Runner, call: RunnerCall, here: ChildPrograms) {
+export async function runWhole(
+  runner: Runner,
+  call: RunnerCall,
+  here: ChildPrograms,
+): Promise<WholeRun> {
   if (runner.runWhole !== undefined) return runner.runWhole(call, here);
   return { exitCode: await here.show([...call.program, ...call.args]), report: null };
 }
@@ -372,7 +479,8 @@ function whyOf(error: unknown): string {
   return `its runner's answer is not understood (${messageOf(error).replaceAll(/\s+/g, ' ').slice(0, 200)})`;
 }
 
-const settingsHashOf = ({ settings }: Suite): string => hash('sha256', settings, 'hex');
+const unwatchedText = (why: string): string =>
+  `meshwork can't tell whether its parts destroy each other's files: ${why}`;
 
 function isAmong({ units }: Suite): (entry: readonly [string, number]) => boolean {
   const ids = new Set(units.map(({ id }) => id));

@@ -6,6 +6,8 @@ import {
   countOf,
   err,
   formatDuration,
+  isJobId,
+  MeshError,
   messageOf,
   MS_PER_SECOND,
   namesOf,
@@ -20,11 +22,13 @@ import { ignoreFailure } from '../connection.ts';
 import { ranToEnd, type RunReport } from '../run-reports.ts';
 import type { JobSpec, StopSignal } from '../types.ts';
 import type { JudgedCase, PartReport } from './call-result.ts';
+import type { Dependence } from './dependence.ts';
 import type { KnownHere, UnitResult } from './known-here.ts';
 import { byPriority, type Lanes, type Node, type Part, type Piece, unitsOf } from './lanes.ts';
+import type { CountedPart, PartFiles } from './part-files.ts';
 import type { PartJobs, PartOutput } from './part-jobs.ts';
 import type { Plan } from './plan.ts';
-import type { EndedPart, Report, Suite, TestCase } from './runner.ts';
+import { CannotSplit, type EndedPart, type Report, type Suite, type TestCase } from './runner.ts';
 import { type CallStreams } from './this-machine.ts';
 import type { UnitTries } from './unit-tries.ts';
 import { countsOf, hasFailure, judgePart } from './verdict.ts';
@@ -44,6 +48,10 @@ export interface PartsOptions {
   readonly known: KnownHere;
   readonly tries: UnitTries;
   readonly streams: CallStreams;
+  /** Null if no project's files travel. */
+  readonly files: Pick<PartFiles, 'endPartHere' | 'findDependence'> | null;
+  /** The project says that no hook or plugin makes its test files depend on each other. */
+  readonly isIndependent: boolean;
   /** What pins a job to a node. */
   readonly specOn: (node: Node) => Partial<JobSpec>;
 }
@@ -53,7 +61,10 @@ export type PartsEnd =
   | { readonly kind: 'judged' }
   /** A part ended badly in another way than by a failed test. */
   | { readonly kind: 'no verdict'; readonly why: string }
+  | { readonly kind: 'dependent'; readonly dependence: Dependence }
   | { readonly kind: 'no node left'; readonly why: string }
+  /** The daemon can't tell what the parts have done to the project's files. */
+  | { readonly kind: 'unwatched'; readonly why: string }
   | { readonly kind: 'cancelled' };
 
 interface HeadedOutput {
@@ -80,6 +91,7 @@ export class Parts {
   readonly #failedOutputs: HeadedOutput[] = [];
   /** The units that run here again, by what their node did, such as `tower skipped tests`. */
   readonly #doubted = new Map<string, string[]>();
+  readonly #countedParts: CountedPart[] = [];
   #pending: readonly Piece[];
   #judgedUnits = 0;
   #startedParts = 0;
@@ -106,12 +118,35 @@ export class Parts {
       this.#options.streams.showProgress(this.#progress());
       await this.#takeNextEnd();
     }
+
+    if (this.#earlyEnd === null) await this.#checkFiles();
     const end = this.#earlyEnd ?? { kind: 'judged' };
+
     // If the call runs whole now, it shows its failures itself.
-    if (end.kind !== 'no verdict')
-      for (const failed of this.#failedOutputs) await this.#print(failed);
+    const runsWhole = ['no verdict', 'dependent', 'unwatched'].includes(end.kind);
+    if (!runsWhole) for (const failed of this.#failedOutputs) await this.#print(failed);
     if (end.kind === 'judged') this.#noteDoubts();
     return end;
+  }
+
+  #checkFiles(): Promise<void> {
+    return this.#askAboutFiles(async (files) => {
+      const dependence = await files.findDependence(this.#countedParts);
+      if (dependence !== null) this.#endEarly({ kind: 'dependent', dependence });
+    });
+  }
+
+  /** If it is not known what the parts have done to the files, their results don't count. */
+  async #askAboutFiles(
+    ask: (files: NonNullable<PartsOptions['files']>) => Promise<void>,
+  ): Promise<void> {
+    const { files } = this.#options;
+    try {
+      if (files !== null) await ask(files);
+    } catch (error) {
+      if (!(error instanceof MeshError)) throw error;
+      this.#endEarly({ kind: 'unwatched', why: error.message });
+    }
   }
 
   get #busyNodes(): Node[] {
@@ -198,22 +233,52 @@ export class Parts {
       duration_ms,
     });
     if (run.reason === 'cancelled' && isTakenBack !== true) this.#endEarly({ kind: 'cancelled' });
+    if (node.isHere && job_id !== null && isJobId(job_id))
+      await this.#askAboutFiles((files) => files.endPartHere(job_id));
     if (this.#earlyEnd !== null) return void this.#failedOutputs.push(this.#headed(node, part));
+
     const whyLost = whyNodeDropsOut(part, run);
     if (whyLost !== null) return this.#dropNode(node, pieces, whyLost);
     for (const notice of [run.notices, run.error?.message ?? []].flat())
       this.notices.add(`${node.name}: ${notice}`);
     if (output.isTruncated)
       this.notices.add(`the output of a part is cut: \`meshwork logs ${job_id}\` shows it`);
-    const ids = unitsOf(pieces).map(({ id }) => id);
-    const report = judgePart(
-      ids,
-      exitCodeOf(run),
-      attempt(() => this.#options.suite.read(output.files, ids)),
-    );
+
+    const report = this.#reportOf(node, part, run);
     if (report.ok) return this.#takeResults(node, part, run, report.value);
-    const logs = job_id === null ? '' : ` (\`meshwork logs ${job_id}\`)`;
-    this.#endEarly({ kind: 'no verdict', why: `a part on ${node.name} ${report.error}${logs}` });
+    this.#endEarly({ kind: 'no verdict', why: report.error });
+  }
+
+  /** @returns instead, why the call has to run whole */
+  #reportOf(node: Node, { pieces, output }: Part, run: RunReport): Result<Report, string> {
+    const ids = unitsOf(pieces).map(({ id }) => id);
+    const read = attempt(() => this.#options.suite.read(output.files, ids));
+    // A part that has stopped on purpose has not crashed, so its exit code and log tell nothing.
+    if (!read.ok && read.error instanceof CannotSplit) return err(read.error.message);
+
+    const report = judgePart(ids, exitCodeOf(run), read.ok ? read : err(firstLineOf(read.error)));
+    if (report.ok) return report;
+    const logs = run.job_id === null ? '' : ` (\`meshwork logs ${run.job_id}\`)`;
+    return err(`a part on ${node.name} ${report.error}${logs}`);
+  }
+
+  /** @param superseded these units run here again, where they may do otherwise */
+  #dependenceIn(
+    { pieces }: Part,
+    { dependences = [] }: Report,
+    superseded: readonly string[],
+  ): Dependence | undefined {
+    const { suite, isIndependent } = this.#options;
+    if (isIndependent || unitsOf(pieces).length === suite.units.length) return undefined;
+    return dependences.find(
+      (one) => one.kind !== 'skip by plugin' || !superseded.includes(one.unit),
+    );
+  }
+
+  #noteForFiles({ job_id: job }: RunReport, { teardown }: Report, isRepeated: boolean): void {
+    if (job === null || !isJobId(job)) return;
+    const { isIndependent } = this.#options;
+    this.#countedParts.push({ job, isRepeated, teardown: isIndependent ? undefined : teardown });
   }
 
   async #takeResults(node: Node, part: Part, run: RunReport, report: Report): Promise<void> {
@@ -237,7 +302,11 @@ export class Parts {
       .filter((piece) => !again.has(piece))
       .flatMap((piece) => results.get(piece) ?? []);
     const superseded = unitsOf([...again]).map(({ id }) => id);
+    const dependence = this.#dependenceIn(part, report, superseded);
+    if (dependence !== undefined) return this.#endEarly({ kind: 'dependent', dependence });
+
     const cases = withoutUnits(report.cases, superseded);
+    this.#noteForFiles(run, report, superseded.length > 0);
     this.#count(node, run, counted, cases);
     this.ended.push({
       files: output.files,
@@ -417,10 +486,12 @@ function withoutUnits(cases: readonly TestCase[], ids: readonly string[]): TestC
   return cases.filter(({ unit }) => !left.has(unit));
 }
 
-function attempt<T>(read: () => T): Result<T, string> {
+const firstLineOf = (error: unknown): string => messageOf(error).split('\n')[0] ?? '';
+
+function attempt<T>(read: () => T): Result<T, unknown> {
   try {
     return ok(read());
   } catch (error) {
-    return err(messageOf(error).split('\n')[0] ?? '');
+    return err(error);
   }
 }

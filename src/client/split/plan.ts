@@ -113,8 +113,25 @@ function singleNodeOf(inputs: PlanInputs, lanes: Lanes, pieces: readonly Piece[]
       node,
       why: `${listOfNames(cold)} would first need the project's files or a free slot`,
     };
-  return {
-    node,
-    why: `it takes about ${formatDuration(endOn([node]))}, which is too short to gain from a split`,
-  };
+  return { node, why: whyNoGain(inputs, pieces, endOn([node])) };
+}
+
+/** @param aloneMs how long one node would take for all pieces */
+function whyNoGain(
+  { suite, nodes, history }: PlanInputs,
+  pieces: readonly Piece[],
+  aloneMs: number,
+): string {
+  const takes = `it takes about ${formatDuration(aloneMs)}`;
+  const workMs = sumOf(pieces.map(({ costMs }) => costMs));
+  const gainIfEvenMs = workMs - workMs / nodes.length;
+  if (gainIfEvenMs < GAIN_MS_MIN) return `${takes}, which is too short to gain from a split`;
+
+  const longest = pieces.reduce((most, piece) => (piece.costMs > most.costMs ? piece : most));
+  const isEven = Math.max(longest.costMs, history.longest_ms) <= workMs / nodes.length;
+  if (isEven) return `${takes}, and the other nodes are too slow or busy to shorten that`;
+
+  const [first, ...tied] = longest.units.map(({ id }) => id);
+  const others = tied.length === 0 ? '' : ` and the ${suite.noun}s that must run with it`;
+  return `${takes}, most of it for ${first}${others}, which no split can shorten`;
 }

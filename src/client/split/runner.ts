@@ -1,6 +1,7 @@
 // The contract between a split run and a test runner, such as jest (not the daemon's runner
 // process). Each runner has an adapter in `runners/`, which asks the runner itself what a call
 // would run, and never reads its settings by patterns.
+import type { RunnerDependence } from './dependence.ts';
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -106,6 +107,10 @@ export interface Report {
   readonly hasStoppedEarly?: boolean;
   /** What the runner would have printed on stdout, if it has written its report instead. */
   readonly text?: string;
+  /** What has shown, while the part ran, that it may depend on the others. */
+  readonly dependences?: readonly RunnerDependence[];
+  /** Names a hook that has run after all tests of the part, in another process than theirs. */
+  readonly teardown?: string | undefined;
 }
 
 /** The files that a part's shell line has left in "$mw/out". */
@@ -163,9 +168,14 @@ export interface Suite {
    * reason to "$mw/out/unfit".
    */
   partLine(ids: readonly string[], isHere?: boolean): string;
-  /** @throws if the part has left no report that can be read */
+  /**
+   * @throws CannotSplit if the part has found a reason to run whole, and any other error if it has
+   *   left no report that can be read
+   */
   read(files: ResultFiles, ids: readonly string[]): Report;
   readonly merge?: Merge | undefined;
+  /** Names a hook that runs after all tests, and shares their memory. */
+  readonly hookAfterAll?: string | undefined;
   /**
    * Each part brings its node's own build up to date, so the build here need not reach that node.
    */
@@ -186,6 +196,8 @@ export interface WholeRun {
   readonly exitCode: number;
   /** Null if the runner has left no report. */
   readonly report: Report | null;
+  /** The runner has refused the call, as for an unknown option, or has found no test. */
+  readonly ranNoTest?: boolean;
 }
 
 export interface Runner {

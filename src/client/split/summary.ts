@@ -60,7 +60,7 @@ const noticesOf = ({ result }: NotedCall, folder: string): string[] =>
 
 /**
  * A call that fails without a failed test counts as one failure, so that the counts never read as a
- * pass.
+ * pass. If it has run no test at all, the last line says that instead.
  */
 function casesOf({ result, line }: NotedCall, folder: string): ReportedCase[] {
   if (result === null) return [{ ...failureOf(line, '', 'it was cut short'), rerun: line }];
@@ -71,7 +71,8 @@ function casesOf({ result, line }: NotedCall, folder: string): ReportedCase[] {
     unit: below(one.unit),
     file: below(one.file),
   }));
-  if (result.exitCode === 0 || result.isCancelled === true || hasFailure(cases)) return cases;
+  const isExplained = result.isCancelled === true || result.ranNoTest === true || hasFailure(cases);
+  if (result.exitCode === 0 || isExplained) return cases;
   const why = result.error?.message ?? `it ended with exit ${result.exitCode}: see its output`;
   return [...cases, { ...failureOf(line, result.places[0]?.name ?? '', why), rerun: line }];
 }
@@ -83,6 +84,7 @@ function casesOf({ result, line }: NotedCall, folder: string): ReportedCase[] {
 function onlyInJunit({ line, result }: NotedCall): ReportedCase[] {
   const node = result?.places[0]?.name ?? '';
   if (result?.isCancelled === true) return [failureOf(line, node, 'it was cancelled')];
+  if (result?.ranNoTest === true) return [failureOf(line, node, 'it ran no test')];
   return result?.cases === null && result.exitCode === 0
     ? [{ ...failureOf(line, node, ''), status: 'passed' }]
     : [];
@@ -113,6 +115,10 @@ function verdictLineOf(
   const results = calls.flatMap(({ result }) => result ?? []);
   const where = places.length === 0 ? '' : ` on ${listOfNames(places)}`;
   const took = `in ${formatDuration(tookMs)}`;
+  const [only] = calls.length === 1 ? results : [];
+  if (only?.ranNoTest === true)
+    return `no test ran${where}: the runner ended with exit ${only.exitCode}`;
+
   const completed = results.filter(({ isCancelled }) => isCancelled !== true);
   const cancelled = results.length - completed.length;
   if (tests === undefined) {
@@ -128,7 +134,9 @@ function verdictLineOf(
   const uncounted = completed.filter(({ cases }) => cases === null).length;
   const notCounted = uncounted === 0 ? [] : [`${groupedCountOf(uncounted, 'suite')} not counted`];
   const rest = cancelled === 0 ? [] : ['the rest cancelled'];
-  const all = [...counts, ...notCounted, ...rest, took].join(', ');
+  const empty = results.filter(({ ranNoTest }) => ranNoTest === true).length;
+  const ranNone = empty === 0 ? [] : [`${groupedCountOf(empty, 'suite')} ran no test`];
+  const all = [...counts, ...notCounted, ...ranNone, ...rest, took].join(', ');
   return `${suites}${unitsText(results)}${where}: ${all}${aloneText(results, places)}`;
 }
 

@@ -403,6 +403,8 @@ const QUERY_METHODS = [
   'circumstances',
   'estimate',
 ];
+/** A split run keeps such a log. It changes only files that its own job could change. */
+const WRITE_LOG_METHODS = ['writes_open', 'writes_part_ended', 'writes_judge', 'writes_close'];
 const JOB_METHODS = [
   'job',
   'wait',
@@ -431,7 +433,7 @@ function refusalInsideJob(
 ): ApiErrorBody | null {
   const depth = parent === null ? null : nested.depthOf(parent);
   if (parent === null || depth === null) return null;
-  if (QUERY_METHODS.includes(request.method)) return null;
+  if ([...QUERY_METHODS, ...WRITE_LOG_METHODS].includes(request.method)) return null;
   // Without names, this decides nothing. A split run asks it which variables and files other nodes
   // lack.
   if (request.method === 'secrets' && request.params.files.length === 0) return null;

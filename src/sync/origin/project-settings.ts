@@ -108,6 +108,7 @@ const sections = {
   },
   split: {
     auto: z.boolean().default(false).register(accepts, { text: 'true or false' }),
+    independent: z.boolean().default(false).register(accepts, { text: 'true or false' }),
     list: splitLine('a shell line that prints one unit on each line'),
     run: splitLine('a shell line with {} in the place of the units', line.includes('{}')),
     command: splitLine('the command that list and run stand for, as it is typed'),

@@ -7,6 +7,7 @@ import { isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-reports.ts';
 import type { TreeCheck } from '../../protocol/sync/check.ts';
+import type { PartWrites, WritingPart } from '../../protocol/sync/part-writes.ts';
 import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
 import { checkTree } from '../check/check-tree.ts';
 import type {
@@ -41,6 +42,7 @@ import { latestFirst, type LoadedProject } from './projects-in-use.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { folderBytes } from '../trees/tree-quota.ts';
 import { sentSecrets } from '../trees/sent-secrets.ts';
+import { WriteLogs } from '../writes/write-logs.ts';
 import { removeConflictCopies } from '../round/shelving/conflict-copies.ts';
 import { PROJECT_FILE, storesIn } from '../round/state/store-paths.ts';
 
@@ -69,6 +71,7 @@ export class OriginOperations {
   /** By the project's key. */
   readonly #stores = new Map<string, { readonly store: ProjectStore; users: number }>();
   readonly #queue = new KeyedQueue();
+  readonly #writeLogs = new WriteLogs();
 
   constructor(settings: ThreadSettings) {
     this.#settings = settings;
@@ -117,6 +120,8 @@ export class OriginOperations {
         ask,
         onCounted,
       );
+      const jobs = request.jobs.map(({ job }) => job);
+      await this.#writeLogs.afterRound(store, { jobs, changes: outcome.changes });
       return keepWithinLimit(store, request, outcome);
     });
   }
@@ -149,6 +154,37 @@ export class OriginOperations {
       if (!taken.ok || request.shelf === undefined) return taken;
       return ok(await keepWithinLimit(store, request.shelf, taken.value));
     });
+  }
+
+  /**
+   * Begins to log who changes which file, for the parts of a split suite.
+   * @param folderOfCall relative to the root, as bytes
+   */
+  openWriteLog(id: string, scan: ScanRequest, folderOfCall: string): Promise<void> {
+    return this.enqueue(scan.project, (store) =>
+      this.#writeLogs.open(store, id, this.#withSentSecrets(scan), folderOfCall),
+    );
+  }
+
+  async endPartInWriteLog(id: string, job: string): Promise<void> {
+    const logs = this.#writeLogs;
+    return this.enqueue(logs.projectOf(id), (store) => logs.endPartHere(store, id, job));
+  }
+
+  async judgeWriteLog(id: string, parts: readonly WritingPart[]): Promise<PartWrites> {
+    const logs = this.#writeLogs;
+    return this.enqueue(logs.projectOf(id), () => logs.judge(id, parts));
+  }
+
+  /** @returns whether any change of these jobs was taken back */
+  async closeWriteLog(id: string, takenBack: readonly string[]): Promise<boolean> {
+    const logs = this.#writeLogs;
+    try {
+      if (takenBack.length === 0) return false;
+      return await this.enqueue(logs.projectOf(id), (store) => logs.takeBack(store, id, takenBack));
+    } finally {
+      logs.close(id);
+    }
   }
 
   outdate(project: Project, job: string, paths: readonly string[]): Promise<OutdatedFile[]> {

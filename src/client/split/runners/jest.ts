@@ -31,6 +31,7 @@ const settingsSchema = z.object({
   hasOwnSequencer: z.boolean(),
   hasOwnRunner: z.boolean(),
   hasGlobalHooks: z.boolean(),
+  hasTeardown: z.boolean(),
   coversByV8: z.boolean(),
   bail: z.number(),
   isParallel: z.boolean(),
@@ -79,6 +80,7 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
   const beganMs = Date.now();
   const { settings, units } = await list(call, here);
   const { seed, bail } = settings;
+  const teardown = settings.hasTeardown ? 'globalTeardown' : undefined;
   return {
     noun: 'file',
     units: units.map((id) => ({ id })),
@@ -87,7 +89,7 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
     // V8 counts by offsets in transformed code, which may contain the file's absolute path.
     needsOwnPath: settings.coversByV8,
     partLine: (ids) => partLine(call, { task: 'record', units: ids, seed }),
-    read: (files) => readJestReport(files.report(), bail),
+    read: (files) => ({ ...readJestReport(files.report(), bail), teardown }),
     merge: {
       name: "jest's coverage or reporters",
       run(parts, partsExitCode) {

@@ -64,6 +64,8 @@ function testsOf(runner) {
   return [...byUnit.values()];
 }
 
+const hasGlobalTeardown = ({ options }) => (options.globalTeardown ?? []).length > 0;
+
 function settingsOf(mocha) {
   const { options } = mocha;
   const isChosen = ([, reporter]) => reporter === mocha['_reporter'];
@@ -79,6 +81,7 @@ function settingsOf(mocha) {
     isParallel: Boolean(options.parallel),
     isWatching: Boolean(options.watch),
     bails: Boolean(options.bail),
+    hasGlobalTeardown: hasGlobalTeardown(mocha),
     exitCodeIsOne: process.argv.includes('--posix-exit-codes'),
     settings: JSON.stringify(
       [mocha.version, process.version, { ...options, require: required }],
@@ -87,10 +90,27 @@ function settingsOf(mocha) {
   };
 }
 
+let hasExitHandler = false;
+
+/** Compilers and other libraries have such handlers, too, but only to save or remove their files. */
+function noteExitHandler(event) {
+  if (event !== 'exit' && event !== 'beforeExit') return;
+  const frames = String(new Error().stack).split('\n').slice(1);
+  const caller = frames.find((frame) => !frame.includes(__filename) && !/[( ]node:/.test(frame));
+  hasExitHandler ||= caller === undefined || !caller.includes('/node_modules/');
+}
+
+/** @returns {string | null} the name of what runs after all tests, in their process */
+function hookAfterAll(mocha, { suite }) {
+  if (suite['_afterAll'].length > 0) return 'a root `after` hook';
+  if (hasGlobalTeardown(mocha)) return 'mochaGlobalTeardown';
+  return hasExitHandler ? "a handler of the process's exit" : null;
+}
+
 function list(mocha) {
   const settings = settingsOf(mocha);
-  const answer = (units) => {
-    writeFileSync(openReport(), JSON.stringify({ ...settings, units }));
+  const answer = (units, hook = null) => {
+    writeFileSync(openReport(), JSON.stringify({ ...settings, units, hookAfterAll: hook }));
     // A handler of `exit` belongs to a run of the tests, and may write files.
     process.removeAllListeners('exit');
     process.exit(0);
@@ -98,7 +118,7 @@ function list(mocha) {
   if (settings.isParallel || settings.isWatching)
     answer(mocha.files.map((file) => ({ id: unitOf({ file }) })));
   mocha.reporter(SilentReporter).enableGlobalSetup(false);
-  extendRunner(mocha, { begin: (runner) => answer(testsOf(runner)) });
+  extendRunner(mocha, { begin: (runner) => answer(testsOf(runner), hookAfterAll(mocha, runner)) });
 }
 
 function caseOf(runnable, status, error) {
@@ -156,11 +176,23 @@ function keepTests(suite, units) {
   for (const inner of suite.suites) keepTests(inner, units);
 }
 
+/** A part still lists its failures. The counts of all parts follow once, after the last. */
+function withoutCounts(Reporter) {
+  return class extends Reporter {
+    epilogue() {
+      const { Base } = Mocha.reporters;
+      Base.consoleLog();
+      if (this.failures.length > 0) Base.list(this.failures);
+    }
+  };
+}
+
 function part(mocha) {
   const units = new Set(orders.files);
   const { parallel, bail } = mocha.options;
   if (parallel) mocha.files = mocha.files.filter((file) => units.has(unitOf({ file })));
   if (orders.isSilent) mocha.reporter(SilentReporter);
+  else mocha['_reporter'] = withoutCounts(mocha['_reporter']);
   const given = parallel && !bail ? mocha.files.map((file) => unitOf({ file })) : [];
   extendRunner(mocha, {
     prepare: (runner) => reportTests(runner, given),
@@ -175,6 +207,7 @@ function observe(mocha) {
 
 // A mocha that this program does not know runs unchanged. It must not run for a listing, though.
 if (Mocha === undefined && orders.mode !== 'observe') process.exit(1);
+if (orders.mode === 'list') process.on('newListener', noteExitHandler);
 if (Mocha !== undefined) {
   const { run } = Mocha.prototype;
   Mocha.prototype.run = function (...given) {

@@ -1,8 +1,9 @@
 // mocha. Every process gets the call's own arguments, and mocha.program.cjs asks the running mocha
-// for its settings and tests. Each part prints its own report, since mocha can't replay results.
+// for its settings and tests. Each part prints its own report, since mocha can't replay results,
+// and the counts of all parts follow.
 import { relative } from 'node:path';
 import { z } from 'zod';
-import { isAtOrBelow } from '../../../util/index.ts';
+import { isAtOrBelow, MS_PER_SECOND } from '../../../util/index.ts';
 import { findInPath } from '../catching.ts';
 import {
   CannotSplit,
@@ -16,6 +17,7 @@ import {
   type WholeRun,
 } from '../runner.ts';
 import { line, literalPattern, shellWords } from '../shell-lines.ts';
+import { countsOf } from '../verdict.ts';
 import PROGRAM from './mocha.program.cjs' with { type: 'text' };
 import {
   askPreload,
@@ -53,6 +55,9 @@ const listingSchema = z.object({
   isParallel: z.boolean(),
   isWatching: z.boolean(),
   bails: z.boolean(),
+  hasGlobalTeardown: z.boolean(),
+  /** Null under `--parallel`, where each file has its own root hooks and process. */
+  hookAfterAll: z.string().nullable(),
   exitCodeIsOne: z.boolean(),
   settings: z.string(),
 });
@@ -117,6 +122,7 @@ const wordsWith = ({ path }: Preload, { program, args }: RunnerCall): string[] =
 ];
 
 async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
+  const beganMs = performance.now();
   const preload = preloadHere(here, PROGRAM, { mode: 'list' });
   const listing = listingSchema.parse(await askPreload(here, preload, wordsWith(preload, call)));
   const junit = listing.reporter === 'xunit' ? (listing.output ?? undefined) : undefined;
@@ -139,12 +145,18 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
     isParallel: listing.isParallel,
     settings: listing.settings,
     needsOwnPath: namesAbsolutePath([...call.program.slice(1, -1), ...call.args]),
+    hookAfterAll: listing.hookAfterAll ?? undefined,
     junit,
     partLine: (files) => line(preloadInPart(PROGRAM, { mode: 'part', files, isSilent }), command),
     read: ({ report }) => readPart(report(), listing),
     merge: {
       name: 'mocha',
-      run: (parts, partsExitCode) => Promise.resolve(exitCodeOf(parts, partsExitCode, listing)),
+      async run(parts, partsExitCode) {
+        const counts = countsOf(countedCasesOf(parts, listing));
+        if (!isSilent) await here.write('stdout', totalOf(counts, performance.now() - beganMs));
+        if (listing.bails || listing.exitCodeIsOne) return partsExitCode;
+        return Math.min(counts.failed, EXIT_CODE_MAX);
+      },
     },
   };
 }
@@ -153,26 +165,36 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
  * @throws if something has gone wrong that would have touched the files of other parts in the plain
  *   run
  */
-function readPart(text: string, { bails }: Listing): Report {
+function readPart(text: string, { bails, hasGlobalTeardown }: Listing): Report {
   const { ran, cases, isCutShort, failureOfAll } = reportSchema.parse(JSON.parse(text));
-  if (failureOfAll !== null) throw new Error(`${failureOfAll} failed, which belongs to all files`);
+  if (failureOfAll !== null)
+    throw new CannotSplit(`${failureOfAll} failed, which belongs to all files`);
   if (isCutShort) throw new Error('mocha did not come to its end');
   return {
     ran: new Map(ran),
     cases,
     hasStoppedEarly: bails && cases.some(({ status }) => status === 'failed'),
+    teardown: hasGlobalTeardown ? 'mochaGlobalTeardown' : undefined,
   };
 }
 
-function exitCodeOf(parts: readonly EndedPart[], partsExitCode: number, listing: Listing): number {
-  if (listing.bails || listing.exitCodeIsOne) return partsExitCode;
-  const failures = parts.flatMap(({ files, counted }) => {
+function countedCasesOf(parts: readonly EndedPart[], listing: Listing): TestCase[] {
+  return parts.flatMap(({ files, counted }) => {
     const units = new Set(counted);
-    return readPart(files.report(), listing).cases.filter(
-      ({ unit, status }) => status === 'failed' && units.has(unit),
-    );
+    return readPart(files.report(), listing).cases.filter(({ unit }) => units.has(unit));
   });
-  return Math.min(failures.length, EXIT_CODE_MAX);
+}
+
+/** The lines with which mocha's own reporters end. */
+function totalOf({ passed, skipped, failed }: ReturnType<typeof countsOf>, tookMs: number): string {
+  const took =
+    tookMs < MS_PER_SECOND ? `${Math.round(tookMs)}ms` : `${Math.round(tookMs / MS_PER_SECOND)}s`;
+  const counts = [
+    `${passed} passing (${took})`,
+    ...(skipped > 0 ? [`${skipped} pending`] : []),
+    ...(failed > 0 ? [`${failed} failing`] : []),
+  ];
+  return `\n${counts.map((count) => `  ${count}\n`).join('')}\n`;
 }
 
 async function runWhole(call: RunnerCall, here: ThisMachine): Promise<WholeRun> {

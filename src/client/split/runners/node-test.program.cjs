@@ -219,6 +219,7 @@ function list(settings) {
     unsplittable,
     isSerial: getOptionValue('--test-concurrency') === 1,
     isCovered: settings.coverage,
+    hasGlobalSetup: Boolean(settings.globalSetupPath),
     settings: JSON.stringify([process.version, process.execArgv.slice(OWN_OPTIONS), settings]),
   };
   reportAtExit(() => ({ ...resolved, files }));
@@ -246,8 +247,18 @@ function record(settings, { files }) {
   });
 }
 
+/** The runner then tells the duration of the split run, and not that of the replay. */
+function lengthenRun(byMs) {
+  const { prototype } = require('internal/test_runner/test').Test;
+  const { duration } = prototype;
+  prototype.duration = function () {
+    return duration.call(this) + (this.parent === null ? byMs : 0);
+  };
+}
+
 /** Tests may have added files since the listing, so the runner is given those that were listed. */
-function replay(settings, { recordings }) {
+function replay(settings, { recordings, beganMs }) {
+  lengthenRun(Date.now() - beganMs);
   const byUnit = new Map(recordings);
   settings.globalSetupPath = undefined;
   process.argv.splice(1, Infinity, ...[...byUnit.keys()].map(operandOf));

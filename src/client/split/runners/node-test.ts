@@ -43,6 +43,7 @@ const listingSchema = z.object({
   unsplittable: z.string().nullable(),
   isSerial: z.boolean(),
   isCovered: z.boolean(),
+  hasGlobalSetup: z.boolean(),
   settings: z.string(),
 });
 const reportSchema = z.object({
@@ -78,6 +79,7 @@ function wordsWith(
 }
 
 async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
+  const beganMs = Date.now();
   const preload = preloadHere(here, PROGRAM, { mode: 'list' });
   const listing = listingSchema.parse(await askPreload(here, preload, wordsWith(preload, call)));
   if (listing.unsplittable !== null)
@@ -88,6 +90,7 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
     `--expose-internals --require=${PRELOAD_IN_PART}`,
     shellWords(options),
   );
+  const teardown = listing.hasGlobalSetup ? 'the module of --test-global-setup' : undefined;
   return {
     noun: 'file',
     // Whoever lets only one file run at a time has files that share something, such as a database.
@@ -96,10 +99,10 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
     settings: listing.settings,
     needsOwnPath: listing.isCovered || namesAbsolutePath(options),
     partLine: (files) => line(preloadInPart(PROGRAM, { mode: 'record', files }), command),
-    read: ({ report }) => readReport(report()),
+    read: ({ report }) => ({ ...readReport(report()), teardown }),
     merge: {
       name: listing.isCovered ? 'coverage or a reporter' : 'a reporter',
-      run: (parts) => replay(call, here, parts),
+      run: (parts) => replay(call, here, parts, beganMs),
     },
   };
 }
@@ -113,13 +116,14 @@ async function replay(
   call: RunnerCall,
   here: ThisMachine,
   parts: readonly EndedPart[],
+  beganMs: number,
 ): Promise<number> {
   const recordings = parts.flatMap(({ files, counted }) => {
     const wanted = new Set(counted);
     const recorded = recordingsSchema.parse(JSON.parse(String(files.file('recordings'))));
     return recorded.filter(([unit]) => wanted.has(unit));
   });
-  const { exitCode, report } = await runHere(call, here, { mode: 'replay', recordings });
+  const { exitCode, report } = await runHere(call, here, { mode: 'replay', recordings, beganMs });
   if (report?.ran.size !== recordings.length)
     throw new CannotSplit("the results of its parts can't be replayed");
   return exitCode;

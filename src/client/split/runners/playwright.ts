@@ -93,6 +93,8 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
   if (why !== null) throw new CannotSplit(why);
   const [outputDir = ''] = settings.outputDirs;
   const hasOneWorker = settings.asksForOneWorker || valueOf(call.args, '--workers', '-j') === '1';
+  // A globalSetup may return a teardown, of which reporters are not told.
+  const teardown = settings.hasGlobalHooks ? 'globalSetup or globalTeardown' : undefined;
   return {
     noun: 'file',
     units: unitsOf(listing),
@@ -100,7 +102,7 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
     settings: JSON.stringify(settings),
     partLine: (ids, isHere) =>
       isHere ? runLine(call, settings, ids, true) : lineElsewhere(call, here, settings, ids),
-    read: (files) => resultsOf(parseReport(files.report())),
+    read: (files) => ({ ...resultsOf(parseReport(files.report())), teardown }),
     merge: {
       name: "Playwright's reporters",
       run(parts, partsExitCode) {

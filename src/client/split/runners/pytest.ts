@@ -4,6 +4,7 @@
 import { join } from 'node:path';
 import {
   CannotSplit,
+  reportOfCases,
   type Runner,
   type RunnerCall,
   type Suite,
@@ -28,6 +29,9 @@ const TELLING_OPTIONS: ReadonlySet<string> = new Set([
   '--markers',
 ]);
 
+const EXIT_USAGE_ERROR = 4;
+const EXIT_NO_TESTS = 5;
+
 export const pytest: Runner = {
   runsTests: ({ args }) => !args.some((word) => TELLING_OPTIONS.has(word)),
   typedAs: (call) => [...programOf(call), ...call.args],
@@ -41,6 +45,9 @@ export const pytest: Runner = {
     const run = prepareRun(call, here, 'meshwork_observe');
     const exitCode = await here.show(run.argv, { env: run.env });
     const notes = run.notes();
+    const ranNoTest =
+      [EXIT_USAGE_ERROR, EXIT_NO_TESTS].includes(exitCode) && notesOf('result', notes).length === 0;
+    if (ranNoTest) return { exitCode, report: reportOfCases([]), ranNoTest };
     return { exitCode, report: notes.length === 0 ? null : reportOf(notes, exitCode !== 0) };
   },
 };
@@ -76,6 +83,7 @@ function suiteOf(call: RunnerCall, here: ThisMachine, listing: NoteOf<'listed'>)
     })),
     isParallel: listing.is_parallel,
     settings: listing.settings,
+    hookAfterAll: listing.hook_after_all ?? undefined,
     partLine: (ids) => partLineOf(call, { files: filesOf(ids), plugins }, hasCoverage),
     read: (files, ids) => partReportOf(notesIn(files.report()), ids),
     merge: replayOf(call, here, listing),

@@ -24,6 +24,7 @@ const IN_FOLDERS = "bash -c 'cd {} && make test'";
 
 const settingsOf = (run: string, more: Partial<SplitSettings> = {}): SplitSettings => ({
   auto: false,
+  independent: false,
   list: 'cat units',
   run,
   junit: null,

@@ -95,6 +95,8 @@ async function runOnTwoNodes(suite: Suite, slowNode: string | null) {
     known,
     tries,
     streams: STREAMS,
+    files: null,
+    isIndependent: false,
     specOn,
   });
   const ended = parts.run();

@@ -172,6 +172,7 @@ function runOf(
   const nothing = {
     hasBailed: false,
     hasUnhandledErrors: false,
+    hasTeardown: false,
     optionsForOneTest: [],
     snapshots: [],
   };

@@ -16,7 +16,7 @@ const DEFAULTS = {
   locks: {},
   prepare: { run: null, inputs: [], makes: [] },
   route: { os: 'same' },
-  split: { auto: false, list: null, run: null, junit: null, command: null },
+  split: { auto: false, independent: false, list: null, run: null, junit: null, command: null },
   ship: { ignored: [], include: [], exclude: [], git: true },
 };
 

@@ -62,6 +62,7 @@ function list({ globalConfig, configs }, requireFromJest) {
     hasGlobalHooks: [globalConfig, ...configs].some(
       (config) => config.globalSetup || config.globalTeardown,
     ),
+    hasTeardown: [globalConfig, ...configs].some((config) => config.globalTeardown),
     coversByV8: globalConfig.collectCoverage && globalConfig.coverageProvider === 'v8',
     bail: globalConfig.bail,
     isParallel: globalConfig.maxWorkers > 1,
@@ -180,12 +181,18 @@ function withReport(testResult) {
   return { ...testResult, addResult };
 }
 
+/** The snapshots of test files that are gone belong to no part, so the replay removes them. */
+function withoutCleanup(jestSnapshot) {
+  return { ...jestSnapshot, cleanup: () => ({ filesRemoved: 0, filesRemovedList: [] }) };
+}
+
 const load = Module['_load'];
 Module['_load'] = function (request, parent, ...rest) {
   if (ownModules.has(request)) return ownModules.get(request);
   const loaded = load.call(this, request, parent, ...rest);
   if (!parent?.filename?.includes('/@jest/core/')) return loaded;
   if (request === 'jest-config') return withTask(loaded, parent);
+  if (request === 'jest-snapshot' && orders.task === 'record') return withoutCleanup(loaded);
   return request === '@jest/test-result' ? withReport(loaded) : loaded;
 };
 

@@ -103,8 +103,12 @@ class Guard:
         for path in written + [path for path in removed if changed_ns(path) is not None]:
             if not self.may_change(path):
                 name = unit_of(path) if is_within(path, START_FOLDER) else path
-                note("refused", why=f"pytest or a plugin changes {name} outside of any test, as each part would")
-                raise PermissionError(f"a part of a split run must not change {name}")
+                self.stop(f"pytest or a plugin changes {name} outside of any test, as each part would")
+
+    def stop(self, why):
+        """An error lets the fixtures that are still open end."""
+        note("refused", why=why)
+        raise PermissionError(why)
 
     def guarded_among(self, paths):
         absolute = [abspath(os.fsdecode(path)) for path in paths if not isinstance(path, int)]

@@ -1,6 +1,7 @@
 """Collects the tests of a call without running any, and notes them with the settings that pytest has resolved."""
 
 import hashlib
+import inspect
 import os
 
 import pytest
@@ -10,11 +11,14 @@ from meshwork_notes import (
     OWN_FOLDER,
     allow_empty_coverage,
     functions_by_unit,
+    is_project_file,
     note,
+    package_of,
     place_of,
     plugins_of,
     refuse,
     running_coverage,
+    unit_of,
 )
 
 # With these options the call waits for its user, runs no test, or depends on the run before.
@@ -36,6 +40,9 @@ JUNIT_FIXTURES = {"record_testsuite_property", "record_xml_attribute"}
 # pytest's own plugins reorder tests only to save time.
 REORDERING_BUILTINS = ("funcmanage", "lfplugin", "nfplugin")
 
+# pytest calls these once, and they end after the last test.
+HOOKS_AFTER_ALL = ("pytest_sessionfinish", "pytest_runtestloop", "pytest_terminal_summary", "pytest_unconfigure")
+
 
 class Listing:
     def __init__(self, args, has_cov_plugin):
@@ -46,6 +53,7 @@ class Listing:
         self.collected = []
         self.files = set()
         self.skipped_collectors = []
+        self.deselected = []
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_cmdline_main(self, config):
@@ -76,17 +84,24 @@ class Listing:
         self.collected = list(items)
         yield
 
+    def pytest_deselected(self, items):
+        self.deselected.extend(item.nodeid for item in items)
+
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session):
         config = session.config
         units = self.units_of(session.items)
+        is_parallel = bool(getattr(config.option, "tx", None))
         note(
             "listed",
             units=list(units.values()),
             files_without_tests=sorted(self.files - set(units)),
             plugins=plugins_of(config),
             settings=settings_of(config, self.args),
-            is_parallel=bool(getattr(config.option, "tx", None)),
+            is_parallel=is_parallel,
+            # The main process of pytest-xdist runs no test, and is not told which its workers deselect.
+            hook_after_all=None if is_parallel else hook_after_all(session),
+            deselected=[] if is_parallel else self.deselected,
             has_coverage=self.has_cov_plugin or running_coverage() is not None,
         )
         if self.has_junit and any(JUNIT_FIXTURES.intersection(fixtures_of(item)) for item in session.items):
@@ -138,6 +153,31 @@ def check_coverage_run(has_cov_plugin):
     if not os.path.abspath(coverage.get_option("run:data_file")).startswith(OWN_FOLDER):
         refuse("each part would write the data file that `coverage run` is given")
     allow_empty_coverage()
+
+
+def hook_after_all(session):
+    """Names a hook that may judge what the tests have left in memory. The replay has only their reports to give it."""
+    hooks = session.config.hook
+    for name in HOOKS_AFTER_ALL:
+        for function in implementations_of(getattr(hooks, name)):
+            if is_project_file(function.__code__.co_filename):
+                return f"{name} in {unit_of(function.__code__.co_filename)}"
+    # An installed plugin does not know the project. Tests reach its memory through its fixtures.
+    packages_in_use = packages_of_fixtures(session.items) - {"_pytest"}
+    for function in implementations_of(hooks.pytest_sessionfinish):
+        if package_of(function.__globals__) in packages_in_use:
+            return f"the plugin {package_of(function.__globals__)}"
+    return None
+
+
+def implementations_of(hook):
+    return [inspect.unwrap(one.function) for one in hook.get_hookimpls()]
+
+
+def packages_of_fixtures(items):
+    infos = filter(None, (getattr(item, "_fixtureinfo", None) for item in items))
+    fixtures = {fixture for info in infos for chain in info.name2fixturedefs.values() for fixture in chain}
+    return {fixture.func.__module__.partition(".")[0] for fixture in fixtures}
 
 
 def fixtures_of(item):

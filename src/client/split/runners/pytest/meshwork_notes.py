@@ -22,7 +22,7 @@ def note(kind, **fields):
 
 
 def refuse(why):
-    """Ends a process that has not begun its session. The reason completes the words "it runs whole: "."""
+    """Ends a process that has no fixture to end. The reason completes the words "it runs whole: "."""
     note("refused", why=why)
     os._exit(pytest.ExitCode.USAGE_ERROR)
 
@@ -33,6 +33,17 @@ def is_worker(config):
 
 def unit_of(path):
     return os.path.relpath(path, START_FOLDER)
+
+
+def is_project_file(path):
+    """False for the code of Python itself, of installed packages, and of meshwork, which has no file."""
+    is_installed = not {"site-packages", "dist-packages"}.isdisjoint(path.split(os.sep))
+    is_of_python = path.startswith(os.path.dirname(os.__file__) + os.sep)
+    return os.path.isabs(path) and not is_installed and not is_of_python
+
+
+def package_of(module_globals):
+    return module_globals.get("__name__", "").partition(".")[0]
 
 
 def place_of(node):

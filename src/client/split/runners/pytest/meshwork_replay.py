@@ -6,15 +6,24 @@ So pytest itself prints the summary, writes its JUnit file and its list of failu
 import contextlib
 import os
 import sys
+import types
 
 import pytest
 from _pytest import timing
 
 from meshwork_guard import Allowed, Guard
-from meshwork_notes import ORDERS, allow_empty_coverage, note, running_coverage
+from meshwork_notes import ORDERS, allow_empty_coverage, note, refuse, running_coverage
 
 STDOUT = 1
-guard = Guard()
+
+
+class QuietGuard(Guard):
+    def stop(self, why):
+        """The user sees what the replay prints, and would take a traceback for a crash."""
+        refuse(why)
+
+
+guard = QuietGuard()
 # The parts have shown their headers and their progress, so stdout is shut until the summary begins.
 silence = contextlib.ExitStack()
 
@@ -77,11 +86,19 @@ def pytest_collection(session):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtestloop(session):
+    count_deselected(session.config)
     for data in ORDERS["reports"]:
         replay(session.config, data)
     if ORDERS["coverage_files"]:
         merge_coverage(ORDERS["coverage_files"])
     return True
+
+
+def count_deselected(config):
+    """Only the terminal's reporter is told, since other plugins expect real tests."""
+    reporter = config.pluginmanager.get_plugin("terminalreporter")
+    if reporter is not None and ORDERS["deselected"]:
+        reporter.pytest_deselected([types.SimpleNamespace(nodeid=nodeid) for nodeid in ORDERS["deselected"]])
 
 
 def replay(config, data):

@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import { z } from 'zod';
 import { MS_PER_SECOND } from '../../../../util/index.ts';
-import type { Report, TestCase } from '../../runner.ts';
+import { CannotSplit, type Report, type TestCase } from '../../runner.ts';
 import { jsonLines } from '../../shell-lines.ts';
 
 const words = z.array(z.string());
@@ -26,7 +26,13 @@ const noteSchema = z.discriminatedUnion('kind', [
     settings: z.string(),
     is_parallel: z.boolean(),
     has_coverage: z.boolean(),
+    hook_after_all: z.string().nullable(),
+    /** The ids of the tests that `-k`, `-m` or a plugin has left out. */
+    deselected: words,
   }),
+  /** These two are a `RunnerDependence`. */
+  z.object({ kind: z.literal('shared memory'), hook: z.string() }),
+  z.object({ kind: z.literal('skip by plugin'), plugin: z.string(), unit: z.string() }),
   /** `options` are the call's arguments without its paths. */
   z.object({ kind: z.literal('began'), options: words }),
   z.object({ kind: z.literal('collected'), functions: z.array(z.tuple([z.string(), words])) }),
@@ -117,7 +123,7 @@ export function reportOf(notes: readonly Note[], hasFailed: boolean): Report {
  */
 export function partReportOf(notes: readonly Note[], ids: readonly string[]): Report {
   const [refused] = notesOf('refused', notes);
-  if (refused !== undefined) throw new Error(refused.why);
+  if (refused !== undefined) throw new CannotSplit(refused.why);
   if (notesOf('ended', notes).length === 0)
     throw new Error('pytest did not reach the end of its session');
   const given = new Set(ids);
@@ -127,6 +133,7 @@ export function partReportOf(notes: readonly Note[], ids: readonly string[]): Re
   const functions = new Map(notesOf('collected', notes)[0]?.functions);
   return {
     ...reportOf(own, false),
+    dependences: [...notesOf('shared memory', notes), ...notesOf('skip by plugin', notes)],
     makeups: new Map(ids.map((id) => [id, makeupOf(functions.get(id) ?? [])])),
   };
 }

@@ -11,6 +11,7 @@ import NOTES from './meshwork_notes.py' with { type: 'text' };
 import OBSERVE from './meshwork_observe.py' with { type: 'text' };
 import PART from './meshwork_part.py' with { type: 'text' };
 import REPLAY from './meshwork_replay.py' with { type: 'text' };
+import SHARING from './meshwork_sharing.py' with { type: 'text' };
 import { type Note, notesIn } from './notes.ts';
 
 const FOLDER = 'meshwork_plugins';
@@ -20,6 +21,7 @@ const PLUGINS = {
   meshwork_observe: OBSERVE,
   meshwork_part: PART,
   meshwork_replay: REPLAY,
+  meshwork_sharing: SHARING,
 };
 /**
  * The name of a part's coverage data. coverage.py adds an ending for each process if its settings
@@ -101,7 +103,7 @@ export function prepareRun(
  * conftest.py needs.
  */
 export function partLineOf(call: RunnerCall, orders: Orders, hasCoverage: boolean): string {
-  const plugins: readonly Plugin[] = ['meshwork_observe', 'meshwork_part'];
+  const plugins: readonly Plugin[] = ['meshwork_observe', 'meshwork_part', 'meshwork_sharing'];
   const start = line(
     `mkdir "$mw/${FOLDER}" &&`,
     ...filesFor(plugins, { ...orders, is_replayed: true }).map(([name, text]) =>

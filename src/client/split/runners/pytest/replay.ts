@@ -26,6 +26,7 @@ export function replayOf(call: RunnerCall, here: ThisMachine, listing: Listing):
       const run = prepareRun(call, here, 'meshwork_replay', {
         reports: reportsOf(parts, listing, partsExitCode),
         tests: listing.units.reduce((sum, { functions }) => sum + functions.length, 0),
+        deselected: listing.deselected,
         coverage_files: listing.has_coverage ? coverageFilesOf(parts, here.scratch) : [],
         seconds: (performance.now() - beganMs) / MS_PER_SECOND,
       });

@@ -193,6 +193,16 @@ function withoutHarm(watch) {
   }
 }
 
+/** A globalSetup may also return its teardown. If vitest does not tell, there may be one. */
+function hasTeardown(vitest) {
+  const root = vitest.getRootProject?.() ?? vitest.getCoreWorkspaceProject?.();
+  return [root ?? [], vitest.projects].flat().some((project) => {
+    const hasSetup = [project.config.globalSetup ?? []].flat().length > 0;
+    if (!('_globalSetups' in project)) return hasSetup;
+    return project['_globalSetups']?.some(({ teardown }) => teardown !== undefined) === true;
+  });
+}
+
 /** Leaves the report when the process ends, since a reporter of the user's may end it. */
 function observe(vitest) {
   const { state, snapshot, config, projects } = vitest;
@@ -224,6 +234,7 @@ function observe(vitest) {
         failures > 0 &&
         projects.some((project) => project.config.bail > 0 && failures >= project.config.bail),
       hasUnhandledErrors: state.getUnhandledErrors().length > 0,
+      hasTeardown: hasTeardown(vitest),
       optionsForOneTest: process.exitCode ? optionsForOneTest(config) : [],
       files: state.getFiles().map(describeFile),
       snapshots,

@@ -36,6 +36,7 @@ const runSchema = z.object({
   cwd: z.string(),
   hasBailed: z.boolean(),
   hasUnhandledErrors: z.boolean(),
+  hasTeardown: z.boolean(),
   optionsForOneTest: z.array(z.string()),
   files: z.array(fileSchema),
   /** What each file has added to the summary of snapshots. */
@@ -71,7 +72,8 @@ export function reportOfWhole(run: ObservedRun): Report {
   for (const { id, loadMs, suite } of run.files)
     ran.set(id, (ran.get(id) ?? 0) + loadMs + suite.ms);
   const cases = run.files.flatMap((file) => casesOf(run, file, file.suite, []));
-  return { ran, cases, hasStoppedEarly: run.hasBailed };
+  const teardown = run.hasTeardown ? 'the teardown of globalSetup' : undefined;
+  return { ran, cases, hasStoppedEarly: run.hasBailed, teardown };
 }
 
 const hasEnded = ({ state }: Task): boolean => state in STATUSES;

@@ -1,0 +1,30 @@
+// What a split run and its daemon tell each other about the files that the parts of a suite write.
+import { z } from 'zod';
+import { jobIdSchema } from '../jobs.ts';
+
+export const WRITING_PARTS_MAX = 10_000;
+
+export const writingPartSchema = z.object({
+  job: jobIdSchema,
+  /** Some of its units have run once more, and may have written their files anew. */
+  isRepeated: z.boolean(),
+});
+export type WritingPart = z.infer<typeof writingPartSchema>;
+
+/** A file that would have had another fate in one run of the whole suite, or may have had. */
+export interface WriteClash {
+  /**
+   * `deleted` and `replaced`: a part did that to what another had written. `deleted older`: a part
+   * deleted a file from before the run. Another part may have written it anew with the same content,
+   * which no round takes for a change.
+   */
+  readonly kind: 'deleted' | 'replaced' | 'deleted older';
+  /** Relative to the project's root. */
+  readonly path: string;
+}
+
+export interface PartWrites {
+  readonly clash: WriteClash | null;
+  /** One of the files that the parts have changed; null if there is none. */
+  readonly changedPath: string | null;
+}

@@ -1,0 +1,98 @@
+// Judges the changes that a project has seen while the parts of a split suite ran. In one run of the
+// whole suite, a setup that empties a folder comes before all tests. In parts it comes once for each,
+// and destroys what the others have written.
+import type { PartWrites, WriteClash, WritingPart } from '../../protocol/sync/part-writes.ts';
+import { hasSameContent, type MaybeEntry } from './round/path-states.ts';
+
+/** One change of a file or link. */
+export interface Write {
+  /** The jobs that may have made it. There is none for an edit while no part ran here. */
+  readonly jobs: readonly string[];
+  /** A round has brought it. Any other change here may also be the work of a person. */
+  readonly isFromNode: boolean;
+  /** Undefined if the file was deleted. */
+  readonly entry: MaybeEntry;
+  /** The earlier content is still there, as after an append. In a conflict, one version has lost. */
+  readonly keepsContent: boolean;
+  readonly isConflict: boolean;
+}
+
+export interface FileHistory {
+  /** What the path held before the first part began. */
+  readonly original: MaybeEntry;
+  /** The path lies in the folder in which the test runner was called. */
+  readonly isInFolderOfCall: boolean;
+  readonly writes: Write[];
+}
+
+/** The changes that one part has made in a row. `part` is null for those of anybody else. */
+interface Turn extends Omit<Write, 'jobs'> {
+  readonly part: WritingPart | null;
+}
+
+type PartsByJob = ReadonlyMap<string, WritingPart>;
+
+export function judgeWrites(
+  histories: ReadonlyMap<string, FileHistory>,
+  parts: readonly WritingPart[],
+): PartWrites {
+  const partsByJob = new Map(parts.map((part) => [part.job, part]));
+  const changed = [...histories]
+    .map(([path, history]) => ({ path, history, turns: turnsOf(history, partsByJob) }))
+    .filter(({ history, turns }) => isWorkOfParts(history, turns));
+
+  const clashes = changed.flatMap(({ path, history, turns }) => {
+    const kind = clashOf(history, turns);
+    return kind === null ? [] : { kind, path };
+  });
+  const proved = clashes.find(({ kind }) => kind !== 'deleted older');
+  return { clash: proved ?? clashes[0] ?? null, changedPath: changed[0]?.path ?? null };
+}
+
+/** Whether it is certain that these parts have changed the file, since a round brought it from them. */
+export function isChangedOnNode({ writes }: FileHistory, partJobs: ReadonlySet<string>): boolean {
+  return writes.some(
+    ({ isFromNode, jobs }) =>
+      isFromNode && jobs.length > 0 && jobs.every((job) => partJobs.has(job)),
+  );
+}
+
+function turnsOf({ writes }: FileHistory, partsByJob: PartsByJob): Turn[] {
+  const turns: Turn[] = [];
+  for (const { jobs, ...write } of writes) {
+    const [part = null] = jobs.flatMap((job) => partsByJob.get(job) ?? []);
+    const earlier = turns.at(-1)?.part === part ? turns.pop() : undefined;
+    turns.push({
+      ...write,
+      part,
+      keepsContent: write.keepsContent && (earlier?.keepsContent ?? true),
+      isConflict: write.isConflict || (earlier?.isConflict ?? false),
+    });
+  }
+  return turns;
+}
+
+/** In a monorepo, the steps of other packages write here at the same time, in their own folders. */
+const isWorkOfParts = ({ isInFolderOfCall }: FileHistory, turns: readonly Turn[]): boolean =>
+  turns.some(({ part, isFromNode }) => part !== null && (isFromNode || isInFolderOfCall));
+
+function clashOf({ original }: FileHistory, turns: readonly Turn[]): WriteClash['kind'] | null {
+  for (const [at, turn] of turns.entries()) {
+    const kind = clashBetween(turns[at - 1], turn);
+    if (kind !== null) return kind;
+  }
+
+  const last = turns.at(-1);
+  const isDeletedByPart = last?.part != null && last.entry === undefined;
+  return isDeletedByPart && original !== undefined ? 'deleted older' : null;
+}
+
+function clashBetween(earlier: Turn | undefined, later: Turn): WriteClash['kind'] | null {
+  if (later.part === null) return null;
+  if (later.isConflict && !later.part.isRepeated) return 'replaced';
+  if (earlier?.part == null || earlier.entry === undefined) return null;
+  if (later.entry === undefined) return 'deleted';
+
+  const isKept = later.keepsContent || hasSameContent(earlier.entry, later.entry);
+  return isKept || earlier.part.isRepeated ? null : 'replaced';
+}
