@@ -10,10 +10,16 @@ const PACKAGES = {
   services: ['systemd', 'postgresql', 'munge', 'slurm-client', 'slurmd', 'slurmctld'],
   terminals: ['zsh', 'fish', 'busybox', 'tmux', 'vim-tiny'],
   disks: ['exfat-fuse', 'exfatprogs', 'bindfs'],
-  compilers: ['gcc', 'g++', 'libc6-dev', 'clang', 'distcc', 'ccache'],
+  compilers: ['gcc', 'g++', 'libc6-dev', 'clang', 'clang-19', 'clang-tools-19', 'distcc', 'ccache'],
   builds: ['make', 'cmake', 'ninja-build', 'meson', 'maven'],
   arm64: ['gcc-aarch64-linux-gnu', 'libc6-dev-arm64-cross', 'qemu-user'],
-  python: ['python3-venv', 'python3-pytest', 'python3-pytest-cov', 'python3-coverage'],
+  python: [
+    'python3-venv',
+    'python3-setuptools',
+    'python3-pytest',
+    'python3-pytest-cov',
+    'python3-coverage',
+  ],
   browsers: ['chromium', 'firefox-esr'],
   others: ['sqlite3', 'parallel', 'libarchive-tools', 'rsync', 'patch'],
 };

@@ -1,5 +1,5 @@
 /** `run --split` with real build tools, compilers and distcc. */
-import { existsSync, mkdirSync, renameSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, renameSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { shellWords } from '../../src/client/split/shell-lines.ts';
@@ -12,6 +12,7 @@ import { lacks } from '../fixtures/needs.ts';
 import { CLI, processesAt } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
+import { toolFolder } from '../fixtures/real-tools.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 
 const MAKEFILE = `all: ${UNITS.map((unit) => `out/${unit}.o`).join(' ')}
@@ -21,6 +22,15 @@ out/%.o: %.c
 const CMAKE_LISTS = `cmake_minimum_required(VERSION 3.17)
 project(units C)
 add_library(units ${UNITS.map((unit) => `${unit}.c`).join(' ')})
+`;
+const CMAKE_LISTS_OF_CXX20 = `cmake_minimum_required(VERSION 4.0)
+set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_COMPILER_WORKS YES)
+project(units CXX)
+add_library(units OBJECT ${UNITS.map((unit) => `${unit}.cc`).join(' ')})
+`;
+const SETUP_PY = `from setuptools import Extension, setup
+setup(name='units', ext_modules=[Extension(u, [u + '.c']) for u in ${JSON.stringify(UNITS)}])
 `;
 const MESON_BUILD = `project('units', 'c', default_options: ['buildtype=release'])
 static_library('units', ${UNITS.map((unit) => `'${unit}.c'`).join(', ')})
@@ -36,6 +46,7 @@ function filesWith(more = ''): Record<string, string> {
     Makefile: MAKEFILE,
     'CMakeLists.txt': CMAKE_LISTS,
     'meson.build': MESON_BUILD,
+    'setup.py': SETUP_PY,
   };
 }
 
@@ -56,6 +67,11 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     renameSync(path, `${path}.hidden`);
     onTestFinished(() => renameSync(`${path}.hidden`, path));
   };
+  /** The end of `hide` puts the program back over the link. */
+  const replace = (program: string, other: string): void => {
+    hide(program);
+    symlinkSync(other, join(mesh.path, program));
+  };
   const doctorOnBuilds = async (): Promise<Check[]> => {
     const { stdout } = await mesh.node('here').run(['doctor', '--json']);
     const { checks } = JSON.parse(stdout.toString()) as { checks: Check[] };
@@ -68,6 +84,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     const project = mesh.project(filesWith('char large[1000000] = {1};'));
     await project.plain('make CFLAGS="-g -Werror"');
     const plain = project.takeObjects();
+    await project.prove();
     const list = () => mesh.node('there').ask((api) => api.call('jobs', { all: true }));
     const before = await list();
     const run = await project.spread('make -j2 CFLAGS="-g -Werror"');
@@ -81,10 +98,74 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     "a spread build makes the same objects with the user's CC=clang",
     async () => {
       const project = mesh.project(filesWith());
-      await project.plain('CC=clang make');
+      const make = 'CC=clang make CFLAGS="-g -Werror"';
+      await project.plain(make);
       const plain = project.takeObjects();
-      expect(await project.spread('CC=clang make -j2 CFLAGS=-Werror')).toMatchObject(ON_BOTH);
+      await project.prove(make);
+      expect(await project.spread(`${make} -j2`)).toMatchObject(ON_BOTH);
       expect(project.takeObjects()).toEqual(plain);
+    },
+  );
+
+  it("a spread build compiles a node's first files here as well", async () => {
+    await mesh.project(filesWith()).spread('make -j2');
+    expect(mesh.takeCountHere()).toBe(UNITS.length);
+  });
+
+  it('a spread build compiles no file twice once a node has made the same objects', async () => {
+    const project = mesh.project(filesWith());
+    await project.prove();
+    mesh.takeCountHere();
+    expect(await project.spread('make -j2')).toMatchObject(ON_BOTH);
+    expect(mesh.takeCountHere()).toBeLessThan(UNITS.length);
+  });
+
+  it.skipIf(lacks('ccache'))(
+    'a spread build leaves out a node whose objects differ, and leaves none of them in the cache',
+    async () => {
+      const project = mesh.project(filesWith());
+      await project.plain('make CC=gcc');
+      const plain = project.takeObjects();
+      mesh.mark('differs-there');
+      expect(await project.spread('make -j3 CC="ccache gcc"')).toMatchObject(
+        onlyHere(/^there was left out, since its object of unit\d\.c differs/),
+      );
+      expect(project.takeObjects()).toEqual(plain);
+      await project.plain('make CC="ccache gcc"');
+      expect(project.takeObjects()).toEqual(plain);
+    },
+  );
+
+  it('a spread build asks a compiler with the variables that make gives it', async () => {
+    const run = await mesh.project(filesWith()).splitUntilAnswered('make -j2 WRAPS=yes');
+    expect(run).toMatchObject(onlyHere(/^there was left out.*-fwrapv only on this machine$/));
+  });
+
+  const cmake4 = toolFolder('ctest-4');
+  it.skipIf(cmake4 === null || lacks('cmake', 'ninja', 'clang++-19', 'clang-scan-deps-19'))(
+    'a spread build works with C++20, for which CMake 4 looks for modules',
+    async () => {
+      const project = mesh.project({
+        ...Object.fromEntries(UNITS.map((unit) => [`${unit}.cc`, `int ${unit};\n`])),
+        'CMakeLists.txt': CMAKE_LISTS_OF_CXX20,
+      });
+      replace('cmake', `${cmake4}/cmake`);
+      const line = 'CXX=clang++-19 cmake -G Ninja -B build && cmake --build build';
+      expect(await project.spread(line)).toMatchObject(ON_BOTH);
+      await project.plain('grep -q modmap build/CMakeFiles/rules.ninja');
+    },
+  );
+
+  it.skipIf(lacks('setuptools'))('a spread build works with the -j of setuptools', async () => {
+    const run = await mesh.project(filesWith()).spread('CC=gcc python3 setup.py build_ext -j2');
+    expect(run).toMatchObject(ON_BOTH);
+  });
+
+  it.skipIf(lacks('setuptools'))(
+    'a spread build says that setuptools compiles one file at a time without -j',
+    async () => {
+      const run = await mesh.project(filesWith()).split('python3 setup.py build_ext');
+      expect(run).toMatchObject(onlyHere(/^the build compiled one file at a time/));
     },
   );
 
@@ -140,6 +221,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
 
   it("a spread build gives the objects of another node the command's umask", async () => {
     const project = mesh.project(filesWith());
+    await project.prove();
     expect(await project.spread('umask 077 && make -j2')).toMatchObject(ON_BOTH);
     const modes = UNITS.map((unit) => statSync(join(project.root, `out/${unit}.o`)).mode & 0o777);
     expect(new Set(modes)).toEqual(new Set([0o600]));

@@ -67,7 +67,7 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
     const beganMs = performance.now();
     // `runInPlace` passes the signals on.
     const stoppedBy = onSignal(() => undefined, options.nohup);
-    const build = new SpreadBuild(home, spec, session.folder);
+    const build = new SpreadBuild(home, spec, orders.root, session.folder);
     const exitCode = await runWithCatchers(call, spec, session, orders, build.path);
     const tookMs = performance.now() - beganMs;
     await waitForSharedSignal({ exitCode }, () => stoppedBy() !== null);

@@ -53,7 +53,7 @@ async function findingOf(
     const remedy = `on ${node.name}: ${installCommandFor(node.os)}`;
     return advice(NAME, "can't compile for this machine, since it lacks distcc", remedy);
   }
-  const same = answers.flatMap((one) => (one.kind === 'same' ? basename(one.path) : []));
+  const same = answers.flatMap((one) => (one.kind === 'same' ? basename(one.compiler.path) : []));
   const causes = answers.flatMap((one) => (one.kind === 'unfit' ? `it ${one.text}` : []));
   const summary =
     same.length === 0

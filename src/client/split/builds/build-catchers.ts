@@ -14,9 +14,7 @@ import { CATCHERS, findInPath, foldersOf, LAUNCHER } from '../catching.ts';
 import type { Variables } from '../runner.ts';
 import { SESSION_PREFIX } from '../session.ts';
 import CATCH_BUILD from './catch-build.sh' with { type: 'text' };
-import { type CallKind, CALLS_FOLDER, REQUEST_KEPT, TOLD_VARIABLES } from './caught-programs.ts';
-import { failureAnswer } from './distcc-messages.ts';
-import KEEP_REQUEST from './keep-request.sh' with { type: 'text' };
+import { type CallKind, CALLS_FOLDER, TOLD_VARIABLES } from './caught-programs.ts';
 import { addLinks, makeShadow, namesIn } from './shadow-folders.ts';
 
 /** Also matches names such as `g++-12` and `aarch64-linux-gnu-gcc`. */
@@ -26,7 +24,6 @@ export const TOOLS: readonly string[] = ['ccache', 'cmake', 'gmake', 'make', 'me
 const TOOLCHAIN_NAME =
   /^llvm-|(?:^|-)(?:addr2line|ar|as|c\+\+filt|cpp|dsymutil|gcov|gdb|gfortran|ld(?:\.\w+)?|lipo|lld|nm|objcopy|objdump|ranlib|readelf|size|strings|strip|windres)(?:-[\d.]+)?$/;
 const SCRIPT = 'catch-build.sh';
-const KEEPER = 'meshwork-keep-request';
 /**
  * A compiler's catcher is a link to a file of this name, since ccache passes over such links when it
  * looks for the compiler. Otherwise it would key its cache by the catcher, and miss a new compiler.
@@ -146,11 +143,9 @@ function scriptsByName(): Record<string, string> {
     catchers: CATCHERS,
     session: SESSION_PREFIX,
     calls: CALLS_FOLDER,
-    keeper: KEEPER,
     variables: TOLD_VARIABLES.map((name) => `"\${${name}-}"`).join(' '),
   });
   return {
     [SCRIPT]: passThroughScript(catcher),
-    [KEEPER]: fillScript(KEEP_REQUEST, { answer: failureAnswer(REQUEST_KEPT) }),
   };
 }

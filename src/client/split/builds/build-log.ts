@@ -9,6 +9,7 @@ import {
 import type { NodeReport } from '../../types.ts';
 import { listOfNames } from '../lanes.ts';
 import type { SplitFacts } from '../own-run.ts';
+import { describeKeptCause, type KeptCause } from './kept-causes.ts';
 
 const NOTICES_MAX = 20;
 const CAUSES_MAX = 100;
@@ -29,10 +30,10 @@ export class BuildLog {
     this.#compiled.set(node, (this.#compiled.get(node) ?? 0) + 1);
   }
 
-  /** Counts a file that has to compile here. `cause` follows "because of". */
-  countKept(cause: string): void {
+  /** Counts a file that has to compile here. */
+  countKept(cause: KeptCause): void {
     this.#keptCount += 1;
-    if (this.#causes.size < CAUSES_MAX) this.#causes.add(escapeControls(cause));
+    if (this.#causes.size < CAUSES_MAX) this.#causes.add(escapeControls(describeKeptCause(cause)));
   }
 
   /** `route` is such as `412 files compiled on desk and tower, in 1 min 52 s`. */

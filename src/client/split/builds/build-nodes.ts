@@ -1,31 +1,15 @@
-// The nodes that may compile for a build, and which of them have each of its compilers.
+// The nodes that may compile for a build, and their free slots.
 import { MS_PER_SECOND } from '../../../util/index.ts';
 import { reasonsText } from '../../../protocol/refusal-reasons.ts';
-import { pollFor, waitUpTo } from '../../../platform/pause.ts';
+import { pollFor } from '../../../platform/pause.ts';
 import { requireNode } from '../../nodes.ts';
 import { nullIfRefused } from '../../run-reports.ts';
 import type { ApiClient, JobSpec, NodeReport } from '../../types.ts';
-import type { BuildLog } from './build-log.ts';
-import {
-  compareCompiler,
-  compileJobOf,
-  type Compiler,
-  identifyHere,
-  installCommandFor,
-} from './compilers.ts';
-import type { CompilerPaths } from './slot-pool.ts';
+import { compileJobOf } from './compilers.ts';
 
-/** A node that takes longer to describe its compiler joins the build when it has. */
-const SURVEY_MS_MAX = 5 * MS_PER_SECOND;
 /** A node measures its load once a second, and sends it within another. */
 const LOAD_AGE_MS_MAX = 2 * MS_PER_SECOND;
 const LOAD_POLL_MS = 100;
-
-export interface Survey {
-  /** Null if the program is neither gcc nor clang. */
-  readonly compiler: Compiler | null;
-  readonly nodes: CompilerPaths;
-}
 
 const takenSlotsOf = (node: NodeReport): number =>
   (node.jobs_running ?? 0) - (node.jobs_slotless ?? 0);
@@ -37,8 +21,6 @@ export class BuildNodes {
   readonly refusals: string[] = [];
   readonly #api: ApiClient;
   readonly #run: JobSpec;
-  readonly #log: BuildLog;
-  readonly #surveys = new Map<string, Promise<Survey>>();
   /** What the nodes have last said of their load. */
   #latest: readonly NodeReport[] = [];
   /** The fewest slots that each node has had in use, since later loads count this build's own. */
@@ -46,9 +28,9 @@ export class BuildNodes {
   #freshLoad: Promise<unknown> | null = null;
 
   /** @param run the user's job, whose options choose the nodes */
-  static async find(api: ApiClient, run: JobSpec, log: BuildLog): Promise<BuildNodes> {
+  static async find(api: ApiClient, run: JobSpec): Promise<BuildNodes> {
     const status = await api.call('status', {});
-    const nodes = new BuildNodes(api, run, log, requireNode(status.local_node, status));
+    const nodes = new BuildNodes(api, run, requireNode(status.local_node, status));
     const { target } = run;
     if (target.kind === 'local') return nodes;
     const chosen = target.kind === 'node' ? [requireNode(target.node, status)] : status.nodes;
@@ -57,10 +39,9 @@ export class BuildNodes {
     return nodes;
   }
 
-  private constructor(api: ApiClient, run: JobSpec, log: BuildLog, here: NodeReport) {
+  private constructor(api: ApiClient, run: JobSpec, here: NodeReport) {
     this.#api = api;
     this.#run = run;
-    this.#log = log;
     this.here = here;
   }
 
@@ -103,18 +84,6 @@ export class BuildNodes {
     await this.#freshLoad;
   }
 
-  /** Asks each node once for each compiler. Never rejects. */
-  survey(program: string): Promise<Survey> {
-    const survey = this.#surveys.get(program) ?? this.#askNodes(program);
-    this.#surveys.set(program, survey);
-    return survey;
-  }
-
-  /** After this, the log says which nodes were left out, however short the build was. */
-  async surveysEnded(): Promise<void> {
-    await Promise.all(this.#surveys.values());
-  }
-
   #freeSlotsOf(node: NodeReport): number {
     return Math.max(0, (node.slots ?? 0) - this.#takenAtLeast(node));
   }
@@ -129,21 +98,5 @@ export class BuildNodes {
     if (candidates.length > 0) return void this.others.push(node);
     const reasons = rejected.find(({ id }) => id === node.id)?.reasons ?? [];
     this.refusals.push(`${node.name} compiled nothing: ${reasonsText(reasons) || error?.message}`);
-  }
-
-  async #askNodes(program: string): Promise<Survey> {
-    const nodes = new Map<NodeReport, string>();
-    const compiler = await identifyHere(program);
-    if (compiler === null) return { compiler, nodes };
-    const ask = async (node: NodeReport): Promise<void> => {
-      const found = await compareCompiler(this.#api, node, this.#run, compiler);
-      if (found.kind === 'same') return void nodes.set(node, found.path);
-      const lack = `lacks distcc: run \`${installCommandFor(node.os)}\` there`;
-      this.#log.note(
-        `${node.name} was left out, since it ${found.kind === 'unfit' ? found.text : lack}`,
-      );
-    };
-    await waitUpTo(Promise.all(this.others.map(ask)), SURVEY_MS_MAX);
-    return { compiler, nodes };
   }
 }

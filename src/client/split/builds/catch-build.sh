@@ -106,18 +106,11 @@ mw_renew_manifest() {
   printf %s "${mw_said%ninja: no work to do.}"
 }
 
-# distcc preprocesses the source, and writes its request to what it takes for ssh. Its own messages
-# are dropped, since the file compiles here after any fault.
-mw_make_request() {
-  PATH=$mw_plain_path:$mw_folder TMPDIR=$mw_call DISTCC_DIR=$mw_call DISTCC_LOG=/dev/null \
-    DISTCC_HOSTS=@node DISTCC_SSH=@keeper@ DISTCC_FALLBACK=0 DISTCC_SKIP_LOCAL_RETRY=1 \
-    DISTCC_BACKOFF_PERIOD=60 DISTCC_NO_REWRITE_CROSS=1 \
-    distcc "$mw_real" "$@" </dev/null >"$mw_call/messages" 2>&1
-}
-
-mw_check_source() {
-  PATH=$mw_plain_path "$mw_real" "$@" -fsyntax-only </dev/null >"$mw_call/messages" 2>&1 &&
-    ! [ -s "$mw_call/messages" ]
+# Runs a command of the first process with the variables and in the folder of this call.
+mw_run_aside() {
+  # shellcheck source=/dev/null
+  command . "$mw_call.command" 2>/dev/null || return
+  (PATH=$mw_plain_path && mw_exec "$@") </dev/null >"$mw_call.output" 2>&1
 }
 
 mw_code=new

@@ -21,10 +21,7 @@ import { closing } from '../../../platform/descriptors.ts';
 import { ifThere } from '../../../platform/if-there.ts';
 import { shellWords } from '../shell-lines.ts';
 import CATCH_BUILD from './catch-build.sh' with { type: 'text' };
-import { type CompileRequest, readRequest } from './distcc-messages.ts';
 
-/** The exit code of distcc once keep-request.sh has its request. */
-export const REQUEST_KEPT = 75;
 /** These change what a compiler makes, and do not go along to other nodes. */
 export const COMPILER_VARIABLES = [
   'CCC_OVERRIDE_OPTIONS',
@@ -59,6 +56,7 @@ const RUN_UNCAUGHT = 'mw_run_uncaught "$@"';
 const ANSWER_BYTES_MAX = 8 * KIB;
 /** A catcher that a signal ends can't report that, so its process is looked for this often. */
 const GONE_CHECK_MS = 500;
+const FILE_ENDINGS: readonly string[] = ['.words', '.answer', '.command', '.output', '.scratch'];
 
 export type ToldVariables = Readonly<Record<(typeof TOLD_VARIABLES)[number], string>>;
 
@@ -89,7 +87,7 @@ export interface StartChanges {
 /** A catcher that waits to be told what to do. */
 export class CaughtProgram {
   readonly call: ProgramCall;
-  /** The path of its folder for distcc, with which the names of its other files begin. */
+  /** The paths of its files begin with this. */
   readonly #path: string;
   #onCode: ((code: number | null) => void) | null = null;
   #isOver = false;
@@ -143,9 +141,9 @@ export class CaughtProgram {
     return (await this.#run(`${exportsOf(env)} mw_renew_manifest ${words}`)) === 0;
   }
 
-  /** Ends the catcher as a compiler ends that has written its object. */
-  succeed(): void {
-    this.#answerLast('exit 0');
+  /** Ends the catcher as the compiler would have ended. */
+  exit(code: number): void {
+    this.#answerLast(`exit ${code}`);
   }
 
   /** @returns the compiler's exit code; null if the catcher has gone */
@@ -155,24 +153,32 @@ export class CaughtProgram {
     return code;
   }
 
-  /**
-   * Has distcc preprocess the source.
-   * @returns null if that has failed, or if the preprocessor had something to say
-   */
-  async makeRequest(moreArgs: readonly string[]): Promise<CompileRequest | null> {
-    if (this.#isOver) return null;
-    mkdirSync(this.#path);
-    const code = await this.#run(`mw_make_request "$@" ${shellWords(moreArgs)}`);
-    if (code !== REQUEST_KEPT || readFileSync(join(this.#path, 'messages')).length > 0) return null;
-    return readRequest(readFileSync(join(this.#path, 'request')));
+  /** As `compileHere`, but the build does not go on before `exit`, so the object stays in place. */
+  compileAndWait(): Promise<number | null> {
+    return this.#run('(mw_run_uncaught "$@")');
+  }
+
+  /** A command of `runAside` may write this file, which goes with the call. */
+  get scratchFile(): string {
+    return `${this.#path}.scratch`;
   }
 
   /**
-   * Has the compiler read the real source and make no object. May be called after `makeRequest`.
-   * @returns whether the compiler had nothing to say
+   * Runs another command with the variables and in the folder of this call.
+   * @returns null if the catcher has gone
    */
-  async checkSource(moreArgs: readonly string[]): Promise<boolean> {
-    return (await this.#run(`mw_check_source "$@" ${shellWords(moreArgs)}`)) === 0;
+  async runAside(words: readonly string[]): Promise<{ code: number; output: string } | null> {
+    if (this.#isOver) return null;
+    writeFileSync(`${this.#path}.command`, `set -- ${shellWords(words)}\n`);
+    const code = await this.#run('mw_run_aside');
+    if (code === null || this.#isOver) return null;
+    return { code, output: readFileSync(`${this.#path}.output`, 'utf8') };
+  }
+
+  /** @returns all variables of the call, as its shell prints them; null if the catcher has gone */
+  async readVariables(): Promise<string | null> {
+    await this.#run('export -p >"$mw_call.output"');
+    return this.#isOver ? null : readFileSync(`${this.#path}.output`, 'latin1');
   }
 
   onCode(code: number | null): void {
@@ -201,9 +207,7 @@ export class CaughtProgram {
     if (this.#isOver) return;
     this.#isOver = true;
     this.onCode(null);
-    for (const ending of ['.words', '.answer']) rmSync(this.#path + ending, { force: true });
-    // If a preprocessor still writes into the folder, it goes with the session's.
-    ifThere(() => rmSync(this.#path, { recursive: true, force: true }), ['ENOTEMPTY']);
+    for (const ending of FILE_ENDINGS) rmSync(this.#path + ending, { force: true });
   }
 }
 

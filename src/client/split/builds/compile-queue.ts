@@ -1,44 +1,57 @@
-// Decides where each file of a build compiles. A free slot here comes first, since it needs no
-// preprocessing and no link.
+// Decides where each file of a build compiles. A free slot here comes first, since it needs no list
+// of headers and no link.
 //
-//   waiting ──► preprocessing ──► ready ──► sent ──► the object is placed
-//      │              │             │         │
-//      └──────────────┴─────────────┴─────────┴────► here
+//   waiting ──► listing ──► ready ──► sent ──► returned ──► the object is placed
+//      │           │          │        │        │    └────► comparing: it compiles here as well
+//      └───────────┴──────────┴────────┴────────┴─────────► here
 //
 // Only an object that another node has made without a word counts. After a warning, an error or any
 // fault, the file compiles here, so each message is that of the user's own compiler and terminal.
-import { renameSync, rmSync, writeFileSync } from 'node:fs';
-import { isAbsolute } from 'node:path';
-import { KeyedQueue, messageOf, MS_PER_SECOND, shortened } from '../../../util/index.ts';
-import type { ApiClient, JobSpec } from '../../types.ts';
+// And no object is placed while its node owes a proof, so a node that fails one leaves nothing in
+// the build, or in a cache behind it.
+import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { basename } from 'node:path';
+import { messageOf, MS_PER_SECOND } from '../../../util/index.ts';
+import type { ApiClient, JobSpec, NodeReport } from '../../types.ts';
 import type { BuildLog } from './build-log.ts';
 import type { BuildNodes } from './build-nodes.ts';
 import type { CaughtProgram } from './caught-programs.ts';
 import type { CompileSlot } from './compile-slot.ts';
-import { mayFailByWarning, readsFileInAssembly, type SendableFile } from './compiler-arguments.ts';
-import { type CompileAnswer, type CompileRequest, writeRequest } from './distcc-messages.ts';
-import { type CompilerPaths, SlotPool } from './slot-pool.ts';
+import { compileThere, type Parcel } from './compile-there.ts';
+import { type Compilation, pathFrom } from './compiler-arguments.ts';
+import type { Survey } from './compiler-surveys.ts';
+import { listFiles } from './header-list.ts';
+import type { KeptCause } from './kept-causes.ts';
+import type { NodeProof } from './node-proof.ts';
+import { SlotPool } from './slot-pool.ts';
+import { SourceFiles } from './source-files.ts';
 
-/** While a slot compiles one file, the next is preprocessed. */
+/** While a slot compiles one file, the headers of the next are listed. */
 const FILES_PER_SLOT = 2;
-const PREPROCESSORS_MAX = 8;
+const LISTINGS_MAX = 8;
 const LOAD_EVERY_MS = MS_PER_SECOND;
-/** A shell ends with one of these if it can't start a program. */
-const NOT_STARTED_CODES: readonly number[] = [126, 127];
-const MESSAGE_CHARS_MAX = 200;
-const HAD_MESSAGES = 'warnings or errors';
+/** A shell reports a program that a signal has ended with a code above this. */
+const SIGNAL_CODES_ABOVE = 128;
 
 /** What it takes to compile a file on another node. */
-export interface Sending extends SendableFile {
-  readonly nodes: CompilerPaths;
-  /** The compiler there gets these arguments, too. */
-  readonly argsThere: readonly string[];
+interface Sending extends Survey {
+  readonly compilation: Compilation;
+}
+
+/** An object of another node. */
+interface Returned {
+  readonly compilation: Compilation;
+  readonly node: NodeReport;
+  readonly proof: NodeProof;
+  readonly object: Buffer;
 }
 
 type Stage =
   | { readonly name: 'waiting'; readonly sending: Sending }
-  | { readonly name: 'ready'; readonly sending: Sending; readonly request: CompileRequest }
-  | { readonly name: 'preprocessing' | 'sent' | 'waiting for here' | 'here' };
+  | { readonly name: 'ready'; readonly sending: Sending; readonly parcel: Parcel }
+  | { readonly name: 'returned' | 'comparing'; readonly returned: Returned }
+  | { readonly name: 'waiting for here'; readonly cause: KeptCause | null }
+  | { readonly name: 'listing' | 'sent' | 'here' };
 
 export interface QueueOptions {
   readonly api: ApiClient;
@@ -51,29 +64,40 @@ export interface QueueOptions {
 export class CompileQueue {
   readonly #options: QueueOptions;
   readonly #pool: SlotPool;
+  readonly #sources = new SourceFiles();
   /** In the order of their calls. The build's own -j bounds their number. */
   readonly #files = new Map<CaughtProgram, Stage>();
   readonly #timer: NodeJS.Timeout;
-  /** Has a key for each slot here, since a check takes nearly the memory of a compilation. */
-  readonly #checks = new KeyedQueue();
-  #checkCount = 0;
 
   constructor(options: QueueOptions) {
     this.#options = options;
-    this.#pool = new SlotPool(options.api, options.run, options.log, () => this.#advance());
+    this.#pool = new SlotPool(options.api, options.run, options.log, () => this.advance());
     this.#timer = setInterval(() => void this.#followLoad(), LOAD_EVERY_MS).unref();
   }
 
   get hasRoomHere(): boolean {
-    return this.#count('here') < this.#options.nodes.slotsHere;
+    return this.#count('here', 'comparing') < this.#options.nodes.slotsHere;
   }
 
-  /** @param sending null if the file has to compile here */
-  add(file: CaughtProgram, sending: Sending | null): void {
-    const stage: Stage =
-      sending === null ? { name: 'waiting for here' } : { name: 'waiting', sending };
-    this.#files.set(file, stage);
-    this.#advance();
+  /** Takes a file that may compile on any of these nodes, or here. */
+  add(file: CaughtProgram, sending: Sending): void {
+    this.#files.set(file, { name: 'waiting', sending });
+    this.advance();
+  }
+
+  /** @param cause is told if the file compiles, since an error explains itself */
+  addForHere(file: CaughtProgram, cause: KeptCause | null): void {
+    this.#keepHere(file, cause);
+    this.advance();
+  }
+
+  /** Takes each step that has become possible. */
+  advance(): void {
+    for (const file of this.#files.keys()) if (file.isOver) this.#files.delete(file);
+    this.#placeProvenObjects();
+    this.#sendReadyFiles();
+    this.#fillSlotsHere();
+    this.#listAhead();
   }
 
   close(): Promise<void> {
@@ -85,18 +109,17 @@ export class CompileQueue {
     const { nodes } = this.#options;
     if (this.#files.size > 0) await nodes.updateLoad();
     this.#pool.giveBack(this.#files.size > 0, nodes.queuedCount);
-    this.#advance();
+    this.advance();
   }
 
   #count(...names: readonly Stage['name'][]): number {
     return [...this.#files.values()].filter(({ name }) => names.includes(name)).length;
   }
 
-  #advance(): void {
-    for (const file of this.#files.keys()) if (file.isOver) this.#files.delete(file);
-    this.#sendReadyFiles();
-    this.#fillSlotsHere();
-    this.#preprocessAhead();
+  #countComparing(proof: NodeProof): number {
+    return [...this.#files.values()].filter(
+      (stage) => stage.name === 'comparing' && stage.returned.proof === proof,
+    ).length;
   }
 
   /** Does the work of a stage. If that throws, the file compiles here. */
@@ -104,15 +127,35 @@ export class CompileQueue {
     this.#files.set(file, stage);
     void work()
       .catch((error: unknown) => {
-        this.#keepHere(file, `a fault (${messageOf(error)})`);
+        this.#keepHere(file, faultOf(error));
         if (stage.name === 'here') file.runUncaught();
       })
-      .finally(() => this.#advance());
+      .finally(() => this.advance());
   }
 
-  #keepHere(file: CaughtProgram, cause: string | null): void {
-    if (cause !== null && !file.isOver) this.#options.log.countKept(cause);
-    this.#files.set(file, { name: 'waiting for here' });
+  #keepHere(file: CaughtProgram, cause: KeptCause | null): void {
+    this.#files.set(file, { name: 'waiting for here', cause });
+  }
+
+  #placeProvenObjects(): void {
+    for (const [file, stage] of this.#files) {
+      if (stage.name !== 'returned') continue;
+      const { node, proof } = stage.returned;
+      if (this.#pool.isLeftOut(node)) this.#keepHere(file, null);
+      else if (proof.owedFiles === 0 && this.#countComparing(proof) === 0)
+        this.#place(file, stage.returned);
+    }
+  }
+
+  #place(file: CaughtProgram, { compilation, node, object }: Returned): void {
+    try {
+      placeObject(pathFrom(compilation.cwd, compilation.object), object, file.call.umask);
+    } catch (error) {
+      return this.#keepHere(file, faultOf(error));
+    }
+    this.#options.log.countCompiled(node);
+    this.#files.delete(file);
+    file.exit(0);
   }
 
   #sendReadyFiles(): void {
@@ -122,94 +165,124 @@ export class CompileQueue {
       const slot = slots.find(({ isIdle }) => isIdle) ?? slots[0];
       if (slot === undefined) continue;
       this.#enter(file, { name: 'sent' }, () =>
-        this.#send(file, stage.sending, stage.request, slot),
+        this.#send(file, stage.sending, stage.parcel, slot),
       );
     }
   }
 
   #fillSlotsHere(): void {
-    const { log, nodes } = this.#options;
     while (this.hasRoomHere) {
-      const file = this.#nextForHere();
-      if (file === undefined) return;
-      this.#enter(file, { name: 'here' }, async () => {
-        if ((await file.compileHere()) === 0) log.countCompiled(nodes.here);
-      });
+      const [file, stage] = this.#nextForHere() ?? [];
+      if (file === undefined || stage === undefined) return;
+
+      if (stage.name === 'returned') {
+        const { returned } = stage;
+        this.#enter(file, { name: 'comparing', returned }, () => this.#compare(file, returned));
+      } else {
+        const cause = stage.name === 'waiting for here' ? stage.cause : null;
+        this.#enter(file, { name: 'here' }, () => this.#compileHere(file, cause));
+      }
     }
   }
 
-  /** A file that is ready comes last, and not at all if a slot is just starting for it. */
-  #nextForHere(): CaughtProgram | undefined {
+  /**
+   * A proof comes first, since other objects wait for it. A file that is ready comes last, and not
+   * at all if a slot is just starting for it.
+   */
+  #nextForHere(): [CaughtProgram, Stage] | undefined {
     const files = [...this.#files];
+    const isOwed = ({ proof }: Returned): boolean => this.#countComparing(proof) < proof.owedFiles;
     const isAwaited = ({ nodes }: Sending): boolean =>
       this.#pool.usable(nodes).some(({ state }) => state === 'starting');
-    const next =
+    return (
+      files.find(([, stage]) => stage.name === 'returned' && isOwed(stage.returned)) ??
       files.find(([, { name }]) => name === 'waiting for here') ??
       files.find(([, { name }]) => name === 'waiting') ??
-      files.find(([, stage]) => stage.name === 'ready' && !isAwaited(stage.sending));
-    return next?.[0];
+      files.find(([, stage]) => stage.name === 'ready' && !isAwaited(stage.sending))
+    );
   }
 
-  #preprocessAhead(): void {
+  #listAhead(): void {
     for (const [file, stage] of this.#files) {
       if (stage.name !== 'waiting' && stage.name !== 'ready') continue;
       const { sending } = stage;
       const isWaiting = stage.name === 'waiting';
-      const wanted = this.#count('preprocessing', 'ready', 'sent') + (isWaiting ? 1 : 0);
+      const wanted = this.#count('listing', 'ready', 'sent') + (isWaiting ? 1 : 0);
       if (wanted > this.#pool.usable(sending.nodes).length) this.#pool.grow(sending.nodes);
+
       const hasRoom = wanted <= FILES_PER_SLOT * this.#pool.usable(sending.nodes).length;
       if (!isWaiting || sending.nodes.size === 0) continue;
-      if (!hasRoom || this.#count('preprocessing') >= PREPROCESSORS_MAX) return;
-      this.#enter(file, { name: 'preprocessing' }, () => this.#preprocess(file, sending));
+      if (!hasRoom || this.#count('listing') >= LISTINGS_MAX) return;
+      this.#enter(file, { name: 'listing' }, () => this.#list(file, sending));
     }
   }
 
-  async #preprocess(file: CaughtProgram, sending: Sending): Promise<void> {
-    const request = await file.makeRequest(sending.dependencyArgs);
-    if (request === null) this.#keepHere(file, HAD_MESSAGES);
-    else if (readsFileInAssembly(request.source))
-      this.#keepHere(file, 'assembly that reads a file');
-    else this.#files.set(file, { name: 'ready', sending, request });
+  async #compileHere(file: CaughtProgram, cause: KeptCause | null): Promise<void> {
+    const { log, nodes } = this.#options;
+    if ((await file.compileHere()) !== 0) return;
+    log.countCompiled(nodes.here);
+    if (cause !== null) log.countKept(cause);
+  }
+
+  async #list(file: CaughtProgram, sending: Sending): Promise<void> {
+    const { compilation, compiler } = sending;
+    const listed = await listFiles(file, compilation, compiler);
+    if (!listed.ok) return this.#keepHere(file, listed.error);
+
+    const entries = this.#sources.gather(compilation, compiler, listed.value);
+    if (!entries.ok) return this.#keepHere(file, entries.error);
+
+    const parcel = { compilation, compiler, listed: listed.value, entries: entries.value };
+    this.#files.set(file, { name: 'ready', sending, parcel });
   }
 
   async #send(
     file: CaughtProgram,
-    { nodes, argsThere, object }: Sending,
-    { args, source }: CompileRequest,
+    { nodes, compilation }: Sending,
+    parcel: Parcel,
     slot: CompileSlot,
   ): Promise<void> {
-    const compiler = nodes.get(slot.node) ?? '';
-    const request = writeRequest(compiler, { args: [...args, ...argsThere], source });
-    const [answer, isSourceClean] = await Promise.all([
-      slot.compile(request),
-      !mayFailByWarning(file.call.args, source) || this.#checkSource(file, argsThere),
-    ]);
-    if (answer === null || file.isOver) return this.#keepHere(file, null);
-    if (NOT_STARTED_CODES.includes(answer.status >> 8)) {
-      this.#keepHere(file, null);
-      return this.#pool.drop(slot.node, shortened(answer.messages.trim(), MESSAGE_CHARS_MAX));
+    const { node } = slot;
+    const there = nodes.get(node);
+    if (there === undefined) return this.#keepHere(file, null);
+
+    const outcome = await compileThere(slot, there.path, parcel);
+    if (outcome.kind === 'object') {
+      const returned = { compilation, node, proof: there.proof, object: outcome.object };
+      return void this.#files.set(file, { name: 'returned', returned });
     }
-    if (!isSourceClean || !isSilentSuccess(answer)) return this.#keepHere(file, HAD_MESSAGES);
-    // `resolve` would take `..` by its letters, where the compiler follows links.
-    const path = isAbsolute(object) ? object : `${file.call.cwd}/${object}`;
-    placeObject(path, answer.object, file.call.umask);
-    this.#options.log.countCompiled(slot.node);
-    file.succeed();
+    this.#keepHere(file, outcome.kind === 'kept' ? outcome.cause : null);
+    if (outcome.kind === 'slot broken') this.#pool.drop(node, outcome.message);
   }
 
-  /**
-   * Some warnings need the real source, and a build that fails by one must not pass when it is
-   * spread. No other form of the source would do: after a line marker, gcc ignores indentation.
-   */
-  #checkSource(file: CaughtProgram, moreArgs: readonly string[]): Promise<boolean> {
-    this.#checkCount += 1;
-    const key = String(this.#checkCount % this.#options.nodes.slotsHere);
-    return this.#checks.run(key, () => file.checkSource(moreArgs));
+  /** The build gets the object and the exit code of this machine, whatever the comparison shows. */
+  async #compare(file: CaughtProgram, returned: Returned): Promise<void> {
+    const { compilation, node, proof, object } = returned;
+    const beganMs = performance.now();
+    const code = await file.compileAndWait();
+    if (code === null) return;
+    if (code > SIGNAL_CODES_ABOVE) return file.exit(code);
+
+    const own = code === 0 ? readFileSync(pathFrom(compilation.cwd, compilation.object)) : null;
+    file.exit(code);
+
+    const { log, nodes } = this.#options;
+    const isSame = own?.equals(object) === true;
+    if (code === 0) log.countCompiled(isSame ? node : nodes.here);
+    if (!isSame) this.#refute(returned);
+    else if (!this.#pool.isLeftOut(node)) proof.countSame(performance.now() - beganMs);
+  }
+
+  #refute({ compilation, node, proof }: Returned): void {
+    proof.countDifference();
+    if (this.#pool.isLeftOut(node)) return;
+    const difference = `its object of ${basename(compilation.source)} differs from the one that ${basename(compilation.program)} makes here`;
+    this.#options.log.note(`${node.name} was left out, since ${difference}`);
+    this.#pool.leaveOut(node);
   }
 }
 
-const isSilentSuccess = ({ status, messages, object }: CompileAnswer): boolean =>
-  status === 0 && messages === '' && object.length > 0;
+const faultOf = (error: unknown): KeptCause => ({ kind: 'fault', subject: messageOf(error) });
 
 /** A build would take half an object for a whole one, so it appears at once. */
 function placeObject(path: string, content: Buffer, umask: number): void {

@@ -5,7 +5,8 @@ import { constants, gzipSync } from 'node:zlib';
 import { fillScript, messageOf, MS_PER_SECOND } from '../../../util/index.ts';
 import type { ApiClient, JobEvent, JobHandle, JobSpec, NodeReport } from '../../types.ts';
 import { compileJobOf } from './compilers.ts';
-import { AnswerReader, type CompileAnswer } from './distcc-messages.ts';
+import { AnswerReader, type CompileAnswer, writeRequest } from './distcc-messages.ts';
+import { Mirror } from './mirror.ts';
 import SERVE_SLOT from './serve-slot.sh' with { type: 'text' };
 
 /**
@@ -17,6 +18,7 @@ const START_MS_MAX = 5 * MS_PER_SECOND;
 /** Nodes of earlier protocols write all output to their logs, and so the objects. */
 const UNRECORDED_PROTOCOL = 4;
 const LINE_CHARS_MAX = 300;
+const FOLDER_LINE = 'folder ';
 
 export interface SlotEvents {
   /** The slot may take a file now, or has ceased to be one that files wait for. */
@@ -42,6 +44,7 @@ export class CompileSlot {
   #openedMs = performance.now();
   /** When the current file began, or the last one ended. */
   #changedMs = performance.now();
+  #mirror: Mirror | null = null;
   #openLine = '';
   #lastMessage = '';
 
@@ -77,6 +80,12 @@ export class CompileSlot {
     return performance.now() - this.#openedMs;
   }
 
+  /** The copies of sources that this slot has. It is known once the slot `takesFile`. */
+  get mirror(): Mirror {
+    if (this.#mirror === null) throw new Error(`${this.node.name} has not named its folder`);
+    return this.#mirror;
+  }
+
   get isIdle(): boolean {
     return this.#receivers.length === 0;
   }
@@ -92,10 +101,11 @@ export class CompileSlot {
 
   /**
    * May be called only while the slot `takesFile`.
+   * @param archive what its mirror has packed last
    * @returns null if the slot is lost first
    */
-  compile(request: Buffer): Promise<CompileAnswer | null> {
-    const packed = gzipSync(request, { level: constants.Z_BEST_SPEED });
+  compile(archive: Buffer): Promise<CompileAnswer | null> {
+    const packed = gzipSync(writeRequest(archive), { level: constants.Z_BEST_SPEED });
     if (this.isIdle) this.#changedMs = performance.now();
     this.#isReady = false;
     this.#stdin.write(Buffer.concat([Buffer.from(`${packed.length}\n`), packed]));
@@ -132,6 +142,8 @@ export class CompileSlot {
     this.#openLine = lines.pop()?.slice(0, LINE_CHARS_MAX) ?? '';
     for (const line of lines) {
       if (line === 'ready') this.#onReady();
+      else if (line.startsWith(FOLDER_LINE))
+        this.#mirror ??= new Mirror(line.slice(FOLDER_LINE.length));
       else this.#lastMessage = line.slice(0, LINE_CHARS_MAX);
     }
   }

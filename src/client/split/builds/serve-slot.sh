@@ -1,7 +1,8 @@
 # shellcheck shell=sh disable=SC2094
 # Holds one slot of a node, and hands one request after the other to distccd. Each comes on stdin as
 # a line with its size, and its bytes in gzip. The answers go to stdout. `head` may read ahead, so
-# the next request is sent only after the line `ready` on stderr.
+# the next request is sent only after the line `ready` on stderr. Before the first, the line
+# `folder PATH` says where the requests are unpacked.
 user=$(id -u)
 # Under root, distccd becomes the user nobody, who can't enter a private TMPDIR.
 [ "$user" != 0 ] || TMPDIR=/tmp
@@ -13,7 +14,10 @@ if [ "$user" = 0 ]; then
   chmod 711 "$folder" && chown nobody "$folder/files" || exit
   set -- --user nobody
 fi
-export TMPDIR="$folder/files" CCACHE_DISABLE=1
+TMPDIR=$(cd "$folder/files" && pwd -P) || exit
+export TMPDIR CCACHE_DISABLE=1
+# A compiler is to find no header of this machine.
+unset CPATH C_INCLUDE_PATH CPLUS_INCLUDE_PATH
 
 # With --inetd, distccd looks for the compiler's end only once a second, or when a byte comes. So
 # the compiler reports its end on descriptor 3, and distccd then gets bytes until it has gone.
@@ -24,7 +28,7 @@ feed() {
   while sleep 0.001 && echo; do :; done 2>/dev/null
 }
 
-echo ready >&2
+printf 'folder %s\nready\n' "$TMPDIR" >&2
 while read -r size; do
   # As over ssh, --enable-tcp-insecure only lifts the list of allowed compilers. No port is opened.
   feed 3<"$folder/ended" |

@@ -5,15 +5,13 @@ import { waitUpTo } from '../../../platform/pause.ts';
 import type { ApiClient, JobSpec, NodeReport } from '../../types.ts';
 import type { BuildLog } from './build-log.ts';
 import { CompileSlot } from './compile-slot.ts';
+import type { CapableNodes } from './compiler-surveys.ts';
 
 const IDLE_MS_MAX = 2 * MS_PER_SECOND;
 const TURN_MS = 5 * MS_PER_SECOND;
 /** A slot that was given up stays free this long, for a job that waits at another node. */
 const YIELD_MS = 500;
 const END_MS_MAX = 2 * MS_PER_SECOND;
-
-/** The nodes that have a certain compiler, each with its path there. */
-export type CompilerPaths = ReadonlyMap<NodeReport, string>;
 
 export class SlotPool {
   readonly #api: ApiClient;
@@ -33,14 +31,14 @@ export class SlotPool {
   }
 
   /** The slots of these nodes that are open, or about to be. */
-  usable(nodes: CompilerPaths): CompileSlot[] {
+  usable(nodes: CapableNodes): CompileSlot[] {
     return [...this.#slots].filter(
       ({ node, state }) => nodes.has(node) && (state === 'open' || state === 'starting'),
     );
   }
 
   /** Asks for one more slot, at the node of which the build holds the smallest share. */
-  grow(nodes: CompilerPaths): void {
+  grow(nodes: CapableNodes): void {
     const shareOf = (node: NodeReport): number => this.#slotsOf(node).length / (node.slots ?? 1);
     const [node] = [...nodes.keys()]
       .filter((one) => !this.#dropped.has(one) && shareOf(one) < 1)
@@ -59,11 +57,20 @@ export class SlotPool {
     void slot.ended.then(() => setTimeout(forget, this.#yielded.has(slot) ? YIELD_MS : 0).unref());
   }
 
-  /** The node gets no more files of this build. */
+  /** Leaves out a node that has failed, and says so. */
   drop(node: NodeReport, why: string): void {
     if (this.#dropped.has(node)) return;
-    this.#dropped.add(node);
     this.#log.note(`${node.name} dropped out, and its files compiled here: ${why}`);
+    this.leaveOut(node);
+  }
+
+  isLeftOut(node: NodeReport): boolean {
+    return this.#dropped.has(node);
+  }
+
+  /** The node gets no more files of this build. */
+  leaveOut(node: NodeReport): void {
+    this.#dropped.add(node);
     for (const slot of this.#slotsOf(node)) {
       slot.abandon();
       this.#slots.delete(slot);

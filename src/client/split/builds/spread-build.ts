@@ -3,11 +3,13 @@
 //
 // `build-catchers.ts` puts the catchers into the PATH, and `caught-programs.ts` talks to them. A
 // build tool starts as `build-tools.ts` says. A compiler's call goes to `compile-queue.ts`, which
-// runs it here or hands distcc's request to a slot of another node (`compile-slot.ts`).
+// runs it here, or on a slot of a node that has the same compiler (`compiler-surveys.ts`). That
+// slot gets copies of the source and its headers (`source-files.ts`, `mirror.ts`), and compiles
+// them as this machine would (`compile-there.ts`). `node-proof.ts` says when its objects count.
 // `local-steps.ts` holds back the build's other steps, and `program-lookups.ts` answers `which`.
 import { realpathSync } from 'node:fs';
 import { basename } from 'node:path';
-import { messageOf } from '../../../util/index.ts';
+import { err, messageOf, type Result } from '../../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
 import { limitsOf, ownLimits } from '../../../platform/system/limits.ts';
 import { connectNextDaemon } from '../../api-client.ts';
@@ -24,10 +26,13 @@ import {
   COMPILER_VARIABLES,
   type ProgramCall,
 } from './caught-programs.ts';
-import { CompileQueue, type Sending } from './compile-queue.ts';
-import { readCompilerArguments } from './compiler-arguments.ts';
-import { type Compiler, installCommandFor } from './compilers.ts';
+import { CompileQueue } from './compile-queue.ts';
+import { type Compilation, readCompilation } from './compiler-arguments.ts';
+import { CompilerSurveys } from './compiler-surveys.ts';
+import { installCommandFor } from './compilers.ts';
+import type { KeptCause } from './kept-causes.ts';
 import { LocalSteps } from './local-steps.ts';
+import { NodeProofs } from './node-proof.ts';
 import { ProgramLookups } from './program-lookups.ts';
 
 /** A compiler that is a link to one of these is already spread as the user wants it. */
@@ -36,6 +41,8 @@ const OTHER_SPREADERS: readonly string[] = ['distcc', 'icecc', 'sccache'];
 const COMPILER_LIMITS: readonly string[] = ['d', 'f', 's', 't', 'v'];
 const CMAKE_BY_PATH = /\/bin\/cmake['"]?\s/;
 const BUILDER_BY_PATH = /\/bin\/(?:g?make|ninja)\b/;
+const ONE_AT_A_TIME =
+  'the build compiled one file at a time, so this machine was free for each. To spread it, let it run several jobs';
 
 interface CommandEnd {
   readonly tookMs: number;
@@ -46,12 +53,15 @@ interface CommandEnd {
 
 interface Spreading {
   readonly nodes: BuildNodes;
+  readonly surveys: CompilerSurveys;
+  readonly proofs: NodeProofs;
   readonly queue: CompileQueue;
 }
 
 export class SpreadBuild {
   readonly #home: Home;
   readonly #run: JobSpec;
+  readonly #project: string;
   readonly #catchers: BuildCatchers;
   readonly #programs: CaughtPrograms;
   readonly #localSteps: LocalSteps;
@@ -64,12 +74,17 @@ export class SpreadBuild {
   readonly #builds = new Set<'serial' | 'parallel'>();
   #remedy: string | null = null;
   #lastFile: CaughtProgram | null = null;
+  #fileCount = 0;
   #hadFilesAtOnce = false;
 
-  /** @param run the user's job, with its batch */
-  constructor(home: Home, run: JobSpec, session: string) {
+  /**
+   * @param run the user's job, with its batch
+   * @param project the path of its root
+   */
+  constructor(home: Home, run: JobSpec, project: string, session: string) {
     this.#home = home;
     this.#run = run;
+    this.#project = project;
     this.#catchers = installBuildCatchers(home, withoutCatchers(process.env));
     this.#localSteps = new LocalSteps(session, this.#catchers.stepShell);
     this.#lookups = new ProgramLookups(this.#catchers.lookups);
@@ -100,7 +115,10 @@ export class SpreadBuild {
     if (spreading === null) return null;
     if (typeof spreading !== 'string') {
       await spreading.queue.close();
-      if (!isCancelled) await spreading.nodes.surveysEnded();
+      if (!isCancelled) await spreading.surveys.ended();
+      await spreading.proofs.save().catch((error: unknown) => {
+        this.#log.note(`the compared objects could not be noted: ${messageOf(error)}`);
+      });
     }
     for (const notice of this.#adviceFor(spreading)) this.#log.note(notice);
     const wasInVain = this.#builds.size > 0 && this.#lastFile === null && this.#remedy === null;
@@ -121,7 +139,8 @@ export class SpreadBuild {
     }
     const { refusals, freeSlots } = spreading.nodes;
     const wasSerial = this.#builds.has('serial') && !this.#builds.has('parallel');
-    if (!wasSerial || this.#hadFilesAtOnce) return refusals;
+    if (this.#hadFilesAtOnce) return refusals;
+    if (!wasSerial) return this.#fileCount > 1 ? [...refusals, ONE_AT_A_TIME] : refusals;
     const count = Math.max(2, freeSlots);
     const advice = `If its Makefile allows more, \`make -j${count}\` uses all free slots`;
     return [...refusals, `make compiled one file at a time. ${advice}`];
@@ -135,13 +154,19 @@ export class SpreadBuild {
   async #findNodes(): Promise<Spreading | string> {
     const api = await connectNextDaemon(this.#home);
     this.#api = api;
-    const nodes = await BuildNodes.find(api, this.#run, this.#log);
+    const nodes = await BuildNodes.find(api, this.#run);
     const { here, others, refusals } = nodes;
+    // Only distccd runs, and on the other nodes. But a machine without the package has never sent
+    // its sources away, and must not begin to because of `[split] auto`.
     if (findInPath('distcc', process.env) === null)
       return `this machine lacks distcc, which \`${installCommandFor(here.os)}\` installs`;
     if (others.length === 0) return ['no other node can take part', ...refusals].join('; ');
-    const queue = new CompileQueue({ api, run: this.#run, log: this.#log, nodes });
-    return { nodes, queue };
+
+    const shared = { api, run: this.#run, log: this.#log };
+    const proofs = new NodeProofs(this.#home, this.#project);
+    const queue = new CompileQueue({ ...shared, nodes });
+    const surveys = new CompilerSurveys({ ...shared, others, proofs }, () => queue.advance());
+    return { nodes, surveys, proofs, queue };
   }
 
   async #onCall(program: CaughtProgram): Promise<void> {
@@ -190,29 +215,29 @@ export class SpreadBuild {
     // Only after that wait is the last file's end known, if both reports have come in one read.
     this.#hadFilesAtOnce ||= this.#lastFile?.isOver === false;
     this.#lastFile = file;
+    this.#fileCount += 1;
     if (typeof spreading === 'string') return file.runUncaught();
-    const { nodes, queue } = spreading;
-    const sending = this.#sendingOf(call, nodes);
-    // A file that can begin here does not wait for what the nodes say of their compilers.
-    queue.add(file, queue.hasRoomHere ? null : await sending);
+    await this.#enqueue(file, spreading);
   }
 
-  /** @returns null if the file has to compile here */
-  async #sendingOf(call: ProgramCall, buildNodes: BuildNodes): Promise<Sending | null> {
-    const keep = (cause: string): null => {
-      this.#log.countKept(cause);
-      return null;
-    };
-    const variable = COMPILER_VARIABLES.find((name) => call.env[name] !== '');
-    if (variable !== undefined) return keep(`the variable ${variable}`);
-    const limit = loweredLimitOf(call);
-    if (limit !== undefined) return keep(`\`ulimit -${limit}\``);
-    const file = readCompilerArguments(call.args);
-    if (typeof file === 'string') return keep(file);
-    const { compiler, nodes } = await buildNodes.survey(call.program);
-    if (compiler === null) return keep('a compiler that is neither gcc nor clang');
-    return { ...file, nodes, argsThere: argsThereFor(compiler, call.cwd) };
+  async #enqueue(file: CaughtProgram, { surveys, queue }: Spreading): Promise<void> {
+    const compilation = compilationOf(file.call);
+    if (!compilation.ok) this.#log.countKept(compilation.error);
+    // A file that can begin here does not wait for what the nodes say of their compilers.
+    if (!compilation.ok || queue.hasRoomHere) return queue.addForHere(file, null);
+
+    const survey = await surveys.surveyFor(file, compilation.value);
+    if (survey !== null) return queue.add(file, { ...survey, compilation: compilation.value });
+    queue.addForHere(file, { kind: 'unknown compiler', subject: basename(file.call.program) });
   }
+}
+
+function compilationOf(call: ProgramCall): Result<Compilation, KeptCause> {
+  const variable = COMPILER_VARIABLES.find((name) => call.env[name] !== '');
+  if (variable !== undefined) return err({ kind: 'variable', subject: variable });
+  const limit = loweredLimitOf(call);
+  if (limit !== undefined) return err({ kind: 'limit', subject: limit });
+  return readCompilation(call);
 }
 
 /** A limit that the command has lowered for this call. Only Linux tells that. */
@@ -227,10 +252,3 @@ function loweredLimitOf({ pid }: ProgramCall): string | undefined {
 const isFileOfBuild = ({ program, args }: ProgramCall): boolean =>
   COMPILER_NAME.test(basename(program)) &&
   !args.some((word) => word === '/dev/null' || basename(word).startsWith('conftest'));
-
-/**
- * gcc finds the folder for the debug information in the preprocessed source, but clang has to be
- * told. It would also warn of the options that only its preprocessor reads.
- */
-const argsThereFor = ({ version }: Compiler, cwd: string): string[] =>
-  version.includes('clang') ? [`-fdebug-compilation-dir=${cwd}`, '-Qunused-arguments'] : [];

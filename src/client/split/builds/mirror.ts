@@ -1,0 +1,77 @@
+// The copies of this machine's files that one slot of another node has. Each lies at its own path
+// below the mirror's root, and is sent once for as long as it does not change.
+import { readFileSync } from 'node:fs';
+import { dirname, relative } from 'node:path';
+import type { Entry } from './path-walk.ts';
+import { type Member, tarArchiveOf } from './tar-archive.ts';
+
+/** compile-file.sh runs the member of this name. */
+const COMMAND = 'command';
+const ENTRIES_MAX = 100_000;
+
+/** The node's disk may take two names that differ only in case for one. */
+export const nameOnAnyDisk = ({ path }: Entry): string => path.toLowerCase();
+
+export class Mirror {
+  /** The folder of the node in which archives are unpacked. */
+  readonly folder: string;
+  #copies = new Map<string, Entry>();
+  /** Nothing is removed from a mirror. Where something would have to be, a new root begins. */
+  #rootCount = 1;
+
+  constructor(folder: string) {
+    this.folder = folder;
+  }
+
+  /**
+   * Makes the archive that brings the mirror up to these entries. The slot has to get it.
+   * @param commandFor gives the shell line that is to run then, for the path of the mirror's root
+   * @throws if a file can't be read. Then the mirror is as it was
+   */
+  pack(
+    entries: readonly Entry[],
+    commandFor: (root: string) => string,
+  ): { archive: Buffer; root: string } {
+    const isUsable =
+      this.#copies.size < ENTRIES_MAX && entries.every((entry) => this.#hasRoomFor(entry));
+    const copies = isUsable ? this.#copies : new Map<string, Entry>();
+    const rootCount = isUsable ? this.#rootCount : this.#rootCount + 1;
+    const rootName = `root-${rootCount}`;
+    const root = `${this.folder}/${rootName}`;
+
+    const lacking = entries.filter(
+      (entry) => entry.kind !== 'absent' && !isCopyOf(copies.get(nameOnAnyDisk(entry)), entry),
+    );
+    const cleaning = isUsable ? '' : `rm -rf root-${this.#rootCount}\n`;
+    const command = Buffer.from(`${cleaning}${commandFor(root)}\n`);
+    const archive = tarArchiveOf([
+      { kind: 'file', name: COMMAND, content: command },
+      ...lacking.map((entry) => memberOf(entry, rootName + entry.path)),
+    ]);
+
+    for (const entry of lacking) copies.set(nameOnAnyDisk(entry), entry);
+    this.#copies = copies;
+    this.#rootCount = rootCount;
+    return { archive, root };
+  }
+
+  /** tar replaces a file by a file, but removes nothing else. */
+  #hasRoomFor(entry: Entry): boolean {
+    const copy = this.#copies.get(nameOnAnyDisk(entry));
+    if (copy === undefined) return true;
+    return entry.kind === 'link' ? isCopyOf(copy, entry) : copy.kind === entry.kind;
+  }
+}
+
+function isCopyOf(copy: Entry | undefined, entry: Entry): boolean {
+  if (copy?.path !== entry.path) return false;
+  if (entry.kind === 'link') return copy.kind === 'link' && copy.target === entry.target;
+  if (entry.kind !== 'file') return copy.kind === entry.kind;
+  return copy.kind === 'file' && entry.stamp !== null && copy.stamp === entry.stamp;
+}
+
+function memberOf(entry: Entry, name: string): Member {
+  if (entry.kind === 'file') return { kind: 'file', name, content: readFileSync(entry.path) };
+  if (entry.kind !== 'link') return { kind: 'folder', name };
+  return { kind: 'link', name, target: relative(dirname(entry.path), entry.target) || '.' };
+}

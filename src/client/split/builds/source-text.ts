@@ -1,0 +1,60 @@
+// Finds in the text of a source or header what makes its object depend on more than the files that
+// the compiler lists. It also looks at branches of `#if` that are not taken, and so errs on the
+// side of compiling here.
+
+export interface TextFindings {
+  /** Another node has another clock and zone, and its copies have other times. */
+  readonly readsClock: boolean;
+  /** The assembler reads a file, which no list of headers has. */
+  readonly readsFileInAssembly: boolean;
+  /** Such a path leads another node out of its mirror. */
+  readonly absoluteIncludes: readonly string[];
+  /**
+   * What `__has_include` and its like ask for, each with its `<` or `"`. gcc does not list these
+   * headers. Null if a macro computes one of the names.
+   */
+  readonly askedHeaders: readonly string[] | null;
+}
+
+const CLOCK = /\b__(?:DATE|TIME|TIMESTAMP)__\b/;
+const LITERAL_OR_COMMENT = /("(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*')|\/\*[^]*?\*\/|\/\/.*/g;
+/** A directive may be put together from several strings, as in `".inc" "bin"`. */
+const inPieces = (word: string): string => ['', ...word.split('')].join(String.raw`(?:"\s*")?`);
+/** `options.include "` is no directive, but `\n.include "` is one. */
+const FILE_IN_ASSEMBLY = new RegExp(
+  String.raw`\.(?:${inPieces('incbin')}|(?<=(?:^|\W|\\[nt])\.)${inPieces('include')}\s*["\\])`,
+  'i',
+);
+const ABSOLUTE_INCLUDE = /^[ \t]*#[ \t]*include[ \t]*["<](\/[^">\n]*)/gm;
+
+/** Also matches a project's own name for the question, such as `FMT_HAS_INCLUDE`. */
+const ASKER = String.raw`\w*has_(?:include|embed)\w*`;
+const DIRECTIVE = /^[ \t]*(?:#|%:)[ \t]*(?:if|elif|define)\b.*/gm;
+const PLAIN_QUESTION = new RegExp(String.raw`\b${ASKER}\s*\(\s*(<[^>]+|"[^"]+)`, 'gi');
+/** These name the question, and ask for no header. */
+const NO_QUESTIONS = [
+  String.raw`\bdefined\b[\s(]*${ASKER}`,
+  String.raw`\bdefine\s+${ASKER}\((\w+)\)[\s(]*${ASKER}\s*\(\s*\1\s*\)`,
+  String.raw`\bdefine\s+${ASKER}(?:\s+${ASKER}\s*$)?`,
+].map((form) => new RegExp(form, 'gi'));
+/** A constant such as `CONFIG_HAS_INCLUDES` is none. */
+const OTHER_QUESTION = new RegExp(String.raw`\b__has_(?:include|embed)|\b${ASKER}\s*\(`, 'i');
+
+export const findingsIn = (text: string): TextFindings => ({
+  readsClock: CLOCK.test(text) && CLOCK.test(withoutComments(text)),
+  readsFileInAssembly: FILE_IN_ASSEMBLY.test(text),
+  absoluteIncludes: [...text.matchAll(ABSOLUTE_INCLUDE)].map(([, path = '']) => path),
+  askedHeaders: /has_(?:include|embed)/i.test(text) ? headersAskedIn(text) : [],
+});
+
+const withoutComments = (text: string): string =>
+  text.replaceAll(LITERAL_OR_COMMENT, (_, literal?: string) => literal ?? ' ');
+
+function headersAskedIn(text: string): string[] | null {
+  const directives = (text.replaceAll(/\\\r?\n/g, '').match(DIRECTIVE) ?? [])
+    .map(withoutComments)
+    .map((line) => NO_QUESTIONS.reduce((rest, form) => rest.replaceAll(form, ''), line))
+    .join('\n');
+  if (OTHER_QUESTION.test(directives.replaceAll(PLAIN_QUESTION, ''))) return null;
+  return [...directives.matchAll(PLAIN_QUESTION)].map(([, header = '']) => header);
+}
