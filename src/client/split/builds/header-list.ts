@@ -34,7 +34,7 @@ export async function listFiles(
 
   const listings = listingsFor(compilation, place.scratchFile);
   for (const listing of listings) {
-    const ran = await place.runAside(listingWords(compilation, compiler, listing));
+    const ran = await runListing(place, listingWords(compilation, listing), compiler);
     if (ran?.output.includes('pch_preprocess') === true) return err({ kind: 'precompiled header' });
     if (ran?.code !== 0) return err({ kind: 'not listed' });
     if (ran.output !== '') return err({ kind: 'messages' });
@@ -68,12 +68,24 @@ function listingsFor({ options, object }: Compilation, scratch: string): [Listin
 
 function listingWords(
   { program, source, options }: Compilation,
-  compiler: OwnCompiler,
   { file, args }: Listing,
 ): string[] {
   const others = options.filter(({ role }) => role !== 'dependency file');
-  // With its option, gcc prints a pragma for each precompiled header that it would use.
-  const ofCompiler = isClang(compiler) ? '-Qunused-arguments' : '-fpch-preprocess';
   // Warnings are left to the compilation, which sees the same text.
-  return [program, ...wordsOf(others), '-w', ofCompiler, '-E', ...args, '-MF', file, source];
+  return [program, ...wordsOf(others), '-w', '-E', ...args, '-MF', file, source];
+}
+
+async function runListing(
+  place: CallPlace,
+  words: readonly string[],
+  compiler: OwnCompiler,
+): ReturnType<CallPlace['runAside']> {
+  if (isClang(compiler)) return place.runAside([...words, '-Qunused-arguments']);
+
+  // With this option, gcc prints a pragma for each precompiled header that it would use.
+  const thorough = [...words, '-fpch-preprocess'];
+  // Reading only directives saves a third of the time, but gcc refuses that for some sources. A
+  // wrong list would do no harm, since the other node's compiler has to read the same files.
+  const quick = await place.runAside([...thorough, '-fdirectives-only']);
+  return quick?.code === 0 ? quick : place.runAside(thorough);
 }

@@ -113,6 +113,11 @@ const SAME: readonly Input[] = [
     source: '#line 7 "@/a.y"\nconst char *f(void) { return __FILE__; }\n',
     args: ['-ffile-prefix-map=@=.', 'a.c'],
   },
+  {
+    what: '__COUNTER__ in a directive',
+    source: '#if __COUNTER__ == 0\nint a = __COUNTER__;\n#endif\n',
+    compilers: GCC,
+  },
   ofPlaces('the macros of places, with relative paths', ['-Iinclude', './a.c']),
   ofPlaces('the macros of places, with absolute paths', ['-I@/include', '@/a.c']),
   ofPlaces('a map of prefixes for macros', ['-fmacro-prefix-map=@/=', '-I@/include', 'a.c']),
