@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, renameSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import type { SplitReport } from '../../src/client/split/own-run.ts';
 import { shellWords } from '../../src/client/split/shell-lines.ts';
 import { commandHistory } from '../../src/client/split/suite-history.ts';
 import type { Check } from '../../src/protocol/doctor.ts';
@@ -56,6 +57,8 @@ const onlyHere = (notice: RegExp) => ({
   executed_on: 'here',
   notices: [expect.stringMatching(notice)],
 });
+const reportedHere = ({ compiled = [] }: SplitReport): number =>
+  compiled.find(({ node }) => node === 'here')?.files ?? 0;
 const commandIn = (notices: readonly string[]): string => /`(.*)`/.exec(notices.join())?.[1] ?? '';
 const hasTools = !lacks('Linux', 'distcc', 'gcc', 'make');
 
@@ -108,16 +111,17 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   );
 
   it("a spread build compiles a node's first files here as well", async () => {
-    await mesh.project(filesWith()).spread('make -j2');
-    expect(mesh.takeCountHere()).toBe(UNITS.length);
+    const run = await mesh.project(filesWith()).spread('make -j2');
+    expect(mesh.takeCountHere()).toBeGreaterThan(reportedHere(run));
   });
 
   it('a spread build compiles no file twice once a node has made the same objects', async () => {
     const project = mesh.project(filesWith());
     await project.prove();
     mesh.takeCountHere();
-    expect(await project.spread('make -j2')).toMatchObject(ON_BOTH);
-    expect(mesh.takeCountHere()).toBeLessThan(UNITS.length);
+    const run = await project.spread('make -j2');
+    expect(run).toMatchObject(ON_BOTH);
+    expect(mesh.takeCountHere()).toBe(reportedHere(run));
   });
 
   it.skipIf(lacks('ccache'))(
@@ -299,7 +303,7 @@ rule link\n  command = mkdir busy && sleep 0.1 && rmdir busy && touch $out\n`;
     ['-Werror', '-Wall -Werror', ''],
     ['a pragma', '', '#pragma GCC diagnostic error "-Wmisleading-indentation"'],
   ])(
-    'a spread build fails if %s forbids what only the source shows before it is preprocessed',
+    'a spread build fails if %s forbids a misleading indentation',
     async (_, flags, pragma) => {
       const misleading = 'int f(int n) {\n  if (n)\n    n++;\n    n++;\n  return n;\n}';
       const project = mesh.project(filesWith(`${pragma}\n${misleading}`));
