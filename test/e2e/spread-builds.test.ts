@@ -302,16 +302,13 @@ rule link\n  command = mkdir busy && sleep 0.1 && rmdir busy && touch $out\n`;
   it.each([
     ['-Werror', '-Wall -Werror', ''],
     ['a pragma', '', '#pragma GCC diagnostic error "-Wmisleading-indentation"'],
-  ])(
-    'a spread build fails if %s forbids a misleading indentation',
-    async (_, flags, pragma) => {
-      const misleading = 'int f(int n) {\n  if (n)\n    n++;\n    n++;\n  return n;\n}';
-      const project = mesh.project(filesWith(`${pragma}\n${misleading}`));
-      const run = await project.spread(`make -k -j2 CFLAGS='${flags}'`);
-      expect(run.return_code).toBe(2);
-      expect(await project.plain('ls out')).not.toContain('.o');
-    },
-  );
+  ])('a spread build fails if %s forbids a misleading indentation', async (_, flags, pragma) => {
+    const misleading = 'int f(int n) {\n  if (n)\n    n++;\n    n++;\n  return n;\n}';
+    const project = mesh.project(filesWith(`${pragma}\n${misleading}`));
+    const run = await project.spread(`make -k -j2 CFLAGS='${flags}'`);
+    expect(run.return_code).toBe(2);
+    expect(await project.plain('ls out')).not.toContain('.o');
+  });
 
   it('a spread build leaves out a node with another version of the compiler, as doctor says', async () => {
     await expectOfDoctor().toMatchObject([{ found: expect.stringMatching(/^can compile/) }]);

@@ -13,7 +13,7 @@ const OBJECT_ENDINGS = wordSet('.o .obj .lo .os');
 const LANGUAGES = wordSet('c c++');
 
 /** What an option is about. `code` stands for all that shapes the object and names no file. */
-export type OptionRole =
+type OptionRole =
   | 'output'
   | 'dependency file'
   | 'header folder'

@@ -18,7 +18,7 @@ const SURVEYS_MAX = 1000;
 const PASSING_VARIABLE =
   /^(?:export|declare -x) (?:_|(?:OLD)?PWD|SHLVL|MAKELEVEL|M(?:AKE)?FLAGS)=.*\n/gm;
 
-export interface CompilerThere {
+interface CompilerThere {
   readonly path: string;
   readonly proof: NodeProof;
 }

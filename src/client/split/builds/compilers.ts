@@ -161,7 +161,7 @@ export async function compareCompiler(
 const unfit = (text: string): Comparison => ({ kind: 'unfit', text });
 
 /** @param description that of the other node */
-export function comparisonOf(ours: Compiler, description: string): Comparison {
+function comparisonOf(ours: Compiler, description: string): Comparison {
   if (answersIn(description, 'distccd').length === 0) return { kind: 'no distcc' };
   const name = basename(ours.path);
   const theirs = compilerOf(ours.use, description);

@@ -19,7 +19,7 @@ const FRAMEWORKS = ' (framework directory)';
 /** Runs commands as the caller of a compiler would. */
 export type CallPlace = Pick<CaughtProgram, 'runAside' | 'scratchFile'>;
 
-export interface HeaderFolder {
+interface HeaderFolder {
   /** The option that has a compiler search this folder in the same way. */
   readonly option: '-I' | '-isystem' | '-iframework';
   readonly path: string;
