@@ -18,26 +18,42 @@ it('the one line of a shim does not advise a command with a lock to bypass that'
   );
 });
 
-it('the one line of a shim says nothing of files that came back, and short remarks in full', () => {
+it('the one line of a shim says nothing of files that came back', () => {
   expect(endLine(ended(), [])).toBeNull();
+});
+
+it('the one line of a shim has short remarks in full', () => {
   expect(endLine(ended(), ['one\n  thing', 'another'])).toBe('one thing; another');
 });
 
 it.each([
-  [ended(), 'long long'],
-  [ended([`a\n${LONG}`, 'b'], ['c']), '2 conflicts and 1 change held back (a long'],
-])('the one line of a shim cuts what is long, and then says where to read all', (result, start) => {
-  const line = endLine(result, [LONG]) ?? '';
-  expect([line.slice(0, start.length), line.slice(-WHERE_ALL.length)]).toEqual([start, WHERE_ALL]);
-  expect(line).toMatch(/^.{1,150}$/);
-});
+  { result: ended(), start: 'long long' },
+  {
+    result: ended([`a\n${LONG}`, 'b'], ['c']),
+    start: '2 conflicts and 1 change held back (a long',
+  },
+])(
+  'the one line of a shim that begins with $start is cut before it says where to read all',
+  ({ result, start }) => {
+    const line = endLine(result, [LONG]) ?? '';
+    expect(line.slice(0, start.length)).toBe(start);
+    expect(line.slice(-WHERE_ALL.length)).toBe(WHERE_ALL);
+    expect(line).toMatch(/^.{1,150}$/);
+  },
+);
 
 it.each([
-  ['.env was not sent: `meshwork secrets send .env, a` sends it', '.env was not sent… more'],
-  ['it was made by `npm ci; npm run generate --all` over there', 'it was made by… more'],
+  {
+    remark: '.env was not sent: `meshwork secrets send .env, a` sends it',
+    line: '.env was not sent… more',
+  },
+  {
+    remark: 'it was made by `npm ci; npm run generate --all` over there',
+    line: 'it was made by… more',
+  },
 ])(
-  'the one line of a shim cuts at the end of a clause, and never within a command: %s',
-  (remark, line) => {
+  'the one line of a shim cuts at the end of a clause, and never within a command: $remark',
+  ({ remark, line }) => {
     expect(inOneLine([remark], 'more', 40)).toBe(line);
   },
 );

@@ -27,7 +27,17 @@ test('no transfer is said to go on while its node is unreachable', () => {
   expect(lines).toEqual([]);
 });
 
-test('a pipe is told nothing of a hiccup, and of a longer loss with the time that is left by then', () => {
+test('a pipe is told nothing of a hiccup', () => {
+  const lines: string[] = [];
+  const line = new LinkReporter((text) => lines.push(text), false);
+  line.note('laptop', away(58_000));
+  vi.advanceTimersByTime(2000);
+  line.note('laptop', null);
+  vi.advanceTimersByTime(10_000);
+  expect(lines).toEqual([]);
+});
+
+test('a pipe is told of a longer loss with the time that is left by then, counted from after a hiccup', () => {
   const lines: string[] = [];
   const line = new LinkReporter((text) => lines.push(text), false);
   line.note('laptop', away(58_000));

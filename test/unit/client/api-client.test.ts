@@ -20,6 +20,7 @@ import { lineSpec, SHIPPED } from '../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 import type { JobIo } from '../../../src/client/job-session.ts';
 import type { LogsRequest } from '../../../src/client/logs.ts';
+import type { JobSpec } from '../../../src/client/types.ts';
 
 const folder = temporaryFolders();
 const SPEC = lineSpec('make');
@@ -101,38 +102,64 @@ test('a daemon that does not know a command yet is called older, with the remedy
   });
 });
 
-test('a daemon that would drop the paths of `apply`, --live, a lock or --no-record is not asked', async () => {
-  const asked: string[] = [];
+/** Asks a daemon of the first release, which names no newer feature in its hello. */
+async function askEarlierDaemon(ask: (client: ApiClient) => Promise<unknown>) {
+  const received: string[] = [];
   const earlier = createServer((socket) => {
-    const onControl = (json: string): null => (asked.push(json), null);
+    const onControl = (json: string): null => {
+      received.push(json);
+      return null;
+    };
     const channel = new FrameSocket(socket, 'second', { onControl, onClose: () => undefined });
     channel.sendControl({ t: 'hello', protocol: PROTOCOL_VERSION, pid: 1, version: '0.1.0' });
   });
   await new Promise<void>((resolve) => earlier.listen(`${path}.0`, resolve));
+
   const client = await connectDaemon(`${path}.0`);
-  const spec = { ...SPEC, sync: { ...SHIPPED, live: true } };
-  const older = {
-    code: 'protocol_mismatch',
-    message: expect.stringContaining('`meshwork restart`') as string,
-  };
-  await expect(client.call('apply', { job: JOB, paths: ['/p/a'] })).rejects.toMatchObject(older);
-  await expect(client.call('explain', { spec })).rejects.toMatchObject(older);
-  await expect(client.submit(spec, collect().io).result).rejects.toMatchObject(older);
-  for (const more of [{ locks: ['db'] }, { unrecorded: true }, { forward: { port_there: 80 } }])
-    await expect(client.submit({ ...SPEC, ...more }, collect().io).result).rejects.toMatchObject(
-      older,
-    );
+  const [outcome] = await Promise.allSettled([ask(client)]);
   client.close();
   await new Promise((resolve) => earlier.close(resolve));
-  expect(asked.join()).not.toContain('request');
-  // The daemon of this release is asked, and the fake one has no projects.
+  return { outcome, received };
+}
+
+const LIVE = { ...SPEC, sync: { ...SHIPPED, live: true } };
+const submitting = (spec: JobSpec) => (client: ApiClient) =>
+  client.submit(spec, collect().io).result;
+
+test.each([
+  {
+    option: 'the paths of `apply`',
+    ask: (client: ApiClient) => client.call('apply', { job: JOB, paths: ['/p/a'] }),
+  },
+  {
+    option: '--live of `explain`',
+    ask: (client: ApiClient) => client.call('explain', { spec: LIVE }),
+  },
+  { option: '--live', ask: submitting(LIVE) },
+  { option: 'a lock', ask: submitting({ ...SPEC, locks: ['db'] }) },
+  { option: '--no-record', ask: submitting({ ...SPEC, unrecorded: true }) },
+  { option: 'a forwarded port', ask: submitting({ ...SPEC, forward: { port_there: 80 } }) },
+])('a daemon that would drop $option is not asked', async ({ ask }) => {
+  const { outcome, received } = await askEarlierDaemon(ask);
+  expect(outcome).toMatchObject({
+    status: 'rejected',
+    reason: {
+      code: 'protocol_mismatch',
+      message: expect.stringContaining('`meshwork restart`') as string,
+    },
+  });
+  expect(received.join()).not.toContain('request');
+});
+
+test('a daemon of this release is asked with the paths of `apply`', async () => {
+  // The fake one refuses, since it has no projects.
   await expect(api.call('apply', { job: JOB, paths: ['/p/a'] })).rejects.toMatchObject({
     code: 'later_stage',
   });
 });
 
 describe('a job under way when its daemon is restarted', () => {
-  test('a job under way at a restart is attached to again, and every byte comes once', async () => {
+  test('a job under way at a restart goes on at the next daemon, with every byte once', async () => {
     const { got, events, io } = collect();
     const job = api.submit(SPEC, io);
     await jobsAsked();
@@ -303,7 +330,8 @@ describe('a job that is submitted while its daemon is restarted', () => {
       );
       await refused;
       await restart();
-      expect(await Promise.all([job.result, served()])).toEqual([RESULT, input]);
+      const [result, stdin] = await Promise.all([job.result, served()]);
+      expect({ result, stdin }).toEqual({ result: RESULT, stdin: input });
     },
   );
 
@@ -311,16 +339,15 @@ describe('a job that is submitted while its daemon is restarted', () => {
     const job = api.submit(SPEC, collect().io);
     const before = daemon;
     const [result] = await Promise.all([job.result, restart().then(served)]);
-    expect([result, before.jobs]).toEqual([RESULT, []]);
+    expect(result).toEqual(RESULT);
+    expect(before.jobs).toEqual([]);
   });
 
   test('a job that is submitted during a restart goes to the next daemon if the connection had ended already', async () => {
     await restart();
     await api.whenClosed;
-    expect(await Promise.all([api.submit(SPEC, collect().io).result, served()])).toEqual([
-      RESULT,
-      '',
-    ]);
+    const [result, stdin] = await Promise.all([api.submit(SPEC, collect().io).result, served()]);
+    expect({ result, stdin }).toEqual({ result: RESULT, stdin: '' });
   });
 
   test('a job that is submitted during a restart is not submitted again if this daemon may have taken it without saying so yet', async () => {
@@ -379,17 +406,28 @@ test('a new client finds the next daemon also if that is ready by the time the t
 });
 
 describe('a job that runs', () => {
-  test('a job that runs is let go of, and resized, also before it was accepted', async () => {
-    const job = api.submit(SPEC, collect().io);
-    job.resize({ columns: 80, rows: 24 });
-    const detached = job.detach();
-    expect(await detached).toBe(true);
-    expect(daemon.resized).toEqual([{ job: daemon.jobs[0]?.job, size: { columns: 80, rows: 24 } }]);
+  function endWith(result: RunObject): void {
     const { stdout, stderr } = daemon.outputs(0);
     stdout.end();
     stderr.end();
-    daemon.jobs[0]?.resolve({ ...RESULT, state: 'running' });
+    daemon.jobs[0]?.resolve(result);
+  }
+
+  test('a job can be left in the background before it was accepted', async () => {
+    const job = api.submit(SPEC, collect().io);
+    expect(await job.detach()).toBe(true);
+    endWith({ ...RESULT, state: 'running' });
     expect(await job.result).toMatchObject({ state: 'running' });
+  });
+
+  test('a job gets a size that was given before it was accepted', async () => {
+    const job = api.submit(SPEC, collect().io);
+    job.resize({ columns: 80, rows: 24 });
+    // The answer to this comes after the size has arrived.
+    await job.detach();
+    expect(daemon.resized).toEqual([{ job: daemon.jobs[0]?.job, size: { columns: 80, rows: 24 } }]);
+    endWith(RESULT);
+    await job.result;
   });
 });
 
@@ -435,7 +473,7 @@ describe('logs', () => {
     expect(text()).toBe('0123456');
   });
 
-  test('logs tell of gaps and go on behind them', async () => {
+  test('logs go on behind each gap that they tell of', async () => {
     const { done, told, text } = read({ follow: false });
     const serve = async (
       index: number,
@@ -453,7 +491,8 @@ describe('logs', () => {
     await serve(2, 'tail', { from: 150, next_offset: 154 });
     expect(await done).toEqual({ ...answer, next_offset: 154 });
     expect(daemon.logs.map(({ params }) => params.offset)).toEqual([0, 100, 150]);
-    expect([told, text()]).toEqual([['gap 4-100', 'gap 100-150'], 'headtail']);
+    expect(told).toEqual(['gap 4-100', 'gap 100-150']);
+    expect(text()).toBe('headtail');
   });
 
   test('logs end where a node tells of gaps without end and of nothing else', async () => {
@@ -489,7 +528,7 @@ describe('logs', () => {
     expect(told).toEqual(['attempt 2']);
   });
 
-  test('logs are stopped, and say how far they came', async () => {
+  test('logs that are stopped say how far they came', async () => {
     const stop = new AbortController();
     const { done, text } = read({ offset: 10 }, stop.signal);
     await logsAsked();

@@ -15,9 +15,15 @@ describe('what is said of changes', () => {
     });
   });
 
-  test('what is said of changes names some, shows control characters, and says how many more there are', () => {
+  test('a list of names shows their control characters', () => {
     expect(namesOf(['a\u001B[2J\nb', 'c'])).toBe('a\\u001b[2J\\u000ab, c');
+  });
+
+  test('a list of names says how many more there are', () => {
     expect(namesOf(['a', 'b', 'c'], 40, 2)).toBe('a, b and 38 more');
+  });
+
+  test('a list of names leaves out the middle of a long one', () => {
     expect(namesOf([`x${'y'.repeat(5000)}z`])).toMatch(/^xy+…y+z$/);
     expect(namesOf([`x${'y'.repeat(5000)}z`]).length).toBeLessThan(200);
   });

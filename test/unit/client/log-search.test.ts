@@ -25,7 +25,7 @@ it.each([
   expect(found([text], pattern)).toEqual(lines);
 });
 
-it('a search gives each line of context once, and marks where lines are left out', () => {
+it('a search gives context as grep does: each line once, with a mark at each break', () => {
   expect(found(['a\nx\nb\nx\nc\nd\ne\nx\n'], 'x', 1)).toEqual([
     '0-a',
     '2:x',

@@ -2,10 +2,10 @@ import { expect, test } from 'vitest';
 import { sessionOf } from '../../../src/client/job-spec.ts';
 
 test.each([
-  [{ CLAUDE_CODE_SESSION_ID: 'c1' }, 'claude:c1'],
-  [{ CLAUDE_CODE_SESSION_ID: 'c1', CODEX_THREAD_ID: 'x1' }, 'codex:x1'],
-  [{ CLAUDE_CODE_SESSION_ID: 'x'.repeat(500) }, `claude:${'x'.repeat(121)}`],
-])('an agent with %j is the session %s, whatever shell it starts', (env, session) => {
+  { env: { CLAUDE_CODE_SESSION_ID: 'c1' }, session: 'claude:c1' },
+  { env: { CLAUDE_CODE_SESSION_ID: 'c1', CODEX_THREAD_ID: 'x1' }, session: 'codex:x1' },
+  { env: { CLAUDE_CODE_SESSION_ID: 'x'.repeat(500) }, session: `claude:${'x'.repeat(121)}` },
+])('an agent with $env is the session $session, whatever shell it starts', ({ env, session }) => {
   expect(sessionOf(env, 'cli:1')).toBe(session);
 });
 

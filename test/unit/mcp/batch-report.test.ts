@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { batchDocument } from '../../../src/mcp/batch-report.ts';
 import { OutputFiles } from '../../../src/mcp/output-files.ts';
 import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
@@ -50,9 +50,21 @@ const broken = (index: number, stdout: string, stderr: string): BatchEntry => ({
   outcome: outcomeOf({ return_code: 1, success: false }, { stdout, stderr }),
 });
 
+const threeShortEntries = (): BatchEntry[] => [
+  passed(0, 'a\n'),
+  broken(1, '', 'no\n'),
+  passed(2, 'c\n'),
+];
+
+const NOISE = 'passed\n'.repeat(3000);
+const TRACE = 'trace\n'.repeat(500);
+/** Ten commands with more output than a result can show. The one at index 7 fails. */
+const noisyEntries = (): BatchEntry[] =>
+  [...Array(10).keys()].map((at) => (at === 7 ? broken(at, '', TRACE) : passed(at, NOISE)));
+
 describe('the document of a batch', () => {
-  it('the document of a batch has whole run objects with their commands where they fit, in order', () => {
-    const { batch } = report([passed(0, 'a\n'), broken(1, '', 'no\n'), passed(2, 'c\n')]);
+  it('the document of a batch counts its successes, failures and nodes', () => {
+    const { batch } = report(threeShortEntries());
     expect(batch).toMatchObject({
       notices: [],
       succeeded: 2,
@@ -60,6 +72,10 @@ describe('the document of a batch', () => {
       wall_ms: 12,
       ran_on: { desk: 3 },
     });
+  });
+
+  it('the document of a batch has whole run objects with their commands where they fit, in order', () => {
+    const { batch } = report(threeShortEntries());
     expect(batch.results.map((entry) => Object.keys(entry))).toEqual(
       [0, 1, 2].map(() => ['command', ...RUN_KEYS]),
     );
@@ -67,24 +83,23 @@ describe('the document of a batch', () => {
   });
 
   it('the document of a batch keeps the output of failures first', () => {
-    const noise = 'passed\n'.repeat(3000);
-    const trace = 'trace\n'.repeat(500);
-    const entries = [...Array(10).keys()].map((at) =>
-      at === 7 ? broken(at, '', trace) : passed(at, noise),
-    );
-    const { batch, chars, path } = report(entries);
+    const { batch, chars } = report(noisyEntries());
     expect(chars).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     expect(batch.results).toHaveLength(10);
-    expect(batch.results[7]?.['stderr']).toBe(trace);
-    expect(String(batch.results[0]?.['stdout']).length).toBeLessThan(noise.length);
+    expect(batch.results[7]?.['stderr']).toBe(TRACE);
+    expect(String(batch.results[0]?.['stdout']).length).toBeLessThan(NOISE.length);
     expect(batch.results[0]?.['truncated']).toBe(true);
+  });
+
+  it('the document of a batch that is cut names a file with all results', () => {
+    const { batch, path } = report(noisyEntries());
     expect(batch.notices.join()).toContain(path);
     const lines = readFileSync(path, 'utf8')
       .trimEnd()
       .split('\n')
       .map((line) => JSON.parse(line) as Record<string, unknown>);
     expect(lines.map((line) => line['index'])).toEqual([...Array(10).keys()]);
-    expect(lines[0]?.['stdout']).toBe(noise);
+    expect(lines[0]?.['stdout']).toBe(NOISE);
   });
 
   it('the document of a batch still has an entry for each of a thousand commands', () => {
@@ -100,21 +115,37 @@ describe('the document of a batch', () => {
     expect(batch.notices).toHaveLength(1);
   });
 
-  it('the document of a batch leaves entries out, failures last, where a thousand long commands do not fit, and says how many', () => {
-    const long = (at: number): string =>
-      `node --test test/unit/some/where/quite/deep/number-${at}.test.ts`;
-    const entries = [...Array(1000).keys()].map((at) =>
-      at % 100 === 99 ? broken(at, '', `failure ${at}\n`) : passed(at, 'ok\n'.repeat(50), long(at)),
-    );
-    const { batch, chars } = report(entries);
-    expect(chars).toBeLessThanOrEqual(RESULT_CHARS_MAX);
-    expect((batch.results_left_out ?? 0) + batch.results.length).toBe(1000);
-    const failures = batch.results.filter((entry) => entry['return_code'] === 1);
-    expect(failures.map((entry) => entry['stderr'])).toEqual(
-      [...Array(10).keys()].map((at) => `failure ${at * 100 + 99}\n`),
-    );
-    const places = batch.results.map((entry) => Number(entry['index']));
-    expect(places).toEqual(places.toSorted((a, b) => a - b));
+  describe('with a thousand long commands', () => {
+    let batch: Batch;
+    let chars: number;
+
+    beforeAll(() => {
+      const long = (at: number): string =>
+        `node --test test/unit/some/where/quite/deep/number-${at}.test.ts`;
+      const entries = [...Array(1000).keys()].map((at) =>
+        at % 100 === 99
+          ? broken(at, '', `failure ${at}\n`)
+          : passed(at, 'ok\n'.repeat(50), long(at)),
+      );
+      ({ batch, chars } = report(entries));
+    });
+
+    it('the document of a batch with too many entries counts those that it leaves out', () => {
+      expect(chars).toBeLessThanOrEqual(RESULT_CHARS_MAX);
+      expect((batch.results_left_out ?? 0) + batch.results.length).toBe(1000);
+    });
+
+    it('the document of a batch with too many entries keeps the failures', () => {
+      const failures = batch.results.filter((entry) => entry['return_code'] === 1);
+      expect(failures.map((entry) => entry['stderr'])).toEqual(
+        [...Array(10).keys()].map((at) => `failure ${at * 100 + 99}\n`),
+      );
+    });
+
+    it('the document of a batch with too many entries keeps the others in their order', () => {
+      const places = batch.results.map((entry) => Number(entry['index']));
+      expect(places).toEqual(places.toSorted((a, b) => a - b));
+    });
   });
 
   it('the document of a batch is bounded whatever the commands print', () => {

@@ -30,36 +30,43 @@ describe('changes for a model', () => {
     expect(briefChanges(changes)).toEqual(changes);
   });
 
-  it('changes for a model are cut to short lists of short names, and say how many more there are', () => {
+  it('changes for a model count the entries that are not listed', () => {
     const brief = briefChanges(HUGE);
     expect(brief.returned.length + (brief.more?.returned ?? 0)).toBe(1200);
     expect(brief.left_there.length + (brief.more?.left_there ?? 0)).toBe(50);
+  });
+
+  it('changes for a model are cut to short lists of short, escaped names', () => {
+    const brief = briefChanges(HUGE);
     expect(brief.conflicts[0]).toMatch(/^0\/\\u001b/);
     expect(jsonChars(brief)).toBeLessThan(RESULT_CHARS_MAX * 0.7);
   });
 
   it.runIf(thorough)(
-    'changes for a model never make a result too long, and leave room for output',
+    'changes for a model leave room for output in the result of one command',
     () => {
       const document = documentOf(outcomeOf({ changes: HUGE }, { stdout: 'x'.repeat(60_000) }));
       expect(jsonChars(document)).toBeLessThanOrEqual(RESULT_CHARS_MAX);
       expect(String(document['stdout']).length).toBeGreaterThan(5000);
-      const entries = Array.from({ length: sized(300, 40) }, (_, index) => ({
-        index,
-        command: 'make',
-        outcome: outcomeOf(
-          { changes: index % 10 === 0 ? HUGE : { ...NONE, returned: many(3, 5) } },
-          { stdout: 'x'.repeat(2000) },
-        ),
-      }));
-      const openFile = () => {
-        throw new Error('a full disk');
-      };
-      expect(
-        jsonChars(batchDocument(entries, { ...TERMS, wallMs: 1, openFile })),
-      ).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     },
   );
+
+  it.runIf(thorough)('changes for a model never make the result of a batch too long', () => {
+    const entries = Array.from({ length: sized(300, 40) }, (_, index) => ({
+      index,
+      command: 'make',
+      outcome: outcomeOf(
+        { changes: index % 10 === 0 ? HUGE : { ...NONE, returned: many(3, 5) } },
+        { stdout: 'x'.repeat(2000) },
+      ),
+    }));
+    const openFile = () => {
+      throw new Error('a full disk');
+    };
+    expect(
+      jsonChars(batchDocument(entries, { ...TERMS, wallMs: 1, openFile })),
+    ).toBeLessThanOrEqual(RESULT_CHARS_MAX);
+  });
 
   it('changes for a model stand in the compact form of a batch only where there are any', () => {
     const entry = {
@@ -78,10 +85,13 @@ describe('changes for a model', () => {
     ]);
   });
 
-  it('changes for a model are announced in the instructions, which clients cut', () => {
+  it('changes for a model are announced in the instructions', () => {
     expect(INSTRUCTIONS).toContain(
       'files go along, uncommitted edits included, and what the command changes',
     );
+  });
+
+  it('the instructions are so short that no client cuts them', () => {
     expect(INSTRUCTIONS.length).toBeLessThanOrEqual(2048);
   });
 });

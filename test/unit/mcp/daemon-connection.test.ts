@@ -58,7 +58,7 @@ const started = (api: ReconnectingDaemon): FakeDaemon => {
 };
 
 describe('the connection to the daemon', () => {
-  it('the connection to the daemon starts a daemon that crashed below calls, and looks after the next', async () => {
+  it('the connection to the daemon starts a daemon each time that one crashes while calls wait', async () => {
     const { api, opened, connection } = rig(started);
     await connection.daemon();
     for (const times of [2, 3]) {

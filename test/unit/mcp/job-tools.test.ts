@@ -44,21 +44,23 @@ describe('job_output', () => {
     expect(offset).toBe(lines.byteLength);
   });
 
-  it('job_output takes no more than max_bytes, but a whole character', async () => {
-    const daemon = daemonWith();
-    daemon.onLogs = logOf(Buffer.from('é€x'), { ended: false });
-    const at = async (offset: number, max_bytes: number) =>
-      (
-        await jobOutput(of(daemon)).run(
-          { job_id: ID, offset, max_bytes, stream: 'stdout' },
-          quiet(),
-        )
-      ).document;
-    expect(await at(0, 1)).toMatchObject({ output: 'é', next_offset: 2, stream: 'stdout' });
-    expect(await at(2, 2)).toMatchObject({ output: '€', next_offset: 5 });
-    expect(await at(0, 4)).toMatchObject({ output: 'é', next_offset: 2 });
-    expect(await at(5, 4)).toMatchObject({ output: 'x', next_offset: 6, at_end: false });
-  });
+  it.each([
+    { offset: 0, max_bytes: 1, piece: { output: 'é', next_offset: 2, stream: 'stdout' } },
+    { offset: 2, max_bytes: 2, piece: { output: '€', next_offset: 5 } },
+    { offset: 0, max_bytes: 4, piece: { output: 'é', next_offset: 2 } },
+    { offset: 5, max_bytes: 4, piece: { output: 'x', next_offset: 6, at_end: false } },
+  ])(
+    'job_output gives whole characters from offset $offset with max_bytes $max_bytes',
+    async ({ piece, ...asked }) => {
+      const daemon = daemonWith();
+      daemon.onLogs = logOf(Buffer.from('é€x'), { ended: false });
+      const { document } = await jobOutput(of(daemon)).run(
+        { job_id: ID, stream: 'stdout', ...asked },
+        quiet(),
+      );
+      expect(document).toMatchObject(piece);
+    },
+  );
 
   it('job_output fits what grows when it is escaped', async () => {
     const daemon = daemonWith();
@@ -71,7 +73,7 @@ describe('job_output', () => {
     expect(document['next_offset']).toBe((document['output'] as string).length / '\\u001b'.length);
   });
 
-  it('job_output waits for new output, and says how to go on', async () => {
+  it('job_output waits for new output', async () => {
     const daemon = daemonWith();
     let grown = Buffer.from('first\n');
     daemon.onLogs = async (request, io) => {
@@ -89,6 +91,15 @@ describe('job_output', () => {
       state: 'running',
       return_code: null,
     });
+  });
+
+  it('job_output says how to go on with a job that runs', async () => {
+    const daemon = daemonWith();
+    daemon.onLogs = logOf(Buffer.from('first\nsecond\n'), { ended: false });
+    const { document } = await jobOutput(of(daemon)).run(
+      { job_id: ID, offset: 6, wait_s: 600 },
+      quiet(),
+    );
     expect(document['next']).toContain('do not start it again');
     expect(document['next']).toContain('offset 13, until "end", tail 60 and wait_s 45');
   });
@@ -126,7 +137,7 @@ describe('job_output', () => {
     expect(daemon.calls.map(({ method }) => method)).toEqual(['settings', 'job', 'wait']);
   });
 
-  it('job_output says where a job stands in the queue, and why one was refused', async () => {
+  it('job_output says where a job stands in the queue', async () => {
     const queued = daemonWith(
       recordOf({ state: 'queued', attempts: 0, detail: 'all 3 nodes are full', queue_position: 2 }),
     );
@@ -137,6 +148,9 @@ describe('job_output', () => {
       detail: 'all 3 nodes are full',
       output: '',
     });
+  });
+
+  it('job_output says why a job was refused', async () => {
     const error = { code: 'no_capable_node', message: 'none has docker' };
     const refused = daemonWith(
       recordOf({ state: 'finished', reason: 'refused', attempts: 0, error }),
@@ -161,7 +175,7 @@ describe('job_output', () => {
     });
   });
 
-  it('job_output tells what was dropped, before and behind', async () => {
+  it('job_output tells what was dropped before the output that it shows', async () => {
     const daemon = daemonWith();
     daemon.onLogs = logOf(Buffer.from('0123456789'), { ended: false, from: 6 });
     expect(
@@ -172,6 +186,10 @@ describe('job_output', () => {
       next_offset: 10,
       notices: [expect.stringContaining('bytes 2 to 6 of the output were dropped')],
     });
+  });
+
+  it('job_output tells what was dropped behind the output that it shows', async () => {
+    const daemon = daemonWith();
     daemon.onLogs = async (request, io) => {
       await io.onBytes(Buffer.from('head'));
       io.onGap?.(4, 90);
@@ -243,23 +261,22 @@ describe('job_output', () => {
     },
   );
 
-  it('job_output takes the address of a job, and refuses what is no argument', async () => {
+  it('job_output takes the address of a job for its id', async () => {
     const daemon = daemonWith();
     daemon.onLogs = logOf(Buffer.from(''), { ended: true });
     await jobOutput(of(daemon)).run({ job_id: `meshwork://jobs/${ID}` }, quiet());
     expect(daemon.reads[0]?.job).toBe(ID);
-    for (const args of [
-      {},
-      { job_id: '' },
-      { job_id: ID, offset: 1.5 },
-      { job_id: ID, stream: 'both' },
-    ]) {
-      expect(await jobOutput(of(daemon)).run(args, quiet())).toMatchObject({
+  });
+
+  it.each([{}, { job_id: '' }, { job_id: ID, offset: 1.5 }, { job_id: ID, stream: 'both' }])(
+    'job_output refuses the arguments %j',
+    async (args) => {
+      expect(await jobOutput(of(daemonWith())).run(args, quiet())).toMatchObject({
         isError: true,
         document: { error: { code: 'bad_argument' } },
       });
-    }
-  });
+    },
+  );
 });
 
 describe('job_cancel', () => {
@@ -274,10 +291,13 @@ describe('job_cancel', () => {
     });
   });
 
-  it('job_cancel says that the end is not confirmed, or that it came by itself', async () => {
+  it('job_cancel says so if the end is not confirmed', async () => {
     const running = new FakeDaemon(undefined, { cancel, wait: () => recordOf() });
     const { document } = await jobCancel(of(running)).run({ job_id: ID }, quiet());
     expect((document['notices'] as string[])[0]).toContain('not confirmed');
+  });
+
+  it('job_cancel says so if the job has ended by itself', async () => {
     const ended = new FakeDaemon(undefined, { cancel, wait: () => recordOf(FINISHED) });
     const byItself = await jobCancel(of(ended)).run({ job_id: ID }, quiet());
     expect((byItself.document['notices'] as string[])[0]).toContain('by itself');
@@ -312,42 +332,66 @@ describe('job_cancel', () => {
 });
 
 describe('job_list', () => {
-  it('job_list is bounded and says how many are left out', async () => {
-    const jobs = Array.from({ length: 500 }, (_, at) =>
-      recordOf({ command: `echo ${'x'.repeat(300)} ${at}` }),
-    );
+  const jobs = Array.from({ length: 500 }, (_, at) =>
+    recordOf({ command: `echo ${'x'.repeat(300)} ${at}` }),
+  );
+
+  /** The daemon lists 500 jobs, and knows of 7 more. */
+  async function list(args: object) {
     const daemon = new FakeDaemon(undefined, {
       jobs: () => ({ notices: ['tower did not answer\u001b'], jobs, more: 7 }),
     });
-    expect((await jobList(of(daemon)).run({}, quiet())).document).toMatchObject({
-      jobs_left_out: 497,
-    });
-    const { document } = await jobList(of(daemon)).run({ limit: 500 }, quiet());
+    const { document } = await jobList(of(daemon)).run(args, quiet());
+    return { document, shown: document['jobs'] as Record<string, unknown>[] };
+  }
+
+  it('job_list shows ten jobs by default', async () => {
+    const { document } = await list({});
+    expect(document).toMatchObject({ jobs_left_out: 497 });
+  });
+
+  it('job_list counts the jobs that do not fit into a result', async () => {
+    const { document, shown } = await list({ limit: 500 });
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
-    const shown = document['jobs'] as Record<string, unknown>[];
     expect(shown.length).toBeGreaterThan(50);
     expect(document['jobs_left_out']).toBe(507 - shown.length);
+  });
+
+  it('job_list gives the id, state and time of a job', async () => {
+    const { shown } = await list({ limit: 500 });
     expect(shown[0]).toMatchObject({
       job_id: ID,
       state: 'running',
       submitted: '1970-01-01T00:00:00.000Z',
     });
+  });
+
+  it("job_list escapes the daemon's notices", async () => {
+    const { document } = await list({ limit: 500 });
     expect(document['notices']).toEqual(['tower did not answer\\u001b']);
   });
 });
 
 describe('a job as a resource', () => {
-  it('a job as a resource is listed and read with the end of its output', async () => {
+  function resourcesOfEightyJobs(): JobResources {
     const record = recordOf({ ...FINISHED, stdout_bytes: lines.byteLength });
     const daemon = new FakeDaemon(undefined, {
       job: () => record,
       jobs: () => ({ notices: [], jobs: Array.from({ length: 80 }, () => record), more: 0 }),
     });
     daemon.onLogs = logOf(lines, { ended: true });
-    const resources = new JobResources(of(daemon));
+    return new JobResources(of(daemon));
+  }
+
+  it('at most fifty jobs are listed as resources', async () => {
+    const resources = resourcesOfEightyJobs();
     const listed = await resources.list();
     expect(listed).toHaveLength(50);
     expect(listed[0]).toMatchObject({ uri: `meshwork://jobs/${ID}`, name: 'make' });
+  });
+
+  it('a job as a resource is read with the end of its output', async () => {
+    const resources = resourcesOfEightyJobs();
     const document = await resources.read(`meshwork://jobs/${ID}`);
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     expect(document['output']).toMatch(/line 19999 é\n$/);

@@ -20,8 +20,28 @@ import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
 
+function captureLongOutput() {
+  const files = new OutputFiles(join(temporary(), 'outputs'));
+  const capture = new OutputCapture(100, () => files.create('job.stdout'));
+  const bytes = Buffer.from(
+    Array.from({ length: 1000 }, (_, at) => `line ${at} \u001b é\n`).join(''),
+  );
+  for (let at = 0; at < bytes.byteLength; at += 7) capture.push(bytes.subarray(at, at + 7));
+  const whole = capture.saveToFile();
+  capture.close();
+  return { capture, whole, bytes };
+}
+
+function captureOnFullDisk(): OutputCapture {
+  const capture = new OutputCapture(4, () => {
+    throw new Error('no space left');
+  });
+  capture.push(Buffer.from('123456789'));
+  return capture;
+}
+
 describe('an output capture', () => {
-  it('an output capture keeps a short output whole and makes no file', () => {
+  it('an output capture keeps a short output whole, without a file', () => {
     const capture = new OutputCapture(100, () => {
       throw new Error('no file is wanted');
     });
@@ -29,23 +49,29 @@ describe('an output capture', () => {
     capture.push(Buffer.from('two\n'));
     expect(capture.text()).toEqual({ head: 'one\ntwo\n', tail: null });
     expect(capture.totalBytes).toBe(8);
+  });
+
+  it('an output capture knows the last line, in whatever pieces it has come', () => {
+    const capture = new OutputCapture(100, () => null);
+    for (const piece of ['one\n', 'two\n']) capture.push(Buffer.from(piece));
     expect(capture.lastLine()).toBe('two');
-    for (const part of ['three ', 'four', '\n']) capture.push(Buffer.from(part));
+    for (const piece of ['three ', 'four', '\n']) capture.push(Buffer.from(piece));
     expect(capture.lastLine()).toBe('three four');
   });
 
-  it('an output capture keeps the whole of a long output in a file, byte for byte, and its ends in memory', () => {
-    const files = new OutputFiles(join(temporary(), 'outputs'));
-    const capture = new OutputCapture(100, () => files.create('job.stdout'));
-    const bytes = Buffer.from(
-      Array.from({ length: 1000 }, (_, at) => `line ${at} \u001b é\n`).join(''),
-    );
-    for (let at = 0; at < bytes.byteLength; at += 7) capture.push(bytes.subarray(at, at + 7));
-    const whole = capture.saveToFile();
-    capture.close();
+  it('an output capture keeps a long output in a file, byte for byte', () => {
+    const { whole, bytes } = captureLongOutput();
     expect(whole?.truncated).toBe(false);
     expect(readFileSync(whole?.path ?? '').equals(bytes)).toBe(true);
+  });
+
+  it("the file of an output capture is for its user's eyes only", () => {
+    const { whole } = captureLongOutput();
     expect(statSync(whole?.path ?? '').mode & 0o777).toBe(0o600);
+  });
+
+  it('an output capture keeps the ends of a long output in memory', () => {
+    const { capture } = captureLongOutput();
     const { head, tail } = capture.text();
     expect(head).toMatch(/^line 0/);
     expect(tail?.endsWith('line 999 \u001b é\n')).toBe(true);
@@ -62,13 +88,14 @@ describe('an output capture', () => {
     expect(readFileSync(path, 'utf8')).toBe('short');
   });
 
-  it('an output capture goes on where the disk fails, and says so', () => {
-    const capture = new OutputCapture(4, () => {
-      throw new Error('no space left');
-    });
-    capture.push(Buffer.from('123456789'));
+  it('an output capture says why its file could not be made', () => {
+    const capture = captureOnFullDisk();
     expect(capture.saveToFile()).toBeNull();
     expect(capture.fileError).toBe('no space left');
+  });
+
+  it('an output capture keeps its ends where the disk fails', () => {
+    const capture = captureOnFullDisk();
     expect(capture.text()).toEqual({ head: '12', tail: '89' });
   });
 
@@ -88,10 +115,15 @@ describe('the folder of outputs', () => {
     file.close();
     expect(file.truncated).toBe(true);
     expect(statSync(file.path).size).toBe(OUTPUT_FILE_BYTES_MAX);
+  });
+
+  it('the folder of outputs bounds a file to the smaller size that is asked for', () => {
+    const files = new OutputFiles(temporary());
     const small = files.create('small', 1000);
-    small.write(chunk);
+    small.write(new Uint8Array(OUTPUT_FILE_BYTES_MAX / 2));
     small.close();
-    expect([small.truncated, statSync(small.path).size]).toEqual([true, 1000]);
+    expect(small.truncated).toBe(true);
+    expect(statSync(small.path).size).toBe(1000);
   });
 
   it('the folder of outputs removes the oldest files by count', () => {

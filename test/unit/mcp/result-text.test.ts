@@ -5,24 +5,30 @@ const JOB = '01MAHF9DZPRK72SJKR2126KZ3R';
 const told = (document: Record<string, unknown>): unknown => JSON.parse(resultText(document));
 
 describe('the text of a result', () => {
-  it('the text of a result leaves out what is empty, and keeps what is nought or false', () => {
+  it('the text of a result leaves out what is empty, but not what is nought or false', () => {
     expect(
       told({ notices: [], return_code: 0, success: false, stderr: '', signal: null, tools: {} }),
     ).toEqual({
       return_code: 0,
       success: false,
     });
+  });
+
+  it('the text of a result leaves out the empty lists of changes', () => {
     const none = { returned: [], deleted: [], conflicts: [] };
     expect(told({ changes: none })).toEqual({});
     expect(told({ changes: { ...none, returned: ['a'] } })).toEqual({
       changes: { returned: ['a'] },
     });
+  });
+
+  it('the text of a result keeps a label without a value', () => {
     expect(told({ nodes: [{ name: 'desk', labels: { gpu: '' }, reachable: false }] })).toEqual({
       nodes: [{ name: 'desk', labels: { gpu: '' }, reachable: false }],
     });
   });
 
-  it('the text of a result names jobs shortly where it names them, and changes no path or output', () => {
+  it('the text of a result shortens the ids of jobs, except in paths and output', () => {
     const file = `all of it is in /home/jobs/${JOB}.stdout; job_output with job_id "${JOB}" reads on`;
     const short = JOB.slice(0, 14);
     expect(

@@ -15,6 +15,15 @@ import { sized, thorough } from '../../fixtures/soak.ts';
 
 const temporary = temporaryFolders();
 
+function reportLongOutput() {
+  const files = new OutputFiles(temporary());
+  const text = Array.from({ length: 50_000 }, (_, at) => `line ${at}\n`).join('');
+  const outcome = outcomeOf({}, { stdout: text, stderr: 'short\n' }, (name) => files.create(name));
+  const document = documentOf(outcome);
+  outcome.stdout.close();
+  return { document, text };
+}
+
 describe('the run object of a tool', () => {
   it('the run object of a tool has the keys of docs/reference/json.md, in their order, with the output', () => {
     const document = documentOf(outcomeOf({}, { stdout: 'out\n', stderr: 'err\n' }));
@@ -27,20 +36,18 @@ describe('the run object of a tool', () => {
     });
   });
 
-  it('the run object of a tool is bounded, keeps both ends, and names the file that holds all', () => {
-    const files = new OutputFiles(temporary());
-    const text = Array.from({ length: 50_000 }, (_, at) => `line ${at}\n`).join('');
-    const outcome = outcomeOf({}, { stdout: text, stderr: 'short\n' }, (name) =>
-      files.create(name),
-    );
-    const document = documentOf(outcome);
-    outcome.stdout.close();
+  it('the run object of a tool fills its room with both ends of a long output', () => {
+    const { document } = reportLongOutput();
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     expect(JSON.stringify(document).length).toBeGreaterThan(RESULT_CHARS_MAX - 2000);
     expect(document['stdout']).toMatch(/^line 0\n/);
     expect(document['stdout']).toMatch(/line 49999\n$/);
     expect(document['stderr']).toBe('short\n');
     expect(document['truncated']).toBe(true);
+  });
+
+  it('the run object of a tool names the file that holds all of a long output', () => {
+    const { document, text } = reportLongOutput();
     const notice = String((document['notices'] as string[])[0]);
     const path = / in (\S+) on this machine/.exec(notice)?.[1] ?? '';
     expect(readFileSync(path, 'utf8')).toBe(text);
@@ -101,19 +108,29 @@ describe('the run object of a tool', () => {
 
 describe('what counts as an error of meshwork', () => {
   it.each([
-    ['a command that fails by itself', outcomeOf({ return_code: 3, success: false }).run, false],
-    ['a signal', outcomeOf({ reason: 'signaled', success: false, signal: 'SIGTERM' }).run, false],
-    ['a time limit', outcomeOf({ reason: 'timeout', success: false }).run, false],
-    ['a refusal', refusalReport(new MeshError('no_capable_node', 'none'), '/'), true],
-    ['a lost daemon', refusalReport(new MeshError('lost', 'gone'), '/'), true],
-    ['an unknown outcome', outcomeOf({ reason: 'unknown', success: false }).run, true],
-    [
-      'a job that was cancelled by others',
-      outcomeOf({ reason: 'cancelled', success: false }).run,
-      true,
-    ],
-  ])('errors of meshwork are told from failures of the command: %s', (_, run, expected) => {
-    expect(meshworkFailed(run)).toBe(expected);
+    {
+      what: 'a command that fails by itself',
+      run: outcomeOf({ return_code: 3, success: false }).run,
+    },
+    {
+      what: 'a signal',
+      run: outcomeOf({ reason: 'signaled', success: false, signal: 'SIGTERM' }).run,
+    },
+    { what: 'a time limit', run: outcomeOf({ reason: 'timeout', success: false }).run },
+  ])('$what is no error of meshwork', ({ run }) => {
+    expect(meshworkFailed(run)).toBe(false);
+  });
+
+  it.each([
+    { what: 'a refusal', run: refusalReport(new MeshError('no_capable_node', 'none'), '/') },
+    { what: 'a lost daemon', run: refusalReport(new MeshError('lost', 'gone'), '/') },
+    { what: 'an unknown outcome', run: outcomeOf({ reason: 'unknown', success: false }).run },
+    {
+      what: 'a job that was cancelled by others',
+      run: outcomeOf({ reason: 'cancelled', success: false }).run,
+    },
+  ])('$what is an error of meshwork', ({ run }) => {
+    expect(meshworkFailed(run)).toBe(true);
   });
 
   it('a result says of a lost daemon that the command may have run', () => {

@@ -20,6 +20,17 @@ function daemonWith(files: readonly DiffFile[], lines: readonly string[] = []): 
   });
 }
 
+/** Path, patch and notices are each longer than a whole result. */
+async function diffOfLongTexts() {
+  const long = '\u001B'.repeat(50_000);
+  const daemon = daemonWith(
+    [{ path: long, state: 'held', patch: long }],
+    Array<string>(20).fill(long),
+  );
+  const { document } = await jobDiff(of(daemon)).run({ job_id: 'meshwork://jobs/01J' }, quiet());
+  return { document, daemon };
+}
+
 describe('job_diff', () => {
   it('job_diff gives every file once by next_offset', async () => {
     const files = Array.from({ length: 100 }, (_, at): DiffFile => ({
@@ -39,18 +50,21 @@ describe('job_diff', () => {
     expect(got).toEqual(files);
   });
 
-  it('job_diff cuts a patch that is too long, beside the longest notices, and says where the rest is', async () => {
-    const long = '\u001B'.repeat(50_000);
-    const daemon = daemonWith(
-      [{ path: long, state: 'held', patch: long }],
-      Array<string>(20).fill(long),
-    );
-    const { document } = await jobDiff(of(daemon)).run({ job_id: 'meshwork://jobs/01J' }, quiet());
+  it('job_diff cuts a patch that is too long, with a note on where the rest is', async () => {
+    const { document } = await diffOfLongTexts();
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     expect(document['files']).toMatchObject([
       { patch: expect.stringContaining('`meshwork diff 01JWHOLE`') as string },
     ]);
+  });
+
+  it('job_diff escapes the control characters of a patch', async () => {
+    const { document } = await diffOfLongTexts();
     expect((document['files'] as DiffFile[])[0]?.patch).not.toContain('\u001B');
+  });
+
+  it('job_diff takes the address of a job for its id', async () => {
+    const { daemon } = await diffOfLongTexts();
     expect(daemon.calls.at(-1)).toEqual({
       method: 'diff',
       params: { job: '01J', cwd: OUTSIDE_GIT, offset: 0 },
@@ -84,7 +98,10 @@ describe('job_undo', () => {
   });
 });
 
-it.each([jobDiff, jobUndo])('a cwd outside the project is refused', async (toolOf) => {
+it.each([
+  { name: 'job_diff', toolOf: jobDiff },
+  { name: 'job_undo', toolOf: jobUndo },
+])('$name refuses a cwd outside the project', async ({ toolOf }) => {
   const refused = await toolOf(of(new FakeDaemon())).run({ cwd: '/' }, quiet());
   expect(refused).toMatchObject({
     isError: true,

@@ -14,10 +14,13 @@ import { anyCharacter } from '../../fixtures/any-text.ts';
 const anyText = fc.string({ unit: anyCharacter, maxLength: 400 });
 
 describe('what a model reads', () => {
-  it('what a model reads shows control characters and escape sequences, and keeps lines and columns', () => {
+  it('what a model reads has its control characters escaped, except newlines and tabs', () => {
     expect(escaped('a\u001b[31mred\r\n\tb\u0007\u009b\u202e')).toBe(
       'a\\u001b[31mred\\u000d\n\tb\\u0007\\u009b\\u202e',
     );
+  });
+
+  it('what a model reads is escaped in keys and at any depth', () => {
     expect(escapeDeep({ 'k\u001b': ['\u0000', 1, null, { deep: '\u001b' }] })).toEqual({
       'k\\u001b': ['\\u0000', 1, null, { deep: '\\u001b' }],
     });
@@ -31,7 +34,7 @@ describe('what a model reads', () => {
     });
   });
 
-  it('what a model reads keeps the beginning and the end where it does not', () => {
+  it('what a model reads keeps its beginning and its end where it is too long', () => {
     const { text, cut } = fitText(`first${'x'.repeat(1000)}last`, null, '[...]', 100);
     expect(cut).toBe(true);
     expect(text).toMatch(/^firstx+\[\.\.\.\]x+last$/);

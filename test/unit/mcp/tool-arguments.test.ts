@@ -17,33 +17,43 @@ const fault = (args: unknown): string => {
 };
 
 describe('the arguments of a call', () => {
-  it('the arguments of a call are refused by name where they are unknown, missing or of another type', () => {
-    expect(fault({ command: 'ls', comand: 'x' })).toBe(
-      'bad_argument: unknown argument `comand`; nothing was run',
-    );
-    expect(fault({})).toBe('bad_argument: `command` is missing; nothing was run');
-    expect(fault(undefined)).toContain('`command` is missing');
-    expect(fault({ command: ['ls'] })).toContain('`command`: ');
-    expect(fault({ command: 'ls', timeout_s: 0 })).toContain('`timeout_s`: ');
-    expect(fault({ command: 'ls', requires_os: 'beos' })).toContain('`requires_os`: ');
-    expect(fault({ command: 'ls', env: { A: 1 } })).toContain('`env`: give {"NAME": "value"}');
-    expect(fault({ command: 'ls', auto_route: 'no' })).toContain('`auto_route`: ');
-    expect(fault([])).toContain('bad_argument');
+  it.each([
+    { args: { command: 'ls', comand: 'x' }, says: 'unknown argument `comand`' },
+    { args: {}, says: '`command` is missing' },
+  ])('the arguments $args are refused in the words $says', ({ args, says }) => {
+    expect(fault(args)).toBe(`bad_argument: ${says}; nothing was run`);
   });
 
-  it('the arguments of a call count null as not given, and route automatically by default', () => {
+  it.each([
+    { args: undefined, names: '`command` is missing' },
+    { args: { command: ['ls'] }, names: '`command`: ' },
+    { args: { command: 'ls', timeout_s: 0 }, names: '`timeout_s`: ' },
+    { args: { command: 'ls', requires_os: 'beos' }, names: '`requires_os`: ' },
+    { args: { command: 'ls', env: { A: 1 } }, names: '`env`: give {"NAME": "value"}' },
+    { args: { command: 'ls', auto_route: 'no' }, names: '`auto_route`: ' },
+    { args: { command: 'ls', outputs: 'dist' }, names: '`outputs`: ' },
+    { args: { command: 'ls', outputs: [''] }, names: '`outputs.0`: ' },
+    { args: [], names: 'bad_argument' },
+  ])('the refusal of the arguments $args has $names', ({ args, names }) => {
+    expect(fault(args)).toContain(names);
+  });
+
+  it('the arguments of a call get their defaults where they are null or missing', () => {
     expect(parseArguments(bashArguments, { command: 'ls', cwd: null, wait_s: null })).toEqual({
       ok: true,
       value: { command: 'ls', auto_route: true, background: false },
     });
   });
 
-  it('the arguments of a call take a thousand commands and more, and let one that is no string through to its own entry', () => {
-    const ok = (commands: unknown[]): boolean => parseArguments(batchArguments, { commands }).ok;
-    expect(ok(['ls', 7, null])).toBe(true);
-    expect(ok(Array.from({ length: COMMANDS_MAX }, () => 'ls'))).toBe(true);
-    expect(ok(Array.from({ length: COMMANDS_MAX + 1 }, () => 'ls'))).toBe(false);
-    expect(ok([])).toBe(false);
+  const repeated = (length: number): string[] => Array.from({ length }, () => 'ls');
+
+  it.each([
+    { what: 'commands that are no strings', commands: ['ls', 7, null], ok: true },
+    { what: 'the most commands', commands: repeated(COMMANDS_MAX), ok: true },
+    { what: 'one command more', commands: repeated(COMMANDS_MAX + 1), ok: false },
+    { what: 'no commands', commands: [], ok: false },
+  ])('the arguments of a batch with $what are taken: $ok', ({ commands, ok }) => {
+    expect(parseArguments(batchArguments, { commands }).ok).toBe(ok);
   });
 
   it('the arguments of a call are shown as closed JSON schemas without a dialect', () => {
@@ -53,26 +63,38 @@ describe('the arguments of a call', () => {
       expect(shown).not.toHaveProperty('$schema');
       expect(shown).toMatchObject({ properties: { outputs: { type: 'array', maxItems: 64 } } });
     }
+  });
+
+  it('the commands of a batch are shown as strings', () => {
     expect(jsonSchemaOf(batchArguments, 'input')).toMatchObject({
       properties: { commands: { items: { type: 'string' } } },
     });
+  });
+
+  it('the only required argument of cluster_bash is its command', () => {
     expect(jsonSchemaOf(bashArguments, 'input')['required']).toEqual(['command']);
   });
 });
 
 describe('halt', () => {
-  it('the argument `halt` is read as GNU parallel writes it', () => {
-    for (const halt of ['now,fail=1', 'soon,fail=20'])
+  it.each(['now,fail=1', 'soon,fail=20'])(
+    'the argument `halt` may be %j, as in GNU parallel',
+    (halt) => {
       expect(parseArguments(batchArguments, { commands: ['ls'], halt })).toMatchObject({
         ok: true,
       });
-    for (const halt of ['now', 'fail=1', 'now,fail=0', 'now,fail=1 ', 'never,fail=1']) {
+    },
+  );
+
+  it.each(['now', 'fail=1', 'now,fail=0', 'now,fail=1 ', 'never,fail=1'])(
+    'the argument `halt` is refused as %j',
+    (halt) => {
       expect(parseArguments(batchArguments, { commands: ['ls'], halt })).toMatchObject({
         ok: false,
         error: { message: '`halt`: give "now,fail=N" or "soon,fail=N"; nothing was run' },
       });
-    }
-  });
+    },
+  );
 });
 
 describe('a job from the arguments', () => {
@@ -113,8 +135,6 @@ describe('a job from the arguments', () => {
     expect(await template({ outputs: ['dist/**'] })).toMatchObject({
       sync: { outputs: ['dist/**'] },
     });
-    expect(fault({ command: 'ls', outputs: 'dist' })).toContain('`outputs`: ');
-    expect(fault({ command: 'ls', outputs: [''] })).toContain('`outputs.0`: ');
   });
 
   it('a job from the arguments knows the other names of platforms', async () => {
@@ -131,22 +151,25 @@ describe('a job from the arguments', () => {
     });
   });
 
-  it('a job from the arguments passes on the variables that are named, with a value or by name', async () => {
+  it('a job from the arguments gets the variables of a table', async () => {
     expect(await template({ env: { A: '1', LANG: 'de' } })).toMatchObject({
       env: { ...inherited, A: '1', LANG: 'de' },
     });
+  });
+
+  it('a job from the arguments gets the variables of a list, by name or with a value', async () => {
     expect(await template({ env: ['GIVEN', 'B=x=y'] })).toMatchObject({
       env: { ...inherited, GIVEN: 'here', B: 'x=y' },
     });
   });
 
-  it.each([
-    [['UNSET']],
-    [['1A=x']],
-    [{ 'A B': 'x' }],
-    [{ MESHWORK_JOB_ID: 'x' }],
-    [['MESHWORK_HOME']],
-  ])('a job from the arguments refuses %j', async (env) => {
+  it.each<{ env: string[] | Record<string, string> }>([
+    { env: ['UNSET'] },
+    { env: ['1A=x'] },
+    { env: { 'A B': 'x' } },
+    { env: { MESHWORK_JOB_ID: 'x' } },
+    { env: ['MESHWORK_HOME'] },
+  ])('a job from the arguments refuses the variables $env', async ({ env }) => {
     await expect(template({ env })).rejects.toMatchObject({ code: 'bad_argument' });
   });
 });

@@ -1,8 +1,9 @@
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { MeshError } from '../../../src/util/errors.ts';
 import { clusterStatus, explainDocument, statusDocument } from '../../../src/mcp/mesh-tools.ts';
 import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
 import { clusterBash, parallelExecute } from '../../../src/mcp/run-tools.ts';
+import type { ToolResult } from '../../../src/mcp/tool.ts';
 import type {
   ExplainReport,
   NodeReport,
@@ -60,7 +61,7 @@ describe('cluster_bash', () => {
     expect(daemon.specs[0]?.target).toEqual({ kind: 'local' });
   });
 
-  it('cluster_bash cancels the job and waits for its end where the call is cancelled', async () => {
+  it('cluster_bash returns the end of the job that it cancels with its call', async () => {
     let end: (run: RunObject) => void = () => undefined;
     const daemon = new FakeDaemon(() => new Promise((resolve) => (end = resolve)));
     const controller = new AbortController();
@@ -82,7 +83,8 @@ describe('cluster_bash', () => {
     expect(daemon.specs).toEqual([]);
   });
 
-  it('cluster_bash keeps what it has of a job whose daemon is lost, and connects anew for the next', async () => {
+  /** The tool's first daemon is lost in the middle of a job. */
+  function losingFirstDaemon() {
     const first = new FakeDaemon((_, io) => {
       void io.onStdout(Buffer.from('half'));
       first.closed = true;
@@ -91,17 +93,27 @@ describe('cluster_bash', () => {
     const second = new FakeDaemon();
     const daemons = [first, second];
     const tool = clusterBash(serverOpening(() => Promise.resolve(daemons.shift() ?? second)));
+    return { tool, second };
+  }
+
+  it('cluster_bash keeps what it has of a job whose daemon is lost', async () => {
+    const { tool } = losingFirstDaemon();
     expect(await tool.run({ command: 'make' }, quiet())).toMatchObject({
       isError: true,
       document: { reason: 'lost', stdout: 'half', job_id: 'JOB1', error: { code: 'lost' } },
     });
+  });
+
+  it('cluster_bash connects anew for the call after a lost daemon', async () => {
+    const { tool, second } = losingFirstDaemon();
+    await tool.run({ command: 'make' }, quiet());
     expect(await tool.run({ command: 'make' }, quiet())).toMatchObject({ isError: false });
     expect(second.specs).toHaveLength(1);
   });
 
-  it('cluster_bash says why the daemon cannot be reached, and tries again next time', async () => {
+  function failingFirstStart() {
     let tries = 0;
-    const tool = clusterBash(
+    return clusterBash(
       serverOpening(() => {
         tries += 1;
         return tries === 1
@@ -109,41 +121,67 @@ describe('cluster_bash', () => {
           : Promise.resolve(new FakeDaemon());
       }),
     );
-    expect(await tool.run({ command: 'make' }, quiet())).toMatchObject({
+  }
+
+  it('cluster_bash says why the daemon cannot be reached', async () => {
+    expect(await failingFirstStart().run({ command: 'make' }, quiet())).toMatchObject({
       isError: true,
       document: { reason: 'refused', error: { code: 'port_in_use', message: 'port 1 is taken' } },
     });
+  });
+
+  it('cluster_bash tries again to reach the daemon at the next call', async () => {
+    const tool = failingFirstStart();
+    await tool.run({ command: 'make' }, quiet());
     expect(await tool.run({ command: 'make' }, quiet())).toMatchObject({ isError: false });
   });
 });
 
 describe('parallel_execute', () => {
-  it('parallel_execute keeps the order, bounds what is under way, and lets one entry spoil itself only', async () => {
-    let open = 0;
-    let most = 0;
-    const daemon = new FakeDaemon(async () => {
-      open += 1;
-      most = Math.max(most, open);
-      await new Promise((resolve) => setImmediate(resolve));
-      open -= 1;
-      return ENDED;
-    });
+  describe('with 300 commands, of which two are none', () => {
     const commands: unknown[] = Array.from({ length: 300 }, (_, at) => `echo ${at}`);
     commands[5] = '';
     commands[6] = 6;
-    const { document, isError } = await parallelExecute(of(daemon)).run({ commands }, quiet());
-    expect({ isError, most }).toEqual({ isError: false, most: 64 });
-    expect(document).toMatchObject({ succeeded: 298, failed: 2 });
-    const results = document['results'] as { command: string; error?: { code: string } }[];
-    expect(results.map(({ command }) => command)).toEqual(commands.map((command) => `${command}`));
-    expect([results[5]?.error?.code, results[6]?.error?.code]).toEqual([
-      'bad_command',
-      'bad_command',
-    ]);
-    expect(daemon.specs.every(({ target }) => target.kind === 'any')).toBe(true);
+
+    let underWay = 0;
+    let mostUnderWay = 0;
+    const daemon = new FakeDaemon(async () => {
+      underWay += 1;
+      mostUnderWay = Math.max(mostUnderWay, underWay);
+      await new Promise((resolve) => setImmediate(resolve));
+      underWay -= 1;
+      return ENDED;
+    });
+    let result: ToolResult;
+    let entries: { command: string; error?: { code: string } }[];
+
+    beforeAll(async () => {
+      result = await parallelExecute(of(daemon)).run({ commands }, quiet());
+      entries = result.document['results'] as typeof entries;
+    });
+
+    it('parallel_execute keeps the order of its commands', () => {
+      expect(entries.map(({ command }) => command)).toEqual(
+        commands.map((command) => `${command}`),
+      );
+    });
+
+    it('parallel_execute has at most 64 commands under way', () => {
+      expect(mostUnderWay).toBe(64);
+    });
+
+    it('parallel_execute lets a bad command spoil only its own entry', () => {
+      expect(result).toMatchObject({ isError: false, document: { succeeded: 298, failed: 2 } });
+      expect(entries[5]?.error?.code).toBe('bad_command');
+      expect(entries[6]?.error?.code).toBe('bad_command');
+    });
+
+    it('parallel_execute lets each command go to any node', () => {
+      expect(daemon.specs.every(({ target }) => target.kind === 'any')).toBe(true);
+    });
   });
 
-  it('parallel_execute submits no destructive command, and runs the others', async () => {
+  it('parallel_execute submits only the commands that are not destructive', async () => {
     const daemon = new FakeDaemon();
     await parallelExecute(of(daemon)).run({ commands: ['rm -rf ~', 'make'] }, quiet());
     expect(daemon.specs.map(({ command }) => command)).toEqual([{ kind: 'line', line: 'make' }]);
@@ -214,6 +252,10 @@ describe('cluster_status', () => {
   it('cluster_status leaves out the names of machines that are not joined', () => {
     const document = statusDocument(status(2), RESULT_CHARS_MAX);
     expect(document['nearby']).toEqual([{ address: '192.0.2.9:1' }]);
+  });
+
+  it('cluster_status shows the capabilities of a few nodes', () => {
+    const document = statusDocument(status(2), RESULT_CHARS_MAX);
     expect(document).toMatchObject({ nodes: [{ capabilities: ['tool:git', 'tool:node'] }, {}] });
   });
 
@@ -227,18 +269,27 @@ describe('cluster_status', () => {
     expect(keys(11)).toContain('labels');
   });
 
-  it('cluster_status is bounded, shows this node and reachable ones first, and says how many more there are', () => {
+  /** Every other node is reachable, but not this one. */
+  function statusOfManyNodes() {
     const report = status(500);
     const nodes = report.nodes.map((one, at) => ({ ...one, reachable: at % 2 === 1 }));
     const document = statusDocument({ ...report, nodes }, RESULT_CHARS_MAX);
+    return { report, document, shown: document['nodes'] as NodeReport[] };
+  }
+
+  it('cluster_status counts the nodes that do not fit into a result', () => {
+    const { document, shown } = statusOfManyNodes();
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
-    const shown = document['nodes'] as NodeReport[];
-    expect(shown[0]?.id).toBe(report.local_node);
-    expect(shown.slice(1).every(({ reachable }) => reachable)).toBe(true);
     expect(document['nodes_left_out']).toBe(500 - shown.length);
   });
 
-  it('cluster_status asks once more where the connection is lost, then says so', async () => {
+  it('cluster_status shows this node and reachable ones if not all fit', () => {
+    const { report, shown } = statusOfManyNodes();
+    expect(shown[0]?.id).toBe(report.local_node);
+    expect(shown.slice(1).every(({ reachable }) => reachable)).toBe(true);
+  });
+
+  it('cluster_status says so where the connection stays lost', async () => {
     let opened = 0;
     const tool = clusterStatus(
       serverOpening(() => {
@@ -250,38 +301,49 @@ describe('cluster_status', () => {
       isError: true,
       document: { nodes: [], error: { code: 'lost' } },
     });
+    expect(opened).toBe(1);
+  });
+
+  it('cluster_status refuses any argument', async () => {
+    const tool = clusterStatus(of(new FakeDaemon()));
     expect(await tool.run({ x: 1 }, quiet())).toMatchObject({
       isError: true,
       document: { error: { code: 'bad_argument' } },
     });
-    expect(opened).toBe(1);
   });
 });
 
 describe('explain_route', () => {
-  it('explain_route is bounded and says how many nodes are left out', () => {
-    const report: ExplainReport = {
-      notices: [],
-      class: 'heavy',
-      class_reason: 'a build',
-      tools: [],
-      would_run_on: null,
-      would_run_on_id: null,
-      route: '',
-      expected: null,
-      candidates: [],
-      rejected: Array.from({ length: 400 }, (_, id) => ({
-        id: node(id).id,
-        name: `name-${id}`,
-        reasons: [{ code: 'unreachable', text: 'has no link\u001b to this node' }],
-      })),
-      error: { code: 'no_capable_node', message: 'none\n'.repeat(5000) },
-    };
+  const report: ExplainReport = {
+    notices: [],
+    class: 'heavy',
+    class_reason: 'a build',
+    tools: [],
+    would_run_on: null,
+    would_run_on_id: null,
+    route: '',
+    expected: null,
+    candidates: [],
+    rejected: Array.from({ length: 400 }, (_, id) => ({
+      id: node(id).id,
+      name: `name-${id}`,
+      reasons: [{ code: 'unreachable', text: 'has no link\u001b to this node' }],
+    })),
+    error: { code: 'no_capable_node', message: 'none\n'.repeat(5000) },
+  };
+
+  it('explain_route counts the nodes that do not fit into a result', () => {
     const document = explainDocument(report, RESULT_CHARS_MAX);
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     const shown = document['rejected'] as ExplainReport['rejected'];
     expect(shown.length).toBeGreaterThan(100);
     expect(document['rejected_left_out']).toBe(400 - shown.length);
+  });
+
+  it('explain_route escapes the reasons of nodes', () => {
+    const shown = explainDocument(report, RESULT_CHARS_MAX)[
+      'rejected'
+    ] as ExplainReport['rejected'];
     expect(shown[0]?.reasons[0]?.text).toContain('\\u001b');
   });
 });

@@ -37,13 +37,19 @@ describe('text cut from bytes', () => {
     expect(textSlice(utf8('😀').subarray(0, 3), 1, true)).toEqual({ text: '\uFFFD', bytes: 3 });
   });
 
-  it('text cut from bytes keeps a byte order mark, and holds back what may become a character', () => {
+  it('text cut from bytes keeps a byte order mark', () => {
     expect(textSlice(utf8('\uFEFFa'), 99, true)).toEqual({ text: '\uFEFFa', bytes: 4 });
+  });
+
+  it('text cut from bytes holds back what may become a character, except at the end', () => {
     expect(textSlice(Uint8Array.of(0x61, 0xe2, 0x82), 99, false)).toEqual({ text: 'a', bytes: 1 });
     expect(textSlice(Uint8Array.of(0x61, 0xe2, 0x82), 99, true)).toEqual({
       text: 'a\uFFFD',
       bytes: 3,
     });
+  });
+
+  it('the byte that shows a sequence to be invalid belongs to the next character', () => {
     expect(bytesOfText(Uint8Array.of(0xe2, 0x61), 1)).toBe(1);
   });
 

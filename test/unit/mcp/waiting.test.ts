@@ -31,25 +31,39 @@ function slowDaemon(onStart: (spec: JobSpec, io: JobIo) => void = () => undefine
 afterEach(() => void vi.useRealTimers());
 
 describe('how long a call waits', () => {
-  it('the time that a call waits is what was asked, else the setting, else as is usual for the client', () => {
+  it('a call waits as long as it asks for, whatever the setting', () => {
     expect(waitOf({ wait_s: 3 }, { wait_s: 9 }, clientNamed('claude-code', {})).waitMs).toBe(3000);
+  });
+
+  it('a call that names no wait waits as long as the setting says', () => {
     expect(waitOf({}, { wait_s: 9 }, clientNamed('claude-code', {}))).toEqual({
       waitMs: 9000,
       usualS: 9,
     });
+  });
+
+  it('without a setting, a call of Claude Code waits 110 s', () => {
     expect(waitOf({}, { wait_s: 0 }, clientNamed('claude-code', {})).waitMs).toBe(110_000);
+  });
+
+  it('without a setting, a call of another client waits 45 s', () => {
     for (const other of ['claude-ai', 'Claude Desktop', 'inspector', ''])
       expect(waitOf({}, { wait_s: 0 }, clientNamed(other, {})).waitMs).toBe(45_000);
   });
 });
 
 describe('a call that waits no longer', () => {
-  it('a call that waits no longer hands the job out with what there is, and says how to go on', async () => {
+  async function outlastWait() {
     const daemon = slowDaemon((_, io) => {
       void io.onStdout(Buffer.from('é half\n'));
       void io.onStderr(Buffer.from('warn\n'));
     });
     const result = await clusterBash(of(daemon)).run({ command: 'make', wait_s: 0.05 }, quiet());
+    return { daemon, result };
+  }
+
+  it('a call that waits no longer returns the id and the output so far', async () => {
+    const { result } = await outlastWait();
     expect(result).toMatchObject({
       isError: false,
       job: 'JOB1',
@@ -65,9 +79,17 @@ describe('a call that waits no longer', () => {
         stderr_bytes: 5,
       },
     });
+  });
+
+  it('a call that waits no longer says how to go on', async () => {
+    const { result } = await outlastWait();
     expect(result.document['next']).toContain(
       'do not start it again. Call job_output with job_id "JOB1", until "end", tail 60 and wait_s 45',
     );
+  });
+
+  it('a call that waits no longer detaches its job', async () => {
+    const { daemon } = await outlastWait();
     expect({ detached: daemon.detached, cancelled: daemon.cancelled }).toEqual({
       detached: 1,
       cancelled: 0,
@@ -95,23 +117,32 @@ describe('a call that waits no longer', () => {
     expect(daemon.calls).toContainEqual({ method: 'cancel', params: { job: 'JOB1' } });
   });
 
-  it('a call that waits no longer says of a long output from which offset job_output reads on, and names no file that holds a part', async () => {
+  async function outlastWaitWithLongOutput() {
     const daemon = slowDaemon((_, io) => void io.onStdout(Buffer.alloc(60_000, 'x')));
     const { document } = await clusterBash(of(daemon)).run(
       { command: 'make', wait_s: 0.05 },
       quiet(),
     );
-    const shownFirst = /^x+/.exec(String(document['stdout']))?.[0].length ?? 0;
     const notice = (document['notices'] as string[])[0] ?? '';
+    return { document, notice };
+  }
+
+  it('a call that waits no longer says of a long output from which offset job_output reads on', async () => {
+    const { document, notice } = await outlastWaitWithLongOutput();
+    const shownFirst = /^x+/.exec(String(document['stdout']))?.[0].length ?? 0;
     expect(notice).toContain(
       `job_output with job_id "JOB1", stream "stdout" and offset ${shownFirst} reads on`,
     );
+  });
+
+  it('a call that waits no longer names no file that holds only the output so far', async () => {
+    const { notice } = await outlastWaitWithLongOutput();
     expect(notice).not.toContain('on this machine');
   });
 });
 
 describe('background', () => {
-  it('a call with `background` submits a durable job and returns its id', async () => {
+  it('a call with `background` returns the id of its job', async () => {
     const daemon = slowDaemon();
     const result = await clusterBash(of(daemon)).run(
       { command: 'make', background: true },
@@ -123,6 +154,11 @@ describe('background', () => {
       document: { state: 'running', job_id: 'JOB1' },
     });
     expect(result.document['next']).toContain('job_output with job_id "JOB1"');
+  });
+
+  it('a call with `background` submits a durable job', async () => {
+    const daemon = slowDaemon();
+    await clusterBash(of(daemon)).run({ command: 'make', background: true }, quiet());
     expect(daemon.specs[0]?.durable).toBe(true);
   });
 
@@ -242,7 +278,7 @@ describe('a batch', () => {
     expect(daemon.specs.every(({ durable }) => durable)).toBe(true);
   });
 
-  it('a batch starts those first that took longest, and answers in the order given', async () => {
+  async function runWithEstimates() {
     const daemon = new FakeDaemon();
     const seconds = [1, null, 9, 4];
     const ask = daemon.call;
@@ -252,30 +288,33 @@ describe('a batch', () => {
         : ask(method as 'status', params)) as typeof ask;
     const commands = ['one', 'unknown', 'nine', 'four'];
     const { document } = await parallelExecute(of(daemon)).run({ commands }, quiet());
+    return { daemon, commands, document };
+  }
+
+  it('a batch starts those first that took longest', async () => {
+    const { daemon } = await runWithEstimates();
     const started = daemon.specs.map(({ command }) =>
       command.kind === 'line' ? command.line : '',
     );
     expect(started).toEqual(['nine', 'unknown', 'four', 'one']);
+  });
+
+  it('a batch answers in the order given, in whatever order it starts', async () => {
+    const { commands, document } = await runWithEstimates();
     expect((document['results'] as { command: string }[]).map(({ command }) => command)).toEqual(
       commands,
     );
   });
 
-  it.each([
-    ['now,fail=1', 1],
-    ['soon,fail=3', 0],
-  ])('a batch is halted by %s', async (halt, ended) => {
-    let open = 0;
-    let cancelled = 0;
-    const daemon: FakeDaemon = new FakeDaemon((spec) => {
-      const line = spec.command.kind === 'line' ? spec.command.line : '';
-      if (line === 'exit 1') return nextTurn({ ...ENDED, return_code: 1, success: false });
-      open += 1;
-      return new Promise((resolve) => {
-        ends.push((run) => resolve(run));
-      });
-    });
+  /** Its jobs `exit 1` fail at once. The others run until they are cancelled, or ended by `ends`. */
+  function haltingDaemon() {
     const ends: ((run: RunObject) => void)[] = [];
+    const daemon = new FakeDaemon(({ command }) => {
+      const fails = command.kind === 'line' && command.line === 'exit 1';
+      if (fails) return nextTurn({ ...ENDED, return_code: 1, success: false });
+      return new Promise((resolve) => ends.push(resolve));
+    });
+
     const submit = daemon.submit.bind(daemon);
     daemon.submit = (spec, io) => {
       const handle = submit(spec, io);
@@ -284,37 +323,56 @@ describe('a batch', () => {
       );
       const end = ends.at(-1);
       const cancel = (): void => {
-        cancelled += 1;
+        handle.cancel();
         end?.({ ...ENDED, reason: 'cancelled', success: false, return_code: 130 });
       };
       return { ...handle, cancel };
     };
-    const commands = [
-      'sleep 1',
-      'exit 1',
-      'exit 1',
-      'exit 1',
-      ...Array.from({ length: 200 }, (_, at) => `late ${at}`),
-    ];
+    return { daemon, ends };
+  }
+
+  /** Runs 204 commands, of which the second, third and fourth fail. */
+  async function runUntilHalt(halt: 'now,fail=1' | 'soon,fail=3') {
+    const { daemon, ends } = haltingDaemon();
+    const late = Array.from({ length: 200 }, (_, at) => `late ${at}`);
+    const commands = ['sleep 1', 'exit 1', 'exit 1', 'exit 1', ...late];
     const call = parallelExecute(of(daemon)).run({ commands, halt }, quiet());
-    if (ended === 0) {
-      await expect.poll(() => open).toBeGreaterThan(0);
+
+    if (halt === 'soon,fail=3') {
+      await expect.poll(() => ends.length).toBeGreaterThan(0);
       for (let failures = 0; failures < 3; failures++) await nextTurn();
-      // Those that run go on to their end.
       for (const end of ends) end(ENDED);
     }
+
     const { document } = await call;
-    expect(daemon.specs.length).toBeLessThanOrEqual(64 + 3);
-    const results = document['results'] as Record<string, unknown>[];
-    const last = results.at(-1);
-    expect(last).toMatchObject({
-      return_code: null,
-      reason: 'cancelled',
-      error: { code: 'cancelled' },
-    });
-    expect(JSON.stringify(last)).toContain('not started');
-    expect(cancelled > 0).toBe(ended === 1);
-    expect(document['succeeded']).toBe(ended === 1 ? 0 : open);
+    return { daemon, document, longCommandsStarted: ends.length };
+  }
+
+  it.each(['now,fail=1', 'soon,fail=3'] as const)(
+    'a batch that is halted by %s starts no more commands',
+    async (halt) => {
+      const { daemon, document } = await runUntilHalt(halt);
+      expect(daemon.specs.length).toBeLessThanOrEqual(64 + 3);
+      const last = (document['results'] as Record<string, unknown>[]).at(-1);
+      expect(last).toMatchObject({
+        return_code: null,
+        reason: 'cancelled',
+        error: { code: 'cancelled' },
+      });
+      expect(JSON.stringify(last)).toContain('not started');
+    },
+  );
+
+  it('a batch that is halted now cancels the commands that run', async () => {
+    const { daemon, document } = await runUntilHalt('now,fail=1');
+    expect(daemon.cancelled).toBeGreaterThan(0);
+    expect(document['succeeded']).toBe(0);
+  });
+
+  it('a batch that is halted soon lets the commands that run finish', async () => {
+    const { daemon, document, longCommandsStarted } = await runUntilHalt('soon,fail=3');
+    expect(daemon.cancelled).toBe(0);
+    expect(document['succeeded']).toBe(longCommandsStarted);
   });
 
   it('a batch says why nothing could be run where the daemon is lost', async () => {

@@ -57,6 +57,9 @@ const resolved = async (
 describe('the directory of a command', () => {
   it('the directory of a command is the project where none is given', async () => {
     expect(await resolved(project, undefined)).toBe(project);
+  });
+
+  it('a command without a directory is refused where the project is gone', async () => {
     expect(await resolved(join(root, 'gone'), undefined)).toBe('cwd_missing');
   });
 
@@ -83,9 +86,12 @@ describe('the directory of a command', () => {
     expect(await resolved(project, `${project}-two`)).toBe('cwd_not_allowed');
   });
 
-  it('the directory of a command does not follow a symbolic link out of the project', async () => {
+  it('the directory of a command is refused where a symbolic link leads out of the project', async () => {
     symlinkSync(join(root, 'elsewhere'), join(project, 'out'));
     expect(await resolved(project, join(project, 'out'))).toBe('cwd_not_allowed');
+  });
+
+  it('the directory of a command may be a symbolic link into the project', async () => {
     symlinkSync(join(project, 'src'), join(root, 'elsewhere', 'in'));
     expect(await resolved(project, join(root, 'elsewhere', 'in'))).toBe(
       join(root, 'elsewhere', 'in'),
@@ -96,15 +102,24 @@ describe('the directory of a command', () => {
     expect(await resolved(project, join(root, 'elsewhere'), [join(root, 'elsewhere')])).toBe(
       join(root, 'elsewhere'),
     );
+  });
+
+  it('a root of the settings that does not exist allows no directory', async () => {
     expect(await resolved(project, join(root, 'elsewhere'), [join(root, 'gone')])).toBe(
       'cwd_not_allowed',
     );
   });
 
-  it('the directory of a command is refused where it is not absolute, does not exist or is a file', async () => {
-    writeFileSync(join(project, 'file'), '');
+  it('the directory of a command is refused where it is not absolute', async () => {
     expect(await resolved(project, 'src')).toBe('bad_argument');
+  });
+
+  it('the directory of a command is refused where it does not exist', async () => {
     expect(await resolved(project, join(project, 'gone'))).toBe('cwd_missing');
+  });
+
+  it('the directory of a command is refused where it is a file', async () => {
+    writeFileSync(join(project, 'file'), '');
     expect(await resolved(project, join(project, 'file'))).toBe('cwd_missing');
   });
 
@@ -121,7 +136,7 @@ describe('the directory of a command', () => {
 });
 
 describe('a repository with linked work trees', () => {
-  it('a repository with linked work trees needs a cwd, and lists them', async () => {
+  it('a command without a cwd is refused with the list of the linked work trees', async () => {
     const linked = join(root, 'linked');
     repository(project, { linked });
     for (const base of [project, linked, join(project, 'src')]) {
@@ -131,32 +146,41 @@ describe('a repository with linked work trees', () => {
       expect(result).toMatchObject({ ok: false, error: { code: 'worktree_ambiguous' } });
       expect(result.ok ? '' : result.error.message).toContain(`${project}, ${linked}`);
     }
+  });
+
+  it('the directory of a command may lie in any work tree of the repository', async () => {
+    const linked = join(root, 'linked');
+    repository(project, { linked });
     expect(await resolved(project, linked)).toBe(linked);
     expect(await resolved(linked, join(project, 'src'))).toBe(join(project, 'src'));
   });
 
-  it('a repository with linked work trees may be one that the client names: then its work trees are the ones to choose from', async () => {
+  /** The server was started in the user's home, and the client names the project as its root. */
+  function rootedByClient() {
     const linked = join(root, 'linked');
     repository(project, { linked });
     const directory = new WorkingDirectory(home, home);
     directory.setClientRoots(Promise.resolve([pathToFileURL(project).href]));
-    expect(
-      await directory.resolve(undefined, [], UNKNOWN).then(ok, (error: MeshError) => err(error)),
-    ).toMatchObject({
-      ok: false,
-      error: { code: 'worktree_ambiguous' },
+    return { directory, linked };
+  }
+
+  it("a command needs a cwd where the client's root has linked work trees", async () => {
+    const { directory } = rootedByClient();
+    await expect(directory.resolve(undefined, [], UNKNOWN)).rejects.toMatchObject({
+      code: 'worktree_ambiguous',
     });
-    expect(
-      await directory.resolve(linked, [], UNKNOWN).then(ok, (error: MeshError) => err(error)),
-    ).toEqual({
-      ok: true,
-      value: linked,
+  });
+
+  it("a command may run in a linked work tree of the client's root", async () => {
+    const { directory, linked } = rootedByClient();
+    expect(await directory.resolve(linked, [], UNKNOWN)).toBe(linked);
+  });
+
+  it("a command may not run outside the work trees of the client's root", async () => {
+    const { directory } = rootedByClient();
+    await expect(directory.resolve(join(root, 'elsewhere'), [], UNKNOWN)).rejects.toMatchObject({
+      code: 'cwd_not_allowed',
     });
-    expect(
-      await directory
-        .resolve(join(root, 'elsewhere'), [], UNKNOWN)
-        .then(ok, (error: MeshError) => err(error)),
-    ).toMatchObject({ ok: false });
   });
 
   it('a client whose agents all work in one folder needs no cwd beside linked work trees', async () => {
@@ -178,9 +202,12 @@ describe('a repository with linked work trees', () => {
     expect(await resolved(project, undefined)).toBe(project);
   });
 
-  it('the search for work trees reads relative paths and bare repositories', async () => {
+  it('the search for work trees reads relative paths', async () => {
     repository(project, { linked: join(home, 'linked') }, true);
     expect((await repositoryAround(project))?.worktrees).toEqual([project, join(home, 'linked')]);
+  });
+
+  it('the search for work trees finds those of a bare repository', async () => {
     const bare = join(root, 'bare.git');
     writeTree(bare, {
       HEAD: 'ref: refs/heads/main\n',

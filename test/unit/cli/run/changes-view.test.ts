@@ -31,24 +31,31 @@ describe('what became of the files, on a terminal', () => {
     expect(changesLines(addChanges(EMPTY_TOTALS, NONE, 'b'), '')).toEqual([]);
   });
 
-  test('changed files are counted, and what stayed is named with how to fetch it', () => {
-    const seen = addChanges(
-      EMPTY_TOTALS,
-      {
-        ...NONE,
-        returned: ['a', 'b'],
-        deleted: ['c'],
-        conflicts: ['d'],
-        held_back: ['e'],
-        left_there: [build],
-      },
-      'b',
-    );
-    expect(changesLines(seen, '')).toEqual([
+  const ofEachKind = addChanges(
+    EMPTY_TOTALS,
+    {
+      ...NONE,
+      returned: ['a', 'b'],
+      deleted: ['c'],
+      conflicts: ['d'],
+      held_back: ['e'],
+      left_there: [build],
+    },
+    'b',
+  );
+
+  test('the summary of changes has a clause for each kind of change', () => {
+    expect(changesLines(ofEachKind, '')).toEqual([
       '2 files came back (a, b); c deleted; d changed here too: one version was kept aside; e held back',
       "build/ (12 files, 3.4 MiB) stayed on b: to bring it back, run the command with --out 'build/**'",
     ]);
-    expect(changesLines(seen, 'sub/dir')[1]).toContain("--out '../../build/**'");
+  });
+
+  test('the --out for what stayed there is relative to where the command ran', () => {
+    expect(changesLines(ofEachKind, 'sub/dir')[1]).toContain("--out '../../build/**'");
+  });
+
+  test('the --out for what stayed there escapes the signs of patterns', () => {
     const odd = { path: 'app/[id]*.o', files: 1, bytes: 1 };
     const lines = changesLines(addChanges(EMPTY_TOTALS, { ...NONE, left_there: [odd] }, 'b'), '');
     expect(lines.join('')).toContain(String.raw`--out 'app/\[id]\*.o'`);
@@ -71,7 +78,7 @@ describe('what became of the files, on a terminal', () => {
     expect(hint('build/', 2, 'build')).toContain("--out '**'");
   });
 
-  test('the summary of changes of a batch is added up, each file once and each folder once a node', () => {
+  test('the summary of a batch names each file once, and each folder once for a node', () => {
     const one = { ...NONE, returned: ['a'], left_there: [build] };
     let seen = EMPTY_TOTALS;
     for (const node of ['b', 'b', 'c', 'd', 'e']) seen = addChanges(seen, one, node);
@@ -108,7 +115,7 @@ describe('what became of the files, on a terminal', () => {
 });
 
 describe('apply, workspaces and secrets', () => {
-  test('apply has a line a file', () => {
+  test('apply has a line for each file', () => {
     const more = { returned: 3, deleted: 0, conflicts: 0, held_back: 0, left_there: 0 };
     const changes = {
       ...NONE,
@@ -125,32 +132,46 @@ describe('apply, workspaces and secrets', () => {
       'conflict    c',
       '! look',
     ]);
+  });
+
+  test('apply says so if nothing was left to apply', () => {
     expect(applyView({ job: '01J', changes: NONE, notices: [] })).toBe(
       'nothing was left to apply of 01J',
     );
   });
 
+  const one = {
+    name: 'app-1a2b',
+    origin: HOSTILE,
+    origin_id: 'a'.repeat(52),
+    root: '/home/me/app',
+    slots: 2,
+    in_use: 1,
+    bytes: 2048,
+    used_ms: 0,
+  };
+  const table = workspacesView(
+    { notices: [], workspaces: [one], store_bytes: 4096 },
+    60_000,
+    null,
+    false,
+  );
+
+  test('the table of workspaces has no control characters', () => {
+    expect(table).not.toMatch(CONTROLS);
+  });
+
   test('workspaces are a table', () => {
-    const one = {
-      name: 'app-1a2b',
-      origin: HOSTILE,
-      origin_id: 'a'.repeat(52),
-      root: '/home/me/app',
-      slots: 2,
-      in_use: 1,
-      bytes: 2048,
-      used_ms: 0,
-    };
-    const view = workspacesView(
-      { notices: [], workspaces: [one], store_bytes: 4096 },
-      60_000,
-      null,
-      false,
-    );
-    expect(view).toMatch(
+    expect(table).toMatch(
       /^PROJECT +FROM +COPIES +IN USE +SIZE +USED +PATH THERE\napp-1a2b +x.+ 2 +1 +2\.0 KiB +1 min ago +\/home\/me\/app\n/,
     );
-    expect(view).toContain('also 4.0 KiB of stored files');
+  });
+
+  test('the table of workspaces names the size of the stored files', () => {
+    expect(table).toContain('also 4.0 KiB of stored files');
+  });
+
+  test('the table of workspaces cuts a long path to the width of the terminal', () => {
     const long = { ...one, origin: 'desk', root: `/home/me/${'deep/'.repeat(20)}app` };
     const narrow = workspacesView(
       { notices: [], workspaces: [long], store_bytes: 0 },
@@ -160,13 +181,15 @@ describe('apply, workspaces and secrets', () => {
     ).split('\n');
     expect(narrow[1]).toHaveLength(80);
     expect(narrow[1]).toMatch(/^app-1a2b .* …[a-z/]+deep\/app$/);
-    expect(view).not.toMatch(CONTROLS);
+  });
+
+  test('no workspaces are said to be none', () => {
     expect(workspacesView({ notices: [], workspaces: [], store_bytes: 0 }, 0, null, false)).toMatch(
       /^no workspaces/,
     );
   });
 
-  test('secrets say what was decided, and how to decide', () => {
+  test('secrets are listed with their decisions, above the commands that decide', () => {
     const files = [
       { path: '.env', decision: null },
       { path: 'key.pem', decision: 'skip' },
@@ -180,6 +203,9 @@ describe('apply, workspaces and secrets', () => {
       String.raw`  sent         x\u001b[2J\u202e\u000ay`,
       'decide with `meshwork secrets send FILE…` or `meshwork secrets skip FILE…`',
     ]);
+  });
+
+  test('a project without secrets is said to have none', () => {
     expect(secretsView({ root: '/p', notices: [], files: [] })).toBe('/p: no untracked secrets');
   });
 });

@@ -33,7 +33,7 @@ async function written({
       nowMs += afterMs;
       return code;
     },
-    { isTTY, write: (part: string) => (text += part) !== '' } as NodeJS.WriteStream,
+    { isTTY, write: (piece: string) => (text += piece) !== '' } as NodeJS.WriteStream,
     () => nowMs,
   );
   expect(ran).toBe(code);
@@ -41,32 +41,35 @@ async function written({
 }
 
 describe('the bell', () => {
-  it.each<[string, Ended]>([
-    ['asked for', { afterMs: 60_000, notify: true }],
-    ['as the settings say', { afterMs: 60_000, setting: true }],
-    ['after a failure', { afterMs: 60_000, notify: true, code: 1 }],
-  ])('the bell rings at the end of a job: %s', async (_, ended) =>
+  it.each<Ended & { when: string }>([
+    { when: 'asked for', afterMs: 60_000, notify: true },
+    { when: 'as the settings say', afterMs: 60_000, setting: true },
+    { when: 'after a failure', afterMs: 60_000, notify: true, code: 1 },
+  ])('the bell rings at the end of a job: $when', async (ended) =>
     expect((await written(ended)).at(-1)).toBe('\u0007'),
   );
 
-  it.each<[string, Ended]>([
-    ['it was short', { afterMs: 59_999, notify: true }],
-    ['nobody asked for it', { afterMs: 60_000, setting: false }],
-    ['nobody asked for it, and no daemon runs', { afterMs: 60_000 }],
-    ['--no-notify', { afterMs: 60_000, setting: true, notify: false }],
-    ['stderr is no terminal', { afterMs: 60_000, notify: true, isTTY: false }],
-    ['Ctrl-C ended it', { afterMs: 60_000, notify: true, code: 130 }],
-  ])('the bell is silent at the end of a job: %s', async (_, ended) =>
+  it.each<Ended & { when: string }>([
+    { when: 'it was short', afterMs: 59_999, notify: true },
+    { when: 'nobody asked for it', afterMs: 60_000, setting: false },
+    { when: 'nobody asked for it, and no daemon runs', afterMs: 60_000 },
+    { when: '--no-notify', afterMs: 60_000, setting: true, notify: false },
+    { when: 'stderr is no terminal', afterMs: 60_000, notify: true, isTTY: false },
+    { when: 'Ctrl-C ended it', afterMs: 60_000, notify: true, code: 130 },
+  ])('the bell is silent at the end of a job: $when', async (ended) =>
     expect(await written(ended)).toBe(''),
   );
 });
 
 it.each([
-  [{ TERM: 'xterm-kitty' }, '\u001B]99;o=unfocused;meshwork: done\u001B\\'],
-  [{ TERM: 'xterm-256color', TERM_PROGRAM: 'iTerm.app' }, '\u001B]9;meshwork: done\u001B\\'],
-  [{ TERM: 'foot' }, '\u001B]777;notify;meshwork;done\u001B\\'],
-  [{ TERM: 'xterm-256color' }, ''],
-  [{ TERM: 'tmux-256color', TERM_PROGRAM: 'tmux', TMUX: '/tmp/x' }, ''],
-])('a terminal with %j gets a notification in the form that it shows, if any', (env, text) =>
+  { env: { TERM: 'xterm-kitty' }, text: '\u001B]99;o=unfocused;meshwork: done\u001B\\' },
+  {
+    env: { TERM: 'xterm-256color', TERM_PROGRAM: 'iTerm.app' },
+    text: '\u001B]9;meshwork: done\u001B\\',
+  },
+  { env: { TERM: 'foot' }, text: '\u001B]777;notify;meshwork;done\u001B\\' },
+  { env: { TERM: 'xterm-256color' }, text: '' },
+  { env: { TERM: 'tmux-256color', TERM_PROGRAM: 'tmux', TMUX: '/tmp/x' }, text: '' },
+])('a terminal with $env gets a notification in the form that it shows, if any', ({ env, text }) =>
   expect(notificationFor(env, 'done')).toBe(text),
 );

@@ -37,7 +37,10 @@ async function twoGroups(halt: Halt | null = null) {
   const done = batch.run();
   while (groups.length < 2) await nextTurn();
   const [first, second] = groups as [FakeJob, FakeJob];
-  const stop = (): Promise<void> => (batch.stop(), done);
+  const stop = (): Promise<void> => {
+    batch.stop();
+    return done;
+  };
   return { api, first, second, ends, stop };
 }
 
@@ -83,12 +86,13 @@ it('a batch calls no item a success whose output was lost on its way', async () 
     first.event({ kind: 'item', index, run: runObject({ stdout_bytes: 5 }) });
   first.end({ error, success: false, notices: ['where it is'] });
   await nextTurn();
-  const short = { success: false, error, notices: ['where it is'] };
-  expect([0, 1, 2].map((at) => ends.get(String(Number(first.line) + at)))).toMatchObject([
-    { success: true, notices: [] },
-    short,
-    short,
-  ]);
+  const endOf = (index: number) => ends.get(String(Number(first.line) + index));
+  const lacksOutput = { success: false, error, notices: ['where it is'] };
+  expect({ whole: endOf(0), cut: endOf(1), missing: endOf(2) }).toMatchObject({
+    whole: { success: true, notices: [] },
+    cut: lacksOutput,
+    missing: lacksOutput,
+  });
   await stop();
 });
 
@@ -133,21 +137,45 @@ describe('the jobs of a batch on two slots', () => {
   const alone = (count: number): number[] => Array.from({ length: count }, () => 1);
 
   it.each([
-    ['tiny items on a near link', 40, 5, 2, [...alone(4), 20, 16]],
-    ['tiny items on a far link', 40, 5, 120, [...alone(4), 36]],
-    [
-      'compilations, in ever smaller groups',
-      100,
-      100,
-      2,
-      [...alone(4), 24, 18, 14, 10, 8, 6, 4, 3, 3, 2, ...alone(4)],
-    ],
-    ['longer items on a near link', 20, 500, 2, alone(20)],
-    ['the same items on a far link', 20, 500, 120, [...alone(4), 4, 3, 3, 2, ...alone(4)]],
-    ['long items on any link', 20, 1500, 2000, alone(20)],
+    {
+      what: 'tiny items on a near link',
+      count: 40,
+      itemMs: 5,
+      dispatchMs: 2,
+      sizes: [...alone(4), 20, 16],
+    },
+    {
+      what: 'tiny items on a far link',
+      count: 40,
+      itemMs: 5,
+      dispatchMs: 120,
+      sizes: [...alone(4), 36],
+    },
+    {
+      what: 'compilations, in ever smaller groups',
+      count: 100,
+      itemMs: 100,
+      dispatchMs: 2,
+      sizes: [...alone(4), 24, 18, 14, 10, 8, 6, 4, 3, 3, 2, ...alone(4)],
+    },
+    {
+      what: 'longer items on a near link',
+      count: 20,
+      itemMs: 500,
+      dispatchMs: 2,
+      sizes: alone(20),
+    },
+    {
+      what: 'longer items on a far link',
+      count: 20,
+      itemMs: 500,
+      dispatchMs: 120,
+      sizes: [...alone(4), 4, 3, 3, 2, ...alone(4)],
+    },
+    { what: 'long items on any link', count: 20, itemMs: 1500, dispatchMs: 2000, sizes: alone(20) },
   ])(
-    'a batch on two slots forms groups that suit %s',
-    async (_, count, itemMs, dispatchMs, sizes) => {
+    'a batch on two slots forms groups that suit $what',
+    async ({ count, itemMs, dispatchMs, sizes }) => {
       expect(await jobSizes(count, itemMs, dispatchMs)).toEqual(sizes);
     },
   );
@@ -163,7 +191,8 @@ describe('the jobs of a batch on two slots', () => {
       return api.jobs.length;
     };
     while (api.jobs.length === 0) await nextTurn();
-    expect([await jobsAfter('syncing'), await jobsAfter('running')]).toEqual([4, 20]);
+    expect(await jobsAfter('syncing')).toBe(4);
+    expect(await jobsAfter('running')).toBe(20);
     batch.stop();
     await done;
   });

@@ -6,10 +6,10 @@ import { FakeDaemon, FINISHED, recordOf } from '../../mcp/fake-daemon.ts';
 
 describe('--halt', () => {
   test.each([
-    ['now,fail=1', { when: 'now', failures: 1, unit: 'jobs' }],
-    ['soon,fail=30%', { when: 'soon', failures: 30, unit: 'percent' }],
-    ['never', null],
-  ])('--halt %s is understood', (text, halt) => {
+    { text: 'now,fail=1', halt: { when: 'now', failures: 1, unit: 'jobs' } },
+    { text: 'soon,fail=30%', halt: { when: 'soon', failures: 30, unit: 'percent' } },
+    { text: 'never', halt: null },
+  ])('--halt $text is understood', ({ text, halt }) => {
     expect(parseHalt(text)).toEqual({ ok: true, value: halt });
   });
 
@@ -27,16 +27,18 @@ describe('--halt', () => {
     expect(parseHalt(text).ok).toBe(false);
   });
 
-  test('--halt counts, or compares with what has finished', () => {
-    const count = { when: 'now', failures: 2, unit: 'jobs' } as const;
-    expect([haltReached(count, 1, 9), haltReached(count, 2, 2)]).toEqual([false, true]);
-    const half = { when: 'now', failures: 50, unit: 'percent' } as const;
-    expect([haltReached(half, 2, 2), haltReached(half, 2, 4), haltReached(half, 2, 5)]).toEqual([
-      false,
-      true,
-      false,
-    ]);
-  });
+  test.each([
+    { failures: 2, unit: 'jobs', failed: 1, finished: 9, isReached: false },
+    { failures: 2, unit: 'jobs', failed: 2, finished: 2, isReached: true },
+    { failures: 50, unit: 'percent', failed: 2, finished: 2, isReached: false },
+    { failures: 50, unit: 'percent', failed: 2, finished: 4, isReached: true },
+    { failures: 50, unit: 'percent', failed: 2, finished: 5, isReached: false },
+  ] as const)(
+    '--halt at $failures $unit is reached when $failed of $finished have failed: $isReached',
+    ({ failures, unit, failed, finished, isReached }) => {
+      expect(haltReached({ when: 'now', failures, unit }, failed, finished)).toBe(isReached);
+    },
+  );
 });
 
 const FIRST = { when: 'now', failures: 1, unit: 'jobs' } as const;
