@@ -29,13 +29,13 @@ describe('how long a call waits', () => {
   it.each(
     someOf(
       [
-        ['claude-code', 110],
-        ['claude-ai', 45],
-        ['Visual Studio Code', 45],
+        { name: 'claude-code', seconds: 110 },
+        { name: 'claude-ai', seconds: 45 },
+        { name: 'Visual Studio Code', seconds: 45 },
       ],
       1,
     ),
-  )('a call of %s waits %i seconds', async (name, seconds) => {
+  )('a call of $name waits $seconds seconds', async ({ name, seconds }) => {
     const raw = await hello(name);
     const { next } = await raw.call('cluster_bash', { command: 'true', background: true });
     expect(next).toContain(`wait_s ${seconds}`);
@@ -44,21 +44,26 @@ describe('how long a call waits', () => {
 });
 
 describe('the text of a result', () => {
-  it('the text of a result is the whole document for clients from before structured content, and short for all others', async () => {
-    const texts = ['2025-03-26', '2025-06-18'].map(async (version) => {
-      const raw = new RawMcp(mesh.node('origin').home, folder);
-      await raw.initialize('old', {}, version);
-      const { result } = await raw.answer(
-        raw.send('tools/call', { name: 'cluster_status', arguments: {} }),
-      );
-      const content = (result?.['content'] ?? []) as { text: string }[];
-      await raw.end();
-      return { told: JSON.parse(content[0]?.text ?? ''), document: result?.['structuredContent'] };
-    });
-    const [old, recent] = await Promise.all(texts);
-    expect(old?.told).toEqual(old?.document);
-    expect(recent?.told).not.toHaveProperty('mesh_id');
-    expect(recent?.document).toHaveProperty('mesh_id');
+  async function statusFor(protocolVersion: string) {
+    const raw = new RawMcp(mesh.node('origin').home, folder);
+    await raw.initialize('old', {}, protocolVersion);
+    const { result } = await raw.answer(
+      raw.send('tools/call', { name: 'cluster_status', arguments: {} }),
+    );
+    const content = (result?.['content'] ?? []) as { text: string }[];
+    await raw.end();
+    return { told: JSON.parse(content[0]?.text ?? ''), document: result?.['structuredContent'] };
+  }
+
+  it('the text of a result is the whole document for a client from before structured content', async () => {
+    const { told, document } = await statusFor('2025-03-26');
+    expect(told).toEqual(document);
+  });
+
+  it('the text of a result is short for a client that reads structured content', async () => {
+    const { told, document } = await statusFor('2025-06-18');
+    expect(told).not.toHaveProperty('mesh_id');
+    expect(document).toHaveProperty('mesh_id');
   });
 });
 
@@ -77,33 +82,50 @@ describe("a client's project, without CLAUDE_PROJECT_DIR", () => {
     return { raw, pwd, userHome, one: one ?? '', two: two ?? '' };
   };
 
-  it("a client's project without CLAUDE_PROJECT_DIR is the only root that it names, and any of several may be named", async () => {
-    const { raw, pwd, userHome, one, two } = await inHome({ roots: { listChanged: true } });
-    const gone = pathToFileURL(join(userHome, 'gone')).href;
-    await raw.giveRoots(
-      pathToFileURL(one).href,
-      gone,
-      'vscode-vfs://github/a/b',
-      'file:///a%2Fb',
-      'file://host/a',
-      7,
-    );
-    expect(await pwd()).toBe(one);
-    expect(await pwd(one)).toBe(one);
-    expect(await pwd(two)).toBe('cwd_not_allowed');
-    raw.line('{"jsonrpc":"2.0","method":"notifications/roots/list_changed"}');
-    const both = Promise.all([pwd(), pwd(one), pwd(two)]);
-    await raw.giveRoots(`${pathToFileURL(one).href}/`, pathToFileURL(two).href);
-    expect(await both).toEqual([userHome, one, two]);
-    await raw.end();
+  describe('with one root that exists, and later with two', () => {
+    let folders: { userHome: string; one: string; two: string };
+    /** Where a command ran, or why it was refused, by the `cwd` that it was given. */
+    let withOneRoot: Record<'none' | 'one' | 'two', unknown>;
+    let withTwoRoots: typeof withOneRoot;
+
+    beforeAll(async () => {
+      const { raw, pwd, userHome, one, two } = await inHome({ roots: { listChanged: true } });
+      folders = { userHome, one, two };
+      const gone = pathToFileURL(join(userHome, 'gone')).href;
+      await raw.giveRoots(
+        pathToFileURL(one).href,
+        gone,
+        'vscode-vfs://github/a/b',
+        'file:///a%2Fb',
+        'file://host/a',
+        7,
+      );
+      withOneRoot = { none: await pwd(), one: await pwd(one), two: await pwd(two) };
+
+      // These calls are made before the client has answered.
+      raw.line('{"jsonrpc":"2.0","method":"notifications/roots/list_changed"}');
+      const calls = Promise.all([pwd(), pwd(one), pwd(two)]);
+      await raw.giveRoots(`${pathToFileURL(one).href}/`, pathToFileURL(two).href);
+      const [inNone, inOne, inTwo] = await calls;
+      withTwoRoots = { none: inNone, one: inOne, two: inTwo };
+      await raw.end();
+    });
+
+    it("a client's project without CLAUDE_PROJECT_DIR is the only root that it names", () => {
+      expect(withOneRoot).toEqual({ none: folders.one, one: folders.one, two: 'cwd_not_allowed' });
+    });
+
+    it('a call may name any of the roots that its client has given since', () => {
+      expect(withTwoRoots).toEqual({ none: folders.userHome, one: folders.one, two: folders.two });
+    });
   });
 
   it.each([
-    ['names no roots', {}],
-    ['does not answer', { roots: {} }],
+    { does: 'names no roots', capabilities: {} },
+    { does: 'does not answer', capabilities: { roots: {} } },
   ])(
-    "a client's project without CLAUDE_PROJECT_DIR is where the server was started for one that %s",
-    async (_, capabilities) => {
+    "a client's project without CLAUDE_PROJECT_DIR is where the server was started for one that $does",
+    async ({ capabilities }) => {
       const { raw, pwd, userHome, one } = await inHome(capabilities);
       expect(await pwd()).toBe(userHome);
       expect(await pwd(one)).toBe('cwd_not_allowed');
@@ -116,14 +138,8 @@ describe('a call that its client gives up', () => {
   const living = (words: string): number =>
     processesNamed(words).filter(({ args }) => args === words).length;
 
-  it.each([
-    ['SdkError: Request timed out', 'goes on'],
-    ['McpError: MCP error -32001: Request timed out', 'goes on'],
-    ['timed out after 60.0s', 'goes on'],
-    ['AbortError: remote-cancel', 'ends'],
-    ['caller cancelled', 'ends'],
-    [undefined, 'ends'],
-  ])('a call that its client gives up with the reason %j %s', async (reason, then) => {
+  /** Starts a command that waits for the file `go`, and gives up its call. */
+  async function giveUpCall(reason: string | undefined) {
     const raw = await hello('claude-code');
     const words = sleepWords();
     const go = join(folder, words.replace(' ', '-'));
@@ -146,15 +162,28 @@ describe('a call that its client gives up', () => {
         String(job['command']).includes(words),
       );
     };
-    if (then === 'ends') {
+    return { raw, words, go, listed };
+  }
+
+  it.each(['AbortError: remote-cancel', 'caller cancelled', undefined])(
+    'a call that its client gives up with the reason %j ends',
+    async (reason) => {
+      const { raw, words, listed } = await giveUpCall(reason);
       await until('it is gone', () => living(words) === 0, TREE_GONE_MS_MAX);
       await until(
         'it counts as cancelled',
         async () => (await listed())?.['reason'] === 'cancelled',
       );
       await raw.end();
-      return;
-    }
+    },
+  );
+
+  it.each([
+    'SdkError: Request timed out',
+    'McpError: MCP error -32001: Request timed out',
+    'timed out after 60.0s',
+  ])('a call that its client gives up with the reason %j goes on', async (reason) => {
+    const { raw, go, listed } = await giveUpCall(reason);
     // It outlives the server, too: only then is it known not to hang on the call any more.
     const { job_id } = await until('it is listed', listed);
     await raw.end();

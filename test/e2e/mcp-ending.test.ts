@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
+import { type Called, McpSession, RawMcp } from '../fixtures/mcp-client.ts';
 import { processesNamed, sleepWords, TestMesh, TREE_GONE_MS_MAX } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { someOf } from '../fixtures/soak.ts';
@@ -41,21 +41,29 @@ const onPeer = (line: string) => ({
 });
 
 describe('the end of a call', () => {
-  it('the cancellation of a call ends the remote tree, and the server goes on', async () => {
+  describe('a call that is cancelled', () => {
     const { line, words } = tree();
-    const controller = new AbortController();
-    const call = shared.call('offload_to', onPeer(line).arguments, { signal: controller.signal });
-    const refused = expect(call).rejects.toThrow();
-    await up(words);
-    controller.abort();
-    await refused;
-    await gone(words);
-    expect((await shared.call('cluster_bash', { command: 'echo on' })).document['stdout']).toBe(
-      'on\n',
-    );
+
+    beforeAll(async () => {
+      const controller = new AbortController();
+      const call = shared.call('offload_to', onPeer(line).arguments, { signal: controller.signal });
+      const refused = expect(call).rejects.toThrow();
+      await up(words);
+      controller.abort();
+      await refused;
+    });
+
+    it('the cancellation of a call ends the remote tree', async () => {
+      await gone(words);
+    });
+
+    it('the server goes on after the cancellation of a call', async () => {
+      const { document } = await shared.call('cluster_bash', { command: 'echo on' });
+      expect(document['stdout']).toBe('on\n');
+    });
   });
 
-  it('the cancellation of a batch ends all of it, and starts no more of it', async () => {
+  it('the cancellation of a batch leaves none of it running or waiting', async () => {
     const { words } = tree();
     const controller = new AbortController();
     const commands = Array.from({ length: 100 }, () => words);
@@ -97,51 +105,79 @@ describe('the end of a call', () => {
   );
 });
 
-describe('the end of the daemon', () => {
-  it('the MCP server starts a crashed daemon again if nobody else does, and the call goes on', async () => {
-    const mine = await TestMesh.start(['alone']);
-    const alone = mine.node('alone');
-    const cwd = mine.folder('project');
-    const session = await McpSession.start(alone.home, cwd, {
-      MESHWORK_MDNS: 'false',
-      MESHWORK_LISTEN: '127.0.0.1:0',
-      MESHWORK_FACTS_FILE: alone.factsPath,
-    });
+/** A mesh of one node, with a server that can start that node's daemon again. */
+async function startAlone() {
+  const mine = await TestMesh.start(['alone']);
+  const alone = mine.node('alone');
+  const cwd = mine.folder('project');
+  const session = await McpSession.start(alone.home, cwd, {
+    MESHWORK_MDNS: 'false',
+    MESHWORK_LISTEN: '127.0.0.1:0',
+    MESHWORK_FACTS_FILE: alone.factsPath,
+  });
+  const stop = async (): Promise<void> => {
+    await session.close();
+    await mine.stop();
+  };
+  return { alone, cwd, session, stop };
+}
+
+describe('a daemon that crashes during a call, and that nobody else starts', () => {
+  let during: Called;
+  let next: Called;
+
+  beforeAll(async () => {
+    const { alone, cwd, session, stop } = await startAlone();
     const { words } = tree();
     const go = join(cwd, 'go');
     const command = `echo half; ${words} & until [ -e ${go} ]; do sleep 0.1; done; echo whole; exit 3`;
     const call = session.call('cluster_bash', { command, wait_s: CALL_S });
     await until('it runs', () => living(words) === 1);
+
     await alone.crash();
     writeFileSync(go, '');
-    const { document, isError } = await call;
-    expect(isError).toBe(false);
-    expect(document).toMatchObject({ return_code: 3, stdout: 'half\nwhole\n', reason: 'exited' });
-    const after = await session.call('cluster_bash', { command: 'echo again' });
-    expect(after).toMatchObject({ isError: false, document: { stdout: 'again\n' } });
+    during = await call;
+    next = await session.call('cluster_bash', { command: 'echo again' });
+
     await gone(words);
-    await session.close();
-    await mine.stop();
+    await stop();
   });
 
-  it('`down` cancels the calls under way, and the next call starts a daemon', async () => {
-    const mine = await TestMesh.start(['alone']);
-    const alone = mine.node('alone');
-    const cwd = mine.folder('project');
-    const session = await McpSession.start(alone.home, cwd, {
-      MESHWORK_MDNS: 'false',
-      MESHWORK_LISTEN: '127.0.0.1:0',
-      MESHWORK_FACTS_FILE: alone.factsPath,
+  it('a call goes on, since the MCP server starts a crashed daemon again', () => {
+    expect(during).toMatchObject({
+      isError: false,
+      document: { return_code: 3, stdout: 'half\nwhole\n', reason: 'exited' },
     });
+  });
+
+  it('the daemon that the MCP server has started after a crash serves the next call', () => {
+    expect(next).toMatchObject({ isError: false, document: { stdout: 'again\n' } });
+  });
+});
+
+describe('`down` during a call', () => {
+  let during: Called;
+  let next: Called;
+
+  beforeAll(async () => {
+    const { alone, session, stop } = await startAlone();
     const { words } = tree();
     const call = session.call('cluster_bash', { command: words, wait_s: CALL_S });
     await until('it runs', () => living(words) === 1);
+
     await alone.down();
-    expect(await call).toMatchObject({ isError: true, document: { success: false } });
+    during = await call;
     await gone(words);
-    const after = await session.call('cluster_bash', { command: 'echo again' });
-    expect(after).toMatchObject({ isError: false, document: { stdout: 'again\n' } });
-    await session.close();
-    await mine.stop();
+
+    next = await session.call('cluster_bash', { command: 'echo again' });
+    await stop();
+  });
+
+  it('`down` cancels the calls under way', () => {
+    expect(during).toMatchObject({ isError: true, document: { success: false } });
+  });
+
+  it('the next call after `down` starts a daemon', () => {
+    expect(next).toMatchObject({ isError: false, document: { stdout: 'again\n' } });
   });
 });

@@ -1,7 +1,7 @@
 import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { isLacking } from '../fixtures/needs.ts';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
@@ -75,8 +75,11 @@ const call = (name: string, ...args: string[]): Promise<Inspected> =>
   );
 
 describe('MCP Inspector', () => {
-  it('MCP Inspector lists and calls every tool', async (context) => {
-    if (missing !== null) return context.skip(missing);
+  beforeEach((context) => {
+    if (missing !== null) context.skip(missing);
+  });
+
+  it('MCP Inspector lists every tool', async () => {
     const { tools } = await inspect('--method', 'tools/list');
     expect(tools?.map(({ name }) => name).sort()).toEqual([
       'cluster_bash',
@@ -90,6 +93,9 @@ describe('MCP Inspector', () => {
       'offload_to',
       'parallel_execute',
     ]);
+  });
+
+  it('MCP Inspector runs a command, here or on a node that cluster_status has named', async () => {
     const status = await call('cluster_status');
     const [node] = (status.structuredContent?.['nodes'] ?? []) as { name: string }[];
     const command = 'command=echo hi; exit 2';
@@ -102,11 +108,20 @@ describe('MCP Inspector', () => {
         structuredContent: { return_code: 2, stdout: 'hi\n' },
       });
     }
+  });
+
+  it('MCP Inspector runs a batch', async () => {
     const batch = await call('parallel_execute', 'commands=["echo a","exit 3"]');
     expect(batch.structuredContent).toMatchObject({ succeeded: 1, failed: 1 });
+  });
+
+  it('MCP Inspector has a route explained', async () => {
     expect((await call('explain_route', 'command=git push')).structuredContent).toMatchObject({
       class: 'bound',
     });
+  });
+
+  it('MCP Inspector gets an error for a bad argument', async () => {
     expect(await call('cluster_bash', 'command=ls', 'timeout_s=-1')).toMatchObject({
       isError: true,
     });

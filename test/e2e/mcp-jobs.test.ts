@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
+import { type Called, McpSession, RawMcp } from '../fixtures/mcp-client.ts';
 import {
   PATIENT,
   processesNamed,
@@ -72,124 +72,214 @@ async function follow(job_id: unknown, from: { stream: string; offset: unknown }
   throw new Error('job_output came to no end in 100 calls');
 }
 
-describe('a call that waits no longer', () => {
-  it('a call that waits no longer returns what there is and the id; job_output follows to the exit code, without gap or repeat', async () => {
+type Document = Called['document'];
+type Followed = Awaited<ReturnType<typeof follow>>;
+
+describe('a call that waits no longer, whose job is followed to its end', () => {
+  const lines = (from: number, to: number): string =>
+    Array.from({ length: to - from + 1 }, (_, at) => `${from + at}\n`).join('');
+  let call: Called;
+  let stdoutSoFar: Document;
+  let stderrSoFar: Document;
+  let rest: Followed;
+  let merged: Followed;
+
+  beforeAll(async () => {
     const job = held('echo é >&2; seq 1 2000', 'seq 2001 20000; exit 7');
-    const { document, isError, text } = await onPeer(job.line, { wait_s: 2 });
-    expect(isError).toBe(false);
-    expect(JSON.parse(text)).toMatchObject({
-      state: document['state'],
-      next: expect.stringContaining('job_output'),
+    call = await onPeer(job.line, { wait_s: 2 });
+    const { job_id, stdout_bytes } = call.document;
+
+    stdoutSoFar = await until('it has said half', async () => {
+      const { document } = await session.call('job_output', {
+        job_id,
+        stream: 'stdout',
+        wait_s: 1,
+      });
+      return document['next_offset'] === lines(1, 2000).length ? document : null;
     });
-    expect(document).toMatchObject({
+    stderrSoFar = (await session.call('job_output', { job_id, stream: 'stderr', wait_s: 20 }))
+      .document;
+
+    job.release();
+    rest = await follow(job_id, { stream: 'stdout', offset: stdout_bytes });
+    await gone(job.words);
+    merged = await follow(job_id, { stream: 'merged', offset: 0 });
+  });
+
+  it('a call that waits no longer has no verdict', () => {
+    expect(call.isError).toBe(false);
+    expect(call.document).toMatchObject({
       state: expect.not.stringMatching('finished'),
       return_code: null,
       success: null,
       reason: null,
     });
-    expect(document['next']).toContain('job_output');
-    const lines = (from: number, to: number): string =>
-      Array.from({ length: to - from + 1 }, (_, at) => `${from + at}\n`).join('');
-    // All of it but where the machine is slow.
-    expect(lines(1, 2000).startsWith(String(document['stdout']))).toBe(true);
-    expect(document['stdout_bytes']).toBe(String(document['stdout']).length);
-    const job_id = document['job_id'];
-    const early = await until('it has said half', async () => {
-      const { document: told } = await session.call('job_output', {
-        job_id,
-        stream: 'stdout',
-        wait_s: 1,
-      });
-      return told['next_offset'] === lines(1, 2000).length ? told : null;
+  });
+
+  it('a call that waits no longer names job_output as the next call, in its text too', () => {
+    expect(call.document['next']).toContain('job_output');
+    expect(JSON.parse(call.text)).toMatchObject({
+      state: call.document['state'],
+      next: expect.stringContaining('job_output'),
     });
-    expect(early).toMatchObject({ output: lines(1, 2000), state: 'running', at_end: false });
-    const stderr = await session.call('job_output', { job_id, stream: 'stderr', wait_s: 20 });
-    expect(stderr.document).toMatchObject({
+  });
+
+  it('a call that waits no longer returns the output so far, with its size', () => {
+    const stdout = String(call.document['stdout']);
+    // All of it but where the machine is slow.
+    expect(lines(1, 2000).startsWith(stdout)).toBe(true);
+    expect(call.document['stdout_bytes']).toBe(stdout.length);
+  });
+
+  it('job_output reads each stream of a job that still runs', () => {
+    expect(stdoutSoFar).toMatchObject({ output: lines(1, 2000), state: 'running', at_end: false });
+    expect(stderrSoFar).toMatchObject({
       output: 'é\n',
       next_offset: 3,
       state: 'running',
       at_end: false,
     });
-    job.release();
-    const rest = await follow(job_id, { stream: 'stdout', offset: document['stdout_bytes'] });
-    expect(String(document['stdout']) + rest.text).toBe(lines(1, 20_000));
+  });
+
+  it('job_output reads on from where a call has stopped, without gap or repeat', () => {
+    expect(String(call.document['stdout']) + rest.text).toBe(lines(1, 20_000));
+  });
+
+  it('job_output gives the exit code of a job that has outlived its call', () => {
     expect(rest.document).toMatchObject({
       return_code: 7,
       success: false,
       reason: 'exited',
       executed_on: 'peer',
     });
-    await gone(job.words);
-    const whole = await follow(job_id, { stream: 'merged', offset: 0 });
-    expect(whole.text.length).toBe(`${lines(1, 20_000)}é\n`.length);
   });
 
-  it('a call that waits no longer gives a link to the job, which can be read and is listed', async () => {
+  it('the merged output of a job that has outlived its call has all of both streams', () => {
+    expect(merged.text.length).toBe(`${lines(1, 20_000)}é\n`.length);
+  });
+});
+
+describe('the link to a job that has outlived its call', () => {
+  let content: { type: string; uri?: string }[];
+  let uri: string;
+  let listedUris: string[];
+  let whileRunning: Document;
+  let followed: Followed;
+  let afterEnd: Document;
+
+  async function readResource(): Promise<Document> {
+    const { contents } = await session.client.readResource({ uri });
+    const [first] = contents as { text: string }[];
+    return JSON.parse(first?.text ?? '') as Document;
+  }
+
+  beforeAll(async () => {
     const job = held('echo up', 'echo down');
     const result = await session.client.callTool({
       name: 'cluster_bash',
       arguments: { command: job.line, wait_s: 1 },
     });
-    const content = result.content as { type: string; uri?: string; text?: string }[];
-    expect(content.map(({ type }) => type)).toEqual(['text', 'resource_link']);
-    const uri = content[1]?.uri ?? '';
-    const read = async (): Promise<Record<string, unknown>> => {
-      const { contents } = await session.client.readResource({ uri });
-      const [first] = contents as { text: string }[];
-      return JSON.parse(first?.text ?? '') as Record<string, unknown>;
-    };
-    const isUp = async (): Promise<boolean> => (await read())['output'] === 'up\n';
-    await until('it says what it said', isUp);
-    expect(await read()).toMatchObject({ state: 'running', output: 'up\n', return_code: null });
+    content = result.content as typeof content;
+    uri = content[1]?.uri ?? '';
+
+    await until('it says what it said', async () => (await readResource())['output'] === 'up\n');
+    whileRunning = await readResource();
     const { resources } = await session.client.listResources();
-    expect(resources.map((resource) => resource.uri)).toContain(uri);
+    listedUris = resources.map((resource) => resource.uri);
+
     job.release();
-    const { document } = await follow(uri, { stream: 'merged', offset: 0 });
-    expect(document).toMatchObject({ return_code: 0 });
-    expect(await read()).toMatchObject({ state: 'finished', output: 'up\ndown\n', return_code: 0 });
+    followed = await follow(uri, { stream: 'merged', offset: 0 });
+    afterEnd = await readResource();
   });
 
-  it('a call that waits no longer leaves a job that job_cancel ends, with its tree; and a second time is told how it ended', async () => {
-    const job = held('echo up', 'true');
-    const { document } = await onPeer(job.line, { wait_s: 1 });
+  it('a call that waits no longer gives a link to the job after its text', () => {
+    expect(content.map(({ type }) => type)).toEqual(['text', 'resource_link']);
+  });
+
+  it('the link to a job is among the listed resources', () => {
+    expect(listedUris).toContain(uri);
+  });
+
+  it('the link to a job gives its state and output at the time of reading', () => {
+    expect(whileRunning).toMatchObject({ state: 'running', output: 'up\n', return_code: null });
+    expect(afterEnd).toMatchObject({ state: 'finished', output: 'up\ndown\n', return_code: 0 });
+  });
+
+  it('job_output takes the link to a job for its id', () => {
+    expect(followed.document).toMatchObject({ return_code: 0 });
+  });
+});
+
+describe('job_cancel of a job that has outlived its call', () => {
+  let job: ReturnType<typeof held>;
+  let job_id: unknown;
+  let cancelled: Called;
+
+  beforeAll(async () => {
+    job = held('echo up', 'true');
+    ({ job_id } = (await onPeer(job.line, { wait_s: 1 })).document);
     await until('it runs', () => living(job.words) === 1);
-    const cancelled = await session.call('job_cancel', { job_id: document['job_id'] });
+    cancelled = await session.call('job_cancel', { job_id });
+  });
+
+  it('job_cancel ends a job with its tree', async () => {
     expect(cancelled).toMatchObject({
       isError: false,
       document: { state: 'finished', reason: 'cancelled' },
     });
     await gone(job.words);
-    expect((await follow(document['job_id'], { stream: 'stdout', offset: 0 })).text).toBe('up\n');
-    const again = await session.call('job_cancel', { job_id: document['job_id'] });
+  });
+
+  it('the output of a cancelled job stays readable', async () => {
+    expect((await follow(job_id, { stream: 'stdout', offset: 0 })).text).toBe('up\n');
+  });
+
+  it('a second job_cancel is told that the job has finished', async () => {
+    const again = await session.call('job_cancel', { job_id });
     expect(again).toMatchObject({ isError: true, document: { error: { code: 'job_finished' } } });
   });
 });
 
 describe('a job in the background', () => {
-  it('a job in the background goes on when its client is gone, and another client, at another node, finds and reads it', async () => {
-    const first = await McpSession.start(mesh.node('origin').home, folder);
-    const job = held('echo up', 'echo end >&2; exit 5');
-    const { document, isError } = await onPeer(job.line, { background: true }, first);
-    expect(isError).toBe(false);
-    expect(document).toMatchObject({ return_code: null });
-    await first.close();
-    const other = await McpSession.start(mesh.node('peer').home, folder);
-    // A node that does not answer at once is left out, which the list says.
-    const found = await until('it is listed there', async () => {
-      const { document: list } = await other.call('job_list', {});
-      return (list['jobs'] as Record<string, unknown>[]).find(
-        ({ job_id }) => job_id === document['job_id'],
-      );
+  describe('whose client is gone, seen by a client at another node', () => {
+    let submitted: Called;
+    let listed: Document;
+    let end: Followed;
+
+    beforeAll(async () => {
+      const first = await McpSession.start(mesh.node('origin').home, folder);
+      const job = held('echo up', 'echo end >&2; exit 5');
+      submitted = await onPeer(job.line, { background: true }, first);
+      const { job_id } = submitted.document;
+      await first.close();
+
+      const other = await McpSession.start(mesh.node('peer').home, folder);
+      // A node that does not answer at once is left out, which the list says.
+      listed = await until('it is listed there', async () => {
+        const { document } = await other.call('job_list', {});
+        return (document['jobs'] as Document[]).find((one) => one['job_id'] === job_id);
+      });
+
+      job.release();
+      end = await follow(job_id, { stream: 'merged', offset: 0 }, other);
+      await other.close();
+      await gone(job.words);
     });
-    expect(found).toMatchObject({ submitted_at: 'origin' });
-    job.release();
-    const end = await follow(document['job_id'], { stream: 'merged', offset: 0 }, other);
-    expect(end).toMatchObject({
-      text: 'up\nend\n',
-      document: { return_code: 5, executed_on: 'peer' },
+
+    it('a call with `background` returns without an exit code', () => {
+      expect(submitted).toMatchObject({ isError: false, document: { return_code: null } });
     });
-    await other.close();
-    await gone(job.words);
+
+    it('a job in the background is listed at another node, with its origin', () => {
+      expect(listed).toMatchObject({ submitted_at: 'origin' });
+    });
+
+    it('a job in the background can be read to its end at another node after its client has gone', () => {
+      expect(end).toMatchObject({
+        text: 'up\nend\n',
+        document: { return_code: 5, executed_on: 'peer' },
+      });
+    });
   });
 
   it('a job in the background says at once that no node can take it', async () => {
@@ -203,7 +293,7 @@ describe('a job in the background', () => {
     expect(document).toMatchObject({ reason: 'refused', error: { code: 'no_capable_node' } });
   });
 
-  it('a job in the background goes on when the server that handed it out is killed, while the job of a call that waits is ended', async () => {
+  it('of the jobs of a server that is killed, only those in the background go on', async () => {
     const raw = new RawMcp(mesh.node('origin').home, folder);
     await raw.initialize();
     const handedOut = held('echo up', 'exit 3');
@@ -230,31 +320,38 @@ describe('a job in the background', () => {
 });
 
 describe('job_output', () => {
-  it('job_output refuses what it cannot read, with the reason and what to do', async () => {
-    const { document } = await session.call('cluster_bash', { command: 'printf 12345' });
-    const job_id = document['job_id'];
-    for (const [args, code] of [
-      [{ job_id: '01ARZ3NDEKTSV4RRFFQ69G5FAV' }, 'job_unknown'],
-      [{ job_id: '../../etc' }, 'job_unknown'],
-      [{ job_id, offset: -1 }, 'offset_out_of_range'],
-      [{ job_id, offset: 6 }, 'offset_out_of_range'],
-      [{ job_id, stream: 'both' }, 'bad_argument'],
-    ] as const) {
-      const refused = await session.call('job_output', args);
-      expect(refused, JSON.stringify(args)).toMatchObject({
-        isError: true,
-        document: { error: { code } },
-      });
-    }
-    const read = await session.call('job_output', { job_id, offset: 3 });
-    expect(read.document).toMatchObject({
-      output: '45',
-      next_offset: 5,
-      at_end: true,
-      return_code: 0,
+  describe('of a job that has written five bytes', () => {
+    let job_id: unknown;
+
+    beforeAll(async () => {
+      ({ job_id } = (await session.call('cluster_bash', { command: 'printf 12345' })).document);
     });
-    const { document: end } = await session.call('job_output', { job_id, offset: 5 });
-    expect(end).toMatchObject({ output: '', next_offset: 5, at_end: true });
+
+    it.each([
+      { args: { job_id: '01ARZ3NDEKTSV4RRFFQ69G5FAV' }, code: 'job_unknown' },
+      { args: { job_id: '../../etc' }, code: 'job_unknown' },
+      { args: { offset: -1 }, code: 'offset_out_of_range' },
+      { args: { offset: 6 }, code: 'offset_out_of_range' },
+      { args: { stream: 'both' }, code: 'bad_argument' },
+    ])('job_output refuses $args with $code', async ({ args, code }) => {
+      const refused = await session.call('job_output', { job_id, ...args });
+      expect(refused).toMatchObject({ isError: true, document: { error: { code } } });
+    });
+
+    it('job_output reads from an offset within the output', async () => {
+      const { document } = await session.call('job_output', { job_id, offset: 3 });
+      expect(document).toMatchObject({
+        output: '45',
+        next_offset: 5,
+        at_end: true,
+        return_code: 0,
+      });
+    });
+
+    it('job_output reads nothing from the offset at the end of the output', async () => {
+      const { document } = await session.call('job_output', { job_id, offset: 5 });
+      expect(document).toMatchObject({ output: '', next_offset: 5, at_end: true });
+    });
   });
 
   it('job_output reads a long output in pieces that fit, from the offset that the result named', async () => {
@@ -274,7 +371,7 @@ describe('job_output', () => {
 });
 
 describe('parallel_execute', () => {
-  it('parallel_execute returns what is done and the ids of what goes on', async () => {
+  it('parallel_execute gives each command its result, or the id by which to follow it', async () => {
     const job = held('echo up', 'exit 9');
     const commands = ['echo quick', job.line, 'exit 4'];
     const { document, text, isError } = await session.call('parallel_execute', {
@@ -328,28 +425,40 @@ describe('parallel_execute', () => {
 });
 
 describe('progress', () => {
-  it('progress says where a command runs and what it wrote last, and why one waits', async () => {
+  const WAITS = /slot|full|queue/;
+  const RUNS = /on peer.*working/;
+  const told: string[] = [];
+
+  // The command first waits for a slot, and then runs. Each stage lasts until a message has named it.
+  beforeAll(async () => {
     const busy = held('true', 'true');
     const { nodes } = await mesh.node('peer').status();
     const slots = Number(nodes.find(({ name }) => name === 'peer')?.['slots']);
     await Promise.all(Array.from({ length: slots }, () => onPeer(busy.line, { background: true })));
     await until('every slot is taken', () => living(busy.words) === slots);
-    const told: string[] = [];
+
     const job = held('echo working', 'true');
     const call = session.call(
       'offload_to',
       { command: job.line, node_id: 'peer', wait_s: CALL_S },
       { onprogress: ({ message }) => told.push(message ?? '') },
     );
-    await until('it says why it waits', () =>
-      told.some((message) => /slot|full|queue/.test(message)),
-    );
+    await until('it says why it waits', () => told.some((message) => WAITS.test(message)));
     busy.release();
-    await until('it says what it does', () =>
-      told.some((message) => /on peer.*working/.test(message)),
-    );
+    await until('it says what it does', () => told.some((message) => RUNS.test(message)));
     job.release();
     expect((await call).document).toMatchObject({ return_code: 0 });
+  });
+
+  it('progress says why a command waits', () => {
+    expect(told).toContainEqual(expect.stringMatching(WAITS));
+  });
+
+  it('progress says where a command runs, with its last line', () => {
+    expect(told).toContainEqual(expect.stringMatching(RUNS));
+  });
+
+  it('no message of progress on a job of another node is longer than clients show', () => {
     expect(told.every((message) => message.length <= 200)).toBe(true);
   });
 });

@@ -36,66 +36,122 @@ afterEach(async () => {
   rmSync(root, { recursive: true, force: true });
 });
 
+type Answer = Awaited<ReturnType<RawMcp['answer']>>;
+const METHOD_NOT_FOUND = -32_601;
+
+/** Makes a costly run in the first test that asks for it, with that test's folders. */
+function shared<T>(makeRun: () => Promise<T>): () => Promise<T> {
+  let made: Promise<T> | undefined;
+  return () => (made ??= makeRun());
+}
+
 describe('stdio', () => {
-  it('the MCP server tells a client of revision 2026-07-28 to fall back, and serves one that asks without a handshake', async () => {
-    const raw = new RawMcp(runningHome(), project);
-    const meta = {
-      'io.modelcontextprotocol/protocolVersion': '2026-07-28',
-      'io.modelcontextprotocol/clientCapabilities': {},
-    };
-    expect((await raw.answer(raw.send('server/discover', { _meta: meta }))).error?.code).toBe(
-      -32_601,
-    );
-    const call = { name: 'cluster_bash', arguments: { command: 'echo served' }, _meta: meta };
-    const { result } = await raw.answer(raw.send('tools/call', call));
-    expect(result?.['structuredContent']).toMatchObject({ stdout: 'served\n' });
-    expect((await raw.initialize()).result).toMatchObject({ serverInfo: { name: 'meshwork' } });
-    await raw.end();
+  describe('a client of revision 2026-07-28', () => {
+    let answers: Record<'discovery' | 'call' | 'handshake', Answer>;
+
+    beforeAll(async () => {
+      const raw = new RawMcp(runningHome(), mesh.folder('project'));
+      const meta = {
+        'io.modelcontextprotocol/protocolVersion': '2026-07-28',
+        'io.modelcontextprotocol/clientCapabilities': {},
+      };
+      const call = { name: 'cluster_bash', arguments: { command: 'echo served' }, _meta: meta };
+      answers = {
+        discovery: await raw.answer(raw.send('server/discover', { _meta: meta })),
+        call: await raw.answer(raw.send('tools/call', call)),
+        handshake: await raw.initialize(),
+      };
+      await raw.end();
+    });
+
+    it('the MCP server lets a client of revision 2026-07-28 fall back to the handshake', () => {
+      expect(answers.discovery.error?.code).toBe(METHOD_NOT_FOUND);
+      expect(answers.handshake.result).toMatchObject({ serverInfo: { name: 'meshwork' } });
+    });
+
+    it('the MCP server serves a client that asks without a handshake', () => {
+      expect(answers.call.result?.['structuredContent']).toMatchObject({ stdout: 'served\n' });
+    });
   });
 
-  it('the MCP server carries JSON-RPC and nothing else, whatever comes in', async () => {
-    const raw = new RawMcp(runningHome(), project);
-    const unknown = raw.send('server/discover');
-    raw.line('this is not JSON');
-    raw.line('{"jsonrpc":"1.0"}');
-    raw.line('[]');
-    raw.line('');
-    const hello = await raw.initialize();
-    expect(hello.result).toMatchObject({
-      serverInfo: { name: 'meshwork' },
-      capabilities: { tools: {} },
-    });
-    expect((await raw.answer(unknown)).error?.code).toBe(-32_601);
-    const answers = [
-      raw.send('tools/call', {
-        name: 'cluster_bash',
-        arguments: { command: 'echo hello; printf "\\033[2J{}\\n" >&2' },
-      }),
-      raw.send('tools/call', { name: 'cluster_bash', arguments: 'ls' }),
-      raw.send('tools/call', { name: 'cluster_bash', arguments: { command: {} } }),
-      raw.send('tools/call', { name: 7 }),
-      raw.send('tools/call', { name: 'no_such_tool', arguments: {} }),
-      raw.send('tools/call', {}),
-      raw.send('prompts/list'),
-      raw.send('ping'),
+  describe('a client that sends all kinds of things', () => {
+    const MALFORMED = [
+      { method: 'tools/call', params: { name: 'cluster_bash', arguments: 'ls' } },
+      { method: 'tools/call', params: { name: 7 } },
+      { method: 'tools/call', params: { name: 'no_such_tool', arguments: {} } },
+      { method: 'tools/call', params: {} },
+      { method: 'prompts/list', params: {} },
     ];
-    const [ran, ...others] = await Promise.all(answers.map((id) => raw.answer(id)));
-    expect(ran?.result).toMatchObject({
-      isError: false,
-      structuredContent: { stdout: 'hello\n' },
+    let raw: RawMcp;
+    let answers: Record<'handshake' | 'unknownMethod' | 'command' | 'badArgument' | 'ping', Answer>;
+    let answersToMalformed: Answer[];
+
+    beforeAll(async () => {
+      raw = new RawMcp(runningHome(), mesh.folder('project'));
+      const ask = (method: string, params = {}): Promise<Answer> =>
+        raw.answer(raw.send(method, params));
+      const bash = (command: unknown): Promise<Answer> =>
+        ask('tools/call', { name: 'cluster_bash', arguments: { command } });
+
+      const unknownMethod = ask('server/discover');
+      for (const line of ['this is not JSON', '{"jsonrpc":"1.0"}', '[]', '']) raw.line(line);
+      const handshake = await raw.initialize();
+
+      const command = bash('echo hello; printf "\\033[2J{}\\n" >&2');
+      const badArgument = bash({});
+      const malformed = MALFORMED.map(({ method, params }) => ask(method, params));
+      const ping = ask('ping');
+
+      answersToMalformed = await Promise.all(malformed);
+      answers = {
+        handshake,
+        unknownMethod: await unknownMethod,
+        command: await command,
+        badArgument: await badArgument,
+        ping: await ping,
+      };
+      await raw.end();
     });
-    expect(others[1]?.result).toMatchObject({
-      isError: true,
-      structuredContent: { error: { code: 'bad_argument' } },
+
+    it('the MCP server shakes hands after lines that are no JSON-RPC', () => {
+      expect(answers.handshake.result).toMatchObject({
+        serverInfo: { name: 'meshwork' },
+        capabilities: { tools: {} },
+      });
     });
-    for (const at of [0, 2, 3, 4, 5]) expect(others[at]?.error?.message).toMatch(/./);
-    expect(others[6]?.result).toEqual({});
-    raw.running.child.stdin?.end();
-    const { code } = await raw.running.done;
-    expect(code).toBe(0);
-    expect(
-      raw.messages().every((message) => message.id !== undefined || message.method !== undefined),
-    ).toBe(true);
+
+    it('the MCP server says that it does not know a method', () => {
+      expect(answers.unknownMethod.error?.code).toBe(METHOD_NOT_FOUND);
+    });
+
+    it('the MCP server serves good requests among malformed ones', () => {
+      expect(answers.command.result).toMatchObject({
+        isError: false,
+        structuredContent: { stdout: 'hello\n' },
+      });
+      expect(answers.ping.result).toEqual({});
+    });
+
+    it('the MCP server refuses an argument of the wrong type in a result of the tool', () => {
+      expect(answers.badArgument.result).toMatchObject({
+        isError: true,
+        structuredContent: { error: { code: 'bad_argument' } },
+      });
+    });
+
+    it.for(MALFORMED)('the MCP server answers $method with $params by an error', (request) => {
+      expect(answersToMalformed[MALFORMED.indexOf(request)]?.error?.message).toMatch(/./);
+    });
+
+    it('the MCP server writes JSON-RPC and nothing else, whatever comes in', () => {
+      expect(
+        raw.messages().every((message) => message.id !== undefined || message.method !== undefined),
+      ).toBe(true);
+    });
+
+    it('the MCP server exits with 0 after malformed requests', async () => {
+      expect((await raw.running.done).code).toBe(0);
+    });
   });
 
   it('the MCP server answers what was asked before stdin ended', async () => {
@@ -114,7 +170,7 @@ describe('stdio', () => {
 });
 
 describe('a server that finds no daemon', () => {
-  it('a server that finds no daemon starts one, and lists its tools meanwhile', async () => {
+  it('a server that finds no daemon starts one that outlives it', async () => {
     const session = await McpSession.start(home, project);
     expect((await session.call('cluster_bash', { command: 'echo up' })).document['stdout']).toBe(
       'up\n',
@@ -123,30 +179,40 @@ describe('a server that finds no daemon', () => {
     expect((await run(home, ['status'])).code).toBe(0);
   });
 
-  it('a server that finds no daemon says why none starts, in every call, and works once that is mended', async () => {
+  const withWrongSettings = shared(async () => {
     writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\nslotz = 4\n');
     await prepareHome(home);
     const session = await McpSession.start(home, project, knownTools());
-    for (const name of ['cluster_bash', 'cluster_status'] as const) {
-      const { document, isError } = await session.call(
-        name,
-        name === 'cluster_bash' ? { command: 'ls' } : {},
-      );
-      expect(isError).toBe(true);
-      expect(document).toMatchObject({
-        error: { code: 'bad_config', message: expect.stringContaining('slots') },
-      });
-    }
+    const refusals = {
+      cluster_bash: await session.call('cluster_bash', { command: 'ls' }),
+      cluster_status: await session.call('cluster_status', {}),
+    };
+
     writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\n');
-    expect((await session.call('cluster_bash', { command: 'echo up' })).document['stdout']).toBe(
-      'up\n',
-    );
+    const afterMending = await session.call('cluster_bash', { command: 'echo up' });
     await session.close();
+    return { refusals, afterMending };
+  });
+
+  it.each(['cluster_bash', 'cluster_status'] as const)(
+    'a server that finds no daemon says in a call of %s why none starts',
+    async (tool) => {
+      const { refusals } = await withWrongSettings();
+      expect(refusals[tool]).toMatchObject({
+        isError: true,
+        document: { error: { code: 'bad_config', message: expect.stringContaining('slots') } },
+      });
+    },
+  );
+
+  it('a server that could start no daemon works once the settings are mended', async () => {
+    const { afterMending } = await withWrongSettings();
+    expect(afterMending.document['stdout']).toBe('up\n');
   });
 });
 
 describe('a server that was started without the MESHWORK_HOME of its user', () => {
-  it('a server that was started without the MESHWORK_HOME of its user begins no second node beside the one that runs, and says how to name that', async () => {
+  const besideRunningNode = shared(async () => {
     const userHome = join(root, 'user');
     mkdirSync(userHome);
     await prepareHome(home);
@@ -157,27 +223,42 @@ describe('a server that was started without the MESHWORK_HOME of its user', () =
       MESHWORK_LISTEN: '127.0.0.1:0',
     };
     expect((await run(home, ['up'], { env })).code).toBe(0);
+
     const raw = new RawMcp(null, project, env);
     await raw.initialize();
     const { error } = await raw.call('cluster_bash', { command: 'touch never' });
-    expect(error).toMatchObject({
-      message: expect.stringContaining(`["--home", "${home}", "mcp"]`),
-    });
-    // Tools whose versions the daemon asks for may make folders of their own.
-    expect(readdirSync(userHome)).not.toContain('.local');
-    const here = (...words: string[]) =>
+    const namesInUserHome = readdirSync(userHome);
+
+    const inDefaultHome = (...words: string[]) =>
       startProgram(process.execPath, [CLI, ...words], { env }).done;
-    expect((await here('up')).code).toBe(0);
-    expect(await raw.call('cluster_bash', { command: 'echo up' })).toMatchObject({
-      stdout: 'up\n',
-    });
+    expect((await inDefaultHome('up')).code).toBe(0);
+    const afterUp = await raw.call('cluster_bash', { command: 'echo up' });
     await raw.end();
-    await here('down');
+    await inDefaultHome('down');
+    return { nodeHome: home, error, namesInUserHome, afterUp };
+  });
+
+  it('a server without the MESHWORK_HOME of its user begins no second node beside the one that runs', async () => {
+    const { namesInUserHome } = await besideRunningNode();
+    // Tools whose versions the daemon asks for may make folders of their own.
+    expect(namesInUserHome).not.toContain('.local');
+  });
+
+  it('a server without the MESHWORK_HOME of its user says how to name the node that runs', async () => {
+    const { nodeHome, error } = await besideRunningNode();
+    expect(error).toMatchObject({
+      message: expect.stringContaining(`["--home", "${nodeHome}", "mcp"]`),
+    });
+  });
+
+  it('a server without the MESHWORK_HOME of its user uses a second node that the user has begun', async () => {
+    const { afterUp } = await besideRunningNode();
+    expect(afterUp).toMatchObject({ stdout: 'up\n' });
   });
 });
 
 describe('the project, and the settings', () => {
-  it('the project is CLAUDE_PROJECT_DIR where that is set, and the roots of the settings add to it', async () => {
+  const withProjectAndRoot = shared(async () => {
     const other = join(root, 'other');
     const rooted = join(root, 'rooted');
     for (const folder of [other, rooted]) mkdirSync(folder);
@@ -188,10 +269,25 @@ describe('the project, and the settings', () => {
     const session = await McpSession.start(home, project, env);
     const pwd = async (cwd?: string) =>
       (await session.call('cluster_bash', { command: 'pwd', cwd })).document;
-    expect(await pwd()).toMatchObject({ stdout: `${other}\n`, cwd: other });
-    expect(await pwd(rooted)).toMatchObject({ stdout: `${rooted}\n` });
-    expect(await pwd(project)).toMatchObject({ error: { code: 'cwd_not_allowed' } });
+
+    const ran = {
+      withoutCwd: await pwd(),
+      inRoot: await pwd(rooted),
+      whereStarted: await pwd(project),
+    };
     await session.close();
+    return { other, rooted, ran };
+  });
+
+  it('the project is CLAUDE_PROJECT_DIR where that is set, and not where the server was started', async () => {
+    const { other, ran } = await withProjectAndRoot();
+    expect(ran.withoutCwd).toMatchObject({ stdout: `${other}\n`, cwd: other });
+    expect(ran.whereStarted).toMatchObject({ error: { code: 'cwd_not_allowed' } });
+  });
+
+  it('the roots of the settings add to the project', async () => {
+    const { rooted, ran } = await withProjectAndRoot();
+    expect(ran.inRoot).toMatchObject({ stdout: `${rooted}\n` });
   });
 
   it('a call of a tool has the time limit of the settings', async () => {

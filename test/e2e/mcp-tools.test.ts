@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { McpSession } from '../fixtures/mcp-client.ts';
+import { type Called, McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { PATIENT_LIMIT_S, TestMesh } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
@@ -65,39 +65,55 @@ describe('cluster_bash', () => {
     expect((await bash('cat')).document).toMatchObject({ return_code: 0, stdout: '' });
   });
 
-  it('cluster_bash stays here with auto_route false, whatever the load', async () => {
-    mesh.node('origin').setFacts({ cpu_percent: 95 });
-    await mesh
-      .node('origin')
-      .sees('its own load', ({ nodes }) => nodes.some((node) => node.status === 'overloaded'));
-    const away = await until('the peer answers in time', async () => {
-      const { document } = await session.call('explain_route', { command: HEAVY });
-      if (document['would_run_on'] !== 'peer') return null;
-      const ran = await bash(HEAVY);
-      return wasPassedOver(ran.document) ? null : ran;
+  describe('on an overloaded node', () => {
+    let away: Called;
+    let here: Called;
+
+    beforeAll(async () => {
+      mesh.node('origin').setFacts({ cpu_percent: 95 });
+      await mesh
+        .node('origin')
+        .sees('its own load', ({ nodes }) => nodes.some((node) => node.status === 'overloaded'));
+
+      away = await until('the peer answers in time', async () => {
+        const { document } = await session.call('explain_route', { command: HEAVY });
+        if (document['would_run_on'] !== 'peer') return null;
+        const ran = await bash(HEAVY);
+        return wasPassedOver(ran.document) ? null : ran;
+      });
+      here = await bash(HEAVY, { auto_route: false });
     });
-    expect(away.document).toMatchObject({
-      executed_on: 'peer',
-      auto_routed: true,
-      return_code: 0,
+
+    afterAll(async () => {
+      mesh.node('origin').setFacts({});
+      await mesh
+        .node('origin')
+        .sees('its load gone', ({ nodes }) => nodes.every((node) => node.status === 'healthy'));
     });
-    const here = await bash(HEAVY, { auto_route: false });
-    expect(here.document).toMatchObject({ executed_on: 'origin', auto_routed: false });
-    mesh.node('origin').setFacts({});
-    await mesh
-      .node('origin')
-      .sees('its load gone', ({ nodes }) => nodes.every((node) => node.status === 'healthy'));
+
+    it('cluster_bash sends a heavy command away from an overloaded node', () => {
+      expect(away.document).toMatchObject({
+        executed_on: 'peer',
+        auto_routed: true,
+        return_code: 0,
+      });
+    });
+
+    it('cluster_bash stays here with auto_route false, whatever the load', () => {
+      expect(here.document).toMatchObject({ executed_on: 'origin', auto_routed: false });
+    });
   });
 
-  it("cluster_bash gives the server's environment here, and over it what is named", async () => {
-    const line = 'echo "$LANG|$GIVEN|$SET|$SECRET"';
-    expect((await bash(line, { env: { SET: 'x y' } })).document['stdout']).toBe(
-      'C.UTF-8|by name|x y|no\n',
-    );
-    expect((await bash(line, { env: ['GIVEN', 'SET=1=2'] })).document['stdout']).toBe(
-      'C.UTF-8|by name|1=2|no\n',
-    );
-  });
+  it.each([
+    { env: { SET: 'x y' }, stdout: 'C.UTF-8|by name|x y|no\n' },
+    { env: ['GIVEN', 'SET=1=2'], stdout: 'C.UTF-8|by name|1=2|no\n' },
+  ])(
+    "cluster_bash lays the variables $env over the server's environment",
+    async ({ env, stdout }) => {
+      const { document } = await bash('echo "$LANG|$GIVEN|$SET|$SECRET"', { env });
+      expect(document['stdout']).toBe(stdout);
+    },
+  );
 
   it('cluster_bash ends a command after timeout_s, with its tree', async () => {
     const { document, isError } = await bash('echo before; sleep 600 & wait', {
@@ -120,53 +136,86 @@ describe('cluster_bash', () => {
     expect(JSON.parse(text)).toMatchObject({ stdout: document['stdout'] });
   });
 
-  it('cluster_bash keeps the ends of a long output and puts all of it into a file', async () => {
-    const { document, text } = await bash('seq 1 60000; seq 1 60000 >&2');
-    expect(text.length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
-    expect(document).toMatchObject({ return_code: 0, truncated: true });
-    const whole = Array.from({ length: 60_000 }, (_, at) => `${at + 1}\n`).join('');
-    const notices = document['notices'] as string[];
-    for (const stream of ['stdout', 'stderr']) {
-      expect(document[stream]).toMatch(/^1\n2\n/);
-      expect(document[stream]).toMatch(/\n59999\n60000\n$/);
-      const notice = notices.find((line) => line.startsWith(stream)) ?? '';
+  describe('with two long outputs', () => {
+    const STREAMS = ['stdout', 'stderr'];
+    let long: Called;
+
+    beforeAll(async () => {
+      long = await bash('seq 1 60000; seq 1 60000 >&2');
+    });
+
+    it('cluster_bash cuts long outputs to the size of a result', () => {
+      expect(long.text.length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
+      expect(long.document).toMatchObject({ return_code: 0, truncated: true });
+    });
+
+    it.each(STREAMS)('cluster_bash keeps both ends of a long %s', (stream) => {
+      expect(long.document[stream]).toMatch(/^1\n2\n/);
+      expect(long.document[stream]).toMatch(/\n59999\n60000\n$/);
+    });
+
+    it.each(STREAMS)('cluster_bash puts all of a long %s into a file', (stream) => {
+      const whole = Array.from({ length: 60_000 }, (_, at) => `${at + 1}\n`).join('');
+      const notice =
+        (long.document['notices'] as string[]).find((line) => line.startsWith(stream)) ?? '';
       const path = / in (\S+) on this machine/.exec(notice)?.[1] ?? '';
       expect(path.startsWith(join(mesh.node('origin').home, 'jobs'))).toBe(true);
       expect(readFileSync(path, 'utf8')).toBe(whole);
-    }
+    });
   });
 
-  it('cluster_bash refuses what cannot be run, before anything runs', async () => {
-    for (const [args, code] of [
-      [{ command: '' }, 'bad_command'],
-      [{ command: ' \n\t' }, 'bad_command'],
-      [{ command: '-rf /' }, 'bad_command'],
-      [{ command: 'echo \0' }, 'bad_command'],
-      [{ command: `echo ${'x'.repeat(200_000)}` }, 'bad_argument'],
-      [{ command: 'touch x', requires: ['tool:no-such-tool'] }, 'no_capable_node'],
-      [{ command: 'touch x', requires: ['nonsense'] }, 'no_capable_node'],
-      [{ command: 'touch x', requires_os: 'windows' }, 'no_capable_node'],
-      [{ command: 'touch x', cwd: '/' }, 'cwd_not_allowed'],
-      [{ command: 'touch x', cwd: join(folder, 'gone') }, 'cwd_missing'],
-      [{ command: 'touch x', env: { 'A-B': '1' } }, 'bad_argument'],
-    ] as const) {
-      const { document, isError } = await session.call('cluster_bash', args);
-      expect(document, JSON.stringify(args).slice(0, 80)).toMatchObject({
-        reason: 'refused',
-        return_code: null,
-        error: { code },
-      });
-      expect(isError).toBe(true);
-    }
+  async function expectRefusal(args: Record<string, unknown>, code: string): Promise<void> {
+    const { document, isError } = await session.call('cluster_bash', {
+      command: 'touch x',
+      ...args,
+    });
+    expect(document).toMatchObject({ reason: 'refused', return_code: null, error: { code } });
+    expect(isError).toBe(true);
     expect(existsSync(join(folder, 'x'))).toBe(false);
+  }
+
+  it.each([
+    { what: 'an empty command', args: { command: '' }, code: 'bad_command' },
+    { what: 'a blank command', args: { command: ' \n\t' }, code: 'bad_command' },
+    { what: 'an option as a command', args: { command: '-rf /' }, code: 'bad_command' },
+    { what: 'a NUL byte', args: { command: 'echo \0' }, code: 'bad_command' },
+    {
+      what: 'a command of 200 KB',
+      args: { command: `echo ${'x'.repeat(200_000)}` },
+      code: 'bad_argument',
+    },
+    {
+      what: 'a tool that no node has',
+      args: { requires: ['tool:no-such-tool'] },
+      code: 'no_capable_node',
+    },
+    { what: 'an unknown capability', args: { requires: ['nonsense'] }, code: 'no_capable_node' },
+    {
+      what: 'a system that no node has',
+      args: { requires_os: 'windows' },
+      code: 'no_capable_node',
+    },
+    { what: 'a cwd outside the project', args: { cwd: '/' }, code: 'cwd_not_allowed' },
+    { what: "a bad variable's name", args: { env: { 'A-B': '1' } }, code: 'bad_argument' },
+  ])('cluster_bash refuses $what before anything runs', ({ args, code }) =>
+    expectRefusal(args, code),
+  );
+
+  it('cluster_bash refuses a cwd that does not exist before anything runs', () =>
+    expectRefusal({ cwd: join(folder, 'gone') }, 'cwd_missing'));
+
+  it('the refusal of an empty command names no directory', async () => {
     expect((await bash('')).document['cwd']).toBeNull();
   });
 
-  it('cluster_bash runs a command of 100 KB and one in unicode', async () => {
+  it('cluster_bash runs a command of 100 KB', async () => {
     const long = 'é'.repeat(45_000);
     expect((await bash(`printf %s '${long}' | wc -c | tr -d ' '`)).document['stdout']).toBe(
       '90000\n',
     );
+  });
+
+  it('cluster_bash runs a command in unicode', async () => {
     expect((await bash(`echo '日本 😀'`)).document['stdout']).toBe('日本 😀\n');
   });
 
@@ -177,28 +226,40 @@ describe('cluster_bash', () => {
     expect(both.map(({ document }) => document['return_code'])).toEqual([0, 0]);
   });
 
-  it('cluster_bash tells a client that asks what is going on, and never right before the result', async () => {
+  describe('for a client that asks for progress', () => {
     const told: { progress: number; message?: string | undefined }[] = [];
-    const go = join(folder, 'told');
-    const call = session.call(
-      'cluster_bash',
-      {
-        command: `echo working; until [ -e ${go} ]; do sleep 0.05; done; echo ${'x'.repeat(400)}`,
-        wait_s: 110,
-      },
-      { onprogress: ({ progress, message }) => told.push({ progress, message }) },
-    );
-    await until(
-      'it was told twice',
-      () => told.filter(({ message }) => message?.includes('working')).length >= 2,
-    );
-    writeFileSync(go, '');
-    const { document } = await call;
-    expect(document['return_code']).toBe(0);
-    expect(told.every(({ message }) => (message?.length ?? 999) <= 200)).toBe(true);
-    expect(told.map(({ progress }) => progress)).toEqual(
-      told.map(({ progress }) => progress).toSorted((a, b) => a - b),
-    );
+    let result: Called;
+
+    beforeAll(async () => {
+      const go = join(folder, 'told');
+      const call = session.call(
+        'cluster_bash',
+        {
+          command: `echo working; until [ -e ${go} ]; do sleep 0.05; done; echo ${'x'.repeat(400)}`,
+          wait_s: 110,
+        },
+        { onprogress: ({ progress, message }) => told.push({ progress, message }) },
+      );
+      await until(
+        'it was told twice',
+        () => told.filter(({ message }) => message?.includes('working')).length >= 2,
+      );
+      writeFileSync(go, '');
+      result = await call;
+    });
+
+    it('cluster_bash returns its result after messages of progress', () => {
+      expect(result.document['return_code']).toBe(0);
+    });
+
+    it('no message of progress is longer than clients show', () => {
+      expect(told.every(({ message }) => (message?.length ?? 999) <= 200)).toBe(true);
+    });
+
+    it('the value of progress grows from message to message', () => {
+      const values = told.map(({ progress }) => progress);
+      expect(values).toEqual(values.toSorted((a, b) => a - b));
+    });
   });
 });
 
@@ -229,25 +290,30 @@ describe('offload_to', () => {
 });
 
 describe('parallel_execute', () => {
-  it('parallel_execute gives results in order; one bad command spoils only its own entry', async () => {
+  describe('with five commands, of which one fails and one is empty', () => {
     const commands = ['sleep 0.3; echo first', 'echo second', 'exit 4', '', 'echo "$SET"'];
-    const { document, isError } = await session.call('parallel_execute', {
-      commands,
-      env: { SET: 'set' },
+    let batch: Called;
+    let results: Record<string, unknown>[];
+
+    beforeAll(async () => {
+      batch = await session.call('parallel_execute', { commands, env: { SET: 'set' } });
+      results = batch.document['results'] as typeof results;
     });
-    expect(isError).toBe(false);
-    expect(document).toMatchObject({ succeeded: 3, failed: 2 });
-    const results = document['results'] as Record<string, unknown>[];
-    expect(results.map((entry) => entry['command'])).toEqual(commands);
-    expect(results.map((entry) => entry['stdout'])).toEqual([
-      'first\n',
-      'second\n',
-      '',
-      '',
-      'set\n',
-    ]);
-    expect(results.map((entry) => entry['return_code'])).toEqual([0, 0, 4, null, 0]);
-    expect(results[3]).toMatchObject({ error: { code: 'bad_command' } });
+
+    it('parallel_execute gives the results in the order of the commands', () => {
+      expect(results).toMatchObject([
+        { command: commands[0], stdout: 'first\n', return_code: 0 },
+        { command: commands[1], stdout: 'second\n', return_code: 0 },
+        { command: commands[2], stdout: '', return_code: 4 },
+        { command: commands[3], stdout: '', return_code: null },
+        { command: commands[4], stdout: 'set\n', return_code: 0 },
+      ]);
+    });
+
+    it('a bad command of parallel_execute spoils only its own entry', () => {
+      expect(batch).toMatchObject({ isError: false, document: { succeeded: 3, failed: 2 } });
+      expect(results[3]).toMatchObject({ error: { code: 'bad_command' } });
+    });
   });
 
   it('parallel_execute runs more commands in one call than a result can show', async () => {
@@ -277,51 +343,73 @@ describe('parallel_execute', () => {
     );
   });
 
-  it('parallel_execute refuses a whole call that makes no sense', async () => {
-    for (const args of [
-      {},
-      { commands: [] },
-      { commands: 'ls' },
-      { commands: ['ls'], halt: 'now' },
-      { commands: ['ls'], outputs: '*' },
-    ]) {
-      const { document, isError } = await session.call('parallel_execute', args);
-      expect(isError).toBe(true);
-      expect(document).toMatchObject({
-        results: [],
-        error: { code: 'bad_argument' },
-      });
-    }
+  it.each([
+    {},
+    { commands: [] },
+    { commands: 'ls' },
+    { commands: ['ls'], halt: 'now' },
+    { commands: ['ls'], outputs: '*' },
+  ])('parallel_execute refuses the whole call %j', async (args) => {
+    const { document, isError } = await session.call('parallel_execute', args);
+    expect(isError).toBe(true);
+    expect(document).toMatchObject({ results: [], error: { code: 'bad_argument' } });
   });
 });
 
 describe("a project's files", () => {
-  it("a project's files go along, and come back with what outputs names", async () => {
-    const project = join(folder, 'shipped');
-    mkdirSync(project);
-    writeFileSync(join(project, '.meshworkignore'), 'dist/\n');
-    writeFileSync(join(project, 'in'), 'as it is now\n');
-    const command = 'cp in out; mkdir dist tmp; cp in dist/p; cp in dist/q; echo > .mcp.json; pwd';
-    const args = { command, node_id: 'peer', cwd: project, outputs: ['dist/p'] };
-    const { document, isError } = await session.call('offload_to', args);
-    expect(isError).toBe(false);
-    expect(document).toMatchObject({
-      return_code: 0,
-      changes: { deleted: [], conflicts: [], held_back: ['.mcp.json'] },
+  describe('of a command on another node', () => {
+    let project: string;
+    let ran: Called;
+    let changes: { returned: string[]; left_there: unknown[] };
+
+    beforeAll(async () => {
+      project = join(folder, 'shipped');
+      mkdirSync(project);
+      writeFileSync(join(project, '.meshworkignore'), 'dist/\n');
+      writeFileSync(join(project, 'in'), 'as it is now\n');
+
+      const command =
+        'cp in out; mkdir dist tmp; cp in dist/p; cp in dist/q; echo > .mcp.json; pwd';
+      ran = await session.call('offload_to', {
+        command,
+        node_id: 'peer',
+        cwd: project,
+        outputs: ['dist/p'],
+      });
+      changes = ran.document['changes'] as typeof changes;
     });
-    if (!lacks('views')) expect(document['stdout']).toBe(`${project}\n`);
-    const { returned, left_there: left } = document['changes'] as {
-      returned: string[];
-      left_there: unknown[];
-    };
-    expect([...returned].sort()).toEqual(expect.arrayContaining(['dist/p', 'out']));
-    expect(left).toHaveLength(1);
-    expect((document['notices'] as string[]).join('\n')).toMatch(
-      /\.mcp\.json.*meshwork apply[^]*products stayed on peer/,
-    );
-    for (const path of ['out', 'dist/p'])
+
+    it("a project's files go along with a command", () => {
+      expect(ran).toMatchObject({
+        isError: false,
+        document: { return_code: 0, changes: { deleted: [], conflicts: [] } },
+      });
+      if (!lacks('views')) expect(ran.document['stdout']).toBe(`${project}\n`);
+    });
+
+    it.each([
+      { path: 'out', what: 'a new source' },
+      { path: 'dist/p', what: 'a product that outputs names' },
+    ])('$what comes back from another node', ({ path }) => {
+      expect(changes.returned).toContain(path);
       expect(readFileSync(join(project, path), 'utf8')).toBe('as it is now\n');
-    for (const path of ['dist/q', '.mcp.json']) expect(existsSync(join(project, path))).toBe(false);
+    });
+
+    it('a product that outputs does not name stays on the other node', () => {
+      expect(changes.left_there).toHaveLength(1);
+      expect(existsSync(join(project, 'dist/q'))).toBe(false);
+    });
+
+    it('a new .mcp.json from another node is held back', () => {
+      expect(changes).toMatchObject({ held_back: ['.mcp.json'] });
+      expect(existsSync(join(project, '.mcp.json'))).toBe(false);
+    });
+
+    it('the notices of a result name what was held back before what has stayed there', () => {
+      expect((ran.document['notices'] as string[]).join('\n')).toMatch(
+        /\.mcp\.json.*meshwork apply[^]*products stayed on peer/,
+      );
+    });
   });
 
   it("a project's files are sent for every command of a batch, which do not see each other", async () => {
@@ -337,9 +425,13 @@ describe("a project's files", () => {
 });
 
 describe('cluster_status and explain_route', () => {
-  it('cluster_status shows every node, this one included', async () => {
-    const { document, text } = await session.call('cluster_status', {});
+  it('the text of cluster_status names a tool that all nodes have only once', async () => {
+    const { text } = await session.call('cluster_status', {});
     expect(text.match(/"tool:node"/g)).toHaveLength(1);
+  });
+
+  it('cluster_status shows every node, this one included', async () => {
+    const { document } = await session.call('cluster_status', {});
     const nodes = document['nodes'] as Record<string, unknown>[];
     expect(nodes.map(({ name }) => name).sort()).toEqual(['origin', 'peer']);
     expect(nodes.find(({ id }) => id === document['local_node'])).toMatchObject({
@@ -348,7 +440,7 @@ describe('cluster_status and explain_route', () => {
     });
   });
 
-  it('explain_route says where a command would run and runs nothing', async () => {
+  it('explain_route says where a heavy command would run, without running it', async () => {
     rmSync(join(folder, 'tested'), { force: true });
     // Not HEAVY itself: that is known to be short by now, and so would stay here.
     const explain = () => session.call('explain_route', { command: `${HEAVY} --test-only` });
@@ -361,6 +453,9 @@ describe('cluster_status and explain_route', () => {
     expect(document).toMatchObject({ class: 'heavy', rejected: [], expected: { source: 'class' } });
     expect(document['candidates']).toHaveLength(2);
     expect(existsSync(join(folder, 'tested'))).toBe(false);
+  });
+
+  it('explain_route calls a command bound that is tied to this machine', async () => {
     expect((await session.call('explain_route', { command: 'git push' })).document['class']).toBe(
       'bound',
     );
