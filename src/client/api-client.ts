@@ -5,9 +5,8 @@
 // opens the socket again after a restart of the daemon. `job-spec.ts` makes a job from a command
 // and its options, `job-session.ts` follows one submitted job with its input and output, and
 // `logs.ts` reads the output of any job.
-// `batch/` runs many jobs for `map` and `parallel_execute`, and `split/` builds on it to run one
-// test suite on several nodes. `daemon-control.ts` and `system-service.ts` start and stop the
-// daemon itself.
+// `batch/` runs many jobs for `map` and `parallel_execute`. `daemon-control.ts` and
+// `system-service.ts` start and stop the daemon itself.
 
 import { statSync } from 'node:fs';
 import { hasCode, MeshError, systemCodeOf } from '../util/index.ts';

@@ -9,7 +9,7 @@ import {
   type SplitReport,
   withSplitFacts,
   withSplitNotices,
-} from '../client/split/own-run.ts';
+} from '../split/own-run.ts';
 import type { JobSpec, Target } from '../client/types.ts';
 import { batchDocument } from './batch-report.ts';
 import { type CallPlan, type CommandsRun, runCommands } from './call-run.ts';

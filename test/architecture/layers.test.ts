@@ -19,6 +19,7 @@ const SUBJECTS = [
   'ports',
   'jobs',
   'client',
+  'split',
   'compat',
   'daemon',
   'agents',
@@ -32,6 +33,7 @@ const FOR_INTERFACES = [
   'util',
   'platform',
   'client',
+  'split',
   'agents',
   'commands/rules',
   'settings/rules',
@@ -57,6 +59,7 @@ const WITH_INDEX = ['util', 'commands', 'processes', 'mesh', 'sync', 'ports', 'j
  */
 const TAKES_SINGLE_FILES = [
   'client',
+  'split',
   'daemon/doctor',
   'daemon/sync-worker.ts',
   'main.ts',
@@ -109,7 +112,8 @@ const MAY_USE: Record<string, RegExp> = {
   jobs: /^zod$/,
   compat: /^zod$/,
   daemon: /^(zod|pino)$/,
-  client: /^(zod|@rgrove\/parse-xml)$/,
+  client: /^zod$/,
+  split: /^(zod|@rgrove\/parse-xml)$/,
   agents: /^(diff|execa|jsonc-parser|smol-toml|zod)$/,
   cli: /^(commander|diff|execa|zod)$/,
   mcp: /^(zod|@modelcontextprotocol\/sdk.*)$/,

@@ -38,7 +38,7 @@ const USES: Readonly<Record<string, string>> = {
   'cli/run/changes-view.ts': 'asks whether it exists',
   'client/daemon-control.ts': 'has it parsed',
   'client/kept-name.ts': 'has it parsed, and gives it to saveName',
-  'client/split/project-split.ts': 'asks whether it exists',
+  'split/project-split.ts': 'asks whether it exists',
   'commands/rules/tools/tool-reads.ts': 'means the config.toml of Cargo',
   'commands/rules/tools/tool-settings.ts': 'means the config.toml of Cargo',
   'daemon/daemon.ts': 'has it parsed',

@@ -1,7 +1,7 @@
 /** `run --split` with the real ctest. */
 import { spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
-import { readJunit } from '../../src/client/split/junit.ts';
+import { readJunit } from '../../src/split/suites/junit.ts';
 import { MIB } from '../../src/util/units.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from '../fixtures/split-mesh.ts';

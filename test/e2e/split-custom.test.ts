@@ -1,6 +1,6 @@
 /** `run --split` with the runner that a project describes under `[split]`. */
 import { describe, expect, it } from 'vitest';
-import { readJunit } from '../../src/client/split/junit.ts';
+import { readJunit } from '../../src/split/suites/junit.ts';
 import { nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from '../fixtures/split-mesh.ts';
 
 const mesh = new SplitMesh();

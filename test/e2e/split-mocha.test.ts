@@ -1,6 +1,6 @@
 /** `run --split` with the newest mocha, and with the oldest that the docs name. */
 import { describe, expect, it } from 'vitest';
-import { readJunit } from '../../src/client/split/junit.ts';
+import { readJunit } from '../../src/split/suites/junit.ts';
 import { installInto } from '../fixtures/installed-tool.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';

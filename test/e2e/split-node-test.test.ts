@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { readJunit } from '../../src/client/split/junit.ts';
+import { readJunit } from '../../src/split/suites/junit.ts';
 import { bareHome } from '../fixtures/bare-machine.ts';
 import { installInto } from '../fixtures/installed-tool.ts';
 import { lacks } from '../fixtures/needs.ts';

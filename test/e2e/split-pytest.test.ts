@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
-import { readJunit } from '../../src/client/split/junit.ts';
+import { readJunit } from '../../src/split/suites/junit.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import {

@@ -3,8 +3,8 @@
  * them all here.
  */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { readJunit } from '../../src/client/split/junit.ts';
-import { commandHistory } from '../../src/client/split/suite-history.ts';
+import { readJunit } from '../../src/split/suites/junit.ts';
+import { commandHistory } from '../../src/split/suites/suite-history.ts';
 import { homeAt } from '../../src/settings/home-paths.ts';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';

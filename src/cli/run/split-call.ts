@@ -8,21 +8,24 @@ import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { connectNextDaemon } from '../../client/api-client.ts';
 import { isDefaultHome, resolveHome } from '../../client/daemon-control.ts';
 import { environmentOf } from '../../client/job-spec.ts';
-import type { CallResult } from '../../client/split/call-result.ts';
-import { byNameInPath, withoutCatchers } from '../../client/split/catching.ts';
-import { CaughtCall, type CaughtCallOptions, runWhole } from '../../client/split/caught-call.ts';
+import type { CallResult } from '../../split/suites/call-result.ts';
+import { byNameInPath, withoutCatchers } from '../../split/catching.ts';
+import { CaughtCall, type CaughtCallOptions, runWhole } from '../../split/suites/caught-call.ts';
 import {
   type Inheritance,
   readInheritance,
   TOLD_INHERITANCE,
   withInheritance,
-} from '../../client/split/inheritance.ts';
-import { lineMakerOf } from '../../client/split/rerun-line.ts';
-import type { RunnerCall, Variables } from '../../client/split/runner.ts';
-import { CUSTOM_RUNNER, customRunner } from '../../client/split/runners/custom/custom-runner.ts';
-import { RUNNERS } from '../../client/split/runners/index.ts';
-import { Session, type SessionOrders } from '../../client/split/session.ts';
-import { type CallStreams, ChildPrograms } from '../../client/split/this-machine.ts';
+} from '../../split/suites/inheritance.ts';
+import { lineMakerOf } from '../../split/suites/rerun-line.ts';
+import type { RunnerCall, Variables } from '../../split/suites/test-runner.ts';
+import {
+  CUSTOM_RUNNER,
+  customRunner,
+} from '../../split/suites/test-runners/custom/custom-runner.ts';
+import { RUNNERS } from '../../split/suites/test-runners/index.ts';
+import { Session, type SessionOrders } from '../../split/session.ts';
+import { type CallStreams, ChildPrograms } from '../../split/suites/this-machine.ts';
 import type { StopSignal } from '../../client/types.ts';
 import { quote } from '../argument-bytes.ts';
 import { printDimError, writeTo } from '../output.ts';

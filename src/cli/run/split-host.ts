@@ -8,37 +8,28 @@ import { writeJsonFile } from '../../platform/json-file.ts';
 import { pause } from '../../platform/pause.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
-import { withBuildFacts } from '../../client/split/builds/build-log.ts';
-import { SpreadBuild } from '../../client/split/builds/spread-build.ts';
-import {
-  catchingVariables,
-  installRunnerCatchers,
-  withoutCatchers,
-} from '../../client/split/catching.ts';
-import { writeJunit } from '../../client/split/junit.ts';
+import { withBuildFacts } from '../../split/builds/build-log.ts';
+import { SpreadBuild } from '../../split/builds/spread-build.ts';
+import { catchingVariables, installRunnerCatchers, withoutCatchers } from '../../split/catching.ts';
+import { writeJunit } from '../../split/suites/junit.ts';
 import {
   copyOfLoaderVariables,
   LOADER_NOTICE,
   namesLoaderVariable,
-} from '../../client/split/loader-variables.ts';
-import { lineOf, reportFileOf, type SplitFacts } from '../../client/split/own-run.ts';
-import { type SplitSettings, splitSettingsAt } from '../../client/split/project-split.ts';
+} from '../../split/loader-variables.ts';
+import { lineOf, reportFileOf, type SplitFacts } from '../../split/own-run.ts';
+import { type SplitSettings, splitSettingsAt } from '../../split/project-split.ts';
 import {
   CUSTOM_RUNNER,
   listingNoticeOf,
   wordsOfLine,
-} from '../../client/split/runners/custom/custom-runner.ts';
-import { uncaughtCtestNotice } from '../../client/split/runners/ctest/uncaught.ts';
-import { installOwnCatchers } from '../../client/split/runners/custom/own-catchers.ts';
-import { standsFor } from '../../client/split/runners/custom/stands-for.ts';
-import {
-  digestsOf,
-  type NotedCall,
-  Session,
-  type SessionOrders,
-} from '../../client/split/session.ts';
-import { commandHistory } from '../../client/split/suite-history.ts';
-import { failureLinesOf, type Summary, summaryOf } from '../../client/split/summary.ts';
+} from '../../split/suites/test-runners/custom/custom-runner.ts';
+import { uncaughtCtestNotice } from '../../split/suites/test-runners/ctest/uncaught.ts';
+import { installOwnCatchers } from '../../split/suites/test-runners/custom/own-catchers.ts';
+import { standsFor } from '../../split/suites/test-runners/custom/stands-for.ts';
+import { digestsOf, type NotedCall, Session, type SessionOrders } from '../../split/session.ts';
+import { commandHistory } from '../../split/suites/suite-history.ts';
+import { failureLinesOf, type Summary, summaryOf } from '../../split/summary.ts';
 import type { JobSpec } from '../../client/types.ts';
 import { type JobCall, jobSpecOf } from '../job-options.ts';
 import { printErrorLines } from '../output.ts';

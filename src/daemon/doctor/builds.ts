@@ -10,8 +10,8 @@ import {
   type Compiler,
   identifyHere,
   installCommandFor,
-} from '../../client/split/builds/compilers.ts';
-import { findInPath } from '../../client/split/catching.ts';
+} from '../../split/builds/compilers.ts';
+import { findInPath } from '../../split/catching.ts';
 import type { NodeReport } from '../../client/types.ts';
 import type { Check } from '../../protocol/doctor.ts';
 import { advice, checkOf, type Finding, pass } from './check.ts';

@@ -1,0 +1,147 @@
+// Makes the folders that put catch-build.sh into a PATH, under the names of compilers and build
+// tools.
+import { realpathSync, symlinkSync } from 'node:fs';
+import { basename, dirname, isAbsolute, join } from 'node:path';
+import { fillScript, isPlainPath, quoted } from '../../util/index.ts';
+import { passThroughScript, starterScript, writeIfChanged } from '../../platform/pass-through.ts';
+import type { Home } from '../../client/types.ts';
+import { installCatcherFolder } from '../catcher-folders.ts';
+import { CATCHERS, findInPath, foldersOf, LAUNCHER } from '../catching.ts';
+import type { Variables } from '../suites/test-runner.ts';
+import { SESSION_PREFIX } from '../session.ts';
+import CATCH_BUILD from './catch-build.sh' with { type: 'text' };
+import { type CallKind, CALLS_FOLDER, TOLD_VARIABLES } from './caught-programs.ts';
+import { addLinks, makeShadow, namesIn } from './shadow-folders.ts';
+
+/** Also matches names such as `g++-12` and `aarch64-linux-gnu-gcc`. */
+export const COMPILER_NAME = /^(?:[\w.]+-)*(?:g?cc|[cg]\+\+|clang(?:\+\+)?)(?:-[\d.]+)?$/;
+export const TOOLS: readonly string[] = ['ccache', 'cmake', 'gmake', 'make', 'meson', 'ninja'];
+/** A Makefile looks for these beside its compiler, also with a prefix or a version in the name. */
+const TOOLCHAIN_NAME =
+  /^llvm-|(?:^|-)(?:addr2line|ar|as|c\+\+filt|cpp|dsymutil|gcov|gdb|gfortran|ld(?:\.\w+)?|lipo|lld|nm|objcopy|objdump|ranlib|readelf|size|strings|strip|windres)(?:-[\d.]+)?$/;
+const SCRIPT = 'catch-build.sh';
+/**
+ * A compiler's catcher is a link to a file of this name, since ccache passes over such links when it
+ * looks for the compiler. Otherwise it would key its cache by the catcher, and miss a new compiler.
+ */
+const LINKED_FILE = 'ccache';
+
+export interface BuildCatchers {
+  /** For the PATH: a folder for each one that has compilers. */
+  readonly compilers: readonly string[];
+  /**
+   * The same with links to the linker and its like. Only make and ninja get these, since configure
+   * would note the links.
+   */
+  readonly toolchains: readonly string[];
+  /** These three are folders for the PATH, too. */
+  readonly tools: string;
+  readonly launcher: string;
+  readonly which: string;
+  /** The path of the shell through which make runs each step. */
+  readonly stepShell: string;
+  /** The folder for the catchers that `which` names. */
+  readonly lookups: string;
+}
+
+/** A folder of the PATH, with those of its programs that no earlier folder hides. */
+interface CompilerFolder {
+  readonly path: string;
+  /** For each name, the folder that its links lead to. */
+  readonly compilers: Readonly<Record<string, string>>;
+  readonly toolchain: readonly string[];
+}
+
+/** Only programs that the PATH has get a catcher, so that no script finds one that is missing. */
+export function installBuildCatchers(home: Home, env: Variables): BuildCatchers {
+  const isInstalled = (name: string): boolean => findInPath(name, env) !== null;
+  const compilerFolders = compilerFoldersIn(env);
+  const others: (readonly [CallKind, string])[] = [
+    ...TOOLS.filter(isInstalled).map((name) => ['tool', name] as const),
+    ...['which'].filter(isInstalled).map((name) => ['which', name] as const),
+    ['launcher', LAUNCHER],
+    ['step', 'sh'],
+  ];
+  const scripts = scriptsByName();
+
+  const folder = installCatcherFolder(home, [compilerFolders, others, scripts], (draft, final) => {
+    for (const [name, text] of Object.entries(scripts))
+      writeIfChanged(join(draft, name), `${text}\n`);
+    for (const [kind, name] of others)
+      writeIfChanged(join(draft, kind, name), starterOf(final, kind, name));
+    for (const [at, one] of compilerFolders.entries()) addCompilers(draft, final, one, at);
+  });
+
+  return {
+    compilers: compilerFolders.map(({ path }, at) => shadowIn(folder, `compilers-${at}`, path)),
+    toolchains: compilerFolders.map(({ path }, at) => shadowIn(folder, `toolchain-${at}`, path)),
+    tools: join(folder, 'tool'),
+    launcher: join(folder, 'launcher'),
+    which: join(folder, 'which'),
+    stepShell: join(folder, 'step', 'sh'),
+    lookups: join(folder, 'lookups'),
+  };
+}
+
+function compilerFoldersIn(env: Variables): CompilerFolder[] {
+  return [...new Set(foldersOf(env['PATH']).filter(isAbsolute))].flatMap((path) => {
+    const names = namesIn(path).toSorted();
+    const isFoundHere = (name: string): boolean => findInPath(name, env) === join(path, name);
+    const compilers = names.filter((name) => COMPILER_NAME.test(name) && isFoundHere(name));
+    if (compilers.length === 0) return [];
+
+    const targets = compilers.map((name) => [name, dirname(realpathSync(join(path, name)))]);
+    return {
+      path: realpathSync(path),
+      compilers: Object.fromEntries(targets) as Record<string, string>,
+      toolchain: names.filter((name) => isOfToolchain(name) && isFoundHere(name)),
+    };
+  });
+}
+
+const isOfToolchain = (name: string): boolean =>
+  TOOLCHAIN_NAME.test(name) && !COMPILER_NAME.test(name);
+
+const shadowIn = (folder: string, top: string, real: string): string =>
+  join(folder, top, isPlainPath(real) ? basename(real) || 'bin' : 'bin');
+
+function addCompilers(draft: string, final: string, folder: CompilerFolder, at: number): void {
+  const shadowOf = (real: string, top: string, links: readonly string[]): string => {
+    const shadow = shadowIn(draft, top, real);
+    makeShadow(shadow, real, 1);
+    addLinks(shadow, real, links);
+    return shadow;
+  };
+  const inPath = [
+    shadowOf(folder.path, `compilers-${at}`, []),
+    shadowOf(folder.path, `toolchain-${at}`, folder.toolchain),
+  ];
+
+  for (const [name, target] of Object.entries(folder.compilers)) {
+    const top = `resolved-${name}`;
+    const resolved = shadowOf(target, top, namesIn(target).filter(isOfToolchain));
+    writeIfChanged(join(resolved, LINKED_FILE), starterOf(final, 'compiler', name));
+    const linked = join(shadowIn(final, top, target), LINKED_FILE);
+    for (const shadow of inPath) symlinkSync(linked, join(shadow, name));
+  }
+}
+
+const starterOf = (folder: string, kind: CallKind, name: string): string =>
+  starterScript({
+    script: `"$mw_folder/${SCRIPT}"`,
+    mw_folder: quoted(folder),
+    mw_kind: kind,
+    mw_name: quoted(name),
+  });
+
+function scriptsByName(): Record<string, string> {
+  const catcher = fillScript(CATCH_BUILD, {
+    catchers: CATCHERS,
+    session: SESSION_PREFIX,
+    calls: CALLS_FOLDER,
+    variables: TOLD_VARIABLES.map((name) => `"\${${name}-}"`).join(' '),
+  });
+  return {
+    [SCRIPT]: passThroughScript(catcher),
+  };
+}

@@ -1,0 +1,86 @@
+// Answers `which NAME` in a split run. A folder in the PATH can't have links to all that lies beside
+// a program, since each of them would be found there, and noted by configure. So `which` names a
+// second catcher outside of the PATH, in a whole shadow of the real folder.
+import { readFileSync, realpathSync, statSync, symlinkSync } from 'node:fs';
+import { basename, dirname, isAbsolute, join } from 'node:path';
+import { isPlainPath, quoted } from '../../util/index.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { writeIfChanged } from '../../platform/pass-through.ts';
+import { digestOf } from '../catcher-folders.ts';
+import { findInPath, isCatcher, withoutCatchers } from '../catching.ts';
+import type { Variables } from '../suites/test-runner.ts';
+import { COMPILER_NAME, TOOLS } from './build-catchers.ts';
+import { addLinks, makeShadow, namesIn } from './shadow-folders.ts';
+
+/** Node.js and Python are caught from within, so `which` can name the real ones. */
+const RUNNERS_CAUGHT_BY_PATH: readonly string[] = ['cargo', 'ctest', 'go'];
+
+const needsCatcher = (name: string): boolean =>
+  COMPILER_NAME.test(name) || TOOLS.includes(name) || RUNNERS_CAUGHT_BY_PATH.includes(name);
+
+export class ProgramLookups {
+  readonly #folder: string;
+  /** A Makefile may ask again for each of its files. */
+  readonly #answers = new Map<string, string>();
+
+  constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  /** @returns null if the real `which` shall answer, in a PATH without catchers */
+  answer(name: string, env: Variables): string | null {
+    if (!needsCatcher(name) || catcherOf(name, env) === null) return null;
+    const program = findInPath(name, withoutCatchers(env));
+    if (program === null || !isAbsolute(program)) return null;
+
+    const answer = this.#answers.get(program) ?? this.#shadowProgram(program, env);
+    this.#answers.set(program, answer);
+    return answer;
+  }
+
+  /** If the program is a link to another folder, its catcher is a link to a shadow of that one. */
+  #shadowProgram(program: string, env: Variables): string {
+    const name = basename(program);
+    const folder = realpathSync(dirname(program));
+    const target = realpathSync(program);
+    const root = join(this.#folder, digestOf([program, folder, target]));
+    // A blank may be in the real path, but it is not meshwork's to add one.
+    if (!isPlainPath(root)) return program;
+
+    const found = emptyShadow(join(root, 'found'), folder);
+    if (dirname(target) !== folder) {
+      const resolved = emptyShadow(join(root, 'resolved'), dirname(target));
+      writeIfChanged(join(resolved, basename(target)), catcherFor(program, env));
+      addLinks(resolved, dirname(target), namesIn(dirname(target)));
+      ifThere(() => symlinkSync(join(resolved, basename(target)), join(found, name)), ['EEXIST']);
+    }
+
+    const names = namesIn(folder);
+    for (const caught of names.filter((one) => needsCatcher(one) && catcherOf(one, env) !== null))
+      writeIfChanged(join(found, caught), catcherFor(join(dirname(program), caught), env));
+    addLinks(found, folder, names);
+    return join(found, name);
+  }
+}
+
+function emptyShadow(root: string, real: string): string {
+  const shadow = join(root, real);
+  makeShadow(shadow, real, real.split('/').length - 1);
+  return shadow;
+}
+
+function catcherOf(name: string, env: Variables): string | null {
+  const path = findInPath(name, env);
+  return path !== null && isCatcher(path) ? path : null;
+}
+
+/**
+ * The catcher of the program's name, bound to this very program. Its text changes with the program,
+ * since `ccache $(which gcc)` tells compilers apart by this file.
+ */
+function catcherFor(program: string, env: Variables): string {
+  const catcher = readFileSync(catcherOf(basename(program), env) ?? '', 'utf8');
+  const stats = statSync(program, { throwIfNoEntry: false });
+  const binding = `mw_stands_for=${quoted(program)} # ${stats?.size} bytes, ${stats?.mtimeMs}`;
+  return catcher.replace(/\n(?:mw_stands_for=.*\n)?/, () => `\n${binding}\n`);
+}

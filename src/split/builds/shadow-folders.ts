@@ -1,0 +1,33 @@
+// A build that has found a compiler in the PATH takes more from that path: `$(dir $(CC))objcopy`,
+// or `../lib`. So a catcher lies in a shadow of its program's folder, where links lead to what lies
+// beside and above the real program.
+import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+
+/** A folder with more entries, such as /nix/store, is not worth its links. */
+const LINKS_MAX = 10_000;
+
+export const namesIn = (folder: string): string[] =>
+  ifThere(() => readdirSync(folder), UNREADABLE) ?? [];
+
+/** Adds the links that a shadow lacks. Other runs may do the same meanwhile. */
+export function addLinks(shadow: string, real: string, names: readonly string[]): void {
+  const present = new Set(namesIn(shadow));
+  for (const name of names.filter((one) => !present.has(one)))
+    ifThere(() => symlinkSync(join(real, name), join(shadow, name)), ['EEXIST']);
+}
+
+/**
+ * Makes an empty shadow of a folder, and fills the folders above it with links.
+ * @param shadow must be the only shadow in its top folder, or it could be made through a link
+ * @param parentCount how many folders above it stand for those above the real one
+ */
+export function makeShadow(shadow: string, real: string, parentCount: number): void {
+  mkdirSync(shadow, { recursive: true, mode: 0o700 });
+  if (parentCount === 0) return;
+
+  makeShadow(dirname(shadow), dirname(real), parentCount - 1);
+  const others = namesIn(dirname(real)).filter((name) => name !== basename(shadow));
+  if (others.length <= LINKS_MAX) addLinks(dirname(shadow), dirname(real), others);
+}

@@ -1,0 +1,112 @@
+// The slots that a build holds on other nodes. It takes them as files wait, and gives them back
+// when they are idle, or when other jobs wait and they have had their turn.
+import { MS_PER_SECOND } from '../../util/index.ts';
+import { waitUpTo } from '../../platform/pause.ts';
+import type { ApiClient, JobSpec, NodeReport } from '../../client/types.ts';
+import type { BuildLog } from './build-log.ts';
+import { CompileSlot } from './compile-slot.ts';
+import type { CapableNodes } from './compiler-surveys.ts';
+
+const IDLE_MS_MAX = 2 * MS_PER_SECOND;
+const TURN_MS = 5 * MS_PER_SECOND;
+/** A slot that was given up stays free this long, for a job that waits at another node. */
+const YIELD_MS = 500;
+const END_MS_MAX = 2 * MS_PER_SECOND;
+
+export class SlotPool {
+  readonly #api: ApiClient;
+  readonly #run: JobSpec;
+  readonly #log: BuildLog;
+  readonly #onChange: () => void;
+  readonly #slots = new Set<CompileSlot>();
+  readonly #yielded = new WeakSet<CompileSlot>();
+  readonly #dropped = new Set<NodeReport>();
+
+  /** @param run the user's job, with its batch */
+  constructor(api: ApiClient, run: JobSpec, log: BuildLog, onChange: () => void) {
+    this.#api = api;
+    this.#run = run;
+    this.#log = log;
+    this.#onChange = onChange;
+  }
+
+  /** The slots of these nodes that are open, or about to be. */
+  usable(nodes: CapableNodes): CompileSlot[] {
+    return [...this.#slots].filter(
+      ({ node, state }) => nodes.has(node) && (state === 'open' || state === 'starting'),
+    );
+  }
+
+  /** Asks for one more slot, at the node of which the build holds the smallest share. */
+  grow(nodes: CapableNodes): void {
+    const shareOf = (node: NodeReport): number => this.#slotsOf(node).length / (node.slots ?? 1);
+    const [node] = [...nodes.keys()]
+      .filter((one) => !this.#dropped.has(one) && shareOf(one) < 1)
+      .filter((one) => this.#slotsOf(one).every(({ state }) => state !== 'queued'))
+      .toSorted((a, b) => shareOf(a) - shareOf(b));
+    if (node === undefined) return;
+    const slot = new CompileSlot(this.#api, node, this.#run, {
+      onChange: this.#onChange,
+      onFault: (why) => this.drop(node, why),
+    });
+    this.#slots.add(slot);
+    const forget = (): void => {
+      this.#slots.delete(slot);
+      this.#onChange();
+    };
+    void slot.ended.then(() => setTimeout(forget, this.#yielded.has(slot) ? YIELD_MS : 0).unref());
+  }
+
+  /** Leaves out a node that has failed, and says so. */
+  drop(node: NodeReport, why: string): void {
+    if (this.#dropped.has(node)) return;
+    this.#log.note(`${node.name} dropped out, and its files compiled here: ${why}`);
+    this.leaveOut(node);
+  }
+
+  isLeftOut(node: NodeReport): boolean {
+    return this.#dropped.has(node);
+  }
+
+  /** The node gets no more files of this build. */
+  leaveOut(node: NodeReport): void {
+    this.#dropped.add(node);
+    for (const slot of this.#slotsOf(node)) {
+      slot.abandon();
+      this.#slots.delete(slot);
+    }
+    this.#onChange();
+  }
+
+  /**
+   * @param isBuilding while files compile, a slot that is queued keeps its place
+   * @param queuedCount how many jobs wait in the mesh, with those of this build
+   */
+  giveBack(isBuilding: boolean, queuedCount: number): void {
+    for (const slot of this.#slots)
+      if (slot.idleMs > IDLE_MS_MAX && (slot.state === 'open' || !isBuilding)) slot.close();
+    const due = [...this.#slots].filter(({ state, ageMs }) => state === 'open' && ageMs > TURN_MS);
+    const waiting = queuedCount - [...this.#slots].filter(({ state }) => state === 'queued').length;
+    // It is not known for which node a job waits, so each one frees a slot for it.
+    for (const node of new Set(due.map((slot) => slot.node))) {
+      const freed = this.#slotsOf(node).filter((slot) => this.#yielded.has(slot)).length;
+      const own = due.filter((slot) => slot.node === node);
+      for (const slot of own.slice(0, Math.max(0, waiting - freed))) {
+        this.#yielded.add(slot);
+        slot.close();
+      }
+    }
+  }
+
+  async close(): Promise<void> {
+    for (const slot of this.#slots) {
+      if (slot.isIdle) slot.close();
+      else slot.abandon();
+    }
+    await waitUpTo(Promise.all([...this.#slots].map(({ ended }) => ended)), END_MS_MAX);
+  }
+
+  #slotsOf(node: NodeReport): CompileSlot[] {
+    return [...this.#slots].filter((slot) => slot.node === node);
+  }
+}

@@ -1,0 +1,166 @@
+// Gathers all that a mirror must have for a compilation to find there what it finds here: the
+// listed files, the folders and links on their paths, and the headers whose mere existence counts.
+import { readdirSync, readFileSync, realpathSync } from 'node:fs';
+import { basename, dirname, isAbsolute } from 'node:path';
+import { err, MIB, ok, RecentMap, type Result } from '../../util/index.ts';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import {
+  type Compilation,
+  named,
+  pathFrom,
+  valuesOf,
+  withRole,
+  wordsOf,
+} from './compiler-arguments.ts';
+import { isClang } from './compilers.ts';
+import type { KeptCause } from './kept-causes.ts';
+import { nameOnAnyDisk } from './mirror.ts';
+import type { OwnCompiler } from './own-compiler.ts';
+import { type Entry, type FileEntry, PathWalk } from './path-walk.ts';
+import { findingsIn, type TextFindings } from './source-text.ts';
+
+const SOURCES_BYTES_MAX = 512 * MIB;
+const TEXTS_REMEMBERED_MAX = 50_000;
+const FOLDERS_REMEMBERED_MAX = 1000;
+
+/** A listed file, or the macros of the command line. */
+interface Text extends TextFindings {
+  readonly name: string;
+}
+
+interface Link {
+  readonly path: string;
+  readonly target: string | null;
+}
+
+/** Remembers what it has read, since the files of a build share most of their headers. */
+export class SourceFiles {
+  readonly #findings = new RecentMap<string, TextFindings>(TEXTS_REMEMBERED_MAX);
+  readonly #links = new RecentMap<string, Link[]>(FOLDERS_REMEMBERED_MAX);
+
+  /** @param listed the source and its headers, as the compiler spells them */
+  gather(
+    compilation: Compilation,
+    compiler: OwnCompiler,
+    listed: readonly string[],
+  ): Result<Entry[], KeptCause> {
+    const walk = new PathWalk();
+    const folders = searchedFolders(compilation, compiler);
+    for (const folder of [compilation.cwd, ...folders]) walk.follow(folder);
+
+    const files = followFiles(walk, compilation.cwd, listed);
+    if (!files.ok) return files;
+
+    const texts = [macrosOf(compilation), ...files.value.map((file) => this.#textOf(file))];
+    const cause = causeInTexts(texts, listed) ?? (isClang(compiler) ? null : causeForGcc(texts));
+    if (cause !== null) return err(cause);
+
+    if (!isClang(compiler)) {
+      const neighbours = listed.map((path) => dirname(pathFrom(compilation.cwd, path)));
+      const links = this.#linksTo(files.value, systemFolders(compilation, compiler));
+      for (const path of [...askedPaths(texts, folders, neighbours), ...links]) walk.follow(path);
+    }
+
+    const { pathAboveRoot, entries } = walk;
+    return pathAboveRoot === null ? ok(entries) : err({ kind: 'odd path', subject: pathAboveRoot });
+  }
+
+  #textOf({ path, stamp }: FileEntry): Text {
+    const read = (): TextFindings => findingsIn(readFileSync(path, 'latin1'));
+    const findings = stamp === null ? read() : this.#findings.getOrCreate(stamp, read);
+    return { ...findings, name: basename(path) };
+  }
+
+  /** gcc lists a header of the system by the target of its link, as curses.h for ncurses.h. */
+  #linksTo(files: readonly FileEntry[], folders: readonly string[]): string[] {
+    const targets = new Set(files.map(({ path }) => path));
+    return folders
+      .flatMap((folder) => this.#links.getOrCreate(folder, () => linksIn(folder)))
+      .flatMap(({ path, target }) => (target !== null && targets.has(target) ? path : []));
+  }
+}
+
+const searchedFolders = ({ cwd, options }: Compilation, compiler: OwnCompiler): string[] =>
+  [
+    ...valuesOf(withRole(options, 'header folder')),
+    ...compiler.headerFolders.map(({ path }) => path),
+  ].map((folder) => pathFrom(cwd, folder));
+
+const systemFolders = (compilation: Compilation, compiler: OwnCompiler): string[] =>
+  searchedFolders({ ...compilation, options: named(compilation.options, '-isystem') }, compiler);
+
+function linksIn(folder: string): Link[] {
+  const entries = ifThere(() => readdirSync(folder, { withFileTypes: true }), UNREADABLE) ?? [];
+  return entries
+    .filter((entry) => entry.isSymbolicLink())
+    .map(({ name }) => `${folder}/${name}`)
+    .map((path) => ({ path, target: ifThere(() => realpathSync.native(path), UNREADABLE) }));
+}
+
+function followFiles(
+  walk: PathWalk,
+  cwd: string,
+  listed: readonly string[],
+): Result<FileEntry[], KeptCause> {
+  const files = new Set<FileEntry>();
+  const seen = new Set<string>();
+  for (const path of listed) {
+    const entry = walk.follow(pathFrom(cwd, path));
+    if (entry.kind !== 'file') return err({ kind: 'odd path', subject: path });
+    if (files.has(entry)) continue;
+
+    // A mirror makes two files of a hard link, and may make one of two names that differ in case.
+    const marks = [entry.identity, nameOnAnyDisk(entry)];
+    if (marks.some((mark) => seen.has(mark))) return err({ kind: 'odd path', subject: path });
+    for (const mark of marks) seen.add(mark);
+    files.add(entry);
+  }
+
+  const totalBytes = [...files].reduce((sum, { bytes }) => sum + bytes, 0);
+  return totalBytes > SOURCES_BYTES_MAX ? err({ kind: 'too large' }) : ok([...files]);
+}
+
+function macrosOf({ options }: Compilation): Text {
+  const lines = wordsOf(withRole(options, 'macro')).map(
+    (word) => `#define ${word.replace('=', ' ')}`,
+  );
+  return { ...findingsIn(lines.join('\n')), name: 'a macro of -D' };
+}
+
+function causeInTexts(texts: readonly Text[], listed: readonly string[]): KeptCause | null {
+  for (const { name, readsClock, readsFileInAssembly, absoluteIncludes } of texts) {
+    if (readsClock) return { kind: 'clock', subject: name };
+    if (readsFileInAssembly) return { kind: 'file in assembly' };
+    if (absoluteIncludes.some((path) => listed.includes(path)))
+      return { kind: 'absolute include', subject: name };
+  }
+  return null;
+}
+
+/** clang lists each header that `__has_include` has found, but for gcc the text has to tell. */
+function causeForGcc(texts: readonly Text[]): KeptCause | null {
+  for (const { name, askedHeaders } of texts) {
+    if (askedHeaders === null) return { kind: 'computed header', subject: name };
+    if (askedHeaders.some((header) => isAbsolute(header.slice(1))))
+      return { kind: 'absolute include', subject: name };
+  }
+  return null;
+}
+
+/**
+ * All places at which gcc may look for the headers that the texts ask for.
+ * @param neighbours the folders of the listed files, in which a name in quotes is looked for, too
+ */
+function askedPaths(
+  texts: readonly Text[],
+  folders: readonly string[],
+  neighbours: readonly string[],
+): string[] {
+  const forQuoted = [...new Set([...folders, ...neighbours])];
+  const headers = new Set(texts.flatMap(({ askedHeaders }) => askedHeaders ?? []));
+  return [...headers].flatMap((header) => {
+    // The text was read byte by byte.
+    const name = Buffer.from(header.slice(1), 'latin1').toString();
+    return (header.startsWith('"') ? forQuoted : folders).map((folder) => `${folder}/${name}`);
+  });
+}

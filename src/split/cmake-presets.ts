@@ -1,0 +1,76 @@
+// Reads the few settings of CMake's presets that neither cmake nor ctest tells.
+import { readFileSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { z } from 'zod';
+import { parseJson } from '../util/index.ts';
+import { ifThere, UNREADABLE } from '../platform/if-there.ts';
+
+const USUAL_FILES: readonly string[] = ['CMakePresets.json', 'CMakeUserPresets.json'];
+
+const presetSchema = z.object({
+  name: z.string(),
+  inherits: z.union([z.string(), z.array(z.string())]).default([]),
+  binaryDir: z.string().optional(),
+  configurePreset: z.string().optional(),
+  jobs: z.number().optional(),
+  nativeToolOptions: z.array(z.string()).optional(),
+  output: z
+    .object({ outputJUnitFile: z.string().optional(), outputLogFile: z.string().optional() })
+    .optional(),
+});
+const presetsSchema = z.array(presetSchema).default([]);
+const fileSchema = z.object({
+  include: z.array(z.string()).default([]),
+  configurePresets: presetsSchema,
+  buildPresets: presetsSchema,
+  testPresets: presetsSchema,
+});
+type Preset = z.infer<typeof presetSchema>;
+type Kind = 'configurePresets' | 'buildPresets' | 'testPresets';
+
+/**
+ * A preset and all that it inherits from. Of those that have a setting, the first one counts.
+ * @returns null if one of them is not found, as in a file that is included by a macro
+ */
+export function presetWithParents(
+  kind: Kind,
+  chosen: string,
+  folder: string,
+  files = USUAL_FILES,
+): Preset[] | null {
+  const presets = presetsIn(
+    kind,
+    files.map((file) => resolve(folder, file)),
+  );
+  const found = new Set<Preset>();
+  const add = (name: string): boolean => {
+    const preset = presets.get(name);
+    if (preset === undefined) return false;
+    if (found.has(preset)) return true;
+    found.add(preset);
+    return [preset.inherits].flat().every(add);
+  };
+  return add(chosen) ? [...found] : null;
+}
+
+function presetsIn(kind: Kind, first: readonly string[]): Map<string, Preset> {
+  const presets = new Map<string, Preset>();
+  // The loop also visits the files that it adds.
+  const files = new Set(first);
+  for (const file of files) {
+    const text = ifThere(() => readFileSync(file, 'utf8'), UNREADABLE) ?? '';
+    const content = fileSchema.safeParse(parseJson(text.trimStart())).data;
+    for (const other of content?.include ?? []) files.add(resolve(dirname(file), other));
+    for (const preset of content?.[kind] ?? []) presets.set(preset.name, preset);
+  }
+  return presets;
+}
+
+/** The build tree of a configure preset; null if it names none, or names it by a rarer macro. */
+export function treeOfPreset(name: string, source: string): string | null {
+  const tree = presetWithParents('configurePresets', name, source)
+    ?.find(({ binaryDir }) => binaryDir !== undefined)
+    ?.binaryDir?.replaceAll('${sourceDir}', () => source)
+    .replaceAll('${presetName}', () => name);
+  return tree === undefined || tree.includes('$') ? null : resolve(source, tree);
+}

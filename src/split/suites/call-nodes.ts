@@ -1,0 +1,104 @@
+// Asks the daemon which nodes may run the parts of a call, and pins jobs to them.
+import { isNodeId } from '../../util/index.ts';
+import type { BatchApi } from '../../client/batch/batch-job.ts';
+import { REQUIRES_NOTHING } from '../../client/job-spec.ts';
+import { nullIfRefused } from '../../client/run-reports.ts';
+import type {
+  ApiResults,
+  ExplainReport,
+  JobSpec,
+  SecretsReport,
+  StatusReport,
+} from '../../client/types.ts';
+import type { Place } from './call-result.ts';
+import { rulesOutThisNode } from '../own-run.ts';
+
+export class CallNodes {
+  readonly explained: ExplainReport;
+  readonly status: StatusReport;
+  /** What the project holds and does not send; null outside of a project. */
+  readonly secrets: SecretsReport | null;
+  /** Null if a failure counts on every node. */
+  readonly circumstances: ApiResults['circumstances']['by_node'];
+  readonly #spec: JobSpec;
+
+  /**
+   * @param spec the user's job, in the call's folder
+   * @param line routing goes by its tools and files
+   */
+  static async find(api: BatchApi, spec: JobSpec, line: string): Promise<CallNodes> {
+    // Automatic routing has chosen to split, so the class of this one call no longer matters.
+    const target = spec.target.kind === 'bash' ? ({ kind: 'any' } as const) : spec.target;
+    const routed: JobSpec = { ...spec, target, locks: undefined, command: { kind: 'line', line } };
+    const [explained, status, secrets, circumstances] = await Promise.all([
+      api.call('explain', { spec: routed }),
+      api.call('status', {}),
+      api.call('secrets', { cwd: spec.cwd, decision: 'ask', files: [] }).catch(nullIfRefused),
+      // A daemon that is older than this program has no such request.
+      api.call('circumstances', { spec: routed }).catch(nullIfRefused),
+    ]);
+    return new CallNodes(spec, explained, status, secrets, circumstances?.by_node ?? null);
+  }
+
+  private constructor(
+    spec: JobSpec,
+    explained: ExplainReport,
+    status: StatusReport,
+    secrets: SecretsReport | null,
+    circumstances: CallNodes['circumstances'],
+  ) {
+    this.#spec = spec;
+    this.explained = explained;
+    this.status = status;
+    this.secrets = secrets;
+    this.circumstances = circumstances;
+  }
+
+  get here(): Place {
+    const { local_node: id, nodes } = this.status;
+    const { name = '', os = null, arch = null } = nodes.find((node) => node.id === id) ?? {};
+    return { name, executed_on_id: isNodeId(id) ? id : null, os, arch };
+  }
+
+  /** False if the user's options ask for something else than a run in the user's own folder. */
+  get mayRunInPlace(): boolean {
+    return (
+      this.#spec.sync?.clean !== true &&
+      !rulesOutThisNode(this.#spec, this.explained, this.status.local_node)
+    );
+  }
+
+  /** @param ownFiles globs of files that must not travel */
+  syncWithout(ownFiles: readonly string[]): JobSpec['sync'] {
+    const { sync } = this.#spec;
+    if (sync === null) return null;
+    return { ...sync, exclude: [...sync.exclude, ...ownFiles], handed_over: [...ownFiles] };
+  }
+
+  /**
+   * The fields that pin a job to a node.
+   * @param ownFiles globs of files that must not travel
+   */
+  specOn(id: string, ownFiles: readonly string[] = []): Partial<JobSpec> {
+    const { sync, requires, locks } = this.#spec;
+    const isHere = id === this.status.local_node;
+    // The split run's own job holds the locks of this node.
+    if (isHere && sync?.clean !== true) {
+      const amounts = {
+        ...REQUIRES_NOTHING,
+        cpus: requires.cpus,
+        memory_bytes: requires.memory_bytes,
+      };
+      return { target: { kind: 'local' }, sync: null, requires: amounts, locks: undefined };
+    }
+    // A part is a script, whose tools routing would not see, and other nodes must have their
+    // versions.
+    const tools = this.explained.tools.map((tool) => `tool:${tool}`);
+    return {
+      target: { kind: 'node', node: id },
+      sync: this.syncWithout(ownFiles),
+      requires: { ...requires, capabilities: [...new Set([...requires.capabilities, ...tools])] },
+      locks: isHere ? undefined : locks,
+    };
+  }
+}

@@ -1,0 +1,135 @@
+// Reads the JUnit reports of runners, and writes one for all parts.
+import { isUtf8 } from 'node:buffer';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { parseXml, XmlElement } from '@rgrove/parse-xml';
+import { append, MS_PER_SECOND } from '../../util/index.ts';
+import type { JudgedCase } from './call-result.ts';
+import type { TestCase } from './test-runner.ts';
+import { countsOf } from './verdict.ts';
+
+export interface JunitCase extends Pick<TestCase, 'name' | 'status' | 'ms' | 'message'> {
+  /**
+   * The attributes (file, class, suite, name) that may identify the case's unit, the most exact
+   * first.
+   */
+  readonly places: readonly string[];
+}
+
+/**
+ * Characters that XML 1.0 does not allow, even if they are escaped. Runners write them all the
+ * same.
+ */
+const NOT_XML = /[^\t\n\r\u0020-\uD7FF\uE000-\uFFFD\u{10000}-\u{10FFFF}]/gu;
+const CHARACTER_REFERENCE = /&#(x[\dA-Fa-f]+|\d+);/g;
+const CODE_POINT_MAX = 0x10_ff_ff;
+/** A colour of a terminal, whose escape character may be written as a reference. */
+const COLOUR = new RegExp(String.raw`(?:\x1B|&#0*27;|&#x0*1[Bb];)\[[\d;]*m`, 'g');
+const DECLARED_ENCODING = /^\s*<\?xml[^>]*\sencoding\s*=\s*["']([^"']+)/;
+const DECLARATION_BYTES_MAX = 200;
+
+/**
+ * @param report bytes may be in any usual encoding
+ * @throws if it is not well-formed
+ */
+export function readJunit(report: string | Buffer): JunitCase[] {
+  const text = typeof report === 'string' ? report : decodeXml(report);
+  const { root } = parseXml(withoutForbiddenCharacters(text).trimStart());
+  return root === null ? [] : casesIn(root, []);
+}
+
+/** @throws RangeError if the document declares an encoding that is not known */
+const decodeXml = (bytes: Buffer): string => new TextDecoder(encodingOf(bytes)).decode(bytes);
+
+/**
+ * The first bytes count more than the declaration, which stays as it is when a file is converted
+ * (XML 1.0, appendix F).
+ */
+function encodingOf(bytes: Buffer): string {
+  const start = bytes.toString('latin1', 0, DECLARATION_BYTES_MAX);
+  if (start.startsWith('\u00FF\u00FE') || start[1] === '\0') return 'utf-16le';
+  if (start.startsWith('\u00FE\u00FF') || start[0] === '\0') return 'utf-16be';
+  if (start.startsWith('\u00EF\u00BB\u00BF') || isUtf8(bytes)) return 'utf8';
+  const declared = DECLARED_ENCODING.exec(start)?.[1] ?? 'latin1';
+  return /^utf/i.test(declared) ? 'utf8' : declared;
+}
+
+function withoutForbiddenCharacters(text: string): string {
+  const ifAllowed = (reference: string, digits: string): string => {
+    const code = Number(digits.replace('x', '0x'));
+    return code <= CODE_POINT_MAX && String.fromCodePoint(code).search(NOT_XML) < 0
+      ? reference
+      : '';
+  };
+  return text
+    .replaceAll(COLOUR, '')
+    .replaceAll(NOT_XML, '')
+    .replaceAll(CHARACTER_REFERENCE, ifAllowed);
+}
+
+function casesIn(element: XmlElement, above: readonly string[]): JunitCase[] {
+  const {
+    name = '',
+    file = '',
+    classname = '',
+    time = '',
+    status: state = '',
+  } = element.attributes;
+  const children = element.children.filter((child) => child instanceof XmlElement);
+  const child = (...names: string[]): XmlElement | undefined =>
+    children.find((one) => names.includes(one.name));
+  const fault = child('failure', 'error');
+  const own = [file, classname, ...above, name].filter((place) => place !== '');
+  const inner = children.flatMap((one) => casesIn(one, own));
+  // A suite has a failure of its own if it could not be loaded.
+  if (element.name !== 'testcase' && fault === undefined) return inner;
+  const skip = child('skipped');
+  const isSkipped = skip !== undefined || state === 'disabled' || state === 'notrun';
+  const unlessFailed = isSkipped ? 'skipped' : 'passed';
+  const status = fault !== undefined || state === 'fail' ? 'failed' : unlessFailed;
+  const details = fault === undefined ? '' : fault.text.trim() || child('system-out')?.text.trim();
+  const message = [(fault ?? skip)?.attributes['message'], details].filter(Boolean).join('\n');
+  return [
+    ...inner,
+    { name, status, ms: (Number(time) || 0) * MS_PER_SECOND, message, places: own },
+  ];
+}
+
+const escaped = (text: string): string =>
+  text.replaceAll(NOT_XML, '').replaceAll(/[<>&"\n\r\t]/g, (char) => `&#${char.charCodeAt(0)};`);
+
+function totalsOf(cases: readonly JudgedCase[]): string {
+  const { failed, skipped } = countsOf(cases);
+  const seconds = cases.reduce((sum, { ms }) => sum + ms, 0) / MS_PER_SECOND;
+  return `tests="${cases.length}" failures="${failed}" errors="0" skipped="${skipped}" time="${seconds.toFixed(3)}"`;
+}
+
+function caseXml({ name, file, ms, status, message }: JudgedCase): string {
+  const failure = `<failure message="${escaped(message.split('\n')[0] ?? '')}">${escaped(message)}</failure>`;
+  const inner = { passed: '', skipped: '<skipped/>', failed: failure }[status];
+  const place = `classname="${escaped(file)}" file="${escaped(file)}"`;
+  return `    <testcase name="${escaped(name || file)}" ${place} time="${(ms / MS_PER_SECOND).toFixed(3)}">${inner}</testcase>`;
+}
+
+/** One JUnit document, with a suite for each unit. `hostname` is the node that ran it. */
+export function junitOf(cases: readonly JudgedCase[]): string {
+  const byUnit = new Map<string, JudgedCase[]>();
+  for (const one of cases) append(byUnit, one.unit, one);
+  const suites = [...byUnit].flatMap(([unit, own]) => [
+    `  <testsuite name="${escaped(unit)}" hostname="${escaped(own[0]?.node ?? '')}" ${totalsOf(own)}>`,
+    ...own.map(caseXml),
+    '  </testsuite>',
+  ]);
+  const lines = [
+    '<?xml version="1.0" encoding="UTF-8"?>',
+    `<testsuites ${totalsOf(cases)}>`,
+    ...suites,
+  ];
+  return `${lines.join('\n')}\n</testsuites>\n`;
+}
+
+/** @throws the system's error */
+export function writeJunit(file: string, cases: readonly JudgedCase[]): void {
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, junitOf(cases));
+}

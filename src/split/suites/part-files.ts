@@ -1,0 +1,77 @@
+// Finds out whether the parts of a call depend on each other through the project's files. The
+// daemon keeps a log of who writes which file, since only it sees what rounds do.
+import { randomBytes } from 'node:crypto';
+import { lstatSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { type JobId, makeJobId } from '../../util/index.ts';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import type { SyncSpec } from '../../protocol/job-spec.ts';
+import type { WriteClash, WritingPart } from '../../protocol/sync/part-writes.ts';
+import type { BatchApi } from '../../client/batch/batch-job.ts';
+import { ignoreFailure } from '../../client/connection.ts';
+import type { Dependence } from './dependence.ts';
+
+type Api = Pick<BatchApi, 'call'>;
+
+export interface CountedPart extends WritingPart {
+  /** As in `Report`. */
+  readonly teardown: string | undefined;
+}
+
+/** All methods throw MeshError if the daemon can't keep the log. */
+export class PartFiles {
+  readonly #api: Api;
+  readonly #log: JobId;
+  readonly #root: string;
+
+  /** @returns null if no project's files travel */
+  static async watch(api: Api, cwd: string, sync: SyncSpec | null): Promise<PartFiles | null> {
+    if (sync === null) return null;
+    const log = makeJobId(Date.now(), randomBytes(16));
+    const { root } = await api.call('writes_open', { log, cwd, sync });
+    return root === null ? null : new PartFiles(api, log, root);
+  }
+
+  private constructor(api: Api, log: JobId, root: string) {
+    this.#api = api;
+    this.#log = log;
+    this.#root = root;
+  }
+
+  /** Call this before the next part starts here. */
+  async endPartHere(job: JobId): Promise<void> {
+    await this.#api.call('writes_part_ended', { log: this.#log, job });
+  }
+
+  async findDependence(counted: readonly CountedPart[]): Promise<Dependence | null> {
+    if (counted.length < 2) return null;
+    const parts = counted.map(({ job, isRepeated }) => ({ job, isRepeated }));
+    const { clash, changedPath } = await this.#api.call('writes_judge', { log: this.#log, parts });
+    if (clash !== null) return { kind: 'files', clash };
+
+    const [hook] = counted.flatMap(({ teardown }) => teardown ?? []);
+    if (hook === undefined || changedPath === null) return null;
+    return { kind: 'teardown', hook, path: changedPath };
+  }
+
+  /**
+   * Takes back what these jobs have changed on other nodes, and closes the log.
+   * @returns the id under which the shelf has their changes; null if there were none
+   */
+  async takeBack(jobs: readonly JobId[]): Promise<string | null> {
+    const closed = await this.#api.call('writes_close', { log: this.#log, take_back: [...jobs] });
+    return closed.taken_back ? this.#log : null;
+  }
+
+  /** A log that stays open is dropped in time. */
+  close(): void {
+    ignoreFailure(this.#api.call('writes_close', { log: this.#log, take_back: [] }));
+  }
+
+  /** A text that changes when the file is written or deleted, or files come and go beside it. */
+  stampOf({ kind, path }: WriteClash): string {
+    const file = join(this.#root, path);
+    const paths = kind === 'replaced' ? [file] : [file, dirname(file)];
+    return paths.map((one) => ifThere(() => lstatSync(one).ctimeMs, UNREADABLE)).join();
+  }
+}

@@ -1,0 +1,204 @@
+// The adapter for `cargo test`. Its units are the test programs, and the doctests of each package.
+// Selecting them by `-p` would change the features of dependencies, so each part makes the user's
+// whole call, and stand-in.sh passes over the units of other parts.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fillScript, quoteWord } from '../../../../util/index.ts';
+import {
+  CannotSplit,
+  type Report,
+  type Runner,
+  type RunnerCall,
+  type TestCase,
+  type ThisMachine,
+} from '../../test-runner.ts';
+import { line, shellWords, writeFile } from '../../../shell-lines.ts';
+import { type CargoArguments, cargoArgumentsOf, hasOption, wordsWithout } from './arguments.ts';
+import { identityOf, type CargoUnit, makeupOf, unitsOf } from './units.ts';
+import { outcomesIn, type Started, startedIn } from './report.ts';
+import { settingsOf } from './settings.ts';
+import STAND_IN from './stand-in.sh' with { type: 'text' };
+
+/**
+ * Ends the arguments of the tests. If cargo ever bypassed the stand-in, the harness would refuse
+ * it, and run nothing.
+ */
+const MARK = '--meshwork-end-of-arguments';
+/** This holds for every target, and is unlike any key in the user's own settings. */
+const EVERY_TARGET = 'cfg(any(all(), meshwork))';
+/** Cargo is always made quiet, since it would announce the units of other parts, too. */
+const VERBOSITY_OPTIONS = ['-q', '--quiet', '-v', '-vv', '--verbose'];
+const TARGET_OPTIONS = [
+  '--all-targets',
+  '--bench',
+  '--benches',
+  '--bin',
+  '--bins',
+  '--doc',
+  '--example',
+  '--examples',
+  '--lib',
+  '--test',
+  '--tests',
+];
+/** Bash reports the death of a program by a signal as a higher exit code. */
+const OWN_EXIT_CODE_MAX = 125;
+
+export const cargo: Runner = {
+  runsTests({ args }) {
+    const typed = cargoArgumentsOf(args);
+    if (typed === null || hasOption(typed, '--no-run', '-h', '--help')) return false;
+    return !typed.forTests.some((word) => ['--list', '-h', '--help'].includes(word));
+  },
+  typedAs: ({ program, args }) => [...program, ...args],
+  wordsToRunAlone(call, { selector }) {
+    if (selector === undefined) return [...call.program, ...call.args];
+    const typed = argumentsOf(call);
+    return [
+      ...call.program,
+      ...typed.toolchain,
+      'test',
+      ...wordsWithout(typed, ['', ...TARGET_OPTIONS]),
+      ...selector,
+    ];
+  },
+  async resolve(call, here) {
+    const typed = argumentsOf(call);
+    if (hasOption(typed, '--message-format'))
+      throw new CannotSplit("`--message-format` can't hold for parts");
+    if (typed.forTests.some((word) => word.startsWith('--logfile')))
+      throw new CannotSplit("`--logfile` can't hold for parts");
+    const { version, isQuiet } = await settingsOf(call, typed, here);
+    const units = await listUnits(call, typed, here);
+    return {
+      noun: 'program',
+      units,
+      // Cargo runs one program after the other.
+      isParallel: false,
+      buildsOnEachNode: true,
+      settings: version,
+      partLine(ids) {
+        const wanted = new Set(ids);
+        const part = units
+          .filter(({ id }) => wanted.has(id))
+          .map(({ number, heading }) => `${number} ${heading}\n`);
+        return line(
+          `command -v bash >/dev/null || { echo 'it has no bash' >"$mw/out/unfit"; exit 1; };`,
+          writeFile('part', part.join('')),
+          isQuiet ? writeFile('quiet', '') : '',
+          lineWithStandIn(call, typed, []),
+        );
+      },
+      read: (files) => reportOf(startedIn(files.report()), units, typed),
+    };
+  },
+};
+
+function argumentsOf({ args }: RunnerCall): CargoArguments {
+  const typed = cargoArgumentsOf(args);
+  if (typed === null) throw new CannotSplit('it is no call of `cargo test`');
+  return typed;
+}
+
+/** Unlike a variable, `--config` does not reach a cargo that a test starts. */
+function lineWithStandIn(
+  { program }: RunnerCall,
+  typed: CargoArguments,
+  more: readonly string[],
+): string {
+  return line(
+    writeFile('stand-in', fillScript(STAND_IN, { mark: MARK })),
+    'chmod +x "$mw/stand-in" &&',
+    shellWords([...program, ...typed.toolchain, 'test', '--quiet', ...more]),
+    `--config "target.'${EVERY_TARGET}'.runner=['$mw/stand-in', 'program']"`,
+    `--config "build.rustdoc='$mw/stand-in'"`,
+    shellWords([...wordsWithout(typed, VERBOSITY_OPTIONS), '--', ...typed.forTests, MARK]),
+  );
+}
+
+/** Cargo builds the test programs for this, as the call itself would. */
+async function listUnits(
+  call: RunnerCall,
+  typed: CargoArguments,
+  here: ThisMachine,
+): Promise<CargoUnit[]> {
+  const prepare = `mw=${quoteWord(here.scratch)} && mkdir "$mw/out" && : >"$mw/out/report" &&`;
+  const listing = line(prepare, lineWithStandIn(call, typed, ['--message-format=json']));
+  const { exitCode, stdout } = await here.ask(['bash', '-c', listing]);
+  if (exitCode !== 0)
+    throw new CannotSplit(`cargo could not build and list its tests (exit ${exitCode})`);
+  return unitsOf(
+    startedIn(readFileSync(join(here.scratch, 'out/report'), 'utf8')),
+    stdout,
+    call.cwd,
+  );
+}
+
+function reportOf(
+  started: readonly Started[],
+  units: readonly CargoUnit[],
+  typed: CargoArguments,
+): Report {
+  const ran = new Map<string, number>();
+  const makeups = new Map<string, string>();
+  const cases = started.flatMap((one, number) => {
+    const unit = units[number];
+    if (unit?.identity !== identityOf(one))
+      throw new Error('cargo has started other programs than it listed');
+    if (one.run === null) return [];
+    ran.set(unit.id, one.run.ms);
+    makeups.set(unit.id, makeupOf(one) ?? '');
+    return casesOf(one, one.run, unit, typed);
+  });
+  const hasFailed = cases.some(({ status }) => status === 'failed');
+  return { ran, cases, makeups, hasStoppedEarly: hasFailed && !hasOption(typed, '--no-fail-fast') };
+}
+
+/** @throws if the unit's exit code and its tests disagree, as when it has crashed */
+function casesOf(
+  { kind }: Started,
+  { output, exitCode }: NonNullable<Started['run']>,
+  unit: CargoUnit,
+  typed: CargoArguments,
+): TestCase[] {
+  const common = { unit: unit.id, file: unit.id, ms: 0 };
+  const outcomes = outcomesIn(output);
+  if (outcomes === null && kind === 'program' && exitCode <= OWN_EXIT_CODE_MAX) {
+    // A program without a harness is one test.
+    const filters = typed.options.filter(({ name }) => name === '').flatMap(({ words }) => words);
+    const selector = [...unit.targetWords, '--', ...filters, ...typed.forTests];
+    const status = exitCode === 0 ? 'passed' : 'failed';
+    return [
+      {
+        ...common,
+        name: unit.id,
+        status,
+        message: `it ended with exit ${exitCode}\n${output}`,
+        selector,
+      },
+    ];
+  }
+  if (outcomes === null || outcomes.some(({ status }) => status === 'failed') === (exitCode === 0))
+    throw new Error(`${unit.id} ended with exit ${exitCode}, which its output does not explain`);
+  const withIgnored = typed.forTests.filter(
+    (word) => word === '--ignored' || word === '--include-ignored',
+  );
+  return outcomes.map((outcome) => {
+    const filter =
+      kind === 'doctests' ? [doctestFilterOf(outcome.name)] : ['--exact', outcome.name];
+    return {
+      ...common,
+      ...outcome,
+      selector: [...unit.targetWords, '--', ...filter, ...withIgnored],
+    };
+  });
+}
+
+/**
+ * Rustdoc splits a filter at its spaces, so of `FILE - ITEM (line N)` only the item can be named,
+ * or else the file.
+ */
+function doctestFilterOf(name: string): string {
+  const [, file = name, item] = /^(\S+) - (\S+ )?\(line \d+\)$/.exec(name) ?? [];
+  return item?.trim() ?? file;
+}

@@ -1,0 +1,73 @@
+// Asks cargo for its version and its resolved settings, and refuses those that stand-in.sh would
+// override.
+import { z } from 'zod';
+import { CannotSplit, type RunnerCall, type ThisMachine } from '../../test-runner.ts';
+import { type CargoArguments, hasOption } from './arguments.ts';
+
+const configSchema = z.object({
+  alias: z.object({ t: z.unknown().optional() }).default({}),
+  build: z.object({ rustdoc: z.string().optional(), target: z.unknown().optional() }).default({}),
+  target: z.record(z.string(), z.object({ runner: z.unknown().optional() })).default({}),
+  term: z.object({ quiet: z.boolean().optional() }).default({}),
+});
+type Config = z.infer<typeof configSchema>;
+
+export interface CargoSettings {
+  /** What `cargo -vV` prints. */
+  readonly version: string;
+  readonly isQuiet: boolean;
+}
+
+/** @throws CannotSplit */
+export async function settingsOf(
+  call: RunnerCall,
+  typed: CargoArguments,
+  here: ThisMachine,
+): Promise<CargoSettings> {
+  const cargo = [...call.program, ...typed.toolchain];
+  const overrides = typed.options
+    .filter(({ name }) => name === '--config')
+    .flatMap(({ words }) => words);
+  const [version, answer] = await Promise.all([
+    here.ask([...cargo, '-vV']),
+    // `cargo config` is not stable yet. The variable unlocks it for this one question, which builds
+    // nothing.
+    here.ask([...cargo, '-Zunstable-options', 'config', 'get', '--format=json', ...overrides], {
+      env: { RUSTC_BOOTSTRAP: '1' },
+    }),
+  ]);
+  if (version.exitCode !== 0 || answer.exitCode !== 0)
+    throw new CannotSplit('cargo does not tell its settings');
+  const config = configSchema.parse(JSON.parse(answer.stdout));
+  const { env } = call;
+  if (typed.command === 't' && (env['CARGO_ALIAS_T'] ?? config.alias.t) !== undefined)
+    throw new CannotSplit("`t` is an alias in cargo's settings");
+  if ((env['RUSTDOC'] ?? env['CARGO_BUILD_RUSTDOC'] ?? config.build.rustdoc) !== undefined)
+    throw new CannotSplit("cargo's settings name a rustdoc of their own");
+  if (hasOwnRunner(call, config, version.stdout))
+    throw new CannotSplit("cargo's settings name a runner for the test programs");
+  const isQuietByDefault = env['CARGO_TERM_QUIET'] === 'true' || config.term.quiet === true;
+  return {
+    version: version.stdout,
+    isQuiet: isQuietByDefault || hasOption(typed, '-q', '--quiet'),
+  };
+}
+
+const asInVariables = (text: string): string => text.toUpperCase().replaceAll(/[-.]/g, '_');
+
+/**
+ * Whether a target that the call may build for has a runner, which cargo would prefer to the
+ * stand-in. If one under a `cfg(…)` applies, cargo refuses the stand-in by itself.
+ */
+function hasOwnRunner({ args, env }: RunnerCall, config: Config, version: string): boolean {
+  const inConfig = Object.keys(config.target).filter(
+    (name) => config.target[name]?.runner !== undefined,
+  );
+  const inVariables = Object.keys(env).flatMap(
+    (name) => /^CARGO_TARGET_(.+)_RUNNER$/.exec(name)?.[1] ?? [],
+  );
+  const named = asInVariables(
+    JSON.stringify([version, args, config.build.target, env['CARGO_BUILD_TARGET']]),
+  );
+  return [...inConfig, ...inVariables].some((target) => named.includes(asInVariables(target)));
+}

@@ -1,0 +1,136 @@
+// The runner that a project describes under `[split]` in .meshwork.toml. Its call is the command
+// that the lines stand for, which runs as it is if the suite can't be split.
+import { fillScript, quoted } from '../../../../util/index.ts';
+import { findInPath } from '../../../catching.ts';
+import type { ProjectLines, SplitSettings } from '../../../project-split.ts';
+import {
+  CannotSplit,
+  type EndedPart,
+  type Merge,
+  reportOfCases,
+  type Runner,
+  type Suite,
+  type ThisMachine,
+  type Variables,
+} from '../../test-runner.ts';
+import { linesOf, shellWords } from '../../../shell-lines.ts';
+import { mergedJunitOf, ReportPattern } from './report-pattern.ts';
+import { casesByExitCode, type JunitFile, junitFilesOf } from './results.ts';
+import { plainWordsOf, RunLine, withAnyUnit } from './run-line.ts';
+import RUN_UNITS from './run-units.sh' with { type: 'text' };
+
+/** The name under which calls of this runner are reported. */
+export const CUSTOM_RUNNER = 'custom';
+/** run-units.sh puts the unit into this variable. */
+const UNIT_VARIABLE = 'mw_unit';
+
+type Parts = Pick<Suite, 'partLine' | 'read' | 'merge' | 'junit'>;
+
+/** The line comes from the repository, and the user has not typed it. */
+export const listingNoticeOf = ({ list }: SplitSettings): string =>
+  `the units are listed by \`${list}\`, as [split] in .meshwork.toml says`;
+
+/** The shell that a job would get. */
+const shellIn = (env: Variables): string => (findInPath('bash', env) === null ? 'sh' : 'bash');
+
+/** The words that run a shell line. */
+export const wordsOfLine = (line: string, env: Variables): string[] =>
+  plainWordsOf(line) ?? [shellIn(env), '-c', line];
+
+/** @returns undefined if the settings describe no runner */
+export function customRunner(settings: SplitSettings): (Runner & ProjectLines) | undefined {
+  const { list, run, junit } = settings;
+  if (list === null || run === null) return undefined;
+  return {
+    noticeBeforeListing: listingNoticeOf(settings),
+    lineForRouting: withAnyUnit(run),
+    runsTests: () => true,
+    typedAs: ({ program, args }) => [...program, ...args],
+    wordsToRunAlone: ({ env }, { unit }) => wordsOfLine(new RunLine(run).forUnit(unit), env),
+    ownFiles: async ({ cwd }, here) =>
+      junit === null ? [] : new ReportPattern(cwd, junit).ownFiles(here),
+    async resolve({ cwd, env }, here) {
+      const line = new RunLine(run);
+      const ids = await listUnits(list, here, env);
+      const changed = line.findUnitThatIsReadAgain(ids);
+      if (changed !== undefined)
+        throw new CannotSplit(
+          `a second shell in \`run\` of [split] would take the unit ${quoted(changed)} apart. Pass it as an argument, as in bash -c 'cd "$1" && make' _ {}`,
+        );
+      const parts =
+        junit === null ? byExitCodes(line) : byReports(line, new ReportPattern(cwd, junit));
+      const units = ids.map((id) => ({ id }));
+      return {
+        ...parts,
+        noun: 'unit',
+        units,
+        isParallel: false,
+        settings: JSON.stringify([list, run, junit]),
+      };
+    },
+  };
+}
+
+async function listUnits(list: string, here: ThisMachine, env: Variables): Promise<string[]> {
+  const { exitCode, stdout, stderr } = await here.ask([shellIn(env), '-c', list]);
+  if (exitCode === 0) return [...new Set(linesOf(stdout))];
+  const lastWords = linesOf(stderr).slice(-1);
+  throw new CannotSplit([`\`${list}\` ended with exit ${exitCode}`, ...lastWords].join(': '));
+}
+
+/** Without reports, each unit runs alone, and its exit code counts. */
+function byExitCodes(line: RunLine): Parts {
+  const script = scriptOf(line.forVariable(UNIT_VARIABLE), null);
+  return {
+    partLine: (ids) => oneByOne(script, ids),
+    read: (files) => reportOfCases(casesByExitCode(files)),
+  };
+}
+
+/**
+ * Units run together if the line has room for several. Each has to be in a report, so none is
+ * passed over unnoticed.
+ */
+function byReports(line: RunLine, pattern: ReportPattern): Parts {
+  const forSeveral = line.forArguments();
+  const script = scriptOf(forSeveral ?? line.forVariable(UNIT_VARIABLE), pattern);
+  const gathering: Merge = {
+    name: 'reports',
+    run(parts, exitCode) {
+      pattern.writeAll(parts.flatMap((part) => countedIn(junitFilesOf(part.files), part)));
+      return Promise.resolve(exitCode);
+    },
+  };
+  return {
+    partLine: (ids) => (forSeveral === null ? oneByOne(script, ids) : allAtOnce(script, ids)),
+    read: (files) => reportOfCases(junitFilesOf(files).flatMap(({ cases }) => cases)),
+    ...(pattern.onlyFile === null ? { merge: gathering } : { junit: pattern.onlyFile }),
+  };
+}
+
+/** Takes the tests out of a part's reports that ran here once more. */
+function countedIn(reports: readonly JunitFile[], { superseded }: EndedPart): JunitFile[] {
+  const outdated = new Set(superseded);
+  return reports.flatMap((report) => {
+    const cases = report.cases.filter(({ unit }) => !outdated.has(unit));
+    if (cases.length === report.cases.length) return [report];
+    return cases.length === 0
+      ? []
+      : [{ path: report.path, cases, content: Buffer.from(mergedJunitOf(cases)) }];
+  });
+}
+
+function scriptOf(line: string, pattern: ReportPattern | null): string {
+  const reports = pattern?.forShell ?? '';
+  return fillScript(RUN_UNITS, {
+    line: quoted(line),
+    reports,
+    hasReports: String(pattern !== null),
+  });
+}
+
+const allAtOnce = (script: string, ids: readonly string[]): string =>
+  `${script}\nmw_run ${shellWords(ids)}; exit $mw_code`;
+
+const oneByOne = (script: string, ids: readonly string[]): string =>
+  `${script}\nfor mw_next in ${shellWords(ids)}; do mw_run "$mw_next"; done; exit $mw_code`;

@@ -1,0 +1,36 @@
+// Names the script of a runner that was caught within Node.js, whose program is `node`, its options
+// and that script.
+import { relative } from 'node:path';
+import { isAtOrBelow } from '../../../util/index.ts';
+import type { RunnerCall } from '../test-runner.ts';
+
+/**
+ * Whether the script lies in the `node_modules` of the call's folder or of one above it, where npx
+ * would find it.
+ */
+function isInstalledAround(script: string, cwd: string): boolean {
+  const at = script.indexOf('/node_modules/');
+  return at > 0 && isAtOrBelow(script.slice(0, at), cwd);
+}
+
+/**
+ * A script of the project is named by a relative path, since another node may have the project
+ * elsewhere.
+ */
+export function installedScriptOf({ program, cwd }: RunnerCall): {
+  node: readonly string[];
+  script: string;
+} {
+  const script = program.at(-1) ?? '';
+  return {
+    node: program.slice(0, -1),
+    script: isInstalledAround(script, cwd) ? relative(cwd, script) : script,
+  };
+}
+
+/** The words by which a user starts this very runner: `npx NAME`, if that does the same. */
+export function typedScriptOf(call: RunnerCall, name: string): string[] {
+  const { node, script } = installedScriptOf(call);
+  const isUsual = node.length === 1 && isInstalledAround(call.program.at(-1) ?? '', call.cwd);
+  return isUsual ? ['npx', name] : [...node, script];
+}

@@ -1,0 +1,199 @@
+// Splits a call of jest by test files. Parts record their results and print nothing. Here, jest
+// then gets the call once more and is fed those results, so that its reporters, coverage and exit
+// code are those of a whole run.
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
+import { z } from 'zod';
+import {
+  CannotSplit,
+  type EndedPart,
+  type Runner,
+  type RunnerCall,
+  type Suite,
+  type ThisMachine,
+} from '../test-runner.ts';
+import { line, linesOf, literalPattern, shellWords, writeFile } from '../../shell-lines.ts';
+import { installedScriptOf, typedScriptOf } from './installed-script.ts';
+import RECORDING from './jest/recording.program.cjs' with { type: 'text' };
+import { readJestReport } from './jest/report.ts';
+import START from './jest/start.program.cjs' with { type: 'text' };
+
+const OLDEST_MAJOR_VERSION = 29;
+const RUNS_NO_TEST =
+  /^(?:-h|-v|--(?:help|version|init|show-?config|list-?tests|clear-?cache)(?:=true)?)$/i;
+
+const settingsSchema = z.object({
+  version: z.string(),
+  /** jest draws one for each call, and `--randomize` orders tests by it. */
+  seed: z.number().optional(),
+  watches: z.boolean(),
+  onlyCollects: z.boolean(),
+  hasOwnSequencer: z.boolean(),
+  hasOwnRunner: z.boolean(),
+  hasGlobalHooks: z.boolean(),
+  hasTeardown: z.boolean(),
+  coversByV8: z.boolean(),
+  bail: z.number(),
+  isParallel: z.boolean(),
+  resolved: z.string(),
+});
+type Settings = z.infer<typeof settingsSchema>;
+
+/** What start.program.cjs is to do. */
+interface Orders {
+  readonly task: 'list' | 'record' | 'replay' | 'observe';
+  readonly [detail: string]: unknown;
+}
+
+/** A task of start.program.cjs on this machine. */
+interface Task {
+  /** The words that take the place of the call's program. */
+  readonly program: readonly string[];
+  /** Reads a file that the task has left; null if there is none. */
+  readonly result: (name: string) => string | null;
+}
+
+export const jest: Runner = {
+  runsTests: ({ args }) => !args.some((word) => RUNS_NO_TEST.test(word)),
+  // npx would lose the options that Node.js was given.
+  typedAs: (call) => [
+    ...(call.program.length > 2 ? typedScriptOf(call, 'jest') : ['npx', 'jest']),
+    ...call.args,
+  ],
+  wordsToRunAlone: (call, { unit, name, selector = [] }) => [
+    ...typedScriptOf(call, 'jest'),
+    '--runTestsByPath',
+    unit.startsWith('-') ? `./${unit}` : unit,
+    ...selector,
+    ...(name === '' ? [] : ['-t', `^${literalPattern(name)}$`]),
+  ],
+  resolve,
+  async runWhole(call, here) {
+    const task = prepareTask(call, here, { task: 'observe' });
+    const exitCode = await here.show([...task.program, ...call.args]);
+    const report = task.result('report');
+    return { exitCode, report: report === null ? null : readJestReport(report, 0) };
+  },
+};
+
+async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
+  const beganMs = Date.now();
+  const { settings, units } = await list(call, here);
+  const { seed, bail } = settings;
+  const teardown = settings.hasTeardown ? 'globalTeardown' : undefined;
+  return {
+    noun: 'file',
+    units: units.map((id) => ({ id })),
+    isParallel: settings.isParallel,
+    settings: `${settings.version} ${settings.resolved}`,
+    // V8 counts by offsets in transformed code, which may contain the file's absolute path.
+    needsOwnPath: settings.coversByV8,
+    partLine: (ids) => partLine(call, { task: 'record', units: ids, seed }),
+    read: (files) => ({ ...readJestReport(files.report(), bail), teardown }),
+    merge: {
+      name: "jest's coverage or reporters",
+      run(parts, partsExitCode) {
+        const hasFailed = partsExitCode !== 0;
+        // The hooks of one part may have reset or stopped something that the tests of another still
+        // used.
+        if (hasFailed && settings.hasGlobalHooks)
+          throw new CannotSplit(
+            'a test failed, which may be because each part ran globalSetup and globalTeardown',
+          );
+        const orders = {
+          task: 'replay',
+          units,
+          seed,
+          beganMs,
+          mayLackResults: hasFailed && bail > 0,
+        } as const;
+        return replay(call, here, parts, orders);
+      },
+    },
+  };
+}
+
+async function list(
+  call: RunnerCall,
+  here: ThisMachine,
+): Promise<{ settings: Settings; units: string[] }> {
+  const task = prepareTask(call, here, { task: 'list' });
+  const { exitCode, stdout } = await here.ask([...task.program, '--listTests=true', ...call.args]);
+  const answer = task.result('settings');
+  if (exitCode !== 0 || answer === null)
+    throw new CannotSplit(`jest does not list its tests (exit ${exitCode})`);
+  const settings = settingsSchema.parse(JSON.parse(answer));
+  const why = whyWhole(settings);
+  if (why !== null) throw new CannotSplit(why);
+  // The project's settings may print lines of their own.
+  const listing = linesOf(stdout).findLast((one) => /^\[["\]]/.test(one));
+  const paths = z.array(z.string()).parse(JSON.parse(listing ?? ''));
+  return { settings, units: paths.map((path) => relative(call.cwd, path)) };
+}
+
+function whyWhole({
+  version,
+  watches,
+  onlyCollects,
+  hasOwnSequencer,
+  hasOwnRunner,
+}: Settings): string | null {
+  if (Number.parseInt(version, 10) < OLDEST_MAJOR_VERSION)
+    return `jest is older than version ${OLDEST_MAJOR_VERSION}`;
+  if (watches) return 'it is in watch mode';
+  if (onlyCollects) return 'it only collects tests';
+  if (hasOwnSequencer)
+    return 'its testSequencer orders the files, so they may depend on each other';
+  return hasOwnRunner
+    ? "its `runner` is not jest's own, so its files may depend on each other"
+    : null;
+}
+
+function partLine(call: RunnerCall, orders: Orders): string {
+  const { node, script } = installedScriptOf(call);
+  return line(
+    ...Object.entries(filesOf(orders)).map(([name, text]) => writeFile(name, text)),
+    shellWords(node),
+    '"$mw/start.program.cjs" "$mw/orders.json"',
+    shellWords([script, ...call.args]),
+  );
+}
+
+async function replay(
+  call: RunnerCall,
+  here: ThisMachine,
+  ended: readonly EndedPart[],
+  orders: Orders,
+) {
+  const parts = ended.map(({ files, counted }, at) => {
+    const file = join(here.scratch, `recording-${at}`);
+    writeFileSync(file, files.file('recording') ?? '');
+    return { file, counted };
+  });
+  const task = prepareTask(call, here, { ...orders, parts });
+  const exitCode = await here.show([...task.program, ...call.args]);
+  if (task.result('replayed') === null)
+    throw new CannotSplit('jest did not take the results of the parts');
+  return exitCode;
+}
+
+const filesOf = (orders: Orders): Record<string, string> => ({
+  'start.program.cjs': START,
+  'recording.program.cjs': RECORDING,
+  'orders.json': JSON.stringify(orders),
+});
+
+function prepareTask(call: RunnerCall, here: ThisMachine, orders: Orders): Task {
+  const folder = join(here.scratch, orders.task);
+  mkdirSync(join(folder, 'out'), { recursive: true });
+  for (const [name, text] of Object.entries(filesOf(orders)))
+    writeFileSync(join(folder, name), text);
+  const { node, script } = installedScriptOf(call);
+  return {
+    program: [...node, join(folder, 'start.program.cjs'), join(folder, 'orders.json'), script],
+    result(name) {
+      const file = join(folder, 'out', name);
+      return existsSync(file) ? readFileSync(file, 'utf8') : null;
+    },
+  };
+}

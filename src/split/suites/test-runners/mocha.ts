@@ -1,0 +1,207 @@
+// mocha. Every process gets the call's own arguments, and mocha.program.cjs asks the running mocha
+// for its settings and tests. Each part prints its own report, since mocha can't replay results,
+// and the counts of all parts follow.
+import { relative } from 'node:path';
+import { z } from 'zod';
+import { isAtOrBelow, MS_PER_SECOND } from '../../../util/index.ts';
+import { findInPath } from '../../catching.ts';
+import {
+  CannotSplit,
+  type EndedPart,
+  type Report,
+  type Runner,
+  type RunnerCall,
+  type Suite,
+  type TestCase,
+  type ThisMachine,
+  type WholeRun,
+} from '../test-runner.ts';
+import { line, literalPattern, shellWords } from '../../shell-lines.ts';
+import { countsOf } from '../verdict.ts';
+import PROGRAM from './mocha.program.cjs' with { type: 'text' };
+import {
+  askPreload,
+  namesAbsolutePath,
+  type Preload,
+  PRELOAD_IN_PART,
+  preloadHere,
+  preloadInPart,
+  reportedCase,
+  withoutOptions,
+} from './preload.ts';
+
+/** Mocha's exit code is its number of failures, up to this. */
+const EXIT_CODE_MAX = 255;
+/** With these, mocha runs no test, or waits for a person. */
+const NO_PLAIN_RUN =
+  /^(?:-[hVw]|--(?:help|version|watch|list-\w+)|(?:--)?inspect(?:-brk)?(?:=.*)?)$/;
+const NAME_FILTERS = /^(?:-[gf]|--f?grep)$/;
+/**
+ * These of mocha's own reporters only print for people, who can read the reports of several parts
+ * in a row.
+ */
+const FOR_PEOPLE = new Set(['spec', 'dot', 'list', 'min', 'progress', 'landing', 'nyan']);
+
+const listingSchema = z.object({
+  units: z.array(
+    z.union([
+      z.object({ id: z.string(), tests: z.number(), skips: z.array(z.string()) }),
+      z.object({ id: z.string() }),
+    ]),
+  ),
+  reporter: z.string(),
+  /** The reporter's option `output`. */
+  output: z.string().nullable(),
+  isParallel: z.boolean(),
+  isWatching: z.boolean(),
+  bails: z.boolean(),
+  hasGlobalTeardown: z.boolean(),
+  /** Null under `--parallel`, where each file has its own root hooks and process. */
+  hookAfterAll: z.string().nullable(),
+  exitCodeIsOne: z.boolean(),
+  settings: z.string(),
+});
+const reportSchema = z.object({
+  ran: z.array(z.tuple([z.string(), z.number()])),
+  cases: z.array(reportedCase),
+  /** The process ended in the midst of the run, or mocha gave up after an uncaught error. */
+  isCutShort: z.boolean(),
+  /** Names a failure that belongs to no file, such as that of a root hook. */
+  failureOfAll: z.string().nullable(),
+});
+type Listing = z.infer<typeof listingSchema>;
+
+export const mocha: Runner = {
+  runsTests: ({ args }) => args[0] !== 'init' && !args.some((word) => NO_PLAIN_RUN.test(word)),
+  typedAs: (call) => [...typedProgramOf(call), ...call.args],
+  wordsToRunAlone,
+  resolve,
+  runWhole,
+};
+
+/** Whether mocha's script lies in `node_modules` of the call's folder, or of one above. */
+function isInstalledInProject({ program, cwd }: RunnerCall): boolean {
+  const script = program.at(-1) ?? '';
+  const at = script.indexOf('/node_modules/');
+  return at >= 0 && isAtOrBelow(script.slice(0, at) || '/', cwd);
+}
+
+/**
+ * The call's program, as another node can start it, which may have the project and its tools at
+ * other paths.
+ */
+function portableProgramOf(call: RunnerCall): readonly string[] {
+  const { program, cwd, env } = call;
+  const script = program.at(-1) ?? '';
+  if (isInstalledInProject(call)) return [...program.slice(0, -1), relative(cwd, script)];
+  return !hasNodeOptions(call) && findInPath('mocha', env) === script ? ['mocha'] : program;
+}
+
+const hasNodeOptions = ({ program }: RunnerCall): boolean => program.length > 2;
+
+const typedProgramOf = (call: RunnerCall): readonly string[] =>
+  isInstalledInProject(call) && !hasNodeOptions(call) ? ['npx', 'mocha'] : portableProgramOf(call);
+
+/**
+ * The operands stay, since a test may need the hooks and globals of other files. A hook runs with
+ * its suite.
+ */
+function wordsToRunAlone(call: RunnerCall, { name, selector: [suite] = [] }: TestCase): string[] {
+  const args = withoutOptions(call.args, NAME_FILTERS).filter(
+    (word) => word !== '-i' && word !== '--invert',
+  );
+  const pattern = suite === undefined ? `^${literalPattern(name)}$` : `^${literalPattern(suite)}`;
+  // Mocha reads a pattern only up to the end of its first line.
+  return [...typedProgramOf(call), '--grep', pattern.replaceAll('\n', String.raw`\n`), ...args];
+}
+
+const wordsWith = ({ path }: Preload, { program, args }: RunnerCall): string[] => [
+  ...program,
+  `--require=${path}`,
+  ...args,
+];
+
+async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
+  const beganMs = performance.now();
+  const preload = preloadHere(here, PROGRAM, { mode: 'list' });
+  const listing = listingSchema.parse(await askPreload(here, preload, wordsWith(preload, call)));
+  const junit = listing.reporter === 'xunit' ? (listing.output ?? undefined) : undefined;
+  if (listing.isWatching) throw new CannotSplit('it is in watch mode');
+  if (junit === undefined && !FOR_PEOPLE.has(listing.reporter))
+    throw new CannotSplit(
+      `mocha can't merge the results of parts for the reporter ${listing.reporter}`,
+    );
+  if (listing.units.some(({ id }) => id === ''))
+    throw new CannotSplit('some of its tests belong to no file');
+  const command = line(
+    shellWords(portableProgramOf(call)),
+    `--require=${PRELOAD_IN_PART}`,
+    shellWords(call.args),
+  );
+  const isSilent = junit !== undefined;
+  return {
+    noun: 'file',
+    units: listing.units,
+    isParallel: listing.isParallel,
+    settings: listing.settings,
+    needsOwnPath: namesAbsolutePath([...call.program.slice(1, -1), ...call.args]),
+    hookAfterAll: listing.hookAfterAll ?? undefined,
+    junit,
+    partLine: (files) => line(preloadInPart(PROGRAM, { mode: 'part', files, isSilent }), command),
+    read: ({ report }) => readPart(report(), listing),
+    merge: {
+      name: 'mocha',
+      async run(parts, partsExitCode) {
+        const counts = countsOf(countedCasesOf(parts, listing));
+        if (!isSilent) await here.write('stdout', totalOf(counts, performance.now() - beganMs));
+        if (listing.bails || listing.exitCodeIsOne) return partsExitCode;
+        return Math.min(counts.failed, EXIT_CODE_MAX);
+      },
+    },
+  };
+}
+
+/**
+ * @throws if something has gone wrong that would have touched the files of other parts in the plain
+ *   run
+ */
+function readPart(text: string, { bails, hasGlobalTeardown }: Listing): Report {
+  const { ran, cases, isCutShort, failureOfAll } = reportSchema.parse(JSON.parse(text));
+  if (failureOfAll !== null)
+    throw new CannotSplit(`${failureOfAll} failed, which belongs to all files`);
+  if (isCutShort) throw new Error('mocha did not come to its end');
+  return {
+    ran: new Map(ran),
+    cases,
+    hasStoppedEarly: bails && cases.some(({ status }) => status === 'failed'),
+    teardown: hasGlobalTeardown ? 'mochaGlobalTeardown' : undefined,
+  };
+}
+
+function countedCasesOf(parts: readonly EndedPart[], listing: Listing): TestCase[] {
+  return parts.flatMap(({ files, counted }) => {
+    const units = new Set(counted);
+    return readPart(files.report(), listing).cases.filter(({ unit }) => units.has(unit));
+  });
+}
+
+/** The lines with which mocha's own reporters end. */
+function totalOf({ passed, skipped, failed }: ReturnType<typeof countsOf>, tookMs: number): string {
+  const took =
+    tookMs < MS_PER_SECOND ? `${Math.round(tookMs)}ms` : `${Math.round(tookMs / MS_PER_SECOND)}s`;
+  const counts = [
+    `${passed} passing (${took})`,
+    ...(skipped > 0 ? [`${skipped} pending`] : []),
+    ...(failed > 0 ? [`${failed} failing`] : []),
+  ];
+  return `\n${counts.map((count) => `  ${count}\n`).join('')}\n`;
+}
+
+async function runWhole(call: RunnerCall, here: ThisMachine): Promise<WholeRun> {
+  const preload = preloadHere(here, PROGRAM, { mode: 'observe' });
+  const exitCode = await here.show(wordsWith(preload, call));
+  const text = preload.report();
+  if (text === null) return { exitCode, report: null };
+  const { ran, cases } = reportSchema.parse(JSON.parse(text));
+  return { exitCode, report: { ran: new Map(ran), cases } };
+}

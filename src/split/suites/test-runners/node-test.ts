@@ -1,0 +1,137 @@
+// `node --test`. Parts record what the processes of their files send to the runner. The call itself
+// then runs here on those recordings, so its output, report files, coverage and exit code are the
+// runner's own. See node-test.program.cjs. The catcher passes the options of Node.js as the call's
+// program, and only the operands as its arguments.
+import { z } from 'zod';
+import {
+  CannotSplit,
+  type EndedPart,
+  type Report,
+  type Runner,
+  type RunnerCall,
+  type Suite,
+  type TestCase,
+  type ThisMachine,
+  type WholeRun,
+} from '../test-runner.ts';
+import { line, literalPattern, shellWords } from '../../shell-lines.ts';
+import PROGRAM from './node-test.program.cjs' with { type: 'text' };
+import {
+  askPreload,
+  namesAbsolutePath,
+  type Preload,
+  PRELOAD_IN_PART,
+  preloadHere,
+  preloadInPart,
+  reportedCase,
+  withoutOptions,
+} from './preload.ts';
+
+/** With these, the runner waits for a person. */
+const INTERACTIVE = /^--(?:watch|inspect(?:-brk|-wait)?)(?:=|$)/;
+/**
+ * These would select other tests than the one that is to run alone, or judge and report it as if it
+ * were the suite.
+ */
+const FOR_WHOLE_SUITE =
+  /^--test-(?:name-pattern|reporter|reporter-destination|shard|coverage-[a-z]+)$/;
+const GLOB_CHARACTER = /[[*?({]/;
+
+const listingSchema = z.object({
+  files: z.array(z.string()),
+  /** An option that holds only for the suite as a whole. */
+  unsplittable: z.string().nullable(),
+  isSerial: z.boolean(),
+  isCovered: z.boolean(),
+  hasGlobalSetup: z.boolean(),
+  settings: z.string(),
+});
+const reportSchema = z.object({
+  ran: z.array(z.tuple([z.string(), z.number()])),
+  cases: z.array(reportedCase),
+});
+const recordingsSchema = z.array(z.tuple([z.string(), z.unknown()]));
+
+export const nodeTest: Runner = {
+  runsTests: ({ program }) => !program.some((word) => INTERACTIVE.test(word)),
+  typedAs: ({ program, args }) => [...program, ...args],
+  wordsToRunAlone,
+  resolve,
+  runWhole: (call, here) => runHere(call, here, { mode: 'observe' }),
+};
+
+function wordsToRunAlone({ program }: RunnerCall, { unit, selector = [] }: TestCase): string[] {
+  const options = withoutOptions(program, FOR_WHOLE_SUITE).filter(
+    (word) => word !== '--experimental-test-coverage',
+  );
+  const filter = selector.map((name) => `--test-name-pattern=^${literalPattern(name)}$`);
+  // Only some versions take the operands of --test for globs. Without that option, all of them run
+  // the file as it is named.
+  const words = GLOB_CHARACTER.test(unit) ? options.filter((word) => word !== '--test') : options;
+  return [...words, ...filter, unit.startsWith('-') ? `./${unit}` : unit];
+}
+
+function wordsWith(
+  { path }: Preload,
+  { program: [node = '', ...options], args }: RunnerCall,
+): string[] {
+  return [node, '--expose-internals', `--require=${path}`, ...options, ...args];
+}
+
+async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
+  const beganMs = Date.now();
+  const preload = preloadHere(here, PROGRAM, { mode: 'list' });
+  const listing = listingSchema.parse(await askPreload(here, preload, wordsWith(preload, call)));
+  if (listing.unsplittable !== null)
+    throw new CannotSplit(`${listing.unsplittable} can't hold for parts`);
+  const [node = '', ...options] = call.program;
+  const command = line(
+    shellWords([node]),
+    `--expose-internals --require=${PRELOAD_IN_PART}`,
+    shellWords(options),
+  );
+  const teardown = listing.hasGlobalSetup ? 'the module of --test-global-setup' : undefined;
+  return {
+    noun: 'file',
+    // Whoever lets only one file run at a time has files that share something, such as a database.
+    units: listing.files.map((id) => ({ id })),
+    isParallel: !listing.isSerial,
+    settings: listing.settings,
+    needsOwnPath: listing.isCovered || namesAbsolutePath(options),
+    partLine: (files) => line(preloadInPart(PROGRAM, { mode: 'record', files }), command),
+    read: ({ report }) => ({ ...readReport(report()), teardown }),
+    merge: {
+      name: listing.isCovered ? 'coverage or a reporter' : 'a reporter',
+      run: (parts) => replay(call, here, parts, beganMs),
+    },
+  };
+}
+
+function readReport(text: string): Report {
+  const { ran, cases } = reportSchema.parse(JSON.parse(text));
+  return { ran: new Map(ran), cases };
+}
+
+async function replay(
+  call: RunnerCall,
+  here: ThisMachine,
+  parts: readonly EndedPart[],
+  beganMs: number,
+): Promise<number> {
+  const recordings = parts.flatMap(({ files, counted }) => {
+    const wanted = new Set(counted);
+    const recorded = recordingsSchema.parse(JSON.parse(String(files.file('recordings'))));
+    return recorded.filter(([unit]) => wanted.has(unit));
+  });
+  const { exitCode, report } = await runHere(call, here, { mode: 'replay', recordings, beganMs });
+  if (report?.ran.size !== recordings.length)
+    throw new CannotSplit("the results of its parts can't be replayed");
+  return exitCode;
+}
+
+async function runHere(call: RunnerCall, here: ThisMachine, orders: object): Promise<WholeRun> {
+  const preload = preloadHere(here, PROGRAM, orders);
+  const exitCode = await here.show(wordsWith(preload, call));
+  const report = preload.report();
+  return { exitCode, report: report === null ? null : readReport(report) };
+}

@@ -1,0 +1,205 @@
+// Splits a call of Playwright Test by test files. Each part writes a blob report and has an output
+// folder of its own. A browser shows a page differently on each machine, and tests often use a
+// server that runs only here, so only this machine decides that a test has failed, and only it
+// writes snapshots.
+import { relative, resolve as resolvePath } from 'node:path';
+import { quoteWord } from '../../../util/index.ts';
+import {
+  CannotSplit,
+  type Runner,
+  type RunnerCall,
+  type Suite,
+  type TestCase,
+  type ThisMachine,
+} from '../test-runner.ts';
+import { line, literalPattern, shellWords, writeFile } from '../../shell-lines.ts';
+import { installedScriptOf, typedScriptOf } from './installed-script.ts';
+import {
+  divideArguments,
+  placeReporter,
+  REPORTER_FILE,
+  reporterFiles,
+  type Settings,
+  settingsSchema,
+  valueOf,
+} from './playwright/call.ts';
+import FREE_PORTS from './playwright/free-ports.program.cjs' with { type: 'text' };
+import { mergeParts } from './playwright/merge.ts';
+import {
+  parseReport,
+  type PlaywrightReport,
+  resultsOf,
+  resultsOfWholeRun,
+  unitsOf,
+} from './playwright/report.ts';
+
+/** From this version on, a line of `--test-list` may name a whole file. */
+const OLDEST_VERSION = '1.58';
+const RUNS_NO_TEST: ReadonlySet<string> = new Set(['--list', '--help', '-h']);
+/**
+ * These options need the user's screen, or are ones that parts need for themselves. Reporters are
+ * not told of them.
+ */
+const NEEDS_WHOLE_RUN = /^--(?:ui|debug|headed|test-list(?!-)|last-failed|add-reporter)/;
+const VARIABLES_OF_WHOLE_RUN = [
+  'PWDEBUG',
+  'PWTEST_WATCH',
+  'PW_TEST_REPORTER',
+  'PLAYWRIGHT_LAST_RUN_OUTPUT_FILE',
+];
+
+export const playwright: Runner = {
+  runsTests: ({ args }) => args[0] === 'test' && !args.some((word) => RUNS_NO_TEST.has(word)),
+  typedAs: (call) => [...typedScriptOf(call, 'playwright'), ...call.args],
+  // `playwright test` stays here since another node may lack the browser. A part finds that out for
+  // itself.
+  lineForRouting: 'npx playwright',
+  wordsToRunAlone,
+  resolve,
+  async runWhole({ program, args, env }, here) {
+    const reporter = placeReporter(here, 'observe');
+    const PW_TEST_REPORTER = env['PW_TEST_REPORTER'] ?? reporter.path;
+    const exitCode = await here.show([...program, ...args], { env: { PW_TEST_REPORTER } });
+    const report = reporter.result('report');
+    return { exitCode, report: report === null ? null : resultsOfWholeRun(parseReport(report)) };
+  },
+};
+
+function wordsToRunAlone(call: RunnerCall, { unit, selector = [] }: TestCase): string[] {
+  const [lineNumber, project = '', title = ''] = selector;
+  const given = {
+    config: valueOf(call.args, '--config', '-c'),
+    tsconfig: valueOf(call.args, '--tsconfig'),
+    browser: valueOf(call.args, '--browser'),
+    project,
+    grep: literalPattern(title),
+  };
+  const options = Object.entries(given).flatMap(([name, value]) =>
+    value ? `--${name}=${value}` : [],
+  );
+  // A filter is a pattern that is searched for in the absolute path.
+  const file = `${literalPattern(unit.replace(/^(?:\.\.\/)+/, ''))}$`;
+  return [...typedScriptOf(call, 'playwright'), 'test', `${file}:${lineNumber}`, ...options];
+}
+
+async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
+  const beganMs = Date.now();
+  const hindrance =
+    divideArguments(call.args).own.find((word) => NEEDS_WHOLE_RUN.test(word)) ??
+    VARIABLES_OF_WHOLE_RUN.find((name) => call.env[name]);
+  if (hindrance !== undefined) throw new CannotSplit(`its parts can't keep ${hindrance}`);
+  const { settings, listing } = await list(call, here);
+  const why = whyWhole(settings, listing);
+  if (why !== null) throw new CannotSplit(why);
+  const [outputDir = ''] = settings.outputDirs;
+  const hasOneWorker = settings.asksForOneWorker || valueOf(call.args, '--workers', '-j') === '1';
+  // A globalSetup may return a teardown, of which reporters are not told.
+  const teardown = settings.hasGlobalHooks ? 'globalSetup or globalTeardown' : undefined;
+  return {
+    noun: 'file',
+    units: unitsOf(listing),
+    isParallel: settings.workers > 1,
+    settings: JSON.stringify(settings),
+    partLine: (ids, isHere) =>
+      isHere ? runLine(call, settings, ids, true) : lineElsewhere(call, here, settings, ids),
+    read: (files) => ({ ...resultsOf(parseReport(files.report())), teardown }),
+    merge: {
+      name: "Playwright's reporters",
+      run(parts, partsExitCode) {
+        if (partsExitCode !== 0 && settings.hasGlobalHooks)
+          throw new CannotSplit(
+            'a test failed, which may be because each part ran globalSetup and globalTeardown',
+          );
+        if (partsExitCode !== 0 && hasOneWorker)
+          throw new CannotSplit(
+            'a test failed, which may be because one worker was to run all files in their order',
+          );
+        return mergeParts({ call, here, settings, outputDir, beganMs }, parts);
+      },
+    },
+  };
+}
+
+async function list(
+  call: RunnerCall,
+  here: ThisMachine,
+): Promise<{ settings: Settings; listing: PlaywrightReport }> {
+  const reporter = placeReporter(here, 'list');
+  const { own, rest } = divideArguments(call.args);
+  // A listing ignores `test.only`, which in a run keeps the tests of all other files from running.
+  const listing = ['--list', '--forbid-only', `--reporter=${reporter.path}`];
+  const { exitCode } = await here.ask([...call.program, ...own, ...listing, ...rest]);
+  const text = reporter.result('report');
+  if (text === null) throw new CannotSplit(`Playwright does not list its tests (exit ${exitCode})`);
+  const report = parseReport(text);
+  if (exitCode !== 0) {
+    const [error = `exit ${exitCode}`] = report.errors.flatMap((one) => one.split('\n'));
+    if (error.includes('--forbid-only'))
+      throw new CannotSplit('it has a test.only, which holds across files');
+    throw new CannotSplit(`Playwright has an objection when it lists the tests (${error})`);
+  }
+  return {
+    settings: settingsSchema.parse(JSON.parse(reporter.result('settings') ?? '')),
+    listing: report,
+  };
+}
+
+function whyWhole(settings: Settings, { tests }: PlaywrightReport): string | null {
+  if (settings.version.localeCompare(OLDEST_VERSION, 'en', { numeric: true }) < 0)
+    return `Playwright is older than version ${OLDEST_VERSION}`;
+  if (settings.hasDependencies) return 'its projects depend on each other';
+  if (settings.isSharded) return 'it is a shard already';
+  if (settings.updatesSnapshots)
+    return 'it updates snapshots, which have to show the pages as this machine does';
+  if (settings.outputDirs.length > 1) return 'its projects have different output folders';
+  const declared = tests.find(({ isDeclaredElsewhere }) => isDeclaredElsewhere);
+  return declared === undefined
+    ? null
+    : `${declared.file} takes tests from another file, so it can't be chosen alone`;
+}
+
+/**
+ * The line of another node first finds out whether the project's web servers can have their ports
+ * there.
+ */
+function lineElsewhere(
+  call: RunnerCall,
+  here: ThisMachine,
+  settings: Settings,
+  ids: readonly string[],
+): string {
+  const run = runLine(call, settings, ids, false);
+  if (settings.servers.length === 0) return run;
+  const urls = settings.servers.filter((url) => url !== null);
+  return line(
+    `if [ -d ${quoteWord(here.scratch)} ]; then`,
+    `echo 'it is on this machine, where only one part can run the webServer' >"$mw/out/unfit"; exit 1; fi;`,
+    writeFile('free-ports.cjs', FREE_PORTS),
+    `${quoteWord(call.program[0] ?? '')} "$mw/free-ports.cjs" "$mw/out/unfit" ${shellWords(urls)} || exit 1;`,
+    run,
+  );
+}
+
+function runLine(
+  call: RunnerCall,
+  { rootDir }: Settings,
+  ids: readonly string[],
+  isHere: boolean,
+): string {
+  const { node, script } = installedScriptOf(call);
+  const { own, rest } = divideArguments(call.args);
+  const testList = ids.map((id) => relative(rootDir, resolvePath(call.cwd, id))).join('\n');
+  return line(
+    ...reporterFiles(isHere ? 'run here' : 'run elsewhere').map(([name, text]) =>
+      writeFile(name, text),
+    ),
+    writeFile('tests', testList),
+    'PLAYWRIGHT_BLOB_OUTPUT_FILE="$mw/out/blob.zip"',
+    shellWords([...node, script, ...own]),
+    `--test-list="$mw/tests" --output="$mw/output" --reporter="blob,$mw/${REPORTER_FILE}"`,
+    isHere ? '' : '--update-snapshots=none',
+    `${shellWords(rest)}; mw_code=$?;`,
+    // On a Mac, tar would add a file with the attributes of each.
+    'mkdir -p "$mw/output" && COPYFILE_DISABLE=1 tar -cf "$mw/out/output.tar" -C "$mw/output" .; exit $mw_code',
+  );
+}

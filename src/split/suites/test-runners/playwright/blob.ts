@@ -1,0 +1,102 @@
+// Prepares the blob report of a part for `playwright merge-reports`. A blob is a zip archive with
+// the attached files, and with one line of JSON for each event of the run.
+import { relative } from 'node:path';
+import { z } from 'zod';
+import { isAtOrBelow } from '../../../../util/index.ts';
+import { CannotSplit } from '../../test-runner.ts';
+import { jsonLines } from '../../../shell-lines.ts';
+import { hasFailed, type PlaywrightReport, type ReportedTest } from './report.ts';
+import { readZip, writeZip } from './zip.ts';
+
+const EVENTS_FILE = 'report.jsonl';
+
+/** A suite has entries, and a test has an id. */
+const entrySchema = z.looseObject({
+  testId: z.string().optional(),
+  get entries() {
+    return z.array(entrySchema).optional();
+  },
+});
+type Entry = z.infer<typeof entrySchema>;
+
+const paramsSchema = z.looseObject({
+  testId: z.string().optional(),
+  test: z.looseObject({ testId: z.string() }).optional(),
+  config: z.looseObject({}).optional(),
+  project: z.looseObject({ suites: z.array(entrySchema) }).optional(),
+  attachments: z.array(z.looseObject({ path: z.string().optional() })).optional(),
+  result: z.looseObject({}).optional(),
+});
+const eventSchema = z.object({ method: z.string(), params: paramsSchema.default({}) });
+type BlobEvent = z.infer<typeof eventSchema>;
+
+export interface BlobChanges {
+  readonly report: PlaywrightReport;
+  /** The results of all other tests are left out. */
+  readonly counted: readonly ReportedTest[];
+  /**
+   * The folder of the tests on this machine. Playwright refuses to merge blobs that name different
+   * ones.
+   */
+  readonly rootDir: string;
+}
+
+/**
+ * In the new blob, an attachment that a test has left in its output folder is named relative to
+ * that folder. If the blob is merged in the output folder here, reporters thus name the same files
+ * as after a whole run.
+ */
+export function blobForMerge(blob: Buffer, { report, counted, rootDir }: BlobChanges): Buffer {
+  const files = readZip(blob);
+  const lines = files.get(EVENTS_FILE);
+  if (lines === undefined) throw new CannotSplit("Playwright's blob report has an unknown form");
+  const attachmentsLeft = new Map(counted.map(({ id, attachments }) => [id, [...attachments]]));
+  const isCounted = (id: string | undefined): boolean =>
+    id === undefined || attachmentsLeft.has(id);
+  const keptFiles = new Map<string, Buffer>();
+
+  function pathOfNextAttachment(testId: string, inBlob: string): string {
+    const original = attachmentsLeft.get(testId)?.shift() ?? '/';
+    if (isAtOrBelow(report.outputDir, original)) return relative(report.outputDir, original);
+    const content = files.get(inBlob);
+    if (content !== undefined) keptFiles.set(inBlob, content);
+    return inBlob;
+  }
+
+  function changedParams({ method, params }: BlobEvent): BlobEvent['params'] {
+    const { config, project, attachments, testId = '', result } = params;
+    if (config !== undefined) return { config: { ...config, rootDir } };
+    if (project !== undefined)
+      return { project: { ...project, suites: countedEntries(project.suites, isCounted) } };
+    if (method === 'onEnd')
+      return {
+        result: {
+          ...result,
+          status: counted.some((test) => hasFailed(test, report)) ? 'failed' : 'passed',
+        },
+      };
+    const moved = attachments?.map((one) => ({
+      ...one,
+      path: one.path && pathOfNextAttachment(testId, one.path),
+    }));
+    return { ...params, attachments: moved };
+  }
+
+  const events = z
+    .array(eventSchema)
+    .parse(jsonLines(lines.toString()))
+    .filter(({ params }) => isCounted(params.testId ?? params.test?.testId))
+    .map((event) => `${JSON.stringify({ method: event.method, params: changedParams(event) })}\n`);
+  return writeZip(keptFiles.set(EVENTS_FILE, Buffer.from(events.join(''))));
+}
+
+function countedEntries(
+  entries: readonly Entry[],
+  isCounted: (id: string | undefined) => boolean,
+): Entry[] {
+  return entries.flatMap((entry) => {
+    if (entry.entries === undefined) return isCounted(entry.testId) ? [entry] : [];
+    const inner = countedEntries(entry.entries, isCounted);
+    return inner.length === 0 ? [] : [{ ...entry, entries: inner }];
+  });
+}

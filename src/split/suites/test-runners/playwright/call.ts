@@ -1,0 +1,82 @@
+// What the steps of a split call of Playwright Test share: its arguments, its settings and
+// meshwork's reporter.
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { z } from 'zod';
+import type { ThisMachine } from '../../test-runner.ts';
+import REPORTER from './reporter.program.cjs' with { type: 'text' };
+
+export const settingsSchema = z.object({
+  version: z.string(),
+  configFile: z.string().nullable(),
+  rootDir: z.string(),
+  outputDirs: z.array(z.string()),
+  /** Those of the config file. */
+  reporters: z.array(z.object({ name: z.string(), hasFile: z.boolean() })),
+  /** The address of each `webServer`; null if it names none. */
+  servers: z.array(z.string().nullable()),
+  hasDependencies: z.boolean(),
+  hasGlobalHooks: z.boolean(),
+  asksForOneWorker: z.boolean(),
+  isSharded: z.boolean(),
+  updatesSnapshots: z.boolean(),
+  workers: z.number(),
+});
+export type Settings = z.infer<typeof settingsSchema>;
+
+type Task = 'list' | 'run here' | 'run elsewhere' | 'merge' | 'observe';
+
+export const REPORTER_FILE = 'reporter.program.cjs';
+
+/** The files of the reporter, by their names. */
+export const reporterFiles = (task: Task): [string, string][] => [
+  [REPORTER_FILE, REPORTER],
+  ['task.json', JSON.stringify({ task })],
+];
+
+export interface PlacedReporter {
+  readonly path: string;
+  /** Reads a file that the reporter has left; null if there is none. */
+  readonly result: (name: string) => string | null;
+}
+
+export function placeReporter({ scratch }: ThisMachine, task: Task): PlacedReporter {
+  const folder = join(scratch, task);
+  mkdirSync(join(folder, 'out'), { recursive: true });
+  for (const [name, text] of reporterFiles(task)) writeFileSync(join(folder, name), text);
+  return {
+    path: join(folder, REPORTER_FILE),
+    result(name) {
+      const file = join(folder, 'out', name);
+      return existsSync(file) ? readFileSync(file, 'utf8') : null;
+    },
+  };
+}
+
+/**
+ * Playwright leaves what follows `--` to the config file. Of two equal options before it, the later
+ * one counts.
+ */
+export function divideArguments(args: readonly string[]): {
+  own: readonly string[];
+  rest: readonly string[];
+} {
+  const end = args.includes('--') ? args.indexOf('--') : args.length;
+  return { own: args.slice(0, end), rest: args.slice(end) };
+}
+
+/**
+ * The value of an option that takes one.
+ * @param names its long name, and its letter if it has one
+ */
+export function valueOf(args: readonly string[], ...names: readonly string[]): string | undefined {
+  const { own } = divideArguments(args);
+  const values = own.flatMap((word, at) => {
+    if (names.includes(word)) return own[at + 1] ?? [];
+    const start = names
+      .map((name) => (name.startsWith('--') ? `${name}=` : name))
+      .find((one) => word.startsWith(one));
+    return start === undefined ? [] : word.slice(start.length);
+  });
+  return values.at(-1);
+}

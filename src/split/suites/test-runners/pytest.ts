@@ -1,0 +1,92 @@
+// The adapter for pytest. Plugins of meshwork's own, in `pytest/`, list a call's files, limit a
+// part to some of them, and replay the results here. So pytest resolves all its settings itself,
+// and the call's arguments are never taken apart.
+import { join } from 'node:path';
+import {
+  CannotSplit,
+  reportOfCases,
+  type Runner,
+  type RunnerCall,
+  type Suite,
+  type ThisMachine,
+} from '../test-runner.ts';
+import { makeupOf, type NoteOf, notesIn, notesOf, partReportOf, reportOf } from './pytest/notes.ts';
+import { COVERAGE_DATA, partLineOf, prepareRun, programOf } from './pytest/plugins.ts';
+import { replayOf } from './pytest/replay.ts';
+
+/**
+ * With these, pytest only tells something. The listing finds any other such call, which then gets a
+ * notice.
+ */
+const TELLING_OPTIONS: ReadonlySet<string> = new Set([
+  '-h',
+  '--help',
+  '-V',
+  '--version',
+  '--co',
+  '--collect-only',
+  '--fixtures',
+  '--markers',
+]);
+
+const EXIT_USAGE_ERROR = 4;
+const EXIT_NO_TESTS = 5;
+
+export const pytest: Runner = {
+  runsTests: ({ args }) => !args.some((word) => TELLING_OPTIONS.has(word)),
+  typedAs: (call) => [...programOf(call), ...call.args],
+  wordsToRunAlone: (call, { unit, name, selector = [] }) => [
+    ...programOf(call),
+    name === '' ? unit : `${unit}::${name}`,
+    ...selector,
+  ],
+  resolve: async (call, here) => suiteOf(call, here, await listingOf(call, here)),
+  async runWhole(call, here) {
+    const run = prepareRun(call, here, 'meshwork_observe');
+    const exitCode = await here.show(run.argv, { env: run.env });
+    const notes = run.notes();
+    const ranNoTest =
+      [EXIT_USAGE_ERROR, EXIT_NO_TESTS].includes(exitCode) && notesOf('result', notes).length === 0;
+    if (ranNoTest) return { exitCode, report: reportOfCases([]), ranNoTest };
+    return { exitCode, report: notes.length === 0 ? null : reportOf(notes, exitCode !== 0) };
+  },
+};
+
+/** @throws CannotSplit */
+async function listingOf(call: RunnerCall, here: ThisMachine): Promise<NoteOf<'listed'>> {
+  const run = prepareRun(call, here, 'meshwork_list');
+  const { exitCode } = await here.ask(run.argv, {
+    env: { ...run.env, COVERAGE_FILE: join(run.folder, COVERAGE_DATA) },
+  });
+  const notes = run.notes();
+  const [refused] = notesOf('refused', notes);
+  if (refused !== undefined) throw new CannotSplit(refused.why);
+  const [listing] = notesOf('listed', notes);
+  if (listing === undefined || exitCode !== 0)
+    throw new CannotSplit(`pytest lists no test (exit ${exitCode})`);
+  return listing;
+}
+
+function suiteOf(call: RunnerCall, here: ThisMachine, listing: NoteOf<'listed'>): Suite {
+  const { units, plugins, has_coverage: hasCoverage } = listing;
+  // The whole run imports the files without selected tests, too, which counts for coverage. So one
+  // part does.
+  const filesOf = (ids: readonly string[]): readonly string[] =>
+    ids.includes(units[0]?.id ?? '') ? [...ids, ...listing.files_without_tests] : ids;
+  return {
+    noun: 'file',
+    units: units.map(({ id, functions, skips }) => ({
+      id,
+      tests: functions.length,
+      skips,
+      makeup: makeupOf(functions),
+    })),
+    isParallel: listing.is_parallel,
+    settings: listing.settings,
+    hookAfterAll: listing.hook_after_all ?? undefined,
+    partLine: (ids) => partLineOf(call, { files: filesOf(ids), plugins }, hasCoverage),
+    read: (files, ids) => partReportOf(notesIn(files.report()), ids),
+    merge: replayOf(call, here, listing),
+    needsOwnPath: hasCoverage,
+  };
+}

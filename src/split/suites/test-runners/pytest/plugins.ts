@@ -1,0 +1,123 @@
+// Starts pytest with meshwork's plugins, on this machine or in a part. The plugins lie in a folder
+// of their own, find their orders beside them, and leave their notes in `../out/report`.
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { delimiter, isAbsolute, join, relative } from 'node:path';
+import type { RunnerCall, ThisMachine, Variables } from '../../test-runner.ts';
+import { line, REPORT, shellWords, writeFile } from '../../../shell-lines.ts';
+import GUARD from './meshwork_guard.py' with { type: 'text' };
+import LIST from './meshwork_list.py' with { type: 'text' };
+import LOADER from './meshwork_loader.py' with { type: 'text' };
+import NOTES from './meshwork_notes.py' with { type: 'text' };
+import OBSERVE from './meshwork_observe.py' with { type: 'text' };
+import PART from './meshwork_part.py' with { type: 'text' };
+import REPLAY from './meshwork_replay.py' with { type: 'text' };
+import SHARING from './meshwork_sharing.py' with { type: 'text' };
+import { type Note, notesIn } from './notes.ts';
+
+const FOLDER = 'meshwork_plugins';
+const LIBRARIES = { meshwork_loader: LOADER, meshwork_notes: NOTES, meshwork_guard: GUARD };
+const PLUGINS = {
+  meshwork_list: LIST,
+  meshwork_observe: OBSERVE,
+  meshwork_part: PART,
+  meshwork_replay: REPLAY,
+  meshwork_sharing: SHARING,
+};
+/**
+ * The name of a part's coverage data. coverage.py adds an ending for each process if its settings
+ * say so.
+ */
+export const COVERAGE_DATA = 'coverage';
+/** This file of a part names the files that the part has left. */
+export const FILE_NAMES = 'names';
+
+type Plugin = keyof typeof PLUGINS;
+type Orders = Readonly<Record<string, unknown>>;
+
+/** A start of pytest on this machine that has yet to happen. */
+export interface PreparedRun {
+  readonly argv: readonly string[];
+  readonly env: Variables;
+  /** A private folder of this run. */
+  readonly folder: string;
+  /** What the plugins have noted so far. */
+  readonly notes: () => Note[];
+}
+
+/**
+ * The words that start pytest. A program of the project is named by a relative path, which holds on
+ * every node.
+ */
+export function programOf({ program: [first = '', ...rest], cwd }: RunnerCall): string[] {
+  if (!isAbsolute(first)) return [first, ...rest];
+  const path = relative(cwd, first);
+  return [path.includes('/') ? path : `./${path}`, ...rest];
+}
+
+const commandOf = (call: RunnerCall): string[] => [
+  ...programOf(call),
+  '-p',
+  'meshwork_loader',
+  ...call.args,
+];
+
+function filesFor(
+  plugins: readonly Plugin[],
+  orders: Orders,
+): (readonly [name: string, text: string])[] {
+  const modules = [
+    ...Object.entries(LIBRARIES),
+    ...plugins.map((name) => [name, PLUGINS[name]] as const),
+  ];
+  const allOrders = { ...orders, modules: plugins };
+  return [
+    ...modules.map(([name, text]) => [`${name}.py`, text] as const),
+    ['orders.json', JSON.stringify(allOrders)],
+  ];
+}
+
+export function prepareRun(
+  call: RunnerCall,
+  here: ThisMachine,
+  plugin: Plugin,
+  orders: Orders = {},
+): PreparedRun {
+  const folder = mkdtempSync(join(here.scratch, 'pytest-'));
+  const report = join(folder, 'out', 'report');
+  for (const name of [FOLDER, 'out']) mkdirSync(join(folder, name));
+  for (const [name, text] of filesFor([plugin], orders))
+    writeFileSync(join(folder, FOLDER, name), text);
+  writeFileSync(report, '');
+  return {
+    argv: commandOf(call),
+    env: {
+      PYTHONPATH: [call.env['PYTHONPATH'] ?? [], join(folder, FOLDER)].flat().join(delimiter),
+    },
+    folder,
+    notes: () => notesIn(readFileSync(report, 'utf8')),
+  };
+}
+
+/**
+ * A node on which pytest does not get as far as its session lacks something, such as a package that
+ * conftest.py needs.
+ */
+export function partLineOf(call: RunnerCall, orders: Orders, hasCoverage: boolean): string {
+  const plugins: readonly Plugin[] = ['meshwork_observe', 'meshwork_part', 'meshwork_sharing'];
+  const start = line(
+    `mkdir "$mw/${FOLDER}" &&`,
+    ...filesFor(plugins, { ...orders, is_replayed: true }).map(([name, text]) =>
+      writeFile(`${FOLDER}/${name}`, text),
+    ),
+    `PYTHONPATH="\${PYTHONPATH:+$PYTHONPATH:}$mw/${FOLDER}"`,
+    hasCoverage ? `COVERAGE_FILE="$mw/out/${COVERAGE_DATA}"` : '',
+    shellWords(commandOf(call)),
+  );
+  return [
+    start,
+    'mw_code=$?',
+    `[ -s ${REPORT} ] || [ -e "$mw/out/unfit" ] || echo "pytest does not start there (exit $mw_code)" >"$mw/out/unfit"`,
+    `ls "$mw/out" >"$mw/out/${FILE_NAMES}"`,
+    'exit $mw_code',
+  ].join('\n');
+}

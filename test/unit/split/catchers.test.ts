@@ -1,0 +1,250 @@
+/** The catchers in a PATH, with real build tools. This process answers them, and no daemon runs. */
+import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { installBuildCatchers } from '../../../src/split/builds/build-catchers.ts';
+import { kindOfStep } from '../../../src/split/builds/build-steps.ts';
+import { planTool } from '../../../src/split/builds/build-tools.ts';
+import { type CaughtProgram, CaughtPrograms } from '../../../src/split/builds/caught-programs.ts';
+import { LocalSteps } from '../../../src/split/builds/local-steps.ts';
+import { ProgramLookups } from '../../../src/split/builds/program-lookups.ts';
+import { installRunnerCatchers } from '../../../src/split/catching.ts';
+import { copyOfLoaderVariables } from '../../../src/split/loader-variables.ts';
+import { SESSION_PREFIX } from '../../../src/split/session.ts';
+import { homeAt } from '../../../src/settings/home-paths.ts';
+import { barePath } from '../../fixtures/bare-machine.ts';
+import { lacks } from '../../fixtures/needs.ts';
+import { startProgram } from '../../fixtures/nodes.ts';
+import { temporaryFolders, writeScript, writeTree } from '../../fixtures/temporary-folder.ts';
+
+type Texts = Readonly<Record<string, string>>;
+
+const newFolder = temporaryFolders();
+const SLOTS = { freeSlots: 8, slotsHere: 1 };
+
+/** A project, the toolchain `sdk` with the compiler `arm-gcc`, and a split run around them. */
+class CaughtProject {
+  readonly root = newFolder();
+  readonly sdk = newFolder();
+  /** No compilation begins before so many have been caught. */
+  compilationsAwaited = 1;
+  readonly compilations: CaughtProgram[] = [];
+  readonly #plainPath = `${this.sdk}/links:${this.sdk}/bin:${barePath}`;
+
+  constructor(files: Texts = {}) {
+    writeTree(this.root, files);
+    writeTree(this.sdk, { 'lib/start.ld': 'of the sdk\n', 'real/lib/start.ld': 'behind it\n' });
+    for (const name of ['arm-gcc', 'arm-objcopy', 'flash'])
+      writeScript(join(this.sdk, 'bin', name), `echo ${name} "$@"`);
+    for (const name of ['avr-gcc-9', 'avr-size'])
+      writeScript(join(this.sdk, 'real/bin', name), `echo ${name} "$@"`);
+    mkdirSync(join(this.sdk, 'links'));
+    symlinkSync('../real/bin/avr-gcc-9', join(this.sdk, 'links/avr-gcc'));
+  }
+
+  plain(line: string, env: Texts = {}) {
+    return this.#run(line, { ...env, PATH: this.#plainPath });
+  }
+
+  caught(line: string, env: Texts = {}) {
+    const home = homeAt(newFolder());
+    const session = join(newFolder(), `${SESSION_PREFIX}test`);
+    writeScript(join(session, 'call'));
+    const given = { PATH: this.#plainPath };
+    const catchers = installBuildCatchers(home, given);
+    const steps = new LocalSteps(session, catchers.stepShell);
+    const lookups = new ProgramLookups(catchers.lookups);
+
+    const answer = async (program: CaughtProgram): Promise<void> => {
+      const { call } = program;
+      if (call.kind === 'step') return steps.run(program);
+      if (call.kind === 'which') {
+        const path = lookups.answer(call.args[0] ?? '', call.env);
+        return path === null ? program.runUncaught() : program.printPath(path);
+      }
+      if (call.kind !== 'tool') return this.#compile(program);
+      const plan = planTool(call, { catchers, canSpread: true, commandFolder: this.root });
+      const options = plan.builder && (await steps.optionsFor(program, plan, plan.builder, SLOTS));
+      program.start({ ...plan, ...(options?.length && plan.builder?.place(options)) });
+    };
+    const programs = new CaughtPrograms(session, (program) => void answer(program));
+    onTestFinished(() => programs.close());
+
+    const ofRunners = installRunnerCatchers(
+      home,
+      given,
+      session,
+      join(process.cwd(), 'src/split/cli.js'),
+    );
+    const path = [catchers.which, ...catchers.compilers, catchers.tools, ...ofRunners, session];
+    return this.#run(line, { ...env, PATH: [...path, this.#plainPath].join(':') });
+  }
+
+  #compile(program: CaughtProgram): void {
+    if (program.call.cwd.includes('CMakeFiles')) return program.runUncaught();
+    this.compilations.push(program);
+    if (this.compilations.length > this.compilationsAwaited) void program.compileHere();
+    else if (this.compilations.length === this.compilationsAwaited)
+      for (const waiting of this.compilations) void waiting.compileHere();
+  }
+
+  async #run(line: string, env: Texts) {
+    const ran = await startProgram('bash', ['-c', line], { cwd: this.root, env }).done;
+    return { code: ran.code, output: `${ran.stdout}${ran.stderr}` };
+  }
+}
+
+describe.skipIf(lacks('Linux', 'make'))("what a build takes from a compiler's path", () => {
+  it.each([
+    { found: '$(shell which arm-gcc)', recipe: '$(dir $(FOUND))arm-objcopy a' },
+    { found: '$(shell which arm-gcc)', recipe: '$(dir $(FOUND))flash a' },
+    { found: '$(shell which arm-gcc)', recipe: 'cat $(FOUND:%/bin/arm-gcc=%)/lib/start.ld' },
+    { found: '$(shell which arm-gcc)', recipe: '$$(readlink -f $(FOUND)) -c a.c' },
+    { found: '$(shell which arm-gcc)', recipe: 'env -i $(FOUND) -c a.c' },
+    { found: '$(shell which arm-gcc)', recipe: 'ln -fs $(FOUND) mine && ./mine -c a.c' },
+    { found: '$(realpath $(shell which avr-gcc))', recipe: 'cat $(dir $(FOUND))../lib/start.ld' },
+    { found: '$(realpath $(shell which avr-gcc))', recipe: '$(FOUND:gcc-9=size) a' },
+    { found: '$(shell command -v arm-gcc)', recipe: '$(FOUND:gcc=objcopy) a' },
+    { found: '$(shell command -v arm-gcc)', recipe: 'cat $(dir $(FOUND))../lib/start.ld' },
+    { found: '$(realpath $(shell command -v avr-gcc))', recipe: '$(FOUND) -c a.c' },
+    { found: '$(realpath $(shell command -v avr-gcc))', recipe: '$(dir $(FOUND))avr-size a' },
+    { found: '$(shell which arm-objcopy)', recipe: 'echo $(FOUND)' },
+    { found: '$(shell which node)', recipe: 'echo $(FOUND)' },
+  ])('`$recipe` with $found does as it does without catchers', async ({ found, recipe }) => {
+    const project = new CaughtProject({ Makefile: `FOUND := ${found}\nall:\n\t@${recipe}\n` });
+    const plain = await project.plain('make');
+    expect(plain.code).toBe(0);
+    expect(await project.caught('make')).toEqual(plain);
+  });
+
+  it('a compiler that `which` has found is still caught', async () => {
+    const project = new CaughtProject();
+    await project.caught('$(readlink -f $(which avr-gcc)) -c a.c');
+    expect(project.compilations).toHaveLength(1);
+  });
+
+  it('a script that searches the PATH, as configure does, finds the real linker', async () => {
+    const project = new CaughtProject();
+    const line = 'command -v arm-objcopy';
+    expect(await project.caught(line)).toEqual(await project.plain(line));
+  });
+});
+
+describe.skipIf(lacks('Linux')).each([
+  { name: 'arm-gcc', args: '-c a.c' },
+  { name: 'arm-gcc', args: '--version' },
+  { name: 'meson', args: 'compile' },
+  { name: 'cargo', args: 'build' },
+])('`$name $args` behind its catcher', ({ name, args }) => {
+  const TELL = `#!/bin/bash -p
+tr '\\0' '\\n' </proc/$$/environ | grep -E '^(CFLAGS_a|BASH_FUNC|SHELLOPTS|DYLD)' | sort
+grep SigIgn /proc/$$/status; umask; ulimit -Sn; cat; cat <&3\n`;
+  const projectThatTells = (): CaughtProject => {
+    const project = new CaughtProject();
+    writeScript(join(project.sdk, 'bin', name));
+    writeTree(project.sdk, { [`bin/${name}`]: TELL });
+    return project;
+  };
+
+  it(`\`${name} ${args}\` inherits through its catcher all that it inherits without it`, async () => {
+    const project = projectThatTells();
+    const before = `greet() { echo; }; export -f greet; set -u; export SHELLOPTS; umask 027; ulimit -Sn 99; trap '' TERM`;
+    const line = `${before}; echo input | ${name} ${args} 3<<<third`;
+    const env = { 'CFLAGS_a.o': '-O0' };
+    const plain = await project.plain(line, env);
+    expect(plain.output).toMatch(/greet[^]*CFLAGS_a\.o[^]*0027\n99\ninput\nthird\n$/);
+    expect(await project.caught(line, env)).toEqual(plain);
+  });
+
+  it(`\`${name} ${args}\` gets back the DYLD_* that macOS has taken from its catcher`, async () => {
+    const copy = copyOfLoaderVariables({ DYLD_LIBRARY_PATH: "/it's a/lib" });
+    const { output } = await projectThatTells().caught(`${name} ${args} </dev/null 3<&0`, copy);
+    expect(output).toContain("DYLD_LIBRARY_PATH=/it's a/lib\n");
+  });
+});
+
+describe.skipIf(lacks('Linux', 'ninja', 'cmake', 'make', 'gcc'))('a build without -j', () => {
+  const NAMES = ['a', 'b', 'c'];
+  const STEP = 'mkdir busy || exit 9; sleep 0.1; rmdir busy';
+  const RULES = `cc = arm-gcc
+rule compile
+  command = mkdir -p out && $cc -c $in $
+    && touch $out
+rule link
+  # Two of these at once fail.
+  command = ${STEP}; touch $out
+`;
+  const stepsOf = (more = ''): string =>
+    NAMES.map((name) => `build ${name}.o: compile\nbuild ${name}: link\n${more}`).join('');
+
+  it.each([
+    { what: 'one manifest', line: 'ninja', files: { 'build.ninja': RULES + stepsOf() } },
+    {
+      what: 'a wide pool',
+      line: 'ninja -vf other',
+      files: { other: `pool wide\n  depth = 9\n${RULES}${stepsOf('  pool = wide\n')}` },
+    },
+    {
+      what: 'included files',
+      line: 'ninja -C tree',
+      files: {
+        'tree/build.ninja': 'name = my$ rules\ninclude $name\nsubninja steps\n',
+        'tree/my rules': RULES,
+        'tree/steps': stepsOf(),
+      },
+    },
+  ])('ninja with $what runs many compilations at once, and one other step', async (row) => {
+    const project = new CaughtProject(row.files);
+    project.compilationsAwaited = NAMES.length;
+    expect(await project.caught(row.line)).toMatchObject({ code: 0 });
+    expect((await project.plain(row.line)).output).toContain('no work to do');
+  });
+
+  it('ninja renews an outdated manifest before it builds', async () => {
+    const renewal =
+      'rule renew\n  command = cp next $out\n  generator = 1\nbuild build.ninja: renew next\n';
+    const project = new CaughtProject({
+      'build.ninja': `${RULES}${renewal}build old.o: compile\n`,
+      next: `${RULES}${renewal}build new.o: compile\n`,
+    });
+    await project.caught('touch -t 200001010000 build.ninja; ninja');
+    expect((await project.plain('ls *.o')).output).toBe('new.o\n');
+  });
+
+  it("ninja names the fault of a manifest in the user's own file", async () => {
+    const project = new CaughtProject({
+      'build.ninja': `${RULES}build a.o: compile\nbuild b: c\n`,
+    });
+    expect(await project.caught('ninja')).toEqual(await project.plain('ninja'));
+  });
+
+  it("CMake's make runs many compilations at once, and one other step", async () => {
+    const targets = NAMES.map(
+      (name) => `add_library(${name} OBJECT a.c)\nadd_custom_target(to-${name} ALL sh ../step)\n`,
+    );
+    const project = new CaughtProject({
+      'CMakeLists.txt': `cmake_minimum_required(VERSION 3.17)\nset(CMAKE_C_COMPILER_WORKS 1)\nproject(p C)\n${targets.join('')}`,
+      'a.c': 'int a;\n',
+      step: `${STEP}; echo "$MAKEFLAGS $MFLAGS $SHELL" >flags\n`,
+    });
+    project.compilationsAwaited = NAMES.length;
+    const { code, output } = await project.caught('cmake -B build && cmake --build build');
+    expect(code, output).toBe(0);
+    // The make of another project would take these over.
+    expect(readFileSync(join(project.root, 'build/flags'), 'utf8')).not.toMatch(/-j|catchers/);
+  });
+});
+
+it.each([
+  { line: 'cd "/a b" && env /usr/bin/c++ -o a.o -c a.cc', kind: 'compilation' },
+  { line: '/usr/bin/ccache /usr/bin/cc -c a.c 2>&1', kind: 'compilation' },
+  { line: 'LANG=C gcc -c a.c', kind: 'compilation' },
+  { line: '/usr/bin/gcc -c a.c', kind: 'work' },
+  { line: 'gcc -c a.c && objcopy a.o', kind: 'work' },
+  { line: ': && gcc a.o -o a && :', kind: 'work' },
+  { line: 'sh -c "gcc -c a.c"', kind: 'work' },
+  { line: '/usr/bin/make -f sub/CMakeFiles/a.dir/build.make all', kind: 'trifle' },
+  { line: '/usr/bin/make -f Makefile', kind: 'work' },
+])('the step `$line` counts as $kind', ({ line, kind }) => {
+  expect(kindOfStep(line, true)).toBe(kind);
+});

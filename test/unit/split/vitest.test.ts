@@ -1,0 +1,218 @@
+/**
+ * The adapter for vitest without daemons: its listing, its parts, and how it reads and replays
+ * their reports.
+ */
+import { spawnSync } from 'node:child_process';
+import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import type {
+  ResultFiles,
+  RunnerCall,
+  Suite,
+  ThisMachine,
+} from '../../../src/split/suites/test-runner.ts';
+import { vitest } from '../../../src/split/suites/test-runners/vitest.ts';
+import {
+  type ObservedRun,
+  reportOfPart,
+  reportOfWhole,
+} from '../../../src/split/suites/test-runners/vitest/report.ts';
+import { thorough } from '../../fixtures/soak.ts';
+import { temporaryFolders, writeScript, writeTree } from '../../fixtures/temporary-folder.ts';
+
+const SCRIPT = resolve('node_modules/vitest/vitest.mjs');
+const PASSING = "test('t', () => {});";
+const RUN_MS_MAX = 120_000;
+const temporaryFolder = temporaryFolders();
+
+function callIn(files: Record<string, string>, ...args: string[]): RunnerCall {
+  const cwd = realpathSync(temporaryFolder());
+  writeTree(cwd, { 'package.json': '{ "type": "module" }', ...files });
+  return {
+    program: [process.execPath, SCRIPT],
+    args,
+    cwd,
+    env: { PATH: process.env['PATH'], NO_COLOR: '1' },
+  };
+}
+
+/** Runs programs for the adapter, and keeps what the user would see. */
+function machineFor({ cwd, env }: RunnerCall): ThisMachine & { readonly shown: string[] } {
+  const shown: string[] = [];
+  const run = ([program = '', ...args]: readonly string[]) => {
+    const { status, stdout, stderr } = spawnSync(program, args, {
+      cwd,
+      env,
+      encoding: 'utf8',
+      timeout: RUN_MS_MAX,
+    });
+    return { exitCode: status ?? -1, stdout, stderr };
+  };
+  return {
+    shown,
+    scratch: temporaryFolder(),
+    ask: async (argv) => run(argv),
+    async show(argv) {
+      const { exitCode, stdout, stderr } = run(argv);
+      shown.push(stdout, stderr);
+      return exitCode;
+    },
+    write: async (_, text) => void shown.push(text),
+    announce: (notice) => void shown.push(notice),
+  };
+}
+
+function runPart(suite: Suite, ids: readonly string[], { cwd, env }: RunnerCall): ResultFiles {
+  const mw = temporaryFolder();
+  mkdirSync(join(mw, 'out'));
+  spawnSync('sh', ['-c', suite.partLine(ids)], { cwd, env: { ...env, mw }, timeout: RUN_MS_MAX });
+  const file = (name: string): Buffer => readFileSync(join(mw, 'out', name));
+  return { file, report: () => file('report').toString(), relative: (path) => path };
+}
+
+describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
+  it('the adapter for vitest runs exactly the files of a part among 5,000 of one name', async () => {
+    const names = Array.from({ length: 5000 }, (_, at) => `${at}/index.test.ts`);
+    const call = callIn(
+      Object.fromEntries(names.map((name) => [name, PASSING])),
+      'run',
+      '--globals',
+    );
+    const suite = await vitest.resolve(call, machineFor(call));
+    expect(suite.units.map(({ id }) => id).toSorted()).toEqual(names.toSorted());
+    const ids = ['1/index.test.ts'];
+    expect([...suite.read(runPart(suite, ids, call), ids).ran.keys()]).toEqual(ids);
+  });
+
+  it('the adapter for vitest replays a part from another path under the paths of this machine, without its superseded files', async () => {
+    const failing = "test('t', () => { throw new Error('boom'); });";
+    const reporter =
+      'export default class { onTestModuleEnd({ moduleId }) { console.log(`saw ${moduleId}`); } }';
+    const files = { 'a.test.js': PASSING, 'b.test.js': failing, 'paths.js': reporter };
+    const call = callIn(files, 'run', '--globals', '--reporter', './paths.js');
+    const elsewhere = { ...call, cwd: join(realpathSync(temporaryFolder()), 'tree') };
+    cpSync(call.cwd, elsewhere.cwd, { recursive: true });
+    const here = machineFor(call);
+    const suite = await vitest.resolve(call, here);
+    const part = runPart(suite, ['a.test.js', 'b.test.js'], elsewhere);
+    const failure = suite.read(part, []).cases.find(({ status }) => status === 'failed');
+    expect(failure?.selector).toEqual(['--globals', '-t', '^t$']);
+    expect(
+      await suite.merge?.run(
+        [{ files: part, counted: ['a.test.js'], superseded: ['b.test.js'] }],
+        0,
+      ),
+    ).toBe(0);
+    expect(here.shown.join('')).toBe(`saw ${call.cwd}/a.test.js\n`);
+  });
+
+  it('the adapter for vitest replays the files that the compiler has checked', async () => {
+    const files = { 'a.test-d.ts': PASSING, 'tsconfig.json': '{}' };
+    const call = callIn(files, 'run', '--typecheck', '--typecheck.checker=./check');
+    writeScript(join(call.cwd, 'check'), 'echo');
+    const here = machineFor(call);
+    const suite = await vitest.resolve(call, here);
+    const counted = ['a.test-d.ts'];
+    expect(
+      await suite.merge?.run(
+        [{ files: runPart(suite, counted, call), counted, superseded: [] }],
+        0,
+      ),
+    ).toBe(0);
+    expect(here.shown.join('')).toMatch(/Tests +1 passed/);
+  });
+
+  it('the adapter for vitest changes no report and no coverage while it lists', async () => {
+    const files = { 'a.test.js': PASSING, 'coverage/old': 'old' };
+    const call = callIn(files, '--coverage', '--reporter=junit', '--outputFile=junit.xml');
+    expect(await vitest.resolve(call, machineFor(call))).toMatchObject({
+      units: [{ id: 'a.test.js' }],
+    });
+    expect(['coverage/old', 'junit.xml'].map((path) => existsSync(join(call.cwd, path)))).toEqual([
+      true,
+      false,
+    ]);
+  });
+
+  it.each([
+    ['--globals watch', '`watch` is no single run of tests'],
+    ['-w', '`--watch` is no single run of tests'],
+    ['run --shard=1/2', 'it is a shard already'],
+    ['run --no-such-option', 'vitest ended with exit 1 before it had listed its files'],
+  ])('the adapter for vitest does not split `vitest %s`', async (words, why) => {
+    const call = callIn({ 'a.test.js': PASSING }, ...words.split(' '));
+    await expect(vitest.resolve(call, machineFor(call))).rejects.toThrow(why);
+  });
+});
+
+type Task = ObservedRun['files'][number]['suite'];
+
+const taskOf = (name: string, state: string, tasks?: Task[]): Task => ({
+  name,
+  state,
+  tasks,
+  isTodo: false,
+  ms: 1,
+  errors: [],
+});
+
+function runOf(
+  suite: Task,
+  more: Partial<ObservedRun> = {},
+  source: string | null = null,
+): ObservedRun {
+  const file = {
+    id: 'a.test.js',
+    project: '',
+    loadMs: 0,
+    namePattern: source === null ? null : { source, flags: '' },
+    suite,
+  };
+  const nothing = {
+    hasBailed: false,
+    hasUnhandledErrors: false,
+    hasTeardown: false,
+    optionsForOneTest: [],
+    snapshots: [],
+  };
+  return { version: '4.1.0', cwd: '/shop', files: [file], ...nothing, ...more };
+}
+
+describe('a report of vitest', () => {
+  it.each([
+    ['4.1.0', String.raw`^cart adds \(1\)$`],
+    ['5.0.0', String.raw`^cart > adds \(1\)$`],
+  ])(
+    'a report of vitest selects a failed test of version %s by the name that this version matches',
+    (version, pattern) => {
+      const suite = taskOf('a.test.js', 'fail', [
+        taskOf('cart', 'fail', [taskOf('adds (1)', 'fail')]),
+      ]);
+      const { cases } = reportOfPart(runOf(suite, { version }));
+      expect(cases).toMatchObject([{ name: 'cart adds (1)', selector: ['-t', pattern] }]);
+    },
+  );
+
+  it('a report of vitest trusts a skip only if the filter on names explains it', () => {
+    const suite = taskOf('a.test.js', 'skip', [taskOf('pays', 'skip'), taskOf('other', 'skip')]);
+    const { cases } = reportOfPart(runOf(suite, {}, 'pays'));
+    expect(cases.map(({ isSkippedEverywhere }) => isSkippedEverywhere)).toEqual([false, true]);
+  });
+
+  it('a report of vitest has no result for a file whose worker died in a part, and a failure if it died in the whole run', () => {
+    const run = runOf(taskOf('a.test.js', 'run', [taskOf('dies', 'run')]));
+    expect(reportOfPart(run).ran.size).toBe(0);
+    expect(reportOfWhole(run).cases).toMatchObject([
+      { name: 'dies', status: 'failed', message: 'it did not finish' },
+    ]);
+  });
+
+  it('a report of vitest counts the tests that --bail has cut off as skipped', () => {
+    const suite = taskOf('a.test.js', 'run', [taskOf('first', 'fail'), taskOf('second', 'run')]);
+    expect(reportOfPart(runOf(suite, { hasBailed: true }))).toMatchObject({
+      hasStoppedEarly: true,
+      cases: [{ status: 'failed' }, { status: 'skipped', isSkippedEverywhere: true }],
+    });
+  });
+});
