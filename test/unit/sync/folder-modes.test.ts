@@ -18,6 +18,13 @@ const ALL = { ignored: { bytesMax: 1e9, filesMax: 1000 } };
 const START = `umask 022; git init -q; mkdir -p full/in empty logs; echo 1 > full/a; echo 1 > full/in/b
   echo logs > .gitignore; echo 1 > logs/l; git add -A; git commit -qm 1`;
 
+/** @param expected octal modes, by path below `top` */
+function expectModes(top: string, expected: Readonly<Record<string, string>>): void {
+  const modeOf = (path: string): string => (statSync(join(top, path)).mode & 0o7777).toString(8);
+  const found = Object.fromEntries(Object.keys(expected).map((path) => [path, modeOf(path)]));
+  expect(found).toEqual(expected);
+}
+
 describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this user'])(
   'modes of folders for %s',
   (who) => {
@@ -28,8 +35,6 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       const start = who === 'an ordinary user' ? ['setpriv', '--reuid', String(NOBODY)] : [];
       execFileSync('env', [...start, 'sh', '-ec', line], { cwd, env: COMMAND_ENV, stdio: 'pipe' });
     };
-    const modesIn = (top: string, ...paths: string[]): string =>
-      paths.map((path) => (statSync(join(top, path)).mode & 0o7777).toString(8)).join(' ');
     const run = async (line: string) => {
       const begun = await mesh.begin(root, ALL);
       typed(begun.tree, line);
@@ -58,41 +63,46 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       vi.restoreAllMocks();
     });
 
-    it.runIf(thorough)('modes of folders come home, are reported, and are taken back', async () => {
-      const { job, returned } = await run(
-        'chmod 700 full empty logs; echo 2 > full/a; mkdir -m 1777 new; mkdir -m 2750 shared',
-      );
-      expect(returned).toEqual(['empty', 'full', 'full/a', 'logs', 'new', 'shared']);
-      expect(modesIn(root, 'full', 'empty', 'logs', 'new', 'shared')).toBe('700 700 700 1777 2750');
-      await mesh.take(root, 'undo', job);
-      expect(modesIn(root, 'full', 'empty', 'logs')).toBe('755 755 755');
-      expect(modesIn((await run(':')).tree, 'full', 'empty', 'logs')).toBe('755 755 755');
-      await mesh.take(root, 'apply', job);
-      expect(modesIn(root, 'full', 'new')).toBe('700 1777');
-    });
+    it.runIf(thorough)(
+      'modes of folders come home as changes of their job, which undo and apply take like any other',
+      async () => {
+        const { job, returned } = await run(
+          'chmod 700 full empty logs; echo 2 > full/a; mkdir -m 1777 new; mkdir -m 2750 shared',
+        );
+        expect(returned).toEqual(['empty', 'full', 'full/a', 'logs', 'new', 'shared']);
+        expectModes(root, { full: '700', empty: '700', logs: '700', new: '1777', shared: '2750' });
 
-    it.runIf(thorough)('modes of folders go there, and those here win', async () => {
-      typed(root, 'chmod 775 full; mkdir -m 700 own');
-      const begun = await mesh.begin(root, ALL);
-      expect(modesIn(begun.tree, 'full', 'own')).toBe('775 700');
-      typed(begun.tree, 'chmod 711 full; mkdir -m 711 both');
-      typed(root, 'chmod 750 full; mkdir -m 750 both');
-      await begun.end();
-      expect([root, begun.tree].map((top) => modesIn(top, 'full', 'both'))).toEqual([
-        '750 750',
-        '750 750',
-      ]);
-    });
+        await mesh.take(root, 'undo', job);
+        expectModes(root, { full: '755', empty: '755', logs: '755' });
+        expectModes((await run(':')).tree, { full: '755', empty: '755', logs: '755' });
+
+        await mesh.take(root, 'apply', job);
+        expectModes(root, { full: '700', new: '1777' });
+      },
+    );
+
+    it.runIf(thorough)(
+      'modes of folders here hold in the tree, even where a job has set others meanwhile',
+      async () => {
+        typed(root, 'chmod 775 full; mkdir -m 700 own');
+        const begun = await mesh.begin(root, ALL);
+        expectModes(begun.tree, { full: '775', own: '700' });
+
+        typed(begun.tree, 'chmod 711 full; mkdir -m 711 both');
+        typed(root, 'chmod 750 full; mkdir -m 750 both');
+        await begun.end();
+        expectModes(root, { full: '750', both: '750' });
+        expectModes(begun.tree, { full: '750', both: '750' });
+      },
+    );
 
     it.runIf(thorough)('modes of folders do not depend on the umask of the daemons', async () => {
       const before = process.umask(0o077);
       try {
         const { tree, returned } = await run('umask 002; mkdir new');
-        expect([returned, modesIn(tree, 'full/in'), modesIn(root, 'full/in', 'new')]).toEqual([
-          ['new'],
-          '755',
-          '755 775',
-        ]);
+        expect(returned).toEqual(['new']);
+        expectModes(tree, { 'full/in': '755' });
+        expectModes(root, { 'full/in': '755', new: '775' });
       } finally {
         process.umask(before);
       }
@@ -117,7 +127,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
         round.enter('full');
         await mesh.begin(root, { ...ALL, node: 'other' });
         round.close();
-        expect(modesIn((await run(':')).tree, 'full')).toBe('0');
+        expectModes((await run(':')).tree, { full: '0' });
       },
     );
 
@@ -126,10 +136,8 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       const folders = new TreeFolders(root, null, 'theirs');
       folders.setMode('full', 0o755);
       folders.close();
-      expect([modesIn(root, 'full'), isUnlockedForNow(statSync(join(root, 'full')))]).toEqual([
-        '755',
-        false,
-      ]);
+      expectModes(root, { full: '755' });
+      expect(isUnlockedForNow(statSync(join(root, 'full')))).toBe(false);
     });
 
     it('modes of folders are unlocked for the next job of an older origin, which knows none', async () => {
@@ -138,9 +146,10 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       reader.statAt('full/in/b');
       await reader.unlockForGood(['full/in', 'full', 'empty', 'gone']);
       reader.close();
-      expect(modesIn(root, 'full', 'full/in', 'empty')).toBe(
-        who === 'root' ? '644 0 555' : '744 700 755',
-      );
+      // No mode keeps root out, so nothing is unlocked for it.
+      const untouched = { full: '644', 'full/in': '0', empty: '555' };
+      const unlocked = { full: '744', 'full/in': '700', empty: '755' };
+      expectModes(root, who === 'root' ? untouched : unlocked);
     });
 
     it.runIf(thorough).each(['555', '500', '600', '300', '0'])(
@@ -151,25 +160,28 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
         await run(
           `echo 2 > full/in/b; echo new > full/c; mkdir made; echo 1 > made/m; ln full/c made/twin; ln full/in/b made/b; chmod ${mode} made; ${lock}`,
         );
-        expect(modesIn(root, 'full', 'made')).toBe(`${mode} ${mode}`);
+        expectModes(root, { full: mode, made: mode });
         mesh.restart();
         const fresh = await mesh.begin(root, { ...ALL, node: 'other' });
         await fresh.end();
-        expect(modesIn(fresh.tree, 'full', 'made')).toBe(`${mode} ${mode}`);
+        expectModes(fresh.tree, { full: mode, made: mode });
+
         const idle = await run(':');
-        expect([idle.returned, modesIn(idle.tree, 'full')]).toEqual([[], mode]);
+        expect(idle.returned).toEqual([]);
+        expectModes(idle.tree, { full: mode });
         const { job } = await run(
           `${open}; rm full/a; echo 3 >> full/in/b; mkdir full/sub; ${lock}`,
         );
-        expect(modesIn(root, 'full')).toBe(mode);
+        expectModes(root, { full: mode });
         typed(
           root,
           `${open}; test ! -e full/a; test -d full/sub; grep -q 3 full/in/b; echo 4 > full/in/d; rm full/c; ${lock}`,
         );
         await run(`${open}; grep -q 4 full/in/d; test ! -e full/c; ${lock}`);
+
         expect((await mesh.take(root, 'undo', job)).changes.conflicts).toEqual([]);
         await run(`${open}; test -e full/a; chmod 755 made; rm -r made`);
-        expect(modesIn(root, 'full', 'full/in')).toBe('755 755');
+        expectModes(root, { full: '755', 'full/in': '755' });
         typed(root, 'test ! -e made');
       },
     );

@@ -459,15 +459,19 @@ describe('a project in several folders is as one folder', () => {
     );
   }
 
-  it.skipIf(hasNoViews)('a round keeps what changed on both sides, and names it', async () => {
-    const world = await played('several', make, async (several) => {
-      await several.here('echo here > out.o');
-      const job = await several.begin('"$HOLD" x; echo there > out.o', ['x']);
-      await several.here('echo later > out.o');
-      await job.end();
-    });
-    expect([world.read('out.o'), world.conflicts]).toEqual(['later\n', ['out.o']]);
-  });
+  it.skipIf(hasNoViews)(
+    'a file that changed on both sides is a conflict, in which the version here stays',
+    async () => {
+      const world = await played('several', make, async (several) => {
+        await several.here('echo here > out.o');
+        const job = await several.begin('"$HOLD" x; echo there > out.o', ['x']);
+        await several.here('echo later > out.o');
+        await job.end();
+      });
+      expect(world.read('out.o')).toBe('later\n');
+      expect(world.conflicts).toEqual(['out.o']);
+    },
+  );
 
   it.skipIf(hasNoViews)(
     'a round brings home what is still written to when that command ends',
@@ -484,7 +488,7 @@ describe('a project in several folders is as one folder', () => {
   );
 
   it.skipIf(hasNoViews || lacks('make'))(
-    'a round takes of a cancelled command what git ignores, and builds by the sources here',
+    'after a cancelled command whose products came home, builds go by the sources here',
     async () => {
       const world = await played('several', make, async (several, { build, show }) => {
         await several.here(build);

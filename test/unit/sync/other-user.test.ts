@@ -25,28 +25,34 @@ function setUp(homeMode = 0o711): { root: string; home: string; mesh: RoundTrips
 
 describe('trees of another user', () => {
   it.runIf(thorough)(
-    'trees of another user belong to that user, who passes through the folders above and cannot list them',
+    'all that rounds put into the tree of another user belongs to that user, who can work with it',
     async () => {
-      const { root, home, mesh } = setUp();
+      const { root, mesh } = setUp();
       const { tree, end } = await mesh.begin(root);
-      const list = spawnSync('find', [tree, '-printf', '%U:%G\\n'], { encoding: 'utf8' })
-        .stdout.trim()
-        .split('\n');
-      expect(new Set(list)).toEqual(new Set(['65534:65534']));
+      const owners = spawnSync('find', [tree, '-printf', '%U:%G\\n'], { encoding: 'utf8' }).stdout;
+      expect(new Set(owners.trim().split('\n'))).toEqual(new Set(['65534:65534']));
+
       const line = 'echo 2 > a/b && echo new > c && mkdir d && cat a/b && git add c';
       expect(asNobody(line, tree)).toMatchObject({ status: 0, stdout: '2\n' });
-      for (
-        let folder = join(tree, '..');
-        folder !== join(home, 'below/executor');
-        folder = join(folder, '..')
-      ) {
-        expect(asNobody(`ls ${folder}`, '/').status).not.toBe(0);
-        expect(statSync(folder)).toMatchObject({ uid: 0 });
-      }
       expect((await end()).changes.returned).toEqual(['.git', 'a/b', 'c', 'd']);
+
       sh(root, 'echo 3 > a/b');
       await mesh.begin(root);
       expect(statSync(join(tree, 'a/b'))).toMatchObject(NOBODY);
+    },
+  );
+
+  it.runIf(thorough)(
+    'the folders above the tree of another user are closed to that user',
+    async () => {
+      const { root, home, mesh } = setUp();
+      const { tree } = await mesh.begin(root);
+      const top = join(home, 'below/executor');
+
+      for (let folder = join(tree, '..'); folder !== top; folder = join(folder, '..')) {
+        expect(asNobody(`ls ${folder}`, '/').status).not.toBe(0);
+        expect(statSync(folder)).toMatchObject({ uid: 0 });
+      }
     },
   );
 

@@ -174,30 +174,40 @@ describe('install scripts', () => {
     'package.json': JSON.stringify({ allowScripts }),
   });
 
-  it.each<[string, Files, string]>([
-    ['10.0.0', bare, 'npm ci'],
-    ['10.0.0', { ...bare, '.npmrc': 'ignore-scripts = true' }, 'npm ci --ignore-scripts'],
-    ['11.19.0', allowing({ a: false }), 'npm ci --ignore-scripts && npm rebuild b'],
-    ['12.0.0', allowing({ 'a@1': true, 'b@2': true }), 'npm ci --ignore-scripts && npm rebuild a'],
-    ['12.0.0', { ...bare, '.npmrc': 'allow-scripts=a,b' }, 'npm ci'],
-  ])('install scripts run there as npm %s runs them here (%#)', async (npm, files, line) =>
-    expect((await read(files, NPM, npm)).run).toBe(line),
-  );
+  it.each([
+    { npm: '10.0.0', files: bare, line: 'npm ci' },
+    {
+      npm: '10.0.0',
+      files: { ...bare, '.npmrc': 'ignore-scripts = true' },
+      line: 'npm ci --ignore-scripts',
+    },
+    {
+      npm: '11.19.0',
+      files: allowing({ a: false }),
+      line: 'npm ci --ignore-scripts && npm rebuild b',
+    },
+    {
+      npm: '12.0.0',
+      files: allowing({ 'a@1': true, 'b@2': true }),
+      line: 'npm ci --ignore-scripts && npm rebuild a',
+    },
+    { npm: '12.0.0', files: { ...bare, '.npmrc': 'allow-scripts=a,b' }, line: 'npm ci' },
+  ])('install scripts run there as npm $npm runs them here (%#)', async ({ npm, files, line }) => {
+    expect((await read(files, NPM, npm)).run).toBe(line);
+  });
 
-  it.each<[string, Files, string, string | undefined]>([
-    ['10.0.0', built, '12.0.0', 'a b'],
-    ['12.0.0', built, '12.0.0', 'a'],
-    ['10.0.0', bare, '12.0.0', undefined],
-    ['10.0.0', built, '10.0.0', undefined],
+  it.each([
+    { npmHere: '10.0.0', filesHere: built, npmThere: '12.0.0', rebuilt: 'a b' },
+    { npmHere: '12.0.0', filesHere: built, npmThere: '12.0.0', rebuilt: 'a' },
+    { npmHere: '10.0.0', filesHere: bare, npmThere: '12.0.0', rebuilt: undefined },
+    { npmHere: '10.0.0', filesHere: built, npmThere: '10.0.0', rebuilt: undefined },
   ])(
-    'install scripts of npm %s here are made up for if they have run (%#)',
-    async (npm, files, npmThere, names) => {
-      const line = fixUpCommand(
-        NPM,
-        (await read(files, NPM, npm)).packages,
-        (await read(bare, NPM, npmThere)).packages,
-      );
-      expect(line?.split('scripts ').at(-1)).toBe(names);
+    'install scripts that npm $npmHere has run here are made up for, if npm $npmThere has left them out there (%#)',
+    async ({ npmHere, filesHere, npmThere, rebuilt }) => {
+      const here = await read(filesHere, NPM, npmHere);
+      const there = await read(bare, NPM, npmThere);
+      const line = fixUpCommand(NPM, here.packages, there.packages);
+      expect(line?.split('scripts ').at(-1)).toBe(rebuilt);
     },
   );
 });
@@ -243,7 +253,7 @@ describe('virtual environments', () => {
     ).toBe('');
   });
 
-  it('virtual environments of pip get the versions and the editable folders here, and no package that their lists do not name', async () => {
+  it('virtual environments of pip are made like the one here, but for packages that their lists do not name', async () => {
     const here = {
       ...dist('a-1'),
       ...dist('private-1'),
@@ -258,7 +268,7 @@ describe('virtual environments', () => {
     expect(line).toMatch(/install --no-deps --editable=\.\/app a==1 && .* uninstall --yes new$/);
   });
 
-  it('virtual environments of uv get the members of a workspace, and of two conflicting extras the one here', async () => {
+  it('virtual environments of uv get the members of a workspace and the extras that are installed here', async () => {
     const lock = `[manifest]
 members = ["app", "lib"]
 [[package]]
@@ -272,6 +282,15 @@ source = { editable = "lib" }
     const step = { ...PIP, tool: 'uv', run: 'uv sync' };
     const here = { 'uv.lock': lock, ...dist('a-1.1'), ...dist('lib-1', editable('/project/lib')) };
     expect((await read(here, step)).run).toBe('uv sync --all-packages --extra old');
-    expect((await read({ ...here, 'uv.lock': '[broken' }, step)).run).toBe('uv sync');
+  });
+
+  it('virtual environments of uv get a plain sync if the lockfile cannot be read', async () => {
+    const step = { ...PIP, tool: 'uv', run: 'uv sync' };
+    const here = {
+      'uv.lock': '[broken',
+      ...dist('a-1.1'),
+      ...dist('lib-1', editable('/project/lib')),
+    };
+    expect((await read(here, step)).run).toBe('uv sync');
   });
 });

@@ -20,11 +20,13 @@ async function walked(
   return seen;
 }
 
-test('a fresh walk finds ignored files, git and special files, and follows no link', async () => {
+test('a fresh walk lists all that a folder holds, whatever its kind and whether or not git ignores it', async () => {
   const root = temporaryFolder();
   writeTree(root, { '.gitignore': 'out\n', '.git/HEAD': '', 'out/a': '' });
   symlinkSync('out', join(root, 'link'));
   execFileSync('mkfifo', [join(root, 'pipe')]);
+
+  // The link is not followed, so there is no link/a.
   expect((await walked(root)).toSorted()).toEqual([
     'file .git/HEAD',
     'file .gitignore',
@@ -36,11 +38,16 @@ test('a fresh walk finds ignored files, git and special files, and follows no li
   ]);
 });
 
-test('a fresh walk stays out of a folder that is skipped, and ends when it is stopped', async () => {
+test('a fresh walk stays out of a folder that is skipped', async () => {
   const root = temporaryFolder();
   writeTree(root, { 'a/1': '', 'b/1': '' });
-  const skipping = await walked(root, ({ path }) => (path === 'a' ? 'skip' : 'go on'));
-  expect(skipping).toEqual(['folder a', 'folder b', 'file b/1']);
+  const seen = await walked(root, ({ path }) => (path === 'a' ? 'skip' : 'go on'));
+  expect(seen).toEqual(['folder a', 'folder b', 'file b/1']);
+});
+
+test('a fresh walk ends when it is stopped', async () => {
+  const root = temporaryFolder();
+  writeTree(root, { 'a/1': '', 'b/1': '' });
   expect(await walked(root, () => 'stop')).toEqual(['folder a']);
 });
 
@@ -57,7 +64,7 @@ test('a fresh walk does not enter a folder that was replaced by a link after it 
   expect(seen).toEqual(['folder a']);
 });
 
-test('a fresh walk hashes what a file holds now, and finds nothing below a missing root', async () => {
+test('a fresh walk hashes what a file holds now', async () => {
   const root = temporaryFolder();
   writeTree(root, { a: 'text' });
   const hashes: (string | null)[] = [];
@@ -66,5 +73,8 @@ test('a fresh walk hashes what a file holds now, and finds nothing below a missi
     return 'go on';
   });
   expect(hashes).toEqual([hash('sha256', 'text', 'hex')]);
-  expect(await walked(join(root, 'missing'))).toEqual([]);
+});
+
+test('a fresh walk finds nothing below a missing root', async () => {
+  expect(await walked(join(temporaryFolder(), 'missing'))).toEqual([]);
 });

@@ -102,6 +102,13 @@ function put(path: string, text: string): void {
 
 const runs = (): string[] => (existsSync(log) ? readFileSync(log, 'utf8').trim().split('\n') : []);
 
+/** The job id that marks the processes of the step that has run last. */
+function cookieOfStep(): JobId {
+  const cookie = /^MESHWORK_JOB_ID=(.*)$/m.exec(readFileSync(`${log}.env`, 'utf8'))?.[1] ?? '';
+  if (!isJobId(cookie)) throw new Error(`the step ran with "${cookie}", which is no job id`);
+  return cookie;
+}
+
 type Asked = Partial<
   Pick<PrepareRequest, 'signal' | 'onProgress'> & Pick<PrepareRequest['wish'], 'env' | 'builds'>
 >;
@@ -184,13 +191,21 @@ describe('a step', () => {
     expect(runs()).toHaveLength(1);
   });
 
-  it('a step of an install runs in the environment of the job, without what would make other packages of it', async () => {
+  const envOfStep = (): string[] => readFileSync(`${log}.env`, 'utf8').split('\n');
+
+  it('a step of an install runs in the environment of the job', async () => {
     await run([STEP], { env: { HOUSE: 'x' } });
-    const env = readFileSync(`${log}.env`, 'utf8').split('\n');
-    expect(env).toEqual(expect.arrayContaining(['HOUSE=x', 'CI=true', `PWD=${tree}`]));
-    expect(env.filter((line) => line.startsWith('NODE_ENV='))).toEqual([]);
-    const cookie = env.find((line) => line.startsWith('MESHWORK_JOB_ID='))?.split('=')[1] ?? '';
-    expect(isJobId(cookie)).toBe(true);
+    expect(envOfStep()).toEqual(expect.arrayContaining(['HOUSE=x', 'CI=true', `PWD=${tree}`]));
+  });
+
+  it('a step of an install runs without NODE_ENV, which would make it install other packages', async () => {
+    await run();
+    expect(envOfStep().filter((line) => line.startsWith('NODE_ENV='))).toEqual([]);
+  });
+
+  it('a step of an install is written to the audit log under a job id of its own', async () => {
+    await run();
+    const cookie = cookieOfStep();
     expect(audited).toEqual([
       {
         event: 'start',
@@ -251,13 +266,18 @@ describe('a step', () => {
     expect(runs()).toHaveLength(2);
   });
 
-  it('a step of an install that makes less than there is here says so, and is not run for that every time', async () => {
-    const step = { ...STEP, makes: ['node_modules', 'packages/a/node_modules'] };
-    const first = await run([step]);
+  const MAKING_TOO_LITTLE = { ...STEP, makes: ['node_modules', 'packages/a/node_modules'] };
+
+  it('a step of an install that makes less than there is here says so', async () => {
+    const first = await run([MAKING_TOO_LITTLE]);
     expect(first.ok && first.value.notices[1]).toBe(
       '`npm ci` did not make packages/a/node_modules, which this side has',
     );
-    await run([step]);
+  });
+
+  it('a step of an install that makes less than there is here is not run again for that', async () => {
+    await run([MAKING_TOO_LITTLE]);
+    await run([MAKING_TOO_LITTLE]);
     expect(runs()).toHaveLength(1);
   });
 
@@ -269,18 +289,25 @@ describe('a step', () => {
     );
   });
 
-  it('a step of an install runs below its folder, after those before it', async () => {
+  const IN_FOLDER = {
+    ...STEP,
+    folder: 'a b',
+    inputs: ['a b/package-lock.json'],
+    makes: ['a b/node_modules'],
+  };
+
+  it('a step of an install runs in its folder, after those before it', async () => {
     put('a b/package-lock.json', 'x');
-    const below = {
-      ...STEP,
-      folder: 'a b',
-      inputs: ['a b/package-lock.json'],
-      makes: ['a b/node_modules'],
-    };
-    expect(await run([STEP, below])).toMatchObject({ ok: true });
+    expect(await run([STEP, IN_FOLDER])).toMatchObject({ ok: true });
     expect(runs()).toEqual([`${tree} ci`, `${tree}/a b ci`]);
+  });
+
+  it('of two steps of an install, only the one whose lockfile has changed is run again', async () => {
+    put('a b/package-lock.json', 'x');
+    await run([STEP, IN_FOLDER]);
+
     put('a b/package-lock.json', 'y');
-    await run([STEP, below]);
+    await run([STEP, IN_FOLDER]);
     expect(runs()).toEqual([`${tree} ci`, `${tree}/a b ci`, `${tree}/a b ci`]);
   });
 
@@ -309,7 +336,7 @@ describe('another work tree of the repository', () => {
     return sibling;
   }
 
-  it('another work tree of the repository gives a new one what it has, which is then as if made there', async () => {
+  it('another work tree of the repository gives a new one what it has installed', async () => {
     await prepareSibling();
     const copied = await run();
     expect(copied.ok && copied.value.notices).toEqual([
@@ -317,7 +344,13 @@ describe('another work tree of the repository', () => {
     ]);
     expect(readFileSync(join(tree, 'node_modules/bin/tool'), 'utf8')).toBe('x');
     expect(runs()).toHaveLength(1);
+  });
+
+  it('an install that was copied from another work tree counts as made here, until it is removed', async () => {
+    await prepareSibling();
+    await run();
     expect(await run()).toMatchObject({ ok: true, value: { notices: [] } });
+
     rmSync(join(tree, 'node_modules'), { recursive: true });
     siblings = [];
     await run();
@@ -377,25 +410,40 @@ describe('another work tree of the repository', () => {
     expect(readdirSync(join(tree, 'node_modules'))).toEqual(['.locked']);
   });
 
-  it('another work tree of the repository gives its build folder, older than any source file, unless a command uses it', async () => {
-    const sibling = tree;
+  /** Builds in a tree, which is then the sibling of the next one. */
+  function buildInSibling({ isInUse }: { isInUse: boolean }): void {
     put('target/CACHEDIR.TAG', 'Signature');
     put('target/debug/lib', 'built');
-    siblings = [{ tree: sibling, note: null, isInUse: true }];
+    const withoutBuild = { tree: folder(), note: null, isInUse: false };
+    siblings = [withoutBuild, { tree, note: null, isInUse }];
     tree = folder();
-    const build = (): ReturnType<typeof run> => run([], { builds: ['target'] });
-    expect(await build()).toMatchObject({ ok: true, value: { notices: [] } });
-    siblings = [
-      { tree: folder(), note: null, isInUse: false },
-      ...siblings.map((one) => ({ ...one, isInUse: false })),
-    ];
-    const copied = await build();
+  }
+
+  const askForBuild = (): ReturnType<typeof run> => run([], { builds: ['target'] });
+
+  it('another work tree of the repository gives its build folder, older than any source file', async () => {
+    buildInSibling({ isInUse: false });
+    const copied = await askForBuild();
     expect(copied.ok && copied.value.notices).toEqual([
       expect.stringMatching(/another work tree: target \(/),
     ]);
     expect(readFileSync(join(tree, 'target/debug/lib'), 'utf8')).toBe('built');
     expect(statSync(join(tree, 'target/debug/lib')).mtimeMs).toBeLessThan(3 * 86_400_000);
-    expect(await build()).toMatchObject({ ok: true, value: { notices: [] } });
+  });
+
+  it('another work tree of the repository gives its build folder only once', async () => {
+    buildInSibling({ isInUse: false });
+    await askForBuild();
+    expect(await askForBuild()).toMatchObject({ ok: true, value: { notices: [] } });
+  });
+
+  it('another work tree of the repository gives no build folder until its command has ended', async () => {
+    buildInSibling({ isInUse: true });
+    expect(await askForBuild()).toMatchObject({ ok: true, value: { notices: [] } });
+
+    siblings = siblings.map((one) => ({ ...one, isInUse: false }));
+    await askForBuild();
+    expect(readFileSync(join(tree, 'target/debug/lib'), 'utf8')).toBe('built');
   });
 
   it('another work tree of the repository gives no environment that works at its own path alone', async () => {
@@ -416,27 +464,43 @@ describe('an environment of Python', () => {
   };
   const lines = (): string => readFileSync(join(tree, '.venv/log'), 'utf8');
 
-  it('an environment of Python is made anew where it was made in another folder, and else brought up to date', async () => {
+  const upgradeUv = (): void => void (facts = { ...facts, tools: { ...facts.tools, uv: '2' } });
+
+  it('an environment of Python that no install has made in the tree is made anew', async () => {
     put('.venv/log', 'of another folder\n');
     await run([VENV]);
     expect(lines()).toBe('x\n');
-    facts = { ...facts, tools: { ...facts.tools, uv: '2' } };
+  });
+
+  it('an environment of Python that was made in the tree is brought up to date', async () => {
+    await run([VENV]);
+    upgradeUv();
     await run([VENV]);
     expect(lines()).toBe('x\nx\n');
+  });
+
+  it('an environment of Python that was made in another folder is made anew', async () => {
+    await run([VENV]);
     note = (note ?? '').replaceAll(tree, '/elsewhere');
-    facts = { ...facts, tools: { ...facts.tools, uv: '3' } };
+    put('.venv/log', 'of another folder\n');
+    upgradeUv();
     await run([VENV]);
     expect(lines()).toBe('x\n');
   });
 });
 
 describe('a failure', () => {
-  it('a failed install is reported with the command, its exit code and its last lines; the next job tries again', async () => {
-    await run();
-    put('package-lock.json', 'second');
+  it('a failed install is reported with the command, its exit code and its last lines', async () => {
     const error = await failure([STEP], { env: { FAIL: '3' } });
     expect(error.code).toBe('prepare_failed');
     expect(error.message).toMatch(/^`npm ci` failed with exit code 3 after .*\none\ntwo$/);
+  });
+
+  it('after a failed install the next job installs again, even from the lockfile that went well before', async () => {
+    await run();
+    put('package-lock.json', 'second');
+    await failure([STEP], { env: { FAIL: '3' } });
+
     put('package-lock.json', 'first');
     expect(await run()).toMatchObject({ ok: true });
     expect(runs()).toHaveLength(3);
@@ -471,7 +535,7 @@ describe('a failure', () => {
     });
   });
 
-  it('a missing tool is a failure of this node, and another may do better', async () => {
+  it('a missing tool fails an install on this node alone, so that another may be tried', async () => {
     hasTool = false;
     const error = await failure();
     expect(error).toEqual({
@@ -492,31 +556,50 @@ describe('a failure', () => {
 });
 
 describe('a running preparation', () => {
-  it('a running preparation tells its last line, and is ended with all it started when it is cancelled', async () => {
-    const cancel = new AbortController();
-    const lines: string[] = [];
-    const result = failure([STEP], {
+  /** Starts a step that never ends by itself, and waits until it has printed something. */
+  async function startHanging() {
+    const cancelling = new AbortController();
+    const progress: string[] = [];
+    const failed = failure([STEP], {
       env: { HANG: '1' },
-      signal: cancel.signal,
-      onProgress: (line) => lines.push(line),
+      signal: cancelling.signal,
+      onProgress: (line) => progress.push(line),
     });
-    await until('it tells something', () => lines.length > 1);
+    await until('it tells something', () => progress.length > 1);
     await until('it runs', () => existsSync(`${log}.env`) && runs().length === 1);
-    const cookie =
-      /^MESHWORK_JOB_ID=(\w{26})$/m.exec(readFileSync(`${log}.env`, 'utf8'))?.[1] ?? '';
-    if (!isJobId(cookie)) throw new Error('no cookie');
+
+    const cancel = (): typeof failed => {
+      cancelling.abort();
+      return failed;
+    };
+    return { progress, cancel };
+  }
+
+  it('a running preparation tells its command, and then its last line', async () => {
+    const { progress, cancel } = await startHanging();
+    await cancel();
+    expect(progress[0]).toBe('running `npm ci`');
+    expect(['one', 'two', 'hanging']).toContain(progress[1]);
+  });
+
+  it('a running preparation that is cancelled is ended with all that it has started', async () => {
+    const { cancel } = await startHanging();
+    const cookie = cookieOfStep();
     expect([...running]).toEqual([cookie]);
-    cancel.abort();
-    expect(await result).toMatchObject({
+
+    expect(await cancel()).toMatchObject({
       code: 'prepare_failed',
       message: expect.stringContaining('was cancelled'),
     });
     expect(alive(cookie)).toEqual([]);
     expect(running.size).toBe(0);
-    expect(lines[0]).toBe('running `npm ci`');
-    expect(['one', 'two', 'hanging']).toContain(lines[1]);
+  });
+
+  it('a cancelled preparation is run again, which leaves alone what another step has made', async () => {
+    const { cancel } = await startHanging();
+    await cancel();
     put('target/debug/lib', 'built');
-    // Half made: it is made again. What another step had made stays.
+
     await run([STEP], { builds: ['target'] });
     expect(runs()).toHaveLength(2);
     expect(existsSync(join(tree, 'target/debug/lib'))).toBe(true);

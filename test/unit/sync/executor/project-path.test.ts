@@ -9,34 +9,54 @@ import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
 
-it("an executor makes a job's directory, never through a link", () => {
-  const outside = temporary();
-  const tree = join(temporary(), 'tree');
-  mkdirSync(join(tree, 'a'), { recursive: true });
-  symlinkSync(outside, join(tree, 'a/link'));
-  symlinkSync('nowhere', join(tree, 'dangling'));
-  writeFileSync(join(tree, 'file'), '');
+it("an executor takes the tree itself for the directory of a job at the project's root", () => {
+  const tree = temporary();
   expect(ensureFolder(tree, '', null)).toEqual({ ok: true, value: tree });
+});
+
+it("an executor makes the folders of a job's directory that are missing", () => {
+  const tree = temporary();
+  mkdirSync(join(tree, 'a'));
   expect(ensureFolder(tree, 'a/b/c', null)).toEqual({ ok: true, value: join(tree, 'a/b/c') });
-  expect(ensureFolder(tree, 'a/b/c', null)).toMatchObject({ ok: true });
   expect(existsSync(join(tree, 'a/b/c'))).toBe(true);
-  for (const wrong of [
-    'a/link',
-    'a/link/x',
-    'dangling',
-    'dangling/x',
-    'file',
-    'file/x',
-    '..',
-    'a/../..',
-    '/etc',
-    'a//b',
-  ]) {
-    expect(ensureFolder(tree, wrong, null), wrong).toMatchObject({ ok: false });
-  }
-  expect(readdirSync(outside)).toEqual([]);
-  symlinkSync(tree, join(outside, 'tree'));
-  expect(ensureFolder(join(outside, 'tree'), 'x', null)).toMatchObject({ ok: false });
+});
+
+it("an executor accepts a job's directory that exists already", () => {
+  const tree = temporary();
+  mkdirSync(join(tree, 'a/b/c'), { recursive: true });
+  expect(ensureFolder(tree, 'a/b/c', null)).toMatchObject({ ok: true });
+});
+
+it.each([
+  'a/link',
+  'a/link/x',
+  'dangling',
+  'dangling/x',
+  'file',
+  'file/x',
+  '..',
+  'a/../..',
+  '/etc',
+  'a//b',
+])(
+  "an executor refuses a job's directory that is no plain path of folders in the tree: %s",
+  (wrong) => {
+    const outside = temporary();
+    const tree = join(temporary(), 'tree');
+    mkdirSync(join(tree, 'a'), { recursive: true });
+    symlinkSync(outside, join(tree, 'a/link'));
+    symlinkSync('nowhere', join(tree, 'dangling'));
+    writeFileSync(join(tree, 'file'), '');
+
+    expect(ensureFolder(tree, wrong, null)).toMatchObject({ ok: false });
+    expect(readdirSync(outside)).toEqual([]);
+  },
+);
+
+it('an executor makes no directory in a tree that is itself a link', () => {
+  const linked = join(temporary(), 'tree');
+  symlinkSync(temporary(), linked);
+  expect(ensureFolder(linked, 'x', null)).toMatchObject({ ok: false });
 });
 
 it('an executor translates the words that lead through the home to the project, where no view can be made', async () => {
@@ -59,19 +79,30 @@ it('an executor translates the words that lead through the home to the project, 
   expect(readdirSync(accountHome)).toEqual([]);
 });
 
-it('an executor finds what a preparation must not name', () => {
-  const step = {
-    folder: '',
-    run: 'true',
-    tool: '',
-    inputs: ['package.json', 'a/b'],
-    makes: ['node_modules/', './x'],
-  };
-  expect(stepPathProblem({ prepare: [step], builds: ['a/target'] })).toBeNull();
-  expect(stepPathProblem({ prepare: [{ ...step, folder: '../x' }] })).toContain('../x');
-  expect(stepPathProblem({ prepare: [{ ...step, inputs: ['/etc/shadow'] }] })).toContain(
-    '/etc/shadow',
-  );
-  expect(stepPathProblem({ prepare: [{ ...step, makes: ['a/../../.venv'] }] })).toContain('.venv');
-  expect(stepPathProblem({ prepare: [], builds: ['../target'] })).toContain('../target');
+const STEP = {
+  folder: '',
+  run: 'true',
+  tool: '',
+  inputs: ['package.json', 'a/b'],
+  makes: ['node_modules/', './x'],
+};
+
+it('an executor accepts a preparation whose paths lie in the project', () => {
+  expect(stepPathProblem({ prepare: [STEP], builds: ['a/target'] })).toBeNull();
 });
+
+it.each([
+  { what: 'folder', wish: { prepare: [{ ...STEP, folder: '../x' }] }, named: '../x' },
+  {
+    what: 'input',
+    wish: { prepare: [{ ...STEP, inputs: ['/etc/shadow'] }] },
+    named: '/etc/shadow',
+  },
+  { what: 'product', wish: { prepare: [{ ...STEP, makes: ['a/../../.venv'] }] }, named: '.venv' },
+  { what: 'build folder', wish: { prepare: [], builds: ['../target'] }, named: '../target' },
+])(
+  'an executor objects to a preparation whose $what lies outside the project',
+  ({ wish, named }) => {
+    expect(stepPathProblem(wish)).toContain(named);
+  },
+);

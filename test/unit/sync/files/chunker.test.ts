@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import {
   CHUNK_BYTES_AVERAGE,
   CHUNK_BYTES_MIN,
@@ -46,26 +46,36 @@ describe('chunkEnd', () => {
     );
   });
 
-  it.runIf(thorough)(
-    'chunkEnd keeps sizes within their bounds, near the average, and loses nothing',
-    () => {
-      const sizes = sizesOf(noise(64 * MIB, 7));
+  describe.runIf(thorough)('on 64 MiB of noise', () => {
+    let sizes: number[];
+    beforeAll(() => {
+      sizes = sizesOf(noise(64 * MIB, 7));
+    });
+
+    it('chunkEnd loses no byte', () => {
       expect(sizes.reduce((sum, size) => sum + size, 0)).toBe(64 * MIB);
+    });
+
+    it('chunkEnd keeps the sizes of chunks within their bounds', () => {
       expect(Math.max(...sizes)).toBeLessThanOrEqual(CHUNK_BYTES_MAX);
       expect(Math.min(...sizes.slice(0, -1))).toBeGreaterThan(CHUNK_BYTES_MIN);
+    });
+
+    it('chunkEnd comes near the average size of chunks that it aims at', () => {
       const average = (64 * MIB) / sizes.length;
       expect(average).toBeGreaterThan(CHUNK_BYTES_AVERAGE / 2);
       expect(average).toBeLessThan(CHUNK_BYTES_AVERAGE * 2);
-    },
-  );
+    });
+  });
 
-  it('chunkEnd ends, and bounds chunks of bytes that are all the same', () => {
-    for (const value of [0, 1, 0x20, 0xff]) {
+  it.each([0, 1, 0x20, 0xff])(
+    'chunkEnd bounds the chunks of a file whose bytes are all %d',
+    (value) => {
       const sizes = sizesOf(Buffer.alloc(8 * MIB, value));
       expect(Math.max(...sizes)).toBeLessThanOrEqual(CHUNK_BYTES_MAX);
       expect(sizes.length).toBeLessThanOrEqual((8 * MIB) / CHUNK_BYTES_MIN);
-    }
-  });
+    },
+  );
 
   it.runIf(thorough)(
     'chunkEnd finds the same chunks again around an edit: less than 4 MiB is new',

@@ -47,13 +47,17 @@ test.each(firstOf(['sha1', 'sha256'] as const, 1))(
   },
 );
 
-test('foreign bytes are no index, and nothing throws over cut or damaged ones', () => {
+test.each(['', 'no index at all, but long enough to be one'])(
+  'the text %j is not taken for an index',
+  (text) => {
+    expect(parseGitIndex(Buffer.from(text), 'sha1').ok).toBe(false);
+  },
+);
+
+test('an index that is cut off or damaged is read without an exception', () => {
   const whole = repository().index();
-  expect(parseGitIndex(Buffer.alloc(0), 'sha1').ok).toBe(false);
-  expect(parseGitIndex(Buffer.from('no index at all, but long enough to be one'), 'sha1').ok).toBe(
-    false,
-  );
   for (let cut = 0; cut < whole.length; cut += 7) parseGitIndex(whole.subarray(0, cut), 'sha1');
+
   for (let at = 0; at < whole.length - 20; at += 5) {
     const damaged = Buffer.from(whole);
     damaged[at] = (damaged[at] ?? 0) ^ 0xff;

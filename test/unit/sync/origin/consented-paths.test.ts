@@ -18,33 +18,40 @@ it.each([
 });
 
 it.each([
-  ['rm -rf build src/old; touch new', ['build', 'src/old'], ['build', 'src/old']],
-  ['cd sub && rm --recursive ./out/', ['sub/out'], ['sub/out']],
-  ['rm -f a; rmdir b; unlink c; rm -vR d', ['a', 'b', 'c', 'd'], ['d']],
-  ['rm -rf . /p .. "$DIR" /', [], []],
-  ['cd "$DIR" && rm -rf src', [], []],
-])('the paths to whose removal a command consents are found in %s', (line, removed, cleared) => {
-  expect(consented(line)).toEqual({ named: [], removed, cleared });
+  {
+    line: 'rm -rf build src/old; touch new',
+    removed: ['build', 'src/old'],
+    cleared: ['build', 'src/old'],
+  },
+  { line: 'cd sub && rm --recursive ./out/', removed: ['sub/out'], cleared: ['sub/out'] },
+  { line: 'rm -f a; rmdir b; unlink c; rm -vR d', removed: ['a', 'b', 'c', 'd'], cleared: ['d'] },
+  { line: 'rm -rf . /p .. "$DIR" /', removed: [], cleared: [] },
+  { line: 'cd "$DIR" && rm -rf src', removed: [], cleared: [] },
+])(
+  'the paths to whose removal a command consents are found in $line',
+  ({ line, removed, cleared }) => {
+    expect(consented(line)).toEqual({ named: [], removed, cleared });
+  },
+);
+
+it("a relative path to which a command consents is read from the command's folder", () => {
+  const { named } = consented('touch CLAUDE.md ../AGENTS.md', 'a/b');
+  expect(named).toEqual(['a/b/CLAUDE.md', 'a/AGENTS.md']);
 });
 
-it('consented paths are relative to the command, and to the root of its project', () => {
-  expect(consented('touch CLAUDE.md ../AGENTS.md', 'a/b').named).toEqual([
-    'a/b/CLAUDE.md',
-    'a/AGENTS.md',
-  ]);
-  expect(
-    consentedPaths(typed({ kind: 'argv', argv: ['touch', '/p/CLAUDE.md'] }), '/p', 'a').named,
-  ).toEqual(['CLAUDE.md']);
+it('an absolute path to which a command consents is made relative to the root of its project', () => {
+  const command = typed({ kind: 'argv', argv: ['touch', '/p/CLAUDE.md'] });
+  expect(consentedPaths(command, '/p', 'a').named).toEqual(['CLAUDE.md']);
 });
 
 it.each([
-  ['cat build/.env', '', ['build/.env', '.env']],
-  ['cd build && cat .env', '', ['build/.env', '.env']],
-  ['docker run --env-file=./.env x', 'build', ['build/.env', '.env']],
-  ['make', '', ['.env']],
+  { line: 'cat build/.env', folder: '', told: ['build/.env', '.env'] },
+  { line: 'cd build && cat .env', folder: '', told: ['build/.env', '.env'] },
+  { line: 'docker run --env-file=./.env x', folder: 'build', told: ['build/.env', '.env'] },
+  { line: 'make', folder: '', told: ['.env'] },
 ])(
-  'a secret in an ignored folder is reported to a command that names it: %s',
-  (line, folder, told) => {
+  'a secret in an ignored folder is reported only to a command that names it: $line',
+  ({ line, folder, told }) => {
     const scan = { undecided: ['.env'], withheldInside: ['build/.env', 'build/other.key'] };
     expect(withheldFrom(scan, typed(line), '/p', folder)).toEqual(told);
   },

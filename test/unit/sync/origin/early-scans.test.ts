@@ -46,7 +46,7 @@ it('a node of an earlier release is not sent a message that it does not know', (
   expect(toldFor({ target: { kind: 'node', node: 'old' } })).toEqual([]);
 });
 
-it('the innermost project counts, and a node without a link is passed over', () => {
+it('in a project inside another, only the linked nodes of the inner one are told to scan', () => {
   expect(toldFor({ cwd: '/src/shop/inner' })).toEqual(['first inner']);
 });
 

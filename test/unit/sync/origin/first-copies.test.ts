@@ -17,14 +17,18 @@ function newRig(): RoundsRig {
   return rig;
 }
 
-test('a first copy is one round that no job follows, and then tree and lease are given back', async () => {
+test('a first copy is one round that no job follows', async () => {
   const rig = newRig();
   await awaited(rig.stayHere(1));
-
   expect(rig.requests).toMatchObject([{ nodeName: 'beta', kind: 'full', starting: [], jobs: [] }]);
+  expect({ jobs: rig.jobs.all, posted: rig.posted }).toEqual({ jobs: [], posted: [] });
+});
+
+test('a first copy gives back its tree and its lease', async () => {
+  const rig = newRig();
+  await awaited(rig.stayHere(1));
   expect(rig.sent.map(({ t }) => t)).toEqual(['ws.tree', 'ws.channel', 'ws.close']);
   expect(rig.copyLeases).toEqual(['asked beta', 'released beta']);
-  expect({ jobs: rig.jobs.all, posted: rig.posted }).toEqual({ jobs: [], posted: [] });
 });
 
 test('a node counts as having a tree once its first copy is whole', async () => {
@@ -73,7 +77,7 @@ test('only one first copy is under way at a time', async () => {
   expect(rig.copyLeases).toEqual(['asked beta', 'released beta']);
 });
 
-test('a node that refuses gets no file, and the next command turns to the next node', async () => {
+test('after a node has refused a first copy, only the next node gets one', async () => {
   const rig = newRig();
   rig.refusing.add('beta');
   await awaited(rig.stayHere(1, ['beta', 'gamma']));

@@ -19,24 +19,26 @@ async function hint(
   return withSecretsHint(`failed\n${output}`, steps, job, { own: { ...own, ...sent }, sent });
 }
 
-it.each([
-  ['FEED_PASSWORD', 'no such package'],
-  ['UV_INDEX_PRIVATE_PASSWORD', 'no such package'],
-  ['npm_config_registry', 'no such package'],
-])(
-  'the advice on an install names %s after a failed install, and no other secret',
-  async (name, output) => {
-    expect(await hint(output, { [name]: 'abc', AWS_SECRET: 'abc' })).toMatch(
+it.each(['FEED_PASSWORD', 'UV_INDEX_PRIVATE_PASSWORD', 'npm_config_registry'])(
+  'the advice on a failed install names %s, and no other secret',
+  async (name) => {
+    expect(await hint('no such package', { [name]: 'abc', AWS_SECRET: 'abc' })).toMatch(
       `failed; ${name} was not sent: `,
     );
   },
 );
 
-it('the advice on an install names the home folder only if a registry has refused, and other secrets only if the output does', async () => {
+it('an install whose failure points to no secret gets no advice', async () => {
   expect(await hint('disk full', { AWS_SECRET: 'abc' })).toBe('failed\ndisk full');
+});
+
+it('the advice on an install names the settings in the home folder if a registry has refused', async () => {
   expect(await hint('403', { AWS_SECRET: 'abc' })).toMatch(
     /^failed; settings .*~\/\.npmrc.*\n403$/,
   );
+});
+
+it('the advice on an install names a secret that its output names', async () => {
   expect(await hint('no AWS_SECRET', { AWS_SECRET: 'abc' })).toMatch(
     /^failed; AWS_SECRET was not sent: /,
   );

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { idOf } from '../../jobs/rules/scheduling/nodes.ts';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
-import { awaited, bringing, EXITED, roundsRigs } from './rounds-rig.ts';
+import { awaited, bringing, EXITED, type RoundsRig, roundsRigs } from './rounds-rig.ts';
 
 const newRig = roundsRigs();
 const JOB = jobId(1);
@@ -13,7 +13,7 @@ test.each([
     job: { stage: 'interrupted', whyInterrupted: 'it timed out' },
   },
 ])(
-  'a thorough round follows the end of a job, and knows how it ended: $outcome.kind',
+  'the end of a job is settled by a thorough round that knows its outcome: $outcome.kind',
   async ({ outcome, job }) => {
     const rig = newRig();
     await rig.start(1);
@@ -49,19 +49,35 @@ test('the end of a job waits for a node that is away for a while', async () => {
   expect(await awaited(ended)).toMatchObject({ changes: { returned: ['a'] }, missing: null });
 });
 
-test('changes on a node that stays away are named, and apply brings them later, also after a restart', async () => {
+/** Ends a job whose node has gone away for good. */
+async function endWhileAway() {
   const rig = newRig();
   await rig.start(1);
   rig.away.add('beta');
-  expect((await awaited(rig.end(1))).missing).toMatch(
-    /still on beta, .*once beta is back, `meshwork apply \w+`/,
-  );
+  return { rig, ended: await awaited(rig.end(1)) };
+}
+
+test('a job whose node stays away is told how to get its changes', async () => {
+  const { ended } = await endWhileAway();
+  expect(ended.missing).toMatch(/still on beta, .*once beta is back, `meshwork apply \w+`/);
+});
+
+test('apply fails while the node with the changes is away', async () => {
+  const { rig } = await endWhileAway();
   await expect(awaited(rig.ends.catchUp(JOB))).rejects.toMatchObject({ code: 'job_unreachable' });
-  const next = newRig(rig);
-  next.tell = () => bringing('a');
-  expect(await awaited(next.ends.catchUp(JOB))).toMatchObject({ changes: { returned: ['a'] } });
-  expect(next.requests).toMatchObject([{ jobs: [{ job: JOB, stage: 'done' }] }]);
-  expect(await next.ends.catchUp(JOB)).toBeNull();
+});
+
+test('apply brings the changes from a node that is back, once, even after a failed try and a restart', async () => {
+  const { rig } = await endWhileAway();
+  await awaited(Promise.allSettled([rig.ends.catchUp(JOB)]));
+  const restarted = newRig(rig);
+  restarted.tell = () => bringing('a');
+
+  expect(await awaited(restarted.ends.catchUp(JOB))).toMatchObject({
+    changes: { returned: ['a'] },
+  });
+  expect(restarted.requests).toMatchObject([{ jobs: [{ job: JOB, stage: 'done' }] }]);
+  expect(await restarted.ends.catchUp(JOB)).toBeNull();
 });
 
 test('the next round of a tree knows of a job that was lost with its node', async () => {
@@ -79,18 +95,29 @@ test('the next round of a tree knows of a job that was lost with its node', asyn
   expect(await rig.ends.catchUp(JOB)).toBeNull();
 });
 
-test('after a restart, a running job gets its rounds, and its end tells what came before', async () => {
+/** Restarts the daemon under a live job, of which a round has brought the file `early`. */
+async function restartUnderLiveJob(): Promise<RoundsRig> {
   const rig = newRig();
   await rig.start(1, 'beta', { live: true });
   rig.tell = () => bringing('early');
   await vi.advanceTimersByTimeAsync(1500);
-  const next = newRig(rig);
-  next.open.add(JOB);
-  next.ticker.wake();
+
+  const restarted = newRig(rig);
+  restarted.open.add(JOB);
+  restarted.ticker.wake();
   await vi.advanceTimersByTimeAsync(1500);
-  expect(next.requests).toMatchObject([{ isPeriodic: true, kind: 'full' }]);
-  next.tell = () => bringing('late');
-  expect((await awaited(next.end(1))).changes.returned).toEqual(['early', 'late']);
+  return restarted;
+}
+
+test('after a restart, a running job gets its rounds', async () => {
+  const rig = await restartUnderLiveJob();
+  expect(rig.requests).toMatchObject([{ isPeriodic: true, kind: 'full' }]);
+});
+
+test('the end of a job also tells what came home before a restart', async () => {
+  const rig = await restartUnderLiveJob();
+  rig.tell = () => bringing('late');
+  expect((await awaited(rig.end(1))).changes.returned).toEqual(['early', 'late']);
 });
 
 test('a restart between the last round and the journal keeps what that round brought', async () => {
@@ -101,7 +128,7 @@ test('a restart between the last round and the journal keeps what that round bro
   expect((await awaited(newRig(rig).end(1))).changes.returned).toEqual(['a']);
 });
 
-test('changes in a tree that is gone are said to be lost, and are not asked for again', async () => {
+test('changes in a tree that is gone are given up as lost', async () => {
   const rig = newRig();
   await rig.start(1);
   rig.tell = () => ({ fault: { code: 'gone', message: 'its tree was removed' } });

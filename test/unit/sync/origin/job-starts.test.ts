@@ -1,6 +1,6 @@
-import { expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
-import { LEASE, roundsRigs } from './rounds-rig.ts';
+import { LEASE, type RoundsRig, roundsRigs } from './rounds-rig.ts';
 
 const newRig = roundsRigs();
 
@@ -15,20 +15,30 @@ test('before a start, every other busy node gets a full round', async () => {
   expect(rig.notices.get(jobId(2))).toEqual([]);
 });
 
-test.each(['away', 'silent'] as const)(
-  'a busy node that is %s holds up a start for a moment only, and is named',
-  async (how) => {
+describe.each(['away', 'silent'] as const)('with a busy node that is %s', (how) => {
+  async function rigWithBusyNode(): Promise<RoundsRig> {
     const rig = newRig();
     await rig.start(1, 'gamma');
     rig[how].add('gamma');
+    return rig;
+  }
+
+  test(`a busy node that is ${how} holds up a start for a moment only`, async () => {
+    const rig = await rigWithBusyNode();
     const beganMs = Date.now();
     expect(await rig.start(2, 'beta')).toMatchObject({ kind: 'synced' });
+    // The clock is virtual, so this is a time limit of the product, and no speed of the machine.
     expect(Date.now() - beganMs).toBeLessThan(3000);
+  });
+
+  test(`a busy node that is ${how} is named to a job that starts elsewhere`, async () => {
+    const rig = await rigWithBusyNode();
+    await rig.start(2, 'beta');
     expect(rig.notices.get(jobId(2))).toEqual([
       'what commands on gamma have written lately may be missing: that node does not answer',
     ]);
-  },
-);
+  });
+});
 
 test('a job that starts without its round is told that its files are old', async () => {
   const rig = newRig();
@@ -43,7 +53,7 @@ test.each([
   { code: 'away', final: false },
   { code: 'too_large', final: true },
 ] as const)(
-  'a round that ends with $code frees the tree, and the job is not kept',
+  'a start whose round ends with $code fails without leaving anything behind',
   async ({ code, final }) => {
     const rig = newRig();
     rig.tell = () => ({ fault: { code, message: 'why' } });
@@ -52,7 +62,8 @@ test.each([
       final,
       reason: { text: 'why' },
     });
-    expect([rig.sent.at(-1)?.t, rig.jobs.all]).toEqual(['ws.close', []]);
+    expect(rig.sent.at(-1)?.t).toBe('ws.close');
+    expect(rig.jobs.all).toEqual([]);
   },
 );
 
@@ -62,12 +73,11 @@ test('a start that is given up during its round leaves nothing', async () => {
   await vi.advanceTimersByTimeAsync(rig.roundMs / 2);
   rig.starts.abort({ job: jobId(1), attempt: 1, lease: LEASE });
   await vi.advanceTimersByTimeAsync(5000);
-  expect([rig.requests.length, rig.sent.at(-1)?.t, rig.jobs.all, rig.posted]).toEqual([
-    1,
-    'ws.close',
-    [],
-    [],
-  ]);
+
+  expect(rig.requests).toHaveLength(1);
+  expect(rig.sent.at(-1)?.t).toBe('ws.close');
+  expect(rig.jobs.all).toEqual([]);
+  expect(rig.posted).toEqual([]);
 });
 
 test('a clean job gets a private tree without ignored files', async () => {

@@ -11,20 +11,37 @@ async function roundsWithin(rig: RoundsRig, ms: number): Promise<string[]> {
   return rig.requests.slice(before).map(({ kind }) => kind);
 }
 
-test.each([
-  { sync: {}, kinds: Array<string>(10).fill('outward') },
-  { sync: { live: true }, kinds: Array<string>(10).fill('full') },
-  { sync: { returns: false }, kinds: [] },
-])(
-  'the round of every second goes outward, and both ways for a live job: $sync',
-  async ({ sync, kinds }) => {
-    const rig = newRig();
-    await rig.start(1, 'beta', sync);
-    expect(await roundsWithin(rig, 10_500)).toEqual(kinds);
-    await awaited(rig.end(1));
-    expect([await roundsWithin(rig, 10_000), vi.getTimerCount()]).toEqual([[], 0]);
+const JOBS = [
+  {
+    job: 'a plain job',
+    sync: {},
+    gets: 'an outward round',
+    kinds: Array<string>(10).fill('outward'),
   },
-);
+  {
+    job: 'a live job',
+    sync: { live: true },
+    gets: 'a full round',
+    kinds: Array<string>(10).fill('full'),
+  },
+  { job: 'a job on a snapshot', sync: { returns: false }, gets: 'no round', kinds: [] },
+];
+
+test.each(JOBS)('$job gets $gets every second', async ({ sync, kinds }) => {
+  const rig = newRig();
+  await rig.start(1, 'beta', sync);
+  expect(await roundsWithin(rig, 10_500)).toEqual(kinds);
+});
+
+test.each(JOBS)('no round and no timer is left after the end of $job', async ({ sync }) => {
+  const rig = newRig();
+  await rig.start(1, 'beta', sync);
+  await vi.advanceTimersByTimeAsync(10_500);
+  await awaited(rig.end(1));
+
+  expect(await roundsWithin(rig, 10_000)).toEqual([]);
+  expect(vi.getTimerCount()).toBe(0);
+});
 
 test('rounds without changes come less often while they are slow, but at least twice a minute', async () => {
   const rig = newRig();

@@ -29,23 +29,32 @@ async function planned(
   return plan.ok ? plan.value.map((step) => step.run) : [plan.error.code];
 }
 
-it('the plan of a preparation tells the versions of yarn apart by the header of the lockfile', async () => {
-  expect(await planned({ 'yarn.lock': '# yarn lockfile v1\n' }, ['yarn.lock'])).toEqual([
-    'yarn install --frozen-lockfile',
-  ]);
-  expect(await planned({ 'yarn.lock': '# …\n\n__metadata:\n' }, ['yarn.lock'])).toEqual([
-    'yarn install --immutable',
-  ]);
-});
+it.each([
+  { header: '# yarn lockfile v1\n', run: 'yarn install --frozen-lockfile' },
+  { header: '# …\n\n__metadata:\n', run: 'yarn install --immutable' },
+])(
+  'the plan of a preparation tells by the header of yarn.lock that it needs $run',
+  async ({ header, run }) => {
+    expect(await planned({ 'yarn.lock': header }, ['yarn.lock'])).toEqual([run]);
+  },
+);
 
-it('the plan of a preparation checks what filled node_modules where there are several lockfiles', async () => {
-  const locks = { 'yarn.lock': '# yarn lockfile v1\n', 'package-lock.json': '{}' };
-  const by = (mark: string) =>
-    planned({ ...locks, [`node_modules/${mark}`]: '' }, Object.keys(locks));
-  expect(await by('.package-lock.json')).toEqual(['npm ci']);
-  expect(await by('.yarn-integrity')).toEqual(['yarn install --frozen-lockfile']);
-  expect(await by('.yarn-state.yml')).toEqual(['yarn install --immutable']);
-  expect(await planned(locks, Object.keys(locks))).toEqual(['needs_prepare']);
+const TWO_LOCKS = { 'yarn.lock': '# yarn lockfile v1\n', 'package-lock.json': '{}' };
+
+it.each([
+  { mark: '.package-lock.json', run: 'npm ci' },
+  { mark: '.yarn-integrity', run: 'yarn install --frozen-lockfile' },
+  { mark: '.yarn-state.yml', run: 'yarn install --immutable' },
+])(
+  'with several lockfiles, the plan of a preparation is $run if node_modules holds $mark',
+  async ({ mark, run }) => {
+    const files = { ...TWO_LOCKS, [`node_modules/${mark}`]: '' };
+    expect(await planned(files, Object.keys(TWO_LOCKS))).toEqual([run]);
+  },
+);
+
+it('with several lockfiles, no preparation is planned if nothing tells what filled node_modules', async () => {
+  expect(await planned(TWO_LOCKS, Object.keys(TWO_LOCKS))).toEqual(['needs_prepare']);
 });
 
 it('the plan of a preparation makes a vendor folder of Go again when another list of packages lies in the one here', async () => {
@@ -73,7 +82,7 @@ it('the plan of a preparation does without a lockfile that is gone since', async
   expect(await planned({}, ['yarn.lock'])).toEqual(['yarn install --frozen-lockfile']);
 });
 
-it('the plan of a preparation takes paths as text, and looks for their bytes', async () => {
+it('the plan of a preparation finds a lockfile whose path is not ASCII', async () => {
   const locks = { 'ä/yarn.lock': '__metadata:\n' };
   expect(await planned(locks, Object.keys(locks), 'ä/node_modules')).toEqual([
     'yarn install --immutable',
@@ -89,19 +98,17 @@ it('the plan of a preparation is not held up by a FIFO in the place of a lockfil
 });
 
 it.each([
-  ['ls', 'node_modules', false],
-  ['python3 -V', 'node_modules', false],
-  ['ls node_modules/a', 'node_modules', true],
-  ['npx tsc --version', 'node_modules', true],
-  ['jest --showConfig', 'node_modules', true],
-  ['pip list', 'api/.venv', true],
-  ['python3 -m pip freeze', '.venv', true],
-])('the light command `%s` waits for %s: %s', (line, made, waits) => {
+  { line: 'ls', made: 'node_modules', waits: false },
+  { line: 'python3 -V', made: 'node_modules', waits: false },
+  { line: 'ls node_modules/a', made: 'node_modules', waits: true },
+  { line: 'npx tsc --version', made: 'node_modules', waits: true },
+  { line: 'jest --showConfig', made: 'node_modules', waits: true },
+  { line: 'pip list', made: 'api/.venv', waits: true },
+  { line: 'python3 -m pip freeze', made: '.venv', waits: true },
+])('the light command $line waits for $made: $waits', ({ line, made, waits }) => {
   const command = { kind: 'line', line } as const;
   const classified = classify(command, { lists: defaultClassLists, scripts: () => null });
   const step = { folder: '', run: 'install', tool: 'install', inputs: [], makes: [made] };
-  expect([classified.class, needsDependencyInstall(command, classified, [step])]).toEqual([
-    'light',
-    waits,
-  ]);
+  expect(classified.class).toBe('light');
+  expect(needsDependencyInstall(command, classified, [step])).toBe(waits);
 });

@@ -25,6 +25,11 @@ function joined(): Project {
   return { root, key: '0'.repeat(32), kind: 'plain', parts };
 }
 
+test('a project of several folders has a root for each of them', () => {
+  const project = joined();
+  expect(rootsOf(project)).toEqual([join(project.root, 'my app'), join(project.root, 'dep')]);
+});
+
 test('settings of the folder that the command runs in hold there, in a project of several folders', async () => {
   const project = joined();
   const settings = `outputs = ["*.log", "!a/b"]
@@ -35,7 +40,6 @@ makes = ["node_modules"]
 ignored = ["third_party"]
 `;
   writeFileSync(join(project.root, 'my app/.meshwork.toml'), settings);
-  expect(rootsOf(project)).toEqual([join(project.root, 'my app'), join(project.root, 'dep')]);
   expect(await settingsOf(project)).toMatchObject({
     outputs: ['my app/*.log', '!my app/a/b'],
     prepare: { run: ["cd 'my app'", 'npm ci'], makes: ['my app/node_modules'] },
@@ -44,17 +48,20 @@ ignored = ["third_party"]
 });
 
 test.each([
-  ['x', ['my app/x', 'my app/a/x'], ['dep/x']],
-  ['x/', ['my app/a/x/y'], ['dep/x/y']],
-  ['/x', ['my app/x'], ['my app/a/x', 'dep/x']],
-  ['a/*.c', ['my app/a/x.c'], ['my app/b/a/x.c', 'dep/a/x.c']],
-])('the pattern %s names what it names from its own folder on', (pattern, named, others) => {
-  const matcher = new IgnoreMatcher(false, [
-    { folder: '', text: patternOf(joined(), pattern), source: 'project' },
-  ]);
-  for (const path of named) expect([path, matcher.isIgnored(path, false)]).toEqual([path, true]);
-  for (const path of others) expect([path, matcher.isIgnored(path, false)]).toEqual([path, false]);
-});
+  { pattern: 'x', named: ['my app/x', 'my app/a/x'], others: ['dep/x'] },
+  { pattern: 'x/', named: ['my app/a/x/y'], others: ['dep/x/y'] },
+  { pattern: '/x', named: ['my app/x'], others: ['my app/a/x', 'dep/x'] },
+  { pattern: 'a/*.c', named: ['my app/a/x.c'], others: ['my app/b/a/x.c', 'dep/a/x.c'] },
+])(
+  'in a project of several folders, the pattern $pattern holds from its own folder on',
+  ({ pattern, named, others }) => {
+    const matcher = new IgnoreMatcher(false, [
+      { folder: '', text: patternOf(joined(), pattern), source: 'project' },
+    ]);
+    for (const path of named) expect(matcher.isIgnored(path, false), path).toBe(true);
+    for (const path of others) expect(matcher.isIgnored(path, false), path).toBe(false);
+  },
+);
 
 test('what was decided about secrets of each folder holds', () => {
   const project = joined();
@@ -62,8 +69,14 @@ test('what was decided about secrets of each folder holds', () => {
   secrets.decide(join(project.root, 'my app'), ['.env'], 'send');
   secrets.decide(join(project.root, 'dep'), ['keys/'], 'skip');
   expect(decisionsOf(project, secrets)).toEqual({ 'my app/.env': 'send', 'dep/keys/': 'skip' });
-  expect(['my app/.env', 'dep/.env'].map((path) => fromOwnFolder(project, path))).toEqual([
-    '.env',
-    '../dep/.env',
-  ]);
 });
+
+test.each([
+  { path: 'my app/.env', shown: '.env' },
+  { path: 'dep/.env', shown: '../dep/.env' },
+])(
+  'in a project of several folders, $path is $shown from the folder that the command runs in',
+  ({ path, shown }) => {
+    expect(fromOwnFolder(joined(), path)).toBe(shown);
+  },
+);

@@ -105,38 +105,69 @@ class Rig {
   }
 }
 
-test('a project is scanned only where its files may be sent', async () => {
+const ON_LINUX: JobSpec['requires'] = {
+  os: 'linux',
+  arch: null,
+  capabilities: [],
+  cpus: null,
+  memory_bytes: null,
+};
+
+interface JobRow {
+  readonly job: string;
+  readonly spec: Partial<JobSpec>;
+  readonly jobClass?: 'bound' | 'light';
+}
+
+test.each<JobRow>([
+  { job: 'a job that takes no files along', spec: { sync: null } },
+  { job: 'a local job', spec: { target: { kind: 'local' } } },
+  { job: 'a job that names this node', spec: { target: { kind: 'node', node: 'here' } } },
+  // From four characters on, the beginning of this node's id means this node.
+  {
+    job: 'a job that names this node by its id',
+    spec: { target: { kind: 'node', node: SELF.slice(0, 4) } },
+  },
+  { job: 'a bound command', spec: {}, jobClass: 'bound' },
+  { job: 'a light command of an agent', spec: { target: { kind: 'bash' } }, jobClass: 'light' },
+])('no project is scanned for $job', async ({ spec, jobClass }) => {
   const rig = new Rig();
-  expect(await rig.terms({ sync: null })).toBeNull();
-  expect(await rig.terms({ target: { kind: 'local' } })).toBeNull();
-  expect(await rig.terms({ target: { kind: 'node', node: 'here' } })).toBeNull();
-  expect(await rig.terms({}, 'bound')).toBeNull();
-  expect(await rig.terms({ target: { kind: 'bash' } }, 'light')).toBeNull();
+  expect(await rig.terms(spec, jobClass)).toBeNull();
+  expect(rig.scans).toEqual([]);
+});
+
+test('no project is scanned on a node that is alone in its mesh', async () => {
+  const rig = new Rig();
   rig.isAlone = true;
   expect(await rig.terms()).toBeNull();
-  rig.isAlone = false;
+  expect(rig.scans).toEqual([]);
+});
+
+test('nothing is scanned for a job whose directory belongs to no project', async () => {
+  const rig = new Rig();
   rig.found = ok(null);
   expect(await rig.terms()).toBeNull();
   expect(rig.scans).toEqual([]);
-  rig.found = ok(rig.project);
-  const requires = {
-    os: 'linux',
-    arch: null,
-    capabilities: [],
-    cpus: null,
-    memory_bytes: null,
-  } as const;
-  expect(
-    await rig.terms(
-      { target: { kind: 'bash' }, requires: { ...requires, capabilities: [] } },
-      'light',
-    ),
-  ).not.toBeNull();
-  expect(await rig.terms({ target: { kind: 'node', node: 'there' } }, 'bound')).not.toBeNull();
-  // The name of another node may be how this one's id begins; from four characters on that means
-  // this one.
-  expect(await rig.terms({ target: { kind: 'node', node: SELF.slice(0, 1) } })).not.toBeNull();
-  expect(await rig.terms({ target: { kind: 'node', node: SELF.slice(0, 4) } })).toBeNull();
+});
+
+test.each<JobRow>([
+  {
+    job: 'a light command with requirements',
+    spec: { target: { kind: 'bash' }, requires: ON_LINUX },
+    jobClass: 'light',
+  },
+  {
+    job: 'a bound command for another node',
+    spec: { target: { kind: 'node', node: 'there' } },
+    jobClass: 'bound',
+  },
+  // The name of another node may be how the id of this one begins.
+  {
+    job: 'a job for a node named by one letter',
+    spec: { target: { kind: 'node', node: SELF.slice(0, 1) } },
+  },
+])('the project is scanned for $job', async ({ spec, jobClass }) => {
+  expect(await new Rig().terms(spec, jobClass)).not.toBeNull();
 });
 
 test.each([
@@ -164,22 +195,28 @@ test.each(['cd ~/NAME && make', 'cc "$HOME/NAME/a.c"'])(
   },
 );
 
+const LARGE_DATA = { path: 'data', files: 2, bytes: 3 * 2 ** 30 };
+
 test('automatic routing stays with ignored files that are too large to be sent unasked', async () => {
   const rig = new Rig();
-  const data = { path: 'data', files: 2, bytes: 3 * 2 ** 30 };
-  rig.scan = ok({ ...SURVEY, costsWithoutTree: lacking(3000, [data]) });
+  rig.scan = ok({ ...SURVEY, costsWithoutTree: lacking(3000, [LARGE_DATA]) });
   const terms = await rig.terms();
   expect(terms?.staysHere).toMatchObject({
     code: 'products',
     text: expect.stringMatching(/^data \(3\.0 GiB\) is /),
   });
   expect(terms?.whyAvoided(COLD)).toBe(terms?.staysHere?.text);
-  // Newer ones are elsewhere, so these keep nothing here.
+});
+
+test('large ignored files keep no command here if newer ones are on another node', async () => {
+  const rig = new Rig();
+  rig.scan = ok({ ...SURVEY, costsWithoutTree: lacking(3000, [LARGE_DATA]) });
   rig.registry.setProductsAt(rig.project, { node: WARM, what: 'data', paths: ['data'] });
   expect((await rig.terms())?.staysHere).toBeNull();
 });
 
-test('a large build folder counts only for nodes to which it passes, and a paused tree says why', async () => {
+/** A project with a build folder of 3 GiB, whose tree on the warm node is paused. */
+function rigWithLargeBuild(): Rig {
   const rig = new Rig();
   rig.registry.noteSent(rig.project, WARM);
   const withBuilds = { bytes: 5000, missed: [{ path: 'target', files: 2, bytes: 3 * 2 ** 30 }] };
@@ -188,15 +225,31 @@ test('a large build folder counts only for nodes to which it passes, and a pause
     costsWithoutTree: { ...SURVEY.costsWithoutTree, withBuilds },
     costsWithTree: [{ ...lacking(7), pauseReason: 'a rebase is under way' }],
   });
-  const terms = await rig.terms();
+  return rig;
+}
+
+test('a large build folder keeps no command here', async () => {
+  const terms = await rigWithLargeBuild().terms();
   expect(terms?.staysHere).toBeNull();
-  expect(terms?.whyAvoided(WARM)).toBe('a rebase is under way');
-  expect([terms?.bytesTo(COLD), terms?.whyAvoided(COLD)]).toEqual([
-    5000,
-    expect.stringMatching(/^target /),
-  ]);
+});
+
+test('a large build folder counts against a node to which it would pass', async () => {
+  const terms = await rigWithLargeBuild().terms();
+  expect(terms?.bytesTo(COLD)).toBe(5000);
+  expect(terms?.whyAvoided(COLD)).toMatch(/^target /);
+});
+
+test('a large build folder does not count against a node of another platform', async () => {
+  const rig = rigWithLargeBuild();
+  const terms = await rig.terms();
   rig.isAlike = false;
-  expect([terms?.bytesTo(COLD), terms?.whyAvoided(COLD)]).toEqual([3000, null]);
+  expect(terms?.bytesTo(COLD)).toBe(3000);
+  expect(terms?.whyAvoided(COLD)).toBeNull();
+});
+
+test('a node whose tree is paused is avoided for the reason of the pause', async () => {
+  const terms = await rigWithLargeBuild().terms();
+  expect(terms?.whyAvoided(WARM)).toBe('a rebase is under way');
 });
 
 test.each([
@@ -210,64 +263,107 @@ test.each([
   expect((await rig.terms())?.lacksCopy(node)).toBe(lacksCopy);
 });
 
-test('the bytes to send are those that a node lacks, and the node with the products is reported', async () => {
+/** A project whose newest `dist` is on the warm node, which lacks 7 bytes. */
+function rigWithProductsElsewhere(): Rig {
   const rig = new Rig();
   rig.scan = ok({ ...SURVEY, costsWithTree: [lacking(7)] });
   rig.registry.noteSent(rig.project, WARM);
   rig.registry.setProductsAt(rig.project, { node: WARM, what: 'dist', paths: ['dist'] });
-  const terms = await rig.terms();
-  expect([terms?.bytesTo(WARM), terms?.bytesTo(COLD)]).toEqual([7, 3000]);
+  return rig;
+}
+
+test('the bytes to send to a node are those that it lacks', async () => {
+  const terms = await rigWithProductsElsewhere().terms();
+  expect(terms?.bytesTo(WARM)).toBe(7);
+  expect(terms?.bytesTo(COLD)).toBe(3000);
+});
+
+test('placement is told which node has the newest products', async () => {
+  const terms = await rigWithProductsElsewhere().terms();
   expect(terms?.productsAt).toEqual({ node: WARM, what: 'dist', paths: ['dist'] });
+});
+
+test('the nodes that have a tree of a project are still known after a restart', async () => {
+  const rig = rigWithProductsElsewhere();
+  await rig.terms();
   const again = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
   expect(again.nodesWithTree(rig.project)).toEqual(rig.registry.nodesWithTree(rig.project));
-  // What ended here did not make them here.
+});
+
+test('the newest products stay elsewhere after a job here that has not made them', async () => {
+  const rig = rigWithProductsElsewhere();
+  await rig.terms();
   await rig.service.forget(JOB, true);
   expect(rig.registry.productsAt(rig.project)).not.toBeNull();
+});
+
+test('the newest products are no longer elsewhere once a job has made them here', async () => {
+  const rig = rigWithProductsElsewhere();
   await rig.terms();
   mkdirSync(join(rig.root, 'dist'));
   await rig.service.forget(JOB, true);
   expect(rig.registry.productsAt(rig.project)).toBeNull();
 });
 
-test('a command that stays here is told that what it names was made elsewhere', () => {
+interface CommandRow {
+  readonly line: string;
+  readonly target: JobSpec['target'];
+  readonly jobClass?: 'bound' | 'light';
+  readonly tools?: string[];
+}
+
+function staleNoticeFor(rig: Rig, { line, target, jobClass, tools = ['x'] }: CommandRow) {
+  const spec = specOf({ cwd: rig.root, command: { kind: 'line', line }, target, sync: SHIPPED });
+  return rig.service.staleNotice(spec, { class: jobClass ?? 'other', typed: typed(line), tools });
+}
+
+function rigWithDistOnB(): Rig {
   const rig = new Rig();
-  const told = (
-    line: string,
-    target: JobSpec['target'],
-    jobClass: 'bound' | 'light' | 'other' = 'other',
-    tools = ['x'],
-  ) =>
-    rig.service.staleNotice(
-      specOf({ cwd: rig.root, command: { kind: 'line', line }, target, sync: SHIPPED }),
-      {
-        class: jobClass,
-        typed: typed(line),
-        tools,
-      },
-    );
-  const [local, bash] = [{ kind: 'local' }, { kind: 'bash' }] as const;
-  expect(told('cat dist/x', local)).toBeNull();
   rig.registry.setProductsAt(rig.project, { node: WARM, what: 'dist on b', paths: ['dist'] });
-  expect(told('cd . && ./dist/x', local)).toMatch(
-    /^stays here.*newest products \(dist on b\) are not/,
-  );
-  expect(told('ls dist', bash, 'light')).toContain('dist on b');
-  expect(told('npm publish', bash, 'bound', ['npm'])).toContain('dist on b');
-  expect(told('git push', bash, 'bound', ['git'])).toBeNull();
-  expect(told('ls', bash, 'light')).toBeNull();
-  // It may leave: where to is placement's, which knows of them.
-  expect(told('./dist/x', { kind: 'any' })).toBeNull();
-  expect(told('./dist/x', { kind: 'node', node: 'there' })).toBeNull();
+  return rig;
+}
+
+test('a command is told of no stale products while none were made elsewhere', () => {
+  expect(staleNoticeFor(new Rig(), { line: 'cat dist/x', target: { kind: 'local' } })).toBeNull();
 });
 
-test('what a job needs outside of its project keeps it here before any file is scanned, unless a node is named', async () => {
-  const rig = new Rig();
-  const outside = { code: 'files', text: 'it names ../x, outside the project' } as const;
-  const termsFor = (target: JobSpec['target']) => {
-    const spec = specOf({ cwd: rig.root, target, sync: SHIPPED });
-    return rig.service.scanForPlacement(
+test.each<CommandRow>([
+  { line: 'cd . && ./dist/x', target: { kind: 'local' } },
+  { line: 'ls dist', target: { kind: 'bash' }, jobClass: 'light' },
+  { line: 'npm publish', target: { kind: 'bash' }, jobClass: 'bound', tools: ['npm'] },
+])('$line, which stays here, is told that the newest products are elsewhere', (command) => {
+  expect(staleNoticeFor(rigWithDistOnB(), command)).toMatch(
+    /^stays here.*newest products \(dist on b\) are not/,
+  );
+});
+
+test.each<CommandRow>([
+  { line: 'git push', target: { kind: 'bash' }, jobClass: 'bound', tools: ['git'] },
+  { line: 'ls', target: { kind: 'bash' }, jobClass: 'light' },
+])('$line, which uses no products, is not told that the newest are elsewhere', (command) => {
+  expect(staleNoticeFor(rigWithDistOnB(), command)).toBeNull();
+});
+
+// Placement decides where such a command goes, and it knows of the products.
+test.each<JobSpec['target']>([{ kind: 'any' }, { kind: 'node', node: 'there' }])(
+  'a command that may leave is not told that the newest products are elsewhere: %j',
+  (target) => {
+    expect(staleNoticeFor(rigWithDistOnB(), { line: './dist/x', target })).toBeNull();
+  },
+);
+
+test.each<{ target: JobSpec['target']; scans: number }>([
+  { target: { kind: 'any' }, scans: 0 },
+  { target: { kind: 'node', node: 'there' }, scans: 1 },
+])(
+  'a job that needs a file outside its project stays here after $scans scans, if its target is $target.kind',
+  async ({ target, scans }) => {
+    const rig = new Rig();
+    const outside = { code: 'files', text: 'it names ../x, outside the project' } as const;
+
+    const terms = await rig.service.scanForPlacement(
       JOB,
-      spec,
+      specOf({ cwd: rig.root, target, sync: SHIPPED }),
       {
         class: 'heavy',
         typed: typed('make'),
@@ -279,24 +375,27 @@ test('what a job needs outside of its project keeps it here before any file is s
       },
       async ([root]) => (root === rig.root ? outside : null),
     );
-  };
-  expect(await termsFor({ kind: 'any' })).toMatchObject({ staysHere: outside, refused: null });
-  expect(rig.scans).toEqual([]);
-  expect(await termsFor({ kind: 'node', node: 'there' })).toMatchObject({
-    staysHere: outside,
-    refused: null,
-  });
-  expect(rig.scans).toHaveLength(1);
-});
 
-test('a scan that is a moment old is sent, and one that lacks applied changes is made again', async () => {
+    expect(terms).toMatchObject({ staysHere: outside, refused: null });
+    expect(rig.scans).toHaveLength(scans);
+  },
+);
+
+test('a scan that is a moment old is sent', async () => {
   const rig = new Rig();
   await rig.terms();
   const spec = specOf({ cwd: rig.root, target: { kind: 'any' }, sync: SHIPPED });
   expect(await rig.service.rescanIfOld(JOB, spec)).toMatchObject({ ok: true });
   expect(rig.scans).toHaveLength(1);
+});
+
+test('a scan that lacks applied changes is made again, once', async () => {
+  const rig = new Rig();
+  await rig.terms();
+  const spec = specOf({ cwd: rig.root, target: { kind: 'any' }, sync: SHIPPED });
   const looked = await rig.service.rescanIfOld(JOB, spec);
   if (looked?.ok === true) rig.service.noteApplied(looked.value.project);
+
   await rig.service.rescanIfOld(JOB, spec);
   await rig.service.rescanIfOld(JOB, spec);
   expect(rig.scans).toHaveLength(2);
@@ -316,64 +415,97 @@ test('a scan that took long is sent, since each later one would outlast the leas
   expect(rig.scans).toHaveLength(2);
 });
 
-test('undecided secrets keep a command here and say how to decide; what cannot be sent refuses every other node', async () => {
+function termsAfter(scan: Rig['scan']) {
   const rig = new Rig();
-  rig.scan = ok({ ...SURVEY, undecided: ['.env'] });
-  const undecided = await rig.terms();
-  expect(undecided).toMatchObject({ staysHere: { code: 'secrets' }, refused: null });
-  expect(undecided?.staysHere?.text).toContain('meshwork secrets send .env');
-  rig.scan = ok({ ...SURVEY, undecided: ['sp dir/.env', '-x.key'] });
-  expect((await rig.terms())?.staysHere?.text).toContain("secrets send 'sp dir/.env' ./-x.key`");
-  rig.scan = ok({ ...SURVEY, outward: ['data'] });
-  const outward = await rig.terms();
-  expect(outward).toMatchObject({ staysHere: { code: 'sync' }, refused: null });
-  expect(outward?.staysHere?.text).toMatch(/^data leads out of the project.*\.meshworkignore/);
-  rig.scan = err({ code: 'too_large', message: 'too large: big (3 GiB)' });
-  const reason = { code: 'too_large', text: 'too large: big (3 GiB)' };
-  expect(await rig.terms()).toMatchObject({ staysHere: reason, refused: reason });
-  rig.scan = err({ code: 'unstable', message: 'a changes' });
-  expect(await rig.terms()).toMatchObject({ refused: { code: 'sync', text: 'a changes' } });
-  rig.scan = ok({ ...SURVEY, dependencies: [{ folder: 'vendor' }] });
-  expect(await rig.terms()).toMatchObject({ refused: { code: 'needs_prepare' } });
+  rig.scan = scan;
+  return rig.terms();
+}
+
+test('an undecided secret keeps a command here, with advice on how to decide', async () => {
+  const terms = await termsAfter(ok({ ...SURVEY, undecided: ['.env'] }));
+  expect(terms).toMatchObject({ staysHere: { code: 'secrets' }, refused: null });
+  expect(terms?.staysHere?.text).toContain('meshwork secrets send .env');
 });
 
-test('globs that lead out of the root are refused: what somebody meant from a folder on would be sent', async () => {
-  const rig = new Rig();
-  for (const options of [
-    { exclude: ['a', '../docs'] },
-    { include: ['x/../../y'] },
-    { exclude: ['!..'] },
-  ]) {
+test('the advice on undecided secrets writes their names as a shell needs them', async () => {
+  const terms = await termsAfter(ok({ ...SURVEY, undecided: ['sp dir/.env', '-x.key'] }));
+  expect(terms?.staysHere?.text).toContain("secrets send 'sp dir/.env' ./-x.key`");
+});
+
+test('a link that leads out of the project keeps a command here', async () => {
+  const terms = await termsAfter(ok({ ...SURVEY, outward: ['data'] }));
+  expect(terms).toMatchObject({ staysHere: { code: 'sync' }, refused: null });
+  expect(terms?.staysHere?.text).toMatch(/^data leads out of the project.*\.meshworkignore/);
+});
+
+test('a project that is too large is refused for every other node', async () => {
+  const terms = await termsAfter(err({ code: 'too_large', message: 'too large: big (3 GiB)' }));
+  const reason = { code: 'too_large', text: 'too large: big (3 GiB)' };
+  expect(terms).toMatchObject({ staysHere: reason, refused: reason });
+});
+
+test('a project with a file that keeps changing is refused for every other node', async () => {
+  const terms = await termsAfter(err({ code: 'unstable', message: 'a changes' }));
+  expect(terms).toMatchObject({ refused: { code: 'sync', text: 'a changes' } });
+});
+
+test('a project with dependencies that no step installs is refused for every other node', async () => {
+  const terms = await termsAfter(ok({ ...SURVEY, dependencies: [{ folder: 'vendor' }] }));
+  expect(terms).toMatchObject({ refused: { code: 'needs_prepare' } });
+});
+
+// Such a glob would match nothing, so that what somebody meant to exclude would be sent.
+test.each([{ exclude: ['a', '../docs'] }, { include: ['x/../../y'] }, { exclude: ['!..'] }])(
+  'a glob that leads out of the root is refused before any scan: %j',
+  async (options) => {
+    const rig = new Rig();
     await expect(rig.terms({}, 'heavy', options)).rejects.toMatchObject({ code: 'bad_argument' });
-  }
-  expect(rig.scans).toEqual([]);
+    expect(rig.scans).toEqual([]);
+  },
+);
+
+test('a glob with two dots inside a name is accepted', async () => {
+  const rig = new Rig();
   await rig.terms({}, 'heavy', { exclude: ['..a', 'b..'] });
   expect(rig.scans).toHaveLength(1);
 });
 
-test('settings, options and decisions reach the scan; outputs are relative to the directory', async () => {
+test('the settings of project and node reach the scan, together with the options of the job', async () => {
   const rig = new Rig();
-  mkdirSync(join(rig.root, 'sub/ü'), { recursive: true });
-  symlinkSync(join(rig.root, 'sub/ü'), join(rig.root, 'link'));
-  writeFileSync(
-    join(rig.root, '.meshwork.toml'),
-    'outputs = ["dist/**"]\n[ship]\nexclude = ["big"]\n',
-  );
-  rig.secrets.decide(rig.root, ['.env', 'x.pem'], 'send');
-  rig.secrets.decide(rig.root, ['x.pem'], null);
-  const options = { exclude: ['more'], outputs: ['out/*', '!out/y'] };
-  await rig.terms({ cwd: join(rig.root, 'link') }, 'heavy', options);
+  writeFileSync(join(rig.root, '.meshwork.toml'), '[ship]\nexclude = ["big"]\n');
+  await rig.terms({}, 'heavy', { exclude: ['more'] });
   expect(rig.scans[0]).toMatchObject({
     ship: { exclude: ['big', 'more'], git: true },
-    secrets: { '.env': 'send' },
     filesMax: 100,
     bytesMax: 1000,
   });
+});
+
+test('the decisions on secrets reach the scan, without those that were taken back', async () => {
+  const rig = new Rig();
+  rig.secrets.decide(rig.root, ['.env', 'x.pem'], 'send');
+  rig.secrets.decide(rig.root, ['x.pem'], null);
+  await rig.terms();
   expect(rig.scans[0]?.secrets).toEqual({ '.env': 'send' });
+});
+
+test("a job's outputs are relative to the real place of its directory, unlike those of the project", async () => {
+  const rig = new Rig();
+  mkdirSync(join(rig.root, 'sub/ü'), { recursive: true });
+  symlinkSync(join(rig.root, 'sub/ü'), join(rig.root, 'link'));
+  writeFileSync(join(rig.root, '.meshwork.toml'), 'outputs = ["dist/**"]\n');
+
+  await rig.terms({ cwd: join(rig.root, 'link') }, 'heavy', { outputs: ['out/*', '!out/y'] });
+
   const fresh = await rig.service.rescanIfOld(JOB, specOf());
   if (fresh?.ok !== true) throw new Error('it is not known');
   expect(Buffer.from(fresh.value.folder, 'latin1').toString()).toBe('sub/ü');
   expect(fresh.value.outputs).toEqual(['dist/**', 'sub/ü/out/*', '!sub/ü/out/y']);
+});
+
+test('the project of a job that is forgotten is not scanned again', async () => {
+  const rig = new Rig();
+  await rig.terms();
   await rig.service.forget(JOB);
   expect(await rig.service.rescanIfOld(JOB, specOf())).toBeNull();
 });
@@ -443,19 +575,33 @@ test('names of products that are too long to be kept cost nothing else that is k
   expect(again.productsAt(rig.project)?.paths).toEqual(['dist']);
 });
 
-test('a directory outside of the named project, and settings that are not understood, are refused', async () => {
+test('a job whose directory lies outside the named project is refused', async () => {
+  await expect(new Rig().terms({ cwd: folder() })).rejects.toMatchObject({ code: 'no_project' });
+});
+
+test('a job whose directory is missing is refused', async () => {
   const rig = new Rig();
-  await expect(rig.terms({ cwd: folder() })).rejects.toMatchObject({ code: 'no_project' });
   await expect(rig.terms({ cwd: join(rig.root, 'gone') })).rejects.toMatchObject({
     code: 'cwd_missing',
   });
+});
+
+test('a job whose directory has a name that is not UTF-8 is refused', async () => {
+  const rig = new Rig();
   await expect(rig.terms({ cwd: join(rig.root, 'caf\uFFFD') })).rejects.toThrow(
     'its name is not UTF-8',
   );
+});
+
+test('a job in a folder that cannot be a project is refused with the reason', async () => {
+  const rig = new Rig();
   rig.found = err({ code: 'no_project', message: 'it is a home' });
   await expect(rig.terms()).rejects.toMatchObject({ code: 'no_project', message: 'it is a home' });
+});
+
+test('a job is refused while the decisions on secrets cannot be understood', async () => {
+  const rig = new Rig();
   writeFileSync(join(rig.home, 'secrets.json'), '{"x": 1}');
-  rig.found = ok(rig.project);
   await expect(rig.terms()).rejects.toMatchObject({ code: 'bad_config' });
 });
 

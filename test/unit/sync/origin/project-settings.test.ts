@@ -43,8 +43,11 @@ describe('config/meshwork-project.example.toml', () => {
     'utf8',
   );
 
-  it('config/meshwork-project.example.toml has the defaults for values, and names every setting', async () => {
+  it('config/meshwork-project.example.toml has the defaults for values', async () => {
     expect(await read(text)).toEqual(DEFAULTS);
+  });
+
+  it('config/meshwork-project.example.toml names every setting', () => {
     const whole = parse(text.replace(/^# (?=\w+ = )/gm, ''));
     const named = Object.entries(whole).flatMap(([key, value]) =>
       Array.isArray(value) || key === 'locks'
@@ -74,10 +77,15 @@ describe('.meshwork.toml', () => {
     expect(await readProjectSettings(folder())).toEqual(DEFAULTS);
   });
 
-  it('.meshwork.toml takes one line, several, or none', async () => {
-    expect((await read('[prepare]\nrun = "make deps"')).prepare.run).toEqual(['make deps']);
-    expect((await read('[prepare]\nrun = ["a", "b"]')).prepare.run).toEqual(['a', 'b']);
-    expect((await read('[prepare]\nrun = false')).prepare.run).toBe(false);
+  it.each([
+    { written: '"make deps"', run: ['make deps'] },
+    { written: '["a", "b"]', run: ['a', 'b'] },
+    { written: 'false', run: false },
+  ])('.meshwork.toml takes $written for prepare.run', async ({ written, run }) => {
+    expect((await read(`[prepare]\nrun = ${written}`)).prepare.run).toEqual(run);
+  });
+
+  it('.meshwork.toml takes a list of outputs', async () => {
     expect((await read('outputs = ["dist/**"]')).outputs).toEqual(['dist/**']);
   });
 

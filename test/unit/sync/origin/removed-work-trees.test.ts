@@ -13,24 +13,30 @@ interface Case {
   readonly isCovered?: true;
   /** The work tree was on another device than what is left of its path. */
   readonly wasElsewhere?: true;
+  readonly isRemoved: boolean;
 }
 
-it.each<[string, boolean, Case]>([
-  ['is there', false, { gone: [] }],
-  ['git has removed', true, { gone: ['disk/work', RECORD] }],
-  ['was deleted by hand', true, { gone: ['disk/work'] }],
-  ['git has removed, and whose folder above is deleted', true, { gone: ['disk', RECORD] }],
-  ['is missing with its folder above, and that git still lists', false, { gone: ['disk'] }],
-  ['lies on a bind mount that is not mounted', false, { gone: [], isCovered: true }],
+it.each<[string, Case]>([
+  ['is there', { gone: [], isRemoved: false }],
+  ['git has removed', { gone: ['disk/work', RECORD], isRemoved: true }],
+  ['was deleted by hand', { gone: ['disk/work'], isRemoved: true }],
+  [
+    'git has removed, and whose folder above is deleted',
+    { gone: ['disk', RECORD], isRemoved: true },
+  ],
+  [
+    'is missing with its folder above, and that git still lists',
+    { gone: ['disk'], isRemoved: false },
+  ],
+  ['lies on a bind mount that is not mounted', { gone: [], isCovered: true, isRemoved: false }],
   [
     'git pruned while its disk was not mounted',
-    false,
-    { gone: ['disk/work', RECORD], wasElsewhere: true },
+    { gone: ['disk/work', RECORD], wasElsewhere: true, isRemoved: false },
   ],
-  ['is missing with its repository', false, { gone: ['disk/work', 'app'] }],
+  ['is missing with its repository', { gone: ['disk/work', 'app'], isRemoved: false }],
 ])(
-  'a work tree that %s counts as removed: %s',
-  async (_, expected, { gone, isCovered, wasElsewhere }) => {
+  'a work tree counts as removed only if it is gone for good: one that %s',
+  async (_, { gone, isCovered, wasElsewhere, isRemoved }) => {
     const top = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-test-')));
     onTestFinished(() => rmSync(top, { recursive: true }));
     const tree = { root: join(top, 'disk/work'), repository: join(top, 'app/.git') };
@@ -45,7 +51,7 @@ it.each<[string, boolean, Case]>([
       mkdirSync(join(top, 'disk'));
     }
     const { kind } = await lookFor({ ...tree, place });
-    expect(kind === 'removed').toBe(expected);
+    expect(kind === 'removed').toBe(isRemoved);
   },
 );
 

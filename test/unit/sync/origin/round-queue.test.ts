@@ -3,28 +3,38 @@ import { KeyedQueue } from '../../../../src/util/keyed-queue.ts';
 import { pause } from '../../../../src/platform/pause.ts';
 import type { Outcome } from '../../../../src/protocol/jobs.ts';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
-import { awaited, bringing, roundsRigs } from './rounds-rig.ts';
+import { awaited, bringing, type RoundsRig, roundsRigs } from './rounds-rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
 const newRig = roundsRigs();
 const numbersTo = (count: number): number[] =>
   Array.from({ length: count }, (_, index) => index + 1);
 
-test('jobs that wait for the same tree share one round, and a project has one round at a time', async () => {
+/** Six jobs get their slots at the same moment: the third on gamma, all others on beta. */
+async function startSixAtOnce(): Promise<RoundsRig> {
   const rig = newRig();
   const grants = await Promise.all(
     numbersTo(6).map((number) => rig.submit(number, number === 3 ? 'gamma' : 'beta')),
   );
   await awaited(Promise.all(grants.map((grant) => grant())));
-  expect(rig.requests.map(({ nodeName, starting }) => [nodeName, starting])).toEqual([
-    ['beta', [jobId(1)]],
-    ['beta', [2, 4, 5, 6].map(jobId)],
-    ['gamma', [jobId(3)]],
+  return rig;
+}
+
+test('jobs that wait for the same tree share one round', async () => {
+  const { requests } = await startSixAtOnce();
+  expect(requests.map(({ nodeName, starting }) => ({ nodeName, starting }))).toEqual([
+    { nodeName: 'beta', starting: [jobId(1)] },
+    { nodeName: 'beta', starting: [2, 4, 5, 6].map(jobId) },
+    { nodeName: 'gamma', starting: [jobId(3)] },
   ]);
-  expect(rig.mostAtOnce).toBe(1);
 });
 
-test('200 short jobs share their rounds, and only a handful of those check every file', async () => {
+test('a project has one round at a time', async () => {
+  const { mostAtOnce } = await startSixAtOnce();
+  expect(mostAtOnce).toBe(1);
+});
+
+test('200 short jobs share their rounds, of which only a handful check every file', async () => {
   const rig = newRig();
   const waiting = numbersTo(200);
   const grants = await Promise.all(waiting.map((number) => rig.submit(number)));
@@ -44,7 +54,7 @@ test('200 short jobs share their rounds, and only a handful of those check every
 });
 
 test.runIf(thorough)(
-  'a batch of 1,000 short items needs a few dozen rounds, and each item returns after one that followed its end',
+  'a few dozen rounds are enough to serve the start and the end of each of 1,000 short items',
   async () => {
     const rig = newRig();
     rig.batch = jobId(5000);
@@ -117,7 +127,7 @@ test.each([
   },
 );
 
-test('what the closing round finds is reported to the next job in that tree', async () => {
+test('what the closing round finds is reported only to the next job in that tree', async () => {
   const rig = newRig();
   await rig.start(1, 'gamma');
   await rig.start(2);
@@ -127,29 +137,32 @@ test('what the closing round finds is reported to the next job in that tree', as
   rig.tell = () => ({});
   await rig.start(3);
   await rig.start(4);
-  expect([rig.notices.get(jobId(3)), rig.notices.get(jobId(4))]).toEqual([
-    ['the tree was changed'],
-    [],
-  ]);
+  expect(rig.notices.get(jobId(3))).toEqual(['the tree was changed']);
+  expect(rig.notices.get(jobId(4))).toEqual([]);
 });
 
-test('a job that ends during a round gets a later one, and hears of all that came while it ran', async () => {
+test('a job that ends during a round hears of what that round and the next have brought', async () => {
   const rig = newRig();
   await rig.start(1);
   await rig.start(2);
   rig.tell = () => bringing(`file-${rig.requests.length}`);
   const [first, second] = await awaited(Promise.all([rig.end(1), rig.end(2)]));
-  expect([first.changes.returned, second.changes.returned]).toEqual([
-    ['file-3'],
-    ['file-3', 'file-4'],
-  ]);
+  expect(first.changes.returned).toEqual(['file-3']);
+  expect(second.changes.returned).toEqual(['file-3', 'file-4']);
 });
 
-test('jobs that share a tree get what any of them includes, and lack only what all of them exclude', async () => {
+test('jobs that share a tree get what any of them includes', async () => {
   const rig = newRig();
-  await rig.start(1, 'beta', { include: ['data'], exclude: ['docs'] });
+  await rig.start(1, 'beta', { include: ['data'] });
+  await rig.start(2, 'beta');
+  expect(rig.requests.at(-1)?.scan.ship.include).toEqual(['data']);
+});
+
+test('jobs that share a tree lack only what all of them exclude', async () => {
+  const rig = newRig();
+  await rig.start(1, 'beta', { exclude: ['docs'] });
   await rig.start(2, 'beta', { exclude: ['docs', 'images'] });
-  expect(rig.requests.at(-1)?.scan.ship).toMatchObject({ include: ['data'], exclude: ['docs'] });
+  expect(rig.requests.at(-1)?.scan.ship.exclude).toEqual(['docs']);
 });
 
 test('a round that throws fails its own job only', async () => {

@@ -19,7 +19,8 @@ const request = (root: string): SurveyRequest => ({
   },
 });
 
-test('who asks while a scan is under way shares the next one; other projects do not wait', async () => {
+/** A queue in which a scan of /p is under way. Each scan lasts until the test finishes it. */
+async function busyQueue() {
   const begun: { readonly root: string; readonly finish: () => void }[] = [];
   const queue = new ScanQueue({
     survey: ({ scan: { project } }) =>
@@ -27,25 +28,51 @@ test('who asks while a scan is under way shares the next one; other projects do 
         begun.push({ root: project.root, finish: () => resolve(ok(SURVEY)) }),
       ),
   });
-  const first = queue.scan(request('/p'), nowMs());
-  await nextTurn();
-  const second = queue.scan(request('/p'), nowMs());
-  const third = queue.scan(request('/p'), nowMs());
-  const other = queue.scan(request('/q'), nowMs());
-  await nextTurn();
-  expect(begun.map(({ root }) => root)).toEqual(['/p', '/q']);
-  begun[0]?.finish();
-  await first;
-  await nextTurn();
-  expect(begun.map(({ root }) => root)).toEqual(['/p', '/q', '/p']);
-  begun[2]?.finish();
-  expect(await second).toBe(await third);
-  begun[1]?.finish();
-  await other;
-  expect(await queue.scan(request('/p'), 0)).toBe(await second);
   void queue.scan(request('/p'), nowMs());
   await nextTurn();
-  expect(begun).toHaveLength(4);
+
+  const finishLatest = async (): Promise<void> => {
+    begun.at(-1)?.finish();
+    await nextTurn();
+  };
+  return { queue, finishLatest, scannedRoots: () => begun.map(({ root }) => root) };
+}
+
+test('all who ask while a scan is under way share the next one', async () => {
+  const { queue, finishLatest, scannedRoots } = await busyQueue();
+  const second = queue.scan(request('/p'), nowMs());
+  const third = queue.scan(request('/p'), nowMs());
+  await nextTurn();
+  expect(scannedRoots()).toEqual(['/p']);
+
+  await finishLatest();
+  expect(scannedRoots()).toEqual(['/p', '/p']);
+
+  await finishLatest();
+  expect(await second).toBe(await third);
+});
+
+test('the scan of one project does not wait for that of another', async () => {
+  const { queue, scannedRoots } = await busyQueue();
+  void queue.scan(request('/q'), nowMs());
+  await nextTurn();
+  expect(scannedRoots()).toEqual(['/p', '/q']);
+});
+
+test('whoever is content with an older scan gets the latest one', async () => {
+  const { queue, finishLatest } = await busyQueue();
+  const latest = queue.scan(request('/p'), nowMs());
+  await finishLatest();
+  await finishLatest();
+  expect(await queue.scan(request('/p'), 0)).toBe(await latest);
+});
+
+test('whoever needs a scan from now on gets a new one', async () => {
+  const { queue, finishLatest, scannedRoots } = await busyQueue();
+  await finishLatest();
+  void queue.scan(request('/p'), nowMs());
+  await nextTurn();
+  expect(scannedRoots()).toEqual(['/p', '/p']);
 });
 
 test('a scan that fails is reported to those who wait for it, not to those after it', async () => {

@@ -87,31 +87,64 @@ test('an attempt that was not started leaves nothing to bring back', async () =>
   expect(notStarted).toEqual([`${job}/1`]);
 });
 
-test('progress counts files and megabytes, and estimates the time left only after a second', () => {
-  const progress = { files: 2310, filesInAll: 7500, bytes: 18_000_000, bytesInAll: 58_000_000 };
-  expect(progressText(progress, 999)).toBe('2,310 of 7,500 files, 18 of 58 MB');
-  expect(progressText(progress, 1000)).toBe('2,310 of 7,500 files, 18 of 58 MB, 3 s left');
-  expect(progressText({ files: 2, filesInAll: 6, bytes: 0, bytesInAll: 5_000_000 }, 5000)).toBe(
-    '2 of 6 files, 0 of 5 MB',
-  );
+const PROGRESS = { files: 2310, filesInAll: 7500, bytes: 18_000_000, bytesInAll: 58_000_000 };
+
+test('in its first second, the progress of a sync only counts files and megabytes', () => {
+  expect(progressText(PROGRESS, 999)).toBe('2,310 of 7,500 files, 18 of 58 MB');
+});
+
+test('after a second, the progress of a sync estimates the time left', () => {
+  expect(progressText(PROGRESS, 1000)).toBe('2,310 of 7,500 files, 18 of 58 MB, 3 s left');
+});
+
+test('the progress of a sync estimates no time while no byte has been sent', () => {
+  const progress = { files: 2, filesInAll: 6, bytes: 0, bytesInAll: 5_000_000 };
+  expect(progressText(progress, 5000)).toBe('2 of 6 files, 0 of 5 MB');
 });
 
 const MINUTE_MS = 60_000;
 const make: Command = { kind: 'argv', argv: ['make'] };
 
-test('a standing notice of a project is shown with its first job, to whoever asks git, and again after a while', () => {
-  const recurring = new RepeatedNotices();
-  const due = (job: number, nowMs: number, command: Command = make, project = 'p') =>
-    recurring.takeDue(jobId(job), command, project, ['one', 'two'], nowMs);
-  expect(due(1, 0)).toEqual(['one', 'two']);
-  expect(due(2, 1000)).toEqual([]);
-  // Its files are sent to another node.
-  expect(due(1, 2000)).toEqual(['one', 'two']);
-  expect(due(3, 3000, { kind: 'line', line: 'cd x && git status' })).toEqual(['one', 'two']);
-  expect(due(4, 4000, make, 'q')).toEqual(['one', 'two']);
-  expect(recurring.takeDue(jobId(5), make, 'p', ['two', 'three'], 5000)).toEqual(['three']);
-  expect(due(6, 40 * MINUTE_MS)).toEqual(['one', 'two']);
-  expect(due(7, 41 * MINUTE_MS)).toEqual([]);
+const STANDING = ['one', 'two'];
+
+/** The notices of the project `p` after they were shown with job 1, at the time 0. */
+function shownOnce(): RepeatedNotices {
+  const notices = new RepeatedNotices();
+  notices.takeDue(jobId(1), make, 'p', STANDING, 0);
+  return notices;
+}
+
+test('a standing notice of a project is shown with its first job', () => {
+  expect(new RepeatedNotices().takeDue(jobId(1), make, 'p', STANDING, 0)).toEqual(STANDING);
+});
+
+test('a standing notice is not repeated for the next job', () => {
+  expect(shownOnce().takeDue(jobId(2), make, 'p', STANDING, 1000)).toEqual([]);
+});
+
+test('a standing notice stays with its job when the files are sent to another node', () => {
+  const notices = shownOnce();
+  notices.takeDue(jobId(2), make, 'p', STANDING, 1000);
+  expect(notices.takeDue(jobId(1), make, 'p', STANDING, 2000)).toEqual(STANDING);
+});
+
+test('a standing notice is repeated for a command that asks git', () => {
+  const askingGit: Command = { kind: 'line', line: 'cd x && git status' };
+  expect(shownOnce().takeDue(jobId(2), askingGit, 'p', STANDING, 3000)).toEqual(STANDING);
+});
+
+test('a standing notice that was shown for one project is shown for another', () => {
+  expect(shownOnce().takeDue(jobId(2), make, 'q', STANDING, 4000)).toEqual(STANDING);
+});
+
+test('a new standing notice is shown without those that were shown before', () => {
+  expect(shownOnce().takeDue(jobId(2), make, 'p', ['two', 'three'], 5000)).toEqual(['three']);
+});
+
+test('a standing notice is shown once more after a while', () => {
+  const notices = shownOnce();
+  expect(notices.takeDue(jobId(2), make, 'p', STANDING, 40 * MINUTE_MS)).toEqual(STANDING);
+  expect(notices.takeDue(jobId(3), make, 'p', STANDING, 41 * MINUTE_MS)).toEqual([]);
 });
 
 test('a bounded number of standing notices is remembered', () => {
