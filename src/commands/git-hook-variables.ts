@@ -2,34 +2,46 @@
 // of these variables, and has only the repository that git finds without them. If the two differ, a
 // check there would test other content than is being committed here.
 import { join, resolve } from 'node:path';
-import { isAtOrBelow, namesOf } from '../util/index.ts';
+import { realPathOf, type SmallFileReader } from '../platform/small-file-reader.ts';
+import { withParents } from '../platform/with-parents.ts';
+import { namesOf } from '../util/index.ts';
+import { isInProject } from './outside-files.ts';
+import { findOutsidePath } from './rules/environment/named-paths.ts';
 import type { StaysHere } from './rules/placement-request.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
-import { findOutsidePath } from './rules/environment/named-paths.ts';
-import { withParents } from '../platform/with-parents.ts';
-import { type SmallFileReader, realPathOf } from '../platform/small-file-reader.ts';
 
 interface Repository {
   readonly workTreeRoot: string;
+  /** The folder in which git keeps the HEAD and the index of this work tree. */
   readonly own: string;
   /** Linked work trees share this folder. */
   readonly shared: string;
 }
 
-/**
- * For each git variable: what it names, and the path that git uses without it (null if there is
- * none).
- */
-const GIT_VARIABLES: Readonly<
-  Record<string, readonly [what: string, usual: (of: Repository) => string | null]>
-> = {
-  GIT_DIR: ['repository', ({ own }) => own],
-  GIT_WORK_TREE: ['work tree', ({ workTreeRoot }) => workTreeRoot],
-  GIT_COMMON_DIR: ['repository', ({ shared }) => shared],
-  GIT_INDEX_FILE: ['index', ({ own }) => join(own, 'index')],
-  GIT_QUARANTINE_PATH: ['folder of objects', () => null],
-  GIT_OBJECT_DIRECTORY: ['folder of objects', ({ shared }) => join(shared, 'objects')],
-  GIT_ALTERNATE_OBJECT_DIRECTORIES: ['folder of objects', () => null],
+interface GitVariable {
+  /** What it names, for messages. */
+  readonly what: string;
+  /** The path that git uses without it. Absent if there is none. */
+  readonly usual?: (repository: Repository) => string;
+  /** Git resolves it before it changes to the top of the work tree. */
+  readonly beginsAtCwd?: true;
+}
+
+const GIT_VARIABLES: Readonly<Record<string, GitVariable>> = {
+  GIT_DIR: { what: 'repository', usual: ({ own }) => own, beginsAtCwd: true },
+  GIT_WORK_TREE: {
+    what: 'work tree',
+    usual: ({ workTreeRoot }) => workTreeRoot,
+    beginsAtCwd: true,
+  },
+  GIT_COMMON_DIR: { what: 'repository', usual: ({ shared }) => shared },
+  GIT_INDEX_FILE: { what: 'index', usual: ({ own }) => join(own, 'index') },
+  GIT_QUARANTINE_PATH: { what: 'folder of objects' },
+  GIT_OBJECT_DIRECTORY: {
+    what: 'folder of objects',
+    usual: ({ shared }) => join(shared, 'objects'),
+  },
+  GIT_ALTERNATE_OBJECT_DIRECTORIES: { what: 'folder of objects' },
 };
 const MESSAGE_FILE = /(?:^|\/)COMMIT_EDITMSG$/;
 
@@ -48,43 +60,70 @@ interface GitCaller {
  *   other node
  */
 export async function gitReasonToStay(
-  { env, cwd, reader, calls }: GitCaller,
+  caller: GitCaller,
   roots: readonly string[] | null,
   inherited: GitCaller['env'] | null,
 ): Promise<StaysHere | null> {
-  // With `bindsNamed`, a node that the user has named is refused, too.
-  const held = (text: string): StaysHere => ({ code: 'files', text, bindsNamed: true });
-  const valueOf = (name: string): string => (env[name] === inherited?.[name] && env[name]) || '';
-  const set = Object.entries(GIT_VARIABLES).filter(([name]) => valueOf(name) !== '');
-  const found = set.length === 0 ? null : await repositoryAt(cwd, reader);
+  const valueOf = (name: string): string =>
+    caller.env[name] === inherited?.[name] ? (caller.env[name] ?? '') : '';
+  const set = Object.entries(GIT_VARIABLES)
+    .map(([name, variable]) => ({ ...variable, name, value: valueOf(name) }))
+    .filter(({ value }) => value !== '');
+
+  const text =
+    (await whyHookStays(set, caller, roots)) ??
+    (await whySettingsStay(valueOf('GIT_CONFIG_PARAMETERS'), caller, roots));
+  return text === null ? null : { code: 'files', text, bindsNamed: true };
+}
+
+interface SetVariable extends GitVariable {
+  readonly name: string;
+  readonly value: string;
+}
+
+async function whyHookStays(
+  set: readonly SetVariable[],
+  { cwd, reader, calls }: GitCaller,
+  roots: readonly string[] | null,
+): Promise<string | null> {
+  if (set.length === 0) return null;
+
+  const repository = await repositoryAt(cwd, reader);
   const travels =
-    found !== null && (roots?.some((root) => isAtOrBelow(root, found.workTreeRoot)) ?? true);
-  for (const [name, [what, usual]] of set) {
-    const value = valueOf(name);
-    const place = travels ? usual(found) : null;
-    // Git resolves these two variables before it changes to the top of the work tree.
-    const from =
-      name === 'GIT_DIR' || name === 'GIT_WORK_TREE' ? cwd : (found?.workTreeRoot ?? cwd);
-    if (place === null || (await realPathOf(resolve(from, value))) !== (await realPathOf(place)))
-      return held(
-        `${name} names ${namesOf([value])}, and only git on this machine has that ${what}`,
-      );
+    repository !== null && (roots === null || isInProject({ roots }, repository.workTreeRoot));
+  for (const variable of set) {
+    if (travels && (await namesUsualPath(variable, repository, cwd))) continue;
+    const { name, value, what } = variable;
+    return `${name} names ${namesOf([value])}, and only git on this machine has that ${what}`;
   }
-  const message =
-    set.length === 0
-      ? undefined
-      : calls.flatMap(({ words }) => words).find((one) => MESSAGE_FILE.test(one));
-  if (message !== undefined)
-    return held(`it names ${namesOf([message])}, which git keeps on this machine`);
-  const settings = valueOf('GIT_CONFIG_PARAMETERS');
+
+  const messageFile = calls.flatMap(({ words }) => words).find((one) => MESSAGE_FILE.test(one));
+  if (messageFile === undefined) return null;
+  return `it names ${namesOf([messageFile])}, which git keeps on this machine`;
+}
+
+async function namesUsualPath(
+  { value, usual, beginsAtCwd }: SetVariable,
+  repository: Repository,
+  cwd: string,
+): Promise<boolean> {
+  if (usual === undefined) return false;
+  const named = resolve(beginsAtCwd ? cwd : repository.workTreeRoot, value);
+  return (await realPathOf(named)) === (await realPathOf(usual(repository)));
+}
+
+/** @param settings what `git -c` has set for the programs that git starts */
+async function whySettingsStay(
+  settings: string,
+  { cwd, reader }: GitCaller,
+  roots: readonly string[] | null,
+): Promise<string | null> {
   if (!settings.includes('/')) return null;
-  const { outside } = findOutsidePath(settings, {
-    roots: roots ?? [cwd],
-    topNames: new Set(await reader.names('/')),
-  });
-  return outside === null
-    ? null
-    : held(`GIT_CONFIG_PARAMETERS names ${namesOf([outside])}, outside the project`);
+
+  const topNames = new Set(await reader.names('/'));
+  const { outside } = findOutsidePath(settings, { roots: roots ?? [cwd], topNames });
+  if (outside === null) return null;
+  return `GIT_CONFIG_PARAMETERS names ${namesOf([outside])}, outside the project`;
 }
 
 /**
@@ -97,15 +136,12 @@ export async function repositoryAt(
   for (const workTreeRoot of withParents(await realPathOf(cwd))) {
     const mark = join(workTreeRoot, '.git');
     if (!(await reader.exists(mark))) continue;
-    const own = resolve(
-      workTreeRoot,
-      /^gitdir: (.+)/.exec((await reader.text(mark)) ?? '')?.[1] ?? mark,
-    );
-    return {
-      workTreeRoot,
-      own,
-      shared: resolve(own, (await reader.text(join(own, 'commondir')))?.trim() ?? '.'),
-    };
+
+    // In a linked work tree, `.git` is a file that names the folder.
+    const linked = /^gitdir: (.+)/.exec((await reader.text(mark)) ?? '')?.[1];
+    const own = resolve(workTreeRoot, linked ?? mark);
+    const common = (await reader.text(join(own, 'commondir')))?.trim();
+    return { workTreeRoot, own, shared: resolve(own, common ?? '.') };
   }
   return null;
 }

@@ -9,6 +9,7 @@
 // result is a `PlacementRequest`, by which `src/jobs` chooses a node. `environment/` carries what a
 // command inherits from its caller, such as variables, limits and git's identity. An executor uses
 // `rules/exec-policy.ts` to decide whether it allows a command at all.
+//
 // Begin with `rules/classify.ts`. docs/reference/placement.md has the user's view.
 
 export { neededOf } from './environment/equal-environments.ts';
@@ -31,6 +32,7 @@ export {
   maySet,
   variablesWithPlaces,
 } from './environment/job-environment.ts';
+export { whatLocks } from './file-locks.ts';
 export { NO_SERVERS, type ServerAccess, findLocalServers } from './local-servers.ts';
 export {
   stayForMissing,
@@ -46,14 +48,12 @@ export {
   findOutsideEnvironments,
   NO_ENVIRONMENTS,
 } from './tools/outside-environments.ts';
-export { callsOf, directoryFrom, readPins, readScripts } from './tools/tool-calls.ts';
-export {
-  type Caller,
-  toolsAsCalled,
-  toolSettings,
-  viewNeedsOf,
-  whatIsOutside,
-  whatLocks,
-} from './tools/tool-needs.ts';
-export { programsChosen, whatToolsChange } from './tools/tool-writes.ts';
-export { otherSettings, settingsForOlder } from './tools/user-settings.ts';
+export { programsChosen } from './tools/chosen-programs.ts';
+export { callsOf } from './tools/followed-calls.ts';
+export { readPins, readScripts } from './tools/project-files.ts';
+export { type Caller, directoryFrom } from './tools/tool-calls.ts';
+export { whatIsOutside } from './tools/tool-needs.ts';
+export { whatToolsChange } from './tools/tool-writes.ts';
+export { toolsAsCalled } from './tools/tools-as-called.ts';
+export { otherSettings, settingsForOlder, toolSettings } from './tools/user-settings.ts';
+export { viewNeedsOf } from './view-needs.ts';

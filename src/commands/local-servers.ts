@@ -2,12 +2,20 @@
 // elsewhere only if their ports can be "led back": tunnelled from the executor's localhost to this
 // machine. Nothing leads back to a server behind a Unix socket.
 import { relative, resolve } from 'node:path';
+import { SmallFileReader } from '../platform/small-file-reader.ts';
+import { system } from '../platform/system/this-system.ts';
+import {
+  type ClientEnvironment,
+  type JobContext,
+  type JobSpec,
+  PORTS_MAX,
+} from '../protocol/job-spec.ts';
 import { escapeControls, isAtOrBelow, type JobId, KIB, type NodeId } from '../util/index.ts';
 import {
-  type NamedPort,
   localPortsInFile,
   localPortsInWords,
   localPortsNamedBy,
+  type NamedPort,
 } from './rules/environment/local-ports.ts';
 import {
   type NamedSocket,
@@ -18,14 +26,6 @@ import {
 import { providerOf } from './rules/environment/variable-tables.ts';
 import type { StaysHere, WorkspaceTerms } from './rules/placement-request.ts';
 import { classifySecret } from './rules/secret-files.ts';
-import { system } from '../platform/system/this-system.ts';
-import {
-  type ClientEnvironment,
-  type JobContext,
-  type JobSpec,
-  PORTS_MAX,
-} from '../protocol/job-spec.ts';
-import { SmallFileReader } from '../platform/small-file-reader.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
 interface Addresses {
@@ -104,26 +104,40 @@ async function addressesInFiles({ calls, sent }: OutgoingJob): Promise<Addresses
   if (sent === null) return [];
   const { root, settings } = sent;
   const reader = new SmallFileReader();
-  const addressesIn = async (paths: readonly string[]): Promise<Addresses> => {
-    const texts = await Promise.all(paths.map((path) => reader.text(path, FILE_BYTES_MAX)));
-    const files = paths.map((path, at) => [relative(root, path), texts[at] ?? ''] as const);
-    return {
-      ports: files.flatMap(([file, text]) => localPortsInFile(file, text)),
-      sockets: files.flatMap(([file, text]) => socketsInFile(file, text)),
-    };
-  };
-  const named = calls.flatMap(({ invocation: { argv }, folder }) =>
-    argv.flatMap(({ text }) =>
-      /\.\w+$/.test(text) ? resolve(folder, text.replace(/^-[\w-]+=/, '')) : [],
-    ),
+
+  const ofSettings = addressCache.get(settings) ?? (await readAddresses(settings, root, reader));
+  addressCache.set(settings, ofSettings);
+  return [ofSettings, await readAddresses(filesNamedBy(calls, root), root, reader)];
+}
+
+/** The files of the project that words such as `a.yml` and `--config=a.yml` may name. */
+function filesNamedBy(calls: readonly ToolCall[], root: string): string[] {
+  const paths = calls.flatMap(({ invocation, folder }) =>
+    invocation.argv
+      .filter(({ text }) => /\.\w+$/.test(text))
+      .map(({ text }) => resolve(folder, text.replace(/^-[\w-]+=/, ''))),
   );
   // A secret file that is sent is already listed among the settings files.
-  const plain = [...new Set(named)].filter(
-    (path) => isAtOrBelow(root, path) && classifySecret(path, true) === 'plain',
+  return [...new Set(paths)]
+    .filter((path) => isAtOrBelow(root, path) && classifySecret(path, true) === 'plain')
+    .slice(0, NAMED_FILES_MAX);
+}
+
+async function readAddresses(
+  paths: readonly string[],
+  root: string,
+  reader: SmallFileReader,
+): Promise<Addresses> {
+  const files = await Promise.all(
+    paths.map(async (path) => ({
+      name: relative(root, path),
+      text: (await reader.text(path, FILE_BYTES_MAX)) ?? '',
+    })),
   );
-  const ofSettings = addressCache.get(settings) ?? (await addressesIn(settings));
-  addressCache.set(settings, ofSettings);
-  return [ofSettings, await addressesIn(plain.slice(0, NAMED_FILES_MAX))];
+  return {
+    ports: files.flatMap(({ name, text }) => localPortsInFile(name, text)),
+    sockets: files.flatMap(({ name, text }) => socketsInFile(name, text)),
+  };
 }
 
 function addressesInVariables(variables: ClientEnvironment): Addresses {
@@ -151,6 +165,7 @@ async function stayForSocket(
     ]),
     ...inFiles.flatMap(({ sockets }) => sockets),
   ];
+
   const reader = new SmallFileReader();
   for (const { by, onlyIfThere } of named) {
     if (onlyIfThere !== undefined && !(await reader.exists(onlyIfThere))) continue;
@@ -221,40 +236,23 @@ async function findListeners(
   inFiles: readonly Addresses[],
   access: ServerAccess | undefined,
 ): Promise<ServerNeeds> {
-  const { spec, calls, classified, terms, isNamed } = outgoing;
+  const { terms, isNamed } = outgoing;
   const inherited = await inheritedPorts(outgoing, access);
-  const ofLine = [
-    ...calls.flatMap((call) => localPortsNamedBy(call.variables)),
-    ...calls.flatMap(({ name, words, invocation }) =>
-      localPortsInWords(name, [...words, invocation.hereDoc ?? ''], classified.servesOrWatches),
-    ),
-    ...inFiles.flatMap(({ ports }) => ports),
-  ];
-  const named = [...inherited, ...ofLine].map(({ port }) => port);
+  const ofCommand = portsOfCommand(outgoing, inFiles);
+  const named = [...inherited, ...ofCommand];
+
+  const numbers = named.map(({ port }) => port);
   const listening =
-    (await access?.serversAmong(named, outgoing)) ?? (await system.listeningPorts(named));
-  const needed = [...inherited, ...ofLine].filter(({ port }) => listening.has(port));
-  const silentPorts = [...inherited, ...ofLine].filter(({ port }) => !listening.has(port));
+    (await access?.serversAmong(numbers, outgoing)) ?? (await system.listeningPorts(numbers));
+  const needed = named.filter(({ port }) => listening.has(port));
+  const silentPorts = named.filter(({ port }) => !listening.has(port));
   const [first] = needed;
   if (first === undefined) return { ...NO_SERVERS, workspace: terms, silentPorts };
-  // Automatic routing can avoid older nodes, which have no tunnels, only through `terms`, which
-  // need a project.
-  const mayLead = access !== undefined && spec.ports !== 'none' && (terms !== null || isNamed);
-  const knownThere = mayLead ? [...localPortsNamedBy(access.sent(outgoing)), ...ofLine] : [];
-  // `isUsual` is false for an address such as 127.0.0.2, which a tunnel on localhost does not
-  // serve.
-  const usable = knownThere.filter(
-    ({ port, isUsual }) => isUsual && needed.some((one) => one.port === port),
-  );
-  const back = [...new Set(usable.map(({ port }) => port))].slice(0, PORTS_MAX);
-  const left = needed.find(({ port }) => !back.includes(port));
-  const isUnsent = mayLead && !knownThere.some(({ port }) => port === left?.port);
-  const remedy = isUnsent ? `, and it may not go along (\`--env ${left?.by}\` sends it)` : '';
-  const served =
-    left === undefined
-      ? null
-      : ({ code: 'files', text: `${listenerText(left)}${remedy}` } as const);
-  const ofOlder = `runs an older meshwork, which leads no port back here, and ${listenerText(first)}`;
+
+  const { back, served } =
+    access !== undefined && mayLeadBack(outgoing)
+      ? chooseTunnels(needed, [...localPortsNamedBy(access.sent(outgoing)), ...ofCommand])
+      : { back: [], served: stayForListener(first) };
   return {
     served,
     silentPorts,
@@ -262,8 +260,63 @@ async function findListeners(
     workspace: terms && {
       ...terms,
       staysHere: terms.staysHere ?? served,
-      whyAvoided: (node) =>
-        terms.whyAvoided(node) ?? (access?.isOlder(node) === true ? ofOlder : null),
+      whyAvoided: (node) => terms.whyAvoided(node) ?? whyTooOld(node, first, access),
     },
   };
+}
+
+/** The ports that the line's own variables, its words and the project's files name. */
+function portsOfCommand(
+  { calls, classified }: OutgoingJob,
+  inFiles: readonly Addresses[],
+): NamedPort[] {
+  return [
+    ...calls.flatMap((call) => localPortsNamedBy(call.variables)),
+    ...calls.flatMap(({ name, words, invocation }) =>
+      localPortsInWords(name, [...words, invocation.hereDoc ?? ''], classified.servesOrWatches),
+    ),
+    ...inFiles.flatMap(({ ports }) => ports),
+  ];
+}
+
+/**
+ * Automatic routing can avoid older nodes, which have no tunnels, only through `terms`, which need a
+ * project.
+ */
+const mayLeadBack = ({ spec, terms, isNamed }: OutgoingJob): boolean =>
+  spec.ports !== 'none' && (terms !== null || isNamed);
+
+/**
+ * Picks the ports to lead back, and says why the command stays if a needed one is not among them.
+ * @param knownThere the ports whose addresses the command would also have on another node
+ */
+function chooseTunnels(
+  needed: readonly NamedPort[],
+  knownThere: readonly NamedPort[],
+): { readonly back: number[]; readonly served: StaysHere | null } {
+  const usable = knownThere.filter(
+    ({ port, isUsual }) => isUsual && needed.some((one) => one.port === port),
+  );
+  const back = [...new Set(usable.map(({ port }) => port))].slice(0, PORTS_MAX);
+
+  const leftOut = needed.find(({ port }) => !back.includes(port));
+  if (leftOut === undefined) return { back, served: null };
+
+  const isSent = knownThere.some(({ port }) => port === leftOut.port);
+  const remedy = isSent ? '' : `, and it may not go along (\`--env ${leftOut.by}\` sends it)`;
+  return { back, served: stayForListener(leftOut, remedy) };
+}
+
+const stayForListener = (listener: NamedPort, remedy = ''): StaysHere => ({
+  code: 'files',
+  text: `${listenerText(listener)}${remedy}`,
+});
+
+function whyTooOld(
+  node: NodeId,
+  needed: NamedPort,
+  access: ServerAccess | undefined,
+): string | null {
+  if (access?.isOlder(node) !== true) return null;
+  return `runs an older meshwork, which leads no port back here, and ${listenerText(needed)}`;
 }

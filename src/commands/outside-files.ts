@@ -2,12 +2,12 @@
 // this machine.
 import { tmpdir } from 'node:os';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
-import { escapeControls, isAtOrBelow, namesOf } from '../util/index.ts';
-import { isChange, type LineNeeds, type NamedFile } from './rules/line-needs.ts';
-import { isPackagedPath, isSystemPath } from './rules/system-paths.ts';
-import type { StaysHere } from './rules/placement-request.ts';
 import { UNREADABLE, whenThere } from '../platform/if-there.ts';
 import { userFiles } from '../platform/user-files.ts';
+import { escapeControls, isAtOrBelow, namesOf } from '../util/index.ts';
+import { isChange, type LineNeeds, type NamedFile } from './rules/line-needs.ts';
+import type { StaysHere } from './rules/placement-request.ts';
+import { isPackagedPath, isSystemPath } from './rules/system-paths.ts';
 import { directoryFrom } from './tools/tool-calls.ts';
 
 /**
@@ -18,6 +18,7 @@ const CHECKS_MAX = 64;
 const FOUND_MAX = 3;
 const LINKS_MAX = 8;
 const WORD_CHARS_MAX = 80;
+/** In `NamedFile.path`, this stands for an end that nobody knows before the command runs. */
 const UNKNOWN = '…';
 
 /**
@@ -29,11 +30,16 @@ export interface JobFolders {
   readonly cwd: string;
 }
 
+export const isInProject = ({ roots }: Pick<JobFolders, 'roots'>, path: string): boolean =>
+  roots.some((root) => isAtOrBelow(root, path));
+
 /** Why a command is tied to this machine. */
 export interface ReasonToStay {
   readonly reason: StaysHere;
   /** Says what happens if that node runs the command anyway. */
   readonly warningFor: ((node: string) => string) | null;
+  /** The warning says that the command would change the files of that node. */
+  readonly warnsOfChanges?: true;
 }
 
 /**
@@ -42,37 +48,57 @@ export interface ReasonToStay {
  * @returns at most FOUND_MAX files, as written or relative to the directory
  */
 export async function filesOutside(
-  { roots, cwd }: JobFolders,
+  job: JobFolders,
   files: readonly NamedFile[],
 ): Promise<string[]> {
-  const isInside = (place: string): boolean => roots.some((root) => isAtOrBelow(root, place));
+  const candidates = files.filter(mayLieOutside);
+  if (candidates.length === 0) return [];
+  const realCwd = (await whenThere(userFiles.realpath(job.cwd), UNREADABLE)) ?? job.cwd;
+
   const found = new Set<string>();
-  let from: string | undefined;
   let checks = 0;
-  for (const file of files) {
-    const { path, access } = file;
-    const isChanged = isChange(file);
-    // A link in the project may lead to the system, which matters only if the file may be changed.
-    const isRead = !isChanged && access !== 'name';
-    if (path.startsWith(UNKNOWN) || path === '.' || (isRead && !/^[~/]|\.\./.test(path))) continue;
-    from ??= (await whenThere(userFiles.realpath(cwd), UNREADABLE)) ?? cwd;
-    const place = directoryFrom(from, path);
-    const isShared = (one: string): boolean => isRead && isAbsolute(path) && isSystemPath(one);
-    // A path such as `/home/$(whoami)/app` may be the project itself.
-    const mayBeRoot =
-      !isChanged &&
-      place.endsWith(UNKNOWN) &&
-      roots.some((root) => root.startsWith(place.replace(/[*…].*/s, '')));
-    if ((isRead && isInside(place)) || isShared(place) || mayBeRoot) continue;
+  for (const file of candidates) {
+    const place = directoryFrom(realCwd, file.path);
+    if (isHarmlessByName(job, file, place)) continue;
+
     checks += 1;
     const real = checks > CHECKS_MAX ? place : await placeOnDisk(place, file);
-    if (real === null || isInside(real) || isShared(real)) continue;
-    if (!isChanged && isInside(place) && !isSystemPath(real)) continue;
-    const shown = /^[~/]/.test(path) ? path : relative(from, place);
-    found.add(isInside(place) ? `${shown} (${real})` : shown);
+    if (real === null || isHarmlessOnDisk(job, file, place, real)) continue;
+
+    const shown = /^[~/]/.test(file.path) ? file.path : relative(realCwd, place);
+    found.add(isInProject(job, place) ? `${shown} (${real})` : shown);
     if (found.size >= FOUND_MAX) break;
   }
   return [...found];
+}
+
+const isOnlyRead = ({ access }: NamedFile): boolean => access === 'read' || access === 'search';
+
+/** A link in the project may lead to the system, which matters only if the file may be changed. */
+function mayLieOutside(file: NamedFile): boolean {
+  if (file.path.startsWith(UNKNOWN) || file.path === '.') return false;
+  return !isOnlyRead(file) || /^[~/]|\.\./.test(file.path);
+}
+
+/** Every node has the files of the system, so reading one is no reason to stay. */
+const readsSystemFile = (file: NamedFile, place: string): boolean =>
+  isOnlyRead(file) && isAbsolute(file.path) && isSystemPath(place);
+
+/** @param place the file's absolute path, whose links are not resolved */
+function isHarmlessByName(job: JobFolders, file: NamedFile, place: string): boolean {
+  if ((isOnlyRead(file) && isInProject(job, place)) || readsSystemFile(file, place)) return true;
+  if (isChange(file) || !place.endsWith(UNKNOWN)) return false;
+
+  // A path such as `/home/$(whoami)/app` may be the project itself.
+  const knownStart = place.replace(/[*…].*/s, '');
+  return job.roots.some((root) => root.startsWith(knownStart));
+}
+
+/** @param real where `place` leads */
+function isHarmlessOnDisk(job: JobFolders, file: NamedFile, place: string, real: string): boolean {
+  if (isInProject(job, real) || readsSystemFile(file, real)) return true;
+  // A link that leads out of the project counts only for a sure change, or if it leads to the system.
+  return !isChange(file) && isInProject(job, place) && !isSystemPath(real);
 }
 
 /**
@@ -81,21 +107,29 @@ export async function filesOutside(
  */
 async function placeOnDisk(place: string, file: NamedFile): Promise<string | null> {
   // Removing a link does not affect its target.
-  const isItself = file.access === 'remove' && !file.path.endsWith('/');
-  const { real, missing } = await nearest(isItself ? dirname(place) : place);
-  const whole = join(real, ...missing, isItself ? basename(place) : '');
+  const meansLinkItself = file.access === 'remove' && !file.path.endsWith('/');
+  const { real, missing } = await nearest(meansLinkItself ? dirname(place) : place);
+  const whole = join(real, ...missing, meansLinkItself ? basename(place) : '');
   if (isChange(file)) return whole;
-  if (file.access === 'name' && missing.length === 0 && isPackagedPath(real)) {
-    const isFolder = (await whenThere(userFiles.stat(real), UNREADABLE))?.isDirectory() === true;
-    return isFolder ? whole : null;
-  }
-  if (missing.length === 0) return whole;
+  if (missing.length > 0) return isMeantAsPath(file, real, missing) ? whole : null;
+  if (file.access !== 'name' || !isPackagedPath(real)) return whole;
+
+  // A program may write into a folder of the system, but hardly to a file of one of its packages.
+  const isFolder = (await whenThere(userFiles.stat(real), UNREADABLE))?.isDirectory() === true;
+  return isFolder ? whole : null;
+}
+
+/** Whether a word is a path, although its last names don't exist below the folder `existing`. */
+function isMeantAsPath(
+  { access }: NamedFile,
+  existing: string,
+  missing: readonly string[],
+): boolean {
   // A word that looks like a file in `/` is more often a regular expression or a route.
-  if (real === '/') return null;
+  if (existing === '/') return false;
+
   const isPattern = /[*…]/.test(missing[0] ?? '');
-  return file.access === 'name' || isPattern || (file.access === 'read' && missing.length === 1)
-    ? whole
-    : null;
+  return access === 'name' || isPattern || (access === 'read' && missing.length === 1);
 }
 
 /** The real path of as much of a path as exists, and the names that follow. */
@@ -105,6 +139,7 @@ async function nearest(
 ): Promise<{ readonly real: string; readonly missing: string[] }> {
   const real = path === '/' ? path : await whenThere(userFiles.realpath(path), UNREADABLE);
   if (real !== null) return { real, missing: [] };
+
   const above = await nearest(dirname(path), links);
   // Writing to a dangling link makes the file at the link's target.
   const mayBeLink = above.missing.length === 0 && links < LINKS_MAX;
@@ -120,7 +155,10 @@ const reasonToStay = (text: string, warningFor: ReasonToStay['warningFor']): Rea
   warningFor,
 });
 
-export const stayForChange = (text: string): ReasonToStay => reasonToStay(text, changesThere);
+export const stayForChange = (text: string): ReasonToStay => ({
+  ...reasonToStay(text, changesThere),
+  warnsOfChanges: true,
+});
 
 const VERBS = [
   ['remove', 'removes'],
@@ -133,36 +171,63 @@ const VERBS = [
  * than `files`.
  */
 export async function whatItChanges(
-  place: JobFolders,
+  job: JobFolders,
   { files, doubt }: Pick<LineNeeds, 'files' | 'doubt'>,
 ): Promise<ReasonToStay | null> {
-  const texts: string[] = [];
+  return (
+    (await changesOutside(job, files)) ??
+    changeOfOwner(files) ??
+    (await possibleChangesOfSystem(job, files)) ??
+    changeOfUnknownPath(files) ??
+    (doubt === null ? null : reasonToStay(doubt, null))
+  );
+}
+
+async function changesOutside(
+  job: JobFolders,
+  files: readonly NamedFile[],
+): Promise<ReasonToStay | null> {
+  const clauses: string[] = [];
   for (const [access, verb] of VERBS) {
     const changed = files.filter((file) => file.access === access);
-    const found = await filesOutside(place, changed);
-    if (found.length > 0) texts.push(`${verb} ${namesOf(found)}`);
+    const found = await filesOutside(job, changed);
+    if (found.length > 0) clauses.push(`${verb} ${namesOf(found)}`);
   }
-  if (texts.length > 0)
-    return reasonToStay(`it ${texts.join(' and ')}, outside the project`, changesThere);
-  const shownWord = ({ word = '' }: NamedFile): string => word.slice(0, WORD_CHARS_MAX);
-  const owned = files.find(({ access }) => access === 'owner');
-  if (owned !== undefined) {
-    const name = owned.path.startsWith(UNKNOWN) ? shownWord(owned) : owned.path;
-    return reasonToStay(
-      `it changes the owner or ACL of ${name}, and these do not travel`,
-      changesThere,
-    );
-  }
-  const unsure = files.filter(({ access, path }) => access === 'name' && isSystemPath(path));
-  const named = await filesOutside(place, unsure);
-  const maybeTheirs = (node: string): string => `on ${node} these are the files of ${node}`;
-  if (named.length > 0)
-    return reasonToStay(`it may change ${namesOf(named)}, outside the project`, maybeTheirs);
-  const unknown = files.find((file) => isChange(file) && file.path.startsWith(UNKNOWN));
-  if (unknown === undefined) return doubt === null ? null : reasonToStay(doubt, null);
-  const text = `it changes a path that is known only when it runs (${shownWord(unknown)})`;
+
+  if (clauses.length === 0) return null;
+  return stayForChange(`it ${clauses.join(' and ')}, outside the project`);
+}
+
+const shownWord = ({ word = '' }: NamedFile): string => word.slice(0, WORD_CHARS_MAX);
+
+function changeOfOwner(files: readonly NamedFile[]): ReasonToStay | null {
+  const file = files.find(({ access }) => access === 'owner');
+  if (file === undefined) return null;
+
+  const name = file.path.startsWith(UNKNOWN) ? shownWord(file) : file.path;
+  return stayForChange(`it changes the owner or ACL of ${name}, and these do not travel`);
+}
+
+async function possibleChangesOfSystem(
+  job: JobFolders,
+  files: readonly NamedFile[],
+): Promise<ReasonToStay | null> {
+  const named = files.filter(({ access, path }) => access === 'name' && isSystemPath(path));
+  const found = await filesOutside(job, named);
+  if (found.length === 0) return null;
+
   return reasonToStay(
-    text,
+    `it may change ${namesOf(found)}, outside the project`,
+    (node) => `on ${node} these are the files of ${node}`,
+  );
+}
+
+function changeOfUnknownPath(files: readonly NamedFile[]): ReasonToStay | null {
+  const file = files.find((one) => isChange(one) && one.path.startsWith(UNKNOWN));
+  if (file === undefined) return null;
+
+  return reasonToStay(
+    `it changes a path that is known only when it runs (${shownWord(file)})`,
     (node) => `if that lies outside the project, then ${changesThere(node)}`,
   );
 }
@@ -196,7 +261,7 @@ export function noticesThere(
 ): string[] {
   const { installer } = needs;
   const reported = tied?.warningFor ? [`${tied.reason.text}: ${tied.warningFor(node)}`] : [];
-  if (installer === null || tied?.warningFor === changesThere) return reported;
+  if (installer === null || tied?.warnsOfChanges === true) return reported;
   return [
     ...reported,
     `what ${escapeControls(installer)} installs outside the project stays there: ${changesThere(node)}`,

@@ -14,10 +14,12 @@ import { classifyInvocation } from './rules/classes/invocation-class.ts';
 import type { TaskCall } from './rules/classes/task-calls.ts';
 import { tasksOf } from './rules/classes/tasks.ts';
 import { asShortLine, type Classification } from './rules/classify.ts';
-import { makefileOfJustfile } from './rules/justfile.ts';
-import { recipesOf } from './rules/makefile.ts';
+import { makefileOfJustfile } from './rules/recipes/justfile.ts';
+import { recipesOf } from './rules/recipes/recipes.ts';
 import { type Invocation, walkCommand } from './rules/shell/command-walk.ts';
-import { callsOf, readScripts, type ToolCall } from './tools/tool-calls.ts';
+import { callsOf } from './tools/followed-calls.ts';
+import { lookupIn, readScripts } from './tools/project-files.ts';
+import type { ToolCall } from './tools/tool-calls.ts';
 
 /** What `[classes]` lets go counts neither as `bound` nor as `unknown`. */
 export interface TaskFindings {
@@ -77,18 +79,18 @@ async function examineCall(
     asShortLine([invocation.name, ...tasks].join(' '));
 
   const reason = whyBound(inner, lists);
+  const isHeldHere = reason !== undefined && !isClassedBySetting;
+  const call = label(tasksOf(invocation) ?? []);
 
   const areFiles = await Promise.all(
     unknownTasks.map(async (task) => own !== undefined && makesFile(own, task, around.reader)),
   );
   const stillUnknown = unknownTasks.filter((_, at) => areFiles[at] !== true);
-  const unknown = stillUnknown.find((task) => !listedTasks.includes(task));
+  const unlisted = stillUnknown.find((task) => !listedTasks.includes(task));
 
-  const call = label(tasksOf(invocation) ?? []);
   return {
-    bound:
-      reason === undefined || isClassedBySetting ? null : { call, reason: asShortLine(reason) },
-    unknown: unknown === undefined ? null : label([unknown]),
+    bound: isHeldHere ? { call, reason: asShortLine(reason) } : null,
+    unknown: unlisted === undefined ? null : label([unlisted]),
     isCheckOrBuild: reason === undefined && stillUnknown.length === 0,
   };
 }
@@ -121,6 +123,8 @@ const JUST_CALLS_MAX = 16;
 /** The call itself, and then what its recipes run, through further makefiles and scripts. */
 async function seenToRun(invocation: Invocation, around: Surroundings): Promise<ToolCall[]> {
   const calls = await callsOf([invocation], around.cwd, around.reader, around.env);
+
+  // The loop also reaches the calls that it adds, since one justfile may call another.
   let justCalls = 0;
   for (const call of calls) {
     if (call.program !== 'just' || justCalls >= JUST_CALLS_MAX) continue;
@@ -143,8 +147,7 @@ async function callsOfJustfile(call: ToolCall, { reader, env }: Surroundings): P
     const text = await reader.text(path);
     if (text === null) continue;
 
-    const scripts = new Map(Object.entries(await readScripts(dirname(path), reader)));
-    const context = { env, scripts: (name: string) => scripts.get(name) ?? null };
+    const context = { env, scripts: lookupIn(await readScripts(dirname(path), reader)) };
     const { lines } = recipesOf(makefileOfJustfile(text), tasksOf(call.invocation) ?? []);
     const walks = lines.map((line) => walkCommand({ kind: 'line', line }, context));
     const invocations = walks.flatMap((walk) => walk.invocations);

@@ -6,13 +6,7 @@ import type { SmallFileReader } from '../../platform/small-file-reader.ts';
 import type { OutsideEnvironment } from '../../protocol/job-spec.ts';
 import { namesOf, type Variables } from '../../util/index.ts';
 import { contentsOf, wayIntoEnvironment } from '../tools/environment-folders.ts';
-
-interface Account {
-  /** What the command gets here so far. */
-  readonly env: Variables;
-  readonly reader: SmallFileReader;
-  readonly maySet: (name: string) => boolean;
-}
+import type { Account } from './job-environment.ts';
 
 interface EnvironmentMatch {
   /** With these, the command uses the equal environments. */
@@ -28,29 +22,33 @@ export async function matchEnvironments(
   wanted: readonly OutsideEnvironment[],
   { env, reader, maySet }: Account,
 ): Promise<EnvironmentMatch> {
-  let path = env['PATH'] ?? '';
-  for (const one of wanted.filter(({ in_path: isInPath }) => isInPath && maySet('PATH'))) {
-    if ((await equalFolder(one, path, reader)) !== null) continue;
-    const bin = join(
-      one.folder.replace(/^~/, () => env['HOME'] ?? ''),
-      'bin',
-    );
-    const extended = await withFolderAhead(bin, one.programs, path);
-    if ((await equalFolder(one, extended, reader)) !== null) path = extended;
-  }
+  const path = maySet('PATH') ? await pathWithEqualOnes(wanted, env, reader) : (env['PATH'] ?? '');
 
   // One environment may hide the programs of another, so only the final PATH proves anything.
   const folders = await Promise.all(wanted.map((one) => equalFolder(one, path, reader)));
-  const activated = wanted.flatMap(({ variable }, at) => {
+  const variables: Record<string, string> = { PATH: path };
+  for (const [at, { variable }] of wanted.entries()) {
     const folder = folders[at] ?? null;
-    return variable === undefined || folder === null || !maySet(variable)
-      ? []
-      : [[variable, folder]];
-  });
-  return {
-    variables: { PATH: path, ...Object.fromEntries(activated) },
-    unmatched: neededOf(wanted.filter((_, at) => folders[at] === null)),
-  };
+    if (variable !== undefined && folder !== null && maySet(variable)) variables[variable] = folder;
+  }
+  return { variables, unmatched: neededOf(wanted.filter((_, at) => folders[at] === null)) };
+}
+
+/** Adds the equal environments to the account's PATH that the origin has in its own. */
+async function pathWithEqualOnes(
+  wanted: readonly OutsideEnvironment[],
+  env: Variables,
+  reader: SmallFileReader,
+): Promise<string> {
+  let path = env['PATH'] ?? '';
+  for (const one of wanted) {
+    if (!one.in_path || (await equalFolder(one, path, reader)) !== null) continue;
+
+    const folder = one.folder.replace(/^~/, () => env['HOME'] ?? '');
+    const extended = await withFolderAhead(join(folder, 'bin'), one.programs, path);
+    if ((await equalFolder(one, extended, reader)) !== null) path = extended;
+  }
+  return path;
 }
 
 /** The environment from which all the programs come with this PATH, if that is an equal one. */
@@ -80,10 +78,22 @@ async function withFolderAhead(
   return entries.toSpliced(at, 0, bin).join(':');
 }
 
-export async function missingPrograms(
-  programs: readonly string[],
+/**
+ * Whether a PATH has none of the programs of one of these environments. Placement has not asked for
+ * them, since an equal environment would bring them.
+ */
+export async function lacksAllProgramsOfOne(
+  environments: readonly OutsideEnvironment[],
   path: string,
-): Promise<string[]> {
+): Promise<boolean> {
+  const missing = await missingPrograms(
+    environments.flatMap(({ programs }) => programs),
+    path,
+  );
+  return environments.some(({ programs }) => programs.every((name) => missing.includes(name)));
+}
+
+async function missingPrograms(programs: readonly string[], path: string): Promise<string[]> {
   const files = await Promise.all(programs.map((program) => findExecutable(program, path)));
   return programs.filter((_, at) => files[at] === null);
 }

@@ -13,21 +13,22 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { bytesOfText, DAY_MS, type JobId, RecentMap, type Variables } from '../../util/index.ts';
+import { runProgram } from '../../platform/run-program.ts';
+import type { SmallFileReader } from '../../platform/small-file-reader.ts';
+import { userFiles } from '../../platform/user-files.ts';
+import { withParents } from '../../platform/with-parents.ts';
+import { identitySchema, type JobContext } from '../../protocol/job-spec.ts';
 import {
   type GitSetting,
   parseGitConfig,
   parseGitConfigList,
 } from '../../protocol/sync/git-config.ts';
-import { runProgram } from '../../platform/run-program.ts';
-import { userFiles } from '../../platform/user-files.ts';
-import { identitySchema, type JobContext } from '../../protocol/job-spec.ts';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
-import { withParents } from '../../platform/with-parents.ts';
+import { bytesOfText, DAY_MS, type JobId, RecentMap, type Variables } from '../../util/index.ts';
 
 type Identity = NonNullable<JobContext['identity']>;
 
 const SYSTEM_FILES = ['/etc/gitconfig', '/opt/homebrew/etc/gitconfig', '/usr/local/etc/gitconfig'];
+const INCLUDE_KEY = /^include(?:if\..*)?\.path$/s;
 const FILES_MAX = 100;
 const ANSWERS_MAX = 256;
 const GIT_MS_MAX = 10_000;
@@ -57,22 +58,28 @@ function globalFiles({
  * Reads git's config files in git's order, with every file that they include, whatever the
  * include's condition.
  */
-async function settingsIn(
+async function readGitSettings(
   files: readonly string[],
   home: string,
   reader: SmallFileReader,
-  left = { files: FILES_MAX },
-) {
+): Promise<GitSetting[]> {
   const settings: GitSetting[] = [];
-  const texts = await Promise.all(files.map(async (file) => reader.text(file)));
-  for (const [at, file] of files.entries()) {
-    for (const setting of parseGitConfig(bytesOfText(texts[at] ?? ''))) {
-      settings.push(setting);
-      if (!/^include(?:if\..*)?\.path$/s.test(setting.key) || (left.files -= 1) < 0) continue;
-      const path = textOf(setting.value).replace(/^~(?=\/)/, () => home);
-      settings.push(...(await settingsIn([resolve(dirname(file), path)], home, reader, left)));
+  let includesLeft = FILES_MAX;
+
+  const read = async (paths: readonly string[]): Promise<void> => {
+    const texts = await Promise.all(paths.map(async (path) => reader.text(path)));
+    for (const [at, path] of paths.entries()) {
+      for (const setting of parseGitConfig(bytesOfText(texts[at] ?? ''))) {
+        settings.push(setting);
+        if (!INCLUDE_KEY.test(setting.key) || includesLeft === 0) continue;
+
+        includesLeft -= 1;
+        const included = textOf(setting.value).replace(/^~(?=\/)/, () => home);
+        await read([resolve(dirname(path), included)]);
+      }
     }
-  }
+  };
+  await read(files);
   return settings;
 }
 
@@ -100,22 +107,33 @@ export async function identityOf(
   reader: SmallFileReader,
 ): Promise<Identity | undefined> {
   const files = [...systemFiles(env), ...globalFiles(env)].map((file) => resolve(cwd, file));
-  const settings = await settingsIn(files, env['HOME'] ?? '', reader);
+  const settings = await readGitSettings(files, env['HOME'] ?? '', reader);
   const ofAnyFile = identityIn(settings);
   if (ofAnyFile === undefined || !isConditional(settings)) return ofAnyFile;
-  const above = withParents(cwd);
-  const ofRepository = above.flatMap((folder) => [`${folder}/.git/HEAD`, `${folder}/.git/config`]);
-  const state = [
-    cwd,
-    settings,
-    await Promise.all(ofRepository.map(async (file) => reader.text(file))),
-  ];
-  const key = createHash('sha256').update(JSON.stringify(state)).digest('hex');
+
+  const key = await hashOfConditions(settings, cwd, reader);
   const answer = answers.get(key) ?? askGit(env, cwd, () => answers.delete(key));
   answers.set(key, answer);
   return answer;
 }
 
+/** An `includeIf` may depend on the directory, the branch and the remotes of a repository. */
+async function hashOfConditions(
+  settings: readonly GitSetting[],
+  cwd: string,
+  reader: SmallFileReader,
+): Promise<string> {
+  const files = withParents(cwd).flatMap((folder) => [
+    `${folder}/.git/HEAD`,
+    `${folder}/.git/config`,
+  ]);
+  const texts = await Promise.all(files.map(async (file) => reader.text(file)));
+  return createHash('sha256')
+    .update(JSON.stringify([cwd, settings, texts]))
+    .digest('hex');
+}
+
+/** @param forget is called if git has not answered in time, so that it is asked again */
 async function askGit(
   env: Variables,
   cwd: string,
@@ -135,6 +153,23 @@ const quotedForGit = (value: string): string => `"${value.replaceAll(/["\\]/g, S
 const including = (files: readonly string[]): string =>
   `[include]\n${files.map((file) => `\tpath = ${quotedForGit(file)}\n`).join('')}`;
 
+function userSection(identity: Identity): string {
+  const lines = Object.entries(identity).map(
+    ([key, value]) => `\t${key} = ${quotedForGit(value ?? '')}\n`,
+  );
+  return `[user]\n${lines.join('')}`;
+}
+
+/** The command that is to get an identity. */
+interface IdentityUser {
+  readonly job: JobId;
+  /** What the command gets so far. */
+  readonly env: Variables;
+  readonly reader: SmallFileReader;
+  /** The command uses `git config --global`, which must reach the account's real global file. */
+  readonly keepsGlobal: boolean;
+}
+
 /**
  * Gives commands their submitter's identity at the rank of a global setting, so that whatever a
  * command or a repository sets wins over it. The identity is written to files, because git's
@@ -153,50 +188,51 @@ export class IdentityFiles {
     this.#isForOtherAccount = isForOtherAccount;
   }
 
-  /**
-   * Returns the environment variables that make git use the identity.
-   * @param keepsGlobal the command uses `git config --global`, which must reach the account's real
-   *   global file
-   */
+  /** Returns the environment variables that make git use the identity. */
   async variables(
     identity: Identity,
-    {
-      job,
-      env,
-      reader,
-      keepsGlobal,
-    }: { job: JobId; env: Variables; reader: SmallFileReader; keepsGlobal: boolean },
+    { job, env, reader, keepsGlobal }: IdentityUser,
   ): Promise<Variables> {
     if (env['GIT_CONFIG_GLOBAL'] !== undefined) return {};
-    const home = env['HOME'] ?? '';
-    const settings = await settingsIn(globalFiles(env), home, reader);
+
+    const settings = await readGitSettings(globalFiles(env), env['HOME'] ?? '', reader);
     const own = identityIn(settings);
     const isOwn =
       own?.name === identity.name && own?.email === identity.email && !isConditional(settings);
-    if (isOwn || !this.#makeFolder()) return {};
-    const lines = Object.entries(identity).map(
-      ([key, value]) => `\t${key} = ${quotedForGit(value ?? '')}\n`,
-    );
-    const user = `[user]\n${lines.join('')}`;
+    if (isOwn) return {};
+
+    mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
+    this.#sweepDaily();
+    // Git fails on a file that it can't read.
+    if (this.#isForOtherAccount && !this.#openToOthers()) return {};
+
     // The system config ranks lowest. That suffices if the account has no identity, and its global
     // config stays in use.
+    const user = userSection(identity);
     if (keepsGlobal || (own === undefined && !env['GIT_CONFIG_NOSYSTEM']))
       return { GIT_CONFIG_SYSTEM: this.#sharedFile(including(systemFiles(env)) + user) };
-    // Every path begins at `~`, so a test that sets its own HOME finds no identity, just as it
-    // would at the origin.
-    const realHome = await userFiles.realpath(home);
-    const viaHome = `~/../${basename(realHome)}/${relative(realHome, realpathSync(this.#sharedFile(user)))}`;
-    // `git config --global` writes into this file, so no two jobs share one.
-    const file = join(this.#folder, job);
-    this.#write(file, including([...globalFiles({ ...env, HOME: '~' }), viaHome]));
-    this.#ofJobs.add(job);
-    return { GIT_CONFIG_GLOBAL: file };
+    return { GIT_CONFIG_GLOBAL: await this.#writeGlobalFile(job, user, env) };
   }
 
   ended(job: JobId): void {
     if (this.#ofJobs.delete(job)) rmSync(join(this.#folder, job), { force: true });
   }
 
+  /** `git config --global` writes into this file, so no two jobs share one. */
+  async #writeGlobalFile(job: JobId, user: string, env: Variables): Promise<string> {
+    // Every path begins at `~`, so a test that sets its own HOME finds no identity, just as it
+    // would at the origin.
+    const realHome = await userFiles.realpath(env['HOME'] ?? '');
+    const fromHome = relative(realHome, realpathSync(this.#sharedFile(user)));
+    const viaHome = `~/../${basename(realHome)}/${fromHome}`;
+
+    const file = join(this.#folder, job);
+    this.#write(file, including([...globalFiles({ ...env, HOME: '~' }), viaHome]));
+    this.#ofJobs.add(job);
+    return file;
+  }
+
+  /** A file with this text. It is written anew once a day, so that no sweep takes it for unused. */
   #sharedFile(text: string): string {
     const file = join(this.#folder, createHash('sha256').update(text).digest('hex'));
     if (Date.now() - (this.#written.get(file) ?? 0) > DAY_MS || !existsSync(file)) {
@@ -212,18 +248,18 @@ export class IdentityFiles {
     renameSync(`${file}.new`, file);
   }
 
-  /**
-   * @returns false if the account that runs commands can't reach the folder: git fails on a file
-   *   that it can't read
-   */
-  #makeFolder(): boolean {
-    mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    if (Date.now() - this.#sweptMs > DAY_MS) {
-      this.#sweptMs = Date.now();
-      for (const file of readdirSync(this.#folder).map((name) => join(this.#folder, name)))
-        if (Date.now() - statSync(file).mtimeMs > UNUSED_MS_MAX) rmSync(file);
+  #sweepDaily(): void {
+    if (Date.now() - this.#sweptMs <= DAY_MS) return;
+    this.#sweptMs = Date.now();
+
+    for (const name of readdirSync(this.#folder)) {
+      const file = join(this.#folder, name);
+      if (Date.now() - statSync(file).mtimeMs > UNUSED_MS_MAX) rmSync(file);
     }
-    if (!this.#isForOtherAccount) return true;
+  }
+
+  /** @returns false if a folder further up still keeps other accounts out */
+  #openToOthers(): boolean {
     for (const folder of [this.#folder, dirname(this.#folder)]) chmodSync(folder, 0o711);
     return withParents(this.#folder).every(
       (folder) => (statSync(folder).mode & OTHERS_EXECUTE_BIT) !== 0,

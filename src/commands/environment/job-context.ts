@@ -3,41 +3,30 @@
 // command. A new item is a field of that type and an entry in `ITEMS`. Variables and umask travel
 // beside the record, where nodes of every release expect them.
 import { getPriority } from 'node:os';
-import {
-  fitLimits,
-  type JobId,
-  MeshError,
-  namesOf,
-  quoted,
-  type Variables,
-} from '../../util/index.ts';
-import {
-  exportedFunctions,
-  type Functions,
-  variableOfFunction,
-} from '../../protocol/inherited-variables.ts';
-import { namedFunctions } from '../rules/environment/shell-functions.ts';
+import type { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { ownLimits } from '../../platform/system/limits.ts';
+import { exportedFunctions } from '../../protocol/inherited-variables.ts';
 import {
   type Command,
+  ENV_NAMES_MAX,
   type JobContext,
   type JobSpec,
-  ENV_NAMES_MAX,
-  FUNCTIONS_CHARS_MAX,
-  TERMINAL_TYPE,
 } from '../../protocol/job-spec.ts';
 import { ENVIRONMENTS_PROTOCOL } from '../../protocol/version.ts';
 import type { Config } from '../../settings/config-schema.ts';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
+import { fitLimits, type JobId, namesOf, quoted, type Variables } from '../../util/index.ts';
+import { namedFunctions } from '../rules/environment/shell-functions.ts';
 import {
+  lacksAllProgramsOfOne,
   lacksEnvironment,
   matchEnvironments,
-  missingPrograms,
   neededOf,
 } from './equal-environments.ts';
 import { type IdentityFiles, identityOf } from './git-identity.ts';
-import { maySet } from './job-environment.ts';
-import { ruleOfZone, zoneOf } from './time-zone.ts';
+import { type Account, maySet } from './job-environment.ts';
+import { functionsToSend, refusalsOfFunctions, variablesOfFunctions } from './sent-functions.ts';
+import { replaceableTerminalType, variablesOfTerminal } from './terminal-type.ts';
+import { noticesOfZone, variablesOfZone, zoneOf } from './time-zone.ts';
 
 /** The submitter of a job. */
 interface ContextSource {
@@ -111,13 +100,6 @@ interface Item<T> {
 
 /** The first protocol version whose nodes understand `JobContext`. */
 const CONTEXT_PROTOCOL = 3;
-const TERMINFO_FOLDERS = [
-  '/usr/share/terminfo',
-  '/lib/terminfo',
-  '/etc/terminfo',
-  '/usr/lib/terminfo',
-];
-const USUAL_TERMINALS = ['xterm-256color', 'xterm', 'vt100'];
 
 const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K]>> } = {
   // This comes before the limits, which may leave the shell no further process.
@@ -139,86 +121,23 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
   functions: {
     capture: ({ spec, env, login }) =>
       functionsToSend(spec.command, exportedFunctions(env), exportedFunctions(login)),
-    check(functions, { command, exec }) {
-      const named = Object.keys(namedFunctions(command, functions));
-      const setting = named
-        .map((name) => settingAgainstFunction(name, exec))
-        .find((found) => found !== null);
-      if (setting === undefined) return {};
-      return {
-        refusals: [
-          `takes no shell functions of others, such as ${namesOf(named)} (exec.${setting})`,
-        ],
-      };
-    },
-    apply(functions, { exec }) {
-      const allowed = Object.entries(functions).filter(
-        ([name]) => settingAgainstFunction(name, exec) === null,
-      );
-      return {
-        variables: Object.fromEntries(
-          allowed.map(([name, body]) => [variableOfFunction(name), body]),
-        ),
-      };
-    },
+    check: (functions, { command, exec }) => ({
+      refusals: refusalsOfFunctions(functions, command, exec),
+    }),
+    apply: (functions, { exec }) => ({ variables: variablesOfFunctions(functions, exec) }),
     lacking: (functions, command) =>
       Object.keys(namedFunctions(command, functions)).map((name) => `function ${name}`),
   },
   zone: {
     capture: ({ env, reader }) => zoneOf(env['TZ'], reader),
-    async check({ name, rule }, { env, exec, reader }) {
-      if (!maySet('TZ', exec)) {
-        const isSame = (await zoneOf(env['TZ'], reader))?.rule === rule;
-        return isSame
-          ? {}
-          : { notices: ['keeps its own time zone, since it lets nobody set TZ (exec.env_allow)'] };
-      }
-      // A zone without summer time has no rules that a program could miss.
-      if (name === null || !rule.includes(',') || (await ruleOfZone(name, reader)) === rule)
-        return {};
-      return {
-        notices: [
-          `lacks your data of the time zone ${name}, so the command got today's rule: TZ=${rule}`,
-        ],
-      };
-    },
-    async apply({ name, rule }, { env, exec, reader }) {
-      const own = await zoneOf(env['TZ'], reader);
-      if (!maySet('TZ', exec) || (own?.name === name && own.rule === rule)) return {};
-      return {
-        variables: { TZ: name !== null && (await ruleOfZone(name, reader)) === rule ? name : rule },
-      };
-    },
+    check: async (zone, at) => ({ notices: await noticesOfZone(zone, accountOf(at)) }),
+    apply: async (zone, at) => ({ variables: await variablesOfZone(zone, accountOf(at)) }),
   },
   terminal_type: {
-    capture({ spec: { env, named_env: named = [] } }) {
-      const type = env['TERM'] ?? '';
-      return TERMINAL_TYPE.test(type) && type !== 'dumb' && !named.includes('TERM')
-        ? type
-        : undefined;
-    },
-    async apply(type, { env, reader }) {
-      if (env['TERM'] !== type) return {};
-      const ofAccount = [
-        env['TERMINFO'],
-        `${env['HOME']}/.terminfo`,
-        ...(env['TERMINFO_DIRS']?.split(':') ?? []),
-      ];
-      const folders = [
-        ...TERMINFO_FOLDERS,
-        ...ofAccount.filter((folder) => folder?.startsWith('/')),
-      ];
-      for (const known of [type, ...USUAL_TERMINALS]) {
-        // A terminfo entry is filed under its first letter, which macOS writes as a hexadecimal
-        // number (term(5)).
-        for (const letter of [known.charAt(0), known.charCodeAt(0).toString(16)]) {
-          for (const folder of folders)
-            if (await reader.exists(`${folder}/${letter}/${known}`))
-              return { variables: { TERM: known } };
-        }
-      }
-      return {};
-    },
+    capture: ({ spec }) => replaceableTerminalType(spec),
+    apply: async (type, { env, reader }) => ({
+      variables: await variablesOfTerminal(type, env, reader),
+    }),
   },
   stty: {
     isNeededHere: true,
@@ -264,12 +183,7 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
       if (at.isOrigin === true) return { notices: phrases };
       if (required) return { refusals: phrases };
 
-      // Placement has not asked for these programs, since an equal environment would bring them.
-      const programs = unmatched.flatMap((one) => one.programs);
-      const missing = await missingPrograms(programs, at.env['PATH'] ?? '');
-      const isRefused = unmatched.some((one) =>
-        one.programs.every((name) => missing.includes(name)),
-      );
+      const isRefused = await lacksAllProgramsOfOne(unmatched, at.env['PATH'] ?? '');
       return isRefused ? { refusals: phrases } : { notices: phrases };
     },
     async apply({ used, required }, at) {
@@ -283,7 +197,7 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
   },
 };
 
-const accountOf = ({ env, exec, reader }: ContextTarget) => ({
+const accountOf = ({ env, exec, reader }: ContextTarget): Account => ({
   env,
   reader,
   maySet: (name: string) => maySet(name, exec),
@@ -299,34 +213,6 @@ function reniceLine(niceness: number): string {
   return `{ command -p ${renice} || ${renice}; } >/dev/null 2>&1 || echo '${warning}' >&2`;
 }
 
-/**
- * The functions that the command names, and as many others as fit, since a script may call them.
- * Functions of the login shell are sent only if the command names them, since each node has its
- * own.
- * @throws MeshError `refused` if the named functions don't fit
- */
-function functionsToSend(
-  command: Command,
-  all: Functions,
-  ofLogin: Functions,
-): Functions | undefined {
-  const sent = new Map(Object.entries(namedFunctions(command, all)));
-  let left = FUNCTIONS_CHARS_MAX - [...sent].flat().join('').length;
-  if (left < 0) {
-    const fault = `the exported functions that the command calls (${namesOf([...sent.keys()])}) have more than ${FUNCTIONS_CHARS_MAX} characters`;
-    throw new MeshError(
-      'refused',
-      `${fault}; nothing was run. Put them into a script of the project, or use --local`,
-    );
-  }
-  for (const [name, body] of Object.entries(all)) {
-    if (sent.has(name) || ofLogin[name] === body || name.length + body.length > left) continue;
-    sent.set(name, body);
-    left -= name.length + body.length;
-  }
-  return sent.size === 0 ? undefined : Object.fromEntries(sent);
-}
-
 const LED_BACK = 'back to this machine while the command runs';
 /** Announces the tunnels in advance, for a client that leaves before its job starts. */
 export const earlyTunnelNotice = (ports: readonly number[]): string =>
@@ -336,16 +222,6 @@ const onLocalhost = (ports: readonly number[]): string =>
   namesOf(ports.map((port) => `localhost:${port}`));
 const notLedBack = (ports: readonly number[]): string =>
   `can't lead its ${onLocalhost(ports)} back to this machine, since that is taken or not allowed there`;
-
-/**
- * A shell function can replace any program and hide any arguments, so a node that restricts
- * commands accepts none.
- */
-function settingAgainstFunction(name: string, exec: ContextTarget['exec']): string | null {
-  if (exec.mode !== 'shell') return 'mode';
-  if (exec.deny.length > 0) return 'deny';
-  return maySet(variableOfFunction(name), exec) ? null : 'env_allow';
-}
 
 /** @param isHere the command gets its caller's whole environment, on its caller's machine */
 const itemsFor = (isHere: boolean): [keyof JobContext, Item<unknown>][] =>

@@ -1,17 +1,17 @@
 // Builds the environment variables of a command, for jobs of other nodes and for jobs of this node.
-import type { JobId, Variables } from '../../util/index.ts';
+import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
+import type { SmallFileReader } from '../../platform/small-file-reader.ts';
 import {
   functionIn,
   isInheritedVariable,
   withoutWrappers,
 } from '../../protocol/inherited-variables.ts';
+import type { AttemptSpec, ClientEnvironment } from '../../protocol/job-spec.ts';
+import { LOGIN_NAMES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import type { JobId, Variables } from '../../util/index.ts';
 import { withUsableLocales } from '../rules/environment/locales.ts';
 import { systemPathsIn } from '../rules/environment/named-paths.ts';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
-import { LOGIN_NAMES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs.ts';
-import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
-import type { AttemptSpec, ClientEnvironment } from '../../protocol/job-spec.ts';
-import type { Config } from '../../settings/config-schema.ts';
 
 /** Which variables a submitter may set: names, possibly with a * at the end, or * alone for all. */
 type EnvironmentRules = Pick<Config['exec'], 'mode' | 'env_allow'>;
@@ -40,15 +40,17 @@ export function jobEnvironment(
   rules: EnvironmentRules,
 ): Record<string, string> {
   const env: Record<string, string> = { ...login.env };
-  // `odd_env` has variables with names such as `a.b`. `named_locales` were set by `--env`, and are
-  // never replaced.
   if (spec.path_first !== undefined && maySet('PATH', rules)) {
     env['PATH'] = [...new Set([...spec.path_first, ...(env['PATH'] ?? '').split(':')])].join(':');
   }
+
+  // `odd_env` has the variables with names such as `a.b`.
   for (const [name, value] of Object.entries({ ...spec.odd_env, ...spec.env })) {
     // Functions are accepted only in a job's context, where they are checked against `exec.deny`.
     if (!isOfMeshwork(name) && functionIn(name) === '' && maySet(name, rules)) env[name] = value;
   }
+
+  // The `named_locales` were set by `--env`, and are never replaced.
   return {
     ...withUsableLocales(env, login.locales ?? [], spec.named_locales),
     ...meshworkVariables(place),
@@ -98,6 +100,15 @@ export async function variablesWithPlaces(
     if (!isThere.includes(false)) found[name] = value;
   }
   return found;
+}
+
+/** The account under which a node runs a command. */
+export interface Account {
+  /** What the command gets here so far. */
+  readonly env: Variables;
+  readonly reader: SmallFileReader;
+  /** Whether the node lets a submitter set a variable. */
+  readonly maySet: (name: string) => boolean;
 }
 
 export const maySet = (name: string, rules: EnvironmentRules): boolean =>

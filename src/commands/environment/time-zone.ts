@@ -1,8 +1,10 @@
 // Finds the submitter's time zone, so that a command on another node shows the same local time.
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
+import type { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import { type JobContext, ZONE_NAME, ZONE_RULE } from '../../protocol/job-spec.ts';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
+import type { Variables } from '../../util/index.ts';
+import type { Account } from './job-environment.ts';
 
 type Zone = NonNullable<JobContext['zone']>;
 
@@ -20,8 +22,9 @@ async function ruleIn(file: string, reader: SmallFileReader): Promise<string | n
 }
 
 /** Looks up a zone's current rule in this machine's zone files; null if the zone is not there. */
-export async function ruleOfZone(name: string, reader: SmallFileReader): Promise<string | null> {
-  for (const folder of ZONE_NAME.test(name) ? ZONE_FOLDERS : []) {
+async function ruleOfZone(name: string, reader: SmallFileReader): Promise<string | null> {
+  if (!ZONE_NAME.test(name)) return null;
+  for (const folder of ZONE_FOLDERS) {
     const rule = await ruleIn(`${folder}/${name}`, reader);
     if (rule !== null) return rule;
   }
@@ -41,16 +44,58 @@ export async function zoneOf(
     const rule = await ruleOfZone(named, reader);
     return rule === null ? undefined : { name: named, rule };
   }
+
   const [rule, target] = await Promise.all([
     ruleIn(named, reader),
     whenThere(userFiles.readlink(named), UNREADABLE),
   ]);
-  if (rule === null) return UTC;
-  const linked = /zoneinfo[^/]*\/(?:posix\/)?(.+)/.exec(target ?? named)?.[1];
+  return rule === null ? UTC : { name: await nameOfZoneFile(target ?? named, rule, reader), rule };
+}
+
+async function nameOfZoneFile(
+  path: string,
+  rule: string,
+  reader: SmallFileReader,
+): Promise<string | null> {
+  const inPath = /zoneinfo[^/]*\/(?:posix\/)?(.+)/.exec(path)?.[1];
+  if (inPath !== undefined) return ZONE_NAME.test(inPath) ? inPath : null;
+
   // A copied zone file does not tell its name. The name in /etc/timezone counts if that zone has
   // the same rule.
-  const name = linked ?? (await reader.text('/etc/timezone'))?.trim() ?? '';
-  const isRight =
-    ZONE_NAME.test(name) && (linked !== undefined || (await ruleOfZone(name, reader)) === rule);
-  return { name: isRight ? name : null, rule };
+  const name = (await reader.text('/etc/timezone'))?.trim() ?? '';
+  return (await ruleOfZone(name, reader)) === rule ? name : null;
+}
+
+/** Whether this machine has the data of a zone, with the same current rule. */
+const hasZoneData = async ({ name, rule }: Zone, reader: SmallFileReader): Promise<boolean> =>
+  name !== null && (await ruleOfZone(name, reader)) === rule;
+
+/** Says if a command on this node won't get its submitter's zone as it is. */
+export async function noticesOfZone(
+  zone: Zone,
+  { env, reader, maySet }: Account,
+): Promise<string[]> {
+  const { name, rule } = zone;
+  if (!maySet('TZ')) {
+    const isSame = (await zoneOf(env['TZ'], reader))?.rule === rule;
+    return isSame ? [] : ['keeps its own time zone, since it lets nobody set TZ (exec.env_allow)'];
+  }
+
+  // A zone without summer time has no rules that a program could miss.
+  const hasSummerTime = rule.includes(',');
+  if (name === null || !hasSummerTime || (await hasZoneData(zone, reader))) return [];
+  return [`lacks your data of the time zone ${name}, so the command got today's rule: TZ=${rule}`];
+}
+
+/** Sets TZ to the zone's name if this node has its data, and else to its current rule. */
+export async function variablesOfZone(
+  zone: Zone,
+  { env, reader, maySet }: Account,
+): Promise<Variables> {
+  const own = await zoneOf(env['TZ'], reader);
+  const isOwn = own?.name === zone.name && own.rule === zone.rule;
+  if (isOwn || !maySet('TZ')) return {};
+
+  const name = (await hasZoneData(zone, reader)) ? zone.name : null;
+  return { TZ: name ?? zone.rule };
 }

@@ -20,7 +20,7 @@ import {
   walkCommand,
   type WalkContext,
 } from './shell/command-walk.ts';
-import type { ClassWithReason } from './shell/inner-commands.ts';
+import type { ClassWithReason } from './classes/class-by-operands.ts';
 
 export const CLASS_REASON_CHARS_MAX = 200;
 

@@ -3,20 +3,14 @@
 //
 // This is no sandbox. What the line itself does not show passes: a script's content, a variable of
 // the caller, a link, or a line that is too long to parse.
-import { escapeControls, isAtOrBelow } from '../../util/index.ts';
 import { baseName, canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
-import { type Invocation, type OtherWord, walkCommand } from './shell/command-walk.ts';
+import { escapeControls, isAtOrBelow } from '../../util/index.ts';
 import { isDiskDevice, wordsWrittenBy } from './disk-writes.ts';
+import { type Invocation, type OtherWord, walkCommand } from './shell/command-walk.ts';
+import { startsOfFind, withPathsFromInput } from './shell/printed-paths.ts';
 import type { Argv } from './shell/shell-scope.ts';
-import { wordSet } from './word-lists.ts';
-import {
-  type Paths,
-  pathsOf,
-  PLACEHOLDER,
-  resolvePaths,
-  startsOfFind,
-  withPathsFromInput,
-} from './shell/word-paths.ts';
+import { type Paths, pathsOf, PLACEHOLDER, resolvePaths } from './shell/word-paths.ts';
+import { itemsBefore, wordSet } from './word-lists.ts';
 
 export type Destruction =
   | { readonly kind: 'removes root'; readonly program: string }
@@ -41,12 +35,10 @@ type Locate = (word: CommandArg) => string[];
 export function destructionOf(line: string, place: Place): Destruction | null {
   const { invocations, otherWords } = walkCommand({ kind: 'line', line }, { scripts: () => null });
   const ofCommands = invocations.flatMap((invocation) => {
-    const locate: Locate = (word) =>
-      absolutePaths(
-        withoutEmptyStart(withRealHome(word, otherWords), line, place),
-        invocation,
-        place,
-      );
+    const locate: Locate = (word) => {
+      const asInShell = withoutEmptyStart(withRealHome(word, otherWords), line, place);
+      return absolutePaths(asInShell, invocation, place);
+    };
     return [...removalsBy(invocation, locate, place), ...diskWritesBy(invocation, locate)];
   });
   const ofRedirections = otherWords
@@ -119,8 +111,8 @@ const RECURSIVE_OPTION = /^-[A-Za-z]*[rR]|^--r[a-z]*$/;
 function removesTrees(program: string, args: Argv): boolean {
   if (program === 'rimraf') return true;
   if (program !== 'rm' && program !== 'grm') return false;
-  const end = args.findIndex(({ text }) => text === '--');
-  const options = args.slice(0, end < 0 ? undefined : end).flatMap(pathsOf);
+
+  const options = itemsBefore(args, ({ text }) => text === '--').flatMap(pathsOf);
   return options.some((option) => RECURSIVE_OPTION.test(option));
 }
 
@@ -141,13 +133,11 @@ function findRemovesAll(args: Argv): boolean {
   if (words[action] === '-delete') return tests === '';
 
   const program = baseName(words[action + 1] ?? '');
+  // With `-type f`, the program gets no folders.
   const isRecursive = removesTrees(program, args.slice(action + 2)) && !words.includes('-type');
-  const getsFoundPaths = words.includes('{}');
-  return (
-    getsFoundPaths &&
-    ((tests === '' && (program === 'rm' || isRecursive)) ||
-      (isRecursive && TOPMOST_ENTRIES.test(tests)))
-  );
+  if (!words.includes('{}')) return false;
+  if (tests === '') return program === 'rm' || isRecursive;
+  return isRecursive && TOPMOST_ENTRIES.test(tests);
 }
 
 function absolutePaths(
@@ -216,10 +206,10 @@ function withoutEmptyStart(word: CommandArg, line: string, { variables }: Place)
 
 /** Takes `.`, `..` and needless slashes out of an absolute path. */
 function normalised(path: string): string {
-  const parts: string[] = [];
-  for (const part of path.split('/')) {
-    if (part === '..') parts.pop();
-    else if (part !== '' && part !== '.') parts.push(part);
+  const names: string[] = [];
+  for (const name of path.split('/')) {
+    if (name === '..') names.pop();
+    else if (name !== '' && name !== '.') names.push(name);
   }
-  return `/${parts.join('/')}`;
+  return `/${names.join('/')}`;
 }

@@ -1,10 +1,10 @@
 // Recognises long-running jobs, such as servers and shells: they may need no slot, and sync files
 // while they run.
 import type { JobSpec } from '../../protocol/job-spec.ts';
+import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import type { Classification } from './classify.ts';
 import type { Invocation } from './shell/command-walk.ts';
 import { SHELLS } from './shell/inner-commands.ts';
-import { canonicalName } from '../../settings/rules/command-pattern.ts';
 
 /** Light commands whose purpose is to wait or to go on for long. */
 const LASTING: ReadonlySet<string> = new Set(['sleep', 'wait', 'read', 'yes', 'suspend']);
@@ -27,17 +27,17 @@ export function isSlotless(
   const { command, terminal, batch, requires, serves } = spec;
   if (serves !== undefined) return true;
   if (batch !== undefined || requires.cpus !== null || requires.memory_bytes !== null) return false;
+
   const { invocations } = classified;
-  const text = command.kind === 'line' ? command.line : command.argv.join(' ');
   if (terminal !== null && invocations.some((one) => isInteractiveShell(one, true))) return true;
+
+  const text = command.kind === 'line' ? command.line : command.argv.join(' ');
   // A line that starts a server in the background also does foreground work, such as tests, which
   // needs a slot.
   if (classified.servesOrWatches) return !BACKGROUND.test(text) && !invocations.some(tailsDevNull);
-  return (
-    classified.class === 'light' &&
-    !invocations.some(({ name }) => LASTING.has(name)) &&
-    !LOOP.test(text)
-  );
+
+  const mayLast = invocations.some(({ name }) => LASTING.has(name)) || LOOP.test(text);
+  return classified.class === 'light' && !mayLast;
 }
 
 /** `tail -f /dev/null` is a way to sleep for ever. */
@@ -47,14 +47,14 @@ const tailsDevNull = ({ name, args }: Invocation): boolean =>
 /**
  * Whether files move both ways while a job runs: with `--live`, for a known server or watcher, and
  * for an interactive shell. Such a job runs until somebody ends it, so its end is too late for its
- * changes. `sync.returns` says that the job's changes come back at all. `typed` is the command
- * without its package scripts.
+ * changes.
  */
 export function isLive(
   { terminal, sync }: Pick<JobSpec, 'terminal' | 'sync'>,
   classified: Pick<Classification, 'servesOrWatches' | 'typed'>,
 ): boolean {
-  if (sync === null || !sync.returns) return false;
+  const changesComeBack = sync !== null && sync.returns;
+  if (!changesComeBack) return false;
   if (sync.live === true || classified.servesOrWatches) return true;
   return classified.typed.invocations.some((invocation) =>
     isInteractiveShell(invocation, terminal !== null),

@@ -8,7 +8,7 @@ export const setsJobCount = (word: string): boolean =>
   /^(?:-[Bikrsvw]*j|--jobs|--parallel)/.test(word);
 
 export function isParallelBuild({ name, args }: Invocation): boolean {
-  const words = args.map(({ text }) => text ?? '');
+  const words = args.map(({ text }) => text);
   switch (canonicalName(name)) {
     case 'make':
       return words.some(setsJobCount);

@@ -1,12 +1,17 @@
 // `PlacementRequest`: everything that placement needs to know about a command in order to choose
 // its node.
-import type { NodeId } from '../../util/index.ts';
 import { type Facts, sharePlatform } from '../../protocol/facts.ts';
 import type { Requirements, Target } from '../../protocol/job-spec.ts';
+import type { CommandClass } from '../../settings/rules/command-pattern.ts';
+import type { NodeId } from '../../util/index.ts';
 
-export type JobClass = 'bound' | 'heavy' | 'other' | 'light';
+export type JobClass = CommandClass;
 
-export type MustLeave = 'requirement' | 'containers';
+export type MustLeave =
+  /** This machine fails a requirement of the job, which counts as naming a node. */
+  | 'requirement'
+  /** This machine lacks the container tool that the command runs. */
+  | 'containers';
 
 /**
  * A command known to take fewer seconds than this here is not sent away: sending it costs about as
@@ -22,8 +27,7 @@ export interface PlacementRequest {
   readonly requires: Requirements;
   /**
    * Why automatic routing must choose another node, whatever its platform and the command's class;
-   * else absent. `requirement`: this machine fails one, which counts as naming a node.
-   * `containers`: it lacks the container tool.
+   * else absent.
    */
   readonly mustLeave?: MustLeave | undefined;
   /**

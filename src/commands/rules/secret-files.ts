@@ -40,8 +40,11 @@ const TOKEN =
 /** `token=${NAME}` takes the value from the environment, so it holds no secret. */
 const FROM_ENVIRONMENT = /[:=]\s*["']?\$\{?[A-Za-z_]\w*[^}\s]*\}?["']?\s*$/gm;
 
-/** With `content`, the file has to be read: see `holdsSecret`. */
-type Secrecy = 'secret' | 'content' | 'plain';
+type Secrecy =
+  | 'secret'
+  /** The name does not tell, so the file has to be read: see `holdsSecret`. */
+  | 'content'
+  | 'plain';
 
 /**
  * Classifies an untracked file by its name. A `.key` file among test data is plain, unless it

@@ -1,28 +1,16 @@
+// Tells the paths of the operating system from those of a user.
 import { isAtOrBelow } from '../../util/index.ts';
+import { wordsIn } from './word-lists.ts';
 
 /**
  * Paths that every machine has for itself. A command that names one of them may still run on
  * another node.
  */
-export const SYSTEM_PATHS: readonly string[] = [
-  [
-    '/bin',
-    '/sbin',
-    '/lib',
-    '/lib32',
-    '/lib64',
-    '/usr',
-    '/opt',
-    '/etc',
-    '/nix',
-    '/gnu',
-    '/snap',
-    '/home/linuxbrew',
-  ],
-  ['/System', '/Library', '/Applications', '/private/etc'],
-  ['/proc', '/sys', '/dev/null', '/dev/zero', '/dev/full', '/dev/random', '/dev/urandom'],
-  ['/dev/tty', '/dev/fd', '/dev/stdin', '/dev/stdout', '/dev/stderr'],
-].flat();
+export const SYSTEM_PATHS: readonly string[] =
+  wordsIn(`/bin /sbin /lib /lib32 /lib64 /usr /opt /etc /nix /gnu /snap /home/linuxbrew
+  /System /Library /Applications /private/etc
+  /proc /sys /dev/null /dev/zero /dev/full /dev/random /dev/urandom
+  /dev/tty /dev/fd /dev/stdin /dev/stdout /dev/stderr`);
 
 /** @param path absolute, without `.` and `..` */
 export const isSystemPath = (path: string): boolean =>

@@ -3,14 +3,12 @@
 import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
 import type { Invocation } from './shell/command-walk.ts';
 
-const RUNNERS: ReadonlySet<string> = new Set(['ctest', 'jest', 'mocha', 'pytest', 'vitest']);
+const TEST_RUNNERS: ReadonlySet<string> = new Set(['ctest', 'jest', 'mocha', 'pytest', 'vitest']);
 const WITH_SUBCOMMAND: ReadonlySet<string> = new Set(['cargo', 'go', 'playwright']);
 
 export function isTestRunner({ name, args }: Invocation): boolean {
   const tool = canonicalName(name);
   if (WITH_SUBCOMMAND.has(tool)) return operandsOf(tool, args).operands[0] === 'test';
-  return (
-    RUNNERS.has(tool) ||
-    ((tool === 'node' || tool === 'tsx') && args.some(({ text }) => text === '--test'))
-  );
+  if (tool === 'node' || tool === 'tsx') return args.some(({ text }) => text === '--test');
+  return TEST_RUNNERS.has(tool);
 }

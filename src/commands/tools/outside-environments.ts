@@ -11,7 +11,7 @@ import {
   type OutsideEnvironment,
 } from '../../protocol/job-spec.ts';
 import { escapeControls, isAtOrBelow } from '../../util/index.ts';
-import type { JobFolders } from '../outside-files.ts';
+import { isInProject, type JobFolders } from '../outside-files.ts';
 import type { StaysHere } from '../rules/placement-request.ts';
 import { isCalledByPath } from '../rules/shell/command-walk.ts';
 import { pathsOf, PLACEHOLDER } from '../rules/shell/word-paths.ts';
@@ -25,8 +25,7 @@ import {
   wayIntoEnvironment,
   type WayIntoEnvironment,
 } from './environment-folders.ts';
-import type { ToolCall } from './tool-calls.ts';
-import type { Caller } from './tool-needs.ts';
+import type { Caller, ToolCall } from './tool-calls.ts';
 
 export interface EnvironmentNeeds {
   readonly used: readonly OutsideEnvironment[];
@@ -59,26 +58,29 @@ const CHOOSES_ENVIRONMENT =
 const INTERPRETERS = ['python3', 'python'];
 
 export async function findOutsideEnvironments(
-  place: JobFolders,
+  job: JobFolders,
   caller: Caller,
   { isNamed, mayStartUnseen }: Doubts,
 ): Promise<EnvironmentNeeds> {
-  const chooser = await callThatChooses(place, caller);
+  const chooser = await callThatChooses(job, caller);
   if (chooser !== null) return staying(`\`${chooser}\` uses an environment outside the project`);
 
-  const { seen, hasOwn } = await waysOutside(place, caller);
-  const active = hasOwn ? null : await wayIntoActiveEnvironment(place, caller);
-  const folders = [...new Set([...seen, ...(active ? [active] : [])].map(({ folder }) => folder))];
+  const { seen, hasOwn } = await waysOutside(job, caller);
+  const active = hasOwn ? null : await wayIntoActiveEnvironment(job, caller);
+  const ways = active === null ? seen : [...seen, active];
+
+  const folders = [...new Set(ways.map(({ folder }) => folder))];
   if (folders.length > ENVIRONMENTS_MAX)
     return staying(`it uses more than ${ENVIRONMENTS_MAX} environments outside the project`);
 
   const needsFor = async (folder: string): Promise<EnvironmentNeeds> => {
-    const into = [...seen, ...(active ? [active] : [])].filter((way) => way.folder === folder);
-    const isSeen = seen.some((way) => way.folder === folder);
-    if (!isSeen && isNamed) return asOptional(await needsOf(folder, into, place, caller));
+    const into = ways.filter((way) => way.folder === folder);
+    const describe = () => describeEnvironment(folder, into, job, caller);
+    if (seen.some((way) => way.folder === folder)) return describe();
+    if (isNamed) return asOptional(await describe());
 
-    const isUsed = isSeen || (await mayStartUnseen(await programsIn(folder, caller.reader)));
-    return isUsed ? needsOf(folder, into, place, caller) : NO_ENVIRONMENTS;
+    const mayBeUsed = await mayStartUnseen(await programsIn(folder, caller.reader));
+    return mayBeUsed ? describe() : NO_ENVIRONMENTS;
   };
   const each = await Promise.all(folders.map(needsFor));
   return {
@@ -98,20 +100,14 @@ const staying = (text: string): EnvironmentNeeds => ({
   staysHere: { code: 'files', text: escapeControls(text) },
 });
 
-const isInProject = ({ roots }: JobFolders, path: string): boolean =>
-  roots.some((root) => isAtOrBelow(root, path));
-
 /** The words of a call that enters an environment which only that tool could find; else null. */
-async function callThatChooses(
-  place: JobFolders,
-  { calls, reader }: Caller,
-): Promise<string | null> {
+async function callThatChooses(job: JobFolders, { calls, reader }: Caller): Promise<string | null> {
   for (const { program, words } of calls) {
     const start = `${program} ${words[0] ?? ''}`;
     if (CHOOSES_ENVIRONMENT.test(start)) return start;
     if (start !== 'pipenv run') continue;
 
-    const own = [place.cwd, ...place.roots].map((folder) =>
+    const own = [job.cwd, ...job.roots].map((folder) =>
       isVirtualenv(join(folder, '.venv'), reader),
     );
     if (!(await Promise.all(own)).includes(true)) return start;
@@ -119,22 +115,21 @@ async function callThatChooses(
   return null;
 }
 
-/**
- * The ways by which the command's calls lead into environments outside of the project. `hasOwn`: it
- * also uses an environment of the project.
- */
-async function waysOutside(
-  place: JobFolders,
-  caller: Caller,
-): Promise<{ readonly seen: WayIntoEnvironment[]; readonly hasOwn: boolean }> {
+interface WaysOutside {
+  /** The ways by which the command's calls lead into environments outside of the project. */
+  readonly seen: readonly WayIntoEnvironment[];
+  /** The command also uses an environment of the project. */
+  readonly hasOwn: boolean;
+}
+
+async function waysOutside(job: JobFolders, caller: Caller): Promise<WaysOutside> {
   const makesEnvironment = ({ program, invocation }: ToolCall): boolean =>
     invocation.onlyRunsOthers && MAKE_ENVIRONMENT.has(program);
   const follow = async (call: ToolCall) => {
     const program = programOf(call, caller);
     const way = program === null ? null : await cachedWay(program, searchOf(call, caller));
-    return way === null
-      ? []
-      : [{ call, way, isOwn: isInProject(place, await realPathOf(way.folder)) }];
+    if (way === null) return [];
+    return [{ call, way, isOwn: isInProject(job, await realPathOf(way.folder)) }];
   };
   const followed = caller.calls.filter((call) => !makesEnvironment(call)).map(follow);
   const found = (await Promise.all(followed)).flat();
@@ -150,16 +145,16 @@ async function waysOutside(
 
 /**
  * An active environment has the PATH's Python. Tests start that one too, and so may the recipes of
- * task runners that nobody has read.
+ * tools such as just, if nobody has read them.
  */
 async function wayIntoActiveEnvironment(
-  place: JobFolders,
+  job: JobFolders,
   caller: Caller,
 ): Promise<WayIntoEnvironment | null> {
-  const search = searchOf({ folder: place.cwd, variables: {} }, caller);
+  const search = searchOf({ folder: job.cwd, variables: {} }, caller);
   const ways = await Promise.all(INTERPRETERS.map((name) => cachedWay(name, search)));
   const way = ways.find((one) => one !== null);
-  return way === undefined || isInProject(place, await realPathOf(way.folder)) ? null : way;
+  return way === undefined || isInProject(job, await realPathOf(way.folder)) ? null : way;
 }
 
 /** conda's `bin` also has programs such as `clear` and `reset`, which are words of any project. */
@@ -209,10 +204,10 @@ function cachedWay(program: string, search: ProgramSearch): Promise<WayIntoEnvir
 }
 
 /** Describes one environment so that another node can look for its like. */
-async function needsOf(
+async function describeEnvironment(
   folder: string,
   ways: readonly WayIntoEnvironment[],
-  place: JobFolders,
+  job: JobFolders,
   { env, reader }: Caller,
 ): Promise<EnvironmentNeeds> {
   const home = env['HOME'] ?? '/';
@@ -220,7 +215,7 @@ async function needsOf(
     home !== '/' && isAtOrBelow(home, folder) ? join('~', relative(home, folder)) : folder;
 
   // The project's scripts and links go along, so the node is asked for what they lead to.
-  const entries = ways.map(({ steps }) => steps.find(({ file }) => !isInProject(place, file)));
+  const entries = ways.map(({ steps }) => steps.find(({ file }) => !isInProject(job, file)));
   const isFoundAnywhere = (program: string): boolean =>
     !program.includes('/') || isSystemPath(program);
   const programs = [...new Set(entries.map((step) => step?.program ?? folder))];
@@ -228,7 +223,7 @@ async function needsOf(
     return staying(`it runs programs of the environment ${shown}, outside the project`);
 
   const { hash, linkedFolders } = await contentsOf(folder, reader);
-  const unsent = linkedFolders.find((path) => !isInProject(place, path));
+  const unsent = linkedFolders.find((path) => !isInProject(job, path));
   if (unsent !== undefined)
     return staying(`its environment ${shown} imports from ${unsent}, outside the project`);
 

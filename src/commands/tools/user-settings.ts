@@ -2,13 +2,14 @@
 // hashes are sent.
 import { createHash } from 'node:crypto';
 import { parse as parseToml, TomlError } from 'smol-toml';
-import { isTable, namesOf, type Variables } from '../../util/index.ts';
-import { looksSecret } from '../rules/environment/variable-tables.ts';
-import { TOOL_READS } from '../rules/tools/tool-reads.ts';
-import type { UserSettings } from '../rules/tools/tool-settings.ts';
+import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import type { Facts } from '../../protocol/facts.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs.ts';
-import { SmallFileReader } from '../../platform/small-file-reader.ts';
+import { isAtOrBelow, isTable, namesOf, type Variables } from '../../util/index.ts';
+import { looksSecret } from '../rules/environment/variable-tables.ts';
+import { readsOf, TOOL_READS } from '../rules/tools/tool-reads.ts';
+import type { UserSettings } from '../rules/tools/tool-settings.ts';
+import type { Caller, ToolCall } from './tool-calls.ts';
 
 const HASH_CHARS = 16;
 const KEYS_SHOWN_MAX = 3;
@@ -33,23 +34,25 @@ export interface Subject {
  * Adds the machine's own Rust target to the words, since its settings count although no command
  * names it.
  */
-const withTarget = ({ words, machine: { os, arch } }: Subject): string[] => [
-  ...words,
-  `${arch === 'arm64' ? 'aarch64' : 'x86_64'}-${os === 'darwin' ? 'apple-darwin' : 'unknown-linux-gnu'}`,
-];
+function withTarget({ words, machine }: Subject): string[] {
+  const processor = machine.arch === 'arm64' ? 'aarch64' : 'x86_64';
+  const platform = machine.os === 'darwin' ? 'apple-darwin' : 'unknown-linux-gnu';
+  return [...words, `${processor}-${platform}`];
+}
 
 /**
  * The paths at which a tool looks for the file: the `places` whose variable is set, or else those
  * in the home.
  */
 export function settingsPaths({ places }: UserSettings, env: Variables): string[] {
-  const filled = (mark: string): string[] =>
-    places.flatMap((place) => {
-      const [start = '', name = 'HOME'] = /^(?:~|\$(\w+))/.exec(place) ?? [];
-      return place.startsWith(mark) && env[name] ? `${env[name]}${place.slice(start.length)}` : [];
-    });
-  const chosen = filled('$');
-  return chosen.length > 0 ? chosen : filled('~');
+  const pathOf = (place: string): string[] => {
+    const [start = '', variable = 'HOME'] = /^(?:~|\$(\w+))/.exec(place) ?? [];
+    return env[variable] ? [`${env[variable]}${place.slice(start.length)}`] : [];
+  };
+
+  const byVariables = places.filter((place) => place.startsWith('$')).flatMap(pathOf);
+  if (byVariables.length > 0) return byVariables;
+  return places.filter((place) => place.startsWith('~')).flatMap(pathOf);
 }
 
 /**
@@ -61,27 +64,36 @@ export function settingsIn(
   text: string,
   whose: Subject,
 ): Map<string, string> {
+  const words = withTarget(whose);
+  const settings = form === 'toml' ? tomlEntries(text) : form(text);
+
   const hashes = new Map<string, string>();
-  for (const [whole, value] of form === 'toml' ? tomlEntries(text) : form(text)) {
-    const key = whole.slice(0, SETTING_CHARS_MAX);
-    // Secrets are recognised by variable names, so `nexusPass` and `env.A_TOKEN.value` are
-    // converted to that style.
-    const name = whole.replace(/\.value$/, '').replaceAll(/[.-]|(?<=[a-z])(?=[A-Z])/g, '_');
-    if (
-      !counts(key, withTarget(whose), value) ||
-      looksSecret(name.slice(-SETTING_CHARS_MAX), value)
-    )
-      continue;
+  for (const [wholeKey, value] of settings) {
+    const key = wholeKey.slice(0, SETTING_CHARS_MAX);
+    if (!counts(key, words, value) || isSecretSetting(wholeKey, value)) continue;
+
     // A key may come several times, as the properties of Maven's profiles do.
-    const [kept, reported] =
-      hashes.has(key) || hashes.size < SETTINGS_MAX - 1 ? [key, value] : [FURTHER, key + value];
-    // Credentials in a URL (`//user:password@`) are secret, too, so they are left out of the hash.
-    const hash = createHash('sha256').update(
-      (hashes.get(kept) ?? '') + reported.replaceAll(/\/\/[^\s/@]*@/g, '//'),
-    );
-    hashes.set(kept, hash.digest('hex').slice(0, HASH_CHARS));
+    const hasRoom = hashes.has(key) || hashes.size < SETTINGS_MAX - 1;
+    if (hasRoom) hashes.set(key, extendedHash(hashes.get(key), value));
+    else hashes.set(FURTHER, extendedHash(hashes.get(FURTHER), key + value));
   }
   return hashes;
+}
+
+/**
+ * Secrets are recognised by variable names, so `nexusPass` and `env.A_TOKEN.value` are converted to
+ * that style.
+ */
+function isSecretSetting(key: string, value: string): boolean {
+  const name = key.replace(/\.value$/, '').replaceAll(/[.-]|(?<=[a-z])(?=[A-Z])/g, '_');
+  return looksSecret(name.slice(-SETTING_CHARS_MAX), value);
+}
+
+/** Credentials in a URL (`//user:password@`) are secret, too, so they are left out of the hash. */
+function extendedHash(earlier: string | undefined, value: string): string {
+  const withoutLogins = value.replaceAll(/\/\/[^\s/@]*@/g, '//');
+  const hash = createHash('sha256').update((earlier ?? '') + withoutLogins);
+  return hash.digest('hex').slice(0, HASH_CHARS);
 }
 
 /**
@@ -101,17 +113,57 @@ function tomlEntries(text: string): (readonly [string, string])[] {
   }
 }
 
+/**
+ * The words that can choose among settings: the subcommand, which may be an alias, and the target.
+ */
+export function wordsThatChoose(calls: readonly ToolCall[]): string[] {
+  const words = calls.flatMap(({ operands, words: all }) => [
+    ...operands.slice(0, 1),
+    ...(/--target[ =](\S+)/.exec(all.join(' '))?.slice(1) ?? []),
+  ]);
+  return [...new Set(words)]
+    .filter((word) => word.length <= SETTING_CHARS_MAX)
+    .slice(0, SETTINGS_MAX);
+}
+
+/**
+ * The user's settings of the tools, for the executor to compare.
+ * @param root files below it are synced anyway
+ */
+export function toolSettings(
+  { calls, reader, env, machine }: Caller,
+  root: string | null,
+): Promise<ToolSettings[]> {
+  const settingsOf = (call: ToolCall) =>
+    readsOf(call.program).flatMap(({ settings = [] }) => settings);
+  const all = [...new Set(calls.flatMap(settingsOf))].filter(
+    (settings) =>
+      root === null || !settingsPaths(settings, env).some((place) => isAtOrBelow(root, place)),
+  );
+  return Promise.all(
+    all.map((settings) => {
+      const words = wordsThatChoose(calls.filter((call) => settingsOf(call).includes(settings)));
+      return readSettings(settings, { env, machine, words }, reader);
+    }),
+  );
+}
+
 export async function readSettings(
-  of: UserSettings,
+  settings: UserSettings,
   whose: Subject,
   reader: SmallFileReader,
 ): Promise<ToolSettings> {
-  const places = settingsPaths(of, whose.env);
-  const texts = await Promise.all(places.map((place) => reader.text(place)));
-  const at = texts.findIndex((text) => text !== null);
-  const isCut = at >= 0 && (await reader.isTruncated(places[at] ?? ''));
-  const hashes = isCut ? new Map([[UNREAD, '']]) : settingsIn(of, texts[at] ?? '', whose);
-  const all = { file: of.places[0], words: [...whose.words], hashes: Object.fromEntries(hashes) };
+  const paths = settingsPaths(settings, whose.env);
+  const texts = await Promise.all(paths.map((path) => reader.text(path)));
+  const foundAt = texts.findIndex((text) => text !== null);
+
+  const isCut = foundAt >= 0 && (await reader.isTruncated(paths[foundAt] ?? ''));
+  const hashes = isCut
+    ? new Map([[UNREAD, '']])
+    : settingsIn(settings, texts[foundAt] ?? '', whose);
+
+  const [file] = settings.places;
+  const all = { file, words: [...whose.words], hashes: Object.fromEntries(hashes) };
   return whose.isForOlder === true ? settingsForOlder(all) : all;
 }
 
@@ -137,23 +189,31 @@ export function settingsForOlder(all: ToolSettings): ToolSettings {
  */
 export async function otherSettings(
   theirs: readonly ToolSettings[],
-  of: Omit<Subject, 'words'>,
+  account: Omit<Subject, 'words'>,
 ): Promise<string[]> {
   const reader = new SmallFileReader();
-  const texts: string[] = [];
-  for (const { file, words, hashes } of theirs) {
-    const known = settingsNamed(file);
-    if (known === undefined) continue;
-    const own = (await readSettings(known, { ...of, words }, reader)).hashes;
-    const keys = Object.keys({ ...hashes, ...own }).filter(
-      (key) =>
-        key === UNREAD ||
-        (own[key] !== hashes[key] && known.counts(key, withTarget({ ...of, words }))),
-    );
-    if (keys.length > 0)
-      texts.push(
-        `has other settings than yours in ${file} (${namesOf(keys, keys.length, KEYS_SHOWN_MAX)})`,
-      );
+  const phrases: string[] = [];
+  for (const sent of theirs) {
+    const keys = await differingKeys(sent, account, reader);
+    if (keys.length === 0) continue;
+
+    const shown = namesOf(keys, keys.length, KEYS_SHOWN_MAX);
+    phrases.push(`has other settings than yours in ${sent.file} (${shown})`);
   }
-  return texts;
+  return phrases;
+}
+
+async function differingKeys(
+  { file, words, hashes: theirs }: ToolSettings,
+  account: Omit<Subject, 'words'>,
+  reader: SmallFileReader,
+): Promise<string[]> {
+  const settings = settingsNamed(file);
+  if (settings === undefined) return [];
+
+  const subject = { ...account, words };
+  const { hashes: ours } = await readSettings(settings, subject, reader);
+  const differs = (key: string): boolean =>
+    ours[key] !== theirs[key] && settings.counts(key, withTarget(subject));
+  return Object.keys({ ...theirs, ...ours }).filter((key) => key === UNREAD || differs(key));
 }

@@ -5,7 +5,7 @@ import { classify } from '../../../src/commands/rules/classify.ts';
 import { defaultClassLists } from '../../../src/commands/rules/classes/class-lists.ts';
 import { walkCommand } from '../../../src/commands/rules/shell/command-walk.ts';
 import { whatItChanges } from '../../../src/commands/outside-files.ts';
-import { callsOf } from '../../../src/commands/tools/tool-calls.ts';
+import { callsOf } from '../../../src/commands/tools/followed-calls.ts';
 import { whatIsOutside } from '../../../src/commands/tools/tool-needs.ts';
 import { SmallFileReader } from '../../../src/platform/small-file-reader.ts';
 import { thorough } from '../../fixtures/soak.ts';

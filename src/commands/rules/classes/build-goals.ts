@@ -57,7 +57,9 @@ function gradleTask(path: string): readonly string[] {
   if (typed.length < 2) return [task];
   const meant = ABBREVIATED_TASKS.filter((name) => {
     const words = camelWords(name);
-    return words.length === typed.length && typed.every((part, i) => words[i]?.startsWith(part));
+    return (
+      words.length === typed.length && typed.every((start, at) => words[at]?.startsWith(start))
+    );
   });
   return [task, ...meant];
 }
@@ -67,12 +69,13 @@ function gradleTask(path: string): readonly string[] {
  * deploy:deploy-file.
  */
 function mavenGoal(goal: string): readonly string[] {
-  const [first = '', ...more] = goal.replace(/@.*/, '').split(':');
-  const plugin =
-    more.length > 1
-      ? (more[0] ?? '').replace(/^maven-(?=.*-plugin$)|(?:-maven)?-plugin$/g, '')
-      : first;
-  return more.length === 0 ? [first] : [`${plugin}:${more.at(-1) ?? ''}`];
+  const coordinates = goal.replace(/@.*/, '').split(':');
+  // A phase such as `install` and a short form such as `deploy:deploy-file` stay as they are.
+  if (coordinates.length <= 2) return [coordinates.join(':')];
+
+  const [, artefact = ''] = coordinates;
+  const plugin = artefact.replace(/^maven-(?=.*-plugin$)|(?:-maven)?-plugin$/g, '');
+  return [`${plugin}:${coordinates.at(-1) ?? ''}`];
 }
 
 /** One word may hold several tasks: `clean; +core/publishLocal` is clean and publishLocal. */

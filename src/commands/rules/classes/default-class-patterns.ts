@@ -1,15 +1,13 @@
+// The built-in class lists: word-prefix patterns (see CommandPattern) by class. `[classes]` of
+// config.toml has the same shape and wins over them.
+//
+// - Installing dependencies (`npm ci`) and filling a local repository (`mvn install`,
+//   `go mod download`) are bound, because the result would stay on the other node.
+// - `docker ps` and the like are bound, because elsewhere they show another machine's state.
+// - Small changes of files (`mkdir`, `rm`, `cp`) are light, so that they stay here.
 import { phrasesIn as list } from '../word-lists.ts';
 
-/**
- * The built-in class lists: word-prefix patterns (see CommandPattern) by class. `[classes]` of
- * config.toml has the same shape and wins over them.
- *
- * - Installing dependencies (`npm ci`) and filling a local repository (`mvn install`,
- *   `go mod download`) are bound, because the result would stay on the other node.
- * - `docker ps` and the like are bound, because elsewhere they show another machine's state.
- * - Small changes of files (`mkdir`, `rm`, `cp`) are light, so that they stay here.
- */
-
+/** The patterns for some subcommands of one tool. */
 const of = (tool: string, text: string): string[] => list(text).map((word) => `${tool} ${word}`);
 
 /**

@@ -1,7 +1,9 @@
+// Collects words from the built-in class lists, so that an agent's hook can skip parsing lines that
+// can't be heavy.
 import { ALIASES, parsePattern } from '../../../settings/rules/command-pattern.ts';
-import { GOAL_TOOLS } from '../shell/inner-commands.ts';
 import { programsThatRunScripts } from '../shell/package-scripts.ts';
 import { programsThatRunTasks } from '../shell/wrappers.ts';
+import { GOAL_TOOLS } from './class-by-operands.ts';
 import { defaultClassPatterns } from './default-class-patterns.ts';
 
 /**
@@ -14,32 +16,27 @@ export interface HeavyWords {
   readonly goals: ReadonlySet<string>;
 }
 
-/**
- * Collects words from the built-in class lists, so that an agent's hook can skip parsing lines that
- * can't be heavy.
- */
 export function heavyWords(): HeavyWords {
+  const patterns = defaultClassPatterns.heavy
+    .map(parsePattern)
+    .flatMap((pattern) => (pattern.ok ? [pattern.value] : []));
+
+  // A pattern of weight 1 is a program's name alone.
   const programs = new Set([
     ...GOAL_TOOLS.keys(),
     ...programsThatRunScripts(),
     ...programsThatRunTasks(),
+    ...patterns.filter(({ weight }) => weight === 1).map(({ name }) => name),
   ]);
-  const patterns = defaultClassPatterns.heavy
-    .map(parsePattern)
-    .flatMap((pattern) => (pattern.ok ? [pattern.value] : []));
-  // A pattern of weight 1 is a program's name alone.
-  for (const { name, weight } of patterns) if (weight === 1) programs.add(name);
-  const tools = new Set(['node']);
+
   // `node --run SCRIPT` is in none of the lists.
-  const goals = new Set(['--run']);
-  for (const { name, operands, options } of patterns) {
-    if (programs.has(name)) continue;
-    tools.add(name);
-    goals.add(operands[0] ?? options[0] ?? '');
+  const withGoal = patterns.filter(({ name }) => !programs.has(name));
+  const tools = new Set(['node', ...withGoal.map(({ name }) => name)]);
+  const goals = withGoal.map(({ operands, options }) => operands[0] ?? options[0] ?? '');
+
+  for (const [alias, name] of ALIASES) {
+    if (programs.has(name)) programs.add(alias);
+    if (tools.has(name)) tools.add(alias);
   }
-  for (const [other, name] of ALIASES) {
-    if (programs.has(name)) programs.add(other);
-    if (tools.has(name)) tools.add(other);
-  }
-  return { programs, tools, goals };
+  return { programs, tools, goals: new Set(['--run', ...goals]) };
 }

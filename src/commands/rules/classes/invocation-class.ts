@@ -1,7 +1,7 @@
 // Finds the class of one call of a program, and the reason for it.
 import type { CommandClass } from '../../../settings/rules/command-pattern.ts';
 import type { Invocation, Walk } from '../shell/command-walk.ts';
-import { asksForHelpOrVersion, type ClassWithReason } from '../shell/inner-commands.ts';
+import { asksForHelpOrVersion, type ClassWithReason } from './class-by-operands.ts';
 import { type ClassLists, isStricter, matchClass } from './class-lists.ts';
 import { hasWatchOption, watchesAtTerminal } from './servers-and-watchers.ts';
 

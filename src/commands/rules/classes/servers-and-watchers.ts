@@ -2,8 +2,9 @@
 import { canonicalName, operandsOf } from '../../../settings/rules/command-pattern.ts';
 import type { Variables } from '../../../util/index.ts';
 import type { Invocation } from '../shell/command-walk.ts';
-import { asksForHelpOrVersion, GOAL_TOOLS } from '../shell/inner-commands.ts';
-import { scriptCallOf, servesByName } from '../shell/package-scripts.ts';
+import { asksForHelpOrVersion, GOAL_TOOLS } from './class-by-operands.ts';
+import { scriptCallOf } from '../shell/package-scripts.ts';
+import { servesByName } from './script-names.ts';
 import { type ClassLists, isListedAmong, matchClass } from './class-lists.ts';
 
 interface Circumstances {

@@ -5,11 +5,11 @@ import {
   type CommandArg,
   operandsOf,
 } from '../../../settings/rules/command-pattern.ts';
-import { splitMakeOption } from '../makefile.ts';
+import { splitMakeOption } from '../recipes/recipes.ts';
 import type { Invocation } from '../shell/command-walk.ts';
-import { classOfScriptName } from '../shell/package-scripts.ts';
-import { byNames, wordSet } from '../word-lists.ts';
+import { byNames, itemsBefore, wordSet } from '../word-lists.ts';
 import { isListedAmong } from './class-lists.ts';
+import { classOfScriptName } from './script-names.ts';
 
 /** Picks the tasks from a tool's words. None means its default task, and null another use of it. */
 type TaskReader = (tool: string, args: readonly CommandArg[]) => readonly string[] | null;
@@ -27,10 +27,8 @@ const allOperands = (tool: string, args: readonly CommandArg[]): readonly string
 };
 
 /** What follows `--` is for the task. */
-function beforeDashes(args: readonly CommandArg[]): readonly CommandArg[] {
-  const end = args.findIndex(({ text }) => text === '--');
-  return end < 0 ? args : args.slice(0, end);
-}
+const beforeDashes = (args: readonly CommandArg[]): readonly CommandArg[] =>
+  itemsBefore(args, ({ text }) => text === '--');
 
 /** Tasks that take arguments. After the first task, a path or an option's value is one of these. */
 function tasksAmongArguments(tool: string, args: readonly CommandArg[]): readonly string[] {
@@ -79,9 +77,8 @@ const TASK_READERS: ReadonlyMap<string, TaskReader> = byNames<TaskReader>({
   turbo: (tool, args) => tasksAmongArguments(tool, args[0]?.text === 'run' ? args.slice(1) : args),
   nx: (tool, args) => {
     const targets = valuesOf(NX_TARGET, args);
-    return targets.length > 0
-      ? targets
-      : (taskAfter('run')(tool, args) ?? firstOperand(tool, args));
+    if (targets.length > 0) return targets;
+    return taskAfter('run')(tool, args) ?? firstOperand(tool, args);
   },
   'lerna moon': taskAfter('run'),
   mise: taskAfter('run', 'r'),
@@ -101,7 +98,8 @@ export function tasksOf({
 }: Pick<Invocation, 'name' | 'args' | 'pathsFromInput'>): readonly string[] | null {
   const tool = canonicalName(name);
   const tasks = TASK_READERS.get(tool)?.(tool, args) ?? null;
-  return tasks?.length === 0 && pathsFromInput?.token === null ? [FROM_INPUT] : tasks;
+  const isInputAppended = pathsFromInput?.token === null;
+  return tasks?.length === 0 && isInputAppended ? [FROM_INPUT] : tasks;
 }
 
 /** These say what a task does if they begin or end its name: `test-api`, `spotlessCheck`. */

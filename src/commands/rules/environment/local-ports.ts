@@ -70,11 +70,8 @@ export const isProxyOnThisMachine = (name: string, value: string): boolean =>
 export function localPortsNamedBy(variables: ClientEnvironment): NamedPort[] {
   const found = Object.entries(variables).flatMap(([name, value]) => {
     if (describesMachine(name) || isProxy(name) || /^no_proxy$/i.test(name)) return [];
-    return namedBy(
-      name,
-      value,
-      ONLY_HOST.test(value) ? portOfHost(name, variables) : localPortsIn(value),
-    );
+    const ports = ONLY_HOST.test(value) ? portOfHost(name, variables) : localPortsIn(value);
+    return namedBy(name, value, ports);
   });
   return found.slice(0, FOUND_MAX);
 }
@@ -116,16 +113,20 @@ export const settingLinesOf = (text: string): string[] =>
  * set next to it.
  */
 export function localPortsInFile(file: string, text: string): NamedPort[] {
-  const lines = MENTION.test(text) ? settingLinesOf(text) : [];
+  if (!MENTION.test(text)) return [];
+  const lines = settingLinesOf(text);
   const settings = lines.map(settingIn);
-  const valuesOf = (some: string[][]): ClientEnvironment => Object.fromEntries(some);
+
   const found = lines.flatMap((line, at) => {
     if (!MENTION.test(line)) return [];
-    const [name = '', value = ''] = settings[at] ?? [];
-    if (!ONLY_HOST.test(value) || localPortsIn(line).length > 0)
-      return localPortsNamedBy({ [name]: line });
-    const near = [settings[at - 1] ?? [], settings[at + 1] ?? []];
-    return namedBy(file, value, portOfHost(name, valuesOf([...settings, ...near])));
+    const [name, value] = settingIn(line);
+    const isHostAlone = ONLY_HOST.test(value) && localPortsIn(line).length === 0;
+    if (!isHostAlone) return localPortsNamedBy({ [name]: line });
+
+    // The neighbours come last, so that their port wins over one that is set further away.
+    const neighbours = [settings[at - 1], settings[at + 1]].filter((one) => one !== undefined);
+    const around = Object.fromEntries([...settings, ...neighbours]);
+    return namedBy(file, value, portOfHost(name, around));
   });
   return found.slice(0, FOUND_MAX).map((one) => ({ ...one, by: file }));
 }
@@ -151,7 +152,11 @@ function localPortsIn(value: string): number[] {
  */
 function portOfHost(variable: string, variables: ClientEnvironment): number[] {
   if (!/host$/i.test(variable)) return [];
-  const given =
-    variables[variable.replace(/HOST$/, 'PORT').replace(/host$/, 'port').replace(/Host$/, 'Port')];
+
+  const ofPort = variable
+    .replace(/HOST$/, 'PORT')
+    .replace(/host$/, 'port')
+    .replace(/Host$/, 'Port');
+  const given = variables[ofPort];
   return given !== undefined && /^\d{1,5}$/.test(given) ? [Number(given)] : defaultPort(variable);
 }

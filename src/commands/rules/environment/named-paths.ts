@@ -19,14 +19,12 @@ export interface PathContext {
 }
 
 export interface OutsidePath {
+  /** The first path that lies neither in the project nor in a folder of the system. */
   readonly outside: string | null;
+  /** A path before that one lies in the project. */
   readonly isInProject: boolean;
 }
 
-/**
- * Finds the first path outside the project and system folders. `isInProject`: an earlier path lies
- * in the project.
- */
 export function findOutsidePath(value: string, { roots, topNames }: PathContext): OutsidePath {
   let isInProject = false;
   for (const { 0: path, index } of value.matchAll(PATH)) {
@@ -34,8 +32,11 @@ export function findOutsidePath(value: string, { roots, topNames }: PathContext)
     // a whole.
     const isAtRoot = (root: string): boolean =>
       value.startsWith(root, index) && ENDS_PATH.test(value.charAt(index + root.length));
-    if (!hasDotDot(path) && roots.some(isAtRoot)) isInProject = true;
-    else if (topNames.has(path.split('/')[1] ?? '') && (hasDotDot(path) || !isSystemPath(path)))
+    const isPath = topNames.has(path.split('/')[1] ?? '');
+    const mayLeadAnywhere = hasDotDot(path);
+
+    if (!mayLeadAnywhere && roots.some(isAtRoot)) isInProject = true;
+    else if (isPath && (mayLeadAnywhere || !isSystemPath(path)))
       return { outside: path, isInProject };
   }
   return { outside: null, isInProject };
@@ -46,6 +47,7 @@ export const systemPathsIn = (value: string): string[] =>
 
 const hasDotDot = (path: string): boolean => /\/\.\.(?:\/|$)/.test(path);
 
+/** Replaces the project's root by that of its tree, wherever a path in a value begins with it. */
 export function translatePaths(value: string, roots: readonly string[], tree: string): string {
   const names = roots
     .filter((root) => root !== tree)

@@ -10,6 +10,7 @@ import {
   PATH_CHARS_MAX,
   PATH_FIRST_MAX,
 } from '../../../protocol/job-spec.ts';
+import type { Variables } from '../../../util/index.ts';
 import type { SecretDecision } from '../secret-files.ts';
 import { isSystemPath } from '../system-paths.ts';
 import { isProxy, isProxyOnThisMachine } from './local-ports.ts';
@@ -51,9 +52,10 @@ export interface Submitter extends PathContext {
   readonly isOtherPlatform: boolean;
 }
 
-/** The part of a submitter's environment that its command gets on another node. */
+/** What a command gets of its submitter's environment on another node, and what it does not. */
 export interface PassedOn {
   readonly roots: readonly string[];
+  /** Values that are the same on any node. */
   readonly everywhere: Readonly<Record<string, string>>;
   /** Values that name places in the project, with their paths at this node. */
   readonly inProject: Readonly<Record<string, string>>;
@@ -68,6 +70,7 @@ export interface PassedOn {
   readonly outside: readonly { readonly name: string; readonly path: string }[];
   /** Not sent, because they are named like secrets and nobody has decided about them. */
   readonly secrets: readonly string[];
+  /** Not sent, because a message has no room for them, or their names are unusable. */
   readonly tooMuch: readonly string[];
   /**
    * Not sent, because each node has its own, although the user seems to have set them for this
@@ -78,76 +81,156 @@ export interface PassedOn {
   readonly ofPlatform: readonly string[];
 }
 
+/** The fields of `PassedOn` that have the variables which are sent. */
+const SENT_AS = ['everywhere', 'inProject', 'ifFound'] as const;
+type SentAs = (typeof SENT_AS)[number];
+
+/** The field of `PassedOn` that names a variable which is not sent. */
+type WithheldAs =
+  | 'secrets'
+  | 'tooMuch'
+  | 'ofMachine'
+  | 'ofPlatform'
+  /** None of these fields names it. */
+  | 'unlisted';
+
+interface Variable {
+  readonly name: string;
+  readonly value: string;
+  /** What the user has decided about it with `meshwork secrets`. */
+  readonly decision: SecretDecision | undefined;
+  /** It has the value that a login shell gives it, and nothing says that the command needs it. */
+  readonly isOfLogin: boolean;
+}
+
+interface Verdict {
+  readonly name: string;
+  /** The value as it would be sent. */
+  readonly value: string;
+  readonly fate: SentAs | WithheldAs;
+  /** A path outside the project, because of which the variable is not sent, or not whole. */
+  readonly outside: string | null;
+}
+
 /**
  * Chooses which variables of a submitter go to another node (docs/reference/commands.md,
  * "Environment of a command").
  */
-export function filterEnv(submitter: Submitter): PassedOn {
-  const { login, loginThere, named, decisions, roots } = submitter;
-  const variables = withoutServers(submitter.variables);
-  const everywhere: Record<string, string> = { ...named };
-  const inProject: Record<string, string> = {};
-  const ifFound: Record<string, string> = {};
-  const outside: { name: string; path: string }[] = [];
-  const secrets: string[] = [];
-  const tooMuch: string[] = [];
-  const ofPlatform: string[] = [];
-  const ofMachine: string[] = [];
-  const hasOwnProxy = Object.entries({ ...variables, ...named }).some(
-    ([name, value]) => isProxy(name) && login[name] !== value && !isProxyOnThisMachine(name, value),
-  );
-  let namesLeft = ENV_NAMES_MAX - Object.keys(named).length;
-  let charsLeft = PASSED_CHARS_MAX;
-  // If there is no room for all, those of the login give way.
-  const rankOf = (name: string): number => Number(login[name] === variables[name]);
-  const names = Object.keys(variables).toSorted();
-  for (const name of names.toSorted((one, other) => rankOf(one) - rankOf(other))) {
-    const value = variables[name] ?? '';
-    if (name === 'PATH' || Object.hasOwn(named, name) || functionIn(name) !== '') continue;
+export function filterEnv(given: Submitter): PassedOn {
+  const submitter = { ...given, variables: withoutServers(given.variables) };
+  const { named, roots } = submitter;
+
+  const wished = variablesToJudge(submitter).map((variable) => verdictOn(variable, submitter));
+  const verdicts = withinLimits(wished, ENV_NAMES_MAX - Object.keys(named).length);
+
+  const withFate = (fate: Verdict['fate']) => verdicts.filter((verdict) => verdict.fate === fate);
+  const sentAs = (fate: SentAs): Variables =>
+    Object.fromEntries(withFate(fate).map(({ name, value }) => [name, value]));
+  const withheldAs = (fate: WithheldAs): string[] => withFate(fate).map(({ name }) => name);
+  return {
+    roots,
+    everywhere: { ...named, ...sentAs('everywhere') },
+    inProject: sentAs('inProject'),
+    ifFound: sentAs('ifFound'),
+    path: Object.hasOwn(named, 'PATH') ? [] : pathFirst(submitter),
+    outside: verdicts.flatMap(({ name, outside: path }) => (path === null ? [] : { name, path })),
+    secrets: withheldAs('secrets'),
+    tooMuch: withheldAs('tooMuch'),
+    ofPlatform: withheldAs('ofPlatform'),
+    ofMachine: withheldAs('ofMachine'),
+  };
+}
+
+/** Those of the login come last, so that they give way if there is no room for all. */
+function variablesToJudge(submitter: Submitter): Variable[] {
+  const { variables, login, named, decisions } = submitter;
+  const travelsOtherwise = (name: string): boolean =>
+    name === 'PATH' || Object.hasOwn(named, name) || functionIn(name) !== '';
+  const isAsInLogin = (name: string): boolean => login[name] === variables[name];
+  const names = Object.keys(variables)
+    .filter((name) => !travelsOtherwise(name))
+    .toSorted()
+    .toSorted((one, other) => Number(isAsInLogin(one)) - Number(isAsInLogin(other)));
+
+  const sendsProxy = hasOwnProxy(submitter);
+  return names.map((name) => {
     const decision = Object.hasOwn(decisions, name) ? decisions[name] : undefined;
     // If a proxy variable is sent, NO_PROXY is sent with it, even if the login shell set NO_PROXY.
-    const goesWithProxy = hasOwnProxy && isNoProxy(name);
-    const isOfLogin = decision === undefined && login[name] === value && !goesWithProxy;
-    if (decision === 'skip' || (isOfLogin && isLeftToNode(name, loginThere))) continue;
-    if (decision === undefined && (describesMachine(name) || isProxyOnThisMachine(name, value))) {
-      if (isProxy(name) || (mayBeUserSet(name) && findOutsidePath(value, submitter).isInProject))
-        ofMachine.push(name);
-      continue;
-    }
-    if (decision === undefined && looksSecret(name, value)) {
-      if (!isAgentCredential(name, variables)) secrets.push(name);
-      continue;
-    }
-    if (value.length > ENV_VALUE_CHARS_MAX || !ANY_ENV_NAME.test(name)) {
-      tooMuch.push(name);
-      continue;
-    }
-    const isForOnePlatform = (isOfLogin ? loginFitsOnePlatform : fitsOnePlatform)(name, value);
-    if (decision === undefined && submitter.isOtherPlatform && isForOnePlatform) {
-      if (!namesToolFolder(name)) ofPlatform.push(name);
-      continue;
-    }
-    const sent = withoutOutsidePaths(name, value, submitter);
-    if (sent.outside !== null && !namesToolFolder(name)) outside.push({ name, path: sent.outside });
-    if (sent.value === null) continue;
-    const [place] = isOfLogin && !sent.isInProject ? systemPathsIn(sent.value) : [];
-    if (place !== undefined && (loginThere === undefined || !ENV_NAME.test(name))) {
-      if (sent.outside === null) outside.push({ name, path: place });
-      continue;
-    }
-    const chars = name.length + sent.value.length;
-    if (namesLeft <= 0 || chars > charsLeft) {
-      tooMuch.push(name);
-      continue;
-    }
+    const goesWithProxy = sendsProxy && isNoProxy(name);
+    const isOfLogin = decision === undefined && isAsInLogin(name) && !goesWithProxy;
+    return { name, value: variables[name] ?? '', decision, isOfLogin };
+  });
+}
+
+/** Whether the submitter has set a proxy beyond those of the login, which another node can reach. */
+const hasOwnProxy = ({ variables, named, login }: Submitter): boolean =>
+  Object.entries({ ...variables, ...named }).some(
+    ([name, value]) => isProxy(name) && login[name] !== value && !isProxyOnThisMachine(name, value),
+  );
+
+function verdictOn(variable: Variable, submitter: Submitter): Verdict {
+  const fate = whyWithheld(variable, submitter);
+  if (fate === null) return verdictByPaths(variable, submitter);
+  return { name: variable.name, value: variable.value, fate, outside: null };
+}
+
+/** Null if nothing but the paths in its value could keep the variable here. */
+function whyWithheld(variable: Variable, submitter: Submitter): WithheldAs | null {
+  const { name, value, decision, isOfLogin } = variable;
+  if (decision === 'skip') return 'unlisted';
+  if (isOfLogin && isLeftToNode(name, submitter.loginThere)) return 'unlisted';
+
+  const isTooMuch = value.length > ENV_VALUE_CHARS_MAX || !ANY_ENV_NAME.test(name);
+  if (decision === 'send') return isTooMuch ? 'tooMuch' : null;
+
+  if (describesMachine(name) || isProxyOnThisMachine(name, value))
+    return seemsSetForCommand(variable, submitter) ? 'ofMachine' : 'unlisted';
+  if (looksSecret(name, value))
+    return isAgentCredential(name, submitter.variables) ? 'unlisted' : 'secrets';
+  if (isTooMuch) return 'tooMuch';
+
+  const isForOnePlatform = isOfLogin ? loginFitsOnePlatform : fitsOnePlatform;
+  if (!submitter.isOtherPlatform || !isForOnePlatform(name, value)) return null;
+  return namesToolFolder(name) ? 'unlisted' : 'ofPlatform';
+}
+
+const seemsSetForCommand = ({ name, value }: Variable, context: PathContext): boolean =>
+  isProxy(name) || (mayBeUserSet(name) && findOutsidePath(value, context).isInProject);
+
+function verdictByPaths(variable: Variable, submitter: Submitter): Verdict {
+  const { name, isOfLogin } = variable;
+  const cleaned = withoutOutsidePaths(name, variable.value, submitter);
+  const { value } = cleaned;
+  const outside = namesToolFolder(name) ? null : cleaned.outside;
+  if (value === null) return { name, value: '', fate: 'unlisted', outside };
+  if (cleaned.isInProject) return { name, value, fate: 'inProject', outside };
+
+  const [systemPath] = isOfLogin ? systemPathsIn(value) : [];
+  if (systemPath === undefined) return { name, value, fate: 'everywhere', outside };
+
+  const canNodeLookForIt = submitter.loginThere !== undefined && ENV_NAME.test(name);
+  if (canNodeLookForIt) return { name, value, fate: 'ifFound', outside };
+  return {
+    name,
+    value,
+    fate: 'unlisted',
+    outside: cleaned.outside === null ? systemPath : outside,
+  };
+}
+
+/** Withholds the variables for which a message has no more room, in their order. */
+function withinLimits(verdicts: readonly Verdict[], namesMax: number): Verdict[] {
+  let namesLeft = namesMax;
+  let charsLeft = PASSED_CHARS_MAX;
+  return verdicts.map((verdict) => {
+    if (!SENT_AS.some((fate) => fate === verdict.fate)) return verdict;
+
+    const chars = verdict.name.length + verdict.value.length;
+    if (namesLeft <= 0 || chars > charsLeft) return { ...verdict, fate: 'tooMuch' };
     namesLeft -= 1;
     charsLeft -= chars;
-    if (place === undefined) (sent.isInProject ? inProject : everywhere)[name] = sent.value;
-    else ifFound[name] = sent.value;
-  }
-  const path = Object.hasOwn(named, 'PATH') ? [] : pathFirst(submitter);
-  const withheld = { outside, secrets, tooMuch, ofPlatform, ofMachine };
-  return { roots, everywhere, inProject, ifFound, path, ...withheld };
+    return verdict;
+  });
 }
 
 const isNoProxy = (name: string): boolean => /^no_proxy$/i.test(name);
@@ -160,15 +243,21 @@ const isLeftToNode = (name: string, loginThere: Submitter['loginThere']): boolea
   isProxy(name) ||
   isNoProxy(name);
 
-type SentValue = OutsidePath & { readonly value: string | null };
+interface SentValue extends OutsidePath {
+  /** Null if nothing of it may be sent. */
+  readonly value: string | null;
+}
 
 /**
  * Removes entries outside project and system folders from a path list. Other values are sent whole
  * or not at all.
  */
 function withoutOutsidePaths(name: string, value: string, context: PathContext): SentValue {
-  const whole = findOutsidePath(value, context);
-  if (!isPathList(name, value)) return { value: whole.outside === null ? value : null, ...whole };
+  if (!isPathList(name, value)) {
+    const found = findOutsidePath(value, context);
+    return { ...found, value: found.outside === null ? value : null };
+  }
+
   const checked = value.split(':').map((entry) => ({ entry, ...findOutsidePath(entry, context) }));
   const kept = checked.filter((entry) => entry.outside === null);
   const isEmpty = kept.every(({ entry }) => entry === '') && kept.length < checked.length;
@@ -190,26 +279,30 @@ function isPathList(name: string, value: string): boolean {
  * Entries to prepend to the executor's PATH: the project's, and on the same platform non-login
  * system folders.
  */
-function pathFirst({ variables, login, isOtherPlatform, ...ground }: Submitter): string[] {
-  const usual = new Set((login['PATH'] ?? '').split(':'));
+function pathFirst(submitter: Submitter): string[] {
+  const { variables, login, isOtherPlatform } = submitter;
   const entries = [...new Set((variables['PATH'] ?? '').split(':'))].filter(
     (entry) => entry !== '' && entry.length <= PATH_CHARS_MAX,
   );
-  const isOfProject = (entry: string): boolean =>
-    entry.startsWith('/')
-      ? findOutsidePath(entry, ground).isInProject
-      : !/^(?:\.\.|~)(?:\/|$)/.test(entry);
-  const ofProject = entries.filter(isOfProject);
+
+  const ofProject = entries.filter((entry) => isEntryInProject(entry, submitter));
   if (isOtherPlatform) return ofProject.slice(0, PATH_FIRST_MAX);
+
+  const ofLogin = new Set((login['PATH'] ?? '').split(':'));
   const ofSystem = entries.filter(
-    (entry) => !usual.has(entry) && !ofProject.includes(entry) && isSystemPath(entry),
+    (entry) => !ofLogin.has(entry) && !ofProject.includes(entry) && isSystemPath(entry),
   );
   return [...ofProject, ...ofSystem].slice(0, PATH_FIRST_MAX);
 }
 
+function isEntryInProject(entry: string, context: PathContext): boolean {
+  if (entry.startsWith('/')) return findOutsidePath(entry, context).isInProject;
+  return !/^(?:\.\.|~)(?:\/|$)/.test(entry);
+}
+
 /**
- * The command's variables at its executor. `tree`: the project's root there; null leaves paths as
- * they are here.
+ * The command's variables at its executor.
+ * @param tree the project's root there; null leaves paths as they are here
  */
 export function variablesThere(
   { roots, everywhere, inProject, ifFound, path }: PassedOn,
@@ -219,6 +312,8 @@ export function variablesThere(
     tree === null ? value : translatePaths(value, roots, tree);
   const moved = Object.entries(inProject).map(([name, value]) => [name, there(value)]);
   const all: [string, string][] = Object.entries({ ...everywhere, ...Object.fromEntries(moved) });
+
+  // Names such as `a.b` have a field of their own.
   const odd = all.filter(([name]) => !ENV_NAME.test(name));
   return {
     env: Object.fromEntries(all.filter(([name]) => ENV_NAME.test(name))),

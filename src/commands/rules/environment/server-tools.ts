@@ -2,17 +2,18 @@
 // between views. A command sees its project at the origin's path in a view. A server that was
 // started outside, or in another view, finds other files at that path. This table says for each
 // tool how its commands are kept from such a server.
+
 /**
  * Every command in a view has this variable. It names a folder with a short path that only this
  * view has.
  */
 export const VIEW_VARIABLE = 'MW_VIEW';
-/**
- * Placeholders in the table: the view's private folder, a persistent folder beside the tree, and a
- * port.
- */
+
+/** Stands in the table for the view's private folder. */
 const OWN = '<own>';
+/** Stands in the table for a folder beside the tree, which outlives the view. */
 const KEPT = '<kept>';
+/** Stands in the table for a port that only this view uses. */
 const PORT = '<port>';
 
 interface ServerTool {
@@ -21,6 +22,7 @@ interface ServerTool {
    * only with `--env`.
    */
   readonly variables?: Readonly<Record<string, string>>;
+  /** These words are added to the values that the variables have already. */
   readonly appended?: Readonly<Record<string, string>>;
   /**
    * For programs that no variable controls: the shell line that runs instead. `$mw_program` is the
@@ -125,13 +127,17 @@ export const withPlaces = (text: string, places: ServerPlaces): string =>
 export function withoutServers(
   variables: Readonly<Record<string, string>>,
 ): Record<string, string> {
-  const own = variables[VIEW_VARIABLE] ?? '';
+  const viewFolder = variables[VIEW_VARIABLE] ?? '';
   const rest = { ...variables };
   delete rest[VIEW_VARIABLE];
+
   // A value that turns a server off is right on every node.
   for (const [name, value] of SERVER_VARIABLES) if (rest[name] !== value) delete rest[name];
-  for (const [name, words] of own === '' ? [] : APPENDED_WORDS) {
-    const value = (rest[name] ?? '').replaceAll(words.replace(OWN, own), '').trim();
+  if (viewFolder === '') return rest;
+
+  // The submitter runs in a view itself, which has appended words to its variables.
+  for (const [name, words] of APPENDED_WORDS) {
+    const value = (rest[name] ?? '').replaceAll(words.replace(OWN, viewFolder), '').trim();
     if (value === '') delete rest[name];
     else rest[name] = value;
   }

@@ -9,79 +9,102 @@ const NAMES_SHOWN_MAX = 5;
 const TOOLCHAIN_NAMES_SHOWN_MAX = 20;
 
 /** The variables that were not sent, and that the notices of a command may name. */
-export const withheldNames = (
-  { outside, ifFound, tooMuch, secrets, ofPlatform, ofMachine }: PassedOn,
-  hasFailed: boolean,
-) =>
-  [
-    outside.map(({ name }) => name),
-    Object.keys(ifFound),
-    tooMuch,
-    ofMachine,
-    secrets,
-    hasFailed ? ofPlatform : [],
-  ].flat();
+export function withheldNames(passed: PassedOn, hasFailed: boolean): string[] {
+  const { outside, ifFound, tooMuch, ofMachine, secrets, ofPlatform } = passed;
+  const ofAnyResult = [
+    ...outside.map(({ name }) => name),
+    ...Object.keys(ifFound),
+    ...tooMuch,
+    ...ofMachine,
+    ...secrets,
+  ];
+  return hasFailed ? [...ofAnyResult, ...ofPlatform] : ofAnyResult;
+}
+
+interface VariableNotices {
+  /** These go with every result. */
+  readonly notices: readonly string[];
+  /** These are shown only if the command fails. */
+  readonly onFailure: readonly string[];
+}
 
 /**
- * Notices about variables that were not sent, or not whole: some for every result, others only if
- * the command fails.
+ * Notices about variables that were not sent, or not whole.
  * @param isMentioned chooses which of the unsent variables the notices may name
  */
 export function noticesOf(
   passed: PassedOn,
   isMentioned: (name: string) => boolean = () => true,
-): { readonly notices: readonly string[]; readonly onFailure: readonly string[] } {
-  const { everywhere, inProject } = passed;
-  const secrets = passed.secrets.filter(isMentioned);
-  const ofPlatform = passed.ofPlatform.filter(isMentioned);
+): VariableNotices {
+  const isSent = (name: string): boolean =>
+    Object.hasOwn(passed.everywhere, name) || Object.hasOwn(passed.inProject, name);
+  const shortened = passed.outside.filter(({ name }) => isSent(name));
+  const outside = passed.outside.filter(({ name }) => !isSent(name) && isMentioned(name));
+  const ifFound = Object.keys(passed.ifFound).filter(isMentioned);
   const tooMuch = passed.tooMuch.filter(isMentioned);
   const ofMachine = passed.ofMachine.filter(isMentioned);
-  const isSent = (name: string): boolean =>
-    Object.hasOwn(everywhere, name) || Object.hasOwn(inProject, name);
-  const outside = passed.outside.filter(({ name }) => isSent(name) || isMentioned(name));
-  const placesOf = (ofSent: boolean): string[] =>
-    outside
-      .filter(({ name }) => isSent(name) === ofSent)
-      .map(({ name, path }) => `${name} (${path})`);
-  const isPlain = [...outside.map(({ name }) => name), ...secrets, ...ofPlatform].every((name) =>
-    ENV_NAME.test(name),
-  );
-  const option = isPlain
-    ? '`--env NAME`'
-    : '`--env NAME` (for a name such as a.b: `env a.b=VALUE` in the command)';
+  const secrets = passed.secrets.filter(isMentioned);
+  const ofPlatform = passed.ofPlatform.filter(isMentioned);
+
+  const withPaths = [...shortened, ...outside].map(({ name }) => name);
+  const option = optionThatSends([...withPaths, ...secrets, ...ofPlatform]);
   const byOption = `; ${option} sends one all the same`;
-  const notSent = (
-    why: string,
-    names: readonly string[],
-    remedy = byOption,
-    shownMax?: number,
-  ): string[] =>
-    names.length === 0
-      ? []
-      : [`variables not sent, since ${why}: ${brief(names, shownMax)}${remedy}`];
-  const shortened = `variables sent without their entries outside the project: ${brief(placesOf(true))}; ${option} sends one whole`;
-  const plain = secrets.filter((name) => ENV_NAME.test(name)).slice(0, NAMES_SHOWN_MAX);
-  const consent = `; \`${cliCommand(`secrets send ${plain.join(' ')}`)}\` lets them go along with this project, ${option} with one command, and \`secrets skip\` ends this notice`;
-  const ifFound = Object.keys(passed.ifFound).filter(isMentioned);
-  const unsure = `variables sent only if the node has the places that they name: ${brief(ifFound)}${byOption}`;
-  const foreign = 'they are for the toolchain of this platform and the command ran on another';
+
+  const notices = [
+    notSent('they name places outside the project', outside.map(withPath), byOption),
+    noticeOf(
+      'sent without their entries outside the project',
+      shortened.map(withPath),
+      `; ${option} sends one whole`,
+    ),
+    noticeOf('sent only if the node has the places that they name', ifFound, byOption),
+    notSent('they are too long or too many', tooMuch, ''),
+    notSent('each node has its own', ofMachine.filter(mayBeUserSet), byOption),
+    // A test may skip itself without its key, so a pass is no proof that the command did not need it.
+    notSent('they are named like secrets', secrets, remedyForSecrets(secrets, option) ?? byOption),
+  ];
+  const onFailure = [
+    notSent(
+      'they are for the toolchain of this platform and the command ran on another',
+      ofPlatform,
+      byOption,
+      TOOLCHAIN_NAMES_SHOWN_MAX,
+    ),
+    notSent('they name a proxy on this machine', ofMachine.filter(isProxy), byOption),
+  ];
   return {
-    notices: [
-      ...notSent('they name places outside the project', placesOf(false)),
-      ...(placesOf(true).length === 0 ? [] : [shortened]),
-      ...(ifFound.length === 0 ? [] : [unsure]),
-      ...notSent('they are too long or too many', tooMuch, ''),
-      ...notSent('each node has its own', ofMachine.filter(mayBeUserSet)),
-      // A test may skip itself without its key, so a pass is no proof that the command did not need
-      // it.
-      ...notSent('they are named like secrets', secrets, plain.length === 0 ? undefined : consent),
-    ],
-    onFailure: [
-      ...notSent(foreign, ofPlatform, undefined, TOOLCHAIN_NAMES_SHOWN_MAX),
-      ...notSent('they name a proxy on this machine', ofMachine.filter(isProxy)),
-    ],
+    notices: notices.filter((notice) => notice !== null),
+    onFailure: onFailure.filter((notice) => notice !== null),
   };
 }
 
-const brief = (names: readonly string[], shownMax = NAMES_SHOWN_MAX): string =>
-  namesOf(names, names.length, shownMax);
+const withPath = ({ name, path }: PassedOn['outside'][number]): string => `${name} (${path})`;
+
+/** `--env` takes only the names that a shell takes. */
+function optionThatSends(names: readonly string[]): string {
+  if (names.every((name) => ENV_NAME.test(name))) return '`--env NAME`';
+  return '`--env NAME` (for a name such as a.b: `env a.b=VALUE` in the command)';
+}
+
+/** Null if `secrets send` would take none of these names. */
+function remedyForSecrets(secrets: readonly string[], option: string): string | null {
+  const names = secrets.filter((name) => ENV_NAME.test(name)).slice(0, NAMES_SHOWN_MAX);
+  if (names.length === 0) return null;
+
+  const command = cliCommand(`secrets send ${names.join(' ')}`);
+  return `; \`${command}\` lets them go along with this project, ${option} with one command, and \`secrets skip\` ends this notice`;
+}
+
+const notSent = (why: string, names: readonly string[], remedy: string, shownMax?: number) =>
+  noticeOf(`not sent, since ${why}`, names, remedy, shownMax);
+
+/** Null if there is no variable to name. */
+function noticeOf(
+  fate: string,
+  names: readonly string[],
+  remedy: string,
+  shownMax = NAMES_SHOWN_MAX,
+): string | null {
+  if (names.length === 0) return null;
+  return `variables ${fate}: ${namesOf(names, names.length, shownMax)}${remedy}`;
+}

@@ -1,4 +1,6 @@
 // Tables of the environment variables that are not sent to other nodes, by the reason why not.
+import type { Variables } from '../../../util/index.ts';
+
 /** These describe one machine, login or terminal, so they would be wrong on another node. */
 const MACHINE_OR_SESSION = [
   'HOME USER USERNAME LOGNAME MAIL SHELL SHLVL PWD OLDPWD _ HOSTNAME HOSTTYPE OSTYPE MACHTYPE INIT_CWD',
@@ -128,23 +130,22 @@ const isOfAgent = matcherOf(OF_AGENTS, 'i');
 export function providerOf(name: string): string | null {
   if (!isOfAgent(name)) return null;
   const pattern = OF_AGENTS.split(' ').find((one) => matcherOf(one, 'i')(name));
-  return (
-    pattern
-      ?.toLowerCase()
-      .match(/[a-z]+/g)
-      ?.at(-1) ?? null
-  );
+  const words = pattern?.toLowerCase().match(/[a-z]+/g);
+  return words?.at(-1) ?? null;
 }
 
 /**
  * Whether an agent may log in with this variable. Notices omit these, or the agent might obey one
  * and send its key.
  */
-export const isAgentCredential = (name: string, env: Readonly<Record<string, string>>): boolean =>
-  (isOfAgent(name) && (isNamedLikeSecret(name) || describesMachine(name))) ||
-  (name.startsWith('AWS_') && isNamedLikeSecret(name) && 'CLAUDE_CODE_USE_BEDROCK' in env) ||
-  (name === 'GOOGLE_APPLICATION_CREDENTIALS' &&
-    ('CLAUDE_CODE_USE_VERTEX' in env || 'GEMINI_CLI' in env));
+export function isAgentCredential(name: string, env: Variables): boolean {
+  if (isOfAgent(name) && (isNamedLikeSecret(name) || describesMachine(name))) return true;
+
+  // The keys of a cloud count only if the environment shows that an agent logs in there.
+  if (name.startsWith('AWS_')) return isNamedLikeSecret(name) && 'CLAUDE_CODE_USE_BEDROCK' in env;
+  const usesGoogle = 'CLAUDE_CODE_USE_VERTEX' in env || 'GEMINI_CLI' in env;
+  return name === 'GOOGLE_APPLICATION_CREDENTIALS' && usesGoogle;
+}
 
 export const looksSecret = (name: string, value: string): boolean =>
   isNamedLikeSecret(name.replaceAll(/\W/g, '_')) && !SWITCH.test(value);

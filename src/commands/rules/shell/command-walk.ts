@@ -16,46 +16,34 @@ import {
   type CommandArg,
 } from '../../../settings/rules/command-pattern.ts';
 import { quoteWord } from '../../../util/index.ts';
-import {
-  type ClassWithReason,
-  type InnerCommands,
-  type Input,
-  NOTHING,
-  seeThroughWrappers,
-  SHELLS,
-} from './inner-commands.ts';
-import { classOfScriptName, type ScriptCall, scriptCallOf } from './package-scripts.ts';
+import type { ClassWithReason } from '../classes/class-by-operands.ts';
+import { classOfScriptName } from '../classes/script-names.ts';
+import { type InnerCommands, type Input, seeThroughWrappers, SHELLS } from './inner-commands.ts';
+import { RUN_ALL_PROGRAMS, type ScriptCall, scriptCallOf } from './package-scripts.ts';
+import { type PathsFromInput, pathsFromInputOf, withPathsFromInput } from './printed-paths.ts';
 import { hasParenthesisAfter, parseShellLine } from './shell-line.ts';
 import {
   addValue,
-  ANY_NAMES,
+  allParametersOf,
+  ANY_PARAMETERS,
   applyBuiltin,
   type Argv,
-  define,
-  expandFirst,
+  assignForCommands,
+  defineFunction,
+  expandBackgroundPid,
+  expandProgram,
   fork,
-  ownProcess,
+  keepChangesOfFunction,
   rememberVariable,
   type Scope,
+  type ShellFunction,
+  startScope,
   UNKNOWN_DIRECTORY,
   withInput,
   withParameters,
 } from './shell-scope.ts';
-import {
-  assignedPaths,
-  expandWord,
-  literal,
-  LOCAL_NAMES,
-  type Paths,
-  type PathsFromInput,
-  pathsFromInputOf,
-  pathsOf,
-  PLACEHOLDER,
-  printedBy,
-  UNKNOWN,
-  withAssigned,
-  withPathsFromInput,
-} from './word-paths.ts';
+import { assignedPaths, expandWord, printedBy, withAssigned } from './word-expansion.ts';
+import { literal, LOCAL_NAMES, type Paths, pathsOf } from './word-paths.ts';
 
 /** Depth of commands within commands: `bash -c`, `eval`, package scripts, wrappers. */
 const UNWRAP_DEPTH_MAX = 24;
@@ -67,7 +55,7 @@ const TREE_LEVELS_MAX = 320;
  */
 const INVOCATIONS_MAX = 65_536;
 const SCRIPTS_MAX = 64;
-const CALLS_MAX = 16;
+const FUNCTION_CALLS_MAX = 16;
 /** The most functions that are tracked for one shell. */
 const FUNCTIONS_MAX = 64;
 /** Longest text that is parsed. Commands are always shorter, package scripts may not be. */
@@ -75,9 +63,12 @@ const LINE_CHARS_MAX = 131_072;
 
 /** One call of a program. */
 export interface Invocation {
+  /** The program's name, without its folder. */
   readonly name: string;
   readonly argv: Argv;
+  /** `argv` without the program. */
   readonly args: Argv;
+  /** The program has to be found on the caller's PATH. */
   readonly onPath: boolean;
   /** The program may come from node_modules, a virtualenv or the like, so PATH need not have it. */
   readonly hasOwnSearchPath: boolean;
@@ -89,7 +80,7 @@ export interface Invocation {
   readonly classByArguments: ClassWithReason | null;
   /** The package script or wrapper that runs it, named in reasons. */
   readonly via: string | null;
-  /** The names of the package scripts that it is a part of, the outermost first. */
+  /** The names of the package scripts that it belongs to, the outermost first. */
   readonly scripts: readonly string[];
   /** The directory that an earlier `cd` chose, as `directoryAt` returns it. */
   readonly directory: string | null;
@@ -97,6 +88,7 @@ export interface Invocation {
   readonly folders: Paths;
   /** The paths that xargs or find adds to its words. */
   readonly pathsFromInput: PathsFromInput | null;
+  /** The text of its here-document or here-string. */
   readonly hereDoc: string | null;
   /**
    * The variables that the line has set for the command. Their values may hold placeholders (see
@@ -115,13 +107,20 @@ export const isCalledByPath = ({ argv }: Invocation): boolean =>
  */
 export interface OtherWord extends Pick<Invocation, 'directory' | 'folders' | 'scripts'> {
   readonly word: CommandArg;
-  /**
-   * The word's role. An `assignment` has no command, and `environment` is an assignment before a
-   * command. `argument` is a word of a function call that is not followed. `value` is an item of a
-   * loop or the operand of a test.
-   */
-  readonly place: RedirectOperator | 'assignment' | 'environment' | 'argument' | 'value';
+  readonly place: PlaceOfWord;
 }
+
+type PlaceOfWord =
+  /** It is the target of this redirection. */
+  | RedirectOperator
+  /** It is an assignment without a command. */
+  | 'assignment'
+  /** It is an assignment before a command. */
+  | 'environment'
+  /** It is a word of a function call that is not followed. */
+  | 'argument'
+  /** It is an item of a loop, or the operand of a test. */
+  | 'value';
 
 export interface Walk {
   /** The syntax tree of the line; null for an argv and for a line that was not parsed. */
@@ -134,7 +133,7 @@ export interface Walk {
   readonly hasHitLimit: boolean;
 }
 
-/** What the user has typed: a walk without the parts that package scripts add. */
+/** What the user has typed: a walk without what package scripts add. */
 export type TypedCommands = Pick<Walk, 'invocations' | 'otherWords'>;
 
 export const typedOf = ({ invocations, otherWords }: Walk): TypedCommands => ({
@@ -160,25 +159,7 @@ export interface WalkContext {
 
 export function walkCommand(command: Command, context: WalkContext): Walk {
   const walker = new Walker(context);
-  const scope: Scope = {
-    source: '',
-    depth: 0,
-    via: null,
-    directory: null,
-    folders: [PLACEHOLDER.start],
-    values: new Map(),
-    stdinLines: UNKNOWN,
-    pathsFromInput: null,
-    callerEnv: (name) =>
-      context.env !== undefined && Object.hasOwn(context.env, name) ? context.env[name] : undefined,
-    pathUnknown: false,
-    hasOwnSearchPath: false,
-    variables: new Map(),
-    assigned: {},
-    functions: new Map(),
-    runningScripts: [],
-    piped: false,
-  };
+  const scope = startScope(context.env);
   try {
     if (command.kind === 'line') walker.tree = walker.followLine(command.line, scope);
     else walker.followArgv(command.argv.map(literal), scope, NO_INPUT);
@@ -190,7 +171,17 @@ export function walkCommand(command: Command, context: WalkContext): Walk {
   return walker;
 }
 
-const NO_INPUT: Input = { piped: false, hereDoc: null };
+const NO_INPUT: Input = { isPiped: false, hereDoc: null };
+
+/** These run their command in the same shell, so `builtin cd` changes the directory. */
+const IN_SAME_SHELL = new Set(['builtin', 'command', 'eval', 'time']);
+/**
+ * Only these wrappers can call a function. Others start the program, as in
+ * `rm() { command rm -v "$@"; }`.
+ */
+const CALLS_FUNCTIONS = new Set(['time', 'parallel', 'env_parallel', 'sem']);
+/** These set the assignments among their words for the command that they run. */
+const SETS_FOR_COMMAND = new Set(['env', 'cross-env', 'sudo']);
 
 class Walker implements Walk {
   tree: ParsedScript | null = null;
@@ -199,7 +190,7 @@ class Walker implements Walk {
   hasSyntaxError = false;
   hasHitLimit = false;
   private level = 0;
-  private callsLeft = CALLS_MAX;
+  private functionCallsLeft = FUNCTION_CALLS_MAX;
   private scriptsLeft = SCRIPTS_MAX;
   private readonly context: WalkContext;
 
@@ -237,10 +228,9 @@ class Walker implements Walk {
         return this.followPipeline(node.commands, scope);
       case 'Function':
         if (scope.functions.size >= FUNCTIONS_MAX) this.hasHitLimit = true;
-        else define(scope, node.name.value, node.body);
-        // The parameters are not known yet. `followCall` follows the body again with those of each
-        // call.
-        return this.followChildren(node, withParameters(scope, ANY_NAMES));
+        else defineFunction(scope, node.name.value, node.body);
+        // The parameters are not known yet. The body is followed again with those of each call.
+        return this.followChildren(node, withParameters(scope, ANY_PARAMETERS));
       case 'Subshell':
         return this.followChildren(node, fork(scope));
       case 'Redirected':
@@ -256,31 +246,38 @@ class Walker implements Walk {
       case 'CommandExpansion':
       case 'ProcessSubstitution':
       case 'ArithmeticCommandExpansion':
-        return this.followChildren(node, { ...fork(scope), piped: false });
+        return this.followChildren(node, { ...fork(scope), isPiped: false });
       default:
         this.noteWords(node, scope);
         return this.followChildren(node, scope);
     }
   }
 
+  /** Notes the words and variables of the syntax that is no command. */
   private noteWords(node: SyntaxNode, scope: Scope): void {
-    if (node.type === 'Redirect' && node.target !== undefined) {
-      this.addOtherWords([node.target], scope, node.operator);
-    } else if (node.type === 'For' || node.type === 'Select') {
-      const items = this.addOtherWords(node.wordlist ?? [], scope, 'value').flatMap(pathsOf);
-      scope.values.delete(node.name.value);
-      addValue(
-        scope,
-        node.name.value,
-        node.wordlist === undefined ? (scope.values.get('@') ?? UNKNOWN) : items,
-      );
-    } else if (node.type === 'TestUnary') this.addOtherWords([node.operand], scope, 'value');
-    else if (
-      node.type === 'ArithmeticBinary' &&
-      node.operator === '=' &&
-      node.left.type === 'ArithmeticWord'
-    )
-      addValue(scope, node.left.value, LOCAL_NAMES);
+    switch (node.type) {
+      case 'Redirect':
+        if (node.target !== undefined) this.addOtherWords([node.target], scope, node.operator);
+        break;
+      case 'For':
+      case 'Select':
+        this.noteLoop(node.name.value, node.wordlist, scope);
+        break;
+      case 'TestUnary':
+        this.addOtherWords([node.operand], scope, 'value');
+        break;
+      case 'ArithmeticBinary':
+        if (node.operator === '=' && node.left.type === 'ArithmeticWord')
+          addValue(scope, node.left.value, LOCAL_NAMES);
+        break;
+    }
+  }
+
+  /** A loop without a list of words goes through the parameters. */
+  private noteLoop(variable: string, list: readonly Word[] | undefined, scope: Scope): void {
+    const items = this.addOtherWords(list ?? [], scope, 'value').flatMap(pathsOf);
+    scope.possibleValues.delete(variable);
+    addValue(scope, variable, list === undefined ? allParametersOf(scope) : items);
   }
 
   private followPipeline(commands: readonly SyntaxNode[], scope: Scope): void {
@@ -288,7 +285,7 @@ class Walker implements Walk {
     for (const [at, command] of commands.entries()) {
       this.followNode(command, own);
       if (at < commands.length - 1)
-        own = { ...scope, piped: true, stdinLines: printedBy(command, own) };
+        own = { ...scope, isPiped: true, stdinLines: printedBy(command, own) };
     }
   }
 
@@ -296,108 +293,113 @@ class Walker implements Walk {
     forEachChild(node, (child) => this.followNode(child, scope));
   }
 
+  /** @returns the words as they were added, with their expansions */
   private addOtherWords(
     words: readonly (Word | Assignment)[],
     scope: Scope,
-    place: OtherWord['place'],
+    place: PlaceOfWord,
   ): CommandArg[] {
-    const { directory, folders, runningScripts: scripts } = scope;
-    const read = words.flatMap((word) =>
+    // The paths of xargs may fill a token in such a word, but are not appended to it.
+    const expanded = words.flatMap((word) =>
       withPathsFromInput([expandWord(word, scope)], scope.pathsFromInput).slice(0, 1),
     );
-    for (const word of read) this.otherWords.push({ word, place, directory, folders, scripts });
-    return read;
+    this.addExpandedWords(expanded, scope, place);
+    return expanded;
+  }
+
+  private addExpandedWords(words: Argv, scope: Scope, place: PlaceOfWord): void {
+    const { directory, folders, runningScripts: scripts } = scope;
+    for (const word of words) this.otherWords.push({ word, place, directory, folders, scripts });
   }
 
   private followCommand(node: SimpleCommand, scope: Scope): void {
     // The shell runs substitutions within the words before the command itself.
     this.followChildren(node, scope);
-    const assignments = node.prefix.filter((part) => part.type === 'Assignment');
-    this.addOtherWords(assignments, scope, node.name === undefined ? 'assignment' : 'environment');
-    const assignsPath = assignments.some(({ name }) => name === 'PATH');
-    const before = scope.assigned;
-    for (const word of assignments)
-      scope.assigned = withAssigned(scope.assigned, [expandWord(word, scope)]);
-    if (node.name === undefined) {
-      if (assignsPath) scope.pathUnknown = true;
-      for (const assignment of assignments) rememberVariable(scope, assignment);
-      return;
-    }
-    this.hasSyntaxError ||= hasParenthesisAfter(scope.source, node.name);
-    const input = node.redirects.findLast((redirect) => redirect.type !== 'Redirect');
-    const hereDoc = input?.type === 'HereDoc' ? input.body.text : (input?.target?.value ?? null);
-    const words = [node.name, ...node.args, ...scriptOnInput(node)].map((word) =>
-      expandWord(word, scope),
-    );
-    // An assignment before a command holds only for that command, but `values` keeps all that a
-    // variable ever held.
-    for (const word of [...assignments, ...node.args])
-      if (word.type === 'Assignment') addValue(scope, word.name, assignedPaths(word, scope));
-    const inner = assignsPath && !scope.pathUnknown ? { ...scope, pathUnknown: true } : scope;
-    this.followArgv(words, withInput(inner, node.redirects), { piped: scope.piped, hereDoc });
-    if (assignments.length > 0) scope.assigned = before;
+
+    if (node.name === undefined) this.followAssignments(assignmentsOf(node), scope);
+    else this.followNamedCommand(node, node.name, scope);
   }
 
+  /** Assignments without a command hold for the rest of their shell. */
+  private followAssignments(assignments: readonly Assignment[], scope: Scope): void {
+    this.addOtherWords(assignments, scope, 'assignment');
+    assignForCommands(scope, assignments);
+    if (setsPath(assignments)) scope.isPathUnknown = true;
+    for (const assignment of assignments) rememberVariable(scope, assignment);
+  }
+
+  private followNamedCommand(node: SimpleCommand, name: Word, scope: Scope): void {
+    this.hasSyntaxError ||= hasParenthesisAfter(scope.source, name);
+
+    const assignments = assignmentsOf(node);
+    const assignedBefore = scope.assigned;
+    this.addOtherWords(assignments, scope, 'environment');
+    assignForCommands(scope, assignments);
+
+    const argv = [name, ...node.args, ...scriptOnInput(node)].map((one) => expandWord(one, scope));
+    // An assignment before a command holds only for that command, but `possibleValues` keeps all
+    // that a variable ever held.
+    for (const word of [...assignments, ...node.args]) {
+      if (word.type === 'Assignment') addValue(scope, word.name, assignedPaths(word, scope));
+    }
+
+    const losesPath = setsPath(assignments) && !scope.isPathUnknown;
+    const own = withInput(losesPath ? { ...scope, isPathUnknown: true } : scope, node.redirects);
+    this.followArgv(argv, own, { isPiped: scope.isPiped, hereDoc: hereDocOf(node) });
+
+    if (assignments.length > 0) scope.assigned = assignedBefore;
+  }
+
+  /** Follows the words of a command, which may call a function, a package script or a program. */
   followArgv(words: Argv, scope: Scope, input: Input, mayBeFunction = true): void {
-    const argv = expandFirst(words, scope);
-    const first = argv[0];
-    if (first === undefined || first.text === '' || this.isTooDeep(scope)) return;
-    const name = baseName(first.text);
-    const args =
-      name === 'kill' ? argv.slice(1).map((arg) => ownProcess(arg, scope)) : argv.slice(1);
-    if (mayBeFunction && scope.functions.has(first.text)) return this.followCall(argv, scope);
-    if (first.dynamic) return this.addUnknown(argv, scope);
-    const canonical = canonicalName(name);
-    const call = scriptCallOf(canonical, args);
-    if (call !== null) return this.followScript(call, argv, scope);
+    const argv = expandProgram(words, scope);
+    const [program] = argv;
+    if (program === undefined || program.text === '' || this.stopsAtLimit(scope)) return;
+
+    const called = mayBeFunction ? scope.functions.get(program.text) : undefined;
+    if (called !== undefined) return this.followFunctionCall(called, argv, scope);
+    if (program.dynamic) return this.addUnknownProgram(program, argv.slice(1), scope);
+
+    const scriptCall = scriptCallOf(canonicalName(nameOfProgram(argv)), argv.slice(1));
+    if (scriptCall !== null) return this.followScriptCall(scriptCall, argv, scope);
+    return this.followProgram(argv, scope, input);
+  }
+
+  private followProgram(argv: Argv, scope: Scope, input: Input): void {
+    const name = nameOfProgram(argv);
+    const words = argv.slice(1);
+    const args = name === 'kill' ? words.map((arg) => expandBackgroundPid(arg, scope)) : words;
+
     const innerCommands = seeThroughWrappers(name, args, input);
     this.addInvocation(argv, scope, innerCommands, input.hereDoc);
-    const inner = SETS_FOR_COMMAND.has(name) ? fork(scope) : scope;
-    if (inner !== scope || name === 'export') inner.assigned = withAssigned(inner.assigned, args);
-    this.followInnerCommands(
-      name,
-      innerCommands,
-      inner,
-      pathsFromInputOf(canonical, args, scope) ?? scope.pathsFromInput,
-    );
-    // Some builtins run their command in the same shell, so `builtin cd` changes the directory.
-    const [own = first, ...ownArgs] =
-      (IN_SAME_SHELL.has(name) ? innerCommands.argvs[0] : undefined) ?? argv;
-    applyBuiltin(baseName(own.text), ownArgs, scope);
-    if (name === 'run-s' || name === 'run-p' || name === 'npm-run-all')
-      this.followScriptNames(args, scope);
+    if (name === 'export') scope.assigned = withAssigned(scope.assigned, args);
+    this.followInnerCommands(name, args, innerCommands, scope);
+
+    const inThisShell = (IN_SAME_SHELL.has(name) ? innerCommands.argvs[0] : undefined) ?? argv;
+    applyBuiltin(nameOfProgram(inThisShell), inThisShell.slice(1), scope);
+
+    if (RUN_ALL_PROGRAMS.includes(name)) this.followScriptNames(args, scope);
   }
 
   /**
-   * Follows a function's body with the arguments of a call. After CALLS_MAX calls, only the
-   * arguments are noted.
+   * Follows a function's body with the arguments of a call. After FUNCTION_CALLS_MAX calls, only
+   * the arguments are noted.
    */
-  private followCall(argv: Argv, scope: Scope): void {
-    const { directory, folders, runningScripts: scripts } = scope;
+  private followFunctionCall({ body, source }: ShellFunction, argv: Argv, scope: Scope): void {
     const words = withPathsFromInput(argv, scope.pathsFromInput);
-    const called = scope.functions.get(argv[0]?.text ?? '');
-    if (called === undefined || this.callsLeft <= 0) {
-      for (const word of words)
-        this.otherWords.push({ word, place: 'argument', directory, folders, scripts });
-      return;
-    }
-    this.callsLeft -= 1;
-    const inner = { ...withParameters(scope, words), source: called.source, pathsFromInput: null };
-    this.followNode(called.body, inner);
-    scope.folders = inner.folders;
-    scope.directory = inner.directory;
-    for (const [name, paths] of inner.values)
-      if (VARIABLE_NAME.test(name)) addValue(scope, name, paths);
-    for (const [name, text] of scope.variables)
-      if (inner.variables.get(name) !== text) scope.variables.delete(name);
-    for (const [name, defined] of inner.functions) scope.functions.set(name, defined);
+    if (this.functionCallsLeft <= 0) return this.addExpandedWords(words, scope, 'argument');
+    this.functionCallsLeft -= 1;
+
+    const inFunction = { ...withParameters(scope, words), source, pathsFromInput: null };
+    this.followNode(body, inFunction);
+    keepChangesOfFunction(scope, inFunction);
   }
 
   /**
    * Whether the limit on nesting or on the number of commands is reached. If so, this also sets
    * `hasHitLimit`.
    */
-  private isTooDeep(scope: Scope): boolean {
+  private stopsAtLimit(scope: Scope): boolean {
     if (scope.depth <= UNWRAP_DEPTH_MAX && this.invocations.length < INVOCATIONS_MAX) return false;
     this.hasHitLimit = true;
     return true;
@@ -406,19 +408,18 @@ class Walker implements Walk {
   private addInvocation(
     argv: Argv,
     scope: Scope,
-    innerCommands: InnerCommands,
+    found: Partial<Pick<Invocation, 'onlyRunsOthers' | 'classByArguments'>> = {},
     hereDoc: string | null = null,
   ): void {
-    const path = argv[0]?.text ?? '';
-    const name = baseName(path);
+    const isSearchedFor = argv[0]?.text.includes('/') !== true && !scope.isPathUnknown;
     this.invocations.push({
-      name,
+      name: nameOfProgram(argv),
       argv,
       args: argv.slice(1),
-      onPath: !path.includes('/') && !scope.pathUnknown && !scope.hasOwnSearchPath,
-      hasOwnSearchPath: scope.hasOwnSearchPath && !path.includes('/') && !scope.pathUnknown,
-      onlyRunsOthers: innerCommands.onlyRunsOthers,
-      classByArguments: innerCommands.classByArguments,
+      onPath: isSearchedFor && !scope.hasOwnSearchPath,
+      hasOwnSearchPath: isSearchedFor && scope.hasOwnSearchPath,
+      onlyRunsOthers: found.onlyRunsOthers ?? false,
+      classByArguments: found.classByArguments ?? null,
       via: scope.via,
       scripts: scope.runningScripts,
       directory: scope.directory,
@@ -430,92 +431,73 @@ class Walker implements Walk {
   }
 
   /** Adds a command whose name is known only when it runs, such as `$X`. */
-  private addUnknown(argv: Argv, scope: Scope): void {
-    const reason = `\`${argv[0]?.text ?? ''}\` is known only when it runs`;
-    const first = { ...argv[0], written: argv[0]?.text ?? '', text: './unknown', dynamic: true };
-    this.addInvocation([first, ...argv.slice(1)], scope, {
-      ...NOTHING,
-      classByArguments: { class: 'other', reason },
-    });
+  private addUnknownProgram(program: CommandArg, args: Argv, scope: Scope): void {
+    // It gets a path for its name, so that no node is asked to have it on its PATH.
+    const standIn = { ...program, written: program.text, text: './unknown' };
+    const reason = `\`${program.text}\` is known only when it runs`;
+    this.addInvocation([standIn, ...args], scope, { classByArguments: { class: 'other', reason } });
   }
 
   private followInnerCommands(
     name: string,
+    args: Argv,
     innerCommands: InnerCommands,
     scope: Scope,
-    pathsFromInput: PathsFromInput | null,
   ): void {
-    if (innerCommands.argvs.length === 0 && innerCommands.lines.length === 0) return;
-    const inner: Scope = {
-      ...(innerCommands.parameters === undefined
-        ? fork(scope)
-        : withParameters(scope, withPathsFromInput(innerCommands.parameters, pathsFromInput))),
-      depth: scope.depth + 1,
-      via: innerCommands.hasOwnSearchPath ? (scope.via ?? innerCommands.label) : scope.via,
-      hasOwnSearchPath: scope.hasOwnSearchPath || innerCommands.hasOwnSearchPath,
-      pathUnknown: scope.pathUnknown || innerCommands.assignsPath,
-      piped: false,
-      // `xargs sh -c LINE` appends its input as the shell's parameters, so the commands of LINE are
-      // not fed with it.
-      pathsFromInput:
-        innerCommands.parameters !== undefined && pathsFromInput?.token === null
-          ? null
-          : pathsFromInput,
-    };
-    if (SHELLS.has(name))
-      for (const [own, { exported }] of scope.functions) if (!exported) inner.functions.delete(own);
-    for (const argv of innerCommands.argvs)
-      this.followArgv(argv, inner, NO_INPUT, CALLS_FUNCTIONS.has(name));
-    for (const line of innerCommands.lines) {
-      if (this.isTooDeep(inner)) return;
+    const { argvs, lines } = innerCommands;
+    if (argvs.length === 0 && lines.length === 0) return;
+
+    const inner = scopeWithin(name, args, innerCommands, scope);
+    for (const argv of argvs) this.followArgv(argv, inner, NO_INPUT, CALLS_FUNCTIONS.has(name));
+    for (const line of lines) {
+      if (this.stopsAtLimit(inner)) return;
       this.followLine(line, inner);
     }
   }
 
-  /**
-   * Follows a package script with its pre and post scripts. An unknown one is classified by name,
-   * or as a program.
-   */
-  private followScript(call: ScriptCall, argv: Argv, scope: Scope): void {
-    const isClassedBySetting =
-      this.context.isClassedBySetting?.(baseName(argv[0]?.text ?? ''), argv.slice(1)) === true;
-    if (isClassedBySetting) return this.addInvocation(argv, scope, NOTHING);
+  /** Follows a call such as `npm run build`. An unknown script is classified by its name. */
+  private followScriptCall(call: ScriptCall, argv: Argv, scope: Scope): void {
+    if (this.context.isClassedBySetting?.(nameOfProgram(argv), argv.slice(1)) === true)
+      return this.addInvocation(argv, scope);
+
     const text = this.scriptText(call, scope);
+    if (text !== null) {
+      this.addInvocation(argv, scope, { onlyRunsOthers: true });
+      return this.followScript(call, text, scope);
+    }
+
     const byName = classOfScriptName(call.name);
-    if (text === null && byName === 'other') {
-      // No such script is known. A word like `jest` may then be an executable of node_modules.
-      this.addInvocation(argv, scope, { ...NOTHING, onlyRunsOthers: call.orExecutable });
-      const inner = {
-        ...fork(scope),
-        depth: scope.depth + 1,
-        hasOwnSearchPath: true,
-        via: scope.via ?? call.label,
-      };
-      return this.followArgv([literal(call.name), ...call.args], inner, NO_INPUT);
-    }
-    if (text === null) {
+    if (byName !== 'other') {
       const reason = `\`${call.label}\` is ${byName}, by the script's name`;
-      return this.addInvocation(argv, scope, {
-        ...NOTHING,
-        classByArguments: { class: byName, reason },
-      });
+      return this.addInvocation(argv, scope, { classByArguments: { class: byName, reason } });
     }
-    this.addInvocation(argv, scope, { ...NOTHING, onlyRunsOthers: true });
+
+    // No such script is known. A word like `jest` may then be an executable of node_modules.
+    this.addInvocation(argv, scope, { onlyRunsOthers: call.mayBeExecutable });
+    const inner = { ...deeper(scope), hasOwnSearchPath: true, via: scope.via ?? call.label };
+    return this.followArgv([literal(call.name), ...call.args], inner, NO_INPUT);
+  }
+
+  /** Follows the text of a package script, with its pre and post scripts. */
+  private followScript(call: ScriptCall, text: string, scope: Scope): void {
     if (scope.runningScripts.includes(call.name)) return;
+
     const inner: Scope = {
-      ...fork(scope),
-      depth: scope.depth + 1,
+      ...deeper(scope),
       via: call.label,
       hasOwnSearchPath: true,
       runningScripts: [...scope.runningScripts, call.name],
       functions: new Map(),
-      piped: false,
+      isPiped: false,
     };
-    const lines = [this.scriptText({ ...call, name: `pre${call.name}` }, scope)];
-    lines.push([text, ...call.args.map((arg) => quoteWord(arg.text))].join(' '));
-    lines.push(this.scriptText({ ...call, name: `post${call.name}` }, scope));
+    const lines = [
+      this.scriptText({ ...call, name: `pre${call.name}` }, scope),
+      [text, ...call.args.map((arg) => quoteWord(arg.text))].join(' '),
+      this.scriptText({ ...call, name: `post${call.name}` }, scope),
+    ];
+
     for (const line of lines.filter((one) => one !== null)) {
-      if (this.scriptsLeft <= 0 || this.isTooDeep(inner)) {
+      if (this.scriptsLeft <= 0 || this.stopsAtLimit(inner)) {
         this.hasHitLimit = true;
         return;
       }
@@ -525,7 +507,7 @@ class Walker implements Walk {
   }
 
   private scriptText(call: ScriptCall, scope: Scope): string | null {
-    if (call.elsewhere) return null;
+    if (call.isOfOtherPackage) return null;
     if (scope.directory === null) return this.context.scripts(call.name);
     if (scope.directory.startsWith(UNKNOWN_DIRECTORY)) return null;
     return this.context.scriptsAt?.(scope.directory, call.name) ?? null;
@@ -536,10 +518,23 @@ class Walker implements Walk {
    * by its name.
    */
   private followScriptNames(args: Argv, scope: Scope): void {
-    const inner: Scope = { ...fork(scope), depth: scope.depth + 1 };
+    const inner = deeper(scope);
     const names = args.flatMap(({ text }) => (text.startsWith('-') ? [] : text.split(' ', 1)));
     for (const name of names) this.followArgv(['npm', 'run', name].map(literal), inner, NO_INPUT);
   }
+}
+
+const nameOfProgram = (argv: Argv): string => baseName(argv[0]?.text ?? '');
+
+const assignmentsOf = ({ prefix }: SimpleCommand): Assignment[] =>
+  prefix.filter((one) => one.type === 'Assignment');
+
+const setsPath = (assignments: readonly Assignment[]): boolean =>
+  assignments.some(({ name }) => name === 'PATH');
+
+function hereDocOf({ redirects }: SimpleCommand): string | null {
+  const input = redirects.findLast((redirect) => redirect.type !== 'Redirect');
+  return input?.type === 'HereDoc' ? input.body.text : (input?.target?.value ?? null);
 }
 
 /** `bash < steps.sh` runs that file, as `bash steps.sh` does. */
@@ -550,12 +545,32 @@ function scriptOnInput({ name, args, redirects }: SimpleCommand): Word[] {
   );
 }
 
-const IN_SAME_SHELL = new Set(['builtin', 'command', 'eval', 'time']);
-/**
- * Only these wrappers can call a function. Others start the program, as in
- * `rm() { command rm -v "$@"; }`.
- */
-const CALLS_FUNCTIONS = new Set(['time', 'parallel', 'env_parallel', 'sem']);
-const SETS_FOR_COMMAND = new Set(['env', 'cross-env', 'sudo']);
+const deeper = (scope: Scope): Scope => ({ ...fork(scope), depth: scope.depth + 1 });
 
-const VARIABLE_NAME = /^[A-Za-z_]/;
+/** The scope of the commands that a program runs, which was called with these words in `outer`. */
+function scopeWithin(name: string, args: Argv, commands: InnerCommands, outer: Scope): Scope {
+  const { parameters, label, hasOwnSearchPath, assignsPath } = commands;
+  const input = pathsFromInputOf(canonicalName(name), args, outer) ?? outer.pathsFromInput;
+  // `xargs sh -c LINE` appends its input as the shell's parameters, so the commands of LINE are not
+  // fed with it.
+  const isInputUsedUp = parameters !== undefined && input?.token === null;
+
+  const copy =
+    parameters === undefined
+      ? fork(outer)
+      : withParameters(outer, withPathsFromInput(parameters, input));
+  // A new shell knows only the functions that were exported.
+  const exported = [...copy.functions].filter(([, defined]) => defined.exported === true);
+
+  return {
+    ...copy,
+    depth: outer.depth + 1,
+    via: hasOwnSearchPath ? (outer.via ?? label) : outer.via,
+    assigned: SETS_FOR_COMMAND.has(name) ? withAssigned(outer.assigned, args) : outer.assigned,
+    functions: SHELLS.has(name) ? new Map(exported) : copy.functions,
+    pathsFromInput: isInputUsedUp ? null : input,
+    isPathUnknown: outer.isPathUnknown || assignsPath,
+    hasOwnSearchPath: outer.hasOwnSearchPath || hasOwnSearchPath,
+    isPiped: false,
+  };
+}

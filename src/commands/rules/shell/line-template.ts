@@ -4,17 +4,17 @@ import { MeshError, quoteArgument } from '../../../util/index.ts';
 import { indexOfMark, markOf, MARKS, type Quoting, quotingsOf } from './quoting-contexts.ts';
 
 export class LineTemplate {
-  readonly #parts: readonly string[];
+  readonly #pieces: readonly string[];
   readonly #places: readonly Quoting[];
 
   /**
-   * @param parts the line, split: text at the even indexes, placeholders at the odd ones
+   * @param pieces the line, split: text at the even indexes, placeholders at the odd ones
    * @param isAdded its only placeholder was appended to what the user wrote
    * @throws MeshError if a placeholder stands where no value can be put
    */
-  constructor(parts: readonly string[], isAdded = false) {
-    this.#parts = parts;
-    this.#places = placesIn(parts, isAdded);
+  constructor(pieces: readonly string[], isAdded = false) {
+    this.#pieces = pieces;
+    this.#places = placesIn(pieces, isAdded);
   }
 
   /**
@@ -22,10 +22,8 @@ export class LineTemplate {
    * if they can.
    */
   faultOf(values: readonly string[]): string | null {
-    return (
-      this.#places.map((place, at) => faultAt(place, values, at)).find((fault) => fault !== null) ??
-      null
-    );
+    const faults = this.#places.map((place, at) => faultAt(place, values, at));
+    return faults.find((fault) => fault !== null) ?? null;
   }
 
   /**
@@ -35,9 +33,11 @@ export class LineTemplate {
     let variables = '';
     const line = this.#joined((before, place, at) => {
       const value = values[at] ?? '';
-      if (!needsQuotes(place, value, before, this.#textAfter(at))) return before + value;
-      if (place.within === 'comment') return before + (this.#parts[2 * at + 1] ?? '');
+      if (!needsQuotes(place, value, before, textBefore(this.#pieces, at + 1)))
+        return before + value;
+      if (place.within === 'comment') return before + placeholderAt(this.#pieces, at);
       if (!place.isNested) return appended(before, place, inQuotes(value));
+
       // In nested contexts, pass the value in a variable: the shell never reads a variable's value
       // as code.
       variables += `mw_arg_${at}=${quoteArgument(value)}; `;
@@ -60,47 +60,62 @@ export class LineTemplate {
 
   /** @param fill returns the line so far, followed by what stands for the next placeholder */
   #joined(fill: (before: string, place: Quoting, at: number) => string): string {
-    let line = this.#parts[0] ?? '';
+    let line = textBefore(this.#pieces, 0);
     for (const [at, place] of this.#places.entries())
-      line = fill(line, place, at) + this.#textAfter(at);
+      line = fill(line, place, at) + textBefore(this.#pieces, at + 1);
     return line;
   }
-
-  #textAfter(placeholder: number): string {
-    return this.#parts[2 * placeholder + 2] ?? '';
-  }
 }
+
+/** The text between a placeholder and the one before it. */
+const textBefore = (pieces: readonly string[], placeholder: number): string =>
+  pieces[2 * placeholder] ?? '';
+
+const placeholderAt = (pieces: readonly string[], placeholder: number): string =>
+  pieces[2 * placeholder + 1] ?? '';
 
 const expansionOf = (name: string): string => `"\${${name}}"`;
 
 /** The last character of a text, unless it is escaped or the end of `$$`. */
 const lastActive = (text: string): string | undefined => text.replaceAll(/\\[^]|\$\$/g, '_').at(-1);
 
-function placesIn(parts: readonly string[], isAdded: boolean): Quoting[] {
-  const marked = parts.map((part, at) =>
-    at % 2 === 0 ? part.replaceAll(MARKS, '§') : markOf((at - 1) / 2),
+const unfitLine = (why: string): MeshError =>
+  new MeshError('bad_command', `${why}; nothing was run`);
+
+function placesIn(pieces: readonly string[], isAdded: boolean): Quoting[] {
+  // A mark that the user's own text holds must not be taken for a placeholder.
+  const marked = pieces.map((piece, at) =>
+    at % 2 === 0 ? piece.replaceAll(MARKS, '§') : markOf((at - 1) / 2),
   );
-  const places = quotingsOf(marked.join(''), (parts.length - 1) / 2);
-  const refuse = (why: string): never => {
-    throw new MeshError('bad_command', `${why}; nothing was run`);
-  };
-  if (places === null)
-    return refuse(
+  const places = quotingsOf(marked.join(''), (pieces.length - 1) / 2);
+  if (places === null) {
+    throw unfitLine(
       'the shell line has a syntax error or is too long to read, so no argument can be quoted for it',
     );
+  }
+
   return places.map((place, at) => {
     if (isAdded && place?.within !== '' && place?.within !== 'comment')
-      return refuse(
+      throw unfitLine(
         'the argument cannot be added at the end of this line: put {} where it belongs',
       );
-    const last = /^('|\$'|quoted document|comment)$/.test(place?.within ?? '')
-      ? ''
-      : lastActive(parts[2 * at] ?? '');
-    if (place !== undefined && last !== '$' && !(last === '\\' && place.isNested)) return place;
-    return refuse(
-      `${parts[2 * at + 1]} stands where the shell takes no quoted text: put it into a word of a command`,
-    );
+    if (place === undefined || !takesQuotedText(place, textBefore(pieces, at))) {
+      throw unfitLine(
+        `${placeholderAt(pieces, at)} stands where the shell takes no quoted text: put it into a word of a command`,
+      );
+    }
+    return place;
   });
+}
+
+/** In these, the shell expands nothing. */
+const LITERAL_CONTEXTS: readonly Quoting['within'][] = ["'", "$'", 'quoted document', 'comment'];
+
+/** A `$` would join the quote that follows it, and so would a backslash in a nested context. */
+function takesQuotedText({ within, isNested }: Quoting, before: string): boolean {
+  if (LITERAL_CONTEXTS.includes(within)) return true;
+  const last = lastActive(before);
+  return last !== '$' && !(last === '\\' && isNested);
 }
 
 const WHOLE_NUMBER = /^-?\d+$/;
@@ -116,14 +131,23 @@ function faultAt(
   if (within === 'arithmetic' && !WHOLE_NUMBER.test(value))
     return 'it is no whole number, and stands in arithmetic or after `>&`, where the shell runs even quoted text';
   if (document === undefined) return null;
-  const lines = (document.text.match(/^.*[\uE000-\uF8FF].*$/gm) ?? [])
-    .flatMap((line) =>
-      line.replaceAll(MARKS, (mark) => values[indexOfMark(mark)] ?? '').split('\n'),
-    )
-    .map((line) => line.replace(/^\t+/, ''));
-  const isUnsafe = isNested ? !isPlain(value) : /^\t/m.test(value);
-  if (!isUnsafe && !lines.some((line) => line.startsWith(document.delimiter))) return null;
+
+  // `<<-` strips the tabs from the beginning of each line.
+  const isChanged = isNested ? !isPlain(value) : /^\t/m.test(value);
+  if (!isChanged && !wouldEndDocument(document, values)) return null;
   return 'a here-document with a quoted delimiter cannot hold it: take the quotes from the delimiter';
+}
+
+/** Whether a line of a here-document would begin with its delimiter once the values are in it. */
+function wouldEndDocument(
+  { text, delimiter }: NonNullable<Quoting['document']>,
+  values: readonly string[],
+): boolean {
+  const markedLines = text.match(/^.*[\uE000-\uF8FF].*$/gm) ?? [];
+  return markedLines
+    .map((line) => line.replaceAll(MARKS, (mark) => values[indexOfMark(mark)] ?? ''))
+    .flatMap((filled) => filled.split('\n'))
+    .some((line) => line.replace(/^\t+/, '').startsWith(delimiter));
 }
 
 function needsQuotes(
@@ -133,11 +157,14 @@ function needsQuotes(
   after: string,
 ): boolean {
   if (within === 'arithmetic' || within === 'quoted document') return false;
-  // Even plain text could end a here-document, or join an escape, a variable's name or a
-  // redirection.
+  // Even plain text could end a here-document, or join an escape.
   if (within === 'document' || within === "$'" || !isPlain(value)) return true;
-  if (within !== "'" && (/(?:[$~]\w*|\\)$/.test(before) || /^[<>]/.test(after))) return true;
-  return within === '' && isSyntax && !WHOLE_NUMBER.test(value);
+  if (within === "'") return false;
+
+  const joinsNameOrEscape = /(?:[$~]\w*|\\)$/.test(before);
+  const joinsRedirection = /^[<>]/.test(after);
+  const mayBeSyntax = within === '' && isSyntax && !WHOLE_NUMBER.test(value);
+  return joinsNameOrEscape || joinsRedirection || mayBeSyntax;
 }
 
 /**
@@ -150,5 +177,7 @@ function appended(before: string, { within }: Quoting, word: string): string {
   // placeholder's brace.
   const isEscaping = within !== "'" && /(?<!\\)(?:\\\\)*\\$/.test(before);
   if (within === '') return (isEscaping ? before.slice(0, -1) : before) + word;
-  return `${before}${isEscaping ? '\\' : ''}${within.at(-1)}${word}${within}`;
+
+  const closed = `${before}${isEscaping ? '\\' : ''}${within.at(-1)}`;
+  return closed + word + within;
 }

@@ -1,8 +1,6 @@
-// Recognises calls of package scripts, such as `npm run build`, and guesses a script's class from
-// its name.
+// Recognises calls of package scripts, such as `npm run build`.
 import {
   type CommandArg,
-  type CommandClass,
   lookupTable,
   operandsOf,
 } from '../../../settings/rules/command-pattern.ts';
@@ -14,11 +12,11 @@ export interface ScriptCall {
   readonly name: string;
   readonly args: readonly CommandArg[];
   /** The script belongs to another package than that of the current directory. */
-  readonly elsewhere: boolean;
+  readonly isOfOtherPackage: boolean;
   /**
    * If there is no such script, the name may be an executable of node_modules, as in `yarn jest`.
    */
-  readonly orExecutable: boolean;
+  readonly mayBeExecutable: boolean;
 }
 
 const NPM_TEST = new Set(['test', 't', 'tst']);
@@ -39,67 +37,111 @@ const SUBCOMMANDS: ReadonlyMap<string, ReadonlySet<string>> = lookupTable({
     update upgrade why x`),
 });
 
-const ELSEWHERE_OPTIONS: ReadonlyMap<string, readonly string[]> = lookupTable({
+/** With these options, a manager runs the script of another package. */
+const OTHER_PACKAGE_OPTIONS: ReadonlyMap<string, readonly string[]> = lookupTable({
   npm: ['--prefix', '-C', '-w', '--workspace', '--workspaces', '-ws'],
   yarn: ['--cwd'],
   pnpm: ['-C', '--dir', '--filter', '-F', '-r', '--recursive', '-w', '--workspace-root'],
   bun: ['--cwd', '--filter', '-F'],
 });
 
+/** npm-run-all and its short forms, whose operands are all scripts. */
+export const RUN_ALL_PROGRAMS: readonly string[] = ['run-s', 'run-p', 'npm-run-all'];
+
+export const programsThatRunScripts = (): readonly string[] => [
+  'npm',
+  ...RUN_ALL_PROGRAMS,
+  ...SUBCOMMANDS.keys(),
+];
+
+/** What the operands of a package manager say about the script. */
+interface NamedScript {
+  /** The operand that names it. */
+  readonly word: string;
+  /** Its name, if the word is a short form of that. */
+  readonly name?: string;
+  readonly label: string;
+  readonly mayBeExecutable?: boolean;
+  readonly isInEveryPackage?: boolean;
+}
+
 /**
  * The script that `npm run X`, `npm test`, `yarn X`, `pnpm X`, `bun run X` or `node --run X` runs,
  * or null.
  */
-export function scriptCallOf(name: string, args: readonly CommandArg[]): ScriptCall | null {
-  if (name === 'node') return nodeRunCall(args);
-  const builtIn = SUBCOMMANDS.get(name);
-  if (name !== 'npm' && builtIn === undefined) return null;
-  const { operands, options } = operandsOf(name, args);
-  const isOfWorkspace = name === 'yarn' && args[0]?.text === 'workspace';
-  const elsewhere =
-    isOfWorkspace || (ELSEWHERE_OPTIONS.get(name) ?? []).some((option) => options.has(option));
-  const call = (
-    script: string,
-    typed: string,
-    orExecutable = false,
-    moved = elsewhere,
-  ): ScriptCall => ({
-    label: typed,
-    name: script,
-    args: argsAfter(script, args),
-    elsewhere: moved,
-    orExecutable,
-  });
-  const [word = '', second = ''] = operands;
-  if (NPM_RUN.has(word)) {
-    if (second === '' || (name === 'bun' && /[./]/.test(second))) return null;
-    return call(second, `${name} run ${second}`, name === 'bun' || name === 'yarn');
+export function scriptCallOf(manager: string, args: readonly CommandArg[]): ScriptCall | null {
+  if (manager === 'node') return nodeRunCall(args);
+  if (manager !== 'npm' && !SUBCOMMANDS.has(manager)) return null;
+
+  const { operands, options } = operandsOf(manager, args);
+  const script = scriptNamedBy(manager, operands);
+  if (script === null) return null;
+
+  const namesPackage =
+    (manager === 'yarn' && args[0]?.text === 'workspace') ||
+    (OTHER_PACKAGE_OPTIONS.get(manager) ?? []).some((option) => options.has(option));
+  return {
+    label: script.label,
+    name: script.name ?? script.word,
+    args: argsAfter(script.word, args),
+    isOfOtherPackage: namesPackage || script.isInEveryPackage === true,
+    mayBeExecutable: script.mayBeExecutable === true,
+  };
+}
+
+function scriptNamedBy(manager: string, operands: readonly string[]): NamedScript | null {
+  const [first = '', second = '', third = ''] = operands;
+  const label = `${manager} ${first}`;
+  if (NPM_RUN.has(first)) return scriptAfterRun(manager, second);
+  if ((manager === 'npm' || manager === 'pnpm') && NPM_TEST.has(first))
+    return { word: first, name: 'test', label };
+  if (manager === 'npm') return LIFECYCLE.has(first) ? { word: first, label } : null;
+
+  if (manager === 'pnpm' && (first === 'recursive' || first === 'm') && second !== '') {
+    const word = NPM_RUN.has(second) ? third : second;
+    return { word, label: `pnpm -r ${word}`, isInEveryPackage: true };
   }
-  if ((name === 'npm' || name === 'pnpm') && NPM_TEST.has(word))
-    return { ...call(word, `${name} ${word}`), name: 'test' };
-  if (name === 'npm') return LIFECYCLE.has(word) ? call(word, `npm ${word}`) : null;
-  if (name === 'pnpm' && (word === 'recursive' || word === 'm') && second !== '') {
-    const script = NPM_RUN.has(second) ? (operands[2] ?? '') : second;
-    return call(script, `pnpm -r ${script}`, false, true);
-  }
-  if (name === 'yarn' && word === 'workspaces') {
-    const script = operands[operands.indexOf('run') + 1] ?? '';
-    return operands.includes('run')
-      ? call(script, `yarn workspaces run ${script}`, true, true)
-      : null;
-  }
-  if (word === '' || builtIn?.has(word) === true || (name === 'bun' && /[./]/.test(word)))
-    return null;
-  return call(word, `${name} ${word}`, true);
+  if (manager === 'yarn' && first === 'workspaces') return scriptOfAllWorkspaces(operands);
+
+  // All managers but npm take a script's name without `run`.
+  const isSubcommand = SUBCOMMANDS.get(manager)?.has(first) === true;
+  if (isSubcommand || !mayNameScript(manager, first)) return null;
+  return { word: first, label, mayBeExecutable: true };
+}
+
+function scriptAfterRun(manager: string, word: string): NamedScript | null {
+  if (!mayNameScript(manager, word)) return null;
+  const mayBeExecutable = manager === 'bun' || manager === 'yarn';
+  return { word, label: `${manager} run ${word}`, mayBeExecutable };
+}
+
+/** Bun runs a word that looks like a path as a file. */
+const mayNameScript = (manager: string, word: string): boolean =>
+  word !== '' && !(manager === 'bun' && /[./]/.test(word));
+
+function scriptOfAllWorkspaces(operands: readonly string[]): NamedScript | null {
+  const runAt = operands.indexOf('run');
+  if (runAt < 0) return null;
+
+  const word = operands[runAt + 1] ?? '';
+  const label = `yarn workspaces run ${word}`;
+  return { word, label, mayBeExecutable: true, isInEveryPackage: true };
 }
 
 function nodeRunCall(args: readonly CommandArg[]): ScriptCall | null {
   const at = args.findIndex((arg) => arg.text === '--run' || arg.text.startsWith('--run='));
   if (at < 0) return null;
-  const inline = args[at]?.text.split('=')[1];
-  const name = inline ?? args[at + 1]?.text ?? '';
-  const rest = withoutDashes(args.slice(inline === undefined ? at + 2 : at + 1));
-  return { label: `node --run ${name}`, name, args: rest, elsewhere: false, orExecutable: false };
+
+  const afterEquals = args[at]?.text.split('=')[1];
+  const name = afterEquals ?? args[at + 1]?.text ?? '';
+  const rest = args.slice(afterEquals === undefined ? at + 2 : at + 1);
+  return {
+    label: `node --run ${name}`,
+    name,
+    args: withoutDashes(rest),
+    isOfOtherPackage: false,
+    mayBeExecutable: false,
+  };
 }
 
 function argsAfter(script: string, args: readonly CommandArg[]): readonly CommandArg[] {
@@ -110,62 +152,4 @@ function argsAfter(script: string, args: readonly CommandArg[]): readonly Comman
 function withoutDashes(rest: readonly CommandArg[]): readonly CommandArg[] {
   const dashes = rest.findIndex((arg) => arg.text === '--');
   return dashes < 0 ? rest : [...rest.slice(0, dashes), ...rest.slice(dashes + 1)];
-}
-
-const LIVE_NAMES = new Set([
-  'dev',
-  'develop',
-  'start',
-  'serve',
-  'server',
-  'watch',
-  'preview',
-  'storybook',
-]);
-/** Script names that make a command `bound`, as those in LIVE_NAMES (servers and watchers) do. */
-const BOUND_NAMES =
-  wordSet(`deploy publish release up down stop restart install migrate seed prepare postinstall
-  preinstall test-storybook open studio ios android electron docker`);
-const HEAVY_NAMES =
-  wordSet(`build test tests lint typecheck type-check types check compile bench benchmark coverage
-  cover cov format fmt ci unit integration e2e bundle spec verify validate all build-all test-all dist`);
-
-export const programsThatRunScripts = (): readonly string[] => [
-  'npm',
-  'run-s',
-  'run-p',
-  'npm-run-all',
-  ...SUBCOMMANDS.keys(),
-];
-
-/**
- * The part of a name that decides: `deploy-prod` deploys, `docs-serve` serves, `build-server`
- * builds.
- */
-const DECISIVE_PART = /^[a-z]+(?=[-_])|(?<=[-_])(?:serve|watch)$/g;
-
-const partsOf = (name: string): string[] =>
-  name.split(/[:.]/).flatMap((part) => [part, ...(part.match(DECISIVE_PART) ?? [])]);
-
-/**
- * Whether a script's name says that it serves or watches: `dev` and `test:watch` do, `build:dev`
- * does not.
- */
-export function servesByName(name: string): boolean {
-  const parts = partsOf(name);
-  if (parts.includes('watch') || parts.includes('serve')) return true;
-  return (
-    parts.some((part) => LIVE_NAMES.has(part)) &&
-    !parts.some((part) => BOUND_NAMES.has(part) || HEAVY_NAMES.has(part))
-  );
-}
-
-/**
- * Guesses the class of a script from its name: `dev` and `test:watch` are bound, `build` and `test`
- * heavy.
- */
-export function classOfScriptName(name: string): CommandClass {
-  const parts = partsOf(name);
-  if (parts.some((part) => LIVE_NAMES.has(part) || BOUND_NAMES.has(part))) return 'bound';
-  return parts.some((part) => HEAVY_NAMES.has(part)) ? 'heavy' : 'other';
 }

@@ -5,7 +5,7 @@ import { parseShellLine } from './shell-line.ts';
 
 /** The quoting context of one placeholder in a shell line. */
 export interface Quoting {
-  /** The quotes that are open there, or what else surrounds the place. */
+  /** The quotes that are open there, or what else surrounds the place. Empty if nothing does. */
   readonly within:
     | ''
     | "'"
@@ -52,60 +52,71 @@ const IN_COMMENT = /(?:^|[\s;&|(])#[^\n]*$/;
  * can't be parsed.
  */
 export function quotingsOf(line: string, count: number): (Quoting | undefined)[] | null {
-  const places = Array.from({ length: count }, (_, index): Quoting | undefined =>
-    IN_COMMENT.test(line.slice(0, line.indexOf(markOf(index))))
-      ? { ...IN_LINE, within: 'comment' }
-      : undefined,
-  );
   const script = parseShellLine(line);
-  let isValid = script !== null;
+  if (script === null) return null;
+
+  // The syntax tree has no comments, so a mark in one is found by the text before it.
+  const places = Array.from({ length: count }, (_, index): Quoting | undefined => {
+    const before = line.slice(0, line.indexOf(markOf(index)));
+    return IN_COMMENT.test(before) ? { ...IN_LINE, within: 'comment' } : undefined;
+  });
+
+  let isValid = true;
   const visit = (node: SyntaxNode, place: Quoting): void => {
     if (node.type === 'Script' && node.errors !== undefined) isValid = false;
-    const text = plainTextOf(node);
-    for (const mark of text.match(MARKS) ?? []) places[indexOfMark(mark)] = place;
+    for (const mark of plainTextOf(node).match(MARKS) ?? []) places[indexOfMark(mark)] = place;
     forEachChild(node, (child) => visit(child, contextOf(child, node, place)));
   };
-  if (script !== null) visit(script, IN_LINE);
+  visit(script, IN_LINE);
   return isValid ? places : null;
 }
 
 /** The text of a node that holds no further syntax; else ''. */
 function plainTextOf(node: SyntaxNode): string {
-  if (node.type === 'Literal' || node.type === 'SingleQuoted' || node.type === 'AnsiCQuoted')
-    return node.text;
-  if (node.type === 'ArithmeticWord') return node.parts === undefined ? node.value : '';
-  const mayHaveParts = ['Word', 'HereDocBody', 'BraceExpansion', 'ExtendedGlob'].includes(
-    node.type,
-  );
-  return mayHaveParts && 'text' in node && !('parts' in node && node.parts !== undefined)
-    ? node.text
-    : '';
+  const holdsSyntax = 'parts' in node && node.parts !== undefined;
+  switch (node.type) {
+    case 'Literal':
+    case 'SingleQuoted':
+    case 'AnsiCQuoted':
+      return node.text;
+    case 'ArithmeticWord':
+      return holdsSyntax ? '' : node.value;
+    case 'Word':
+    case 'HereDocBody':
+    case 'BraceExpansion':
+    case 'ExtendedGlob':
+      return holdsSyntax ? '' : node.text;
+    default:
+      return '';
+  }
 }
 
+/** The context within a node, given the one within its parent. */
 function contextOf(node: SyntaxNode, parent: SyntaxNode, outer: Quoting): Quoting {
-  if (node.type === 'Script')
-    return {
-      ...IN_LINE,
-      isNested: outer.isNested || ('text' in parent && parent.text.startsWith('`')),
-    };
+  if (node.type === 'Script') {
+    const isInBackquotes = 'text' in parent && parent.text.startsWith('`');
+    return { ...IN_LINE, isNested: outer.isNested || isInBackquotes };
+  }
   if (outer.within === 'arithmetic' || isEvaluated(node, parent))
     return { ...outer, within: 'arithmetic' };
   if (node.type === 'ParameterExpansion') return { ...IN_LINE, isNested: true };
+
   if (node.type === 'HereDocBody' && parent.type === 'HereDoc') {
     if (parent.delimiter?.quoted !== true)
       return { ...IN_LINE, within: 'document', isNested: true };
-    return {
-      ...outer,
-      within: 'quoted document',
-      document: { text: node.text, delimiter: parent.delimiter.value },
-    };
+    const document = { text: node.text, delimiter: parent.delimiter.value };
+    return { ...outer, within: 'quoted document', document };
   }
+
   if (node.type !== 'Word') return { ...outer, within: QUOTES[node.type] ?? outer.within };
-  const isOperand =
-    parent.type === 'Command'
-      ? node !== parent.name
-      : /^(Redirect|Assignment|For)$/.test(parent.type);
-  return { ...outer, isSyntax: !isOperand || /[[{(]/.test(node.text) };
+  const mayBePattern = /[[{(]/.test(node.text);
+  return { ...outer, isSyntax: !isOperand(node, parent) || mayBePattern };
+}
+
+/** Whether a word stands where no keyword or operator can. */
+function isOperand(word: SyntaxNode, parent: SyntaxNode): boolean {
+  if (parent.type === 'Command') return word !== parent.name;
+  return parent.type === 'Redirect' || parent.type === 'Assignment' || parent.type === 'For';
 }
 
 /**

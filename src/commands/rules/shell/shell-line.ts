@@ -31,15 +31,11 @@ const STRANGE_DELIMITER = /(?<!<)<<-?(?:[ \t]|\\\n)*[^\s;&|<>]*(?:\$(?:\\\n)*\(|
  */
 export function parseShellLine(text: string): ParsedScript | null {
   const substitutions = text.match(SUBSTITUTION)?.length ?? 0;
-  return substitutions * text.length > PARSE_WORK_MAX || STRANGE_DELIMITER.test(text)
-    ? null
-    : parse(text);
+  const isTooSlow = substitutions * text.length > PARSE_WORK_MAX || STRANGE_DELIMITER.test(text);
+  return isTooSlow ? null : parse(text);
 }
 
-/**
- * Reads a word without its quotes. A substitution becomes `$(…)`. `dynamic`: a shell would still
- * change the word.
- */
+/** Reads a word without its quotes. A substitution becomes `$(…)`. */
 export function readWord(word: Word | Assignment): CommandArg {
   if (word.type === 'Assignment') return { text: word.text, dynamic: true };
   return word.parts === undefined
@@ -93,13 +89,16 @@ export function isPlainCommand(text: string, { commands, errors }: ParsedScript)
   const command = commands[0]?.command;
   if (errors !== undefined || command?.type !== 'Command' || command.name === undefined)
     return false;
+
   const words = [command.name, ...command.args];
-  const between = words.map((word, i) => text.slice(words[i - 1]?.end ?? 0, word.pos));
-  return (
-    [...between, text.slice(words.at(-1)?.end)].every((gap) => /^[ \t]*$/.test(gap)) &&
-    words.every((word) => !word.text.startsWith('~') && !readWord(word).dynamic)
-  );
+  const gapsBefore = words.map((word, at) => text.slice(words[at - 1]?.end ?? 0, word.pos));
+  const gapAfter = text.slice(words.at(-1)?.end);
+  const hasOnlyWords = [...gapsBefore, gapAfter].every((gap) => /^[ \t]*$/.test(gap));
+  return hasOnlyWords && !words.some(isExpandedByShell);
 }
+
+const isExpandedByShell = (word: Word | Assignment): boolean =>
+  word.text.startsWith('~') || readWord(word).dynamic;
 
 /**
  * A syntax node of a line. In a subshell, as in `(cd x)`, its changes to the shell's state do not
@@ -113,7 +112,7 @@ export interface LineNode {
 const SUBSHELLS: readonly string[] = ['Subshell', 'CommandExpansion', 'ProcessSubstitution'];
 
 /**
- * Lists all parts of a line, each before those within it. Throws RangeError if they are nested too
+ * Lists all syntax nodes of a line, each before those within it. Throws RangeError if they are nested too
  * deeply.
  */
 export function nodesOf(node: SyntaxNode, isInSubshell = false): LineNode[] {

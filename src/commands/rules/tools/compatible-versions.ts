@@ -1,7 +1,7 @@
 // Compares versions (docs/reference/placement.md) as tools print them: `v20.11.1`,
 // `1.79.0-nightly`, `17.0.9+9`, `1.8.0_392`.
-import { familyOfPlugin } from '../../../util/index.ts';
 import { lookupTable } from '../../../settings/rules/command-pattern.ts';
+import { familyOfPlugin } from '../../../util/index.ts';
 import { byNames } from '../word-lists.ts';
 
 /**
@@ -24,11 +24,13 @@ function versionNumbers(tool: string, version: string): readonly number[] | null
  * any.
  */
 export function compatible(tool: string, here: string, there: string): boolean {
-  const a = versionNumbers(tool, here);
-  const b = versionNumbers(tool, there);
-  if (a === null || b === null) return here === '' || there === '' || here === there;
-  if (a[0] !== b[0]) return false;
-  return MAJOR_ONLY.has(tool) || a.length < 2 || b.length < 2 || a[1] === b[1];
+  const ours = versionNumbers(tool, here);
+  const theirs = versionNumbers(tool, there);
+  if (ours === null || theirs === null) return here === '' || there === '' || here === there;
+  if (ours[0] !== theirs[0]) return false;
+
+  const comparesMinor = !MAJOR_ONLY.has(tool) && ours.length > 1 && theirs.length > 1;
+  return !comparesMinor || ours[1] === theirs[1];
 }
 
 export interface PinFile {
@@ -144,9 +146,12 @@ function nodePrefix(version: string): string | null {
   const name = version.toLowerCase();
   const lts = /^lts[/-]([a-z]+)$/.exec(name)?.[1];
   if (lts !== undefined) return NODE_LTS.get(lts) ?? null;
-  const [, range, major = '', more = ''] = NODE_VERSION.exec(name) ?? [];
-  if (major === '' || range === '^') return major || null;
-  return major + (range === '~' ? (/^\.\d+/.exec(more)?.[0] ?? '') : more);
+
+  const [, range, major, afterMajor = ''] = NODE_VERSION.exec(name) ?? [];
+  if (major === undefined) return null;
+  if (range === '^') return major;
+  if (range === '~') return major + (/^\.\d+/.exec(afterMajor)?.[0] ?? '');
+  return major + afterMajor;
 }
 
 /** Accepts `temurin-17.0.9+9`, `17` and `1.8`. */

@@ -16,6 +16,7 @@ const BUILTINS =
 
 export const isBuiltin = (name: string): boolean => BUILTINS.has(name);
 
+/** The tools that a program needs in turn. */
 const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
   'npm npx yarn pnpm pnpx corepack': ['node'],
   'gradle mvn sbt ant lein': ['java'],
@@ -31,20 +32,17 @@ const NEVER_PRIVATE =
   wordSet(`make cmake ninja cargo rustc go gcc g++ cc c++ clang clang++ java javac mvn gradle dotnet docker podman git bash
   ffmpeg ruby php node npm npx yarn pnpm`);
 
-/**
- * The executables that PATH must have, in order. With `hasOwnSearchPath`, one may come from
- * node_modules or the like.
- */
+/** The executables that PATH must have, in order. */
 export function toolsOf(invocations: readonly Invocation[]): string[] {
-  const tools = new Set<string>();
-  for (const { name, onPath, hasOwnSearchPath } of invocations) {
-    const implied = IMPLIED.get(canonicalName(name)) ?? [];
-    const needed = (onPath && !BUILTINS.has(name)) || (hasOwnSearchPath && NEVER_PRIVATE.has(name));
-    for (const tool of needed ? [name, ...implied] : implied) {
-      if (tool.length > TOOL_CHARS_MAX || !/^[\w.+@[-]+$/.test(tool)) continue;
-      tools.add(tool);
-      if (tools.size >= REQUIRED_TOOLS_MAX) return [...tools];
-    }
-  }
-  return [...tools];
+  const tools = new Set(invocations.flatMap(toolsOfCall).filter(isNameOfTool));
+  return [...tools].slice(0, REQUIRED_TOOLS_MAX);
 }
+
+function toolsOfCall({ name, onPath, hasOwnSearchPath }: Invocation): readonly string[] {
+  const implied = IMPLIED.get(canonicalName(name)) ?? [];
+  const isNeeded = (onPath && !BUILTINS.has(name)) || (hasOwnSearchPath && NEVER_PRIVATE.has(name));
+  return isNeeded ? [name, ...implied] : implied;
+}
+
+const isNameOfTool = (word: string): boolean =>
+  word.length <= TOOL_CHARS_MAX && /^[\w.+@[-]+$/.test(word);

@@ -11,17 +11,20 @@ export interface ToolReads {
    * operand.
    */
   readonly readBy: string;
+  /** The files that the tool searches for in the folders above its own. */
   readonly above?: readonly Search[];
   /**
    * The tool's manifest files, by path relative to its directory or to a folder of the project
    * above that.
    */
   readonly manifests?: Readonly<Record<string, Manifest>>;
+  /** The tool's files in the user's home, which both nodes compare. */
   readonly settings?: readonly UserSettings[];
   /**
    * Which of the tool's stores on this machine to check; see `src/commands/tools/tool-stores.ts`.
    */
   readonly store?: 'node_modules' | 'maven' | 'mavenLocal' | 'lfs' | 'go by ssh';
+  /** The places to which the tool writes its products. */
   readonly outputs?: readonly ToolChoice[];
   /** The compilers and wrappers of compilers that the tool runs. */
   readonly programs?: readonly ToolChoice[];
@@ -43,6 +46,7 @@ export interface ToolChoice {
    * its value.
    */
   readonly overridingOption?: RegExp;
+  /** Names of variables, with spaces between them. The first that is set gives the value. */
   readonly variables?: string;
   /**
    * Settings files, relative to the tool's folder or a folder above it. Relative paths in a file

@@ -1,5 +1,9 @@
 // A table of the config files, output folders and compilers that each tool uses without its
 // arguments naming them.
+import { append } from '../../../util/index.ts';
+import { wordsIn } from '../word-lists.ts';
+import { plainValueOf, presetFolder, quotedValueOf, valuesIn } from './setting-values.ts';
+import type { Files, Manifest, Search, ToolChoice, ToolReads } from './tool-entry.ts';
 import {
   CARGO_SETTINGS,
   GO_SETTINGS,
@@ -8,16 +12,14 @@ import {
   NPM_SETTINGS,
   OTHER_SETTINGS,
 } from './tool-settings.ts';
-import { wordsIn } from '../word-lists.ts';
-import type { ToolReads, ToolChoice, Files, Search, Manifest } from './tool-entry.ts';
-import { quotedValueOf, plainValueOf, presetFolder, valuesIn } from './setting-values.ts';
 
-const ANY = /^/;
+const ANY_TEXT = /^/;
 const named = (names: string): Files =>
-  Object.fromEntries(names.split(/\s+/).map((name) => [name, ANY]));
+  Object.fromEntries(names.split(/\s+/).map((name) => [name, ANY_TEXT]));
 const nearest = (names: string, more: Files = {}): Search => ({
   finds: { ...named(names), ...more },
 });
+/** Gives a stem each of these extensions: `a.js a.ts`. */
 const endings = (stem: string, all: string): string => all.replaceAll(/\S+/g, `${stem}.$&`);
 const SCRIPTS = 'js mjs cjs ts mts cts';
 
@@ -113,7 +115,7 @@ const CARGO_PROGRAMS: readonly ToolChoice[] = [
   }),
   ...eachVariable('CC CXX', {
     onlyForWords: CARGO_BUILDS,
-    onlyWithFiles: { 'Cargo.lock': /^name = "cc"$/m, 'build.rs': ANY },
+    onlyWithFiles: { 'Cargo.lock': /^name = "cc"$/m, 'build.rs': ANY_TEXT },
   }),
 ];
 
@@ -121,6 +123,24 @@ const CARGO_PROGRAMS: readonly ToolChoice[] = [
 const MAVEN_INPUTS = /<(resources|testResources|filesets|configuration)>[^]*?(?:<\/\1>|$)/g;
 /** Folders named in this element lie within an archive or an image. */
 const MAVEN_ARCHIVE = /<assembly>[^]*?(?:<\/assembly>|$)/g;
+
+function outputsOfPom(text: string): string[] {
+  const ofBuild = valuesIn([/<directory>\s*([^<]+)/g], text.replaceAll(MAVEN_INPUTS, ''));
+  const ofPlugins = valuesIn(
+    [/<(?:outputDirectory|testOutputDirectory)>\s*([^<]+)/g],
+    text.replaceAll(MAVEN_ARCHIVE, ''),
+  );
+  return [...ofBuild, ...ofPlugins];
+}
+
+/** A plain path begins at `root`, and one in a call such as `resolve(__dirname, …)` at the file. */
+function outputsOfVite(text: string): string[] {
+  const [root = '.'] = valuesIn([quotedValueOf('root')], text);
+  const plain = valuesIn([/\boutDir\s*:\s*["'`]([^"'`\n]+)/g], text);
+  const inCalls = valuesIn([quotedValueOf(String.raw`outDir(?=\s*:\s*\w)`)], text);
+  return [...plain.map((path) => (path.startsWith('/') ? path : `${root}/${path}`)), ...inCalls];
+}
+
 const TSC_FILES: ToolChoice = {
   onlyForWords: /^(?!.*--noEmit(?! false))/,
   files: 'tsconfig.json',
@@ -210,7 +230,7 @@ export const TOOL_READS: readonly ToolReads[] = [
     readBy: 'npm npx pnpm yarn bun',
     above: [
       {
-        finds: { 'package.json': /"workspaces"\s*:/, 'pnpm-workspace.yaml': ANY },
+        finds: { 'package.json': /"workspaces"\s*:/, 'pnpm-workspace.yaml': ANY_TEXT },
         until: named('package-lock.json pnpm-workspace.yaml pnpm-lock.yaml yarn.lock bun.lock'),
       },
       { finds: named('.npmrc'), until: {}, like: NPM_SETTINGS },
@@ -245,14 +265,7 @@ export const TOOL_READS: readonly ToolReads[] = [
         overridingOption: /--outDir\b/,
         files: `${endings('vite.config', SCRIPTS)} ${endings('astro.config', SCRIPTS)}`,
         fileOption: /(?:^| )(?:-c|--config)[ =](\S+)/,
-        // A plain path begins at `root`, and one in a call such as `resolve(__dirname, …)` at the
-        // file.
-        finds: (text) => {
-          const [root = '.'] = valuesIn([quotedValueOf('root')], text);
-          return valuesIn([/\boutDir\s*:\s*["'`]([^"'`\n]+)/g], text)
-            .map((path) => (path.startsWith('/') ? path : `${root}/${path}`))
-            .concat(valuesIn([quotedValueOf(String.raw`outDir(?=\s*:\s*\w)`)], text));
-        },
+        finds: outputsOfVite,
       },
     ],
   },
@@ -328,7 +341,7 @@ export const TOOL_READS: readonly ToolReads[] = [
     above: [
       nearest('pyproject.toml'),
       {
-        finds: { 'pyproject.toml': /^\[tool\.uv\.workspace\]/m, 'uv.toml': ANY },
+        finds: { 'pyproject.toml': /^\[tool\.uv\.workspace\]/m, 'uv.toml': ANY_TEXT },
         until: named('uv.lock poetry.lock'),
       },
     ],
@@ -408,13 +421,7 @@ export const TOOL_READS: readonly ToolReads[] = [
     outputs: [
       {
         files: 'pom.xml',
-        finds: (text) => [
-          ...valuesIn([/<directory>\s*([^<]+)/g], text.replaceAll(MAVEN_INPUTS, '')),
-          ...valuesIn(
-            [/<(?:outputDirectory|testOutputDirectory)>\s*([^<]+)/g],
-            text.replaceAll(MAVEN_ARCHIVE, ''),
-          ),
-        ],
+        finds: outputsOfPom,
         members: /<module>\s*([^<\s]+)/g,
       },
     ],
@@ -461,8 +468,7 @@ export const TOOL_READS: readonly ToolReads[] = [
 
 const BY_PROGRAM = new Map<string, ToolReads[]>();
 for (const reads of TOOL_READS) {
-  for (const program of reads.readBy.split(' '))
-    BY_PROGRAM.set(program, [...(BY_PROGRAM.get(program) ?? []), reads]);
+  for (const program of reads.readBy.split(' ')) append(BY_PROGRAM, program, reads);
 }
 
 /**

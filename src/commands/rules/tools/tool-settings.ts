@@ -1,5 +1,6 @@
 // The settings that tools have in a user's home. A setting counts unless it is known to change no
 // result.
+
 /**
  * A tool's config file in the user's home. Every node has its own copy, so the copies are compared.
  */
@@ -21,6 +22,7 @@ export interface UserSettings {
   readonly olderKeys?: RegExp;
 }
 
+/** Makes a `form` from a pattern with the groups `key` and `value`. */
 const pairs = (pattern: RegExp) => (text: string) =>
   [...text.matchAll(pattern)].map(
     ({ groups: { key = '', value = '' } = {} }) => [key, value.trim()] as const,
@@ -29,6 +31,7 @@ const pairs = (pattern: RegExp) => (text: string) =>
 const assignments = pairs(/^[ \t]*(?<key>[^\s#;!=]+(?=[ \t]*=)|[a-z-]+$)[ \t]*=?(?<value>.*)$/gm);
 /** `key: value`, `key = value` or `key value`, with the lines that are indented below it. */
 const blocks = pairs(/^([ \t]*)"?(?<key>[\w@/.-]+)[ \t"]*[=:]?(?<value>.*(?:\n\1[ \t]+\S.*)*)/gm);
+/** An INI file, whose keys get the name of their section before them. */
 const sections: UserSettings['form'] = (text) =>
   text.split(/^\[/m).flatMap((section) => {
     const [head = '', name = ''] = /^(.*)\].*/.exec(section) ?? [];
@@ -47,6 +50,7 @@ const NO_RESULT = new RegExp(
     nodedir disturl binary-site global-dir global-bin-dir tmp unicode color colors
     progress loglevel logs fund notifier telemetry`.replaceAll(/\s+/g, '|')})(?![a-z])`,
 );
+/** Makes a `counts` for which every key counts, except those of NO_RESULT and these. */
 const allBut =
   (harmless: RegExp) =>
   (key: string): boolean => {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
-import { recipesOf } from '../../../../src/commands/rules/makefile.ts';
-import { viewNeedsOf } from '../../../../src/commands/tools/tool-needs.ts';
+import { recipesOf } from '../../../../src/commands/rules/recipes/recipes.ts';
+import { viewNeedsOf } from '../../../../src/commands/view-needs.ts';
 
 /** The program of a makefile's first goal for which the command runs without its view. */
 function hindered(text: string): string | undefined {

@@ -4,7 +4,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { matchEnvironments } from '../../../../src/commands/environment/equal-environments.ts';
 import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
 import { findOutsideEnvironments } from '../../../../src/commands/tools/outside-environments.ts';
-import { callsOf } from '../../../../src/commands/tools/tool-calls.ts';
+import { callsOf } from '../../../../src/commands/tools/followed-calls.ts';
 import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 

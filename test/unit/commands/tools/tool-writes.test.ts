@@ -2,8 +2,9 @@ import { realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
-import { callsOf } from '../../../../src/commands/tools/tool-calls.ts';
-import { programsChosen, whatToolsChange } from '../../../../src/commands/tools/tool-writes.ts';
+import { callsOf } from '../../../../src/commands/tools/followed-calls.ts';
+import { programsChosen } from '../../../../src/commands/tools/chosen-programs.ts';
+import { whatToolsChange } from '../../../../src/commands/tools/tool-writes.ts';
 import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 

@@ -3,7 +3,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { readPins, readScripts } from '../../../../src/commands/tools/tool-calls.ts';
+import { readPins, readScripts } from '../../../../src/commands/tools/project-files.ts';
 import { ProjectLocator } from '../../../../src/jobs/origin/history/project-locator.ts';
 
 const folder = temporaryFolders();

@@ -1,19 +1,29 @@
 // Tables that say what each program does with the paths among its words.
-import { byNames, wordSet } from './word-lists.ts';
-/**
- * What a program does with a path. Some values need explaining:
- * - `search`: the program reads the path. The word may also be a pattern, so it counts only if the
- *   file exists;
- * - `name`: nobody knows whether the program reads or writes the path;
- * - `mode`, `owner`: the program changes only the mode or the owner. An ACL and other attributes
- *   count as the owner.
- */
-export type Access = 'search' | 'read' | 'name' | 'write' | 'remove' | 'mode' | 'owner';
-/**
- * What an argument is to a program: a file, plain `text`, `code` as after `python -c`, or its
- * working `folder`.
- */
-export type Role = Access | 'text' | 'code' | 'folder';
+import { byNames, wordSet } from '../word-lists.ts';
+
+/** What a program does with a path. */
+export type Access =
+  /** It reads the path. But the word may also be a pattern, so it counts only if the file exists. */
+  | 'search'
+  | 'read'
+  /** The path is only named: nobody knows whether the program reads or writes it. */
+  | 'name'
+  | 'write'
+  | 'remove'
+  /** It changes only the mode. */
+  | 'mode'
+  /** It changes only the owner, an ACL or other attributes. */
+  | 'owner';
+
+/** What an argument is to a program. */
+export type Role =
+  | Access
+  /** It names no file. */
+  | 'text'
+  /** It is a program's text, as after `python -c`, and may have paths in quotes. */
+  | 'code'
+  /** It becomes the working directory. */
+  | 'folder';
 
 /**
  * A role with `*` takes any number of operands. `writes here` takes none: the program also writes
@@ -155,7 +165,7 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
     text: ['-S', '--suffix'],
     variants: [{ given: TARGET, operands: ['remove*'] }],
   },
-  // A later part of the line may write to the link's target through the link.
+  // A later command of the line may write to the link's target through the link.
   ln: {
     operands: ['name*', 'write', 'writes here'],
     write: TARGET,
@@ -289,10 +299,10 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
 
 const CHANGES_TO = ['-C', '--directory'];
 
-/**
- * Programs that also write into their working directory. An unlisted program counts as such, with
- * operands `name*`.
- */
+/** A program that is in neither table counts as a tool with this entry. */
+export const UNLISTED_TOOL: Program = { operands: ['name*'] };
+
+/** Programs that also write into their working directory. */
 export const TOOLS: ReadonlyMap<string, Program> = byNames<Program>({
   'gcc g++ cc c++ clang clang++ cpp gfortran nvcc as ld nasm rustc': {
     ...READS,

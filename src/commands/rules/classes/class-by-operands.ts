@@ -1,0 +1,146 @@
+// Classifies the commands whose class depends on their operands in ways that no pattern can express.
+import {
+  type CommandArg,
+  type CommandClass,
+  operandsOf,
+} from '../../../settings/rules/command-pattern.ts';
+import { byNames, itemsBefore } from '../word-lists.ts';
+import { classOfScriptName } from './script-names.ts';
+
+/**
+ * A class that follows from a command's arguments rather than from the class lists, with a reason
+ * to show the user.
+ */
+export interface ClassWithReason {
+  readonly class: CommandClass;
+  readonly reason: string;
+}
+
+export const boundBecause = (reason: string): ClassWithReason => ({ class: 'bound', reason });
+
+export function asksForHelpOrVersion(args: readonly CommandArg[]): boolean {
+  return args.length === 1 && (args[0]?.text === '--version' || args[0]?.text === '--help');
+}
+
+/** Null if the operands say nothing, so that the class lists decide. */
+export function classByOperands(name: string, args: readonly CommandArg[]): ClassWithReason | null {
+  if (asksForHelpOrVersion(args)) return null;
+  if (FETCHERS.has(name)) return classOfFetcher(name, args);
+  if (TAKE_TARGETS.has(name)) return classOfTarget(name, args);
+  if (GOAL_TOOLS.has(name)) return classOfGoalTool(name, args);
+  if (name === 'rsync') return classOfRsync(args);
+  if (name === 'kill') return classOfKill(args);
+  return classOfBrowserTest(name, args);
+}
+
+const FETCHERS = new Set(['curl', 'wget', 'http', 'https', 'xh', 'httpie']);
+const LOCAL_URL =
+  /^(?:[a-z+]+:\/\/)?(?:[^/@\s]*@)?(?:localhost|[\w.-]+\.localhost|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\])(?::\d+)?(?:[/?#]|$)/i;
+/** HTTPie and xh take `:3000` for that port of localhost. */
+const BARE_PORT = /^:\d/;
+
+function classOfFetcher(name: string, args: readonly CommandArg[]): ClassWithReason | null {
+  const local = args.find(({ text }) => LOCAL_URL.test(text) || BARE_PORT.test(text));
+  if (local === undefined) return null;
+  return boundBecause(`\`${name} ${local.text}\` speaks to a server of this machine`);
+}
+
+/** Build tools whose targets follow an option. */
+const TAKE_TARGETS = new Set(['cmake', 'pio', 'west']);
+/** Finds a target that acts on this machine or on an attached device. */
+const BOUND_TARGET =
+  / (?:--target[ =]|-t ?)(?:[^-\s]\S* )*?((?:un)?install|upload\w*|\S*flash|program|monitor|erase|fuses|bootloader|debug)\b/;
+
+function classOfTarget(name: string, args: readonly CommandArg[]): ClassWithReason | null {
+  const words = args.map(({ text }) => ` ${text}`).join('');
+  const target = BOUND_TARGET.exec(words)?.[1];
+  return target === undefined ? null : boundBecause(`\`${name} --target ${target}\` is bound`);
+}
+
+/**
+ * Tools that run named goals from a file of the project, with the subcommands that take such names.
+ */
+export const GOAL_TOOLS: ReadonlyMap<string, readonly string[]> = byNames({
+  'turbo nx lage just task rake mage poe invoke inv tox nox': [],
+  'lerna moon': ['run'],
+  deno: ['task'],
+  composer: ['run', 'run-script'],
+});
+
+/**
+ * Classifies goals by their names, like package scripts whose text is unknown. Null if the names
+ * tell nothing.
+ */
+function classOfGoalTool(name: string, args: readonly CommandArg[]): ClassWithReason | null {
+  const goals = goalsAmong(name, args);
+  for (const wanted of ['bound', 'heavy'] as const) {
+    const goal = goals.find((operand) => classOfScriptName(operand) === wanted);
+    if (goal !== undefined)
+      return { class: wanted, reason: `\`${name} ${goal}\` is ${wanted}, by its name` };
+  }
+  return null;
+}
+
+function goalsAmong(tool: string, args: readonly CommandArg[]): readonly string[] {
+  // Goals may also come as `nox --session=docs` or `tox -e lint,docs`.
+  const words = itemsBefore(args, ({ text }) => text === '--').flatMap(({ text, dynamic }) => {
+    const items = text.replace(/^--sessions?=/, '').split(',');
+    return items.map((item) => ({ text: item, dynamic }));
+  });
+  const { operands } = operandsOf(tool, words);
+
+  const subcommands = GOAL_TOOLS.get(tool) ?? [];
+  if (subcommands.length === 0) return operands;
+  return subcommands.includes(operands[0] ?? '') ? operands.slice(1) : [];
+}
+
+const REMOTE_PATH = /^[^/\s-][^/\s]*:|^rsync:\/\//;
+
+function classOfRsync(args: readonly CommandArg[]): ClassWithReason | null {
+  if (!args.some(({ text }) => REMOTE_PATH.test(text))) return null;
+  return boundBecause('`rsync` with another machine is bound');
+}
+
+/**
+ * Targets of `kill` that belong to the line itself: a shell job (`%1`), the last background
+ * process, the shell.
+ */
+const OWN_PROCESS = /^(?:%.*|\$[!$]|\$\{[!$]\}|\$BASHPID)$/;
+
+function classOfKill(args: readonly CommandArg[]): ClassWithReason | null {
+  const isSignal = ({ text }: CommandArg, at: number): boolean =>
+    text.startsWith('-') || /^-[sn]$/.test(args[at - 1]?.text ?? '');
+  const targets = args.filter((arg, at) => !isSignal(arg, at));
+
+  const areOwn = targets.length > 0 && targets.every(({ text }) => OWN_PROCESS.test(text));
+  return areOwn ? { class: 'light', reason: '`kill` of its own process is light' } : null;
+}
+
+/**
+ * Tools that test in a browser, with the subcommand that does so; null if no subcommand is needed.
+ */
+const BROWSER_TESTS: ReadonlyMap<string, string | null> = byNames({
+  playwright: 'test',
+  'cypress karma': 'run',
+  ng: 'e2e',
+  'test-storybook testcafe nightwatch wdio wtr web-test-runner lost-pixel': null,
+});
+const BROWSER_OPTION = /^--browser(?!=false$)/;
+const MAY_USE_BROWSER = new Set(['vitest', 'pytest']);
+
+/**
+ * Keeps browser tests here: lockfiles install no browser, or not the libraries and the display that
+ * it needs.
+ */
+function classOfBrowserTest(name: string, args: readonly CommandArg[]): ClassWithReason | null {
+  if (!usesBrowser(name, args)) return null;
+  return boundBecause(`\`${name}\` needs a browser, which another node may lack`);
+}
+
+function usesBrowser(name: string, args: readonly CommandArg[]): boolean {
+  if (MAY_USE_BROWSER.has(name)) return args.some(({ text }) => BROWSER_OPTION.test(text));
+
+  const subcommand = BROWSER_TESTS.get(name);
+  if (subcommand === undefined) return false;
+  return subcommand === null || operandsOf(name, args).operands[0] === subcommand;
+}

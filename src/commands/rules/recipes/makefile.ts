@@ -1,0 +1,165 @@
+// Reads the variables and rules of a makefile. Every conditional branch counts, and make's functions
+// are unknown.
+import { append, type Variables } from '../../../util/index.ts';
+
+const EXPANSIONS_MAX = 4;
+const LINE_CHARS_MAX = 4096;
+/**
+ * How many characters variables may expand to: per shell line, and in all rule heads. Further ones
+ * stay unknown.
+ */
+const ADDED_CHARS_MAX = { line: 1024, rules: 256 * 1024 };
+const VARIABLE = /\$[({]([\w.-]+)[)}]/g;
+const ASSIGNMENT = /^(?:(?:export|override)\s+)*([\w.-]+)\s*([:?+]*)=\s*(.*)$/;
+const RULE = /^([^:=#\s][^:=#]*)::?(?!=)([^;#]*)(?:;(.*))?/;
+/** A variable such as `$(shell which gcc)` is taken to hold the first program that it looks for. */
+const SEARCH = /^\$\(shell (?:command -v|which) ([\w.-]+)/;
+const DEFINE = /^define[ \t]+([\w.-]+)[ \t:=]*\r?\n([^]{0,4096}?)^endef/gm;
+const CALL = /\$\(call ([\w.-]+)(?:,(?:[^()]|\([^()]*\))*)?\)/g;
+
+const SHELL_FUNCTION = /\$\(shell ([^()]*)/g;
+const EXPORT = /^export[ \t]+(\w+(?: \w+)*)/;
+const BUILT_IN = { MAKE: 'make', CURDIR: '.', SHELL: '/bin/sh' };
+const IF_UNSET: ReadonlyMap<string, string> = new Map(Object.entries({ DESTDIR: '', RM: 'rm -f' }));
+/** Before a variable's name, this asks for its value in the environment. */
+const OF_ENVIRONMENT = 'environment.';
+
+export interface Rule {
+  readonly prerequisites: readonly string[];
+  /** The lines of its recipe. */
+  readonly lines: string[];
+}
+
+export type RulesByTarget = ReadonlyMap<string, readonly Rule[]>;
+
+export interface Makefile {
+  readonly variables: MakeVariables;
+  readonly rules: RulesByTarget;
+  /** The commands in `$(shell …)` of assignments, which may run whatever the goal is. */
+  readonly shellCommands: readonly string[];
+}
+
+interface Expansion {
+  readonly text: string;
+  /** The variables that the makefile does not set, and that were looked up in the environment. */
+  readonly ofEnvironment: readonly string[];
+}
+
+/** Expands the variables of a makefile, with those of the environment as a fallback. */
+export class MakeVariables {
+  readonly values = new Map(Object.entries(BUILT_IN));
+  readonly exported = new Set<string>();
+  readonly #env: Variables;
+
+  constructor(env: Variables) {
+    this.#env = env;
+  }
+
+  /** @param operator what stands before the `=`, such as `?` */
+  assign(name: string, operator: string, value: string): void {
+    const isInherited = Object.hasOwn(this.#env, name);
+    if (isInherited) this.exported.add(name);
+
+    const replacesValue = operator === '' || operator.startsWith(':');
+    if (!replacesValue && (isInherited || this.values.has(name))) return;
+
+    // In `CC := ccache $(CC)`, `$(CC)` means the earlier value, and must not expand to itself.
+    const earlier = this.values.get(name) ?? `$(${OF_ENVIRONMENT}${name})`;
+    const withoutComment = value.replace(/\s+#.*|\s+$/, '');
+    const text = withoutComment.replace(`$(${name})`, () => earlier);
+    this.values.set(name, SEARCH.exec(value)?.[1] ?? text);
+  }
+
+  /** @param budget is reduced by the characters that are filled in, so several calls may share one */
+  expand(line: string, budget = { chars: ADDED_CHARS_MAX.line }): Expansion {
+    const ofEnvironment: string[] = [];
+    const fill = (reference: string, written: string): string => {
+      const name = written.replace(OF_ENVIRONMENT, '');
+      if (!this.values.has(written)) ofEnvironment.push(name);
+
+      const value = this.values.get(written) ?? this.#inherited(name);
+      if (value === undefined || value.length > budget.chars) return reference;
+      budget.chars -= value.length;
+      return value;
+    };
+
+    // `$(call name,…)` counts as the variable `name`.
+    let text = line.replace(CALL, '$$($1)');
+    for (let pass = 0; pass < EXPANSIONS_MAX && text.includes('$'); pass++)
+      text = text.replace(VARIABLE, fill);
+    return { text, ofEnvironment };
+  }
+
+  #inherited(name: string): string | undefined {
+    return Object.hasOwn(this.#env, name) ? this.#env[name] : IF_UNSET.get(name);
+  }
+}
+
+/** @param assignments the operands of make that set variables, such as `ENGINE=podman` */
+export function readMakefile(
+  text: string,
+  assignments: readonly string[],
+  env: Variables,
+): Makefile {
+  const reader = new MakefileReader(env);
+  for (const [, name = '', body = ''] of text.matchAll(DEFINE)) reader.readDefinition(name, body);
+
+  const ownLines = text.replaceAll('\\\n', ' ').split('\n');
+  // The operands come last, since they win over what the makefile sets.
+  const lines = [...ownLines, ...assignments.map((assignment) => `export ${assignment}`)];
+  for (const line of lines) reader.readLine(line.slice(0, LINE_CHARS_MAX));
+  return reader;
+}
+
+class MakefileReader implements Makefile {
+  readonly variables: MakeVariables;
+  readonly rules = new Map<string, Rule[]>();
+  readonly shellCommands: string[] = [];
+  readonly #budgetOfRules = { chars: ADDED_CHARS_MAX.rules };
+  /** A line that begins with a tab belongs to this rule. */
+  #latestRule: Rule | null = null;
+
+  constructor(env: Variables) {
+    this.variables = new MakeVariables(env);
+  }
+
+  /** The body of `define` is mostly a canned recipe, so it loses the prefixes of its lines. */
+  readDefinition(name: string, body: string): void {
+    this.variables.values.set(name, body.replaceAll(/\\\r?\n|\r|^[ \t@+-]+/gm, ' '));
+  }
+
+  readLine(line: string): void {
+    if (line.startsWith('\t')) {
+      this.#latestRule?.lines.push(line);
+      return;
+    }
+
+    const exported = EXPORT.exec(line)?.[1]?.split(' ') ?? [];
+    for (const name of exported) this.variables.exported.add(name);
+
+    const [, name, operator = '', value = ''] = ASSIGNMENT.exec(line.trimStart()) ?? [];
+    if (name === undefined) this.#readRule(line);
+    else this.#readAssignment(name, operator, value);
+  }
+
+  #readAssignment(name: string, operator: string, value: string): void {
+    this.variables.assign(name, operator, value);
+    for (const [, command = ''] of value.matchAll(SHELL_FUNCTION)) this.shellCommands.push(command);
+  }
+
+  #readRule(line: string): void {
+    const [, targets, prerequisites = '', firstLine] = RULE.exec(line) ?? [];
+    if (targets === undefined) return;
+
+    const rule = {
+      prerequisites: this.#wordsOf(prerequisites),
+      lines: firstLine ? [firstLine] : [],
+    };
+    for (const target of this.#wordsOf(targets)) append(this.rules, target, rule);
+    this.#latestRule = rule;
+  }
+
+  #wordsOf(list: string): string[] {
+    return this.variables.expand(list, this.#budgetOfRules).text.match(/\S+/g) ?? [];
+  }
+}

@@ -1,0 +1,358 @@
+// Wrappers are programs that run another command, such as `timeout`, `env` or `npx`. This table
+// says for each where among its words that command stands.
+import { byNames, phrasesIn } from '../word-lists.ts';
+
+export interface Wrapper {
+  /** Options whose value is the next word. */
+  readonly valueOptions?: readonly string[];
+  /** Options whose value is a shell line, such as `-c` of su. */
+  readonly lineOptions?: readonly string[];
+  /** Options that the inner command follows, such as `-m` of `uv run`. */
+  readonly commandOptions?: readonly string[];
+  /** Number of words before the inner command, such as the duration of timeout. */
+  readonly operands?: number;
+  /**
+   * A version may stand before the command, as in `nvm exec 22 npm test` and
+   * `hatch run +py=3.12 test`.
+   */
+  readonly mayNameVersion?: boolean;
+  /** Assignments may stand before the command, as in `env A=1 make`. */
+  readonly assignments?: boolean;
+  /** Absent if the inner command is always an argv. */
+  readonly lines?: WordsAsLines;
+  /**
+   * The inner command may come from node_modules, a virtualenv or the like, so PATH need not have
+   * it.
+   */
+  readonly hasOwnSearchPath?: boolean;
+  /** That environment also has its own compilers and other basic tools. */
+  readonly bringsTools?: boolean;
+  /** The inner word may name a task from the project's settings, as in `poetry run`. */
+  readonly runsTasks?: boolean;
+}
+
+/** Which of a wrapper's words a shell reads as lines. */
+type WordsAsLines =
+  /** All words together are one line. */
+  | 'joined'
+  /** Each word is a line. */
+  | 'each'
+  /** The first word is a line. */
+  | 'first';
+
+const SUDO_VALUE_OPTIONS = [
+  '-u',
+  '--user',
+  '-g',
+  '--group',
+  '-h',
+  '--host',
+  '-p',
+  '--prompt',
+  '-C',
+  '-r',
+  '-t',
+  '-U',
+  '-D',
+  '--chdir',
+  '-R',
+  '--chroot',
+  '-T',
+];
+/**
+ * For `operands`: the inner command follows an option or `--`, and all words before that name the
+ * environment.
+ */
+const ANY_NUMBER = Number.POSITIVE_INFINITY;
+const UV_RUN = {
+  valueOptions: [
+    '-w',
+    '--with',
+    '--with-editable',
+    '--with-requirements',
+    '-p',
+    '--python',
+    '--python-platform',
+    '--extra',
+    '--no-extra',
+    '--group',
+    '--no-group',
+    '--only-group',
+    '--package',
+    '--directory',
+    '--project',
+    '--env-file',
+    '--config-file',
+    '--cache-dir',
+    '--color',
+    '--index',
+    '--default-index',
+    '-i',
+    '--index-url',
+    '--extra-index-url',
+    '-f',
+    '--find-links',
+    '-P',
+    '--upgrade-package',
+    '--reinstall-package',
+    '--refresh-package',
+    '--index-strategy',
+    '--keyring-provider',
+    '--resolution',
+    '--prerelease',
+    '--exclude-newer',
+    '--link-mode',
+    '-C',
+    '--config-setting',
+    '--no-binary-package',
+    '--no-build-package',
+    '--allow-insecure-host',
+    '--from',
+    '-c',
+    '--constraints',
+    '-b',
+    '--overrides',
+  ],
+  hasOwnSearchPath: true,
+} as const;
+const TASKS = { hasOwnSearchPath: true, runsTasks: true } as const;
+const OWN_TOOLS = { hasOwnSearchPath: true, bringsTools: true } as const;
+const CONDA_RUN = {
+  ...OWN_TOOLS,
+  valueOptions: ['-n', '-p', '--name', '--prefix', '--cwd'],
+} as const;
+const NPM_EXEC = {
+  valueOptions: ['-p', '--package', '-w', '--workspace'],
+  lineOptions: ['-c', '--call'],
+  hasOwnSearchPath: true,
+} as const;
+
+export const PARALLEL: Wrapper = {
+  valueOptions: [
+    '-j',
+    '--jobs',
+    '-P',
+    '--max-procs',
+    '--joblog',
+    '--results',
+    '--res',
+    '--delay',
+    '--retries',
+    '--timeout',
+    '-a',
+    '--arg-file',
+    '-n',
+    '-N',
+    '--max-args',
+    '--max-replace-args',
+    '-L',
+    '--max-lines',
+    '-s',
+    '--max-chars',
+    '-d',
+    '--delimiter',
+    '-E',
+    '-I',
+    '--rpl',
+    '--colsep',
+    '-C',
+    '--halt',
+    '--halt-on-error',
+    '--header',
+    '--block',
+    '--block-size',
+    '--recstart',
+    '--recend',
+    '--tagstring',
+    '--tagstr',
+    '--tmpdir',
+    '--tempdir',
+    '--workdir',
+    '--wd',
+    '--env',
+    '--nice',
+    '--load',
+    '--memfree',
+    '--memsuspend',
+    '--limit',
+    '--profile',
+    '-J',
+    '--trim',
+    '--id',
+    '--semaphorename',
+    '--semaphoretimeout',
+    '--st',
+    '--termseq',
+    '--total-jobs',
+    '--total',
+    '--transferfile',
+    '--tf',
+    '--return',
+    '--trc',
+    '--basefile',
+    '--bf',
+    '--arg-sep',
+    '--arg-file-sep',
+    '--process-slot-var',
+    '--compress-program',
+    '--decompress-program',
+    '--filter',
+    '--group-by',
+    '--template',
+    '--tmpl',
+    '-S',
+    '--sshlogin',
+    '--slf',
+    '--sshloginfile',
+  ],
+};
+
+const BY_NAMES: Readonly<Record<string, Wrapper>> = {
+  env: {
+    valueOptions: ['-u', '--unset', '-C', '--chdir', '-a', '--argv0'],
+    lineOptions: ['-S', '--split-string'],
+    assignments: true,
+  },
+  time: { valueOptions: ['-f', '--format', '-o', '--output'] },
+  nice: { valueOptions: ['-n', '--adjustment'] },
+  ionice: { valueOptions: ['-c', '--class', '-n', '--classdata', '-p'] },
+  'chrt, taskset, aws-vault exec': { operands: 1 },
+  numactl: { valueOptions: ['-N', '-m', '-C', '-i', '-l'] },
+  [`nohup, setsid, command, builtin, unbuffer, chronic, arch, entr, fakeroot
+    bwrap, unshare, valgrind, ccache, sccache, distcc, dbus-run-session, firejail, dotnet exec, git bisect run`]:
+    {},
+  stdbuf: { valueOptions: ['-i', '-o', '-e', '--input', '--output', '--error'] },
+  timeout: { valueOptions: ['-k', '--kill-after', '-s', '--signal'], operands: 1 },
+  exec: { valueOptions: ['-a'] },
+  eval: { lines: 'joined' },
+  trap: { lines: 'first' },
+  xargs: {
+    valueOptions: [
+      '-I',
+      '-J',
+      '-R',
+      '-S',
+      '-n',
+      '-P',
+      '-L',
+      '-d',
+      '-a',
+      '-E',
+      '-s',
+      '--max-args',
+      '--max-procs',
+      '--max-lines',
+      '--delimiter',
+      '--arg-file',
+      '--max-chars',
+      '--process-slot-var',
+    ],
+    lines: 'joined',
+  },
+  watch: { valueOptions: ['-n', '--interval', '-q', '--equexit'], lines: 'joined' },
+  flock: {
+    valueOptions: ['-w', '--timeout', '-E', '--conflict-exit-code'],
+    lineOptions: ['-c', '--command'],
+    operands: 1,
+  },
+  caffeinate: { valueOptions: ['-t', '-w'] },
+  script: { valueOptions: ['-I', '-O', '-B', '-T', '-t'], lineOptions: ['-c', '--command'] },
+  xcrun: { valueOptions: ['-sdk', '--sdk', '-toolchain', '--toolchain'] },
+  'systemd-run': {
+    valueOptions: ['-p', '--property', '--unit', '--slice', '-t', '-u'],
+    assignments: false,
+  },
+  sudo: { valueOptions: SUDO_VALUE_OPTIONS, assignments: true },
+  doas: { valueOptions: ['-u', '-C'] },
+  pkexec: { valueOptions: ['--user'] },
+  su: {
+    valueOptions: ['-s', '--shell', '-g', '-G', '-w'],
+    lineOptions: ['-c', '--command'],
+    operands: 1,
+  },
+  runuser: {
+    valueOptions: ['-u', '--user', '-s', '-g', '-G', '-w'],
+    lineOptions: ['-c', '--command'],
+  },
+  chroot: { valueOptions: ['--userspec', '--groups'], operands: 1 },
+  proot: { valueOptions: ['-r', '-b', '-w'] },
+  strace: { valueOptions: ['-o', '-e', '-p', '-s', '-u', '-E', '-P'] },
+  ltrace: { valueOptions: ['-o', '-e', '-p', '-s', '-u'] },
+  'perf stat': { valueOptions: ['-e', '-o', '-r', '-C', '-p'] },
+  'perf record': { valueOptions: ['-e', '-o', '-F', '-C', '-p', '-c'] },
+  hyperfine: {
+    valueOptions: [
+      '-w',
+      '-r',
+      '-m',
+      '-M',
+      '-s',
+      '-p',
+      '-c',
+      '-n',
+      '--warmup',
+      '--runs',
+      '--prepare',
+      '--setup',
+      '--export-json',
+    ],
+    lines: 'each',
+  },
+  bear: { valueOptions: ['--output', '-o'] },
+  'scan-build': { valueOptions: ['-o'] },
+  'xvfb-run': { valueOptions: ['-s', '-n', '-e', '-f', '--server-args'] },
+  'cross-env': { assignments: true },
+  'cross-env-shell': { assignments: true, lines: 'joined' },
+  'env-cmd': { valueOptions: ['-f', '--file', '-e', '--environments', '-r', '--rc-file'] },
+  dotenv: { valueOptions: ['-e', '-c', '-v', '-p'] },
+  'dotenvx run': { valueOptions: ['-f', '--env-file', '-e', '--env'] },
+  'doppler run': { valueOptions: ['-p', '-c', '--project', '--config'] },
+  'op run': { valueOptions: ['--env-file'] },
+  'infisical run': { valueOptions: ['--env', '--path'] },
+  'direnv exec, rustup run': { operands: 1, hasOwnSearchPath: true },
+  'mise exec, mise x': { ...OWN_TOOLS, operands: ANY_NUMBER, lineOptions: ['-c', '--command'] },
+  'mise run, mise r, mise tasks run, nix run': { ...TASKS, ...OWN_TOOLS },
+  'asdf exec, pyenv exec, rbenv exec, nodenv exec, corepack, bundle exec, pnpm exec, yarn exec, bun x':
+    {
+      hasOwnSearchPath: true,
+    },
+  'volta run': { valueOptions: ['--node', '--npm', '--yarn', '--pnpm'], hasOwnSearchPath: true },
+  'fnm exec': { valueOptions: ['--using'], hasOwnSearchPath: true },
+  'nvm exec': { mayNameVersion: true, hasOwnSearchPath: true },
+  'poetry run, pipenv run, rye run': TASKS,
+  'pdm run': { ...TASKS, valueOptions: ['-p', '--project'] },
+  'hatch run': { ...TASKS, mayNameVersion: true, valueOptions: ['-e', '--env'] },
+  'hatch env run': { ...TASKS, valueOptions: ['-e', '--env'] },
+  'pixi run': { ...TASKS, ...OWN_TOOLS, valueOptions: ['-e', '--environment', '--manifest-path'] },
+  'devbox run': {
+    ...TASKS,
+    ...OWN_TOOLS,
+    valueOptions: ['-c', '--config', '-e', '--env', '--env-file', '--environment'],
+  },
+  'uv run': { ...UV_RUN, commandOptions: ['-m', '--module'], runsTasks: true },
+  'uvx, uv tool run': UV_RUN,
+  'pipx run': {
+    valueOptions: ['--spec', '--python', '--with', '--index-url', '-i', '--pip-args'],
+    hasOwnSearchPath: true,
+  },
+  'conda run, mamba run, micromamba run': CONDA_RUN,
+  'nix develop, nix shell': {
+    ...OWN_TOOLS,
+    commandOptions: ['-c', '--command'],
+    operands: ANY_NUMBER,
+  },
+  'nix-shell': { ...OWN_TOOLS, lineOptions: ['--run', '--command'], operands: ANY_NUMBER },
+  'guix shell': { ...OWN_TOOLS, operands: ANY_NUMBER },
+  'flox activate': { ...OWN_TOOLS, lineOptions: ['-c', '--command'], operands: ANY_NUMBER },
+  'devenv shell': OWN_TOOLS,
+  'npx, npm exec, npm x': NPM_EXEC,
+  'pnpx, bunx, pnpm dlx': { valueOptions: ['--package'], hasOwnSearchPath: true },
+  'yarn dlx': { valueOptions: ['-p', '--package'], hasOwnSearchPath: true },
+  concurrently: {
+    valueOptions: ['-n', '--names', '-c', '--prefix-colors', '-p', '--prefix', '-s', '--success'],
+    lines: 'each',
+    hasOwnSearchPath: true,
+  },
+  'cargo watch': { lineOptions: ['-s', '--shell'] },
+};
+export const WRAPPERS = byNames(BY_NAMES, phrasesIn);

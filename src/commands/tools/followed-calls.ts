@@ -1,0 +1,187 @@
+// Lists the programs that a command runs, by also reading the makefiles and shell scripts that it
+// calls.
+import { homedir } from 'node:os';
+import { dirname, resolve } from 'node:path';
+import type { SmallFileReader } from '../../platform/small-file-reader.ts';
+import { RecentMap, type Variables } from '../../util/index.ts';
+import { isChange, type NamedFile, needsOf } from '../rules/line-needs.ts';
+import { type Recipes, recipesOf } from '../rules/recipes/recipes.ts';
+import { type Invocation, walkCommand } from '../rules/shell/command-walk.ts';
+import { SHELLS } from '../rules/shell/inner-commands.ts';
+import { lookupIn, readScripts } from './project-files.ts';
+import {
+  ACCEPTS_FOLDER,
+  callOf,
+  type LineStart,
+  MANIFEST_OPTION,
+  plainOptionValue,
+  type ToolCall,
+} from './tool-calls.ts';
+
+const CALLS_MAX = 512;
+const FILES_FOLLOWED_MAX = 16;
+/** Larger scripts are generated ones, such as `configure`, and take long to parse. */
+const SCRIPT_CHARS_MAX = 32 * 1024;
+const WALKS_KEPT_MAX = 64;
+
+/** A makefile or a shell script that a call runs. */
+interface Source {
+  /** Tells this use of the file from all others. */
+  readonly key: string;
+  readonly text: string;
+  /** Null for a shell script. */
+  readonly goals: readonly string[] | null;
+}
+
+/** What a makefile or a shell script runs. */
+interface Followed extends Omit<Recipes, 'lines'> {
+  readonly invocations: readonly Invocation[];
+  readonly changes: readonly NamedFile[];
+}
+
+/** The command's own calls come first, then what their makefiles and scripts run, and so on. */
+export async function callsOf(
+  invocations: readonly Invocation[],
+  cwd: string,
+  reader: SmallFileReader,
+  env: Variables = {},
+): Promise<ToolCall[]> {
+  const calls: ToolCall[] = [];
+  const followedKeys = new Set<string>();
+  const ofCommand: LineStart = { cwd, inherited: {} };
+
+  // The loop also reaches the calls that it adds.
+  const queue = invocations
+    .slice(0, CALLS_MAX)
+    .map((invocation) => ({ invocation, start: ofCommand }));
+  for (const { invocation, start } of queue) {
+    const call = callOf(invocation, start, env['HOME'] ?? homedir());
+    const source = followedKeys.size < FILES_FOLLOWED_MAX ? await sourceOf(call, reader) : null;
+    if (source === null || followedKeys.has(source.key)) {
+      calls.push(call);
+      continue;
+    }
+
+    followedKeys.add(source.key);
+    const followed = await follow(source, call.folder, reader, { ...env, ...call.variables });
+    calls.push(withFindings(call, followed));
+
+    const ofSource = { cwd: call.folder, inherited: { ...call.variables, ...followed.exported } };
+    const inner = followed.invocations.slice(0, CALLS_MAX - queue.length);
+    queue.push(...inner.map((one) => ({ invocation: one, start: ofSource })));
+  }
+  return calls;
+}
+
+const withFindings = (call: ToolCall, followed: Followed): ToolCall => ({
+  ...call,
+  changes: followed.changes,
+  goalKinds: followed.goalKinds,
+  usedVariables: new Set([...call.usedVariables, ...followed.usedVariables]),
+});
+
+/** Null if the call runs no makefile and no shell script. */
+const sourceOf = (call: ToolCall, reader: SmallFileReader): Promise<Source | null> =>
+  call.program === 'make' ? makefileOf(call, reader) : scriptOf(call, reader);
+
+const MAKEFILES = ['GNUmakefile', 'makefile', 'Makefile'];
+const INCLUDE = /^[-s]?include[ \t]+([^\s$]+)/gm;
+
+/** The makefile of a call, followed by the files that it includes. */
+async function makefileOf(call: ToolCall, reader: SmallFileReader): Promise<Source> {
+  const { words, operands, folder } = call;
+  const read = (names: readonly string[]) =>
+    Promise.all(names.map((name) => reader.text(resolve(folder, name))));
+
+  const named = plainOptionValue(words, MANIFEST_OPTION);
+  const candidates = await read(named === undefined ? MAKEFILES : [named]);
+  const own = candidates.find((text) => text !== null) ?? '';
+  const includedNames = [...own.matchAll(INCLUDE)].map(([, name = '']) => name);
+  const included = await read(includedNames.slice(0, FILES_FOLLOWED_MAX));
+
+  const isJobCount = (word: string): boolean =>
+    /^\d+$/.test(word) || (/^[$`]/.test(word) && words[words.indexOf(word) - 1] === '-j');
+  const goals = operands.filter((operand) => !isJobCount(operand));
+  return {
+    key: `${folder} ${named} ${goals.join(' ')}`,
+    text: [own, ...included].join('\n'),
+    goals,
+  };
+}
+
+const SHELL_SCRIPT = /^#!.*\b(?:ba|da|z|k)?sh\b/;
+/** How a script asks for its own folder: `$(dirname "$0")`. */
+const SCRIPT_FOLDER = /\$\(dirname (?:-- )?"?\$\{?(?:0|BASH_SOURCE(?:\[0\])?)\}?"?\)/g;
+
+async function scriptOf(call: ToolCall, reader: SmallFileReader): Promise<Source | null> {
+  const path = pathOfPossibleScript(call);
+  if (path === null) return null;
+
+  const text = await reader.text(resolve(call.folder, path), SCRIPT_CHARS_MAX);
+  if (text === null || !(path.endsWith('sh') || SHELL_SCRIPT.test(text))) return null;
+
+  const ownFolder = /^[\w./-]+$/.test(path) ? dirname(path) : '$UNKNOWN';
+  const withOwnFolder = text.replaceAll(SCRIPT_FOLDER, () => ownFolder);
+  return { key: `${call.folder} ${path}`, text: withOwnFolder, goals: null };
+}
+
+/** A name without an extension, or with that of a shell script. */
+const NAME_OF_SCRIPT = /^[^.]*(?:\.(?:ba)?sh)?$/;
+
+function pathOfPossibleScript({ program, invocation }: ToolCall): string | null {
+  const [path = '', operand = ''] = invocation.argv.map(({ text }) => text);
+  if (program === 'source' || program === '.') return operand;
+
+  // The wrapper scripts `mvnw` and `gradlew` count as Maven and Gradle themselves, so they are not
+  // read.
+  const isTool = ACCEPTS_FOLDER.has(program) || SHELLS.has(program);
+  return !isTool && path.includes('/') && NAME_OF_SCRIPT.test(program) ? path : null;
+}
+
+/** What each source runs, by its key. An entry holds as long as its `inputs` are the same. */
+const walkCache = new RecentMap<string, { readonly inputs: string; readonly followed: Followed }>(
+  WALKS_KEPT_MAX,
+);
+
+async function follow(
+  source: Source,
+  folder: string,
+  reader: SmallFileReader,
+  env: Variables,
+): Promise<Followed> {
+  const { key, text } = source;
+  const scripts = /\b(?:p?npm|yarn|bun)\b/.test(text) ? await readScripts(folder, reader) : {};
+  const mentioned = Object.fromEntries(Object.entries(env).filter(([name]) => text.includes(name)));
+
+  const inputs = text + JSON.stringify([scripts, mentioned]);
+  const known = walkCache.get(key);
+  if (known?.inputs === inputs) return known.followed;
+
+  const followed = walkSource(source, scripts, mentioned);
+  walkCache.set(key, { inputs, followed });
+  return followed;
+}
+
+function walkSource(
+  { text, goals }: Source,
+  scripts: Readonly<Record<string, string>>,
+  env: Variables,
+): Followed {
+  const { lines, ...recipes } = goals === null ? asOneRecipe(text) : recipesOf(text, goals, env);
+
+  // DESTDIR counts as empty if it is unset, so that `$DESTDIR/usr` is a known path.
+  const context = { env: { DESTDIR: '', ...env }, scripts: lookupIn(scripts) };
+  const walks = lines.map((line) => walkCommand({ kind: 'line', line }, context));
+  return {
+    ...recipes,
+    invocations: walks.flatMap(({ invocations }) => invocations),
+    changes: walks.flatMap((walk) => needsOf(walk).files.filter(isChange)),
+  };
+}
+
+const asOneRecipe = (script: string): Recipes => ({
+  lines: [script],
+  usedVariables: new Set(),
+  exported: {},
+  goalKinds: new Map(),
+});

@@ -1,0 +1,50 @@
+// Reads the files at and above a command's folder that say which scripts it has, and which versions
+// of tools it wants.
+import { join } from 'node:path';
+import { z } from 'zod';
+import { SmallFileReader } from '../../platform/small-file-reader.ts';
+import { withParents } from '../../platform/with-parents.ts';
+import { parseJson } from '../../util/index.ts';
+import { PIN_FILES, type PinFile } from '../rules/tools/compatible-versions.ts';
+
+/** How many parent folders are searched. No real project is nested deeper. */
+const LEVELS_UP_MAX = 32;
+
+/** The scripts of the nearest package.json at or above `folder`, by name. */
+export async function readScripts(
+  folder: string,
+  reader = new SmallFileReader(),
+): Promise<Record<string, string>> {
+  for (const here of withParents(folder).slice(0, LEVELS_UP_MAX)) {
+    const manifest = await reader.text(join(here, 'package.json'));
+    if (manifest !== null) return scriptsOf(manifest);
+  }
+  return {};
+}
+
+/** Looks up scripts for a walk. A name such as `constructor` is none. */
+export const lookupIn =
+  (scripts: Readonly<Record<string, string>>) =>
+  (name: string): string | null =>
+    Object.hasOwn(scripts, name) ? (scripts[name] ?? null) : null;
+
+/** The files at or above `folder` that pin versions of tools, the nearest first. */
+export async function readPins(folder: string, reader = new SmallFileReader()): Promise<PinFile[]> {
+  const read = withParents(folder)
+    .slice(0, LEVELS_UP_MAX)
+    .flatMap((here) =>
+      PIN_FILES.map(async (name) => ({ name, text: await reader.text(join(here, name)) })),
+    );
+  return (await Promise.all(read)).flatMap(({ name, text }) =>
+    text === null ? [] : { name, text },
+  );
+}
+
+const manifestSchema = z.object({ scripts: z.record(z.string(), z.unknown()) });
+
+function scriptsOf(manifest: string): Record<string, string> {
+  const all = Object.entries(manifestSchema.safeParse(parseJson(manifest)).data?.scripts ?? {});
+  return Object.fromEntries(
+    all.flatMap(([name, line]) => (typeof line === 'string' ? [[name, line]] : [])),
+  );
+}

@@ -1,0 +1,92 @@
+// Finds a command's tools and their versions as its caller would, and says which of them another node
+// must have.
+import { dirname, resolve } from 'node:path';
+import { NO_ACCESS, whenThere } from '../../platform/if-there.ts';
+import type { NodeProbe } from '../../platform/machine/system-probe.ts';
+import type { ToolCaller } from '../../platform/machine/tool-versions.ts';
+import { userFiles } from '../../platform/user-files.ts';
+import { exportedFunctions } from '../../protocol/inherited-variables.ts';
+import { familyOf } from '../../util/index.ts';
+import type { PlacementRequest } from '../rules/placement-request.ts';
+import { pinSatisfied } from '../rules/tools/compatible-versions.ts';
+
+interface ToolLookup {
+  readonly probe: Pick<NodeProbe, 'toolsOf'>;
+  readonly caller: ToolCaller;
+  /** The root of the project whose files are synced; null if none are. */
+  readonly root: string | null;
+}
+
+/**
+ * Finds a command's tools and their versions with its caller's PATH. Tools in the project are
+ * synced with it, so other nodes needn't have them.
+ * @param wanted `tools`, and those that the job requires by name
+ */
+export async function toolsAsCalled(
+  tools: readonly string[],
+  wanted: readonly string[],
+  { probe, caller, root }: ToolLookup,
+): Promise<Pick<PlacementRequest, 'tools' | 'toolsHere' | 'versionsHere' | 'pins'>> {
+  const found = await probe.toolsOf(wanted, withAbsolutePath(caller));
+  const versionsHere = Object.fromEntries([...found].map(([name, { version }]) => [name, version]));
+
+  // A shell that the command starts, as xargs and parallel do, finds the caller's exported
+  // functions, too.
+  const functions = exportedFunctions(caller.env);
+  const needed = new Set(
+    tools.filter((name) => found.has(name) || !Object.hasOwn(functions, name)),
+  );
+
+  for (const [name, { path, version }] of found) {
+    if (root === null || path === null || !needed.has(name)) continue;
+
+    if (await liesBelow(root, path)) {
+      needed.delete(name);
+    } else if (name === 'python' && (await liesBelow(root, dirname(path)))) {
+      // A virtualenv's `python` links to an interpreter that the other node needs too, but may have
+      // only as `python3`.
+      needed.delete(name);
+      needed.add('python3');
+      versionsHere['python3'] = version;
+    }
+  }
+
+  return {
+    tools: [...needed],
+    toolsHere: [...found.keys()],
+    versionsHere,
+    pins: pinsKeptHere(caller.pins, found),
+  };
+}
+
+/**
+ * An empty or relative entry of PATH begins at the current directory. For its hooks, git adds a
+ * folder with a copy of itself, which is left out.
+ */
+function withAbsolutePath(caller: ToolCaller): ToolCaller {
+  const { env, cwd } = caller;
+  if (env['PATH'] === undefined) return caller;
+
+  const entries = env['PATH'].split(':').filter((entry) => entry !== env['GIT_EXEC_PATH']);
+  const PATH = entries.map((entry) => resolve(cwd, entry)).join(':');
+  return { ...caller, env: { ...env, PATH } };
+}
+
+async function liesBelow(root: string, path: string): Promise<boolean> {
+  const real = await whenThere(userFiles.realpath(path), NO_ACCESS);
+  return real !== null && real.startsWith(`${root}/`);
+}
+
+/** If this machine runs the command with another version than the project pins, so may any node. */
+function pinsKeptHere(
+  pins: PlacementRequest['pins'],
+  found: ReadonlyMap<string, { readonly version: string }>,
+): PlacementRequest['pins'] {
+  const pinOf = (name: string): string => (Object.hasOwn(pins, name) ? (pins[name] ?? '') : '');
+  const overruled = [...found]
+    .filter(([name, { version }]) => !pinSatisfied(pinOf(name), version, name))
+    .map(([name]) => familyOf(name));
+
+  const kept = Object.entries(pins).filter(([name]) => !overruled.includes(familyOf(name)));
+  return Object.fromEntries(kept);
+}

@@ -1,0 +1,31 @@
+// Finds the programs of a command that don't work in a view, or need its help.
+import type { ViewNeeds } from '../protocol/sync/tree-session.ts';
+import { CONTAINER_CLIENTS, USER_SWITCHERS } from './rules/environment/server-tools.ts';
+import type { Invocation } from './rules/shell/command-walk.ts';
+
+/**
+ * Whether a call fails in a view: it needs other accounts, or may bypass the container wrappers on
+ * the PATH.
+ */
+const failsInView = ({ name, onPath, hasOwnSearchPath }: Invocation): boolean =>
+  USER_SWITCHERS.includes(name) ||
+  (CONTAINER_CLIENTS.includes(name) && !onPath && !hasOwnSearchPath);
+
+/**
+ * @param required tools that the submitter requires
+ * @param own what the command's words and package scripts run
+ * @param all also what its makefiles and shell scripts run
+ */
+export function viewNeedsOf(
+  required: readonly string[],
+  own: readonly Invocation[],
+  all: readonly Invocation[],
+): ViewNeeds {
+  const certain =
+    required.find((tool) => USER_SWITCHERS.includes(tool)) ?? own.find(failsInView)?.name;
+  const program = certain ?? all.find(failsInView)?.name;
+
+  const containers = all.some(({ name }) => CONTAINER_CLIENTS.includes(name));
+  if (program === undefined) return { containers };
+  return { containers, without_view: { program, is_certain: certain !== undefined } };
+}
