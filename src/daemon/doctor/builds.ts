@@ -10,7 +10,7 @@ import {
   type Compiler,
   identifyHere,
   installCommandFor,
-} from '../../split/builds/compilers.ts';
+} from '../../split/builds/compilers/compilers.ts';
 import { findInPath } from '../../split/catching.ts';
 import type { NodeReport } from '../../client/types.ts';
 import type { Check } from '../../protocol/doctor.ts';

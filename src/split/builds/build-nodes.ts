@@ -5,7 +5,7 @@ import { pollFor } from '../../platform/pause.ts';
 import { requireNode } from '../../client/nodes.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import type { ApiClient, JobSpec, NodeReport } from '../../client/types.ts';
-import { compileJobOf } from './compilers.ts';
+import { compileJobOf } from './compilers/compilers.ts';
 
 /** A node measures its load once a second, and sends it within another. */
 const LOAD_AGE_MS_MAX = 2 * MS_PER_SECOND;

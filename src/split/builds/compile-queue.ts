@@ -15,16 +15,16 @@ import { messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import type { ApiClient, JobSpec, NodeReport } from '../../client/types.ts';
 import type { BuildLog } from './build-log.ts';
 import type { BuildNodes } from './build-nodes.ts';
-import type { CaughtProgram } from './caught-programs.ts';
-import type { CompileSlot } from './compile-slot.ts';
-import { compileThere, type Parcel } from './compile-there.ts';
-import { type Compilation, pathFrom } from './compiler-arguments.ts';
-import type { Survey } from './compiler-surveys.ts';
-import { listFiles } from './header-list.ts';
+import type { CaughtProgram } from './catching/caught-programs.ts';
+import type { CompileSlot } from './slots/compile-slot.ts';
+import { compileThere, type Parcel } from './slots/compile-there.ts';
+import { type Compilation, pathFrom } from './compilers/compiler-arguments.ts';
+import type { Survey } from './compilers/compiler-surveys.ts';
+import { listFiles } from './sources/header-list.ts';
 import type { KeptCause } from './kept-causes.ts';
-import type { NodeProof } from './node-proof.ts';
-import { SlotPool } from './slot-pool.ts';
-import { SourceFiles } from './source-files.ts';
+import type { NodeProof } from './compilers/node-proof.ts';
+import { SlotPool } from './slots/slot-pool.ts';
+import { SourceFiles } from './sources/source-files.ts';
 
 /** While a slot compiles one file, the headers of the next are listed. */
 const FILES_PER_SLOT = 2;

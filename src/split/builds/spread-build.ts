@@ -1,12 +1,10 @@
 // Spreads the compilations of a split run over the nodes. Begin here; docs/builds.md has the user's
 // view. This lives in the run's first process, and asks the daemon nothing until a catcher calls.
 //
-// `build-catchers.ts` puts the catchers into the PATH, and `caught-programs.ts` talks to them. A
-// build tool starts as `build-tools.ts` says. A compiler's call goes to `compile-queue.ts`, which
-// runs it here, or on a slot of a node that has the same compiler (`compiler-surveys.ts`). That
-// slot gets copies of the source and its headers (`source-files.ts`, `mirror.ts`), and compiles
-// them as this machine would (`compile-there.ts`). `node-proof.ts` says when its objects count.
-// `local-steps.ts` holds back the build's other steps, and `program-lookups.ts` answers `which`.
+// `catching` puts the catchers into the PATH, and talks to them. `tools` says how make, ninja and
+// their like start. A compiler's call goes to `compile-queue.ts`, which runs it here or on another
+// node. For that, `compilers` finds the nodes with the same compiler, `sources` gathers the source
+// and its headers, and `slots` has a node compile copies of them.
 import { realpathSync } from 'node:fs';
 import { basename } from 'node:path';
 import { err, messageOf, type Result } from '../../util/index.ts';
@@ -16,24 +14,28 @@ import { connectNextDaemon } from '../../client/api-client.ts';
 import type { ApiClient, Home, JobSpec } from '../../client/types.ts';
 import { findInPath, withoutCatchers } from '../catching.ts';
 import { lineOf, type SplitFacts } from '../own-run.ts';
-import { type BuildCatchers, COMPILER_NAME, installBuildCatchers } from './build-catchers.ts';
+import {
+  type BuildCatchers,
+  COMPILER_NAME,
+  installBuildCatchers,
+} from './catching/build-catchers.ts';
 import { BuildLog } from './build-log.ts';
 import { BuildNodes } from './build-nodes.ts';
-import { planCcache, planTool } from './build-tools.ts';
+import { planCcache, planTool } from './tools/build-tools.ts';
 import {
   type CaughtProgram,
   CaughtPrograms,
   COMPILER_VARIABLES,
   type ProgramCall,
-} from './caught-programs.ts';
+} from './catching/caught-programs.ts';
 import { CompileQueue } from './compile-queue.ts';
-import { type Compilation, readCompilation } from './compiler-arguments.ts';
-import { CompilerSurveys } from './compiler-surveys.ts';
-import { installCommandFor } from './compilers.ts';
+import { type Compilation, readCompilation } from './compilers/compiler-arguments.ts';
+import { CompilerSurveys } from './compilers/compiler-surveys.ts';
+import { installCommandFor } from './compilers/compilers.ts';
 import type { KeptCause } from './kept-causes.ts';
-import { LocalSteps } from './local-steps.ts';
-import { NodeProofs } from './node-proof.ts';
-import { ProgramLookups } from './program-lookups.ts';
+import { LocalSteps } from './tools/local-steps.ts';
+import { NodeProofs } from './compilers/node-proof.ts';
+import { ProgramLookups } from './catching/program-lookups.ts';
 
 /** A compiler that is a link to one of these is already spread as the user wants it. */
 const OTHER_SPREADERS: readonly string[] = ['distcc', 'icecc', 'sccache'];

@@ -1,11 +1,11 @@
 /** What a spread build reads of arguments, sources and answers, without a compiler. */
 import { describe, expect, it } from 'vitest';
-import { readCompilation } from '../../../src/split/builds/compiler-arguments.ts';
-import type { Compiler } from '../../../src/split/builds/compilers.ts';
-import { AnswerReader } from '../../../src/split/builds/distcc-messages.ts';
-import { readMakeRule } from '../../../src/split/builds/make-rule.ts';
-import { NodeProofs } from '../../../src/split/builds/node-proof.ts';
-import { findingsIn } from '../../../src/split/builds/source-text.ts';
+import { readCompilation } from '../../../src/split/builds/compilers/compiler-arguments.ts';
+import type { Compiler } from '../../../src/split/builds/compilers/compilers.ts';
+import { AnswerReader } from '../../../src/split/builds/slots/distcc-messages.ts';
+import { readMakeRule } from '../../../src/split/builds/compilers/make-rule.ts';
+import { NodeProofs } from '../../../src/split/builds/compilers/node-proof.ts';
+import { findingsIn } from '../../../src/split/builds/sources/source-text.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const newFolder = temporaryFolders();

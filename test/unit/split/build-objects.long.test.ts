@@ -3,9 +3,9 @@ import { hash } from 'node:crypto';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { compareCompiler } from '../../../src/split/builds/compilers.ts';
+import { compareCompiler } from '../../../src/split/builds/compilers/compilers.ts';
 import type { KeptCause } from '../../../src/split/builds/kept-causes.ts';
-import { identifyInCall } from '../../../src/split/builds/own-compiler.ts';
+import { identifyInCall } from '../../../src/split/builds/compilers/own-compiler.ts';
 import { findInPath } from '../../../src/split/catching.ts';
 import {
   apiOfChildren,

@@ -1,6 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { planTool } from '../../../src/split/builds/build-tools.ts';
-import { TOLD_VARIABLES, type ToldVariables } from '../../../src/split/builds/caught-programs.ts';
+import { planTool } from '../../../src/split/builds/tools/build-tools.ts';
+import {
+  TOLD_VARIABLES,
+  type ToldVariables,
+} from '../../../src/split/builds/catching/caught-programs.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const PRESETS = {

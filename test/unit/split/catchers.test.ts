@@ -2,12 +2,15 @@
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { installBuildCatchers } from '../../../src/split/builds/build-catchers.ts';
-import { kindOfStep } from '../../../src/split/builds/build-steps.ts';
-import { planTool } from '../../../src/split/builds/build-tools.ts';
-import { type CaughtProgram, CaughtPrograms } from '../../../src/split/builds/caught-programs.ts';
-import { LocalSteps } from '../../../src/split/builds/local-steps.ts';
-import { ProgramLookups } from '../../../src/split/builds/program-lookups.ts';
+import { installBuildCatchers } from '../../../src/split/builds/catching/build-catchers.ts';
+import { kindOfStep } from '../../../src/split/builds/tools/build-steps.ts';
+import { planTool } from '../../../src/split/builds/tools/build-tools.ts';
+import {
+  type CaughtProgram,
+  CaughtPrograms,
+} from '../../../src/split/builds/catching/caught-programs.ts';
+import { LocalSteps } from '../../../src/split/builds/tools/local-steps.ts';
+import { ProgramLookups } from '../../../src/split/builds/catching/program-lookups.ts';
 import { installRunnerCatchers } from '../../../src/split/catching.ts';
 import { copyOfLoaderVariables } from '../../../src/split/loader-variables.ts';
 import { SESSION_PREFIX } from '../../../src/split/session.ts';

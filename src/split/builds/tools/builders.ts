@@ -1,6 +1,6 @@
 // Finds the ninja or make that runs the steps of a call, so that it can be given a number of jobs.
 import { parseArgs } from 'node:util';
-import type { ProgramCall, StartChanges } from './caught-programs.ts';
+import type { ProgramCall, StartChanges } from '../catching/caught-programs.ts';
 
 interface AnyBuilder {
   /** Says where options for the builder go among the arguments of the call. */

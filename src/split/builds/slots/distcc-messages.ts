@@ -1,6 +1,6 @@
 // Requests and answers in version 1 of distcc's protocol. Each is a row of tokens: a name of four
 // letters and a number of eight hexadecimal digits, which for some is the size of a body behind it.
-import { fillScript, MIB } from '../../util/index.ts';
+import { fillScript, MIB } from '../../../util/index.ts';
 import COMPILE_FILE from './compile-file.sh' with { type: 'text' };
 
 const NAME_BYTES = 4;

@@ -1,7 +1,7 @@
 // Asks a compiler of this machine, with the variables and in the folder of a call, what it is and
 // where it finds its headers.
 import { basename, extname } from 'node:path';
-import type { CaughtProgram } from './caught-programs.ts';
+import type { CaughtProgram } from '../catching/caught-programs.ts';
 import { type Compilation, withRole, wordsOf } from './compiler-arguments.ts';
 import {
   answersIn,

@@ -2,9 +2,9 @@
 // A job for each file would cost a third as much as a small file does.
 import { PassThrough } from 'node:stream';
 import { constants, gzipSync } from 'node:zlib';
-import { fillScript, messageOf, MS_PER_SECOND } from '../../util/index.ts';
-import type { ApiClient, JobEvent, JobHandle, JobSpec, NodeReport } from '../../client/types.ts';
-import { compileJobOf } from './compilers.ts';
+import { fillScript, messageOf, MS_PER_SECOND } from '../../../util/index.ts';
+import type { ApiClient, JobEvent, JobHandle, JobSpec, NodeReport } from '../../../client/types.ts';
+import { compileJobOf } from '../compilers/compilers.ts';
 import { AnswerReader, type CompileAnswer, writeRequest } from './distcc-messages.ts';
 import { Mirror } from './mirror.ts';
 import SERVE_SLOT from './serve-slot.sh' with { type: 'text' };

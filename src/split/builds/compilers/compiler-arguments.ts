@@ -3,10 +3,10 @@
 // here: the option may read or write a further file, or look at the machine.
 import { readFileSync } from 'node:fs';
 import { basename, extname, isAbsolute } from 'node:path';
-import { err, ok, type Result } from '../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import { wordSet } from '../../commands/rules/word-lists.ts';
-import type { KeptCause } from './kept-causes.ts';
+import { err, ok, type Result } from '../../../util/index.ts';
+import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import { wordSet } from '../../../commands/rules/word-lists.ts';
+import type { KeptCause } from '../kept-causes.ts';
 
 const SOURCE_ENDINGS = wordSet('.c .cc .cp .cpp .cxx .c++ .C');
 const OBJECT_ENDINGS = wordSet('.o .obj .lo .os');

@@ -2,13 +2,17 @@
 // tools.
 import { realpathSync, symlinkSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join } from 'node:path';
-import { fillScript, isPlainPath, quoted } from '../../util/index.ts';
-import { passThroughScript, starterScript, writeIfChanged } from '../../platform/pass-through.ts';
-import type { Home } from '../../client/types.ts';
-import { installCatcherFolder } from '../catcher-folders.ts';
-import { CATCHERS, findInPath, foldersOf, LAUNCHER } from '../catching.ts';
-import type { Variables } from '../suites/test-runner.ts';
-import { SESSION_PREFIX } from '../session.ts';
+import { fillScript, isPlainPath, quoted } from '../../../util/index.ts';
+import {
+  passThroughScript,
+  starterScript,
+  writeIfChanged,
+} from '../../../platform/pass-through.ts';
+import type { Home } from '../../../client/types.ts';
+import { installCatcherFolder } from '../../catcher-folders.ts';
+import { CATCHERS, findInPath, foldersOf, LAUNCHER } from '../../catching.ts';
+import type { Variables } from '../../suites/test-runner.ts';
+import { SESSION_PREFIX } from '../../session.ts';
 import CATCH_BUILD from './catch-build.sh' with { type: 'text' };
 import { type CallKind, CALLS_FOLDER, TOLD_VARIABLES } from './caught-programs.ts';
 import { addLinks, makeShadow, namesIn } from './shadow-folders.ts';

@@ -3,12 +3,12 @@
 // second catcher outside of the PATH, in a whole shadow of the real folder.
 import { readFileSync, realpathSync, statSync, symlinkSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join } from 'node:path';
-import { isPlainPath, quoted } from '../../util/index.ts';
-import { ifThere } from '../../platform/if-there.ts';
-import { writeIfChanged } from '../../platform/pass-through.ts';
-import { digestOf } from '../catcher-folders.ts';
-import { findInPath, isCatcher, withoutCatchers } from '../catching.ts';
-import type { Variables } from '../suites/test-runner.ts';
+import { isPlainPath, quoted } from '../../../util/index.ts';
+import { ifThere } from '../../../platform/if-there.ts';
+import { writeIfChanged } from '../../../platform/pass-through.ts';
+import { digestOf } from '../../catcher-folders.ts';
+import { findInPath, isCatcher, withoutCatchers } from '../../catching.ts';
+import type { Variables } from '../../suites/test-runner.ts';
 import { COMPILER_NAME, TOOLS } from './build-catchers.ts';
 import { addLinks, makeShadow, namesIn } from './shadow-folders.ts';
 

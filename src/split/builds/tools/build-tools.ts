@@ -6,15 +6,15 @@
 // found in the PATH. A tree that exists is never changed, since ninja would build all of it anew.
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, delimiter, isAbsolute, join, relative, resolve } from 'node:path';
-import { pathWord, quoteWord } from '../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import { setsJobCount } from '../../commands/rules/parallel-builds.ts';
-import { foldersOf, LAUNCHER, withoutCatchers } from '../catching.ts';
-import { presetWithParents, treeOfPreset } from '../cmake-presets.ts';
-import { line, shellWords } from '../shell-lines.ts';
-import type { BuildCatchers } from './build-catchers.ts';
+import { pathWord, quoteWord } from '../../../util/index.ts';
+import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import { setsJobCount } from '../../../commands/rules/parallel-builds.ts';
+import { foldersOf, LAUNCHER, withoutCatchers } from '../../catching.ts';
+import { presetWithParents, treeOfPreset } from '../../cmake-presets.ts';
+import { line, shellWords } from '../../shell-lines.ts';
+import type { BuildCatchers } from '../catching/build-catchers.ts';
 import { type Builder, builderOfCmake, builderOfNinja } from './builders.ts';
-import type { ProgramCall, StartChanges } from './caught-programs.ts';
+import type { ProgramCall, StartChanges } from '../catching/caught-programs.ts';
 
 const CMAKE_CACHE = 'CMakeCache.txt';
 const CMAKE_LAUNCHERS = ['CMAKE_C_COMPILER_LAUNCHER', 'CMAKE_CXX_COMPILER_LAUNCHER'] as const;

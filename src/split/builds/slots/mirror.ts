@@ -2,7 +2,7 @@
 // below the mirror's root, and is sent once for as long as it does not change.
 import { readFileSync } from 'node:fs';
 import { dirname, relative } from 'node:path';
-import type { Entry } from './path-walk.ts';
+import type { Entry } from '../sources/path-walk.ts';
 import { type Member, tarArchiveOf } from './tar-archive.ts';
 
 /** compile-file.sh runs the member of this name. */

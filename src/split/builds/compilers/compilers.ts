@@ -2,13 +2,13 @@
 // compilers are asked by identify-compiler.sh, so a script that stands for one shows what it adds.
 import { homedir } from 'node:os';
 import { basename } from 'node:path';
-import { fillScript, KIB, messageOf, MS_PER_SECOND, namesOf } from '../../util/index.ts';
-import { COMPILE_JOB_TITLE } from '../../protocol/groups.ts';
-import { outputOf } from '../../platform/run-program.ts';
-import { jobTemplateOf } from '../../client/job-spec.ts';
-import type { ApiClient, JobSpec, NodeReport } from '../../client/types.ts';
-import { findInPath } from '../catching.ts';
-import { shellWords } from '../shell-lines.ts';
+import { fillScript, KIB, messageOf, MS_PER_SECOND, namesOf } from '../../../util/index.ts';
+import { COMPILE_JOB_TITLE } from '../../../protocol/groups.ts';
+import { outputOf } from '../../../platform/run-program.ts';
+import { jobTemplateOf } from '../../../client/job-spec.ts';
+import type { ApiClient, JobSpec, NodeReport } from '../../../client/types.ts';
+import { findInPath } from '../../catching.ts';
+import { shellWords } from '../../shell-lines.ts';
 import IDENTIFY_COMPILER from './identify-compiler.sh' with { type: 'text' };
 
 const IDENTIFY_MS_MAX = 30 * MS_PER_SECOND;

@@ -1,7 +1,7 @@
 // Has the compiler of this machine list the files that a compilation reads. That expands no macro
 // in the code, and so costs less than preprocessing. It also writes the build's dependency file.
 import { existsSync, readFileSync } from 'node:fs';
-import { err, ok, type Result } from '../../util/index.ts';
+import { err, ok, type Result } from '../../../util/index.ts';
 import {
   type Compilation,
   named,
@@ -9,11 +9,11 @@ import {
   valuesOf,
   withEnding,
   wordsOf,
-} from './compiler-arguments.ts';
-import { isClang } from './compilers.ts';
-import type { KeptCause } from './kept-causes.ts';
-import { readMakeRule } from './make-rule.ts';
-import type { CallPlace, OwnCompiler } from './own-compiler.ts';
+} from '../compilers/compiler-arguments.ts';
+import { isClang } from '../compilers/compilers.ts';
+import type { KeptCause } from '../kept-causes.ts';
+import { readMakeRule } from '../compilers/make-rule.ts';
+import type { CallPlace, OwnCompiler } from '../compilers/own-compiler.ts';
 
 /** clang takes a file with such an ending for the header that `-include` names. */
 const PRECOMPILED_ENDINGS: readonly string[] = ['.pch', '.gch'];

@@ -1,11 +1,11 @@
 // The slots that a build holds on other nodes. It takes them as files wait, and gives them back
 // when they are idle, or when other jobs wait and they have had their turn.
-import { MS_PER_SECOND } from '../../util/index.ts';
-import { waitUpTo } from '../../platform/pause.ts';
-import type { ApiClient, JobSpec, NodeReport } from '../../client/types.ts';
-import type { BuildLog } from './build-log.ts';
+import { MS_PER_SECOND } from '../../../util/index.ts';
+import { waitUpTo } from '../../../platform/pause.ts';
+import type { ApiClient, JobSpec, NodeReport } from '../../../client/types.ts';
+import type { BuildLog } from '../build-log.ts';
 import { CompileSlot } from './compile-slot.ts';
-import type { CapableNodes } from './compiler-surveys.ts';
+import type { CapableNodes } from '../compilers/compiler-surveys.ts';
 
 const IDLE_MS_MAX = 2 * MS_PER_SECOND;
 const TURN_MS = 5 * MS_PER_SECOND;

@@ -1,11 +1,11 @@
 // Finds the nodes that can compile a file. A compiler is asked once for each set of options and
 // variables that it is called with, and the nodes once for each answer.
 import { hash } from 'node:crypto';
-import { messageOf, MS_PER_SECOND, RecentMap } from '../../util/index.ts';
-import { waitUpTo } from '../../platform/pause.ts';
-import type { ApiClient, JobSpec, NodeReport } from '../../client/types.ts';
-import type { BuildLog } from './build-log.ts';
-import type { CaughtProgram } from './caught-programs.ts';
+import { messageOf, MS_PER_SECOND, RecentMap } from '../../../util/index.ts';
+import { waitUpTo } from '../../../platform/pause.ts';
+import type { ApiClient, JobSpec, NodeReport } from '../../../client/types.ts';
+import type { BuildLog } from '../build-log.ts';
+import type { CaughtProgram } from '../catching/caught-programs.ts';
 import type { Compilation } from './compiler-arguments.ts';
 import { compareCompiler, installCommandFor } from './compilers.ts';
 import type { NodeProof, NodeProofs } from './node-proof.ts';

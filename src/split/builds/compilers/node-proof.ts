@@ -2,9 +2,9 @@
 // a few of its files compile here as well, and both objects must be the same, byte for byte. That
 // is remembered for as long as neither compiler changes.
 import { z } from 'zod';
-import { MS_PER_SECOND } from '../../util/index.ts';
-import type { Home, NodeReport } from '../../client/types.ts';
-import { HistoryFile } from '../suites/suite-history.ts';
+import { MS_PER_SECOND } from '../../../util/index.ts';
+import type { Home, NodeReport } from '../../../client/types.ts';
+import { HistoryFile } from '../../suites/suite-history.ts';
 import type { Compiler } from './compilers.ts';
 
 const FILES_AT_FIRST = 3;

@@ -1,8 +1,8 @@
 // Tells from the shell line of a build's step whether it works on this machine. That decides only how
 // many steps run at once, and any line that is not understood counts as work.
 import { basename } from 'node:path';
-import { isCatcher, LAUNCHER } from '../catching.ts';
-import { COMPILER_NAME } from './build-catchers.ts';
+import { isCatcher, LAUNCHER } from '../../catching.ts';
+import { COMPILER_NAME } from '../catching/build-catchers.ts';
 
 /** A `compilation` is caught, and waits for its slot by itself. A `trifle` needs none. */
 type StepKind = 'compilation' | 'trifle' | 'work';

@@ -3,11 +3,11 @@
 // machine has slots. For that, ninja gets a pool, and make a shell that waits for its turn.
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import { withoutJobServer } from '../../protocol/inherited-variables.ts';
-import type { BuildNodes } from './build-nodes.ts';
+import { withoutJobServer } from '../../../protocol/inherited-variables.ts';
+import type { BuildNodes } from '../build-nodes.ts';
 import { kindOfStep } from './build-steps.ts';
 import type { Builder, NinjaBuilder } from './builders.ts';
-import type { CaughtProgram, StartChanges } from './caught-programs.ts';
+import type { CaughtProgram, StartChanges } from '../catching/caught-programs.ts';
 import { copyWithPool } from './ninja-manifest.ts';
 
 type Slots = Pick<BuildNodes, 'freeSlots' | 'slotsHere'>;

@@ -6,16 +6,21 @@
 // comes of it is checked. The compiler must have read the very files that were listed here, all in
 // the mirror, and the object must not have the mirror's path.
 import { basename, isAbsolute } from 'node:path';
-import { quoted, shortened } from '../../util/index.ts';
-import { shellWords } from '../shell-lines.ts';
+import { quoted, shortened } from '../../../util/index.ts';
+import { shellWords } from '../../shell-lines.ts';
 import type { CompileSlot } from './compile-slot.ts';
-import { type Compilation, type Option, withRole, wordsOf } from './compiler-arguments.ts';
-import { isClang } from './compilers.ts';
+import {
+  type Compilation,
+  type Option,
+  withRole,
+  wordsOf,
+} from '../compilers/compiler-arguments.ts';
+import { isClang } from '../compilers/compilers.ts';
 import type { CompileAnswer } from './distcc-messages.ts';
-import type { KeptCause } from './kept-causes.ts';
-import { readMakeRule } from './make-rule.ts';
-import type { OwnCompiler } from './own-compiler.ts';
-import type { Entry } from './path-walk.ts';
+import type { KeptCause } from '../kept-causes.ts';
+import { readMakeRule } from '../compilers/make-rule.ts';
+import type { OwnCompiler } from '../compilers/own-compiler.ts';
+import type { Entry } from '../sources/path-walk.ts';
 
 const LIST_TARGET = 'meshwork-files';
 const LIST_TO_STDOUT: readonly string[] = ['-MD', '-MF', '-', '-MT', LIST_TARGET];

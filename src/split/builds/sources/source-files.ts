@@ -2,8 +2,8 @@
 // listed files, the folders and links on their paths, and the headers whose mere existence counts.
 import { readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, isAbsolute } from 'node:path';
-import { err, MIB, ok, RecentMap, type Result } from '../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { err, MIB, ok, RecentMap, type Result } from '../../../util/index.ts';
+import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
 import {
   type Compilation,
   named,
@@ -11,11 +11,11 @@ import {
   valuesOf,
   withRole,
   wordsOf,
-} from './compiler-arguments.ts';
-import { isClang } from './compilers.ts';
-import type { KeptCause } from './kept-causes.ts';
-import { nameOnAnyDisk } from './mirror.ts';
-import type { OwnCompiler } from './own-compiler.ts';
+} from '../compilers/compiler-arguments.ts';
+import { isClang } from '../compilers/compilers.ts';
+import type { KeptCause } from '../kept-causes.ts';
+import { nameOnAnyDisk } from '../slots/mirror.ts';
+import type { OwnCompiler } from '../compilers/own-compiler.ts';
 import { type Entry, type FileEntry, PathWalk } from './path-walk.ts';
 import { findingsIn, type TextFindings } from './source-text.ts';
 
