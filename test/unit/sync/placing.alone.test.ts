@@ -73,7 +73,7 @@ function folderWith(files: Record<string, string>) {
   return { root, side, start, placingOf };
 }
 
-it('the placer leaves what may be an only copy, and changes the rest', async () => {
+it('the placer changes every path but those that may hold an only copy', async () => {
   const { root, side, placingOf } = folderWith({
     only: 'only',
     spare: 'spare',
@@ -90,7 +90,9 @@ it('the placer leaves what may be an only copy, and changes the rest', async () 
     whyExpendable,
   );
   await clearOn(side, ['kept', 'cache'], whyExpendable);
-  expect(placed).toEqual(['it would destroy an only copy', true, true]);
+
+  const outcomes = Object.fromEntries(placings.map(({ path }, at) => [path, placed[at]]));
+  expect(outcomes).toEqual({ only: 'it would destroy an only copy', spare: true, new: true });
   expect(readTree(root)).toEqual({ only: 'only', spare: 'SPARE', new: 'NEW', 'kept/a': 'a' });
 });
 

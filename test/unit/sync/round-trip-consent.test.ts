@@ -120,14 +120,15 @@ describe.runIf(thorough)('what exposes nothing comes home', () => {
   });
 });
 
-it.runIf(thorough)('a secret goes along once the user has decided so', async () => {
-  const { root, mesh } = setUp();
-  await mesh.run(root, ':', { ignored });
-  sh(root, 'chmod 644 .env');
-  mesh.secrets = { '.env': 'send' };
-  const { stdout } = await mesh.run(root, 'cat .env; ls -l .env | cut -c-10', { ignored });
-  expect([stdout, sh(root, 'ls -l .env | cut -c-10').stdout]).toEqual([
-    'PRIVATE\n-rw-------\n',
-    '-rw-r--r--\n',
-  ]);
-});
+it.runIf(thorough)(
+  'a secret goes along, for its owner alone to read, once the user has decided so',
+  async () => {
+    const { root, mesh } = setUp();
+    await mesh.run(root, ':', { ignored });
+    sh(root, 'chmod 644 .env');
+    mesh.secrets = { '.env': 'send' };
+    const { stdout } = await mesh.run(root, 'cat .env; ls -l .env | cut -c-10', { ignored });
+    expect(stdout).toBe('PRIVATE\n-rw-------\n');
+    expect(sh(root, 'ls -l .env | cut -c-10').stdout).toBe('-rw-r--r--\n');
+  },
+);

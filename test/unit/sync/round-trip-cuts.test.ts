@@ -110,12 +110,9 @@ describe.runIf(thorough)(
         await cut('place', isDelivered);
         sh(job.tree, edit);
         const { changes } = await job.end();
-        expect([wordsOf(root), wordsOf(job.tree), changes.held_back, changes.conflicts]).toEqual([
-          words,
-          words,
-          held,
-          [],
-        ]);
+        expect(wordsOf(root)).toBe(words);
+        expect(wordsOf(job.tree)).toBe(words);
+        expect(changes).toMatchObject({ held_back: held, conflicts: [] });
         await trips.take(root, 'apply', job.job);
         expect(wordsOf(root)).toBe(held.length === 0 ? words : 'one there');
       },
@@ -127,7 +124,8 @@ it('a round takes no number of lost scans for a restore', async () => {
   const { root, job, cut } = await liveJob();
   for (const isDelivered of [true, true, false, true, false]) await cut('look', isDelivered);
   sh(job.tree, 'echo there >> f');
-  expect([(await job.end()).notices, wordsOf(root)]).toEqual([[], 'one there']);
+  expect((await job.end()).notices).toEqual([]);
+  expect(wordsOf(root)).toBe('one there');
 });
 
 it('a round merges nothing at a path that an earlier release was placing when it died', async () => {
@@ -141,5 +139,6 @@ it('a round merges nothing at a path that an earlier release was placing when it
   trips.restart();
   sh(root, 'echo here >> f');
   sh(job.tree, 'printf "there\\nhere\\n" >> f');
-  expect([(await job.end()).changes.held_back, wordsOf(root)]).toEqual([['f'], 'one here']);
+  expect((await job.end()).changes.held_back).toEqual(['f']);
+  expect(wordsOf(root)).toBe('one here');
 });

@@ -18,7 +18,7 @@ const ask = (root: string, line: string): string => {
 };
 
 describe.runIf(thorough)('a linked work tree', () => {
-  it('a linked work tree is a work tree there, and a commit goes to where git has it', async () => {
+  it('git works in a linked work tree there as it does here, commits included', async () => {
     const folder = temporaryFolder();
     const main = join(folder, 'main');
     const root = join(folder, 'linked');
@@ -75,7 +75,7 @@ describe.runIf(thorough)('repositories within a repository', () => {
 
 describe.runIf(thorough)('an index that git writes in another form', () => {
   it.each(['feature.manyFiles', 'core.splitIndex'])(
-    'an index that git writes in another form (%s) is known there, and again after a commit there',
+    'an index that git writes in another form (%s) is understood before and after a commit there',
     async (name) => {
       const root = temporaryFolder();
       const touched = `${touchAt(1000)} a; git update-index --refresh; echo 2 > b`;
@@ -151,7 +151,7 @@ describe.runIf(thorough)('a sparse checkout', () => {
 });
 
 describe.runIf(thorough)('what git does while a job runs', () => {
-  it('what git does while a job runs is no change where it only tidies up, and the next command finds the repository as it is here', async () => {
+  it('what git does while a job runs leaves both repositories alike when it tidies up, which is no change', async () => {
     const root = temporaryFolder();
     sh(
       root,
@@ -382,7 +382,7 @@ describe('a commit there while git is locked here', () => {
   };
 
   it.runIf(thorough)(
-    'a commit there while git is locked here waits, and a notice says how to get it',
+    'a commit there while git is locked here waits, with a notice that says how to get it',
     async () => {
       const { root, mesh, job, end } = await committed();
       expect((await end()).notices.join()).toMatch(
@@ -409,7 +409,7 @@ describe('a commit there while git is locked here', () => {
   );
 });
 
-it('`undo` of a commit that others follow is a conflict, and stages nothing', async () => {
+it('`undo` of a commit that others follow is a conflict that stages nothing', async () => {
   const root = temporaryFolder();
   sh(root, `echo 1 > b; ${REPOSITORY}`);
   const mesh = new RoundTrips(temporaryFolder());

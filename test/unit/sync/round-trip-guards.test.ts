@@ -71,15 +71,18 @@ describe('a job', () => {
     expect(applied.changes.held_back).toContain('hk/pre-commit');
   });
 
-  it.runIf(thorough)('a job that was cut off has what runs things named by itself', async () => {
-    const { root, mesh } = setUp();
-    const { tree, end } = await mesh.begin(root);
-    sh(tree, 'touch 1 2 3 4 5; mkdir .vscode; echo x > .vscode/tasks.json');
-    const { notices } = await end({ isInterrupted: true });
-    expect(notices).toContainEqual(
-      expect.stringMatching(/programs obey such files.*\.vscode\/tasks\.json/),
-    );
-  });
+  it.runIf(thorough)(
+    'among the held changes of a job that was cut off, files that programs obey get a notice of their own',
+    async () => {
+      const { root, mesh } = setUp();
+      const { tree, end } = await mesh.begin(root);
+      sh(tree, 'touch 1 2 3 4 5; mkdir .vscode; echo x > .vscode/tasks.json');
+      const { notices } = await end({ isInterrupted: true });
+      expect(notices).toContainEqual(
+        expect.stringMatching(/programs obey such files.*\.vscode\/tasks\.json/),
+      );
+    },
+  );
 
   it.runIf(thorough)(
     'a job changes no protected file through a link that the user made, or through another name',
@@ -105,10 +108,8 @@ describe('a job', () => {
         'mkdir real; echo mine > real/env; ln -s real conf; ln -s conf/env .envrc',
       );
       const { applied } = await mesh.run(root, 'echo theirs > real/env');
-      expect([applied.changes.held_back, sh(root, 'cat .envrc').stdout]).toEqual([
-        ['real/env'],
-        'mine\n',
-      ]);
+      expect(applied.changes.held_back).toEqual(['real/env']);
+      expect(sh(root, 'cat .envrc').stdout).toBe('mine\n');
     },
   );
 
@@ -128,7 +129,7 @@ describe('a job', () => {
   });
 
   it.runIf(thorough)(
-    'a job has the copies of its losers removed when the shelf lets go of them, and no others',
+    'a sweep removes only those copies from conflicts that the shelf has let go of',
     async () => {
       const { root, mesh } = setUp();
       const { job } = await mesh.run(root, 'echo theirs > f1', {
@@ -178,7 +179,7 @@ describe('a job', () => {
   );
 
   it.runIf(thorough)(
-    'a job whose product has no room here brings its sources, and keeps no later one from starting',
+    'a product that has no room here holds up neither the sources of its job nor a later job',
     async () => {
       const { root, mesh } = setUp();
       mesh.bytesMax = 100_000;
@@ -219,10 +220,8 @@ describe('a job', () => {
       const { root, mesh } = setUp();
       await mesh.run(root, 'echo x > mise.toml; git add .; git commit -qm 2');
       const { applied } = await mesh.run(root, 'git reset -q --hard');
-      expect([applied.changes.held_back, sh(root, 'ls mise.toml').stdout]).toEqual([
-        ['mise.toml'],
-        '',
-      ]);
+      expect(applied.changes.held_back).toEqual(['mise.toml']);
+      expect(sh(root, 'ls mise.toml').stdout).toBe('');
     },
   );
 
@@ -234,23 +233,44 @@ describe('a job', () => {
     expect((await mesh.run(root, 'cat .env', { ignored })).stdout).toBe('A=1\n');
   });
 
+  /**
+   * One job writes two files below `dist`, which .meshworkignore leaves out. A second one fetches
+   * one of them as an output, and is undone.
+   */
+  async function writeIntoIgnored() {
+    const { root, mesh } = setUp('echo dist/ > .meshworkignore; mkdir dist; echo mine > dist/p');
+    const line = 'mkdir -p dist/deep; echo 1 > dist/p; echo 2 > dist/deep/q';
+    const { applied: firstEnd } = await mesh.run(root, line, { ignored });
+
+    const { job } = await mesh.run(root, 'echo 3 > dist/p', { ignored, outputs: ['dist/p'] });
+    const afterOutput = sh(root, 'cat dist/p; ls dist').stdout;
+
+    await mesh.take(root, 'undo', job);
+    return { firstEnd, afterOutput, afterUndo: sh(root, 'cat dist/p').stdout };
+  }
+  let played: ReturnType<typeof writeIntoIgnored> | undefined;
+  const writtenIntoIgnored = () => (played ??= writeIntoIgnored());
+
   it.runIf(thorough)(
-    'a job has what it wrote of .meshworkignore named, and fetched by an output, with a way back',
+    'what a job wrote into a folder of .meshworkignore is named as left there',
     async () => {
-      const { root, mesh } = setUp('echo dist/ > .meshworkignore; mkdir dist; echo mine > dist/p');
-      const { applied } = await mesh.run(
-        root,
-        'mkdir -p dist/deep; echo 1 > dist/p; echo 2 > dist/deep/q',
-        {
-          ignored,
-        },
-      );
-      expect(applied.changes.left_there).toEqual([{ path: 'dist', files: 2, bytes: 4 }]);
-      expect(applied.overBudget).toEqual(applied.changes.left_there);
-      const { job } = await mesh.run(root, 'echo 3 > dist/p', { ignored, outputs: ['dist/p'] });
-      expect(sh(root, 'cat dist/p; ls dist').stdout).toBe('3\np\n');
-      await mesh.take(root, 'undo', job);
-      expect(sh(root, 'cat dist/p').stdout).toBe('mine\n');
+      const { firstEnd } = await writtenIntoIgnored();
+      expect(firstEnd.changes.left_there).toEqual([{ path: 'dist', files: 2, bytes: 4 }]);
+      expect(firstEnd.overBudget).toEqual(firstEnd.changes.left_there);
+    },
+  );
+
+  it.runIf(thorough)(
+    'an output fetches only its own file from a folder of .meshworkignore',
+    async () => {
+      expect((await writtenIntoIgnored()).afterOutput).toBe('3\np\n');
+    },
+  );
+
+  it.runIf(thorough)(
+    '`undo` restores what an output has replaced in a folder of .meshworkignore',
+    async () => {
+      expect((await writtenIntoIgnored()).afterUndo).toBe('mine\n');
     },
   );
 });

@@ -52,8 +52,6 @@ it.runIf(thorough).each(['before', 'after'])(
 
 it('a round says nothing of a file that two nodes have rewritten alike, in place', async () => {
   const { root, second } = await onTwoNodes('echo started again > results.txt');
-  expect([(await second.end()).notices, sh(root, 'cat results.txt').stdout]).toEqual([
-    [],
-    'started again\n',
-  ]);
+  expect((await second.end()).notices).toEqual([]);
+  expect(sh(root, 'cat results.txt').stdout).toBe('started again\n');
 });

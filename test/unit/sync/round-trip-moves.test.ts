@@ -18,58 +18,49 @@ const SET_UP = [
   'echo o > build/x.o; ln -s x.o build/link; echo d > dist/d; git add .',
 ].join('\n');
 
-/**
- * A project for each line, whose files have been at the node for a while: new ones would come back
- * anyway.
- */
-async function projectsThere(
-  lines: readonly string[],
-): Promise<{ mesh: RoundTrips; roots: Map<string, string> }> {
+/** A project whose files have been at the node for a while: new ones would come back anyway. */
+async function projectThere(): Promise<{ mesh: RoundTrips; root: string }> {
   const homes = temporaryFolder();
+  const root = temporaryFolder();
   const mesh = new RoundTrips(homes);
-  const roots = new Map(lines.map((line) => [line, temporaryFolder()]));
-  for (const root of roots.values()) {
-    sh(root, SET_UP);
-    await mesh.run(root, 'true', { ignored: IGNORED });
-  }
-  await diskClockMovedOn(homes, ...roots.values());
-  return { mesh, roots };
+  sh(root, SET_UP);
+  await mesh.run(root, 'true', { ignored: IGNORED });
+  await diskClockMovedOn(homes, root);
+  return { mesh, root };
 }
 
 describe('a command that moves ignored files there', () => {
-  it.runIf(thorough)(
-    'a command that moves ignored files there leaves the same files as here',
-    async () => {
-      const { mesh, roots } = await projectsThere([
-        'mv sub docs',
-        'git mv sub docs',
-        'mkdir new; mv sub new/',
-        'mv build build-old',
-        'mv dist dist.old && mkdir dist',
-        'mv dist dist.old && cp -R dist.old dist',
-        'mv sub build/',
-        'mv sub docs; mv docs/notes.log docs/deep .; mv build dist',
-      ]);
-      for (const [line, root] of roots) {
-        const here = temporaryFolder();
-        sh(here, `${SET_UP}\n${line}`);
-        const { applied } = await mesh.run(root, line, { ignored: IGNORED });
-        expect({ line, conflicts: applied.changes.conflicts }).toEqual({ line, conflicts: [] });
-        expect({ line, files: seenIn(root) }).toEqual({ line, files: seenIn(here) });
-      }
+  it
+    .runIf(thorough)
+    .each([
+      'mv sub docs',
+      'git mv sub docs',
+      'mkdir new; mv sub new/',
+      'mv build build-old',
+      'mv dist dist.old && mkdir dist',
+      'mv dist dist.old && cp -R dist.old dist',
+      'mv sub build/',
+      'mv sub docs; mv docs/notes.log docs/deep .; mv build dist',
+    ])(
+    'a command that moves ignored files there leaves the same files as here: %s',
+    async (line) => {
+      const { mesh, root } = await projectThere();
+      const here = temporaryFolder();
+      sh(here, `${SET_UP}\n${line}`);
+
+      const { applied } = await mesh.run(root, line, { ignored: IGNORED });
+      expect(applied.changes.conflicts).toEqual([]);
+      expect(seenIn(root)).toEqual(seenIn(here));
     },
   );
 
   it.runIf(thorough)(
     'a command that moves ignored files there deletes nothing here that stays there at its new place, since that is over the budget',
     async () => {
-      const { mesh, roots } = await projectsThere([
-        'head -c 2000 /dev/zero > build/large; mv build build-old',
-      ]);
-      for (const [line, root] of roots) {
-        await mesh.run(root, line, { ignored: { ...IGNORED, bytesMax: 1000 } });
-        expect(sh(root, 'cat build/x.o build/link').stdout).toBe('o\no\n');
-      }
+      const { mesh, root } = await projectThere();
+      const line = 'head -c 2000 /dev/zero > build/large; mv build build-old';
+      await mesh.run(root, line, { ignored: { ...IGNORED, bytesMax: 1000 } });
+      expect(sh(root, 'cat build/x.o build/link').stdout).toBe('o\no\n');
     },
   );
 
@@ -93,48 +84,45 @@ describe('a command that moves ignored files there', () => {
     },
   );
 
-  it.runIf(thorough)(
-    'a command that moves ignored files there keeps a way back for what went into a folder that scans leave out',
-    async () => {
-      const { mesh, roots } = await projectsThere([
-        'mv build .turbo',
-        'mkdir node_modules; mv build/x.o build/link node_modules/',
-      ]);
-      for (const [line, root] of roots) {
-        const { job } = await mesh.run(root, line, { ignored: IGNORED });
-        await mesh.take(root, 'undo', job);
-        expect({ line, read: sh(root, 'cat build/x.o build/link').stdout }).toEqual({
-          line,
-          read: 'o\no\n',
-        });
-      }
+  it
+    .runIf(thorough)
+    .each(['mv build .turbo', 'mkdir node_modules; mv build/x.o build/link node_modules/'])(
+    'a command that moves ignored files there keeps a way back for what went into a folder that scans leave out: %s',
+    async (line) => {
+      const { mesh, root } = await projectThere();
+      const { job } = await mesh.run(root, line, { ignored: IGNORED });
+      await mesh.take(root, 'undo', job);
+      expect(sh(root, 'cat build/x.o build/link').stdout).toBe('o\no\n');
     },
   );
 
   it.runIf(thorough)(
-    'a command that moves ignored files there deletes nothing here that is held back at its new place',
+    'a file that a command moves into a protected folder is not deleted here',
     async () => {
-      const { mesh, roots } = await projectsThere([
-        'mkdir .vscode; mv sub/t .vscode/',
-        'mv sub/notes.log notes.txt',
-      ]);
-      const [[protect = '', one = ''] = [], [show = '', other = ''] = []] = [...roots];
-      const { applied } = await mesh.run(one, protect, { ignored: IGNORED });
+      const { mesh, root } = await projectThere();
+      const line = 'mkdir .vscode; mv sub/t .vscode/';
+      const { applied } = await mesh.run(root, line, { ignored: IGNORED });
       expect(applied.changes).toMatchObject({ deleted: [], held_back: ['.vscode/t', 'sub/t'] });
-      const begun = await mesh.begin(other, { ignored: IGNORED });
-      sh(begun.tree, show);
+    },
+  );
+
+  it.runIf(thorough)(
+    'an ignored file that an interrupted command has moved stays here until the move is applied',
+    async () => {
+      const { mesh, root } = await projectThere();
+      const begun = await mesh.begin(root, { ignored: IGNORED });
+      sh(begun.tree, 'mv sub/notes.log notes.txt');
       await begun.end({ isInterrupted: true });
-      expect(sh(other, 'cat sub/notes.log').stdout).toBe('my notes\n');
-      await mesh.take(other, 'apply', begun.job);
-      expect(sh(other, 'cat notes.txt; ls sub/notes.log').stdout).toBe('my notes\n');
+      expect(sh(root, 'cat sub/notes.log').stdout).toBe('my notes\n');
+
+      await mesh.take(root, 'apply', begun.job);
+      expect(sh(root, 'cat notes.txt; ls sub/notes.log').stdout).toBe('my notes\n');
     },
   );
 
   it('a command that moves ignored files there deletes nothing here where ignored files do not travel', async () => {
-    const { mesh, roots } = await projectsThere(['mv sub build-sub']);
-    for (const [line, root] of roots) {
-      await mesh.run(root, line);
-      expect(sh(root, 'cat sub/t').stdout).toBe('t\n');
-    }
+    const { mesh, root } = await projectThere();
+    await mesh.run(root, 'mv sub build-sub');
+    expect(sh(root, 'cat sub/t').stdout).toBe('t\n');
   });
 });

@@ -48,13 +48,13 @@ it.runIf(thorough)(
 );
 
 it.runIf(thorough).each([
-  ['was not named', 'find sub -name t -delete', 'sub/node_modules/a/a.js'],
-  ['holds a new file', 'rm -rf sub; mkdir sub; echo n > sub/n', 'sub/node_modules/a/a.js'],
-  ['would not go here either', 'rm sub/t; rmdir sub', 'sub/node_modules/a/a.js'],
-])('a round leaves dependencies in a folder that %s', async (_, line, path) => {
+  ['was not named', 'find sub -name t -delete'],
+  ['holds a new file', 'rm -rf sub; mkdir sub; echo n > sub/n'],
+  ['would not go here either', 'rm sub/t; rmdir sub'],
+])('a round leaves dependencies in a folder that %s', async (_, line) => {
   const root = newProject();
   await new RoundTrips(temporaryFolder()).run(root, line, { ignored });
-  expect(sh(root, `cat ${path}`).stdout).toBe('a\n');
+  expect(sh(root, 'cat sub/node_modules/a/a.js').stdout).toBe('a\n');
 });
 
 it('a round leaves dependencies that were made here while the command ran', async () => {

@@ -1,6 +1,6 @@
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { decodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
 import { caselessDisk, lacksCaselessDisk } from '../../fixtures/caseless-disk.ts';
 import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
@@ -55,21 +55,28 @@ it.runIf(thorough).each([
   }
 });
 
-it('a round merges an edit here with one in the folder that was renamed there, and lists only what the job did', async () => {
-  const root = newProject();
-  const meanwhile = (): void =>
-    void sh(root, `${edit('1/one', 'app/a.txt')}; echo mine > app/mine`);
-  const line = `mv app web; ${edit('5/five', 'web/a.txt')}; rm web/b`;
-  const { applied } = await new RoundTrips(temporaryFolder()).run(root, line, {
-    ignored,
-    meanwhile,
+describe('a folder that is renamed there while it is edited here', () => {
+  async function renameBesideEdits() {
+    const root = newProject();
+    const meanwhile = (): void =>
+      void sh(root, `${edit('1/one', 'app/a.txt')}; echo mine > app/mine`);
+    const line = `mv app web; ${edit('5/five', 'web/a.txt')}; rm web/b`;
+    const mesh = new RoundTrips(temporaryFolder());
+    const { applied } = await mesh.run(root, line, { ignored, meanwhile });
+    return { changes: applied.changes, seenHere: sh(root, 'ls; cat web/a.txt web/mine').stdout };
+  }
+  let played: ReturnType<typeof renameBesideEdits> | undefined;
+  const outcome = () => (played ??= renameBesideEdits());
+
+  it('a round merges an edit here with one in the folder that was renamed there', async () => {
+    expect((await outcome()).seenHere).toBe('other\nweb\none\n2\n3\n4\nfive\nmine\n');
   });
-  expect(sh(root, 'ls; cat web/a.txt web/mine').stdout).toBe(
-    'other\nweb\none\n2\n3\n4\nfive\nmine\n',
-  );
-  expect(applied.changes).toMatchObject({
-    returned: ['web/a.txt', 'web/lib/c'],
-    deleted: ['app/a.txt', 'app/b', 'app/lib/c'],
+
+  it('the changes of a job that renames a folder do not list what was made in it here', async () => {
+    expect((await outcome()).changes).toMatchObject({
+      returned: ['web/a.txt', 'web/lib/c'],
+      deleted: ['app/a.txt', 'app/b', 'app/lib/c'],
+    });
   });
 });
 
@@ -131,10 +138,8 @@ it.runIf(thorough)('a round holds back the rename of a command that was cut off'
   const job = await new RoundTrips(temporaryFolder()).begin(root, { ignored });
   sh(job.tree, 'mv app web; mv other/o other/p');
   await job.end({ isInterrupted: true });
-  expect([sh(root, 'ls . other').stdout, seenIn(job.tree)]).toEqual([
-    '.:\napp\nother\n\nother:\no\n',
-    seenIn(root),
-  ]);
+  expect(sh(root, 'ls . other').stdout).toBe('.:\napp\nother\n\nother:\no\n');
+  expect(seenIn(job.tree)).toEqual(seenIn(root));
 });
 
 it.runIf(thorough).each([
@@ -160,10 +165,8 @@ it.runIf(thorough).each([
     sh(root, edit('1/one', path));
     sh(job.tree, edit('5/five', '*/*.txt'));
     await job.end();
-    expect([sh(root, 'cat */*.txt').stdout, seenIn(job.tree)]).toEqual([
-      'one\n2\n3\n4\nfive\n',
-      seenIn(root),
-    ]);
+    expect(sh(root, 'cat */*.txt').stdout).toBe('one\n2\n3\n4\nfive\n');
+    expect(seenIn(job.tree)).toEqual(seenIn(root));
   },
 );
 
@@ -190,10 +193,8 @@ it.skipIf(!thorough || lacksCaselessDisk()).each(['origin', 'node'])(
         'latin1',
       ).toString();
     const expected = 'App/B App/Lib/c App/a.txt App/cafe\u0301/e\n';
-    expect([listed(root), listed(tree), unseenIn(caseless)]).toEqual([
-      expected,
-      expected,
-      './App/runs/kept\n',
-    ]);
+    expect(listed(root)).toBe(expected);
+    expect(listed(tree)).toBe(expected);
+    expect(unseenIn(caseless)).toBe('./App/runs/kept\n');
   },
 );

@@ -120,7 +120,7 @@ describe('a command that ran there', () => {
   });
 
   it.runIf(thorough)(
-    'a command that ran there leaves a link that leads out on the shelf, and the tree is like here again',
+    'a command that ran there leaves a link that leads out only on the shelf',
     async () => {
       const root = newProject();
       const mesh = new RoundTrips(temporaryFolder());
@@ -150,7 +150,7 @@ describe('a command that ran there', () => {
   );
 
   it.runIf(thorough)(
-    'a command that ran there returns to a project that goes on: no conflicts, little to send, edits are kept',
+    'a command that ran there has changes that count as agreed for the next ones, until somebody edits them here',
     async () => {
       const root = newProject({ hasLargeFile: true });
       const mesh = new RoundTrips(temporaryFolder());
@@ -187,35 +187,32 @@ describe('a command that ran there', () => {
     },
   );
 
-  it.runIf(thorough)(
-    'a command that ran there finds the names of a hard link as one file, and leaves them as one file here',
-    async () => {
-      const root = newProject();
-      const mesh = new RoundTrips(temporaryFolder());
-      const ignored = { bytesMax: 1e8, filesMax: 1000 };
-      sh(root, 'ln a.c same.c && ln a.c last.c && ln build/old.bin build/same.bin');
-      const one = await mesh.run(
-        root,
-        'echo 1 > a.c; echo 2 > build/same.bin; cat same.c build/old.bin',
-        { ignored },
-      );
-      expect(one.stdout).toBe('1\n2\n');
-      expect(sh(root, 'echo 3 >> last.c; cat a.c same.c build/old.bin').stdout).toBe(
-        '1\n3\n1\n3\n2\n',
-      );
-      const parted = await mesh.run(
-        root,
-        'cat a.c; rm a.c; echo 4 > a.c; echo 5 > same.c; ln run.sh too.sh',
-        {
-          ignored,
-        },
-      );
-      expect(parted).toMatchObject({ stdout: '1\n3\n', applied: { changes: { conflicts: [] } } });
-      expect(sh(root, 'echo 6 > too.sh; echo 7 >> same.c; cat a.c last.c run.sh').stdout).toBe(
-        '4\n5\n7\n6\n',
-      );
-    },
-  );
+  it.runIf(thorough)('a command that ran there works on hard links as it would here', async () => {
+    const root = newProject();
+    const mesh = new RoundTrips(temporaryFolder());
+    const ignored = { bytesMax: 1e8, filesMax: 1000 };
+    sh(root, 'ln a.c same.c && ln a.c last.c && ln build/old.bin build/same.bin');
+    const one = await mesh.run(
+      root,
+      'echo 1 > a.c; echo 2 > build/same.bin; cat same.c build/old.bin',
+      { ignored },
+    );
+    expect(one.stdout).toBe('1\n2\n');
+    expect(sh(root, 'echo 3 >> last.c; cat a.c same.c build/old.bin').stdout).toBe(
+      '1\n3\n1\n3\n2\n',
+    );
+    const parted = await mesh.run(
+      root,
+      'cat a.c; rm a.c; echo 4 > a.c; echo 5 > same.c; ln run.sh too.sh',
+      {
+        ignored,
+      },
+    );
+    expect(parted).toMatchObject({ stdout: '1\n3\n', applied: { changes: { conflicts: [] } } });
+    expect(sh(root, 'echo 6 > too.sh; echo 7 >> same.c; cat a.c last.c run.sh').stdout).toBe(
+      '4\n5\n7\n6\n',
+    );
+  });
 
   it.runIf(thorough)(
     'a command that ran there takes a log along that grows without a pause, as one look saw it',
@@ -289,7 +286,7 @@ describe('a command that ran there', () => {
   );
 
   it.skipIf(!thorough || lacks('make'))(
-    'a command that ran there keeps what make knows: nothing is built twice, what was touched is built once',
+    'a command that ran there lets make build only what was touched since',
     async () => {
       const root = temporaryFolder();
       writeFileSync(join(root, 'Makefile'), 'all: a.o b.o\n%.o: %.c\n\t@echo CC $<; cp $< $@\n');
@@ -479,9 +476,8 @@ it.runIf(thorough)(
   },
 );
 
-it.runIf(thorough)(
-  'an edit here between two commands there is newer than what the first one builds, and a change beats a deletion',
-  async () => {
+describe.runIf(thorough)('edits here between the starts of two commands there', () => {
+  async function editBetweenStarts() {
     const root = newProject();
     const mesh = new RoundTrips(temporaryFolder());
     const more = { ignored: { bytesMax: 1e8, filesMax: 1000 } };
@@ -491,9 +487,25 @@ it.runIf(thorough)(
     const second = await mesh.begin(root, more);
     await diskClockMovedOn(root);
     sh(first.tree, 'mkdir -p build; echo old > build/app');
-    expect((await first.end()).changes.conflicts).toEqual([]);
+    const { conflicts } = (await first.end()).changes;
     await second.end();
-    expect(timeNsOf(root, 'a.c')).toBeGreaterThan(timeNsOf(root, 'build/app'));
-    expect(sh(root, 'cat edited.txt').stdout).toBe('there\n');
-  },
-);
+
+    return {
+      conflicts,
+      sourceNs: timeNsOf(root, 'a.c'),
+      productNs: timeNsOf(root, 'build/app'),
+      textOfDeleted: sh(root, 'cat edited.txt').stdout,
+    };
+  }
+  let played: ReturnType<typeof editBetweenStarts> | undefined;
+  const outcome = () => (played ??= editBetweenStarts());
+
+  it('an edit here between two commands there is newer than what the first one builds', async () => {
+    const { sourceNs, productNs } = await outcome();
+    expect(sourceNs).toBeGreaterThan(productNs);
+  });
+
+  it('a change there beats a deletion here between two commands, without a conflict', async () => {
+    expect(await outcome()).toMatchObject({ conflicts: [], textOfDeleted: 'there\n' });
+  });
+});

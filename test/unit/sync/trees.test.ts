@@ -64,7 +64,8 @@ it('an executor keeps a private tree for its round only if the command has start
   await executor.close(started.id);
   await executor.close(unused.id, true);
   await executor.sweep(-1);
-  expect([existsSync(started.tree), existsSync(unused.tree)]).toEqual([true, false]);
+  expect(existsSync(started.tree)).toBe(true);
+  expect(existsSync(unused.tree)).toBe(false);
 });
 
 it('an executor knows that no round has seen a tree that was made anew', async () => {
@@ -91,7 +92,7 @@ it('an executor leaves nothing of trees that two callers remove at once, even if
   expect(origins()).toEqual([]);
 });
 
-it('an executor keeps the files of a tree whose record is damaged, and removes the tree once it holds none', async () => {
+it('an executor keeps a tree whose record is damaged for as long as it holds files', async () => {
   const { id, tree } = await open(false);
   await executor.close(id);
   writeFileSync(join(tree, 'old'), '');

@@ -30,7 +30,7 @@ async function builtThere() {
 
 describe('a folder that git does not ignore, and that CMake has filled at another place', () => {
   it.runIf(thorough)(
-    'a folder that CMake has filled elsewhere, and git does not ignore, gets the files that are put into it here, with their changes, and keeps the build',
+    'a folder that CMake has filled elsewhere, and git does not ignore, shares the files that are put into it here, but not its build',
     async () => {
       const { here, there } = await builtThere();
       here('mkdir -p build/data; echo 1 > build/in; echo 2 > build/data/in');
@@ -39,11 +39,12 @@ describe('a folder that git does not ignore, and that CMake has filled at anothe
       const { stdout, applied } = await there(
         'cat build/in; echo 4 > build/data/in; echo again > build/app',
       );
-      expect([stdout, here('find build -type f | sort; cat build/data/in')]).toEqual([
-        '3\n',
+      expect(stdout).toBe('3\n');
+      expect(here('find build -type f | sort; cat build/data/in')).toBe(
         'build/data/in\nbuild/in\n4\n',
-      ]);
+      );
       expect(applied.changes.returned).toEqual(['build/data/in']);
+
       here('rm -r build');
       expect((await there('ls build')).stdout).toBe('CMakeCache.txt\nCMakeFiles\napp\n');
       expect(here('ls')).toBe('CMakeLists.txt\n');
@@ -59,15 +60,13 @@ describe('a folder that git does not ignore, and that CMake has filled at anothe
       1,
     ),
   )(
-    'a folder that CMake has filled elsewhere, and git does not ignore, gets nothing of %s, and the job learns that',
+    'a folder that CMake has filled elsewhere, and git does not ignore, gets nothing of %s, which the job is told',
     async (_what, line) => {
       const { here, begin } = await builtThere();
       here(`${line}; : > build/own.o; ${touchAt(Date.now() + DAY_MS)} build/own.o`);
       const { tree, filled } = await begin();
-      expect([sh(tree, 'cat build/app; ls build/*.o').stdout, filled.boundHere]).toEqual([
-        'there\n',
-        ['build'],
-      ]);
+      expect(sh(tree, 'cat build/app; ls build/*.o').stdout).toBe('there\n');
+      expect(filled.boundHere).toEqual(['build']);
     },
   );
 

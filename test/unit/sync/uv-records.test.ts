@@ -9,7 +9,8 @@ import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts'
 const temporary = temporaryFolders();
 const RECORD = 'a.dist-info/uv_cache.json';
 
-it("the reader of uv's records tells nothing of what links lead to: neither times, nor whether a file has a text", async () => {
+/** A tree in which the record and the folder `out` are links that lead out of it. */
+function treeWithLinks() {
   const root = temporary();
   const own = temporary();
   const outside = temporary();
@@ -30,9 +31,26 @@ it("the reader of uv's records tells nothing of what links lead to: neither time
     await writeUvRecords(root, side, [{ path: RECORD, text, source, times: ['T', 'S'] }]);
     return readFileSync(join(root, RECORD), 'utf8');
   };
+  return { root, written };
+}
+
+it('a record of uv replaces a link, so that nobody learns whether its target has that text', async () => {
+  const { root, written } = treeWithLinks();
   await written('', 'guess');
   expect(lstatSync(join(root, RECORD)).isFile()).toBe(true);
-  const missing = await written('missing');
-  expect([await written('out'), await written('out/app')]).toEqual([missing, missing]);
-  expect(await written('app')).not.toBe(missing);
+});
+
+it.each(['out', 'out/app'])(
+  'a record of uv tells no times of %s, which lies behind a link',
+  async (source) => {
+    const { written } = treeWithLinks();
+    const ofMissingSource = await written('missing');
+    expect(await written(source)).toBe(ofMissingSource);
+  },
+);
+
+it('a record of uv tells the times of a source in the tree', async () => {
+  const { written } = treeWithLinks();
+  const ofMissingSource = await written('missing');
+  expect(await written('app')).not.toBe(ofMissingSource);
 });

@@ -172,34 +172,40 @@ test('the matcher of patterns matches as git does, in trees with ignore files at
   );
 });
 
-test('patterns that a plain search would try for years are matched', () => {
-  const long = 'a'.repeat(255);
-  const deep = Array.from({ length: 2000 }, () => 'a').join('/');
-  const texts = [
-    '*a*a*a*a*a*a*a*a*b',
-    `${'**/a/'.repeat(100)}b`,
-    `/${'*a'.repeat(120)}b`,
-    `a${'*'.repeat(5000)}b`,
-  ];
-  for (const text of texts) {
+const LONG_NAME = 'a'.repeat(255);
+const DEEP_PATH = Array.from({ length: 2000 }, () => 'a').join('/');
+/** A plain search would try each of these for years. */
+const COSTLY_PATTERNS = [
+  { what: 'a few stars', text: '*a*a*a*a*a*a*a*a*b' },
+  { what: 'many double stars', text: `${'**/a/'.repeat(100)}b` },
+  { what: 'many stars', text: `/${'*a'.repeat(120)}b` },
+  { what: 'a run of stars', text: `a${'*'.repeat(5000)}b` },
+];
+
+test.each(COSTLY_PATTERNS)(
+  'the match of an ignore pattern with $what comes to an end',
+  ({ text }) => {
     for (const source of ['exclude', 'project'] as const) {
-      const rules = [{ folder: '', text, source }];
-      const matcher = new IgnoreMatcher(true, rules);
+      const matcher = new IgnoreMatcher(true, [{ folder: '', text, source }]);
       matcher.learnGitignore('a', text);
-      expect(matcher.isIgnored(long, false)).toBe(false);
-      expect(matcher.isIgnored(deep, false)).toBe(false);
+      expect(matcher.isIgnored(LONG_NAME, false)).toBe(false);
+      expect(matcher.isIgnored(DEEP_PATH, false)).toBe(false);
     }
+  },
+);
+
+test.each(COSTLY_PATTERNS)(
+  'the match of a glob of outputs with $what comes to an end',
+  ({ text }) => {
     const globs = new OutputGlobs([text]);
-    expect([globs.matches(long), globs.matches(deep), globs.mayMatchBelow('x')]).toEqual([
-      false,
-      false,
-      text.startsWith('**'),
-    ]);
-  }
-});
+    expect(globs.matches(LONG_NAME)).toBe(false);
+    expect(globs.matches(DEEP_PATH)).toBe(false);
+    expect(globs.mayMatchBelow('x')).toBe(text.startsWith('**'));
+  },
+);
 
 test.runIf(thorough)(
-  'very long patterns are matched too',
+  'very long ignore patterns are matched',
   () => {
     const many = 100_000;
     const texts = ['*/', '[', '[a', '[a]*', String.raw`\ `, ' ', '?', String.raw`[\]`].map(

@@ -46,12 +46,14 @@ describe('a repository that goes there', () => {
     ],
     ['a linked work tree', `${UPSTREAM}; git -C ../up worktree add -q -b side ../here`],
   ])(
-    'a repository that goes there is the same there, and takes commits from both sides: %s',
+    'a repository that goes there stays the same on both sides through commits on each: %s',
     async (_, line) => {
       const two = await TwoFolders.after(line);
       await two.expectAlike();
+
       const made = await two.job('echo there > t; git add -u; git add t; git commit -qm there');
-      expect([made.isSettled, two.log()[0]]).toEqual([true, 'there']);
+      expect(made.isSettled).toBe(true);
+      expect(two.log()[0]).toBe('there');
       two.here('echo here > h; git add h; git commit -qm here');
       await two.round({ files: 'here' });
       await two.expectAlike();
@@ -77,16 +79,14 @@ describe('a repository that goes there', () => {
     'a repository that goes there follows a shallow history that is deepened %s',
     async (side) => {
       const two = await TwoFolders.after(`${UPSTREAM}; git clone -q --depth 1 file://$PWD/../up .`);
-      for (const [how, commits] of [
-        ['--deepen 1', '2\n'],
-        ['--unshallow', '3\n'],
+      for (const { how, commits } of [
+        { how: '--deepen 1', commits: '2\n' },
+        { how: '--unshallow', commits: '3\n' },
       ]) {
         two[side](`git fetch -q ${how}`);
         await two.round();
-        expect([two.here, two.there].map((sh) => sh('git rev-list --count HEAD'))).toEqual([
-          commits,
-          commits,
-        ]);
+        expect(two.here('git rev-list --count HEAD')).toBe(commits);
+        expect(two.there('git rev-list --count HEAD')).toBe(commits);
       }
       await two.expectAlike();
     },
@@ -107,21 +107,27 @@ describe('a repository that goes there', () => {
     },
   );
 
+  const WITH_OWN_SETTINGS = `${START}; mkdir -p ~/.config/git; echo '*.mine' > ~/.config/git/ignore; echo '*.own' > .git/info/exclude
+      git config --global user.name Me; git remote add origin https://me:secret@example.invalid/x; git config alias.x '!true'`;
+
   it("a repository that goes there has the user's own patterns and settings, but no password and no program", async () => {
-    const two =
-      await TwoFolders.after(`${START}; mkdir -p ~/.config/git; echo '*.mine' > ~/.config/git/ignore; echo '*.own' > .git/info/exclude
-      git config --global user.name Me; git remote add origin https://me:secret@example.invalid/x; git config alias.x '!true'`);
-    expect(two.there('cat .git/config')).toMatch(/name = "Me"/);
-    expect(two.there('cat .git/config')).not.toMatch(/secret|alias/);
+    const two = await TwoFolders.after(WITH_OWN_SETTINGS);
+    const config = two.there('cat .git/config');
+    expect(config).toMatch(/name = "Me"/);
+    expect(config).not.toMatch(/secret|alias/);
     expect(two.there('cat .git/info/exclude')).toMatch(/^\*\.mine\n.*\*\.own\n$/s);
+  });
+
+  it("of what a job changes in git's settings and patterns, only the harmless comes home", async () => {
+    const two = await TwoFolders.after(WITH_OWN_SETTINGS);
     await two.job(
       `echo '*.job' >> .git/info/exclude; git config diff.context 7; git config core.pager evil; git config core.filemode false`,
     );
-    expect(
-      two.here(
-        'cat .git/info/exclude; git config diff.context; git config core.filemode; git config remote.origin.url',
-      ),
-    ).toBe('*.own\n*.job\n7\ntrue\nhttps://me:secret@example.invalid/x\n');
+
+    expect(two.here('cat .git/info/exclude')).toBe('*.own\n*.job\n');
+    expect(two.here('git config diff.context')).toBe('7\n');
+    expect(two.here('git config core.filemode')).toBe('true\n');
+    expect(two.here('git config remote.origin.url')).toBe('https://me:secret@example.invalid/x\n');
     expect(two.here('cat .git/config')).not.toMatch(/evil|Me/);
     await two.expectAlike([/only harmless settings.*core\.pager$/]);
   });
@@ -137,20 +143,15 @@ describe('a repository that goes there', () => {
       ],
       1,
     ),
-  )(
-    'a repository that goes there names a hook that a job installs, and leaves it there: %s',
-    async (line, name) => {
-      const two = await TwoFolders.after();
-      await two.job(line);
-      expect([two.here('ls .git/hooks | grep -v sample || true'), two.told]).toEqual([
-        '',
-        [expect.stringMatching(name)],
-      ]);
-      two.here('git commit -q --allow-empty -m two');
-      await two.round();
-      await two.expectAlike([/^hooks of git never come back/]);
-    },
-  );
+  )('a hook that a job installs stays there, with one notice: %s', async (line, name) => {
+    const two = await TwoFolders.after();
+    await two.job(line);
+    expect(two.here('ls .git/hooks | grep -v sample || true')).toBe('');
+    expect(two.told).toEqual([expect.stringMatching(name)]);
+    two.here('git commit -q --allow-empty -m two');
+    await two.round();
+    await two.expectAlike([/^hooks of git never come back/]);
+  });
 
   it.runIf(thorough).each(['true', 'git gc -q'])(
     'a repository that goes there gets objects again that it has lost, after `%s`',
@@ -161,15 +162,25 @@ describe('a repository that goes there', () => {
     },
   );
 
-  it('a round needs no call after `git status`, and sees a branch that is written by hand at once', async () => {
-    const two = await TwoFolders.after(`${START}; git commit -q --allow-empty -m two`);
+  it('a round needs no call after `git status`', async () => {
+    const two = await TwoFolders.after();
     for (const side of [two.here, two.there]) side('touch a; git status');
     await two.round();
     expect(two.calls).toEqual([]);
-    const marks = two.sides.here.fingerprints(['', 'missing']);
+  });
+
+  it('the fingerprint of a repository changes at once when a branch is written by hand', () => {
+    const two = new TwoFolders();
+    two.here(`${START}; git commit -q --allow-empty -m two`);
+    const before = two.sides.here.fingerprints(['']);
     two.here('id=$(git rev-parse HEAD~); echo $id > .git/refs/heads/main');
-    expect(Object.keys(marks)).toEqual(['']);
-    expect(two.sides.here.fingerprints([''])).not.toEqual(marks);
+    expect(two.sides.here.fingerprints([''])).not.toEqual(before);
+  });
+
+  it('a repository that is missing has no fingerprint', () => {
+    const two = new TwoFolders();
+    two.here('git init -q');
+    expect(Object.keys(two.sides.here.fingerprints(['', 'missing']))).toEqual(['']);
   });
 
   it('a round tells the index about files that were placed', async () => {
@@ -182,14 +193,15 @@ describe('a repository that goes there', () => {
   });
 
   it.runIf(thorough)(
-    'a round overwrites a tree whose .git was copied, and brings nothing home',
+    'a round that overwrites a tree whose .git was copied brings nothing home',
     async () => {
       const two = new TwoFolders();
       two.here(`${START}; ${CLASH}; cp -a . ../there`);
       two.there('git tag old; git rebase side || true');
       two.here('git commit -q --allow-empty -m newer');
       await two.round({ mode: 'overwrite', files: 'here' });
-      expect([two.shelf, two.here('git tag')]).toEqual([[], '']);
+      expect(two.shelf).toEqual([]);
+      expect(two.here('git tag')).toBe('');
       await two.expectAlike();
     },
   );
@@ -229,7 +241,7 @@ describe('a repository that goes there', () => {
 
 describe('work on both sides', () => {
   it.runIf(thorough)(
-    'a round puts the second of two commits on top, and merges a file that both changed',
+    'a round puts the commits made there on top of one made here, even if both change one file',
     async () => {
       const two = await TwoFolders.after();
       two.here('perl -pi -e s/1/one/ a; git commit -qam here');
@@ -238,22 +250,21 @@ describe('work on both sides', () => {
         files: 'there',
         between: () => [two.here, two.there].map((sh) => sh('perl -pi -e s/1/one/ a')),
       });
-      expect([two.log(), two.here('git status -s')]).toEqual([
-        ['moved', 'there', 'here', 'start'],
-        '',
-      ]);
+      expect(two.log()).toEqual(['moved', 'there', 'here', 'start']);
+      expect(two.here('git status -s')).toBe('');
       await two.expectAlike([/^commit \w{7} is now \w{7}$/, /is now/]);
     },
   );
 
   it.runIf(thorough)(
-    'a round moves a tag made there along with its commit, and names a signed one that stays',
+    'a round moves a tag made there along with its commit, unless it is signed',
     async () => {
       const two = await TwoFolders.after();
       two.here('git commit -q --allow-empty -m here');
       await two.job(`git tag before; echo 2 > b; git commit -qam there; git tag plain; git tag -a -m words told
       git tag signed $( (git cat-file tag told | sed s/told/signed/; echo '-----BEGIN PGP SIGNATURE-----') | git mktag)`);
-      expect([two.log('before'), two.log('signed')]).toEqual([['start'], ['there', 'start']]);
+      expect(two.log('before')).toEqual(['start']);
+      expect(two.log('signed')).toEqual(['there', 'start']);
       expect(two.here('git tag --points-at HEAD; git describe; git tag -n -l told')).toMatch(
         /^plain\ntold\ntold\ntold +words\n$/,
       );
@@ -277,7 +288,8 @@ describe('work on both sides', () => {
       files: 'here',
       between: () => [two.here, two.there].map((sh) => sh('echo 1 > t')),
     });
-    expect([two.log(), two.here('git status -s')]).toEqual([log, '']);
+    expect(two.log()).toEqual(log);
+    expect(two.here('git status -s')).toBe('');
     await two.expectAlike([/is now/]);
   });
 
@@ -301,7 +313,8 @@ describe('work on both sides', () => {
     two.here('echo y > b; echo 1 > new; git add .; git commit -qm here');
     two.there(line);
     await two.round();
-    expect([two.log()[0], two.log('main.n1.2')[0]]).toEqual(['here', 'there']);
+    expect(two.log()[0]).toBe('here');
+    expect(two.log('main.n1.2')[0]).toBe('there');
     expect(two.told).toEqual([expect.stringContaining('main.n1.2')]);
   });
 
@@ -319,7 +332,7 @@ describe('work on both sides', () => {
     },
   );
 
-  it('a round keeps the stashes of both, brings new ones before the files, and drops what one side dropped', async () => {
+  it('a round merges the lists of stashes of both sides, before it places the files', async () => {
     const two = await TwoFolders.after(`${START}; echo 0 >> a; git stash push -qm old`);
     two.here('echo 1 >> a; git stash push -qm here');
     two.there('git stash drop -q; echo 2 >> a; git stash push -qm there');
@@ -343,19 +356,28 @@ describe('work on both sides', () => {
     const two = await TwoFolders.after(`${START}; git worktree add -q -b side ../wt`);
     two.there('git checkout -q side; git commit -q --allow-empty -m there');
     await two.round();
-    expect([two.log('side'), two.log('side.n1')[0]]).toEqual([['start'], 'there']);
+    expect(two.log('side')).toEqual(['start']);
+    expect(two.log('side.n1')[0]).toBe('there');
     await two.expectAlike([/another work tree/, /side\.n1/]);
   });
 
-  it('a round leaves changes there in an outward round, and while git is at work here', async () => {
+  it('an outward round leaves changes of git there for the next full one', async () => {
     const two = await TwoFolders.after();
     two.there('git tag v1');
     expect((await two.round({ mode: 'outward' })).isSettled).toBe(false);
-    expect((await two.round({ between: () => two.here('touch .git/index.lock') })).isSettled).toBe(
-      false,
-    );
+    expect(two.here('git tag')).toBe('');
+    expect(await two.round()).toEqual({ isSettled: true, hasMovedHere: true });
+  });
+
+  it('a round leaves changes of git there for as long as git is at work here', async () => {
+    const two = await TwoFolders.after();
+    two.there('git tag v1');
+    const lockedMeanwhile = await two.round({ between: () => two.here('touch .git/index.lock') });
+    expect(lockedMeanwhile.isSettled).toBe(false);
     expect((await two.round()).isSettled).toBe(false);
-    expect(two.here('git tag; rm .git/index.lock')).toBe('');
+    expect(two.here('git tag')).toBe('');
+
+    two.here('rm .git/index.lock');
     expect(await two.round()).toEqual({ isSettled: true, hasMovedHere: true });
     expect(two.here('git tag')).toBe('v1\n');
   });
@@ -371,14 +393,13 @@ describe('work on both sides', () => {
   });
 
   it.runIf(thorough)(
-    'a round sends the state of a rebase here, and removes dead locks there',
+    'a round sends the state of a rebase here to a tree whose dead locks were removed',
     async () => {
       const two = await TwoFolders.after(`${START}; ${CLASH}`);
       two.here('git rebase side || true');
       two.there('touch .git/index.lock .git/HEAD.lock .git/refs/heads/main.lock');
-      expect(
-        [two.sides.here, two.sides.there].map((side) => side.fingerprints([''])['']?.busy),
-      ).toEqual(['rebase', 'locked']);
+      expect(two.sides.here.fingerprints([''])['']?.busy).toBe('rebase');
+      expect(two.sides.there.fingerprints([''])['']?.busy).toBe('locked');
       two.sides.there.removeDeadLocks(['']);
       await two.round({ files: 'here' });
       expect(two.there('git status -s; find .git -name "*.lock"')).toBe('UU b\n');
@@ -386,7 +407,7 @@ describe('work on both sides', () => {
   );
 
   it.runIf(thorough)(
-    'a round takes commits to their branch if the user went to another one, and shelves what was staged',
+    'what a job has committed or staged is kept for its branch if the user went to another one',
     async () => {
       const two = await TwoFolders.after(`${START}; git branch other`);
       two.there(
@@ -425,10 +446,8 @@ describe('work on both sides', () => {
         .catch((error: Error) => expect(error.message).toBe('cut'));
       two.wrap = (call) => call;
       await two.round({ files: 'there' });
-      expect([two.log(), two.here('git stash list | wc -l').trim()]).toEqual([
-        ['there', 'here', 'start'],
-        '1',
-      ]);
+      expect(two.log()).toEqual(['there', 'here', 'start']);
+      expect(two.here('git stash list | wc -l').trim()).toBe('1');
       await two.expectAlike([/is now/]);
     },
   );
@@ -437,7 +456,8 @@ describe('work on both sides', () => {
     const two = await TwoFolders.after();
     two.here('rm ../agreed');
     await two.job('git rm -q b; git commit -qm there');
-    expect([two.log(), two.here('git status -s')]).toEqual([['there', 'start'], '']);
+    expect(two.log()).toEqual(['there', 'start']);
+    expect(two.here('git status -s')).toBe('');
     await two.expectAlike();
   });
 });
@@ -457,7 +477,7 @@ describe('repositories that come and go', () => {
   });
 
   it.runIf(thorough)(
-    'a round brings a commit in a submodule, and the one that takes it in',
+    'a commit made there in a submodule comes home, and outlasts the removal of the submodule there',
     async () => {
       const two = new TwoFolders();
       two.repositories = ['', 'sub'];
@@ -466,6 +486,7 @@ describe('repositories that come and go', () => {
       await two.job('cd sub; echo 4 > a; git commit -qam four; cd ..; git commit -qam newer');
       expect(two.here('git -C sub log -1 --format=%s; git status -s')).toBe('four\n');
       await two.expectAlike();
+
       two.there('rm -rf sub; mkdir sub; git config --remove-section submodule.sub');
       await two.round({ files: 'there', between: () => two.here('rmdir sub/d') });
       expect(two.told).toEqual([expect.stringContaining('submodule sub was removed')]);
@@ -476,16 +497,14 @@ describe('repositories that come and go', () => {
   );
 
   it.runIf(thorough)(
-    'a round says once that a work tree made there is none here, and brings its branch',
+    'of a work tree made there only the branch comes home, with one notice',
     async () => {
       const two = await TwoFolders.after();
       two.repositories = ['', 'wt'];
       await two.job('git worktree add -q wt; git -C wt commit -q --allow-empty -m there');
       expect((await two.round()).isSettled).toBe(true);
-      expect([two.log('wt')[0], two.told]).toEqual([
-        'there',
-        [expect.stringContaining('git worktree add')],
-      ]);
+      expect(two.log('wt')[0]).toBe('there');
+      expect(two.told).toEqual([expect.stringContaining('git worktree add')]);
     },
   );
 
@@ -504,7 +523,8 @@ describe('repositories that come and go', () => {
   )('a round keeps the commits of a repository that was %s there', async (_, line, notices) => {
     const two = await TwoFolders.after(`${START}; git branch side`);
     await two.job(line);
-    expect([two.log(), two.log('side')]).toEqual([['start'], ['start']]);
+    expect(two.log()).toEqual(['start']);
+    expect(two.log('side')).toEqual(['start']);
     await two.expectAlike([...notices, ...(line.includes('anew') ? [/main\.n1/] : [])]);
   });
 
@@ -528,13 +548,14 @@ describe('repositories that come and go', () => {
       two.sides[side] = two.side(side, { ...two.env, PATH: two.env.HOME });
       for (let round = 0; round < 3; round++)
         expect((await two.round({ files: 'here' })).isSettled).toBe(true);
-      expect([two.told, two.calls]).toEqual([[expect.stringContaining('git is not on PATH')], []]);
+      expect(two.told).toEqual([expect.stringContaining('git is not on PATH')]);
+      expect(two.calls).toEqual([]);
     },
   );
 });
 
 describe('the shelf', () => {
-  it('the shelf holds changes past `git gc`, makes the tree like here, and applies them later', async () => {
+  it('changes of git that are held back wait on the shelf, past `git gc`, until they are applied', async () => {
     const two = await TwoFolders.after();
     two.there(
       'echo 2 > b; git commit -qam planted; git tag -a -m t v1; echo 3 > b; git stash push -qm kept; echo x > x; git add x',
@@ -545,15 +566,18 @@ describe('the shelf', () => {
     });
     await two.expectAlike();
     expect(two.here('git gc -q --prune=now; git log --all --format=%s')).toBe('start\n');
-    const [{ change, waits } = { change: undefined, waits: null }] = two.shelf;
-    if (change === undefined) throw new Error('the shelf is empty');
-    expect([waits, namesOfGitChange(change)]).toEqual([
-      'held',
+
+    const [shelved] = two.shelf;
+    if (shelved === undefined) throw new Error('the shelf is empty');
+    const { change, waits } = shelved;
+    expect(waits).toBe('held');
+    expect(namesOfGitChange(change)).toEqual(
       ['branch main', 'index', 'stash', 'tag v1'].map((name) => `.git (${name})`),
-    ]);
+    );
     expect(await describeGitChange(two.sides.here, change)).toMatch(
       /branch main: \w{7} \(start\) -> \w{7} \(planted\).*new stash: On main: kept/s,
     );
+
     two.here('git checkout -qb third');
     expect(await two.take(change, 'apply')).toMatch(/made on main/);
     two.here('git checkout -q main');
@@ -563,13 +587,16 @@ describe('the shelf', () => {
     );
   });
 
-  it.runIf(thorough)('the shelf undoes what came home, and applies it again', async () => {
-    const two = await TwoFolders.after(`${START}; echo staged > b; git add b`);
-    await two.job('git checkout -qb side; echo 2 > b; git commit -qam there');
-    two.here('git reflog expire --expire=now HEAD side; git gc -q --prune=now');
-    await two.take(two.shelf[0]?.change, 'undo');
-    expect(two.here('git branch; git show :b; git gc -q --prune=now')).toBe('* main\nstaged\n');
-    await two.take(two.shelf[0]?.change, 'apply');
-    expect(two.log()).toEqual(['there', 'start']);
-  });
+  it.runIf(thorough)(
+    'a change of git that came home can be undone and applied again, past `git gc`',
+    async () => {
+      const two = await TwoFolders.after(`${START}; echo staged > b; git add b`);
+      await two.job('git checkout -qb side; echo 2 > b; git commit -qam there');
+      two.here('git reflog expire --expire=now HEAD side; git gc -q --prune=now');
+      await two.take(two.shelf[0]?.change, 'undo');
+      expect(two.here('git branch; git show :b; git gc -q --prune=now')).toBe('* main\nstaged\n');
+      await two.take(two.shelf[0]?.change, 'apply');
+      expect(two.log()).toEqual(['there', 'start']);
+    },
+  );
 });

@@ -55,10 +55,8 @@ describe('what a node answers', () => {
         ['excludes', '*'],
       ]);
       expect(await two.round()).toEqual({ isSettled: true, hasMovedHere: false });
-      expect([two.here(STATE), two.told]).toEqual([
-        before,
-        [expect.stringContaining('must not take')],
-      ]);
+      expect(two.here(STATE)).toBe(before);
+      expect(two.told).toEqual([expect.stringContaining('must not take')]);
     },
   );
 
@@ -74,10 +72,8 @@ describe('what a node answers', () => {
       const before = two.here(STATE);
       claim(two, [[key, valueOf(blob, commit)]]);
       expect((await two.round()).isSettled).toBe(false);
-      expect([two.here(STATE), two.told]).toEqual([
-        before,
-        [expect.stringContaining('missing or of another type')],
-      ]);
+      expect(two.here(STATE)).toBe(before);
+      expect(two.told).toEqual([expect.stringContaining('missing or of another type')]);
     },
   );
 
@@ -88,10 +84,8 @@ describe('what a node answers', () => {
       two.there(`for i in $(seq ${files}); do echo x$i > f$i; done; git add .; tree=$(printf '40000 tree %s\\t.git\\n' $(git write-tree) | git mktree)
       git branch x $(git commit-tree -m x $tree)`);
       expect((await two.round()).isSettled).toBe(false);
-      expect([two.here('git branch'), two.told]).toEqual([
-        '* main\n',
-        [expect.stringContaining('hasDotgit')],
-      ]);
+      expect(two.here('git branch')).toBe('* main\n');
+      expect(two.told).toEqual([expect.stringContaining('hasDotgit')]);
     },
   );
 
@@ -122,17 +116,21 @@ describe('what a node answers', () => {
     expect(two.told).toEqual([expect.stringContaining('at most 5000')]);
   });
 
-  it('what a node answers makes no repository through a link or outside the project', async () => {
+  it('what a node answers makes no repository through a link', async () => {
     const two = await TwoFolders.after(`${START}; mkdir ../outside; ln -s ../outside sub`);
     two.repositories = ['', 'sub'];
     two.there('rm sub; git init -q sub; git -C sub commit -q --allow-empty -m x');
     await two.round();
     expect(two.sh('outside', 'ls -A')).toBe('');
-    for (const folder of ['..', '/x', 'a/.git/b'])
-      expect(gitFingerprintsSchema.safeParse({ [folder]: { mark: '', busy: null } }).success).toBe(
-        false,
-      );
   });
+
+  it.each(['..', '/x', 'a/.git/b'])(
+    'what a node answers is refused if it names a repository at %s',
+    (folder) => {
+      const answer = { [folder]: { mark: '', busy: null } };
+      expect(gitFingerprintsSchema.safeParse(answer).success).toBe(false);
+    },
+  );
 });
 
 describe('programs', () => {
@@ -197,10 +195,8 @@ describe("a job's tree", () => {
     two.there('rm -r .git/info; ln -s ../../outside .git/info');
     two.here("test ! -e .git/MERGE_MSG; echo '* text' > .git/info/attributes");
     await two.round();
-    expect([two.sh('outside', 'ls'), two.told]).toEqual([
-      'file\n',
-      [expect.stringContaining('through a link')],
-    ]);
+    expect(two.sh('outside', 'ls')).toBe('file\n');
+    expect(two.told).toEqual([expect.stringContaining('through a link')]);
   });
 
   it.skipIf(!thorough || lacks('root'))("a job's tree keeps its owner", async () => {
@@ -217,9 +213,9 @@ describe("a job's tree", () => {
     await two.round();
     two.there('touch a');
     await two.sides.there.refresh(['']);
-    expect([two.told, two.there(`find .git ! -user ${NOBODY}; cat .git/refs/tags/v1`)]).toEqual([
-      [],
-      two.here('git rev-parse v1'),
-    ]);
+
+    expect(two.told).toEqual([]);
+    expect(two.there(`find .git ! -user ${NOBODY}`)).toBe('');
+    expect(two.there('cat .git/refs/tags/v1')).toBe(two.here('git rev-parse v1'));
   });
 });

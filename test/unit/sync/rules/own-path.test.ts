@@ -39,9 +39,17 @@ describe('a project is shown at its own path', () => {
     expect(whyNotShown(path, [])).not.toBeNull(),
   );
 
-  it('a project is not shown over what commands here need', () => {
-    expect(whyNotShown('/home/bob', ['/home/bob'])).toMatch(/\/home\/bob lies there/);
-    expect(whyNotShown('/data', ['/data/meshwork'])).toMatch(/\/data\/meshwork lies there/);
+  it.each([
+    { path: '/home/bob', needed: '/home/bob' },
+    { path: '/data', needed: '/data/meshwork' },
+  ])(
+    'a project is not shown at $path, over the $needed that commands here need',
+    ({ path, needed }) => {
+      expect(whyNotShown(path, [needed])).toContain(`${needed} lies there`);
+    },
+  );
+
+  it('a project is shown inside a folder that commands here need', () => {
     expect(whyNotShown('/home/bob/app', ['/home/bob'])).toBeNull();
   });
 

@@ -5,12 +5,12 @@ const ms = (...versions: string[]) =>
   versions.map((version) => ({ name: 'ms', version, hash: '' }));
 
 it.each([
-  [ms('2.0.0'), ms('2.1.3'), 'ms is 2.0.0 here and 2.1.3 there'],
-  [ms('2.0.0', '2.1.3'), ms('2.1.3'), 'ms 2.0.0 is missing there'],
-  [ms('2.1.3'), ms('2.0.0', '2.1.3'), 'ms 2.0.0 is missing here'],
+  { here: ms('2.0.0'), there: ms('2.1.3'), text: 'ms is 2.0.0 here and 2.1.3 there' },
+  { here: ms('2.0.0', '2.1.3'), there: ms('2.1.3'), text: 'ms 2.0.0 is missing there' },
+  { here: ms('2.1.3'), there: ms('2.0.0', '2.1.3'), text: 'ms 2.0.0 is missing here' },
 ])(
-  'a difference of packages names the version that a side lacks, since it may have another one',
-  (here, there, text) => {
+  'a difference of packages names the version that a side lacks, since it may have another one: $text',
+  ({ here, there, text }) => {
     expect(differencesText(differencesOf(here, there))).toBe(text);
   },
 );

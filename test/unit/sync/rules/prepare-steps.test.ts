@@ -166,54 +166,68 @@ describe('recipes', () => {
 });
 
 describe('the table', () => {
-  it('the table of recipes has each lockfile among the inputs, and folders that are recognised by it', () => {
-    for (const { tool, locks, inputs, makes, onlyBesideLock } of RECIPES) {
+  it.each(RECIPES)(
+    'the recipe of $tool has each of its lockfiles among its inputs (%#)',
+    ({ locks, inputs }) => {
       const isInput = (lock: string): boolean =>
         inputs.some((input) => (typeof input === 'string' ? input === lock : input.test(lock)));
-      expect([
-        tool,
-        locks.filter((lock) => !isInput(lock) || !isDependencyFile(`a/${lock}`)),
-      ]).toEqual([tool, []]);
-      expect([
-        tool,
-        makes.filter((folder) => isDependencyFolder(`a/${folder}`) === (onlyBesideLock ?? false)),
-      ]).toEqual([tool, []]);
-    }
-    expect(
-      ['src', 'bundle', '.yarn', 'a/cache', 'xnode_modules'].filter(isDependencyFolder),
-    ).toEqual([]);
-  });
-
-  it.each<[string, string, string | null | undefined, string | undefined]>([
-    ['pnpm', 'node_modules', 'node', 'works'],
-    ['yarn', 'node_modules', 'node', 'works'],
-    ['uv', '.venv', 'python3', 'is removed'],
-    ['python3', 'venv', null, 'is removed'],
-    ['go', 'vendor', null, 'works'],
-    ['yarn', '.pnp.cjs', 'node', 'is made again'],
-    ['yarn', 'gen', 'node', 'works'],
-    ['bundle', 'vendor/bundle', 'ruby', 'is made again'],
-    ['npm', 'gen', 'node', 'works'],
-    ['make', 'node_modules', undefined, undefined],
-  ])(
-    'the table of recipes knows what %s runs on, and what a copy of %s needs',
-    (tool, folder, runtime, copy) => {
-      const recipe = recipeOf({ tool, makes: [folder] });
-      expect([recipe?.runtime, recipe?.copy]).toEqual([runtime, copy]);
+      expect(locks.filter((lock) => !isInput(lock) || !isDependencyFile(`a/${lock}`))).toEqual([]);
     },
   );
+
+  it.each(RECIPES)(
+    'the folders of $tool are recognised by name, unless they count only beside a lockfile (%#)',
+    ({ makes, onlyBesideLock }) => {
+      for (const folder of makes)
+        expect(isDependencyFolder(`a/${folder}`), folder).toBe(onlyBesideLock !== true);
+    },
+  );
+
+  it.each(['src', 'bundle', '.yarn', 'a/cache', 'xnode_modules'])(
+    '%s is no folder of dependencies',
+    (folder) => {
+      expect(isDependencyFolder(folder)).toBe(false);
+    },
+  );
+
+  it.each([
+    { tool: 'pnpm', folder: 'node_modules', runtime: 'node', copy: 'works' },
+    { tool: 'yarn', folder: 'node_modules', runtime: 'node', copy: 'works' },
+    { tool: 'uv', folder: '.venv', runtime: 'python3', copy: 'is removed' },
+    { tool: 'python3', folder: 'venv', runtime: null, copy: 'is removed' },
+    { tool: 'go', folder: 'vendor', runtime: null, copy: 'works' },
+    { tool: 'yarn', folder: '.pnp.cjs', runtime: 'node', copy: 'is made again' },
+    { tool: 'yarn', folder: 'gen', runtime: 'node', copy: 'works' },
+    { tool: 'bundle', folder: 'vendor/bundle', runtime: 'ruby', copy: 'is made again' },
+    { tool: 'npm', folder: 'gen', runtime: 'node', copy: 'works' },
+  ])(
+    'the recipe by which $tool makes $folder has the runtime $runtime and a copy that $copy',
+    ({ tool, folder, runtime, copy }) => {
+      expect(recipeOf({ tool, makes: [folder] })).toMatchObject({ runtime, copy });
+    },
+  );
+
+  it('the table of recipes has none for a tool that is no package manager', () => {
+    expect(recipeOf({ tool: 'make', makes: ['node_modules'] })).toBeUndefined();
+  });
 
   it('the table of recipes says what a project without git leaves out', () => {
     const excludes = (PLAIN_IGNORED + PLAIN_EXCLUDES).split('\n');
     expect(excludes).toEqual(
       expect.arrayContaining(['node_modules/', '.venv/', '__pycache__', '.terraform/']),
     );
-    expect(['Cargo.toml', 'yarn.lock', 'go.mod'].map(excludesBeside)).toEqual([
-      '/target/\n',
-      '/.pnp.*\n',
-      undefined,
-    ]);
   });
+
+  it.each([
+    { file: 'Cargo.toml', excludes: '/target/\n' },
+    { file: 'yarn.lock', excludes: '/.pnp.*\n' },
+    { file: 'go.mod', excludes: undefined },
+  ])(
+    'the table of recipes says what a project without git leaves out beside $file',
+    ({ file, excludes }) => {
+      expect(excludesBeside(file)).toBe(excludes);
+    },
+  );
 });
 
 describe('a monorepo', () => {
@@ -236,11 +250,11 @@ describe('a monorepo', () => {
       ['a/b/node_modules', 'z/node_modules', 'node_modules', 'py/.venv'],
       files,
     );
-    expect(planned.map(({ folder, tool }) => [folder, tool])).toEqual([
-      ['', 'npm'],
-      ['py', 'uv'],
-      ['z', 'yarn'],
-      ['a/b', 'npm'],
+    expect(planned).toMatchObject([
+      { folder: '', tool: 'npm' },
+      { folder: 'py', tool: 'uv' },
+      { folder: 'z', tool: 'yarn' },
+      { folder: 'a/b', tool: 'npm' },
     ]);
   });
 
@@ -292,9 +306,12 @@ describe('a refusal', () => {
     expect(message).toContain('[ship] ignored = ["node_modules"]');
   });
 
-  it('the refusal of a preparation shows a few of many, as text', () => {
+  it('the refusal of a preparation shows a few of many folders', () => {
     const folders = Array.from({ length: 9 }, (_, at) => `p${at}/venv`);
     expect(refusal(folders, [])).toMatch(/^p0\/venv, .*p4\/venv and 4 more are ignored/);
+  });
+
+  it('the refusal of a preparation shows the bytes of a path as text', () => {
     expect(refusal(['\u00c3\u00a4/venv'], [])).toMatch(/^ä\/venv is/);
   });
 
@@ -332,8 +349,11 @@ describe('[prepare]', () => {
     expect(steps([], [], { run: ['a', 'b'] })[0]?.run).toBe('set -e\na\nb');
   });
 
-  it('`inputs` of [prepare] are those of `run`, or are added to those of recipes', () => {
+  it('`inputs` of [prepare] are the only inputs of its `run`', () => {
     expect(steps([], files, { run: ['a'], inputs: ['x'] })[0]?.inputs).toEqual(['x']);
+  });
+
+  it('without `run`, `inputs` of [prepare] are added to those of recipes', () => {
     expect(steps(['node_modules'], files, { inputs: ['patches/a.patch'] })[0]?.inputs).toEqual([
       'patches/a.patch',
       ...files,
@@ -346,23 +366,27 @@ describe('a command that installs', () => {
     ['node_modules', 'a/node_modules'],
     ['package-lock.json', 'a/package-lock.json'],
   );
-  const line = (text: string, folder = '') =>
+  const foldersToPrepare = (text: string, folder = '') =>
     withoutTypedInstall(planned, typed(text), folder).map((step) => step.folder);
 
-  it('a command that installs needs no preparation of its own folder', () => {
-    expect(line('npm ci')).toEqual(['a']);
-    expect(line('NODE_ENV=x npm install --no-audit && npm test')).toEqual(['a']);
-    expect(line('npm install-clean')).toEqual(['a']);
-    expect(line('npm ci', 'a')).toEqual(['']);
-    expect(
-      withoutTypedInstall(planned, typed({ kind: 'argv', argv: ['npm', 'i'] }), ''),
-    ).toHaveLength(1);
+  it.each([
+    { line: 'npm ci', folder: '', left: ['a'] },
+    { line: 'NODE_ENV=x npm install --no-audit && npm test', folder: '', left: ['a'] },
+    { line: 'npm install-clean', folder: '', left: ['a'] },
+    { line: 'npm ci', folder: 'a', left: [''] },
+  ])('$line, run in $folder, needs no preparation of its own folder', ({ line, folder, left }) => {
+    expect(foldersToPrepare(line, folder)).toEqual(left);
+  });
+
+  it('an install that is given as words, without a shell, needs no preparation of its own folder', () => {
+    const command = typed({ kind: 'argv', argv: ['npm', 'i'] });
+    expect(withoutTypedInstall(planned, command, '')).toHaveLength(1);
   });
 
   it.each(['npm test', 'npm run install', 'echo npm ci', 'yarn', 'cd a && npm ci'])(
     '%s needs a preparation',
     (text) => {
-      expect(line(text)).toEqual(['', 'a']);
+      expect(foldersToPrepare(text)).toEqual(['', 'a']);
     },
   );
 });

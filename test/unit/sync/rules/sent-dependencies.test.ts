@@ -40,7 +40,9 @@ test.each<[string, Partial<Receiver>, readonly string[]]>([
   ['has another Python at its path', { programs: { [PYTHON.path]: 'python3.12' } }, ['.venv']],
 ])('a node that %s makes only what would not work there', (_, differences, staying) => {
   const passage = sendingPlanOf(FOLDERS, INSTALLED, LOCKS, { ...ALIKE, ...differences });
-  expect([passage.staying, passage.reasons.length > 0]).toEqual([staying, staying.length > 0]);
+  const hasReasons = passage.reasons.length > 0;
+  expect(passage.staying).toEqual(staying);
+  expect(hasReasons).toBe(staying.length > 0);
 });
 
 test('a folder that is not listed takes its workspace with it', () => {
@@ -48,11 +50,22 @@ test('a folder that is not listed takes its workspace with it', () => {
   expect(sendingPlanOf(FOLDERS, listed, LOCKS, ALIKE).staying).toEqual(WORKSPACE);
 });
 
-test('what a command installs there comes home only if it is sure to work here', () => {
-  const namesFrom = (receiver: Receiver | null): readonly string[] =>
-    sendingPlanOf([], [], [], receiver).names;
+/** The names of the folders that come home when a command there has installed them. */
+const namesFrom = (receiver: Receiver | null): readonly string[] =>
+  sendingPlanOf([], [], [], receiver).names;
+
+test('packages that a command installs on a like node come home', () => {
   expect(namesFrom(ALIKE)).toEqual(expect.arrayContaining(['node_modules', 'vendor']));
+});
+
+test("Python's environments and Cargo's target do not come home as installs, even from a like node", () => {
   expect(namesFrom(ALIKE).filter((name) => /venv|target/.test(name))).toEqual([]);
+});
+
+test('node_modules do not come home from a node with another Node.js', () => {
   expect(namesFrom({ ...ALIKE, ...withTools({ node: '20.1.0' }) })).not.toContain('node_modules');
+});
+
+test('no install comes home from a node to which no dependencies are sent', () => {
   expect(namesFrom(null)).toEqual([]);
 });

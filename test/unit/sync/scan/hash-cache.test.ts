@@ -8,7 +8,7 @@ const temporary = temporaryFolders();
 const STAMP = { ino: 2 ** 60, size: 3, mtimeMs: 1_700_000_000_000.123, ctimeMs: -0.5 };
 const HASH = 'a'.repeat(64);
 
-test('the newest row of each path is read again, whatever bytes the path has', () => {
+test('the hash cache reads the newest row of each path again, whatever bytes the path has', () => {
   const file = join(temporary(), 'new/memory');
   const memory = new HashCache(file);
   for (let count = 0; count < 2500; count++) memory.set(`\xff\n${count}`, STAMP, count, HASH, null);
@@ -17,18 +17,16 @@ test('the newest row of each path is read again, whatever bytes the path has', (
   memory.set('\xff\n1', STAMP, 8, HASH, false);
   memory.flush();
   const again = new HashCache(file);
-  expect([0, 1, 2499, 2500].map((count) => again.get(`\xff\n${count}`))).toEqual([
-    { ...STAMP, timeUs: 7, hash: null, isCode: true },
-    { ...STAMP, timeUs: 8, hash: HASH, isCode: false },
-    { ...STAMP, timeUs: 2499, hash: HASH, isCode: null },
-    null,
-  ]);
+  expect(again.get('\xff\n0')).toEqual({ ...STAMP, timeUs: 7, hash: null, isCode: true });
+  expect(again.get('\xff\n1')).toEqual({ ...STAMP, timeUs: 8, hash: HASH, isCode: false });
+  expect(again.get('\xff\n2499')).toEqual({ ...STAMP, timeUs: 2499, hash: HASH, isCode: null });
+  expect(again.get('\xff\n2500')).toBeNull();
 });
 
 test.each([
   ['half a block', (file: string) => truncateSync(file, statSync(file).size - 1), null],
   ['zeros', (file: string) => appendFileSync(file, Buffer.alloc(100)), HASH],
-])('what a crash leaves at the end is dropped: %s', (_, crash, kept) => {
+])('the hash cache drops what a crash leaves at its end: %s', (_, crash, kept) => {
   const file = join(temporary(), 'memory');
   const note = (path: string): void => {
     const memory = new HashCache(file);
@@ -38,19 +36,19 @@ test.each([
   for (const path of ['a', 'b']) note(path);
   crash(file);
   note('c');
-  expect(['a', 'b', 'c'].map((path) => new HashCache(file).get(path)?.hash ?? null)).toEqual([
-    HASH,
-    kept,
-    HASH,
-  ]);
+
+  const again = new HashCache(file);
+  const hashOf = (path: string) => again.get(path)?.hash ?? null;
+  expect({ a: hashOf('a'), b: hashOf('b'), c: hashOf('c') }).toEqual({ a: HASH, b: kept, c: HASH });
 });
 
-test('outdated rows and files that are gone do not fill the file', () => {
+test('outdated rows and files that are gone do not fill the hash cache', () => {
   const file = join(temporary(), 'memory');
   const memory = new HashCache(file);
   for (let count = 0; count < 6000; count++)
     memory.set(count % 2 === 0 ? 'a' : `${count}`, STAMP, count, HASH, null);
   memory.forgetAbsentIfMany(new Map([['a', true]]));
   memory.flush();
-  expect([statSync(file).size < 200, new HashCache(file).get('a')?.timeUs]).toEqual([true, 5998]);
+  expect(statSync(file).size).toBeLessThan(200);
+  expect(new HashCache(file).get('a')?.timeUs).toBe(5998);
 });

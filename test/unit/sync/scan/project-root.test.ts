@@ -1,10 +1,11 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, symlinkSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { findProject, homeFolders } from '../../../../src/sync/scan/project-root.ts';
 import { gitEnvironment, gitRunner } from '../../../fixtures/git-repositories.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { valueOf } from './bench.ts';
 
 const temporary = temporaryFolders();
 
@@ -55,36 +56,54 @@ test('.meshworkignore marks a root outside of work trees only', () => {
   expect(made.rootOf('t')).toBe('plain t');
 });
 
-test('a folder that is named beside the project is added to it, and one around the directory takes its place', () => {
-  const made = world({
+/** A repository in `code/app` and plain folders around it. All paths are relative to the home. */
+function appAmongFolders() {
+  const { home, git } = world({
     'code/app/src/x': '',
     'code/app/docs/x': '',
     'code/dep/x': '',
     'lib/x': '',
   });
-  made.git(made.home, 'init', '-q', 'code/app');
-  const homes = homeFolders([made.home]);
-  const from = (folder: string, named: string) =>
-    findProject(join(made.home, folder), join(made.home, named), homes);
-  const git = { folder: 'app', kind: 'git' };
-  expect(from('code/app/src', 'code/dep')).toMatchObject({
+  git(home, 'init', '-q', 'code/app');
+  const naming = (named: string, from = 'code/app/src') =>
+    findProject(join(home, from), join(home, named), homeFolders([home]));
+  return { home, naming };
+}
+
+test('a folder that is named beside the project is added to it', () => {
+  const { home, naming } = appAmongFolders();
+  expect(naming('code/dep')).toMatchObject({
     ok: true,
     value: {
-      root: join(made.home, 'code'),
+      root: join(home, 'code'),
       kind: 'plain',
-      parts: [git, { folder: 'dep', kind: 'plain' }],
+      parts: [
+        { folder: 'app', kind: 'git' },
+        { folder: 'dep', kind: 'plain' },
+      ],
     },
   });
-  expect(from('code/app/src', 'lib')).toMatchObject({
-    value: { root: made.home, parts: [{ folder: 'code/app' }, { folder: 'lib' }] },
+});
+
+test('a named folder is added to the project even if only the home holds both', () => {
+  const { home, naming } = appAmongFolders();
+  expect(naming('lib')).toMatchObject({
+    value: { root: home, parts: [{ folder: 'code/app' }, { folder: 'lib' }] },
   });
-  expect(from('code/app/src', 'code/app/docs')).toMatchObject({
-    value: { root: join(made.home, 'code/app') },
-  });
-  expect(from('code/app/src', 'code')).toMatchObject({
-    value: { root: join(made.home, 'code'), kind: 'plain' },
-  });
-  expect(from('code/app', '../..').ok).toBe(false);
+});
+
+test('a folder that is named inside the project leaves the project as it is', () => {
+  const { home, naming } = appAmongFolders();
+  expect(naming('code/app/docs')).toMatchObject({ value: { root: join(home, 'code/app') } });
+});
+
+test('a folder that is named around the project takes its place', () => {
+  const { home, naming } = appAmongFolders();
+  expect(naming('code')).toMatchObject({ value: { root: join(home, 'code'), kind: 'plain' } });
+});
+
+test('a folder above the home does not take the place of the project', () => {
+  expect(appAmongFolders().naming('../..', 'code/app').ok).toBe(false);
 });
 
 test('a home directory is no project, also where it is a repository', () => {
@@ -94,46 +113,62 @@ test('a home directory is no project, also where it is a repository', () => {
   expect(made.rootOf('')).toBeNull();
 });
 
-test('a linked work tree and a submodule are tops of their own; two work trees are two projects', () => {
-  const made = world({ 'p/x': '', 'sub/s': '' });
-  for (const name of ['p', 'sub']) {
+function worldWithCommitsIn(...names: string[]): ReturnType<typeof world> {
+  const made = world(Object.fromEntries(names.map((name) => [`${name}/x`, ''])));
+  for (const name of names) {
     made.git(made.home, 'init', '-q', name);
     made.git(join(made.home, name), 'add', '-A');
     made.git(join(made.home, name), 'commit', '-qm', 'x');
   }
+  return made;
+}
+
+test('a linked work tree is a project of its own', () => {
+  const made = worldWithCommitsIn('p');
   made.git(join(made.home, 'p'), 'worktree', 'add', '-q', '../linked');
-  made.git(join(made.home, 'p'), 'submodule', 'add', '-q', join(made.home, 'sub'), 'lib');
+  const keyOf = (name: string) => valueOf(made.named(join(made.home, name)))?.key;
+
   expect(made.rootOf('linked')).toBe('git linked');
-  expect(made.rootOf('p/lib')).toBe('git p/lib');
-  const [one, two] = ['p', 'linked'].map((name) => made.named(join(made.home, name)));
-  expect(one?.ok === true && two?.ok === true && one.value?.key !== two.value?.key).toBe(true);
+  expect(keyOf('linked')).not.toBe(keyOf('p'));
 });
 
-test('--sync names any folder but /, homes, what is above them, and parts of .git', () => {
-  const made = world({ 'q/z': '', 'p/x': '' });
-  made.git(made.home, 'init', '-q', 'p');
+test('a submodule is the root of a project of its own', () => {
+  const made = worldWithCommitsIn('p', 'sub');
+  made.git(join(made.home, 'p'), 'submodule', 'add', '-q', join(made.home, 'sub'), 'lib');
+  expect(made.rootOf('p/lib')).toBe('git p/lib');
+});
+
+test('--sync makes a project of any folder, at its real path', () => {
+  const made = world({});
   mkdirSync(join(made.home, 'real'));
   symlinkSync('real', join(made.home, 'link'));
-  const named = made.named(join(made.home, 'link'));
-  expect(named).toMatchObject({
+  expect(made.named(join(made.home, 'link'))).toMatchObject({
     ok: true,
-    value: { root: join(made.home, 'real'), kind: 'plain' },
+    value: {
+      root: join(made.home, 'real'),
+      kind: 'plain',
+      key: expect.stringMatching(/^[0-9a-f]{32}$/),
+    },
   });
-  expect(named.ok && named.value?.key).toMatch(/^[0-9a-f]{32}$/);
-  for (const [folder, why] of [
-    ['/', 'the root of the file system'],
-    [made.home, 'a home directory'],
-    [join(made.home, '..'), 'above a home directory'],
-    [join(made.home, 'p/.git'), 'part of a .git folder'],
-    [join(made.home, 'nowhere'), 'is not a directory here'],
-    [join(made.home, 'q/z'), 'is not a directory here'],
-  ] as const) {
-    const refused = made.named(folder);
-    expect(refused.ok ? '' : refused.error.message, folder).toContain(why);
-  }
 });
 
-test('a .git that is neither folder nor file makes no work tree, and holds nothing up', () => {
+test.each([
+  { fromHome: '/', why: 'the root of the file system' },
+  { fromHome: '.', why: 'a home directory' },
+  { fromHome: '..', why: 'above a home directory' },
+  { fromHome: 'p/.git', why: 'part of a .git folder' },
+  { fromHome: 'nowhere', why: 'is not a directory here' },
+  { fromHome: 'q/z', why: 'is not a directory here' },
+])('--sync refuses $fromHome, seen from the home: $why', ({ fromHome, why }) => {
+  const made = world({ 'q/z': '', 'p/x': '' });
+  made.git(made.home, 'init', '-q', 'p');
+  expect(made.named(resolve(made.home, fromHome))).toMatchObject({
+    ok: false,
+    error: { message: expect.stringContaining(why) },
+  });
+});
+
+test('a FIFO with the name .git is passed over in the search for a root', () => {
   const made = world({ 'p/x': '', 'q/.meshwork.toml': '', 'q/in/y': '' });
   execFileSync('mkfifo', [join(made.home, 'p/.git'), join(made.home, 'q/in/.git')]);
   expect(made.rootOf('p')).toBeNull();

@@ -148,8 +148,7 @@ function comparable({
 
 function expectComplete(root: string, { entries, excluded }: Scan): void {
   const tops = new Set(excluded.keys());
-  for (const at of namesBelow(root))
-    expect([at, entries.has(at)]).toEqual([at, !isWithin(at, tops)]);
+  for (const at of namesBelow(root)) expect(entries.has(at), at).toBe(!isWithin(at, tops));
   for (const at of [...entries.keys(), ...tops])
     if (at.includes('/')) expect(entries.get(folderOf(at))?.kind).toBe('folder');
 }
@@ -237,7 +236,7 @@ test.runIf(thorough)(
 );
 
 test.runIf(!system.watchesRecursively)(
-  'dependencies are asked about where the system reports a change, and all now and then',
+  'a change in dependencies that the system does not report is found only after some minutes',
   async () => {
     const made = new Bench(temporary(), {
       'node_modules/a/b/linked.js': '',
@@ -248,13 +247,17 @@ test.runIf(!system.watchesRecursively)(
     await made.scan({}, 'watched');
     for (const file of [join(made.home, 'store'), made.at('node_modules/a/b/patched.js')])
       appendFileSync(file, 'x');
-    const sizes = async (): Promise<number[]> =>
-      [...(await made.scan()).entries.values()].flatMap((entry) =>
-        entry.kind === 'file' ? entry.size : [],
-      );
-    expect(await sizes()).toEqual([0, 1]);
+
+    const scannedFiles = async () => {
+      const { entries } = await made.scan();
+      return {
+        linked: entries.get('node_modules/a/b/linked.js'),
+        patched: entries.get('node_modules/a/b/patched.js'),
+      };
+    };
+    expect(await scannedFiles()).toMatchObject({ linked: { size: 0 }, patched: { size: 1 } });
     vi.advanceTimersByTime(11 * 60_000);
-    expect(await sizes()).toEqual([1, 1]);
+    expect(await scannedFiles()).toMatchObject({ linked: { size: 1 }, patched: { size: 1 } });
     made.scanner.stopWatching();
   },
 );
@@ -308,10 +311,15 @@ describe.runIf(!system.watchesRecursively)('dependencies during a pause', () => 
     expect(await project.scannedFile()).toMatchObject({ size: 0 });
   });
 
-  test('the checks of dependencies end after an hour, and the next scan then checks every file', async () => {
+  test('the checks of dependencies end after an hour', async () => {
     const project = await pausedProject();
     await project.pause(70);
     expect(vi.getTimerCount()).toBe(0);
+  });
+
+  test('the scan after more than an hour checks every file of the dependencies', async () => {
+    const project = await pausedProject();
+    await project.pause(70);
     project.writeUnseen();
     expect(await project.scannedFile()).toMatchObject({ size: 1 });
   });

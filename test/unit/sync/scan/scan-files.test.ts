@@ -12,12 +12,12 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { probeIgnoresCase, timeUsOf } from '../../../../src/sync/scan/disk-facts.ts';
 import type { Scan } from '../../../../src/sync/scan/scan-types.ts';
 import { isBuildState, isMachineCode } from '../../../../src/sync/rules/machine-code.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { Bench, outOf, sourcesOf, topsOf, valueOf } from './bench.ts';
+import { Bench, outOf, sourcesOf, topsOf } from './bench.ts';
 
 const temporary = temporaryFolders();
 const NOTED = { hash: 'a'.repeat(64), timeUs: 1_000_000_123_456 };
@@ -35,35 +35,54 @@ function setClock(made: Bench, path: string, laterMs: number): void {
 const pathsWith = ({ entries }: Scan, field: string): string[] =>
   [...entries].flatMap(([path, entry]) => (field in entry ? [path] : [])).toSorted();
 
-test('what is unchanged stays the same object, and earlier scans stay as they were', async () => {
-  const made = new Bench(temporary(), { a: '1', 'in/b': '2', 'node_modules/x': '' });
+const smallProject = (): Bench =>
+  new Bench(temporary(), { a: '1', 'in/b': '2', 'node_modules/x': '' });
+
+/** Scans a project before and after its file `a` gets another size and mode. */
+async function scansAroundChange(): Promise<{ before: Scan; after: Scan }> {
+  const made = smallProject();
+  const before = await made.scan();
+  made.write({ a: '22' });
+  chmodSync(made.at('a'), 0o4750);
+  return { before, after: await made.scan() };
+}
+
+test('a scan that finds no change gives the same objects as the one before', async () => {
+  const made = smallProject();
   const first = await made.scan();
   const second = await made.scan();
   for (const field of ['entries', 'excluded', 'treeRules'] as const)
-    expect(second[field]).toBe(first[field]);
-  made.write({ a: '22' });
-  chmodSync(made.at('a'), 0o4750);
-  const third = await made.scan();
-  expect([first.entries.get('a'), third.entries.get('a')]).toMatchObject([
-    { size: 1 },
-    { size: 2, mode: 0o750, hash: null },
-  ]);
-  for (const path of ['in', 'in/b']) expect(third.entries.get(path)).toBe(first.entries.get(path));
-  expect(third.excluded).toBe(first.excluded);
+    expect(second[field], field).toBe(first[field]);
 });
 
-test('a note holds at once, in later scans and after a restart, until the file changes', async () => {
+test('a change shows in the next scan, but not in an earlier one', async () => {
+  const { before, after } = await scansAroundChange();
+  expect(before.entries.get('a')).toMatchObject({ size: 1 });
+  expect(after.entries.get('a')).toMatchObject({ size: 2, mode: 0o750, hash: null });
+});
+
+test('a scan that finds a change keeps the objects of all that is unchanged', async () => {
+  const { before, after } = await scansAroundChange();
+  for (const path of ['in', 'in/b']) expect(after.entries.get(path)).toBe(before.entries.get(path));
+  expect(after.excluded).toBe(before.excluded);
+});
+
+test('the entry of a file or link that is unchanged since its scan is known without another', async () => {
   const made = new Bench(temporary(), { '.gitignore': 'out/\n' }, []);
   symlinkSync('a', made.at('link'));
-  const first = await made.scan();
+  const { entries } = await made.scan();
   for (const path of ['link', '.gitignore'])
-    expect(made.scanner.entryIfUnchanged(path, lstatSync(made.at(path)))).toBe(
-      first.entries.get(path),
-    );
+    expect(made.scanner.entryIfUnchanged(path, lstatSync(made.at(path)))).toBe(entries.get(path));
+});
+
+test('a noted hash holds at once, in later scans and after a restart, until the file changes', async () => {
+  const made = new Bench(temporary(), { '.gitignore': 'out/\n' }, []);
+  await made.scan();
   made.write({ 'out/a': '1' });
   utimesSync(made.at('out/a'), 1e6, 1e6);
   const stat = lstatSync(made.at('out/a'));
   expect(made.scanner.entryIfUnchanged('out/a', stat)).toBeNull();
+
   made.scanner.noteHash('out/a', PLACED, stat);
   const entry = { kind: 'file', size: 1, mode: stat.mode & 0o777, top: 'out', ...NOTED };
   expect(made.scanner.entryIfUnchanged('out/a', stat)).toEqual(entry);
@@ -72,6 +91,7 @@ test('a note holds at once, in later scans and after a restart, until the file c
   expect((await made.scan()).entries.get('out/a')).toEqual(entry);
   made.scanner.flush();
   expect((await made.fresh()).entries.get('out/a')).toEqual(entry);
+
   made.write({ 'out/other': '2' });
   utimesSync(made.at('out/other'), 1e6, 1e6);
   renameSync(made.at('out/other'), made.at('out/a'));
@@ -99,22 +119,19 @@ test.each(['thorough', 'watched'] as const)(
   },
 );
 
-test('times are exact microseconds, rounded down', () => {
+test.each(['123456999', '123457000', '123457001', '999998990', '000001000', '500000000'])(
+  'the time of a file with %s nanoseconds is rounded down to an exact microsecond',
+  (nanos) => {
+    const file = join(temporary(), 'a');
+    execFileSync('touch', ['-d', `2026-03-04T05:06:07.${nanos}Z`, file]);
+    const exactUs = Number(lstatSync(file, { bigint: true }).mtimeNs / 1000n);
+    expect(timeUsOf(file, lstatSync(file))).toBe(exactUs);
+  },
+);
+
+test('the time of a file from before 1970 counts as 0', () => {
   const file = join(temporary(), 'a');
   writeFileSync(file, '');
-  for (const nanos of [
-    '123456999',
-    '123457000',
-    '123457001',
-    '999998990',
-    '000001000',
-    '500000000',
-  ]) {
-    execFileSync('touch', ['-d', `2026-03-04T05:06:07.${nanos}Z`, file]);
-    expect(timeUsOf(file, lstatSync(file))).toBe(
-      Number(lstatSync(file, { bigint: true }).mtimeNs / 1000n),
-    );
-  }
   expect(timeUsOf(file, { mtimeMs: -5.5 })).toBe(0);
 });
 
@@ -127,20 +144,16 @@ test('hard links name the first path as their twin, also in a watched scan', asy
   linkSync(made.at('other'), join(made.home, 'outside'));
   made.write({ a: '22' });
   const scan = await made.scan({}, 'watched');
-  expect([pathsWith(scan, 'twin'), scan.entries.get('in/b')]).toMatchObject([
-    ['c', 'in/b'],
-    { twin: 'a', size: 2 },
-  ]);
+  expect(pathsWith(scan, 'twin')).toEqual(['c', 'in/b']);
+  expect(scan.entries.get('in/b')).toMatchObject({ twin: 'a', size: 2 });
   rmSync(made.at('a'));
   const later = await made.scan({}, 'watched');
-  expect([pathsWith(later, 'twin'), later.entries.get('in/b')]).toMatchObject([
-    ['in/b'],
-    { twin: 'c' },
-  ]);
+  expect(pathsWith(later, 'twin')).toEqual(['in/b']);
+  expect(later.entries.get('in/b')).toMatchObject({ twin: 'c' });
   made.scanner.stopWatching();
 });
 
-test('one file of each top shows that it is built, and another one when that goes', async () => {
+test('one file of each ignored root shows that it is built, for as long as it has such a file', async () => {
   const made = new Bench(
     temporary(),
     { '.gitignore': '/[a-c]/\n*.o\n', source: ELF, 'x.o': ELF, 'y.o': 'text' },
@@ -155,10 +168,8 @@ test('one file of each top shows that it is built, and another one when that goe
   });
   const scan = await made.scan();
   const [one = '', ...others] = pathsWith(scan, 'isBuilt');
-  expect([others, scan.facts.buildTree]).toEqual([
-    ['b/in/CMakeCache.txt', 'x.o'],
-    'b/in/CMakeCache.txt',
-  ]);
+  expect(others).toEqual(['b/in/CMakeCache.txt', 'x.o']);
+  expect(scan.facts.buildTree).toBe('b/in/CMakeCache.txt');
   rmSync(made.at(one));
   made.write({ 'x.o': 'no code any more' });
   expect(pathsWith(await made.scan(), 'isBuilt')).toEqual([
@@ -188,41 +199,57 @@ test('machine code is known by its first bytes', () => {
     '#!/bin/sh',
   ];
   expect([...code, ...others].filter(isMachineCode)).toEqual(code);
-  expect(['a/.ninja_log', 'a/my.ninja_log', 'coredata.dat'].map(isBuildState)).toEqual([
-    true,
-    false,
-    false,
-  ]);
 });
 
-test('a root that is missing is refused, and another one has another identity', async () => {
+test.each([
+  { path: 'a/.ninja_log', isState: true },
+  { path: 'a/my.ninja_log', isState: false },
+  { path: 'coredata.dat', isState: false },
+])('$path is the state of a build tool: $isState', ({ path, isState }) => {
+  expect(isBuildState(path)).toBe(isState);
+});
+
+test('a root keeps its identity when files are added, also for a new scanner', async () => {
   const made = new Bench(temporary(), { a: '' });
-  const request = made.request();
   const first = await made.scan({}, 'watched');
   made.write({ b: '' });
   expect((await made.fresh()).identity).toBe(first.identity);
+  made.scanner.stopWatching();
+});
+
+test('another folder in the place of the root is scanned and watched as a new one', async () => {
+  const made = new Bench(temporary(), { a: '' });
+  const first = await made.scan({}, 'watched');
   renameSync(made.root, `${made.root}-old`);
   made.write({ c: '' });
+
   const second = await made.scan({}, 'watched');
-  expect([second.identity === first.identity, sourcesOf(second)]).toEqual([false, ['c']]);
+  expect(second.identity).not.toBe(first.identity);
+  expect(sourcesOf(second)).toEqual(['c']);
+
   made.write({ d: '' });
   expect(sourcesOf(await made.scan({}, 'watched'))).toEqual(['c', 'd']);
+  made.scanner.stopWatching();
+});
+
+test('the scan of a root that has gone missing is refused', async () => {
+  const made = new Bench(temporary(), { a: '' });
+  const request = made.request();
+  await made.scan({}, 'watched');
   rmSync(made.root, { recursive: true });
   expect(await made.scanner.scan(request, 'watched')).toMatchObject({
     error: { code: 'no_project' },
   });
 });
 
-test('whether a disk folds names is found in an empty folder too, and nothing is left there', () => {
+test('whether a disk folds names is found without a trace, even in an empty folder', () => {
   const empty = temporary();
   const filled = temporary();
   for (const name of ['a', 'A']) writeFileSync(join(filled, name), '');
   const folds = readdirSync(filled).length === 1;
-  expect([probeIgnoresCase(empty), probeIgnoresCase(filled), readdirSync(empty)]).toEqual([
-    folds,
-    folds,
-    [],
-  ]);
+  expect(probeIgnoresCase(empty)).toBe(folds);
+  expect(probeIgnoresCase(filled)).toBe(folds);
+  expect(readdirSync(empty)).toEqual([]);
 });
 
 /** Root may read everything, so it acts as another account meanwhile. */
@@ -239,18 +266,34 @@ async function withoutPrivileges(made: Bench, act: () => Promise<void>): Promise
   }
 }
 
-test('what cannot be read is out or refused here, and read all the same there', async () => {
-  const made = new Bench(temporary(), { '.gitignore': 'out/\n', 'src/a': '', 'out/kept': '' }, [
-    '.',
-  ]);
+/** A repository that tracks `src/a` and `out/kept`, and ignores the rest of `out`. */
+function projectToLock(): Bench {
+  const tracked = { '.gitignore': 'out/\n', 'src/a': '', 'out/kept': '' };
+  const made = new Bench(temporary(), tracked, ['.']);
   made.write({ 'out/x': '', 'out/in/y': '', 'data/z': '' });
   mkdirSync(made.at('out/empty'));
+  onTestFinished(() => made.scanner.stopWatching());
+  return made;
+}
+
+/** @returns what gives the folders their modes back */
+function lock(made: Bench, folders: readonly string[], mode = 0): () => void {
+  const usual = lstatSync(made.at('src')).mode;
+  for (const folder of folders) chmodSync(made.at(folder), mode);
+  return () => {
+    for (const folder of folders) chmodSync(made.at(folder), usual);
+  };
+}
+
+test('a folder without tracked files is left out here while it cannot be read, with all of its ignored root', async () => {
+  const made = projectToLock();
   await withoutPrivileges(made, async () => {
     const whole = await made.scan({}, 'watched');
-    const usual = lstatSync(made.at('src')).mode;
-    for (const path of ['out/in', 'data']) chmodSync(made.at(path), 0);
+    const unlock = lock(made, ['out/in', 'data']);
+
     const scan = await made.scan({}, 'watched');
-    expect([sourcesOf(scan), topsOf(scan)]).toEqual([['.gitignore', 'out/kept', 'src/a'], {}]);
+    expect(sourcesOf(scan)).toEqual(['.gitignore', 'out/kept', 'src/a']);
+    expect(topsOf(scan)).toEqual({});
     expect(outOf(scan)).toEqual({
       data: 'unreadable',
       'out/in': 'unreadable',
@@ -258,31 +301,54 @@ test('what cannot be read is out or refused here, and read all the same there', 
       'out/empty': 'unreadable',
     });
     expect(scan.facts.notices).toContain("data can't be read: what it holds is left out");
-    expect(topsOf(await made.scan({ ship: { exclude: ['out/in'] } }))).toEqual({ 'out/x': 'out' });
-    await made.scan({}, 'watched');
-    const there = (await made.asThere(scan)).entries;
-    expect([new Set(there.keys()), there.get('data')]).toEqual([
-      new Set(whole.entries.keys()),
-      { kind: 'folder', mode: 0 },
-    ]);
-    for (const path of ['out/in', 'data']) chmodSync(made.at(path), usual);
+
+    unlock();
     expect((await made.scan({}, 'watched')).entries).toEqual(whole.entries);
-    for (const [mode, path] of [
-      [0, 'src'],
-      [0o600, 'src/a'],
-    ] as const) {
-      chmodSync(made.at('src'), mode);
+  });
+});
+
+test('an ignored root is scanned once its unreadable folder is excluded', async () => {
+  const made = projectToLock();
+  await withoutPrivileges(made, async () => {
+    const unlock = lock(made, ['out/in', 'data']);
+    await made.scan({}, 'watched');
+    expect(topsOf(await made.scan({ ship: { exclude: ['out/in'] } }))).toEqual({ 'out/x': 'out' });
+    unlock();
+  });
+});
+
+test('the scan of a tree reads locked folders all the same', async () => {
+  const made = projectToLock();
+  await withoutPrivileges(made, async () => {
+    const whole = await made.scan({}, 'watched');
+    const unlock = lock(made, ['out/in', 'data']);
+    const there = await made.asThere(await made.scan({}, 'watched'));
+    unlock();
+    expect(new Set(there.entries.keys())).toEqual(new Set(whole.entries.keys()));
+    expect(there.entries.get('data')).toEqual({ kind: 'folder', mode: 0 });
+  });
+});
+
+test.each([
+  { mode: 0, unreadable: 'src' },
+  { mode: 0o600, unreadable: 'src/a' },
+])(
+  'a scan here is refused for as long as the tracked $unreadable cannot be read',
+  async ({ mode, unreadable }) => {
+    const made = projectToLock();
+    await withoutPrivileges(made, async () => {
+      const whole = await made.scan({}, 'watched');
+      const unlock = lock(made, ['src'], mode);
+
       const message = expect.stringContaining(
-        `${path} cannot be read here (EACCES); nothing was sent.`,
+        `${unreadable} cannot be read here (EACCES); nothing was sent.`,
       );
       expect(await made.scanner.scan(made.request(), 'watched')).toMatchObject({
         error: { code: 'unreadable_file', message },
       });
-    }
-    chmodSync(made.at('src'), usual);
-    expect(valueOf(await made.scanner.scan(made.request(), 'watched')).entries).toEqual(
-      whole.entries,
-    );
-    made.scanner.stopWatching();
-  });
-});
+
+      unlock();
+      expect((await made.scan({}, 'watched')).entries).toEqual(whole.entries);
+    });
+  },
+);

@@ -19,7 +19,8 @@ function committed(more: Readonly<Record<string, string>> = {}): Bench {
   return made;
 }
 
-test('a scan lists sources, ignored files with their ignored roots, and what is left out', async () => {
+/** Scans a repository that holds one of each kind of path: here, there, and without its .git. */
+async function scanEveryKind() {
   const made = committed();
   made.write({
     'new/c.c': '',
@@ -38,48 +39,97 @@ test('a scan lists sources, ignored files with their ignored roots, and what is 
   mkdirSync(made.at('empty'));
   symlinkSync('a.c', made.at('link'));
   execFileSync('mkfifo', [made.at('pipe')]);
-  const scan = await made.scan();
-  expect(sourcesOf(scan)).toEqual(['.gitignore', 'a.c', 'link', 'new/c.c', 'src/b.c']);
-  expect(topsOf(scan)).toEqual({
+
+  const here = await made.scan();
+  const answers = {
+    ignoredRoots: answersFor(['out/new/x', 'gone/x.o', 'gone/x.c'], (path) =>
+      here.ignoredRootOf(path, false),
+    ),
+    isLeftOut: answersFor(['node_modules/.turbo/b', 'out/x.pyc', 'out/x', 'id_rsa'], (path) =>
+      here.leavesOut(path, false),
+    ),
+  };
+  return {
+    here,
+    answers,
+    there: await made.asThere(here),
+    withGitOff: await made.scan({ ship: { git: false } }),
+    withGitExcluded: await made.scan({ ship: { exclude: ['.git'] } }),
+  };
+}
+
+const answersFor = <T>(paths: readonly string[], ask: (path: string) => T): Record<string, T> =>
+  Object.fromEntries(paths.map((path) => [path, ask(path)]));
+
+let scannedOnce: ReturnType<typeof scanEveryKind> | undefined;
+const scansOfEveryKind = () => (scannedOnce ??= scanEveryKind());
+
+test('the sources of a repository are the files and links that git does not ignore', async () => {
+  const { here } = await scansOfEveryKind();
+  expect(sourcesOf(here)).toEqual(['.gitignore', 'a.c', 'link', 'new/c.c', 'src/b.c']);
+});
+
+test('a scan lists ignored files with their ignored roots', async () => {
+  const { here } = await scansOfEveryKind();
+  expect(topsOf(here)).toEqual({
     'node_modules/x/i.js': 'node_modules',
     'src/b.o': 'src/b.o',
     'out/deep/x': 'out',
     'out/node_modules/z': 'out',
   });
-  expect(outOf(scan)).toEqual({
+});
+
+test('a scan leaves out caches and special files', async () => {
+  const { here } = await scansOfEveryKind();
+  expect(outOf(here)).toEqual({
     'out/.turbo': 'cache',
     '.DS_Store': 'cache',
     'src/._b.c': 'cache',
     pipe: 'special',
   });
-  expect(scan.entries.get('empty')).toEqual({ kind: 'folder', mode: expect.any(Number) });
-  expect(scan.entries.get('out/deep')).toEqual({
-    kind: 'folder',
-    mode: expect.any(Number),
-    top: 'out',
-  });
-  expect(scan).toMatchObject({
+});
+
+test('a scan lists folders, even empty and ignored ones', async () => {
+  const { entries } = (await scansOfEveryKind()).here;
+  expect(entries.get('empty')).toEqual({ kind: 'folder', mode: expect.any(Number) });
+  expect(entries.get('out/deep')).toEqual({ kind: 'folder', mode: expect.any(Number), top: 'out' });
+});
+
+test('a scan names the repository and the dependencies of a project, without a notice', async () => {
+  expect((await scansOfEveryKind()).here).toMatchObject({
     repositories: [''],
     facts: { notices: [], dependencies: [{ folder: 'node_modules' }] },
   });
-  expect([
-    scan.ignoredRootOf('out/new/x', false),
-    scan.ignoredRootOf('gone/x.o', false),
-    scan.ignoredRootOf('gone/x.c', false),
-  ]).toEqual(['out', 'gone/x.o', null]);
-  expect(
-    ['node_modules/.turbo/b', 'out/x.pyc', 'out/x', 'id_rsa'].map((path) =>
-      scan.leavesOut(path, false),
-    ),
-  ).toEqual([true, true, false, false]);
-  const there = await made.asThere(scan);
-  expect([there.entries, there.excluded, there.repositories]).toEqual([
-    scan.entries,
-    scan.excluded,
-    [''],
-  ]);
-  expect((await made.scan({ ship: { git: false } })).repositories).toEqual([]);
-  expect((await made.scan({ ship: { exclude: ['.git'] } })).repositories).toEqual([]);
+});
+
+test('a scan knows the ignored root of a path that does not exist', async () => {
+  const { ignoredRoots } = (await scansOfEveryKind()).answers;
+  expect(ignoredRoots).toEqual({ 'out/new/x': 'out', 'gone/x.o': 'gone/x.o', 'gone/x.c': null });
+});
+
+test('a scan knows whether it would leave out a path that does not exist', async () => {
+  const { isLeftOut } = (await scansOfEveryKind()).answers;
+  expect(isLeftOut).toEqual({
+    'node_modules/.turbo/b': true,
+    'out/x.pyc': true,
+    'out/x': false,
+    id_rsa: false,
+  });
+});
+
+test('an executor scans a repository as the origin does', async () => {
+  const { here, there } = await scansOfEveryKind();
+  expect(there.entries).toEqual(here.entries);
+  expect(there.excluded).toEqual(here.excluded);
+  expect(there.repositories).toEqual(['']);
+});
+
+test('a scan lists no repository if ship.git is off', async () => {
+  expect((await scansOfEveryKind()).withGitOff.repositories).toEqual([]);
+});
+
+test('a scan lists no repository if .git is excluded', async () => {
+  expect((await scansOfEveryKind()).withGitExcluded.repositories).toEqual([]);
 });
 
 test('tracked files are sources on both sides whatever ignores them, also those that are missing here', async () => {
@@ -105,10 +155,11 @@ test('tracked files are sources on both sides whatever ignores them, also those 
   expect(outOf(scan)).toEqual({});
   expect(scan.treeRules.tracked).toEqual(Object.keys(tracked).toSorted());
   const there = await made.asThere(scan);
-  expect([there.entries, there.excluded]).toEqual([scan.entries, scan.excluded]);
+  expect(there.entries).toEqual(scan.entries);
+  expect(there.excluded).toEqual(scan.excluded);
 });
 
-test('packages keep their keys, unless the user skips them, and a login in one stays here', async () => {
+test('inside packages only logins count as secrets, and the keys that the user skips', async () => {
   const made = committed();
   const login = '//example.test/:_authToken=abc';
   const plain = 'fund=false';
@@ -149,7 +200,7 @@ test('a folder that ignores itself is a top, or dependencies, or a cache', async
   expect(scan.ignoredRootOf('build/new', false)).toBe('build');
 });
 
-test('a tracked file behind a link is gone, and one that became a folder is that folder', async () => {
+test('a scan goes by the disk where a link or a folder has replaced what git tracks', async () => {
   const made = committed();
   renameSync(made.at('src'), made.at('moved'));
   symlinkSync('moved', made.at('src'));
@@ -185,18 +236,29 @@ test.runIf(thorough)(
     for (const path of ['.git', 'own/.git', 'out/lib/.git'])
       rmSync(made.at(path), { recursive: true });
     const there = await made.asThere(scan);
-    expect([there.entries, there.repositories]).toEqual([scan.entries, []]);
+    expect(there.entries).toEqual(scan.entries);
+    expect(there.repositories).toEqual([]);
   },
 );
 
-test('a scan reads indexes of every form, and that of a linked work tree', async () => {
+test('a scan reads an index of version 4, also once it is split', async () => {
   const made = committed({ 'kept.o': '' });
   for (const args of [['--index-version', '4'], ['--split-index']]) {
     made.git('update-index', ...args);
     expect(sourcesOf(await made.scan())).toContain('kept.o');
   }
+});
+
+test('a scan reads the index of a linked work tree', async () => {
+  const made = committed({ 'kept.o': '' });
+  made.git('update-index', '--index-version', '4', '--split-index');
   made.git('worktree', 'add', '-q', '../linked');
   expect(sourcesOf(await made.fresh({}, join(made.home, 'linked')))).toContain('kept.o');
+});
+
+test('a repository whose index gets damaged stays here, with a notice', async () => {
+  const made = committed();
+  await made.scan();
   made.write({ '.git/index': 'damaged' });
   expect(await made.scan()).toMatchObject({
     repositories: [],
@@ -204,7 +266,7 @@ test('a scan reads indexes of every form, and that of a linked work tree', async
   });
 });
 
-test("the user's own excludes and core.ignoreCase hold on both sides, and their changes are seen", async () => {
+test("the scans of both sides follow each change of the user's own excludes and of core.ignoreCase", async () => {
   const made = committed();
   // On a disk that ignores case, `git init` has turned it on.
   made.git('config', 'core.ignoreCase', 'false');
@@ -265,13 +327,17 @@ test.each(['.gitignore', 'src/.gitignore'])(
   },
 );
 
-test('filters and tracked files that are left out give standing notices', async () => {
+test('a filter of git gives a standing notice, unless .git stays here', async () => {
   const made = committed({ 'docs/.gitattributes': '*.bin filter=swap\n' });
   made.git('config', 'filter.swap.clean', 'tr a b');
   expect((await made.scan()).facts.recurring).toEqual([
     expect.stringContaining('by a filter (swap)'),
   ]);
-  const { facts } = await made.scan({ ship: { git: false, exclude: ['src', 'a.c'] } });
+  expect((await made.scan({ ship: { git: false } })).facts.recurring).toEqual([]);
+});
+
+test('tracked files that are left out give a standing notice', async () => {
+  const { facts } = await committed().scan({ ship: { git: false, exclude: ['src', 'a.c'] } });
   expect(facts.recurring).toEqual([
     'git there misses 2 tracked files that .meshworkignore or --exclude leaves out',
   ]);
@@ -279,23 +345,26 @@ test('filters and tracked files that are left out give standing notices', async 
 
 test('a folder of a work tree follows the rules from above', async () => {
   const made = committed({ 'apps/web/kept.o': '', 'apps/.gitignore': '/*/cache\n' });
-  made.write({
-    '.git/info/exclude': '/apps/*/mine\n',
-    'out/a.o': '',
-    'out/.gitignore': '*.tmp\n',
-    'out/x.tmp': '',
-  });
+  made.write({ '.git/info/exclude': '/apps/*/mine\n' });
   for (const path of ['a.o', 'cache/x', 'in/cache', 'mine'])
     made.write({ [`apps/web/${path}`]: '' });
+
   const scan = await made.fresh({}, made.at('apps/web'));
-  expect([sourcesOf(scan), scan.repositories]).toEqual([['in/cache', 'kept.o'], []]);
+  expect(sourcesOf(scan)).toEqual(['in/cache', 'kept.o']);
+  expect(scan.repositories).toEqual([]);
   expect(scan.facts.recurring).toEqual([
     expect.stringContaining(`is a folder of the repository ${made.root}, so`),
   ]);
   expect((await made.asThere(scan, {}, made.at('apps/web'))).entries).toEqual(scan.entries);
-  const ignored = await made.fresh({}, made.at('out'));
-  expect(sourcesOf(ignored)).toEqual(['.gitignore', 'a.o']);
-  expect(ignored.facts.notices).toEqual([
+});
+
+test('a folder that its work tree ignores follows only its own rules', async () => {
+  const made = committed();
+  made.write({ 'out/a.o': '', 'out/.gitignore': '*.tmp\n', 'out/x.tmp': '' });
+
+  const scan = await made.fresh({}, made.at('out'));
+  expect(sourcesOf(scan)).toEqual(['.gitignore', 'a.o']);
+  expect(scan.facts.notices).toEqual([
     expect.stringContaining('ignored by the repository around it'),
   ]);
 });
@@ -304,11 +373,13 @@ test('a folder whose repository is about another one goes without .git', async (
   const made = committed();
   made.git('config', 'core.worktree', '../..');
   const scan = await made.scan();
-  expect([sourcesOf(scan), scan.repositories]).toEqual([SOURCES, []]);
+  expect(sourcesOf(scan)).toEqual(SOURCES);
+  expect(scan.repositories).toEqual([]);
   expect(scan.facts.notices.join()).toMatch(/another folder \(core\.worktree\).*\.git stays here/);
 });
 
-test('of joined folders only the parts are scanned, and a missing part is no deletion', async () => {
+/** A project that joins the repository `a/app` and the folder `dep`, among other things. */
+function joinedFolders() {
   const made = new Bench(temporary(), {
     'a/app/.gitignore': '*.o\n',
     'a/app/x.o': '',
@@ -319,6 +390,11 @@ test('of joined folders only the parts are scanned, and a missing part is no del
   made.git('init', '-q', 'a/app');
   const project = valueOf(findProject(made.at('a/app'), made.at('dep'), new Set(['/', made.home])));
   if (project === null) throw new Error('no project');
+  return { made, project };
+}
+
+test('in a project of several folders, nothing beside them is scanned', async () => {
+  const { made, project } = joinedFolders();
   const scan = await made.scan({ project });
   expect([...scan.entries.keys()].toSorted()).toEqual([
     'a',
@@ -331,8 +407,14 @@ test('of joined folders only the parts are scanned, and a missing part is no del
     'dep/y.o',
   ]);
   expect([...scan.excluded.keys()].toSorted()).toEqual(['.meshworkignore', 'a/other', 'third']);
-  expect([scan.repositories, scan.leavesOut('third/new', false)]).toEqual([['a/app'], true]);
+  expect(scan.repositories).toEqual(['a/app']);
+  expect(scan.leavesOut('third/new', false)).toBe(true);
   expect((await made.asThere(scan)).entries).toEqual(scan.entries);
+});
+
+test('in a project of several folders, one that goes missing is not taken for deleted', async () => {
+  const { made, project } = joinedFolders();
+  await made.scan({ project });
   rmSync(made.at('dep'), { recursive: true });
   expect(await made.scanner.scan(made.request({ project }), 'thorough')).toMatchObject({
     error: { code: 'no_project' },

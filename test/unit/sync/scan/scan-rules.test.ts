@@ -30,7 +30,8 @@ async function scanBoth(made: Bench, asked: Asked = {}): Promise<ScanHere> {
   return scan;
 }
 
-test('without git, dependencies count as ignored, caches are out and products are sources', async () => {
+/** A project without git, with products, dependencies and caches of several tools. */
+function projectWithoutGit(): Bench {
   const made = project({
     'dist/b.js': '',
     'node_modules/x': '',
@@ -44,7 +45,11 @@ test('without git, dependencies count as ignored, caches are out and products ar
     'rust/target/x': '',
   });
   made.write({ 'target/kept': '', 'package-lock.json': '{}', '.gitignore': 'dist\n', '.hg/x': '' });
-  const scan = await scanBoth(made);
+  return made;
+}
+
+test('without git, products are sources', async () => {
+  const scan = await scanBoth(projectWithoutGit());
   expect(sourcesOf(scan)).toEqual([
     '.gitignore',
     'dist/b.js',
@@ -52,6 +57,10 @@ test('without git, dependencies count as ignored, caches are out and products ar
     'rust/Cargo.toml',
     'target/kept',
   ]);
+});
+
+test('without git, caches and what belongs to one machine are left out', async () => {
+  const scan = await scanBoth(projectWithoutGit());
   expect(outOf(scan)).toEqual({
     'rust/target': 'dependency',
     env3: 'dependency',
@@ -59,9 +68,18 @@ test('without git, dependencies count as ignored, caches are out and products ar
     tag: 'cache',
     '.hg': 'ignore_file',
   });
+});
+
+test('without git, dependencies count as ignored', async () => {
+  const scan = await scanBoth(projectWithoutGit());
   expect(topsOf(scan)).toMatchObject({ 'sub/node_modules/y': 'sub/node_modules' });
   expect(dependenciesOf(scan)).toEqual(['node_modules', 'rust/target', 'sub/node_modules']);
   expect(scan.facts.lockfiles).toEqual(['package-lock.json', 'rust/Cargo.toml']);
+});
+
+test('without git, .meshworkignore can make sources of dependencies', async () => {
+  const made = projectWithoutGit();
+  await made.scan();
   made.write({ '.meshworkignore': '!node_modules/\n' });
   expect(sourcesOf(await scanBoth(made))).toContain('node_modules/x');
 });
@@ -156,20 +174,27 @@ describe.each([true, false])('with git: %s', (isGit) => {
     const made = project({ ...files, ...read }, isGit ? ['tracked.env'] : null);
     const first = await scanBoth(made);
     const secret = ['.env', '.npmrc', 'certs/a.key', 'id_rsa', ...(isGit ? [] : ['tracked.env'])];
-    expect([
-      first.facts.withheld,
-      first.facts.undecided,
-      [...first.excluded.keys()].toSorted(),
-    ]).toEqual([secret, secret, secret]);
+    expect(first.facts.withheld).toEqual(secret);
+    expect(first.facts.undecided).toEqual(secret);
+    expect([...first.excluded.keys()].toSorted()).toEqual(secret);
     const second = await scanBoth(made, {
       secrets: { '.env': 'send', 'certs/a.key': 'skip', 'tracked.env': 'skip' },
     });
-    expect([[...second.secrets], second.entries.get('.env')?.top]).toEqual([['.env'], undefined]);
+    expect([...second.secrets]).toEqual(['.env']);
+    expect(second.entries.get('.env')?.top).toBeUndefined();
     expect(second.facts).toMatchObject({
       undecided: ['.npmrc', 'id_rsa'],
       tracked: isGit ? ['tracked.env'] : [],
     });
     expect(second.facts.withheld).toContain('certs/a.key');
+  });
+
+  test('an .npmrc is a secret only while it holds a token', async () => {
+    const made = project(
+      { '.npmrc': '//r/:_authToken=abc\n', 'sub/.npmrc': 'save-exact=true\n' },
+      isGit ? [] : null,
+    );
+    await made.scan();
     made.write({ '.npmrc': 'save-exact=true\n', 'sub/.npmrc': '//r/:_authToken=abc\n' });
     expect((await made.scan()).facts.undecided.filter((path) => path.endsWith('.npmrc'))).toEqual([
       'sub/.npmrc',
@@ -208,20 +233,20 @@ describe.each([true, false])('with git: %s', (isGit) => {
     const committed = await scanBoth(made, {
       ship: { include: ['.env'], ignored: ['conf', 'conf/a.key', 'node_modules'] },
     });
-    expect([sourcesOf(committed), dependenciesOf(committed)]).toEqual([
-      ['.gitignore', 'node_modules/x/i.js'],
-      [],
-    ]);
+    expect(sourcesOf(committed)).toEqual(['.gitignore', 'node_modules/x/i.js']);
+    expect(dependenciesOf(committed)).toEqual([]);
     expect(committed.facts).toMatchObject({
       undecided: ['.env', 'conf/a.key'],
       withheldInside: ['node_modules/x/b.key'],
     });
+
     const include = ['/.env', 'conf/*'];
     const typed = await scanBoth(made, { ship: { include }, typedInclude: include });
-    expect([[...typed.secrets], typed.facts.undecided]).toEqual([['.env'], ['conf/a.key']]);
+    expect([...typed.secrets]).toEqual(['.env']);
+    expect(typed.facts.undecided).toEqual(['conf/a.key']);
   });
 
-  test('an ignore file that is a link or a FIFO says nothing, nor does a .git that is none', async () => {
+  test('a link, a FIFO or a huge file in the place of an ignore file or of .git says nothing', async () => {
     const made = project(
       { 'a.c': '', 'sub/b.c': '', rules: '*.c\n', 'large/.git': '' },
       isGit ? [] : null,
@@ -230,10 +255,8 @@ describe.each([true, false])('with git: %s', (isGit) => {
     execFileSync('mkfifo', [made.at('sub/.meshworkignore'), made.at('sub/.git')]);
     truncateSync(made.at('large/.git'), 2 ** 40);
     const scan = await scanBoth(made);
-    expect([sourcesOf(scan), scan.repositories]).toEqual([
-      ['.meshworkignore', 'a.c', 'rules', 'sub/b.c'],
-      isGit ? [''] : [],
-    ]);
+    expect(sourcesOf(scan)).toEqual(['.meshworkignore', 'a.c', 'rules', 'sub/b.c']);
+    expect(scan.repositories).toEqual(isGit ? [''] : []);
   });
 
   test("the files of Yarn's Plug'n'Play are dependencies, unless they are sent as they are", async () => {
@@ -242,15 +265,14 @@ describe.each([true, false])('with git: %s', (isGit) => {
       isGit ? [] : null,
     );
     const scan = await scanBoth(made);
-    expect([dependenciesOf(scan), outOf(scan)]).toEqual([
-      ['.pnp.cjs'],
-      { '.pnp.cjs': 'dependency' },
-    ]);
+    expect(dependenciesOf(scan)).toEqual(['.pnp.cjs']);
+    expect(outOf(scan)).toEqual({ '.pnp.cjs': 'dependency' });
     const sent = await scanBoth(made, { ship: { ignored: ['.pnp.*'] } });
-    expect([dependenciesOf(sent), outOf(sent)]).toEqual([[], {}]);
+    expect(dependenciesOf(sent)).toEqual([]);
+    expect(outOf(sent)).toEqual({});
   });
 
-  test('the scan of a tree lists outputs within dependencies, caches and what is left out, and leaves out what is prepared', async () => {
+  test('of dependencies, caches and what is prepared or left out, the scan of a tree lists only the outputs', async () => {
     const made = project(
       { '.gitignore': 'node_modules\n.turbo\n', '.meshworkignore': 'left\n' },
       isGit ? [] : null,
@@ -294,10 +316,13 @@ test('a secret in an ignored folder stays here without a question, unless the us
     withheldInside: ['build/.env'],
   });
   const sent = await scanBoth(made, { secrets: { 'build/.env': 'send', '../x': 'send' } });
-  expect([sourcesOf(sent), topsOf(sent)]).toEqual([
-    ['.gitignore', 'build/.env'],
-    { 'build/app': 'build' },
-  ]);
+  expect(sourcesOf(sent)).toEqual(['.gitignore', 'build/.env']);
+  expect(topsOf(sent)).toEqual({ 'build/app': 'build' });
+});
+
+test('a secret that is excluded stays here although the user decided to send it', async () => {
+  const made = project({ '.gitignore': 'build/\n', 'build/.env': '', 'build/app': '' }, []);
+  await made.scan({ secrets: { 'build/.env': 'send' } });
   const excluded = await scanBoth(made, {
     secrets: { 'build/.env': 'send' },
     ship: { exclude: ['.env'] },
@@ -323,7 +348,8 @@ test('an ignored folder that the user decided to send travels like sources, but 
     secrets: { 'certs/': 'send', 'certs/in/no.txt': 'skip', 'node_modules/': 'send' },
   });
   expect(sourcesOf(scan)).toEqual(['.gitignore', '.meshworkignore', 'certs/a.crt', 'certs/a.key']);
-  expect([[...scan.secrets], dependenciesOf(scan)]).toEqual([['certs/a.key'], ['node_modules']]);
+  expect([...scan.secrets]).toEqual(['certs/a.key']);
+  expect(dependenciesOf(scan)).toEqual(['node_modules']);
 });
 
 test('what is included from within dependencies has to name them', async () => {
@@ -336,77 +362,104 @@ test('what is included from within dependencies has to name them', async () => {
     'out/gen/b.h',
   ]);
   const exact = await scanBoth(made, { ship: { include: ['node_modules/x/'] } });
-  expect([sourcesOf(exact), dependenciesOf(exact)]).toEqual([
-    ['.gitignore', 'node_modules/x/gen/a.h'],
-    ['node_modules'],
-  ]);
+  expect(sourcesOf(exact)).toEqual(['.gitignore', 'node_modules/x/gen/a.h']);
+  expect(dependenciesOf(exact)).toEqual(['node_modules']);
 });
 
-test("`deps` holds dependencies beside Mix's lockfile alone, Cargo's `target` is listed, and a link to dependencies is out", async () => {
-  const made = project(
-    {
-      'ex/mix.lock': '',
-      'ex/deps/a': '',
-      'c/deps/a.c': '',
-      'target/x': '',
-      '.gitignore': 'deps/\ntarget/\n',
-    },
-    [],
-  );
+test("`deps` holds dependencies only beside Mix's lockfile", async () => {
+  const files = { 'ex/mix.lock': '', 'ex/deps/a': '', 'c/deps/a.c': '', '.gitignore': 'deps/\n' };
+  const scan = await scanBoth(project(files, []));
+  expect(dependenciesOf(scan)).toEqual(['ex/deps']);
+  expect(topsOf(scan)).toEqual({ 'c/deps/a.c': 'c/deps', 'ex/deps/a': 'ex/deps' });
+});
+
+test('an ignored `target` counts among the dependencies, with its files listed', async () => {
+  const scan = await scanBoth(project({ 'target/x': '', '.gitignore': 'target/\n' }, []));
+  expect(dependenciesOf(scan)).toEqual(['target']);
+  expect(topsOf(scan)).toEqual({ 'target/x': 'target' });
+});
+
+test('a link with the name node_modules counts as dependencies, not as one that leads out', async () => {
+  const made = project({}, []);
   symlinkSync(made.home, made.at('node_modules'));
   const scan = await scanBoth(made);
-  expect(dependenciesOf(scan)).toEqual(['ex/deps', 'node_modules', 'target']);
-  expect([topsOf(scan), scan.facts.outward]).toEqual([
-    { 'c/deps/a.c': 'c/deps', 'ex/deps/a': 'ex/deps', 'target/x': 'target' },
-    [],
-  ]);
+  expect(dependenciesOf(scan)).toEqual(['node_modules']);
+  expect(topsOf(scan)).toEqual({});
+  expect(scan.facts.outward).toEqual([]);
 });
 
-test('links that lead out are out here and listed there; those into the project or to programs travel', async () => {
+/** `up` and `home` lead out, `own` leads into the project by its full path, and `sh` to a program. */
+function projectWithLinks(): Bench {
   const made = project({ a: '' });
   const links = { up: '../x', home: '/home/ann/x', own: made.at('a'), sh: '/bin/sh' };
   for (const [path, target] of Object.entries(links)) symlinkSync(target, made.at(path));
-  const scan = await made.scan();
+  return made;
+}
+
+test('links that lead out of the project are not sent, unless they lead to programs', async () => {
+  const scan = await projectWithLinks().scan();
   expect(outOf(scan)).toEqual({ up: 'outward', home: 'outward' });
-  expect(scan.facts).toMatchObject({ outward: ['home', 'up'], buildTree: 'own' });
+  expect(scan.facts.outward).toEqual(['home', 'up']);
   expect(scan.facts.notices).toContain(
     'The link up is not sent: it leads out of the project, to ../x.',
   );
-  expect((await made.asThere(scan)).entries.get('up')).toEqual({ kind: 'link', target: '../x' });
 });
 
-test('names of any bytes are listed, but none that a disk could take for .git', async () => {
-  const made = project({ 'git~1/x': '' });
+test('a link that names the full path of the project binds it to that path', async () => {
+  expect((await projectWithLinks().scan()).facts.buildTree).toBe('own');
+});
+
+test('the scan of a tree lists a link that leads out', async () => {
+  const made = projectWithLinks();
+  const there = await made.asThere(await made.scan());
+  expect(there.entries.get('up')).toEqual({ kind: 'link', target: '../x' });
+});
+
+test.skipIf(lacksByteNames())('a scan lists names of any bytes', async () => {
+  const made = project({});
   const folder = Buffer.concat([Buffer.from(`${made.root}/`), Buffer.from([0xc0])]);
-  const hasByteNames = !lacksByteNames();
-  if (hasByteNames) {
-    mkdirSync(folder);
-    writeFileSync(Buffer.concat([folder, Buffer.from([0x2f, 0xff])]), '');
-  }
+  mkdirSync(folder);
+  writeFileSync(Buffer.concat([folder, Buffer.from([0x2f, 0xff])]), '');
+
   const scan = await scanBoth(made);
-  expect([sourcesOf(scan), outOf(scan)]).toEqual([
-    hasByteNames ? ['\xc0/\xff'] : [],
-    { 'git~1': 'special' },
-  ]);
+  expect(sourcesOf(scan)).toEqual(['\xc0/\xff']);
+  expect(outOf(scan)).toEqual({});
+  expect(scan.facts.notices).toEqual([]);
+});
+
+test('a scan leaves out a name that a disk could take for .git', async () => {
+  const scan = await scanBoth(project({ 'git~1/x': '' }));
+  expect(sourcesOf(scan)).toEqual([]);
+  expect(outOf(scan)).toEqual({ 'git~1': 'special' });
   expect(scan.facts.notices).toEqual([expect.stringContaining('left out: git~1 has')]);
 });
 
-test('the limits count sources only, and a refusal names the largest folders', async () => {
+/** 31 sources with 35 bytes in all, and 30 far larger files that git ignores. */
+function projectOf31Sources(): Bench {
   const made = project({ '.gitignore': 'out/\n' }, []);
   for (let at = 0; at < 30; at++)
     made.write({ [`data/raw/${at}`]: 'x', [`out/${at}`]: 'x'.repeat(100) });
-  const refusalOf = (asked: Asked) => made.scanner.scan(made.request(asked), 'thorough');
-  const tooLarge = (message: RegExp) => ({
+  return made;
+}
+
+test.each([
+  { limit: { filesMax: 20 }, message: /31 files, more than the 20 of.*data\/raw \(30\)/ },
+  { limit: { filesMax: 2 }, message: /more than the 2 of/ },
+  { limit: { bytesMax: 34 }, message: /project_bytes_max/ },
+])('a project is refused as too large under the limit $limit', async ({ limit, message }) => {
+  const made = projectOf31Sources();
+  expect(await made.scanner.scan(made.request(limit), 'thorough')).toMatchObject({
     error: { code: 'too_large', message: expect.stringMatching(message) },
   });
-  expect(await refusalOf({ filesMax: 20 })).toMatchObject(
-    tooLarge(/31 files, more than the 20 of.*data\/raw \(30\)/),
-  );
-  expect(await refusalOf({ filesMax: 2 })).toMatchObject(tooLarge(/more than the 2 of/));
-  expect(await refusalOf({ bytesMax: 34 })).toMatchObject(tooLarge(/project_bytes_max/));
-  expect((await made.scan({ filesMax: 31, bytesMax: 35 })).entries).toEqual(
-    (await made.fresh()).entries,
-  );
+});
+
+test('a project whose sources alone fit the limits is scanned whole, also after refusals', async () => {
+  const made = projectOf31Sources();
+  for (const limit of [{ filesMax: 20 }, { filesMax: 2 }, { bytesMax: 34 }])
+    await made.scanner.scan(made.request(limit), 'thorough');
+
+  const scan = await made.scan({ filesMax: 31, bytesMax: 35 });
+  expect(scan.entries).toEqual((await made.fresh()).entries);
 });
 
 test('a scan gets through patterns that a regular expression would try for years', async () => {

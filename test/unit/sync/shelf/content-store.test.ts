@@ -24,10 +24,10 @@ it('the content store loses nothing if a pack cannot be written anew', () => {
   expect(compact).toThrow('EISDIR');
   rmdirSync(join(folder, 'pack-1'));
   compact();
-  expect([needed, spare].map((bytes) => new ContentStore(folder).read(hashOf(bytes)))).toEqual([
-    needed,
-    null,
-  ]);
+
+  const reopened = new ContentStore(folder);
+  expect(reopened.read(hashOf(needed))).toEqual(needed);
+  expect(reopened.read(hashOf(spare))).toBeNull();
 });
 
 it('the content store keeps an only copy again if a power cut has shortened its pack', () => {

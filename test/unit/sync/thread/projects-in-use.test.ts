@@ -20,15 +20,20 @@ function unloadAmong(projects: Record<string, { agoMs: number; paths: number } |
   return { nextExpiryMs: unloadUnused(loaded, NOW_MS), unloaded: unloaded.toSorted() };
 }
 
-it('the sync thread keeps the projects that were scanned lately, and says when the first of them expires', () => {
-  const projects = {
-    fresh: { agoMs: 1000, paths: 10 },
-    older: { agoMs: IN_USE_MS - 5, paths: 10 },
-  };
-  expect(unloadAmong(projects)).toEqual({ nextExpiryMs: 5, unloaded: [] });
+const SCANNED_LATELY = {
+  fresh: { agoMs: 1000, paths: 10 },
+  older: { agoMs: IN_USE_MS - 5, paths: 10 },
+};
+
+it('the sync thread keeps the projects that were scanned lately', () => {
+  expect(unloadAmong(SCANNED_LATELY).unloaded).toEqual([]);
 });
 
-it('the sync thread unloads a project that is no longer in use, and one that was never scanned', () => {
+it('the sync thread says when the first of its projects expires', () => {
+  expect(unloadAmong(SCANNED_LATELY).nextExpiryMs).toBe(5);
+});
+
+it('the sync thread unloads the projects that are not in use, whether or not they were ever scanned', () => {
   const projects = { expired: { agoMs: IN_USE_MS, paths: 10 }, unscanned: null };
   expect(unloadAmong(projects)).toEqual({ nextExpiryMs: null, unloaded: ['expired', 'unscanned'] });
 });

@@ -44,13 +44,13 @@ const ORIGIN = 'a'.repeat(52) as NodeId;
 /** The threads of these tests do not read it. */
 const ROUND = {} as RoundRequest;
 
-describe('WorkspaceThread', () => {
+describe('the sync thread', () => {
   afterEach(async () => {
     vi.useRealTimers();
     await Promise.all(started.splice(0).map(async (thread) => thread.stop()));
   });
 
-  it('WorkspaceThread carries arguments, values and byte arrays, and leaves the caller its bytes', async () => {
+  it('the sync thread gets a copy of bytes that share their memory with others', async () => {
     const thread = threadWith(`reply({ ok: true, value: message.args })`);
     const big = new Uint8Array(1000).map((_, index) => index);
     const slice = big.subarray(10, 20);
@@ -59,32 +59,32 @@ describe('WorkspaceThread', () => {
     expect(slice.length).toBe(10);
   });
 
-  it('WorkspaceThread hands a call over without a copy if it has its memory to itself', async () => {
+  it('the sync thread hands a call over without a copy if it has its memory to itself', async () => {
     const thread = threadWith(`reply(message.args[1])`);
     const call = new Uint8Array(10).fill(7);
     expect(await thread.files.serve(ORIGIN, call)).toEqual(new Uint8Array(10).fill(7));
     expect(call.buffer.byteLength).toBe(0);
   });
 
-  it('WorkspaceThread calls the function that was given, and tells the thread its result or its error', async () => {
-    const thread = threadWith(`
+  /** A thread that calls back the function of a round, and answers with the message that it gets. */
+  const threadThatCallsBack = (): SyncThread =>
+    threadWith(`
       if (message.t === 'call') parentPort.postMessage({ t: 'call', id: message.id, op: message.id, args: [Uint8Array.of(1), null], callback: -1 });
       else parentPort.postMessage({ t: 'done', id: message.id, value: message });`);
-    expect(
-      await thread.files.round(ROUND, async (call) => Uint8Array.of(...call, 2)),
-    ).toMatchObject({
-      t: 'done',
-      value: Uint8Array.of(1, 2),
-    });
-    expect(
-      await thread.files.round(ROUND, () => Promise.reject(new Error('the link is down'))),
-    ).toMatchObject({
-      t: 'failed',
-      message: 'the link is down',
-    });
+
+  it('the sync thread is told the result of a function that it calls back', async () => {
+    const { files } = threadThatCallsBack();
+    const told = await files.round(ROUND, async (call) => Uint8Array.of(...call, 2));
+    expect(told).toMatchObject({ t: 'done', value: Uint8Array.of(1, 2) });
   });
 
-  it('WorkspaceThread rejects with the code and the text of the thread', async () => {
+  it('the sync thread is told the error of a function that it calls back', async () => {
+    const { files } = threadThatCallsBack();
+    const told = await files.round(ROUND, () => Promise.reject(new Error('the link is down')));
+    expect(told).toMatchObject({ t: 'failed', message: 'the link is down' });
+  });
+
+  it('a call that fails in the sync thread is rejected with its code and its text', async () => {
     const thread = threadWith(
       `parentPort.postMessage({ t: 'failed', id: message.id, code: 'io', message: 'disk trouble' })`,
     );
@@ -99,22 +99,19 @@ describe('WorkspaceThread', () => {
     ['exits', 'process.exit(7)', 'code 7'],
     ['throws', `throw new Error('a fault')`, 'a fault'],
     ['eats memory', `const all = []; for (;;) all.push(new Array(1e6).fill(message));`, 'memory'],
-  ])(
-    'WorkspaceThread rejects what is open where the thread %s, and starts another at the next call',
-    async (_, fault, text) => {
-      const thread = threadWith(
-        `if (message.op === 'close') { ${fault} } else if (message.op === 'readNote') reply('x')`,
-      );
-      const open = thread.files.list();
-      const closing = thread.files.close('here');
-      await expect(closing).rejects.toMatchObject({
-        code: 'internal',
-        message: expect.stringContaining(text),
-      });
-      await expect(open).rejects.toMatchObject({ code: 'internal' });
-      expect(await thread.files.readNote('here', 'a')).toBe('x');
-    },
-  );
+  ])('a sync thread that %s fails only the calls that are open', async (_, fault, text) => {
+    const thread = threadWith(
+      `if (message.op === 'close') { ${fault} } else if (message.op === 'readNote') reply('x')`,
+    );
+    const open = thread.files.list();
+    const closing = thread.files.close('here');
+    await expect(closing).rejects.toMatchObject({
+      code: 'internal',
+      message: expect.stringContaining(text),
+    });
+    await expect(open).rejects.toMatchObject({ code: 'internal' });
+    expect(await thread.files.readNote('here', 'a')).toBe('x');
+  });
 
   /**
    * A thread that gives these answers to `unloadUnused`, never answers `close`, and gives its id to
@@ -150,7 +147,7 @@ describe('WorkspaceThread', () => {
     });
   }
 
-  it('WorkspaceThread ends when it is idle and no project is in use, and starts again', async () => {
+  it('the sync thread ends until the next call when it is idle and no project is in use', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     const thread = threadWithProjects([]);
     const first = await thread.files.list();
@@ -158,7 +155,7 @@ describe('WorkspaceThread', () => {
     expect(await thread.files.list()).not.toBe(first);
   });
 
-  it('WorkspaceThread does not end while a call is open', async () => {
+  it('the sync thread does not end while a call is open', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     const thread = threadWithProjects([]);
     const open = expect(thread.files.close('here')).rejects.toMatchObject({ code: 'internal' });
@@ -170,7 +167,7 @@ describe('WorkspaceThread', () => {
     await open;
   });
 
-  it('WorkspaceThread stays for as long as a project is in use', async () => {
+  it('the sync thread stays for as long as a project is in use', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     const inUseMs = 123 * IDLE_MS;
     const thread = threadWithProjects([inUseMs, inUseMs, null]);
@@ -183,7 +180,7 @@ describe('WorkspaceThread', () => {
     expect(await thread.files.list()).not.toBe(first);
   });
 
-  it('WorkspaceThread bounds the calls that are open', async () => {
+  it('the sync thread bounds the calls that are open', async () => {
     const thread = threadWith('');
     const open = Array.from({ length: CALLS_OPEN_MAX }, async () =>
       thread.files.close('here').catch(() => 'rejected'),
@@ -193,7 +190,7 @@ describe('WorkspaceThread', () => {
     expect(new Set(await Promise.all(open))).toEqual(new Set(['rejected']));
   });
 
-  it('WorkspaceThread stops: what is open rejects, and nothing more is taken', async () => {
+  it('the sync thread rejects open calls and later ones once it is stopped', async () => {
     const thread = threadWith('');
     const open = expect(thread.files.list()).rejects.toMatchObject({ code: 'internal' });
     await thread.stop();
@@ -204,15 +201,21 @@ describe('WorkspaceThread', () => {
 });
 
 describe('detachable', () => {
-  it('`detachable` copies slices, and takes whole buffers where they are given away', () => {
+  it('`detachable` hands over a whole buffer as it is', () => {
     const whole = new Uint8Array([1, 2, 3]);
     const transfer: ArrayBuffer[] = [];
-    const value = detachable(
-      { ok: true, value: { want: whole, part: whole.subarray(1) } },
-      transfer,
-    );
-    expect(value).toEqual({ ok: true, value: { want: whole, part: new Uint8Array([2, 3]) } });
+    const value = detachable({ ok: true, value: { whole } }, transfer);
+    expect(value).toEqual({ ok: true, value: { whole } });
+    expect(transfer).toHaveLength(1);
     expect(transfer[0]).toBe(whole.buffer);
+  });
+
+  it('`detachable` copies a slice, even of a buffer that is handed over', () => {
+    const whole = new Uint8Array([1, 2, 3]);
+    const transfer: ArrayBuffer[] = [];
+    const value = detachable({ ok: true, value: { whole, slice: whole.subarray(1) } }, transfer);
+    expect(value).toEqual({ ok: true, value: { whole, slice: new Uint8Array([2, 3]) } });
     expect(transfer).toHaveLength(2);
+    expect(transfer[1]).not.toBe(whole.buffer);
   });
 });

@@ -70,20 +70,31 @@ describe('the channel for calls about a tree', () => {
 });
 
 it.each([
-  ['is on this machine', false, { isHere: true, speed: () => ({ bytesPerS: 1e6 }) }],
-  ['has not been measured', true, { isHere: false, speed: () => ({}) }],
-  ['has the round trip of Wi-Fi', true, { isHere: false, speed: () => ({ rttMs: 8 }) }],
-  ['has the round trip of a cable', false, { isHere: false, speed: () => ({ rttMs: 0.5 }) }],
-  [
-    'is a cable that has proved slow',
-    true,
-    { isHere: false, speed: () => ({ rttMs: 0.5, bytesPerS: 12e6 }) },
-  ],
-  [
-    'is far, but has proved fast',
-    false,
-    { isHere: false, speed: () => ({ rttMs: 8, bytesPerS: 110e6 }) },
-  ],
-])('whether files are compressed for a link that %s is %s', (_, isCompressed, link) => {
-  expect(isWorthCompressing(link as TreeLink)).toBe(isCompressed);
-});
+  { what: 'is on this machine', isHere: true, speed: { bytesPerS: 1e6 }, isCompressed: false },
+  { what: 'has not been measured', isHere: false, speed: {}, isCompressed: true },
+  { what: 'has the round trip of Wi-Fi', isHere: false, speed: { rttMs: 8 }, isCompressed: true },
+  {
+    what: 'has the round trip of a cable',
+    isHere: false,
+    speed: { rttMs: 0.5 },
+    isCompressed: false,
+  },
+  {
+    what: 'is a cable that has proved slow',
+    isHere: false,
+    speed: { rttMs: 0.5, bytesPerS: 12e6 },
+    isCompressed: true,
+  },
+  {
+    what: 'is far, but has proved fast',
+    isHere: false,
+    speed: { rttMs: 8, bytesPerS: 110e6 },
+    isCompressed: false,
+  },
+])(
+  'files are compressed for a link that $what: $isCompressed',
+  ({ isHere, speed, isCompressed }) => {
+    const link = { isHere, speed: () => speed };
+    expect(isWorthCompressing(link as TreeLink)).toBe(isCompressed);
+  },
+);

@@ -73,35 +73,78 @@ describe('the table', () => {
   const both = file('both', 3);
   const ofNodes = { winnerAt: () => null };
 
-  it.each<
-    [string, MaybeEntry, MaybeEntry, MaybeEntry, Partial<ReconcileRules>, MaybeEntry, string[]]
-  >([
-    ['a change that waits', old, old, theirs, { holdReasons: new Set(['a']) }, old, []],
-    ['the same content', old, file('new', 2), file('new', 3), {}, file('new', 3), []],
-    ['a touch there', old, old, file('old', 5), {}, file('old', 5), []],
-    ['a change here', old, mine, old, {}, mine, []],
-    ['a deletion here', old, undefined, old, {}, undefined, []],
-    ['a change there', old, old, theirs, {}, theirs, []],
-    ['a deletion there', old, old, undefined, {}, undefined, []],
-    ['a deletion here and a change there', old, undefined, theirs, {}, theirs, []],
-    ['a change here and a deletion there', old, mine, undefined, {}, mine, []],
-    ['a folder here and a file there', undefined, FOLDER, theirs, {}, FOLDER, ['a there']],
-    ['a file here and a folder there', undefined, mine, FOLDER, {}, FOLDER, ['a here']],
-    ['texts that merge', old, mine, theirs, { merged: new Map([['a', both]]) }, both, []],
-    ["a person's edit", old, mine, theirs, {}, mine, ['a there']],
-    ['the later of two nodes', old, mine, theirs, ofNodes, theirs, ['a here']],
+  interface Row {
+    readonly agreed: MaybeEntry;
+    readonly here: MaybeEntry;
+    readonly there: MaybeEntry;
+    readonly rules?: Partial<ReconcileRules>;
+    readonly result: MaybeEntry;
+    /** The versions that lose, each as its path and its side. */
+    readonly lost?: readonly string[];
+  }
+
+  it.each<[string, Row]>([
+    [
+      'a change that waits',
+      {
+        agreed: old,
+        here: old,
+        there: theirs,
+        rules: { holdReasons: new Set(['a']) },
+        result: old,
+      },
+    ],
+    [
+      'the same content',
+      { agreed: old, here: file('new', 2), there: file('new', 3), result: file('new', 3) },
+    ],
+    ['a touch there', { agreed: old, here: old, there: file('old', 5), result: file('old', 5) }],
+    ['a change here', { agreed: old, here: mine, there: old, result: mine }],
+    ['a deletion here', { agreed: old, here: undefined, there: old, result: undefined }],
+    ['a change there', { agreed: old, here: old, there: theirs, result: theirs }],
+    ['a deletion there', { agreed: old, here: old, there: undefined, result: undefined }],
+    [
+      'a deletion here and a change there',
+      { agreed: old, here: undefined, there: theirs, result: theirs },
+    ],
+    [
+      'a change here and a deletion there',
+      { agreed: old, here: mine, there: undefined, result: mine },
+    ],
+    [
+      'a folder here and a file there',
+      { agreed: undefined, here: FOLDER, there: theirs, result: FOLDER, lost: ['a there'] },
+    ],
+    [
+      'a file here and a folder there',
+      { agreed: undefined, here: mine, there: FOLDER, result: FOLDER, lost: ['a here'] },
+    ],
+    [
+      'texts that merge',
+      {
+        agreed: old,
+        here: mine,
+        there: theirs,
+        rules: { merged: new Map([['a', both]]) },
+        result: both,
+      },
+    ],
+    [
+      "a person's edit",
+      { agreed: old, here: mine, there: theirs, result: mine, lost: ['a there'] },
+    ],
+    [
+      'the later of two nodes',
+      { agreed: old, here: mine, there: theirs, rules: ofNodes, result: theirs, lost: ['a here'] },
+    ],
     [
       'a mode here and a content there',
-      old,
-      file('old', 1, 0o755),
-      theirs,
-      {},
-      file('theirs', 3, 0o755),
-      [],
+      { agreed: old, here: file('old', 1, 0o755), there: theirs, result: file('theirs', 3, 0o755) },
     ],
-  ])('reconcile follows its table: %s', (_, agreed, here, there, rules, result, lost) => {
+  ])('reconcile follows its table: %s', (_, { agreed, here, there, rules, result, lost = [] }) => {
     const decided = decide({ a: agreed }, { a: here }, { a: there }, rules);
-    expect([decided.result['a'], decided.lost]).toEqual([result, lost]);
+    expect(decided.result['a']).toEqual(result);
+    expect(decided.lost).toEqual(lost);
   });
 
   it('reconcile gives a build folder to one side as a whole', () => {
@@ -163,7 +206,8 @@ describe('the table', () => {
 
   it('reconcile never mixes a database with the journal of another version', () => {
     const { result, lost } = decide({ db: old }, { db: mine }, { db: old, 'db-wal': theirs });
-    expect([result, lost]).toEqual([{ db: mine }, ['db there', 'db-wal there']]);
+    expect(result).toEqual({ db: mine });
+    expect(lost).toEqual(['db there', 'db-wal there']);
   });
 
   it('reconcile keeps a folder that was deleted there for a file that is new in it here', () => {
