@@ -43,16 +43,10 @@ async function reasonFor(root: string, line: string, cwd = root): Promise<string
   const calls = await callsOf(classified.invocations, cwd, reader);
   const changed = await whatItChanges({ roots: [root], cwd }, classified);
   if (changed !== null) return changed.reason.text;
-  return (
-    (
-      await whatIsOutside({ roots: [root], cwd }, classified.files, {
-        calls,
-        reader,
-        env,
-        machine: { os: 'linux', arch: 'x64' },
-      })
-    )?.text ?? null
-  );
+
+  const caller = { calls, reader, env, machine: { os: 'linux', arch: 'x64' } } as const;
+  const outside = await whatIsOutside({ roots: [root], cwd }, classified.files, caller);
+  return outside?.text ?? null;
 }
 
 /**
@@ -249,14 +243,22 @@ describe('a project that needs a folder outside', () => {
     'a project that needs a folder outside stays here: %s: %s',
     async (file, text, line, needs) => {
       const root = project({ [`app/${file}`]: text });
-      const reason = `${file} names ${needs}, outside the project`;
-      expect(await reasonFor(root, line)).toBe(reason);
-      expect(await reasonFor(root, 'ls')).toBeNull();
-      // Another one of that name, which is not there.
-      writeTree(root, {
-        [file]: text.replace('../lib', '../gone').replace('../common', '../gone'),
-      });
-      expect(await reasonFor(root, line)).toBeNull();
+      expect(await reasonFor(root, line)).toBe(`${file} names ${needs}, outside the project`);
+    },
+  );
+
+  it.each(DEPENDS)(
+    'a folder outside does not keep a command here that reads no manifest: %s: %s',
+    async (file, text) => {
+      expect(await reasonFor(project({ [`app/${file}`]: text }), 'ls')).toBeNull();
+    },
+  );
+
+  it.each(DEPENDS)(
+    'a folder outside that does not exist keeps no command here: %s: %s',
+    async (file, text, line) => {
+      const namingGone = text.replace('../lib', '../gone').replace('../common', '../gone');
+      expect(await reasonFor(project({ [`app/${file}`]: namingGone }), line)).toBeNull();
     },
   );
 
@@ -267,13 +269,18 @@ describe('a project that needs a folder outside', () => {
     expect(await reasonFor(root, 'make')).toBeNull();
   });
 
+  const IN_SUBFOLDER = {
+    'app/sub/Cargo.toml': 'a = { path = "../x" }\nb = { path = "../../lib" }\n# path = "../.."',
+  };
+
   it('a folder outside is also found if the file that names it lies in the directory of the command', async () => {
-    const root = project({
-      'app/sub/Cargo.toml': 'a = { path = "../x" }\nb = { path = "../../lib" }\n# path = "../.."',
-    });
+    const root = project(IN_SUBFOLDER);
     const reason = 'Cargo.toml names ../../lib, outside the project';
     expect(await reasonFor(root, 'cargo test', join(root, 'sub'))).toBe(reason);
-    expect(await reasonFor(root, 'cargo test')).toBeNull();
+  });
+
+  it('a manifest below the directory of the command is not read unless another one names it', async () => {
+    expect(await reasonFor(project(IN_SUBFOLDER), 'cargo test')).toBeNull();
   });
 });
 

@@ -29,49 +29,78 @@ const at = (line: string, exec: Partial<ContextTarget['exec']> = {}, env = {}) =
 describe('functions', () => {
   const context = { functions: { make: '() { git push; }' } };
 
-  test.each<[string, Partial<ContextTarget['exec']>]>([
-    ['mode', { mode: 'commands' }],
-    ['deny', { deny: ['git push'] }],
-    ['env_allow', { env_allow: ['LANG'] }],
-  ])(
-    'a node with exec.%s refuses a command that names one, and sets none for others',
-    async (setting, exec) => {
-      const refusalsOf = async (line: string) =>
-        (await checkContext(context, at(line, exec), false)).refusals;
-      expect(await refusalsOf('make test')).toEqual([
-        expect.stringContaining(`make (exec.${setting})`),
-      ]);
-      expect(await refusalsOf('./build.sh')).toEqual([]);
-      expect((await applyContext(context, at('./build.sh', exec), false)).variables).toEqual({});
+  const RESTRICTIONS: { setting: string; exec: Partial<ContextTarget['exec']> }[] = [
+    { setting: 'mode', exec: { mode: 'commands' } },
+    { setting: 'deny', exec: { deny: ['git push'] } },
+    { setting: 'env_allow', exec: { env_allow: ['LANG'] } },
+  ];
+
+  test.each(RESTRICTIONS)(
+    'a node that restricts commands by $setting refuses one that names a function',
+    async ({ setting, exec }) => {
+      const { refusals } = await checkContext(context, at('make test', exec), false);
+      expect(refusals).toEqual([expect.stringContaining(`make (exec.${setting})`)]);
     },
   );
 
-  test('exported functions are read in each spelling, and only those that a command reaches are judged with it', () => {
-    const env = {
-      'BASH_FUNC_a%%': '() { b; }',
-      'BASH_FUNC_b()': '() { a; }',
-      '__BASH_FUNC<c>()': '() { :; }',
-    };
-    expect(Object.keys(exportedFunctions({ ...env, 'BASH_FUNC_d%%': 'text' }))).toEqual([
-      'a',
-      'b',
-      'c',
-    ]);
-    expect(withDefinitions({ kind: 'line', line: 'a|wc' }, env)).toMatchObject({
+  test.each(RESTRICTIONS)(
+    'a node that restricts commands by $setting takes one that names no function',
+    async ({ exec }) => {
+      const { refusals } = await checkContext(context, at('./build.sh', exec), false);
+      expect(refusals).toEqual([]);
+    },
+  );
+
+  test.each(RESTRICTIONS)(
+    'a node that restricts commands by $setting sets no function',
+    async ({ exec }) => {
+      const { variables } = await applyContext(context, at('./build.sh', exec), false);
+      expect(variables).toEqual({});
+    },
+  );
+
+  const EXPORTED = {
+    'BASH_FUNC_a%%': '() { b; }',
+    'BASH_FUNC_b()': '() { a; }',
+    '__BASH_FUNC<c>()': '() { :; }',
+  };
+
+  test('exported functions are read in each spelling', () => {
+    const functions = exportedFunctions({ ...EXPORTED, 'BASH_FUNC_d%%': 'text' });
+    expect(Object.keys(functions)).toEqual(['a', 'b', 'c']);
+  });
+
+  test('only the functions that a command reaches are judged with it', () => {
+    expect(withDefinitions({ kind: 'line', line: 'a|wc' }, EXPORTED)).toMatchObject({
       line: 'b () { a; }\nexport -f b\na () { b; }\nexport -f a\na|wc',
     });
   });
 });
 
-test('an older node gets the zone as a variable, and a notice names what it lacks', () => {
+describe('older nodes', () => {
   const context = { limits: { s: { soft: 1 } }, zone: { name: 'Asia/Tokyo', rule: 'JST-9' } };
-  const lacking = (protocol: number) =>
-    lostContextPhrases({ ...context, niceness: 7 }, { kind: 'line', line: 'make' }, { protocol });
-  expect(lacking(2)).toEqual([expect.stringMatching(/niceness of 7.*ulimit -s/)]);
-  expect(lacking(4)).toEqual([expect.stringContaining('your niceness of 7: ')]);
-  expect(lacking(5)).toEqual([]);
-  expect(withZoneVariable(context, {})).toEqual({ TZ: 'Asia/Tokyo' });
-  expect(withZoneVariable(context, { TZ: 'UTC0' })).toEqual({ TZ: 'UTC0' });
+
+  test.each([
+    { protocol: 2, phrases: [expect.stringMatching(/niceness of 7.*ulimit -s/)] },
+    { protocol: 4, phrases: [expect.stringContaining('your niceness of 7: ')] },
+    { protocol: 5, phrases: [] },
+  ])(
+    'a notice names what a command lacks on a node of protocol $protocol',
+    ({ protocol, phrases }) => {
+      const command = { kind: 'line', line: 'make' } as const;
+      expect(lostContextPhrases({ ...context, niceness: 7 }, command, { protocol })).toEqual(
+        phrases,
+      );
+    },
+  );
+
+  test('an older node gets the zone as a variable', () => {
+    expect(withZoneVariable(context, {})).toEqual({ TZ: 'Asia/Tokyo' });
+  });
+
+  test('the zone for an older node does not replace a TZ that is sent', () => {
+    expect(withZoneVariable(context, { TZ: 'UTC0' })).toEqual({ TZ: 'UTC0' });
+  });
 });
 
 test.each([

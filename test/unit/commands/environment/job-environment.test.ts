@@ -15,46 +15,59 @@ const hijacks = {
   NODE_OPTIONS: '--require=/tmp/evil.js',
   HOME: '/tmp/evil',
 };
-const of = (env: Record<string, string>, commandsOnly: boolean, allow: string[]) =>
-  jobEnvironment(
-    login,
-    { env },
-    { job: JOB, home: null },
-    { mode: commandsOnly ? 'commands' : 'shell', env_allow: allow },
-  );
+type Rules = Parameters<typeof jobEnvironment>[3];
+const PLACE = { job: JOB, home: null };
+const of = (env: Record<string, string>, mode: Rules['mode'], allow: string[]) =>
+  jobEnvironment(login, { env }, PLACE, { mode, env_allow: allow });
 
 describe('the environment of a job of another node', () => {
   test("where a list of commands decides, a submitter's variables make none of them another", () => {
-    const env = of({ ...hijacks, LANG: 'C', LC_ALL: 'C', CI: '1' }, true, ['*']);
+    const env = of({ ...hijacks, LANG: 'C', LC_ALL: 'C', CI: '1' }, 'commands', ['*']);
     expect(env).toEqual({ ...login.env, LANG: 'C', LC_ALL: 'C', CI: '1', MESHWORK_JOB_ID: JOB });
-    expect(of(hijacks, true, ['BASH_*', 'PATH'])).toMatchObject({
+  });
+
+  test('where a list of commands decides, a submitter may set the variables that env_allow names', () => {
+    expect(of(hijacks, 'commands', ['BASH_*', 'PATH'])).toMatchObject({
       PATH: '/tmp/evil',
       BASH_ENV: '/tmp/evil',
     });
-    expect(of(hijacks, true, ['BASH_*'])['LD_PRELOAD']).toBeUndefined();
   });
 
-  test('where a shell may do anything, all that is allowed is passed on', () => {
-    expect(of(hijacks, false, ['*'])).toEqual({ ...hijacks, MESHWORK_JOB_ID: JOB });
-    expect(of(hijacks, false, ['LD_*'])).toEqual({
+  test('where a list of commands decides, a variable that env_allow does not name is not set', () => {
+    expect(of(hijacks, 'commands', ['BASH_*'])['LD_PRELOAD']).toBeUndefined();
+  });
+
+  test('where a shell may do anything, `*` lets every variable pass', () => {
+    expect(of(hijacks, 'shell', ['*'])).toEqual({ ...hijacks, MESHWORK_JOB_ID: JOB });
+  });
+
+  test('where a shell may do anything, a pattern lets only its variables pass', () => {
+    expect(of(hijacks, 'shell', ['LD_*'])).toEqual({
       ...login.env,
       LD_PRELOAD: '/tmp/evil.so',
       MESHWORK_JOB_ID: JOB,
     });
   });
 
-  test("entries of the submitter's PATH go before those of the login, where it may set PATH", () => {
-    const spec = { env: {}, path_first: ['/tree/bin', '/usr/bin'] };
-    const pathWith = (mode: 'shell' | 'commands', allow: string[]) =>
-      jobEnvironment(login, spec, { job: JOB, home: null }, { mode, env_allow: allow })['PATH'];
-    expect(pathWith('shell', ['*'])).toBe('/tree/bin:/usr/bin');
-    expect(pathWith('commands', ['PATH'])).toBe('/tree/bin:/usr/bin');
-    expect(pathWith('commands', ['*'])).toBe('/usr/bin');
-    expect(pathWith('shell', ['LANG'])).toBe('/usr/bin');
-  });
+  test.each<{ mode: Rules['mode']; allowed: string; path: string }>([
+    { mode: 'shell', allowed: '*', path: '/tree/bin:/usr/bin' },
+    { mode: 'commands', allowed: 'PATH', path: '/tree/bin:/usr/bin' },
+    { mode: 'commands', allowed: '*', path: '/usr/bin' },
+    { mode: 'shell', allowed: 'LANG', path: '/usr/bin' },
+  ])(
+    "a submitter's entries make the PATH $path in the mode $mode, where it may set $allowed",
+    ({ mode, allowed, path }) => {
+      const spec = { env: {}, path_first: ['/tree/bin', '/usr/bin'] };
+      const env = jobEnvironment(login, spec, PLACE, { mode, env_allow: [allowed] });
+      expect(env['PATH']).toBe(path);
+    },
+  );
 
   test('nothing of meshwork itself is set by a submitter', () => {
-    const env = of({ MESHWORK_JOB_ID: 'x', MESHWORK_HOME: '/tmp' }, false, ['*', 'MESHWORK_HOME']);
+    const env = of({ MESHWORK_JOB_ID: 'x', MESHWORK_HOME: '/tmp' }, 'shell', [
+      '*',
+      'MESHWORK_HOME',
+    ]);
     expect(env).toEqual({ ...login.env, MESHWORK_JOB_ID: JOB });
   });
 });
@@ -86,11 +99,6 @@ describe('the environment of a job where it was submitted', () => {
 
 test('no function comes in among the variables with odd names', () => {
   const spec = { env: {}, odd_env: { 'a.b': '1', 'BASH_FUNC_make%%': '() { :; }' } };
-  const env = jobEnvironment(
-    login,
-    spec,
-    { job: JOB, home: null },
-    { mode: 'shell', env_allow: ['*'] },
-  );
+  const env = jobEnvironment(login, spec, PLACE, { mode: 'shell', env_allow: ['*'] });
   expect(env).toEqual({ ...login.env, 'a.b': '1', MESHWORK_JOB_ID: JOB });
 });

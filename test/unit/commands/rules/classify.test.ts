@@ -32,6 +32,9 @@ const scriptsAt = (directory: string, name: string) =>
 describe('the class of a command line', () => {
   it('the table of classes has at least 200 lines', () => {
     expect(COMMAND_TABLE.length).toBeGreaterThan(200);
+  });
+
+  it('the table of classes has no line twice', () => {
     expect(new Set(COMMAND_TABLE.map((row) => row.line)).size).toBe(COMMAND_TABLE.length);
   });
 
@@ -43,18 +46,28 @@ describe('the class of a command line', () => {
   });
 });
 
-it.each<[string, string]>([
-  ['vitest', 'bound'],
-  ['npx vitest src/x.test.ts', 'bound'],
-  ['npm test', 'bound'],
-  ['vitest run', 'heavy'],
-  ['vitest --run', 'heavy'],
-  ['vitest --watch=false', 'heavy'],
-  ['jest', 'heavy'],
-])('%s is %s where somebody sits at its terminal, and heavy elsewhere', (line, expected) => {
+describe('test runners that may watch', () => {
   const scripts = withScripts({ test: 'vitest' });
-  expect(ofLine(line, { ...scripts, isAttended: true }).class).toBe(expected);
-  expect(ofLine(line, scripts).class).toBe('heavy');
+  const LINES = [
+    { line: 'vitest', atTerminal: 'bound' },
+    { line: 'npx vitest src/x.test.ts', atTerminal: 'bound' },
+    { line: 'npm test', atTerminal: 'bound' },
+    { line: 'vitest run', atTerminal: 'heavy' },
+    { line: 'vitest --run', atTerminal: 'heavy' },
+    { line: 'vitest --watch=false', atTerminal: 'heavy' },
+    { line: 'jest', atTerminal: 'heavy' },
+  ];
+
+  it.each(LINES)(
+    '$line is $atTerminal where somebody sits at its terminal',
+    ({ line, atTerminal }) => {
+      expect(ofLine(line, { ...scripts, isAttended: true }).class).toBe(atTerminal);
+    },
+  );
+
+  it.each(LINES)('$line is heavy where nobody sits at its terminal', ({ line }) => {
+    expect(ofLine(line, scripts).class).toBe('heavy');
+  });
 });
 
 describe('the tools a command needs', () => {
@@ -115,74 +128,95 @@ describe('the tools a command needs', () => {
 });
 
 describe('an argv', () => {
-  it.each<[string[], string, string[]]>([
-    [['make', '-j8'], 'heavy', ['make']],
-    [['git', 'commit', '-m', 'a; b'], 'bound', ['git']],
-    [['echo', '$(git push)'], 'light', []],
-    [['ls', '&&', 'git', 'push'], 'light', ['ls']],
-    [['bash', '-c', 'git push'], 'bound', ['bash', 'git']],
-    [['env', 'A=1', 'cargo', 'test'], 'heavy', ['env', 'cargo']],
-    [['$CC', 'x.c'], 'other', []],
-    [['-oProxyCommand=x'], 'other', ['-oProxyCommand=x']],
-    [['b; rm -rf /'], 'other', []],
-    [['A=1'], 'other', []],
-    [[''], 'light', []],
-  ])('the argv %j is %s', (argv, expected, tools) => {
-    const result = classify({ kind: 'argv', argv }, context);
-    expect([result.class, result.tools.filter((tool) => !tool.startsWith('-'))]).toEqual([
-      expected,
-      tools.filter((tool) => !tool.startsWith('-')),
-    ]);
+  const withoutOptions = (tools: readonly string[]) =>
+    tools.filter((tool) => !tool.startsWith('-'));
+  const ARGVS = [
+    { argv: ['make', '-j8'], expected: 'heavy', tools: ['make'] },
+    { argv: ['git', 'commit', '-m', 'a; b'], expected: 'bound', tools: ['git'] },
+    { argv: ['echo', '$(git push)'], expected: 'light', tools: [] },
+    { argv: ['ls', '&&', 'git', 'push'], expected: 'light', tools: ['ls'] },
+    { argv: ['bash', '-c', 'git push'], expected: 'bound', tools: ['bash', 'git'] },
+    { argv: ['env', 'A=1', 'cargo', 'test'], expected: 'heavy', tools: ['env', 'cargo'] },
+    { argv: ['$CC', 'x.c'], expected: 'other', tools: [] },
+    { argv: ['-oProxyCommand=x'], expected: 'other', tools: [] },
+    { argv: ['b; rm -rf /'], expected: 'other', tools: [] },
+    { argv: ['A=1'], expected: 'other', tools: [] },
+    { argv: [''], expected: 'light', tools: [] },
+  ];
+
+  it.each(ARGVS)('the argv $argv is $expected', ({ argv, expected }) => {
+    expect(classify({ kind: 'argv', argv }, context).class).toBe(expected);
+  });
+
+  it.each(ARGVS)('the argv $argv needs the tools $tools', ({ argv, tools }) => {
+    expect(withoutOptions(classify({ kind: 'argv', argv }, context).tools)).toEqual(tools);
   });
 });
 
 describe('package scripts', () => {
-  it('package scripts are followed with their pre and post scripts', () => {
+  it('a package script is followed with its pre script', () => {
     expect(ofLine('npm run x', withScripts({ x: 'echo', prex: 'make' })).class).toBe('heavy');
+  });
+
+  it('a package script is followed with its post script', () => {
     expect(ofLine('npm run x', withScripts({ x: 'echo', postx: 'git push' })).class).toBe('bound');
-    expect(
-      ofLine('npm test', withScripts({ test: 'npm run a', a: 'npm run b', b: 'vitest --watch' }))
-        .class,
-    ).toBe('bound');
   });
 
-  it('package scripts end where they run themselves', () => {
-    for (const name of ['loop', 'ping']) expect(ofLine(`npm run ${name}`).class).toBe('light');
+  it('a package script is followed into the scripts that it runs', () => {
+    const scripts = withScripts({ test: 'npm run a', a: 'npm run b', b: 'vitest --watch' });
+    expect(ofLine('npm test', scripts).class).toBe('bound');
   });
 
-  it('package scripts are followed so far and no further, and what is not followed counts as bound', () => {
+  it.each(['loop', 'ping'])('the package script %s is followed until it runs itself', (name) => {
+    expect(ofLine(`npm run ${name}`).class).toBe('light');
+  });
+
+  it('a line with more package scripts than are followed is bound', () => {
     const scripts: Record<string, string> = {};
     for (let i = 0; i < 40; i++) scripts[`s${i}`] = `npm run s${i + 1}; npm run s${i + 1}`;
     expect(ofLine('npm run s0', withScripts(scripts)).class).toBe('bound');
   });
 
-  it('package scripts take their arguments', () => {
-    expect(ofLine('npm test -- --watch').class).toBe('bound');
-    expect(ofLine('npm run build -- "; git push"').class).toBe('heavy');
-    expect(ofLine('yarn test --watch').class).toBe('bound');
+  it.each([
+    { line: 'npm test -- --watch', expected: 'bound' },
+    { line: 'npm run build -- "; git push"', expected: 'heavy' },
+    { line: 'yarn test --watch', expected: 'bound' },
+  ])('a package script takes its arguments, so $line is $expected', ({ line, expected }) => {
+    expect(ofLine(line).class).toBe(expected);
   });
 
-  it('package scripts of another directory are asked for there, else judged by name', () => {
+  it('a package script of another directory is judged by its name if nobody can read it there', () => {
     expect(ofLine('cd sub && npm run gen').class).toBe('other');
-    expect(ofLine('cd sub && npm run gen', { ...context, scriptsAt }).class).toBe('heavy');
-    expect(ofLine('f() { cd sub; }; f; npm run gen', { ...context, scriptsAt }).class).toBe(
-      'heavy',
-    );
-    for (const away of ['cd "$X"', 'cd -', 'cd', 'popd']) {
-      expect(ofLine(`${away} && npm run ship`, { ...context, scriptsAt }).class).toBe('other');
-    }
-    expect(ofLine('cd . && npm run ship', { ...context, scriptsAt }).class).toBe('bound');
-    expect(ofLine('(cd sub && ls) && npm run ship', { ...context, scriptsAt }).class).toBe('bound');
   });
 
-  it('the class of a package script comes with its reason', () => {
-    expect(ofLine('npm test').reason).toBe('`npm test` runs `vitest run`, which is heavy');
-    expect(ofLine('cargo test').reason).toBe('`cargo test` is heavy');
-    expect(ofLine('npx playwright test').reason).toBe(
-      '`playwright` needs a browser, which another node may lack',
-    );
-    expect(ofLine('frob x').reason).toBe('`frob` is in no list');
-  });
+  it.each(['cd sub && npm run gen', 'f() { cd sub; }; f; npm run gen'])(
+    'the package script of `%s` is read in the directory to which the line has changed',
+    (line) => expect(ofLine(line, { ...context, scriptsAt }).class).toBe('heavy'),
+  );
+
+  it.each(['cd "$X"', 'cd -', 'cd', 'popd'])(
+    'after `%s`, no package script is read in the directory in which the line began',
+    (away) =>
+      expect(ofLine(`${away} && npm run ship`, { ...context, scriptsAt }).class).toBe('other'),
+  );
+
+  it.each(['cd .', '(cd sub && ls)'])(
+    'after `%s`, a package script is still read in the directory in which the line began',
+    (stay) =>
+      expect(ofLine(`${stay} && npm run ship`, { ...context, scriptsAt }).class).toBe('bound'),
+  );
+});
+
+it.each([
+  { line: 'npm test', reason: '`npm test` runs `vitest run`, which is heavy' },
+  { line: 'cargo test', reason: '`cargo test` is heavy' },
+  {
+    line: 'npx playwright test',
+    reason: '`playwright` needs a browser, which another node may lack',
+  },
+  { line: 'frob x', reason: '`frob` is in no list' },
+])('the class of $line comes with its reason', ({ line, reason }) => {
+  expect(ofLine(line).reason).toBe(reason);
 });
 
 describe('settings', () => {
@@ -192,41 +226,48 @@ describe('settings', () => {
     return { ...context, lists: lists.value };
   };
 
-  it('the settings of classes add tools and win over what is built in, however short', () => {
-    const ctx = withSettings({
-      bound: ['mytool', 'make flash'],
-      heavy: ['stage scene'],
-      light: ['docker'],
-    });
-    expect(ofLine('mytool x', ctx).class).toBe('bound');
-    expect(ofLine('make -j4 flash', ctx).class).toBe('bound');
-    expect(ofLine('make -j4', ctx).class).toBe('heavy');
-    expect(ofLine('stage scene 1', ctx).class).toBe('heavy');
-    expect(ofLine('stage other', ctx).class).toBe('other');
-    expect(ofLine('docker build .', ctx).class).toBe('light');
-    expect(ofLine('npx playwright test', withSettings({ heavy: ['playwright test'] })).class).toBe(
-      'heavy',
-    );
-    expect(
-      ofLine('./gradlew :app:stageAll', withSettings({ bound: ['gradle stage*'] })).class,
-    ).toBe('bound');
-    expect(ofLine('env A=1 timeout 5 mytool', ctx).class).toBe('bound');
+  const SETTINGS = { bound: ['mytool', 'make flash'], heavy: ['stage scene'], light: ['docker'] };
+
+  it.each([
+    { line: 'mytool x', expected: 'bound' },
+    { line: 'make -j4 flash', expected: 'bound' },
+    { line: 'make -j4', expected: 'heavy' },
+    { line: 'stage scene 1', expected: 'heavy' },
+    { line: 'stage other', expected: 'other' },
+    { line: 'docker build .', expected: 'light' },
+    { line: 'env A=1 timeout 5 mytool', expected: 'bound' },
+  ])(
+    'with settings of classes beside the built-in lists, $line is $expected',
+    ({ line, expected }) => {
+      expect(ofLine(line, withSettings(SETTINGS)).class).toBe(expected);
+    },
+  );
+
+  it("a setting of classes wins over what a command's arguments say", () => {
+    const settings = withSettings({ heavy: ['playwright test'] });
+    expect(ofLine('npx playwright test', settings).class).toBe('heavy');
+  });
+
+  it('a setting of classes fits a task of Gradle in any project', () => {
+    const settings = withSettings({ bound: ['gradle stage*'] });
+    expect(ofLine('./gradlew :app:stageAll', settings).class).toBe('bound');
   });
 
   it('the settings of classes decide about a package script without looking into it', () => {
-    expect(ofLine('npm run dev', withSettings({ heavy: ['npm run dev'] })).class).toBe('heavy');
-    expect(ofLine('npm run dev', withSettings({ heavy: ['npm run dev'] })).reason).toBe(
-      '`npm run dev` is heavy by settings',
-    );
+    expect(ofLine('npm run dev', withSettings({ heavy: ['npm run dev'] }))).toMatchObject({
+      class: 'heavy',
+      reason: '`npm run dev` is heavy by settings',
+    });
   });
 
-  it('the settings of classes refuse what is no pattern', () => {
-    for (const bad of ['', '  ', '-x', '$', 'a b c d e f g h i', 'x'.repeat(300)]) {
-      expect(classListsWith({ bound: [bad] }).ok).toBe(false);
-    }
-    expect(classListsWith({ light: Array.from({ length: 1001 }, (_, i) => `t${i}`) }).ok).toBe(
-      false,
-    );
+  it.each(['', '  ', '-x', '$', 'a b c d e f g h i', 'x'.repeat(300)])(
+    'the settings of classes refuse %j, which is no pattern',
+    (bad) => expect(classListsWith({ bound: [bad] }).ok).toBe(false),
+  );
+
+  it('the settings of classes refuse more than 1000 patterns', () => {
+    const light = Array.from({ length: 1001 }, (_, at) => `t${at}`);
+    expect(classListsWith({ light }).ok).toBe(false);
   });
 });
 
@@ -298,7 +339,7 @@ const WORDS = [
 ];
 
 describe('any command at all', () => {
-  const total = (line: string): void => {
+  const expectClass = (line: string): void => {
     const result = ofLine(line);
     expect(['bound', 'heavy', 'other', 'light']).toContain(result.class);
     expect(result.reason).not.toMatch(/\p{C}/u);
@@ -306,16 +347,19 @@ describe('any command at all', () => {
   };
 
   it('any command has a class, as text', () => {
-    fc.assert(fc.property(fc.string({ unit: anyCharacter, maxLength: 300 }), total));
+    fc.assert(fc.property(fc.string({ unit: anyCharacter, maxLength: 300 }), expectClass));
   });
 
   it.runIf(thorough)('any command has a class, as words', () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom(...WORDS), { maxLength: 40 }), (words) =>
-        total(words.join(' ')),
+        expectClass(words.join(' ')),
       ),
       { numRuns: fewer(600) },
     );
+  });
+
+  it.runIf(thorough)('any argv is classified without an exception', () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom(...WORDS), { minLength: 1, maxLength: 20 }), (words) => {
         classify({ kind: 'argv', argv: words }, context);
@@ -332,7 +376,7 @@ describe('any command at all', () => {
     );
   });
 
-  it('a command with a bound part is bound', () => {
+  it('a line with a bound command in it is bound', () => {
     fc.assert(
       fc.property(
         fc.constantFrom(...COMMAND_TABLE.filter((row) => !/[\n#]/.test(row.line))),
@@ -368,7 +412,7 @@ describe('any command at all', () => {
   it.runIf(thorough).each(someOf(REPEATED, 4))(
     'a long line that repeats %j gets a class',
     (unit) => {
-      total(unit.repeat(Math.floor(LONG_LINE_CHARS / unit.length)));
+      expectClass(unit.repeat(Math.floor(LONG_LINE_CHARS / unit.length)));
     },
     LONG_LINE_MS_MAX,
   );

@@ -22,11 +22,12 @@ describe('exec.mode', () => {
     expect(line('true', { mode: 'off', allow: ['true'], deny: [] })).toBe('exec_off');
   });
 
-  it('exec.mode shell runs anything', () => {
-    const policy: ExecPolicy = { mode: 'shell', allow: [], deny: [] };
-    for (const text of ['a | b > c', 'echo "unterminated', '$X', '(((', 'sudo reboot'])
-      expect(line(text, policy)).toBe('ok');
-  });
+  it.each(['a | b > c', 'echo "unterminated', '$X', '(((', 'sudo reboot'])(
+    'exec.mode shell runs even %s',
+    (text) => {
+      expect(line(text, { mode: 'shell', allow: [], deny: [] })).toBe('ok');
+    },
+  );
 
   const commands: ExecPolicy = {
     mode: 'commands',
@@ -87,23 +88,26 @@ describe('exec.mode', () => {
     expect(line(text, commands)).toBe('denied');
   });
 
-  it('exec.mode commands knows a package by its whole name', () => {
-    const policy: ExecPolicy = { mode: 'commands', allow: ['npx', 'nix', 'make'], deny: [] };
-    expect(line('npx make@4', policy)).toBe('ok');
-    for (const text of [
-      'npx git+https://example.org/x#make',
-      'npx 22 make',
-      'nix run github:x/y#make',
-    ]) {
-      expect([text, line(text, policy)]).toEqual([text, 'denied']);
-    }
-  });
+  it.each([
+    { text: 'npx make@4', verdict: 'ok' },
+    { text: 'npx git+https://example.org/x#make', verdict: 'denied' },
+    { text: 'npx 22 make', verdict: 'denied' },
+    { text: 'nix run github:x/y#make', verdict: 'denied' },
+  ])(
+    'exec.mode commands knows a package by its whole name: $text is $verdict',
+    ({ text, verdict }) => {
+      const policy: ExecPolicy = { mode: 'commands', allow: ['npx', 'nix', 'make'], deny: [] };
+      expect(line(text, policy)).toBe(verdict);
+    },
+  );
 
-  it('exec.mode commands judges an argv by its words', () => {
-    expect(argv(['make', '$(x)', ';'], commands)).toBe('ok');
-    expect(argv(['git', 'push'], commands)).toBe('denied');
-    expect(argv(['env', 'rm', 'x'], commands)).toBe('denied');
-    expect(argv([''], commands)).toBe('denied');
+  it.each([
+    { words: ['make', '$(x)', ';'], verdict: 'ok' },
+    { words: ['git', 'push'], verdict: 'denied' },
+    { words: ['env', 'rm', 'x'], verdict: 'denied' },
+    { words: [''], verdict: 'denied' },
+  ])('exec.mode commands judges an argv by its words: $words is $verdict', ({ words, verdict }) => {
+    expect(argv(words, commands)).toBe(verdict);
   });
 
   it('exec.mode commands with an empty list runs nothing', () => {
@@ -155,35 +159,53 @@ describe('exec.deny, a guard rail', () => {
     },
   );
 
-  it.each([
-    ...[
-      'sh',
-      'bash -l',
-      'cat | zsh',
-      'sh /dev/stdin',
-      'source /dev/fd/0',
-      'exec "$SHELL"',
-      'sh -c "$(cat)"',
-    ].map((text) => [text, true] as const),
-    ...['eval "$(cat)"', 'timeout 5 sh -s', 'sh -c sh'].map((text) => [text, true] as const),
-    ...[
-      'cat',
-      'sh a.sh',
-      'sh < a.sh',
-      'sh -c cat',
-      'bash --version',
-      'sh <<< ls',
-      '$CC -c a.c',
-    ].map((text) => [text, false] as const),
-  ])('piped input for `%s` is refused: %s', (text, isRefused) => {
-    expect(whyNoInput({ kind: 'line', line: text }, policy.deny) !== null).toBe(isRefused);
-    expect(whyNoInput({ kind: 'line', line: text }, [])).toBeNull();
+  const RUN_THEIR_INPUT = [
+    'sh',
+    'bash -l',
+    'cat | zsh',
+    'sh /dev/stdin',
+    'source /dev/fd/0',
+    'exec "$SHELL"',
+    'sh -c "$(cat)"',
+    'eval "$(cat)"',
+    'timeout 5 sh -s',
+    'sh -c sh',
+  ];
+  const RUN_NO_INPUT = [
+    'cat',
+    'sh a.sh',
+    'sh < a.sh',
+    'sh -c cat',
+    'bash --version',
+    'sh <<< ls',
+    '$CC -c a.c',
+  ];
+
+  it.each(RUN_THEIR_INPUT)('exec.deny refuses piped input for `%s`', (text) => {
+    expect(whyNoInput({ kind: 'line', line: text }, policy.deny)).not.toBeNull();
   });
 
-  it('exec.deny names the pattern, and no pattern is never a match', () => {
+  it.each(RUN_NO_INPUT)('exec.deny allows piped input for `%s`', (text) => {
+    expect(whyNoInput({ kind: 'line', line: text }, policy.deny)).toBeNull();
+  });
+
+  it.each([...RUN_THEIR_INPUT, ...RUN_NO_INPUT])(
+    'a node without exec.deny allows piped input for `%s`',
+    (text) => {
+      expect(whyNoInput({ kind: 'line', line: text }, [])).toBeNull();
+    },
+  );
+
+  it('a refusal by exec.deny names the pattern', () => {
     const result = checkExecPolicy({ kind: 'line', line: 'git push' }, policy);
     expect(result.ok ? '' : result.error.text).toContain('`git push`');
+  });
+
+  it('an exec.deny that holds no pattern stops any command', () => {
     expect(line('ls', { ...policy, deny: ['-x'] })).toBe('denied');
+  });
+
+  it('each entry of exec.deny that is no pattern is reported as a fault', () => {
     expect(patternFaults(['ls', '-x', ''])).toHaveLength(2);
   });
 

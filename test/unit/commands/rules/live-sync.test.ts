@@ -19,7 +19,12 @@ const SCRIPTS: Readonly<Record<string, string>> = {
   'build:dev': 'vite build',
 };
 
-function live(line: string, hasTerminal = false, sync: SyncSpec | null = SYNC): boolean {
+interface Circumstances {
+  readonly hasTerminal?: boolean;
+  readonly sync?: SyncSpec | null;
+}
+
+function live(line: string, { hasTerminal = false, sync = SYNC }: Circumstances = {}): boolean {
   const command: Command = { kind: 'line', line };
   const scripts = (name: string): string | null => SCRIPTS[name] ?? null;
   const classified = classify(command, {
@@ -64,7 +69,7 @@ describe('live jobs', () => {
 
   it.each(['bash', 'zsh -l', 'cd src && exec /bin/sh', 'bash -c "make; bash"', 'vitest'])(
     '`%s` is a live job at a terminal',
-    (line) => expect(live(line, true)).toBe(true),
+    (line) => expect(live(line, { hasTerminal: true })).toBe(true),
   );
 
   it.each([
@@ -74,11 +79,19 @@ describe('live jobs', () => {
     'echo make | sh',
     'bash --version',
     'vitest run',
-  ])('`%s` is no live job at a terminal', (line) => expect(live(line, true)).toBe(false));
+  ])('`%s` is no live job at a terminal', (line) =>
+    expect(live(line, { hasTerminal: true })).toBe(false),
+  );
 
-  it('--live makes a job live, if its files go there and come back', () => {
-    expect(live('make', false, { ...SYNC, live: true })).toBe(true);
-    expect(live('vite', false, null)).toBe(false);
-    expect(live('vite', false, { ...SYNC, returns: false })).toBe(false);
+  it('--live makes any job live', () => {
+    expect(live('make', { sync: { ...SYNC, live: true } })).toBe(true);
+  });
+
+  it('a server whose files are not sent is no live job', () => {
+    expect(live('vite', { sync: null })).toBe(false);
+  });
+
+  it('a server whose changes do not come back is no live job', () => {
+    expect(live('vite', { sync: { ...SYNC, returns: false } })).toBe(false);
   });
 });

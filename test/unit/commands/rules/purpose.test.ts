@@ -43,14 +43,34 @@ test.each(
 });
 
 test.each([
-  ['docker build -t app .', ['docker'], true, true],
-  ['docker --context x compose up -d', ['docker'], true, true],
-  ['podman run --rm app make build', ['podman'], false, true],
-  ['npm run image && podman ps', ['docker', 'podman'], true, true],
-  ['docker build . && git push', ['docker'], true, false],
-  ['sudo docker ps', ['docker'], false, false],
-])('%s uses containers', (line, tools, makesImages, areAllThatBinds) => {
-  expect(classified(line).containers).toEqual({ tools, makesImages, areAllThatBinds });
+  { line: 'docker build -t app .', tools: ['docker'], makesImages: true, areAllThatBinds: true },
+  {
+    line: 'docker --context x compose up -d',
+    tools: ['docker'],
+    makesImages: true,
+    areAllThatBinds: true,
+  },
+  {
+    line: 'podman run --rm app make build',
+    tools: ['podman'],
+    makesImages: false,
+    areAllThatBinds: true,
+  },
+  {
+    line: 'npm run image && podman ps',
+    tools: ['docker', 'podman'],
+    makesImages: true,
+    areAllThatBinds: true,
+  },
+  {
+    line: 'docker build . && git push',
+    tools: ['docker'],
+    makesImages: true,
+    areAllThatBinds: false,
+  },
+  { line: 'sudo docker ps', tools: ['docker'], makesImages: false, areAllThatBinds: false },
+])('$line uses containers', ({ line, ...containers }) => {
+  expect(classified(line).containers).toEqual(containers);
 });
 
 test.each([
@@ -64,7 +84,9 @@ test.each([
   expect(invocations.flatMap(wordsWithoutTask).join(' ')).toBe(words);
 });
 
-test('other commands use no containers', () => {
-  for (const line of ['make docker', 'echo docker build', './docker build'])
+test.each(['make docker', 'echo docker build', './docker build'])(
+  '%s uses no containers',
+  (line) => {
     expect(classified(line).containers).toBeNull();
-});
+  },
+);

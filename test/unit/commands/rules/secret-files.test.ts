@@ -55,31 +55,40 @@ test.each([
   expect(classifySecret(path, false)).toBe('plain');
 });
 
-test.each([
-  ['//r.example/:_authToken=abc', true],
-  ['//r.example/:_authToken=${NPM_TOKEN}', false],
-  ['_password = "abc"', true],
-  ['npmAuthToken: abc', true],
-  ['registry=https://user:pw@r.example/', true],
-  ['registry=https://r.example/\nsave-exact=true', false],
-  ['always-auth=true', false],
-])(
-  'the content tells whether the settings of a package manager are a secret: %j',
-  (text, isSecret) => {
-    expect(classifySecret('.npmrc', false)).toBe('content');
-    expect(holdsSecret('.npmrc', text)).toBe(isSecret);
+test.each(['.npmrc', 'certs/server.pem'])(
+  'only its content tells whether %s is a secret',
+  (path) => {
+    expect(classifySecret(path, false)).toBe('content');
   },
 );
 
-test('the content tells whether a .pem file is a secret, and fixtures are none unless somebody ignores them', () => {
-  expect(classifySecret('certs/server.pem', false)).toBe('content');
-  expect(holdsSecret('a.pem', '-----BEGIN CERTIFICATE-----\nMII')).toBe(false);
+test.each([
+  { text: '//r.example/:_authToken=abc', isSecret: true },
+  { text: '//r.example/:_authToken=${NPM_TOKEN}', isSecret: false },
+  { text: '_password = "abc"', isSecret: true },
+  { text: 'npmAuthToken: abc', isSecret: true },
+  { text: 'registry=https://user:pw@r.example/', isSecret: true },
+  { text: 'registry=https://r.example/\nsave-exact=true', isSecret: false },
+  { text: 'always-auth=true', isSecret: false },
+])('whether an .npmrc with $text is a secret is $isSecret', ({ text, isSecret }) => {
+  expect(holdsSecret('.npmrc', text)).toBe(isSecret);
+});
+
+test.each([
+  { path: 'a.pem', text: '-----BEGIN CERTIFICATE-----\nMII', isSecret: false },
   // What does not say what it is may be a key.
-  expect(holdsSecret('certs/Server.PEM', 'MIIEvQIBADANBg')).toBe(true);
-  expect(holdsSecret('a.pem', '\n')).toBe(false);
-  expect(holdsSecret('a.pem', '-----BEGIN RSA PRIVATE KEY-----\nMII')).toBe(true);
-  expect(holdsSecret('a.pem', '-----BEGIN PRIVATE KEY-----\nMII')).toBe(true);
-  expect(classifySecret('test/fixtures/server.key', false)).toBe('plain');
-  expect(classifySecret('test/fixtures/server.key', true)).toBe('secret');
-  expect(classifySecret('tests/.env', false)).toBe('secret');
+  { path: 'certs/Server.PEM', text: 'MIIEvQIBADANBg', isSecret: true },
+  { path: 'a.pem', text: '\n', isSecret: false },
+  { path: 'a.pem', text: '-----BEGIN RSA PRIVATE KEY-----\nMII', isSecret: true },
+  { path: 'a.pem', text: '-----BEGIN PRIVATE KEY-----\nMII', isSecret: true },
+])('whether $path with $text is a secret is $isSecret', ({ path, text, isSecret }) => {
+  expect(holdsSecret(path, text)).toBe(isSecret);
+});
+
+test.each([
+  { path: 'test/fixtures/server.key', isIgnored: false, secrecy: 'plain' },
+  { path: 'test/fixtures/server.key', isIgnored: true, secrecy: 'secret' },
+  { path: 'tests/.env', isIgnored: false, secrecy: 'secret' },
+])('among test data, $path is $secrecy (ignored: $isIgnored)', ({ path, isIgnored, secrecy }) => {
+  expect(classifySecret(path, isIgnored)).toBe(secrecy);
 });

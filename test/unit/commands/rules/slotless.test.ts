@@ -38,15 +38,24 @@ test.each([
   'python3 -m http.server & pytest',
 ])('%s takes a slot', (line) => expect(needsNoSlot(line)).toBe(false));
 
-test('a shell at a terminal needs no slot, unless it is given work', () => {
-  const terminal = { columns: 80, rows: 24 };
-  expect(['bash', 'zsh -l', 'bash -c make'].map((line) => needsNoSlot(line, { terminal }))).toEqual(
-    [true, true, false],
-  );
+const terminal = { columns: 80, rows: 24 };
+
+test.each(['bash', 'zsh -l'])('the shell `%s` needs no slot at a terminal', (line) => {
+  expect(needsNoSlot(line, { terminal })).toBe(true);
 });
 
-test('items of a batch and jobs that reserve something take slots', () => {
+test('a shell that is given work takes a slot, even at a terminal', () => {
+  expect(needsNoSlot('bash -c make', { terminal })).toBe(false);
+});
+
+test('a light item of a batch takes a slot', () => {
   expect(needsNoSlot('ls', { batch: makeJobId(1, new Uint8Array(16)) })).toBe(false);
+});
+
+test('a server that reserves cpus takes a slot', () => {
   expect(needsNoSlot('vite', { requires: { ...NO_REQUIREMENTS, cpus: 1 } })).toBe(false);
+});
+
+test('a light command that reserves memory takes a slot', () => {
   expect(needsNoSlot('ls', { requires: { ...NO_REQUIREMENTS, memory_bytes: 1 } })).toBe(false);
 });

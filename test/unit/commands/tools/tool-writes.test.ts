@@ -318,10 +318,15 @@ describe('programs that variables and settings name', () => {
     expect((await programsOf(line, given)).tools.join(' ')).toBe(tools);
   });
 
-  it('programs that variables and settings name count only on the nodes that get the variable', async () => {
-    const line = 'make; cargo b';
-    expect((await programsOf(line, MIXED)).ofPlatform).toEqual(['ccache', 'gcc']);
-    expect((await programsOf(line, MIXED, { CC: CACHED.CC })).ofPlatform).toEqual([]);
+  it("a compiler that the caller's variable names counts only on nodes of this platform", async () => {
+    expect((await programsOf('make; cargo b', MIXED)).ofPlatform).toEqual(['ccache', 'gcc']);
+  });
+
+  it('a compiler that `--env` names counts on every node', async () => {
+    expect((await programsOf('make; cargo b', MIXED, { CC: CACHED.CC })).ofPlatform).toEqual([]);
+  });
+
+  it("a compiler that the command's words name counts on every node", async () => {
     expect((await programsOf('make CC=clang', MIXED)).ofPlatform).toEqual([]);
   });
 

@@ -1,4 +1,5 @@
-import { expect, it } from 'vitest';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { readsOf } from '../../../../src/commands/rules/tools/tool-reads.ts';
 import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';
 import {
@@ -7,15 +8,26 @@ import {
   settingsForOlder,
   settingsIn,
 } from '../../../../src/commands/tools/user-settings.ts';
+import { folderOfRun } from '../../../fixtures/run-folder.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
 
+const settingsOf = (tool: string) => readsOf(tool).flatMap((reads) => reads.settings ?? []);
+const accountAt = (HOME: string) =>
+  ({ env: { HOME }, machine: { os: 'linux', arch: 'x64' }, words: [] }) as const;
+
 function hashesOf(tool: string, text: string): Map<string, string> {
-  const [settings] = readsOf(tool).flatMap((reads) => reads.settings ?? []);
+  const [settings] = settingsOf(tool);
   if (settings === undefined) throw new Error(`${tool} has no settings`);
   return settingsIn(settings, text, { env: {}, machine: { os: 'linux', arch: 'x64' }, words: [] });
 }
+
+/** What an origin with this home sends of a tool's settings. */
+const sentFrom = (home: string, tool: string) =>
+  Promise.all(
+    settingsOf(tool).map((one) => readSettings(one, accountAt(home), new SmallFileReader())),
+  );
 
 const properties = (inner: string): string =>
   `<profile><id>a</id><properties>${inner}</properties></profile>`;
@@ -30,36 +42,54 @@ it.each([
   expect([...hashesOf(tool, text).keys()]).toEqual([]);
 });
 
-it('the comparison of user settings names each property of Maven, whatever the order and the secrets beside it', () => {
-  const one = hashesOf(
-    'mvn',
-    properties('<a>1</a> <b.c>2</b.c><sonar.token>hunter2</sonar.token>'),
-  );
-  expect([...one.keys()]).toEqual(['a', 'b.c']);
-  expect(hashesOf('mvn', properties('<b.c>2</b.c>\n<a>1</a>'))).toEqual(one);
-  expect(hashesOf('mvn', properties('<b.c>3</b.c>\n<a>1</a>'))).not.toEqual(one);
+describe('the properties of Maven', () => {
+  const hashesOfProperties = (inner: string) => hashesOf('mvn', properties(inner));
+  const WITH_SECRET = '<a>1</a> <b.c>2</b.c><sonar.token>hunter2</sonar.token>';
+
+  it('each property of Maven is compared under its own name', () => {
+    expect([...hashesOfProperties(WITH_SECRET).keys()]).toEqual(['a', 'b.c']);
+  });
+
+  it('properties of Maven are equal whatever their order and the secrets beside them', () => {
+    expect(hashesOfProperties('<b.c>2</b.c>\n<a>1</a>')).toEqual(hashesOfProperties(WITH_SECRET));
+  });
+
+  it('properties of Maven differ if one has another value', () => {
+    expect(hashesOfProperties('<b.c>3</b.c>\n<a>1</a>')).not.toEqual(
+      hashesOfProperties(WITH_SECRET),
+    );
+  });
 });
 
-it('the comparison of user settings takes settings that are too large to be read whole for different, on either side', async () => {
-  const large = temporary();
-  const small = temporary();
-  writeTree(large, { '.npmrc': `${'# a remark\n'.repeat(100_000)}script-shell=zsh\n` });
-  const settings = readsOf('npm').flatMap((reads) => reads.settings ?? []);
-  const of = (HOME: string) =>
-    ({ env: { HOME }, machine: { os: 'linux', arch: 'x64' }, words: [] }) as const;
-  const compared = async (here: string, there: string): Promise<string> => {
-    const read = await Promise.all(
-      settings.map((one) => readSettings(one, of(here), new SmallFileReader())),
-    );
-    return (await otherSettings(read, of(there))).join();
-  };
-  expect(await compared(small, small)).toBe('');
-  for (const text of [
-    await compared(large, small),
-    await compared(small, large),
-    await compared(large, large),
-  ])
-    expect(text).toMatch(/~\/\.npmrc.*too large/);
+describe('settings that are too large to be read whole', () => {
+  let base: string;
+  beforeAll(() => {
+    base = folderOfRun('settings-');
+    writeTree(base, {
+      'large/.npmrc': `${'# a remark\n'.repeat(100_000)}script-shell=zsh\n`,
+      'small/other': '',
+    });
+  });
+
+  async function differences(here: string, there: string): Promise<string> {
+    const sent = await sentFrom(join(base, here), 'npm');
+    return (await otherSettings(sent, accountAt(join(base, there)))).join();
+  }
+
+  it('two homes without settings do not differ', async () => {
+    expect(await differences('small', 'small')).toBe('');
+  });
+
+  it.each([
+    { here: 'large', there: 'small' },
+    { here: 'small', there: 'large' },
+    { here: 'large', there: 'large' },
+  ])(
+    'settings count as different if they are $here here and $there there',
+    async ({ here, there }) => {
+      expect(await differences(here, there)).toMatch(/~\/\.npmrc.*too large/);
+    },
+  );
 });
 
 it.each([
@@ -97,49 +127,68 @@ it.each([
   expect([...hashesOf(tool, text).keys()].join(' ')).toBe(keys);
 });
 
-it('the comparison of user settings compares settings beyond those that a message can name, and no login in an address', () => {
+it('settings beyond those that a message can name are compared, too', () => {
   const many = Array.from({ length: 100 }, (_, at) => `a${at}=1\n`).join('');
   expect(hashesOf('npm', `${many}z=1`)).not.toEqual(hashesOf('npm', `${many}z=2`));
+});
+
+it('a login in the address of a setting is not compared', () => {
   expect(hashesOf('pip', 'extra-index-url = https://me:hunter2@a/')).toEqual(
     hashesOf('pip', 'extra-index-url = https://a/'),
   );
 });
 
-it.each([
-  ['npm', '.npmrc', 'ignore-scripts=true\nscript-shell=zsh', 'script-shell'],
-  [
-    'cargo',
-    '.cargo/config.toml',
-    '[host]\nlinker = "a"\n[build]\nwarnings = "deny"\ntarget = "b"',
-    'build.target',
-  ],
-  ['gradle', '.gradle/gradle.properties', 'org.gradle.jvmargs=-Da=1\nflavor=b', 'flavor'],
-  [
-    'mvn',
-    '.m2/settings.xml',
-    `<activeProfile>a</activeProfile>${properties('<flavor>b</flavor>')}`,
-    'flavor',
-  ],
-])(
-  'a node of protocol 3 is judged by the settings of %s that it compares',
-  async (tool, file, text, known) => {
-    const home = temporary();
-    const empty = temporary();
+describe.each([
+  {
+    tool: 'npm',
+    file: '.npmrc',
+    text: 'ignore-scripts=true\nscript-shell=zsh',
+    known: 'script-shell',
+  },
+  {
+    tool: 'cargo',
+    file: '.cargo/config.toml',
+    text: '[host]\nlinker = "a"\n[build]\nwarnings = "deny"\ntarget = "b"',
+    known: 'build.target',
+  },
+  {
+    tool: 'gradle',
+    file: '.gradle/gradle.properties',
+    text: 'org.gradle.jvmargs=-Da=1\nflavor=b',
+    known: 'flavor',
+  },
+  {
+    tool: 'mvn',
+    file: '.m2/settings.xml',
+    text: `<activeProfile>a</activeProfile>${properties('<flavor>b</flavor>')}`,
+    known: 'flavor',
+  },
+])('the settings of $tool and protocol 3', ({ tool, file, text, known }) => {
+  let home: string;
+  beforeAll(() => {
+    home = folderOfRun('settings-');
     writeTree(home, { [file]: text });
-    const settings = readsOf(tool).flatMap((reads) => reads.settings ?? []);
-    const of = (HOME: string) =>
-      ({ env: { HOME }, machine: { os: 'linux', arch: 'x64' }, words: [] }) as const;
-    const sentFrom = async (HOME: string) =>
-      (
-        await Promise.all(settings.map((one) => readSettings(one, of(HOME), new SmallFileReader())))
-      ).map(settingsForOlder);
-    const asOlder = { ...of(home), isForOlder: true };
-    const sent = await sentFrom(home);
+  });
+
+  const sentAsOlder = async (from: string) => (await sentFrom(from, tool)).map(settingsForOlder);
+  const forOlderOrigin = () => ({ ...accountAt(home), isForOlder: true });
+
+  it(`a node of protocol 3 is sent only the settings of ${tool} that it compares`, async () => {
+    const sent = await sentAsOlder(home);
     expect(sent.flatMap(({ hashes }) => Object.keys(hashes))).toEqual([known]);
-    expect(await otherSettings(sent, asOlder)).toEqual([]);
-    expect(await otherSettings(sent, of(home))).toHaveLength(1);
-    expect(await otherSettings(await sentFrom(empty), asOlder)).toEqual([
+  });
+
+  it(`an origin of protocol 3 with the same settings of ${tool} has no difference`, async () => {
+    expect(await otherSettings(await sentAsOlder(home), forOlderOrigin())).toEqual([]);
+  });
+
+  it(`a newer origin that sends only those settings of ${tool} has a difference`, async () => {
+    expect(await otherSettings(await sentAsOlder(home), accountAt(home))).toHaveLength(1);
+  });
+
+  it(`an origin of protocol 3 without settings of ${tool} is told which one differs`, async () => {
+    expect(await otherSettings(await sentAsOlder(temporary()), forOlderOrigin())).toEqual([
       expect.stringContaining(`(${known})`),
     ]);
-  },
-);
+  });
+});

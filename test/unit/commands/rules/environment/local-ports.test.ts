@@ -6,6 +6,7 @@ import {
 } from '../../../../../src/commands/rules/environment/local-ports.ts';
 import {
   filterEnv,
+  type Submitter,
   variablesThere,
 } from '../../../../../src/commands/rules/environment/sent-variables.ts';
 import { thorough } from '../../../../fixtures/soak.ts';
@@ -64,35 +65,37 @@ test.each<[string, number[]]>([
   expect(localPortsInFile('a', text).map(({ port }) => port)).toEqual(ports);
 });
 
-test("a proxy takes along the exceptions of the user's login", () => {
-  const login = { NO_PROXY: '127.0.0.1:3000' };
-  const given = {
-    login,
-    named: {},
-    decisions: {},
-    isOtherPlatform: false,
-    roots: [],
-    topNames: new Set<string>(),
-  };
-  const variables = { ...login, https_proxy: 'http://proxy.example.org' };
-  expect(filterEnv({ ...given, variables }).everywhere).toEqual(variables);
-  expect(filterEnv({ ...given, variables: login }).everywhere).toEqual({});
+const submitter = (
+  variables: Submitter['variables'],
+  more: Partial<Submitter> = {},
+): Submitter => ({
+  variables,
+  login: {},
+  named: {},
+  decisions: {},
+  isOtherPlatform: false,
+  roots: [],
+  topNames: new Set(),
+  ...more,
 });
 
-test('a proxy on this machine is not sent, another one is', () => {
+const LOGIN = { NO_PROXY: '127.0.0.1:3000' };
+
+test("a proxy takes along the exceptions of the user's login", () => {
+  const variables = { ...LOGIN, https_proxy: 'http://proxy.example.org' };
+  expect(filterEnv(submitter(variables, { login: LOGIN })).everywhere).toEqual(variables);
+});
+
+test("without a proxy, the exceptions of the user's login are not sent", () => {
+  expect(filterEnv(submitter(LOGIN, { login: LOGIN })).everywhere).toEqual({});
+});
+
+test('of two proxies, only the one that is not on this machine is sent', () => {
   const variables = {
     HTTP_PROXY: 'http://localhost:3128',
     https_proxy: 'http://proxy.example.org:3128',
   };
-  const ground = { roots: [], topNames: new Set<string>() };
-  const passed = filterEnv({
-    variables,
-    login: {},
-    named: {},
-    decisions: {},
-    isOtherPlatform: false,
-    ...ground,
-  });
+  const passed = filterEnv(submitter(variables));
   expect(passed.everywhere).toEqual({ https_proxy: 'http://proxy.example.org:3128' });
 });
 
@@ -122,17 +125,5 @@ test.runIf(thorough)('very long values are searched for ports to their end', () 
   const all = { ...variables, ...others };
   // What takes the square of their length needs minutes, which is more than the test's time limit.
   expect(() => localPortsNamedBy(all)).not.toThrow();
-  expect(() =>
-    variablesThere(
-      filterEnv({
-        variables: all,
-        login: {},
-        named: {},
-        decisions: {},
-        isOtherPlatform: false,
-        ...ground,
-      }),
-      '/tree',
-    ),
-  ).not.toThrow();
+  expect(() => variablesThere(filterEnv(submitter(all, ground)), '/tree')).not.toThrow();
 });

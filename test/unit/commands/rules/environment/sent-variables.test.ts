@@ -85,24 +85,31 @@ describe('what goes to another node', () => {
     expect(noticesOf(passed).notices.join()).toContain(`${name} (${path})`);
   });
 
-  test('a variable for the store of a tool is sent only if that lies in the project, and no notice names it', () => {
-    const places = { CARGO_HOME: `${ROOT}/.cargo`, GOPATH: '/home/me/go', PYENV_VERSION: '3.11' };
-    const passed = filterEnv(submitter(places));
-    expect(passed).toMatchObject({
+  const OF_TOOLS = { CARGO_HOME: `${ROOT}/.cargo`, GOPATH: '/home/me/go', PYENV_VERSION: '3.11' };
+
+  test('a variable for the store of a tool is sent only if that lies in the project', () => {
+    expect(filterEnv(submitter(OF_TOOLS))).toMatchObject({
       everywhere: { PYENV_VERSION: '3.11' },
       inProject: { CARGO_HOME: `${ROOT}/.cargo` },
     });
-    expect(passed.outside).toEqual([]);
   });
 
+  test('no notice names the store of a tool outside the project', () => {
+    expect(filterEnv(submitter(OF_TOOLS)).outside).toEqual([]);
+  });
+
+  const PATH_LISTS = {
+    LD_LIBRARY_PATH: `${ROOT}/lib:/srv/lib:/usr/lib/x:own`,
+    ONLY_PATH: '/srv/a:/tmp',
+  };
+
   test('of a list of paths, each entry is sent that may go', () => {
-    const passed = filterEnv(
-      submitter({
-        LD_LIBRARY_PATH: `${ROOT}/lib:/srv/lib:/usr/lib/x:own`,
-        ONLY_PATH: '/srv/a:/tmp',
-      }),
-    );
+    const passed = filterEnv(submitter(PATH_LISTS));
     expect(passed.inProject).toEqual({ LD_LIBRARY_PATH: `${ROOT}/lib:/usr/lib/x:own` });
+  });
+
+  test('notices name the first entry that is left out of each list of paths', () => {
+    const passed = filterEnv(submitter(PATH_LISTS));
     expect(passed.outside).toEqual([
       { name: 'LD_LIBRARY_PATH', path: '/srv/lib' },
       { name: 'ONLY_PATH', path: '/srv/a' },
@@ -113,23 +120,27 @@ describe('what goes to another node', () => {
     ]);
   });
 
-  test('no secret is sent without consent, and a failed command is told which stayed', () => {
-    const secrets = {
+  const WITH_SECRETS = submitter(
+    {
       NPM_TOKEN: 't',
       AWS_ACCESS_KEY_ID: 'k',
       db_password: 'p',
       TOKENIZERS_PARALLELISM: 'false',
       USE_TOKEN: '1',
-    };
-    const passed = filterEnv(
-      submitter(secrets, { decisions: { NPM_TOKEN: 'send', db_password: 'skip' } }),
-    );
-    expect(passed.everywhere).toEqual({
+    },
+    { decisions: { NPM_TOKEN: 'send', db_password: 'skip' } },
+  );
+
+  test('no secret is sent without consent', () => {
+    expect(filterEnv(WITH_SECRETS).everywhere).toEqual({
       NPM_TOKEN: 't',
       TOKENIZERS_PARALLELISM: 'false',
       USE_TOKEN: '1',
     });
-    expect(noticesOf(passed)).toMatchObject({
+  });
+
+  test('every result names a secret that stayed for want of a decision', () => {
+    expect(noticesOf(filterEnv(WITH_SECRETS))).toMatchObject({
       notices: [expect.stringContaining('AWS_ACCESS_KEY_ID')],
       onFailure: [],
     });
@@ -145,9 +156,10 @@ describe('what goes to another node', () => {
     ['CODEX_API_KEY', {}],
     ['GEMINI_API_KEY', {}],
     ['AWS_SECRET_ACCESS_KEY', { CLAUDE_CODE_USE_BEDROCK: '1' }],
-  ])("an agent's %s is not sent, and no notice names it", (name, more) => {
+  ])("an agent's %s stays here without a notice", (name, more) => {
     const passed = filterEnv(submitter({ [name]: 'hush', ...more }));
-    expect([passed.everywhere, noticesOf(passed)]).toEqual([{}, { notices: [], onFailure: [] }]);
+    expect(passed.everywhere).toEqual({});
+    expect(noticesOf(passed)).toEqual({ notices: [], onFailure: [] });
   });
 
   test('a variable that the user names is always sent', () => {
@@ -158,12 +170,22 @@ describe('what goes to another node', () => {
     expect(passed).toMatchObject({ everywhere: named, path: [], outside: [], secrets: [] });
   });
 
-  test('the environment that is sent is bounded, in names and in characters, and says what is missing', () => {
-    const many = Object.fromEntries(Array.from({ length: 300 }, (_, at) => [`V${at}`, 'x']));
-    const passed = filterEnv(submitter(many, { named: { A: '1' } }));
-    expect(Object.keys(passed.everywhere)).toHaveLength(ENV_NAMES_MAX);
-    expect(envSchema.safeParse(passed.everywhere).success).toBe(true);
-    expect(noticesOf(passed).notices.join()).toContain('too many');
+  const TOO_MANY = submitter(
+    Object.fromEntries(Array.from({ length: 300 }, (_, at) => [`V${at}`, 'x'])),
+    { named: { A: '1' } },
+  );
+
+  test('no more variables are sent than a message may have', () => {
+    const { everywhere } = filterEnv(TOO_MANY);
+    expect(Object.keys(everywhere)).toHaveLength(ENV_NAMES_MAX);
+    expect(envSchema.safeParse(everywhere).success).toBe(true);
+  });
+
+  test('a notice says that there were too many variables to send', () => {
+    expect(noticesOf(filterEnv(TOO_MANY)).notices.join()).toContain('too many');
+  });
+
+  test('long values are left out as far as the limit on characters demands', () => {
     const long = 'x'.repeat(ENV_VALUE_CHARS_MAX);
     const values = Object.fromEntries(Array.from({ length: 9 }, (_, at) => [`L${at}`, long]));
     const kept = Object.values(sent({ ...values, M: `${long}x`, S: 'short' }));
@@ -189,7 +211,7 @@ describe('the variables of the login', () => {
   test.each([
     { name: 'NPM_TOKEN', value: 'hush' },
     { name: 'DATA', value: '/srv/data' },
-  ])("the login's $name is not sent, and a notice says so", ({ name, value }) => {
+  ])("the login's $name stays here with a notice", ({ name, value }) => {
     const passed = ofLogin({ [name]: value });
     expect(passed.everywhere).toEqual({});
     expect(noticesOf(passed).notices).toEqual([expect.stringContaining(name)]);
@@ -256,25 +278,32 @@ describe('PATH there', () => {
 });
 
 describe('what names the project', () => {
+  const variables = { VIRTUAL_ENV: `${ROOT}/.venv`, PATH: `${ROOT}/.venv/bin`, MODE: 'x' };
+
   test('a variable that names the project names the tree there', () => {
-    const variables = { VIRTUAL_ENV: `${ROOT}/.venv`, PATH: `${ROOT}/.venv/bin`, MODE: 'x' };
-    const there = variablesThere(filterEnv(submitter(variables)), '/tree');
-    expect(there).toEqual({
+    expect(variablesThere(filterEnv(submitter(variables)), '/tree')).toEqual({
       env: { VIRTUAL_ENV: '/tree/.venv', MODE: 'x' },
       path_first: ['/tree/.venv/bin'],
     });
-    expect(variablesThere(filterEnv(submitter(variables)), null).env['VIRTUAL_ENV']).toBe(
-      `${ROOT}/.venv`,
-    );
   });
 
-  test.each([
-    ['/a', '/t'],
-    ['/a/b:/x:/a', '/t/b:/x:/t'],
-    ['-I/a/i -L/link/a', '-I/t/i -L/t'],
-    ['/ab:/x/a:https://h/a', '/ab:/x/a:https://h/a'],
-  ])('in a tree, the value %s becomes %s', (value, expected) => {
-    expect(translatePaths(value, ['/a', '/link/a'], '/t')).toBe(expected);
+  test('a variable that names the project stays as it is if there is no tree', () => {
+    const { env } = variablesThere(filterEnv(submitter(variables)), null);
+    expect(env['VIRTUAL_ENV']).toBe(`${ROOT}/.venv`);
+  });
+
+  const VALUES = [
+    { value: '/a', inTree: '/t' },
+    { value: '/a/b:/x:/a', inTree: '/t/b:/x:/t' },
+    { value: '-I/a/i -L/link/a', inTree: '-I/t/i -L/t' },
+    { value: '/ab:/x/a:https://h/a', inTree: '/ab:/x/a:https://h/a' },
+  ];
+
+  test.each(VALUES)('in a tree, the value $value becomes $inTree', ({ value, inTree }) => {
+    expect(translatePaths(value, ['/a', '/link/a'], '/t')).toBe(inTree);
+  });
+
+  test.each(VALUES)("in a tree at the project's own path, the value $value stays", ({ value }) => {
     expect(translatePaths(value, ['/a'], '/a')).toBe(value);
   });
 });

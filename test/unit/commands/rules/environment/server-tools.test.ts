@@ -5,14 +5,13 @@ import {
   withPlaces,
 } from '../../../../../src/commands/rules/environment/server-tools.ts';
 
-it("the environment of a job leaves out what leads to a submitter's servers, and keeps what turns them off", () => {
-  const variables = {
-    SCCACHE_SERVER_PORT: '4300',
-    NX_DAEMON: 'true',
-    TURBO_DAEMON: 'false',
-    GRADLE_OPTS: '-Xmx1g',
-  };
-  expect(withoutServers(variables)).toEqual({ TURBO_DAEMON: 'false', GRADLE_OPTS: '-Xmx1g' });
+it("the environment of a job leaves out what leads to a submitter's servers", () => {
+  const variables = { SCCACHE_SERVER_PORT: '4300', NX_DAEMON: 'true', GRADLE_OPTS: '-Xmx1g' };
+  expect(withoutServers(variables)).toEqual({ GRADLE_OPTS: '-Xmx1g' });
+});
+
+it('the environment of a job keeps what turns a server off', () => {
+  expect(withoutServers({ TURBO_DAEMON: 'false' })).toEqual({ TURBO_DAEMON: 'false' });
 });
 
 it.each([

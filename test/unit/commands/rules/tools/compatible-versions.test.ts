@@ -115,13 +115,14 @@ describe('the pins of a project', () => {
   });
 });
 
-it('the reader of pins reads the tools of a mise.toml, and takes the nearest file first', () => {
-  const text =
-    '[env]\ngo = "1"\n[tools]\nnode = ["22", "20"]\n"core:python" = { version = "3.12" }\n[tasks]\njava = "8"';
-  expect(
-    projectPins([
-      { name: 'mise.toml', text },
-      { name: '.nvmrc', text: '18' },
-    ]),
-  ).toEqual({ node: '22', python: '3.12', python3: '3.12' });
+const MISE_TOML =
+  '[env]\ngo = "1"\n[tools]\nnode = ["22", "20"]\n"core:python" = { version = "3.12" }\n[tasks]\njava = "8"';
+const PINS_OF_MISE = { node: '22', python: '3.12', python3: '3.12' };
+
+it('the reader of pins reads only the tools of a mise.toml', () => {
+  expect(pins({ 'mise.toml': MISE_TOML })).toEqual(PINS_OF_MISE);
+});
+
+it('the reader of pins takes the nearest file first', () => {
+  expect(pins({ 'mise.toml': MISE_TOML, '.nvmrc': '18' })).toEqual(PINS_OF_MISE);
 });
