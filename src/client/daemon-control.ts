@@ -25,7 +25,8 @@ import {
   settingsOfEnv,
 } from '../settings/daemon-flags.ts';
 import type { SystemService } from './system-service.ts';
-import { ensureHome, type Home, isDefaultHome } from '../settings/home-paths.ts';
+import { ensureHome } from '../settings/ensure-home.ts';
+import { type Home, isDefaultHome } from '../settings/home-paths.ts';
 
 // The CLI may not import src/settings, so it gets these from here.
 export { mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';

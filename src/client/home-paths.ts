@@ -2,16 +2,9 @@
  * A separate file, so that a coding agent's hook can find MESHWORK_HOME without loading the
  * daemon's code.
  */
-export {
-  ensureHome,
-  hasNode,
-  homeAt,
-  nodeOwnedPaths,
-  removeHome,
-  resolveHome,
-  uncheckedWork,
-  type Home,
-} from '../settings/home-paths.ts';
+export { ensureHome } from '../settings/ensure-home.ts';
+export { hasNode, homeAt, resolveHome, type Home } from '../settings/home-paths.ts';
+export { nodeOwnedPaths, removeHome, uncheckedWork } from '../settings/remove-home.ts';
 export {
   missingFolders,
   noteMadeFolders,

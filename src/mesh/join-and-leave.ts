@@ -23,7 +23,7 @@ import { expiryText } from './mesh-notices.ts';
 import { sameNameNotices } from './same-names.ts';
 import { Inviter, joinMesh, readToken } from './pairing.ts';
 import { formatHostPort, parsePeerAddress } from '../settings/config-schema.ts';
-import { requireDiskSpace } from '../settings/home-paths.ts';
+import { requireDiskSpace } from '../settings/ensure-home.ts';
 import type { ThisNode } from './this-node.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
 import { joinNotice } from './join-notice.ts';

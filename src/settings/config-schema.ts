@@ -1,9 +1,13 @@
 // Every setting of config.toml, with its type, range and default.
 import { isIPv6 } from 'node:net';
 import { z } from 'zod';
+import { formatSshUrl, isSshUrl, parseSshDestination } from '../platform/ssh.ts';
+import { LABEL_KEY, LABELS_MAX, SLOTS_MAX } from '../protocol/facts.ts';
+import type { DialAddress } from '../protocol/membership.ts';
+import { DEFAULT_TIMEOUTS, type Timings, timingsOf } from '../protocol/timings.ts';
+import { ROLES } from '../protocol/trust.ts';
 import {
   DURATION_MS_MAX,
-  durationMs,
   err,
   GIB,
   isNodeId,
@@ -13,121 +17,31 @@ import {
   MS_PER_SECOND,
   NODE_NAME_CHARS_MAX,
   ok,
-  parseSize,
   type Result,
-  splitAtEquals,
 } from '../util/index.ts';
 import { patternFaults } from './rules/command-pattern.ts';
-import { DEFAULT_TIMEOUTS, timingsOf, type Timings } from '../protocol/timings.ts';
-import { formatSshUrl, isSshUrl, parseSshDestination } from '../platform/ssh.ts';
-import type { DialAddress } from '../protocol/membership.ts';
-import { LABEL_KEY, LABELS_MAX, SLOTS_MAX } from '../protocol/facts.ts';
-import { ROLES } from '../protocol/trust.ts';
+import {
+  asList,
+  asNumber,
+  asTable,
+  asText,
+  choice,
+  decimal,
+  flag,
+  integer,
+  list,
+  noteOf,
+  optionalText,
+  type SettingNote,
+  withNote,
+} from './setting-kinds.ts';
 
 export const DEFAULT_PORT = 47_470;
+const HOST_AND_PORT = /^(?:\[([^[\]]+)\]|([^\s:[\]/]{1,253}))(?::(\d{1,5}))?$/;
 const PEERS_MAX = 64;
 const CONFIG_LIST_MAX = 1000;
 const PATTERN_CHARS_MAX = 200;
 const SECONDS_MAX = Math.floor(DURATION_MS_MAX / MS_PER_SECOND);
-
-/**
- * What messages say about a setting, and how a text, such as that of an environment variable,
- * becomes its value.
- */
-export interface SettingNote {
-  /** Completes the sentence "must be …" with type, unit and range. */
-  readonly accepts: string;
-  readonly fromText: (text: string) => unknown;
-}
-const notes = new Map<z.ZodType, SettingNote>();
-
-function withNote<Schema extends z.ZodType>(schema: Schema, note: SettingNote): Schema {
-  notes.set(schema, note);
-  return schema;
-}
-
-const asText = (text: string): unknown => text;
-/** Keeps a text that is no number as it is, so that the schema refuses it. */
-const asNumber = (text: string): unknown => {
-  const value = text.trim() === '' ? Number.NaN : Number(text);
-  return Number.isNaN(value) ? text : value;
-};
-const asFlag = (text: string): unknown => {
-  if (['true', '1', 'yes', 'on'].includes(text.toLowerCase())) return true;
-  return ['false', '0', 'no', 'off'].includes(text.toLowerCase()) ? false : text;
-};
-const asList = (text: string): string[] => text.split(',').flatMap((item) => item.trim() || []);
-/** Reads `KEY=VALUE,KEY=VALUE`. An entry without `=` gets an empty value. */
-function asTable(text: string): unknown {
-  const pairs = asList(text).map(splitAtEquals);
-  return Object.fromEntries(pairs.map(([key, value = '']) => [key.trim(), value.trim()]));
-}
-
-/**
- * Units that people may write in a setting. The first word of a setting's description selects the
- * entry.
- */
-const UNITS: Readonly<
-  Record<string, { readonly example: string; readonly read: (text: string) => number | null }>
-> = {
-  bytes: {
-    example: '"2GB"',
-    read: (text) => {
-      const size = parseSize(text);
-      return size.ok ? size.value : null;
-    },
-  },
-  seconds: { example: '"10min"', read: (text) => durationIn(text, 1) },
-  days: { example: '"2d"', read: (text) => durationIn(text, 86_400) },
-};
-
-function durationIn(text: string, unitS: number): number | null {
-  const ms = durationMs(text);
-  return ms === null ? null : ms / MS_PER_SECOND / unitS;
-}
-
-function numberNote(kind: string, min: number, max: number, what: string): SettingNote {
-  const unit = UNITS[/^\w+/.exec(what)?.[0] ?? ''];
-  const also = unit === undefined ? '' : `, or a text such as ${unit.example}`;
-  return {
-    accepts: `${kind} from ${min} to ${max} (${what})${also}`,
-    fromText: (text) => {
-      const value = asNumber(text);
-      return typeof value === 'number' ? value : (unit?.read(text) ?? text);
-    },
-  };
-}
-
-/**
- * The schema of a whole number. If `what` begins with a key of UNITS, a text such as `"10min"` is
- * accepted, too.
- */
-const integer = (min: number, max: number, fallback: number, what: string) =>
-  withNote(
-    z.int().min(min).max(max).default(fallback),
-    numberNote('a whole number', min, max, what),
-  );
-const decimal = (min: number, max: number, fallback: number, what: string) =>
-  withNote(z.number().min(min).max(max).default(fallback), numberNote('a number', min, max, what));
-const flag = (fallback: boolean) =>
-  withNote(z.boolean().default(fallback), { accepts: 'true or false', fromText: asFlag });
-const optionalText = (schema: z.ZodString, accepts: string) =>
-  withNote(schema.default(''), { accepts, fromText: asText });
-
-const list = <T>(item: z.ZodType<T, string>, max: number, what: string, fallback: T[] = []) =>
-  withNote(z.array(item).max(max).default(fallback), {
-    accepts: `a list of at most ${max} ${what}`,
-    fromText: asList,
-  });
-
-function choice<const T extends readonly [string, ...string[]]>(values: T, fallback: T[number]) {
-  const accepts = `one of ${values.map((value) => `"${value}"`).join(', ')}`;
-  const schema = z.enum(values);
-  return withNote(schema.default(schema.parse(fallback) as NoInfer<z.output<typeof schema>>), {
-    accepts,
-    fromText: asText,
-  });
-}
 
 const isAbsolutePath = (text: string): boolean => text.startsWith('/') && !text.includes('\0');
 const pathText = z.string().max(4096);
@@ -186,9 +100,14 @@ const section = <Shape extends z.ZodRawShape>(shape: Shape) =>
 
 const sections = {
   overloaded: section({
-    cpu_percent: decimal(1, 100, 40, 'percent of all cores'),
-    load_per_core: decimal(0.01, 1000, 1, 'one-minute load average per core'),
-    memory_percent: decimal(1, 100, 80, 'percent of the memory'),
+    cpu_percent: decimal({ min: 1, max: 100, fallback: 40, what: 'percent of all cores' }),
+    load_per_core: decimal({
+      min: 0.01,
+      max: 1000,
+      fallback: 1,
+      what: 'one-minute load average per core',
+    }),
+    memory_percent: decimal({ min: 1, max: 100, fallback: 80, what: 'percent of the memory' }),
   }),
   exec: section({
     mode: choice(['shell', 'commands', 'off'], 'shell'),
@@ -217,9 +136,26 @@ const sections = {
       'names of variables, each possibly with a * at its end',
       ['*'],
     ),
-    timeout_max_s: integer(0, SECONDS_MAX, 0, 'seconds, 0 = no limit'),
-    output_max_bytes: integer(0, 1024 * GIB, 0, 'bytes of stdout and of stderr, 0 = no limit'),
-    stop_grace_s: decimal(0, STOP_GRACE_S_MAX, STOP_GRACE_S_MAX, 'seconds'),
+    timeout_max_s: integer({
+      min: 0,
+      max: SECONDS_MAX,
+      fallback: 0,
+      unit: 'seconds',
+      what: 'seconds, 0 = no limit',
+    }),
+    output_max_bytes: integer({
+      min: 0,
+      max: 1024 * GIB,
+      fallback: 0,
+      unit: 'bytes',
+      what: 'bytes of stdout and of stderr, 0 = no limit',
+    }),
+    stop_grace_s: decimal({
+      min: 0,
+      max: STOP_GRACE_S_MAX,
+      fallback: STOP_GRACE_S_MAX,
+      unit: 'seconds',
+    }),
     contain: choice(['auto', 'off'], 'auto'),
     launcher: withNote(
       z
@@ -246,35 +182,88 @@ const sections = {
   mcp: section({
     allow_destructive: flag(false),
     roots: list(pathText.refine(isAbsolutePath), PEERS_MAX, 'absolute paths of folders'),
-    timeout_s: integer(1, SECONDS_MAX, 3600, 'seconds of execution'),
-    wait_s: integer(0, SECONDS_MAX, 0, 'seconds, 0 = 110 for Claude Code, 45 for other clients'),
+    timeout_s: integer({
+      min: 1,
+      max: SECONDS_MAX,
+      fallback: 3600,
+      unit: 'seconds',
+      what: 'seconds of execution',
+    }),
+    wait_s: integer({
+      min: 0,
+      max: SECONDS_MAX,
+      fallback: 0,
+      unit: 'seconds',
+      what: 'seconds, 0 = 110 for Claude Code, 45 for other clients',
+    }),
   }),
-  queue: section({ jobs_max: integer(1, 4096, 4096, 'jobs') }),
+  queue: section({ jobs_max: integer({ min: 1, max: 4096, fallback: 4096, what: 'jobs' }) }),
   jobs: section({
-    reconnect_s: decimal(1, 86_400, DEFAULT_TIMEOUTS.reconnectMs / MS_PER_SECOND, 'seconds'),
-    terminal_reconnect_s: decimal(1, 604_800, 43_200, 'seconds'),
-    output_max_bytes: integer(MIB, 1024 * GIB, 512 * MIB, 'bytes of output kept of one job'),
-    keep_max_bytes: integer(
-      MIB,
-      1024 * GIB,
-      4 * GIB,
-      'bytes of output kept of all jobs that have ended',
-    ),
-    keep_days: integer(1, 3650, 7, 'days'),
-    keep_max: integer(10, 100_000, 10_000, 'jobs that have ended'),
+    reconnect_s: decimal({
+      min: 1,
+      max: 86_400,
+      fallback: DEFAULT_TIMEOUTS.reconnectMs / MS_PER_SECOND,
+      unit: 'seconds',
+    }),
+    terminal_reconnect_s: decimal({ min: 1, max: 604_800, fallback: 43_200, unit: 'seconds' }),
+    output_max_bytes: integer({
+      min: MIB,
+      max: 1024 * GIB,
+      fallback: 512 * MIB,
+      unit: 'bytes',
+      what: 'bytes of output kept of one job',
+    }),
+    keep_max_bytes: integer({
+      min: MIB,
+      max: 1024 * GIB,
+      fallback: 4 * GIB,
+      unit: 'bytes',
+      what: 'bytes of output kept of all jobs that have ended',
+    }),
+    keep_days: integer({ min: 1, max: 3650, fallback: 7, unit: 'days' }),
+    keep_max: integer({ min: 10, max: 100_000, fallback: 10_000, what: 'jobs that have ended' }),
     second_try: flag(true),
   }),
   sync: section({
-    ignored_bytes_max: integer(0, 1024 * GIB, 256 * MIB, 'bytes of ignored files for one command'),
-    ignored_files_max: integer(0, 1_000_000, 20_000, 'ignored files for one command'),
+    ignored_bytes_max: integer({
+      min: 0,
+      max: 1024 * GIB,
+      fallback: 256 * MIB,
+      unit: 'bytes',
+      what: 'bytes of ignored files for one command',
+    }),
+    ignored_files_max: integer({
+      min: 0,
+      max: 1_000_000,
+      fallback: 20_000,
+      what: 'ignored files for one command',
+    }),
     send_ahead: flag(true),
   }),
   workspaces: section({
-    files_max: integer(1, 1_000_000, 200_000, 'files of a project'),
-    project_bytes_max: integer(MIB, 1024 * GIB, 2 * GIB, 'bytes of a project'),
-    quota_bytes: integer(MIB, 1024 * GIB, 20 * GIB, 'bytes kept for one origin'),
-    keep_days: integer(1, 3650, 14, 'days'),
-    shelf_bytes_max: integer(MIB, 1024 * GIB, 2 * GIB, 'bytes on the shelf of one project'),
+    files_max: integer({ min: 1, max: 1_000_000, fallback: 200_000, what: 'files of a project' }),
+    project_bytes_max: integer({
+      min: MIB,
+      max: 1024 * GIB,
+      fallback: 2 * GIB,
+      unit: 'bytes',
+      what: 'bytes of a project',
+    }),
+    quota_bytes: integer({
+      min: MIB,
+      max: 1024 * GIB,
+      fallback: 20 * GIB,
+      unit: 'bytes',
+      what: 'bytes kept for one origin',
+    }),
+    keep_days: integer({ min: 1, max: 3650, fallback: 14, unit: 'days' }),
+    shelf_bytes_max: integer({
+      min: MIB,
+      max: 1024 * GIB,
+      fallback: 2 * GIB,
+      unit: 'bytes',
+      what: 'bytes on the shelf of one project',
+    }),
   }),
   share: section({
     on_battery: flag(false),
@@ -284,11 +273,11 @@ const sections = {
   upgrade: section({ accept: choice(['auto', 'admins', 'none'], 'auto') }),
   log: section({
     level: choice(['debug', 'info', 'warn', 'error'], 'info'),
-    bytes_max: integer(64 * KIB, GIB, 10 * MIB, 'bytes'),
+    bytes_max: integer({ min: 64 * KIB, max: GIB, fallback: 10 * MIB, unit: 'bytes' }),
   }),
   audit: section({
-    bytes_max: integer(64 * KIB, GIB, 8 * MIB, 'bytes'),
-    segments: integer(1, 1000, 8, 'files'),
+    bytes_max: integer({ min: 64 * KIB, max: GIB, fallback: 8 * MIB, unit: 'bytes' }),
+    segments: integer({ min: 1, max: 1000, fallback: 8, what: 'files' }),
   }),
 };
 
@@ -319,8 +308,7 @@ export const SETTINGS: ReadonlyMap<string, Setting> = new Map(
 export const SECTION_NAMES: readonly string[] = Object.keys(sections);
 
 function settingOf(path: Setting['path'], schema: z.ZodType): Setting {
-  const note = notes.get(schema);
-  return { path, accepts: note?.accepts ?? '', fromText: note?.fromText ?? asText };
+  return { path, ...noteOf(schema) };
 }
 
 /**
@@ -328,10 +316,11 @@ function settingOf(path: Setting['path'], schema: z.ZodType): Setting {
  * what is accepted.
  */
 export function parseHostPort(text: string): Result<DialAddress, string> {
-  const match = /^(?:\[([^[\]]+)\]|([^\s:[\]/]{1,253}))(?::(\d{1,5}))?$/.exec(text.trim());
-  const host = match?.[1] ?? match?.[2];
-  const port = match?.[3] === undefined ? DEFAULT_PORT : Number(match[3]);
-  const isBad = host === undefined || (match?.[1] !== undefined && !isIPv6(host)) || port > 65_535;
+  const [, inBrackets, plain, digits] = HOST_AND_PORT.exec(text.trim()) ?? [];
+  const host = inBrackets ?? plain;
+  const port = digits === undefined ? DEFAULT_PORT : Number(digits);
+
+  const isBad = host === undefined || (inBrackets !== undefined && !isIPv6(host)) || port > 65_535;
   if (isBad) return err(`"${text}" is not HOST:PORT or [IPV6]:PORT with a port up to 65535`);
   return ok({ host, port });
 }

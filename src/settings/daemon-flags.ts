@@ -19,8 +19,8 @@ const OLD_SPACE = '--initial-old-space-size=48';
 const GROWTH = '--heap-growing-percent=60';
 /**
  * V8 counts buffers as part of the heap until they are swept. If another thread does that later,
- *    relayed output seems to fill the heap, and causes up to ten times as many full collections
- *    (measured).
+ * relayed output seems to fill the heap, and causes up to ten times as many full collections
+ * (measured).
  */
 const SWEEPING = '--no-concurrent-array-buffer-sweeping';
 /**
@@ -66,15 +66,24 @@ const MDNS_FLAGS: readonly string[] = ['--mdns', '--no-mdns'];
  */
 export function mergedFlags(earlier: readonly string[], later: readonly string[]): string[] {
   const merged = new Map<string, readonly string[]>();
-  const words = [...earlier, ...later];
-  while (words.length > 0) {
-    const option = words.splice(0, MDNS_FLAGS.includes(words[0] ?? '') ? 1 : 2);
+  for (const option of optionsIn([...earlier, ...later])) {
     const key = keyOf(option);
-    if (merged.get(key)?.join(' ') === option.join(' ')) continue;
-    merged.delete(key);
+    // A repeated option keeps its place, and a changed one goes to the end.
+    if (merged.get(key)?.join(' ') !== option.join(' ')) merged.delete(key);
     merged.set(key, option);
   }
   return [...merged.values()].flat();
+}
+
+/** Groups words into options, each with its value if it takes one. */
+function optionsIn(words: readonly string[]): string[][] {
+  const unread = [...words];
+  const options: string[][] = [];
+  while (unread.length > 0) {
+    const takesValue = !MDNS_FLAGS.includes(unread[0] ?? '');
+    options.push(unread.splice(0, takesValue ? 2 : 1));
+  }
+  return options;
 }
 
 /** Options with the same key replace each other. */

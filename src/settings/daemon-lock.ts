@@ -1,31 +1,29 @@
+// Makes sure that only one daemon runs on a MESHWORK_HOME. The lock file names its holder by pid,
+// start time, boot and pid namespace, so that a process that got the same pid later is not taken
+// for the holder.
+// - L1: A lock file appears whole. It is written under another name and hard-linked, which fails if
+//   the name is taken.
+// - L2: Only the holder of a second lock, named after the nonce of a dead holder's file, may remove
+//   that file (`takeOver`). So nobody removes a file that a newcomer has just put there.
+// - L3: A holder releases only its own file (`release`).
 import { randomBytes } from 'node:crypto';
 import { linkSync, readFileSync, rmSync, statfsSync, unlinkSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { z } from 'zod';
+import { fileFault } from '../platform/file-fault.ts';
+import { ifThere, UNREADABLE } from '../platform/if-there.ts';
+import { readPidNamespace } from '../platform/system/linux.ts';
+import { system } from '../platform/system/this-system.ts';
 import {
+  cliCommand,
   MeshError,
   messageOf,
   nullOn,
-  cliCommand,
   parseJson,
   systemCodeOf,
 } from '../util/index.ts';
-import { readPidNamespace } from '../platform/system/linux.ts';
-import { fileFault } from '../platform/file-fault.ts';
-import { ifThere, UNREADABLE } from '../platform/if-there.ts';
-import { system } from '../platform/system/this-system.ts';
 
-/**
- * Makes sure that only one daemon runs on a MESHWORK_HOME. The lock file names its holder by pid,
- * start time, boot and pid namespace, so that a process that got the same pid later is not taken
- * for the holder.
- * - L1: A lock file appears whole. It is written under another name and hard-linked, which fails if
- *   the name is taken.
- * - L2: Only the holder of a second lock, named after the nonce of a dead holder's file, may remove
- *   that file (`takeOver`). So nobody removes a file that a newcomer has just put there.
- * - L3: A holder releases only its own file (`release`).
- */
 export interface Lock {
   release(): void;
 }
@@ -41,6 +39,7 @@ export interface LockOptions {
 
 const holderSchema = z.object({
   pid: z.int().positive(),
+  /** Tells the process from a later one with its pid. Empty if the system did not say. */
   start: z.string(),
   boot: z.string(),
   host: z.string(),
@@ -49,6 +48,7 @@ const holderSchema = z.object({
    * The holder saw the folder on a disk that other machines may share. Earlier releases do not say.
    */
   is_shared: z.boolean().optional(),
+  /** A random number, which tells this lock file from all others at its path. */
   nonce: z.string().regex(/^[0-9a-f]{16}$/),
 });
 type Holder = z.infer<typeof holderSchema>;
@@ -165,20 +165,26 @@ function mayBeShared(path: string): boolean {
 
 /** A holder that can't be looked up from here counts as alive, unless `holderAnswers` denies it. */
 async function isHeld(holder: Holder, self: Holder, options: LockOptions): Promise<boolean> {
-  if (self.boot !== '' && holder.boot !== '' && holder.boot !== self.boot) {
-    // After a reboot the holder is dead. A Mac changes its host name with the network, so another
-    // name means another machine only if the disk may be shared.
-    if (holder.host === self.host) return false;
-    return (
-      holder.is_shared === true ||
-      self.is_shared === true ||
-      ((await options.holderAnswers?.()) ?? false)
-    );
-  }
+  const isOtherBoot = self.boot !== '' && holder.boot !== '' && holder.boot !== self.boot;
+  if (isOtherBoot) return isHeldByOtherMachine(holder, self, options);
   if (holder.pid_namespace !== self.pid_namespace) return (await options.holderAnswers?.()) ?? true;
-  return holder.start === ''
-    ? system.process(holder.pid) !== null
-    : system.isStillRunning(holder.pid, holder.start);
+
+  if (holder.start === '') return system.process(holder.pid) !== null;
+  return system.isStillRunning(holder.pid, holder.start);
+}
+
+/**
+ * After a reboot the holder is dead. A Mac changes its host name with the network, so another name
+ * means another machine only if the disk may be shared, or if the holder answers.
+ */
+async function isHeldByOtherMachine(
+  holder: Holder,
+  self: Holder,
+  options: LockOptions,
+): Promise<boolean> {
+  if (holder.host === self.host) return false;
+  if (holder.is_shared === true || self.is_shared === true) return true;
+  return (await options.holderAnswers?.()) ?? false;
 }
 
 function release(path: string, holder: Holder): void {

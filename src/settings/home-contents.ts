@@ -193,23 +193,35 @@ function auditSegments(entries: readonly string[]): string[] {
  */
 export function writtenPaths(home: string, isOfNode: boolean): string[] {
   const entries = entriesOf(home);
+  const written = isOfNode
+    ? writtenInHomeOfNode(home, entries)
+    : entries.filter((path) => isWrittenByClient(path, entries));
+  return written.toSorted((one, other) => turnOf(one) - turnOf(other));
+}
+
+/** The user may have files of these two names, so they count only beside the shim itself. */
+const BESIDE_SHIM = ['shims/rules', 'shims/locks'];
+
+function isWrittenByClient(path: string, entries: readonly string[]): boolean {
+  if (BESIDE_SHIM.includes(path)) return entries.includes('shims/meshwork-shim');
+  return OF_CLIENTS.test(path);
+}
+
+function writtenInHomeOfNode(home: string, entries: readonly string[]): string[] {
   const segments = auditSegments(entries);
-  const isWritten = (path: string): boolean => {
-    if (OF_CLIENTS.test(path)) return true;
-    if (path === 'shims/rules' || path === 'shims/locks')
-      return entries.includes('shims/meshwork-shim');
-    if (!isOfNode) return false;
+  const isWrittenByNode = (path: string): boolean => {
     if (isFolder(join(home, path))) return NODE_FOLDERS.has(path) || isNamedById(path);
     return (
       isNodeFile(path) || isNamedById(path) || OF_A_START.test(path) || segments.includes(path)
     );
   };
-  const written = entries.filter(isWritten);
-  // Beside other files of the user, even such a line may be theirs.
-  const isConfigLast =
-    isOfNode && entries.includes(CONFIG) && written.length === entries.length - 1;
-  if (isConfigLast && holdsOnlyAName(join(home, CONFIG))) written.push(CONFIG);
-  return written.toSorted((a, b) => turnOf(a) - turnOf(b));
+  const written = entries.filter(
+    (path) => isWrittenByClient(path, entries) || isWrittenByNode(path),
+  );
+
+  // Beside other files of the user, even the line with the name may be theirs.
+  const isOnlyConfigLeft = entries.includes(CONFIG) && written.length === entries.length - 1;
+  return isOnlyConfigLeft && holdsOnlyAName(join(home, CONFIG)) ? [...written, CONFIG] : written;
 }
 
 const holdsOnlyAName = (file: string): boolean =>

@@ -1,10 +1,10 @@
 // Finds out whether another account could replace MESHWORK_HOME through a folder above it.
-import { readFileSync, realpathSync, statSync } from 'node:fs';
+import { readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { cliCommand } from '../util/index.ts';
 import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 import { withParents } from '../platform/with-parents.ts';
+import { cliCommand } from '../util/index.ts';
 
 const ROOT_UID = 0;
 /**
@@ -49,34 +49,43 @@ export function homeRisk(path: string): HomeRisk | null {
   for (const folder of new Set([...withParents(path), ...withParents(real)])) {
     const stats = ifThere(() => statSync(folder), NO_ACCESS);
     if (stats === null) continue;
+
     const isHome = folder === path || folder === real;
-    if (![uid, ROOT_UID, UNMAPPED_UID].includes(stats.uid)) {
-      const remedy = isHome ? `sudo chown -R ${uid} '${folder}'` : null;
-      return { what: `account ${stats.uid} owns ${folder}`, remedy };
-    }
-    if ((stats.mode & STICKY) !== 0 && !isHome) continue;
-    const sudo = stats.uid === uid ? '' : 'sudo ';
-    if ((stats.mode & BY_ALL) !== 0)
-      return {
-        what: `every account may write to ${folder}`,
-        remedy: `${sudo}chmod o-w '${folder}'`,
-      };
-    if ((stats.mode & BY_GROUP) !== 0 && isSharedGroup(stats.gid, uid))
-      return {
-        what: `group ${stats.gid} may write to ${folder}`,
-        remedy: `${sudo}chmod g-w '${folder}'`,
-      };
+    const risk = riskOfOwner(folder, stats, uid, isHome) ?? riskOfMode(folder, stats, uid, isHome);
+    if (risk !== null) return risk;
   }
   return null;
 }
 
-/** Resolves symbolic links, also in a path whose last parts do not exist yet. */
+function riskOfOwner(folder: string, stats: Stats, uid: number, isHome: boolean): HomeRisk | null {
+  if ([uid, ROOT_UID, UNMAPPED_UID].includes(stats.uid)) return null;
+
+  const remedy = isHome ? `sudo chown -R ${uid} '${folder}'` : null;
+  return { what: `account ${stats.uid} owns ${folder}`, remedy };
+}
+
+function riskOfMode(folder: string, stats: Stats, uid: number, isHome: boolean): HomeRisk | null {
+  const hasBit = (bit: number): boolean => (stats.mode & bit) !== 0;
+  if (hasBit(STICKY) && !isHome) return null;
+
+  const chmod = stats.uid === uid ? 'chmod' : 'sudo chmod';
+  if (hasBit(BY_ALL))
+    return { what: `every account may write to ${folder}`, remedy: `${chmod} o-w '${folder}'` };
+  if (hasBit(BY_GROUP) && isSharedGroup(stats.gid, uid))
+    return {
+      what: `group ${stats.gid} may write to ${folder}`,
+      remedy: `${chmod} g-w '${folder}'`,
+    };
+  return null;
+}
+
+/** Resolves symbolic links, also in a path whose last names do not exist yet. */
 function realPath(path: string): string {
+  const real = ifThere(() => realpathSync(path), NO_ACCESS);
+  if (real !== null) return real;
+
   const above = dirname(path);
-  return (
-    ifThere(() => realpathSync(path), NO_ACCESS) ??
-    (above === path ? path : join(realPath(above), basename(path)))
-  );
+  return above === path ? path : join(realPath(above), basename(path));
 }
 
 /**
@@ -85,21 +94,23 @@ function realPath(path: string): string {
 function isSharedGroup(gid: number, uid: number): boolean {
   // macOS keeps its accounts elsewhere, and has them all in one group.
   if (!system.hasAccountFiles) return true;
-  const lines = (file: string): string[][] =>
-    (ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '')
-      .split('\n')
-      .map((line) => line.split(':'));
-  const accounts = lines('/etc/passwd');
-  const trusted = new Set(
-    accounts.filter(([, , id]) => [uid, ROOT_UID].includes(Number(id))).map(([name]) => name),
-  );
-  const group = lines('/etc/group').find(([, , id]) => id === String(gid));
+
+  const accounts = fieldsOfLines('/etc/passwd').map(([name, , id, group]) => ({ name, id, group }));
+  const groups = fieldsOfLines('/etc/group').map(([, , id, members = '']) => ({ id, members }));
+  const group = groups.find(({ id }) => id === String(gid));
   // The group may come from a directory service such as LDAP. There, a user's private group has the
   // user's number.
   if (group === undefined) return gid !== uid;
-  const members = (group[3] ?? '').split(',').filter((name) => name !== '');
-  return (
-    members.some((name) => !trusted.has(name)) ||
-    accounts.some(([name, , , primary]) => primary === String(gid) && !trusted.has(name))
+
+  const trusted = new Set(
+    accounts.filter(({ id }) => [uid, ROOT_UID].includes(Number(id))).map(({ name }) => name),
   );
+  const listed = group.members.split(',').filter((name) => name !== '');
+  const byPrimaryGroup = accounts.filter((one) => one.group === group.id).map(({ name }) => name);
+  return [...listed, ...byPrimaryGroup].some((name) => !trusted.has(name));
+}
+
+function fieldsOfLines(file: string): string[][] {
+  const text = ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '';
+  return text.split('\n').map((line) => line.split(':'));
 }

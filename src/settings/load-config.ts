@@ -1,13 +1,14 @@
 // What has the user set, and what lies where in MESHWORK_HOME?
 //
 // `config-schema.ts` has every setting of a node with its range, default and unit. This file reads
-// them from config.toml, the environment and the flags of `up`, and explains a wrong value.
-// `daemon-flags.ts` keeps those flags for the next start, and `network-wish.ts` keeps a node off
-// the network at every start. `rules/command-pattern.ts` is the language in which settings name
-// commands. `home-paths.ts` names every file of a node, and `daemon-lock.ts` lets one daemon at a
-// time use them. The settings of a project, in .meshwork.toml, are read by
+// them from config.toml, the environment and the flags of `up`, and `setting-faults.ts` explains a
+// wrong value. `daemon-flags.ts` keeps those flags for the next start, and `network-wish.ts` keeps a
+// node off the network at every start. `rules/command-pattern.ts` is the language in which settings
+// name commands. The settings of a project, in .meshwork.toml, are read by
 // `src/sync/origin/project-settings.ts`.
-
+//
+// `home-paths.ts` names every file of a node. `ensure-home.ts` makes their folder, `remove-home.ts`
+// removes it, and `daemon-lock.ts` lets one daemon at a time use it.
 import { isNodeName, MeshError, NODE_NAME_CHARS_MAX } from '../util/index.ts';
 import {
   type Config,
@@ -16,15 +17,8 @@ import {
   type Setting,
   SETTINGS,
 } from './config-schema.ts';
-import {
-  type KnownSettings,
-  type Table,
-  didYouMean,
-  describeFault,
-  readSettingsFile,
-  tableOf,
-  valueAt,
-} from './toml-file.ts';
+import { describeFault, didYouMean, type KnownSettings } from './setting-faults.ts';
+import { readSettingsFile, type Table, tableOf, valueAt } from './toml-file.ts';
 
 /** Variables with the prefix `MESHWORK_` that are not settings. */
 const OTHER_VARIABLES: ReadonlySet<string> = new Set([
@@ -55,11 +49,13 @@ export interface ConfigFlags {
 export function loadConfig(file: string, env: NodeJS.ProcessEnv, flags: ConfigFlags = {}) {
   const read = readSettingsFile(file);
   if (!read.ok) throw badConfig(read.error);
-  const fromFile = parseTexts(read.value ?? {});
+
   // Each source is checked alone before merging, so that a message can name the place of the fault.
+  const fromFile = parseTexts(read.value ?? {});
   check(fromFile, (key) => `${file}: ${key}`);
   const { values: fromEnv, warnings } = readVariables(env);
   check(fromEnv, variableOf);
+
   const merged = mergeFlags(merge(fromFile, fromEnv), flags);
   return { config: check(merged, (key) => FLAG_NAMES[key] ?? key), warnings };
 }
@@ -78,10 +74,9 @@ export function nodeName(config: Config, host: string): string {
 
 export function slotCount(config: Config, cores: number): number {
   if (config.slots !== 'auto') return config.slots;
-  return Math.min(
-    config.exec.launcher === '' ? Infinity : CLUSTER_SLOTS_MAX,
-    Math.max(1, Math.ceil(cores)),
-  );
+
+  const slots = Math.max(1, Math.ceil(cores));
+  return config.exec.launcher === '' ? slots : Math.min(slots, CLUSTER_SLOTS_MAX);
 }
 
 const KNOWN: KnownSettings = {
@@ -99,27 +94,28 @@ const FLAG_NAMES: Readonly<Record<string, string>> = {
   labels: '--label',
 };
 
-function readVariables(env: Readonly<Record<string, string | undefined>>): {
-  values: Table;
-  warnings: string[];
-} {
+function readVariables(env: NodeJS.ProcessEnv): { values: Table; warnings: string[] } {
   const byVariable = new Map([...SETTINGS].map(([key, setting]) => [variableOf(key), setting]));
-  const variables = [...byVariable.keys()];
+
   const values: Record<string, unknown> = {};
-  const warnings: string[] = [];
+  const unknown: string[] = [];
   for (const [variable, text] of Object.entries(env)) {
     if (!variable.startsWith(PREFIX) || text === undefined || OTHER_VARIABLES.has(variable))
       continue;
+
     const setting = byVariable.get(variable);
-    if (setting !== undefined) put(values, setting.path, text);
-    else
-      warnings.push(
-        `the variable ${variable} is no setting and is ignored${didYouMean(variable, variables)}`,
-      );
+    if (setting === undefined) unknown.push(variable);
+    else put(values, setting.path, text);
   }
+
+  const warnings = unknown.map((variable) => {
+    const suggestion = didYouMean(variable, [...byVariable.keys()]);
+    return `the variable ${variable} is no setting and is ignored${suggestion}`;
+  });
   return { values: parseTexts(values), warnings };
 }
 
+/** Sets a value in a table, or in a copy of one of its sections. */
 function put(
   values: Record<string, unknown>,
   [first, second]: Setting['path'],
@@ -155,9 +151,8 @@ function mergeFlags(values: Table, flags: ConfigFlags): Table {
     if (flags[key] !== undefined) merged[key] = flags[key];
   }
   if (flags.peers !== undefined && flags.peers.length > 0) {
-    merged['peers'] = [
-      ...new Set([...(Array.isArray(values['peers']) ? values['peers'] : []), ...flags.peers]),
-    ];
+    const earlier = Array.isArray(values['peers']) ? values['peers'] : [];
+    merged['peers'] = [...new Set([...earlier, ...flags.peers])];
   }
   if (flags.labels !== undefined)
     merged['labels'] = { ...tableOf(values['labels']), ...flags.labels };

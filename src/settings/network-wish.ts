@@ -11,7 +11,8 @@ import { ifThere } from '../platform/if-there.ts';
 import { readJsonFile, writeJsonFile } from '../platform/json-file.ts';
 import type { DialAddress } from '../protocol/membership.ts';
 import { parseHostPort, SETTINGS } from './config-schema.ts';
-import { ensureHome, type Home } from './home-paths.ts';
+import { ensureHome } from './ensure-home.ts';
+import type { Home } from './home-paths.ts';
 
 const requestSchema = z.object({ listen: z.string().optional(), mdns: z.boolean().optional() });
 

@@ -1,8 +1,8 @@
 // Gives a socket in MESHWORK_HOME an address that is short enough for the system.
 import { closeSync, constants, fstatSync, openSync, statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import { MeshError, systemCodeOf } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
+import { MeshError, systemCodeOf } from '../util/index.ts';
 
 /**
  * Size of `sun_path` (unix(7)) without its closing NUL. Some systems silently cut off a longer
@@ -39,31 +39,34 @@ export function socketAddress(path: string): string {
 
 function folderDescriptor(folder: string): number {
   try {
-    const now = statSync(folder);
-    const open = openFolders.get(folder);
-    if (open !== undefined) {
-      const then = fstatSync(open);
-      if (then.ino === now.ino && then.dev === now.dev) return open;
-      // The folder was removed and made again (`leave --purge`), so the descriptor belongs to the
-      // old one.
-      openFolders.delete(folder);
-      closeSync(open);
-    }
-    if (openFolders.size >= OPEN_FOLDERS_MAX) {
-      throw new MeshError(
-        'limit',
-        `More than ${OPEN_FOLDERS_MAX} folders with long socket paths are in use.`,
-      );
-    }
-    const descriptor = openSync(folder, constants.O_RDONLY | constants.O_DIRECTORY);
-    openFolders.set(folder, descriptor);
-    return descriptor;
+    closeIfReplaced(folder);
+    return openFolders.get(folder) ?? openFolder(folder);
   } catch (error) {
     if (!['ENOENT', 'ENOTDIR'].includes(systemCodeOf(error))) throw error;
-    throw new MeshError(
-      'daemon_not_running',
-      `The folder ${folder} does not exist: no daemon runs there.`,
-      error,
-    );
+    const text = `The folder ${folder} does not exist: no daemon runs there.`;
+    throw new MeshError('daemon_not_running', text, error);
   }
+}
+
+/** If the folder was removed and made again (`leave --purge`), its descriptor is the old one's. */
+function closeIfReplaced(folder: string): void {
+  const atPath = statSync(folder);
+  const descriptor = openFolders.get(folder);
+  if (descriptor === undefined) return;
+
+  const opened = fstatSync(descriptor);
+  if (opened.ino === atPath.ino && opened.dev === atPath.dev) return;
+  openFolders.delete(folder);
+  closeSync(descriptor);
+}
+
+function openFolder(folder: string): number {
+  if (openFolders.size >= OPEN_FOLDERS_MAX) {
+    const text = `More than ${OPEN_FOLDERS_MAX} folders with long socket paths are in use.`;
+    throw new MeshError('limit', text);
+  }
+
+  const descriptor = openSync(folder, constants.O_RDONLY | constants.O_DIRECTORY);
+  openFolders.set(folder, descriptor);
+  return descriptor;
 }

@@ -1,26 +1,22 @@
-// Reads TOML settings files, and explains their errors with the place and a suggestion.
+// Reads meshwork's settings files, which are TOML, and says where one has a fault of syntax.
 import { constants, fstatSync, openSync, readFileSync } from 'node:fs';
 import { parse as parseToml, TomlError } from 'smol-toml';
-import type { z } from 'zod';
+import { closing } from '../platform/descriptors.ts';
+import { UNREADABLE, whenThere } from '../platform/if-there.ts';
+import { type FileStart, userFiles } from '../platform/user-files.ts';
 import {
-  editDistance,
   err,
   isTable,
   messageOf,
   MIB,
+  normalisedText,
   ok,
   type Result,
-  shortened,
   systemCodeOf,
   textOfBytes,
-  normalisedText,
 } from '../util/index.ts';
-import { type FileStart, userFiles } from '../platform/user-files.ts';
-import { UNREADABLE, whenThere } from '../platform/if-there.ts';
-import { closing } from '../platform/descriptors.ts';
 
 const SETTINGS_FILE_BYTES_MAX = MIB;
-const SHOWN_CHARS_MAX = 120;
 
 export type Table = { readonly [key: string]: unknown };
 
@@ -34,19 +30,23 @@ export function readSettingsFile(file: string): ReadResult {
   let start: FileStart | null;
   try {
     // Without O_NONBLOCK, a FIFO of that name would block the daemon for ever.
-    start = closing(openSync(file, constants.O_RDONLY | constants.O_NONBLOCK), (fd) => {
-      const stats = fstatSync(fd);
-      const isWhole = stats.size <= SETTINGS_FILE_BYTES_MAX;
-      return stats.isFile()
-        ? { bytes: isWhole ? readFileSync(fd) : Buffer.alloc(0), isWhole }
-        : null;
-    });
+    start = closing(openSync(file, constants.O_RDONLY | constants.O_NONBLOCK), readOpenFile);
   } catch (error) {
     return readFailure(file, error);
   }
   return parseSettings(file, start);
 }
 
+/** Null if it is no regular file. Of one that is too large, nothing is read. */
+function readOpenFile(descriptor: number): FileStart | null {
+  const stats = fstatSync(descriptor);
+  if (!stats.isFile()) return null;
+
+  const isWhole = stats.size <= SETTINGS_FILE_BYTES_MAX;
+  return { bytes: isWhole ? readFileSync(descriptor) : Buffer.alloc(0), isWhole };
+}
+
+/** Like `readSettingsFile`, for a path of the user's, which the main thread must not touch. */
 export const readUserSettingsFile = (file: string): Promise<ReadResult> =>
   userFiles.readStart(file, SETTINGS_FILE_BYTES_MAX).then(
     (start) => parseSettings(file, start),
@@ -84,17 +84,26 @@ function parseSettings(file: string, start: FileStart | null): ReadResult {
 export function parseSettingsBytes(file: string, bytes: string): Result<Table, string> {
   const text = textOfBytes(normalisedText(bytes));
   if (text.includes('\0')) return err(`${file} is not saved as UTF-8`);
+
+  const lines = text.split('\n');
   try {
-    return ok(parseLines(text.split('\n')));
+    return ok(parseLines(lines));
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
-    const { line, column, message } = error;
-    const [what = ''] = message.split('\n');
-    const remedy = what.includes('redefine')
-      ? '. This is set above already: remove one of the two'
-      : quotesRemedy(text.split('\n')[line - 1] ?? '');
-    return err(`${file}, line ${line}, column ${column}: ${what}${remedy}`);
+    return err(`${file}, ${describeSyntaxError(error, lines)}`);
   }
+}
+
+function describeSyntaxError(
+  { line, column, message }: TomlError,
+  lines: readonly string[],
+): string {
+  const [what = ''] = message.split('\n');
+  // The parser's errors have no code, so only its message tells that a key is there twice.
+  const remedy = what.includes('redefine')
+    ? '. This is set above already: remove one of the two'
+    : quotesRemedy(lines[line - 1] ?? '');
+  return `line ${line}, column ${column}: ${what}${remedy}`;
 }
 
 /** Word processors write these in the place of plain quotes. */
@@ -123,88 +132,22 @@ function parseLines(lines: readonly string[], fixedCount = 0): Table {
     return parseToml(lines.join('\n'));
   } catch (error) {
     if (!(error instanceof TomlError) || fixedCount >= FIXED_LINES_MAX) throw error;
-    const [, key, value = ''] = BARE_VALUE.exec(lines[error.line - 1] ?? '') ?? [];
-    const isFlag = /^(true|false)$/i.test(value);
-    if (!isFlag && !/^\d.*[a-z]/i.test(value)) throw error;
-    return parseLines(
-      lines.with(error.line - 1, `${key}${isFlag ? value.toLowerCase() : `"${value}"`}`),
-      fixedCount + 1,
-    );
+
+    const at = error.line - 1;
+    const corrected = asValidToml(lines[at] ?? '');
+    if (corrected === null) throw error;
+    return parseLines(lines.with(at, corrected), fixedCount + 1);
   }
+}
+
+/** Corrects a line whose value is a flag in another case, or a number with a unit; else null. */
+function asValidToml(line: string): string | null {
+  const [, key, value = ''] = BARE_VALUE.exec(line) ?? [];
+  if (/^(true|false)$/i.test(value)) return `${key}${value.toLowerCase()}`;
+  return /^\d.*[a-z]/i.test(value) ? `${key}"${value}"` : null;
 }
 
 export const tableOf = (value: unknown): Table => (isTable(value) ? { ...value } : {});
 
 export const valueAt = (values: Table, path: readonly string[]): unknown =>
   path.reduce<unknown>((value, key) => tableOf(value)[key], values);
-
-export const shownValue = (value: unknown): string =>
-  shortened(JSON.stringify(value) ?? String(value), SHOWN_CHARS_MAX);
-
-export interface KnownSettings {
-  /** What each setting accepts, by its dotted name; completes "must be …". */
-  readonly accepts: ReadonlyMap<string, string>;
-  readonly sections: readonly string[];
-  /** Completes "is not …". */
-  readonly kind: string;
-}
-
-/**
- * Describes one fault of the settings.
- * @param placeOf names a setting by the place where it was given
- */
-export function describeFault(
-  issues: readonly z.core.$ZodIssue[],
-  values: Table,
-  { accepts, sections, kind }: KnownSettings,
-  placeOf: (name: string) => string = (name) => name,
-): string {
-  // An unknown key comes first, since a misspelt name is often the cause of other faults.
-  const issue = issues.find(({ code }) => code === 'unrecognized_keys') ?? issues[0];
-  if (issue?.code === 'unrecognized_keys') {
-    const key = [...issue.path.map(String), issue.keys[0] ?? ''].join('.');
-    return `${placeOf(key)} is not ${kind}${didYouMean(key, [...accepts.keys(), ...sections])}`;
-  }
-  const path = issue?.path.map(String) ?? [];
-  const [first = ''] = path;
-  const name = [path.slice(0, 2).join('.'), first].find((candidate) => accepts.has(candidate));
-  const given = shownValue(valueAt(values, name?.split('.') ?? path));
-  if (name === undefined)
-    return `${placeOf(first)} = ${given}: must be a table, written as [${first}]`;
-  // The check of a single list entry has a more exact message than the whole list.
-  const detail =
-    issue?.code === 'custom' && issue.message !== 'Invalid input' ? ` (${issue.message})` : '';
-  return `${placeOf(name)} = ${given}: must be ${accepts.get(name)}${detail}`;
-}
-
-/**
- * Builds the end of a message that suggests the most similar valid name, however much it differs.
- */
-export function didYouMean(given: string, valid: readonly string[]): string {
-  const nearest = nearestOf(given, valid);
-  return nearest === null ? '' : `; did you mean ${nearest}?`;
-}
-
-/**
- * The valid name with the fewest edits to the given one, however many; null if `valid` is empty.
- */
-export function nearestOf(given: string, valid: readonly string[]): string | null {
-  let best: string | null = null;
-  let bestScore = Infinity;
-  for (const name of valid) {
-    // If at least half of the last part matches, the key may be in the wrong section, which counts
-    // as one edit.
-    const inKey = editDistance(lastPart(given), lastPart(name));
-    const score = Math.min(
-      editDistance(given, name),
-      2 * inKey <= lastPart(given).length ? inKey + 1 : Infinity,
-    );
-    if (score < bestScore) {
-      best = name;
-      bestScore = score;
-    }
-  }
-  return best;
-}
-
-const lastPart = (name: string): string => name.slice(name.lastIndexOf('.') + 1);

@@ -2,11 +2,16 @@
 // matched against them.
 import { err, ok, type Result } from '../../util/index.ts';
 
-/**
- * `bound` acts on this machine's state, `heavy` is worth sending away, `light` is not, `other` is
- * unknown.
- */
-export type CommandClass = 'bound' | 'heavy' | 'other' | 'light';
+/** What a command's words say about where it should run. */
+export type CommandClass =
+  /** It acts on this machine's state, and so must stay. */
+  | 'bound'
+  /** It is worth sending to another node. */
+  | 'heavy'
+  /** Nothing is known of it. */
+  | 'other'
+  /** It is too quick to be worth sending. */
+  | 'light';
 
 /** One word of a command. */
 export interface CommandArg {
@@ -16,7 +21,7 @@ export interface CommandArg {
   /** The word as it was typed, if it names a program by a variable: `$CC`. */
   readonly written?: string;
   /**
-   * The word's possible expansions, if a shell reads it. NUL and a sign stand for a part that the
+   * The word's possible expansions, if a shell reads it. NUL and a sign stand for text that the
    * shell fills in.
    */
   readonly paths?: readonly string[];
@@ -33,6 +38,7 @@ export interface CommandPattern {
   readonly name: string;
   readonly operands: readonly string[];
   readonly options: readonly string[];
+  /** It ends with `$`. */
   readonly ends: boolean;
   /**
    * The number of words, one with a `*` counting half. The pattern with the highest weight wins.
@@ -52,6 +58,7 @@ export function parsePattern(source: string): Result<CommandPattern, string> {
   }
   if (name.startsWith('-') || name === '$')
     return err(`the pattern "${source}" begins with no command`);
+
   const ends = words.at(-1) === '$';
   const rest = words.slice(1, ends ? -1 : undefined);
   const operands = rest.filter((word) => !word.startsWith('-'));
@@ -220,10 +227,18 @@ const valuedOptionsOf = (name: string): ReadonlySet<string> => new Set(VALUED_OP
  */
 export function nextOperand(name: string, args: readonly CommandArg[], at: number): number {
   const valued = valuedOptionsOf(name);
-  let i = at;
-  for (let arg = args[i]; arg?.text.startsWith('-') === true; arg = args[i])
-    i += valued.has(arg.text) ? 2 : 1;
-  return i;
+  let next = at;
+  for (let arg = args[next]; arg?.text.startsWith('-') === true; arg = args[next])
+    next += valued.has(arg.text) ? 2 : 1;
+  return next;
+}
+
+/** How many first words only say where or with what a tool works, and not what it does. */
+function leadingWordsOf(name: string, args: readonly CommandArg[]): number {
+  const first = args[0]?.text ?? '';
+  // `yarn workspace NAME add x` counts as `yarn add x`.
+  if (name === 'yarn' && first === 'workspace') return 2;
+  return RUSTUP_PROXIES.has(name) && first.startsWith('+') ? 1 : 0;
 }
 
 /** Sorts a command's words into operands and options. Values of VALUED_OPTIONS are neither. */
@@ -231,18 +246,19 @@ export function operandsOf(name: string, args: readonly CommandArg[]): Operands 
   const valued = valuedOptionsOf(name);
   const operands: string[] = [];
   const options = new Set<string>();
-  let literal = false;
-  // `yarn workspace NAME add x` counts as `yarn add x`.
-  for (let i = name === 'yarn' && args[0]?.text === 'workspace' ? 2 : 0; i < args.length; i++) {
-    const text = args[i]?.text ?? '';
-    if (i === 0 && RUSTUP_PROXIES.has(name) && text.startsWith('+')) continue;
-    if (literal || !text.startsWith('-') || text === '-') operands.push(text);
-    else if (text === '--') literal = true;
-    else {
+
+  let isAfterDashes = false;
+  for (let at = leadingWordsOf(name, args); at < args.length; at++) {
+    const text = args[at]?.text ?? '';
+    if (isAfterDashes || !text.startsWith('-') || text === '-') {
+      operands.push(text);
+    } else if (text === '--') {
+      isAfterDashes = true;
+    } else {
       // `--watch=false` does not count as `--watch`, but a pattern may name it in full.
       options.add(text);
       if (!OPTION_OFF.test(text)) options.add(text.split('=', 1)[0] ?? text);
-      if (valued.has(text)) i += 1;
+      if (valued.has(text)) at += 1;
     }
   }
   return { operands, options };

@@ -13,14 +13,8 @@ import {
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { PREPARE_INPUTS_MAX } from '../../protocol/sync/tree-session.ts';
 import { patternFaults } from '../../settings/rules/command-pattern.ts';
-import {
-  describeFault,
-  type KnownSettings,
-  maySet,
-  parseSettingsBytes,
-  readUserSettingsFile,
-  shownValue,
-} from '../../settings/toml-file.ts';
+import { describeFault, type KnownSettings, shownValue } from '../../settings/setting-faults.ts';
+import { maySet, parseSettingsBytes, readUserSettingsFile } from '../../settings/toml-file.ts';
 
 /**
  * The settings file in a project's root. It is sent to nodes, but their changes to it wait for

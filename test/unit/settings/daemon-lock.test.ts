@@ -44,16 +44,28 @@ describe('the daemon lock', () => {
     });
   });
 
-  it('the daemon lock has one holder at a time, who is named', async () => {
+  it('the daemon lock names its holder to a second process that wants it', async () => {
     const path = join(folder(), 'daemon.lock');
-    const lock = await acquireLock(path);
+    await acquireLock(path);
     await expect(acquireLock(path)).rejects.toMatchObject({
       code: 'already_running',
       message: expect.stringContaining(`pid ${process.pid}`),
     });
+  });
+
+  it('the daemon lock is free again after its release, even after a second one', async () => {
+    const path = join(folder(), 'daemon.lock');
+    const lock = await acquireLock(path);
     lock.release();
     lock.release();
     (await acquireLock(path)).release();
+  });
+
+  it('the daemon lock leaves no file behind, also of an attempt that was refused', async () => {
+    const path = join(folder(), 'daemon.lock');
+    const lock = await acquireLock(path);
+    await expect(acquireLock(path)).rejects.toThrow('already runs');
+    lock.release();
     expect(readdirSync(join(path, '..'))).toEqual([]);
   });
 
@@ -62,8 +74,11 @@ describe('the daemon lock', () => {
     lock.release();
   });
 
-  it('the daemon lock is taken where the pid belongs to another process by now, or to another boot', async () => {
+  it('the daemon lock is taken where the pid belongs to another process by now', async () => {
     (await acquireLock(lockFile({ start: '1' }))).release();
+  });
+
+  it('the daemon lock is taken from a holder of another boot', async () => {
     (await acquireLock(lockFile({ boot: 'another boot' }))).release();
   });
 
@@ -76,25 +91,46 @@ describe('the daemon lock', () => {
     });
   });
 
-  it('the daemon lock is taken after a reboot under another host name, unless the disk is a shared one or the holder answers', async () => {
-    const path = lockFile({ boot: 'other', host: 'name-in-another-network' });
-    await expect(acquireLock(path, { holderAnswers: async () => true })).rejects.toThrow(
-      'already runs',
-    );
-    const isOwnDisk = vi.spyOn(system, 'isOwnDisk').mockReturnValue(false);
-    onTestFinished(() => isOwnDisk.mockRestore());
-    await expect(acquireLock(path)).rejects.toThrow('on name-in-another-network');
-    isOwnDisk.mockReturnValue(true);
-    (await acquireLock(path)).release();
+  const UNDER_OTHER_NAME = { boot: 'other', host: 'name-in-another-network' };
+
+  function pretendDisk({ isOwn }: { readonly isOwn: boolean }): void {
+    const spy = vi.spyOn(system, 'isOwnDisk').mockReturnValue(isOwn);
+    onTestFinished(() => spy.mockRestore());
+  }
+
+  it("the daemon lock on this machine's own disk is taken after a reboot under another host name", async () => {
+    pretendDisk({ isOwn: true });
+    (await acquireLock(lockFile(UNDER_OTHER_NAME))).release();
   });
 
-  it('the daemon lock of another container is taken only if its holder does not answer', async () => {
-    const path = lockFile({ pid_namespace: 'pid:[1]', host: 'old-container' });
-    await expect(acquireLock(path)).rejects.toMatchObject({ code: 'already_running' });
-    await expect(acquireLock(path, { holderAnswers: async () => true })).rejects.toMatchObject({
-      code: 'already_running',
-    });
-    (await acquireLock(path, { holderAnswers: async () => false })).release();
+  it('the daemon lock of another boot and host name is not taken if its holder answers', async () => {
+    const options = { holderAnswers: async () => true };
+    await expect(acquireLock(lockFile(UNDER_OTHER_NAME), options)).rejects.toThrow('already runs');
+  });
+
+  it('the daemon lock of another boot and host name is not taken on a shared disk', async () => {
+    pretendDisk({ isOwn: false });
+    await expect(acquireLock(lockFile(UNDER_OTHER_NAME))).rejects.toThrow(
+      'on name-in-another-network',
+    );
+  });
+
+  const OF_CONTAINER = { pid_namespace: 'pid:[1]', host: 'old-container' };
+
+  it.each([
+    { holder: 'is not asked', options: {} },
+    { holder: 'answers', options: { holderAnswers: async () => true } },
+  ])(
+    'the daemon lock of another container is not taken if its holder $holder',
+    async ({ options }) => {
+      await expect(acquireLock(lockFile(OF_CONTAINER), options)).rejects.toMatchObject({
+        code: 'already_running',
+      });
+    },
+  );
+
+  it('the daemon lock of another container is taken if its holder does not answer', async () => {
+    (await acquireLock(lockFile(OF_CONTAINER), { holderAnswers: async () => false })).release();
   });
 
   it('the daemon lock is never guessed about when the file is not a lock', async () => {
@@ -170,8 +206,11 @@ describe.runIf(thorough)('the daemon lock between processes', () => {
 });
 
 describe('the identity of a process', () => {
-  it('the identity of a process names a living one and no other', async () => {
+  it('the identity of a living process stays the same', () => {
     expect(system.process(process.pid)?.startTag).toBe(system.process(process.pid)?.startTag);
+  });
+
+  it('a process that has ended has no identity', async () => {
     expect(system.process(await pidOfTheDead())).toBeNull();
   });
 });

@@ -10,8 +10,10 @@ import {
 import { connect, createServer } from 'node:net';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
-import { ensureHome, homeAt, removeHome, resolveHome } from '../../../src/settings/home-paths.ts';
+import { describe, expect, it, type TestContext } from 'vitest';
+import { ensureHome } from '../../../src/settings/ensure-home.ts';
+import { homeAt, resolveHome } from '../../../src/settings/home-paths.ts';
+import { removeHome } from '../../../src/settings/remove-home.ts';
 import { SOCKET_PATH_BYTES_MAX, socketAddress } from '../../../src/settings/socket-address.ts';
 import { saveName } from '../../../src/settings/save-name.ts';
 import { filesBelow, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
@@ -19,14 +21,26 @@ import { filesBelow, temporaryFolders, writeTree } from '../../fixtures/temporar
 const folder = temporaryFolders();
 
 describe('MESHWORK_HOME', () => {
-  it('MESHWORK_HOME is --home, else the variable, else the place of this platform', () => {
+  it('MESHWORK_HOME is --home, even if the variable names another', () => {
     expect(resolveHome('/a/../b', { MESHWORK_HOME: '/c' }).path).toBe('/b');
+  });
+
+  it('MESHWORK_HOME is the variable if there is no --home', () => {
     expect(resolveHome(undefined, { MESHWORK_HOME: '/c' }).path).toBe('/c');
+  });
+
+  it('a relative MESHWORK_HOME begins at the current folder', () => {
     expect(resolveHome('relative', {}).path).toBe(join(process.cwd(), 'relative'));
+  });
+
+  it('MESHWORK_HOME is the place of this platform if the variable is empty', () => {
     const byDefault = resolveHome(undefined, { MESHWORK_HOME: '' }).path;
     expect(byDefault.endsWith('/meshwork')).toBe(true);
     if (process.env['XDG_DATA_HOME'] === undefined)
       expect(byDefault.startsWith(homedir())).toBe(true);
+  });
+
+  it('an empty --home is refused', () => {
     expect(() => resolveHome('', {})).toThrow(expect.objectContaining({ code: 'bad_argument' }));
   });
 
@@ -34,14 +48,23 @@ describe('MESHWORK_HOME', () => {
     const home = homeAt(join(folder(), 'new/home'));
     ensureHome(home);
     expect(statSync(home.path).mode & 0o777).toBe(0o700);
-    ensureHome(home);
   });
 
-  it('MESHWORK_HOME keeps the mode of a folder that exists, but is none that everybody writes in', () => {
+  it('a MESHWORK_HOME that meshwork has made is accepted the next time', () => {
+    const home = homeAt(join(folder(), 'new/home'));
+    ensureHome(home);
+    expect(() => ensureHome(home)).not.toThrow();
+  });
+
+  it('MESHWORK_HOME keeps the mode of a folder that exists', () => {
     const path = folder();
     chmodSync(path, 0o755);
     ensureHome(homeAt(path));
     expect(statSync(path).mode & 0o777).toBe(0o755);
+  });
+
+  it('MESHWORK_HOME is refused if everybody may write in it', () => {
+    const path = folder();
     chmodSync(path, 0o1777);
     expect(() => ensureHome(homeAt(path))).toThrow(
       expect.objectContaining({ code: 'home_not_writable' }),
@@ -97,18 +120,20 @@ describe('MESHWORK_HOME', () => {
     },
   );
 
-  it('MESHWORK_HOME is refused below a file, naming it', () => {
-    const file = join(folder(), 'file');
-    writeFileSync(file, '');
-    for (const path of [file, join(file, 'home')]) {
-      expect(() => ensureHome(homeAt(path))).toThrow(
-        expect.objectContaining({
-          code: 'home_not_writable',
-          message: expect.stringContaining(path),
-        }),
-      );
-    }
-    expect(readFileSync(file, 'utf8')).toBe('');
+  it.each([
+    { where: 'at a file', name: 'file' },
+    { where: 'below a file', name: 'file/home' },
+  ])('MESHWORK_HOME is refused $where, which stays as it is', ({ name }) => {
+    const base = folder();
+    const path = join(base, name);
+    writeFileSync(join(base, 'file'), '');
+    expect(() => ensureHome(homeAt(path))).toThrow(
+      expect.objectContaining({
+        code: 'home_not_writable',
+        message: expect.stringContaining(path),
+      }),
+    );
+    expect(readFileSync(join(base, 'file'), 'utf8')).toBe('');
   });
 
   it.runIf(process.platform === 'linux')(
@@ -147,28 +172,53 @@ describe('socketAddress', () => {
     expect(socketAddress(longest)).toBe(longest);
   });
 
-  it('socketAddress reaches a socket whose path is too long, on Linux', async (context) => {
-    if (process.platform !== 'linux') return context.skip('only Linux has /proc/self/fd');
+  /** A socket's path that is too long, in a folder that exists. */
+  function longPathOnLinux(context: TestContext): string {
+    if (process.platform !== 'linux') context.skip('only Linux has /proc/self/fd');
     const path = long(folder());
     mkdirSync(join(path, '..'), { recursive: true });
+    return path;
+  }
+
+  const close = (server: ReturnType<typeof createServer>) =>
+    new Promise((resolve) => server.close(resolve));
+
+  it('socketAddress reaches a socket whose path is too long, on Linux', async (context) => {
+    const path = longPathOnLinux(context);
     const server = await listenAt(socketAddress(path));
     expect(statSync(path).isSocket()).toBe(true);
     expect(await readFrom(socketAddress(path))).toBe('hello');
-    expect(socketAddress(path)).toBe(socketAddress(path));
-    await new Promise((resolve) => server.close(resolve));
-    expect(() => statSync(path)).toThrow('ENOENT');
-    // Removed and made again: another folder, which the descriptor must be of.
-    rmSync(join(path, '..'), { recursive: true });
-    mkdirSync(join(path, '..'), { recursive: true });
-    const second = await listenAt(socketAddress(path));
-    expect(statSync(path).isSocket()).toBe(true);
-    await new Promise((resolve) => second.close(resolve));
+    await close(server);
   });
 
-  it('socketAddress is an error that says what to do, elsewhere and for a folder that is not there', (context) => {
-    const path = long(folder());
+  it('socketAddress is the same each time for a path that is too long', (context) => {
+    const path = longPathOnLinux(context);
+    expect(socketAddress(path)).toBe(socketAddress(path));
+  });
+
+  it('a socket whose path is too long is removed when its server closes', async (context) => {
+    const path = longPathOnLinux(context);
+    await close(await listenAt(socketAddress(path)));
+    expect(() => statSync(path)).toThrow('ENOENT');
+  });
+
+  it('socketAddress leads into the new folder if the old one was removed and made again', async (context) => {
+    const path = longPathOnLinux(context);
+    socketAddress(path);
+    rmSync(join(path, '..'), { recursive: true });
+    mkdirSync(join(path, '..'), { recursive: true });
+
+    const server = await listenAt(socketAddress(path));
+    expect(statSync(path).isSocket()).toBe(true);
+    await close(server);
+  });
+
+  it('socketAddress is an error for a long path whose folder is not there', () => {
     const code = process.platform === 'linux' ? 'daemon_not_running' : 'limit';
-    expect(() => socketAddress(path)).toThrow(expect.objectContaining({ code }));
+    expect(() => socketAddress(long(folder()))).toThrow(expect.objectContaining({ code }));
+  });
+
+  it('socketAddress is an error for a socket whose own name is too long', (context) => {
     if (process.platform !== 'linux') return context.skip('only Linux takes long folders');
     expect(() => socketAddress(join(folder(), 'x'.repeat(150)))).toThrow(
       expect.objectContaining({ code: 'limit' }),

@@ -1,7 +1,8 @@
 import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { ensureHome, homeAt } from '../../../src/settings/home-paths.ts';
+import { ensureHome } from '../../../src/settings/ensure-home.ts';
+import { homeAt } from '../../../src/settings/home-paths.ts';
 import { homeNotice } from '../../../src/settings/home-risk.ts';
 import { isLacking, lacks } from '../../fixtures/needs.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
@@ -55,23 +56,32 @@ describe('a new MESHWORK_HOME', () => {
     expect(homeNotice(path)).toBeNull();
   });
 
-  it('a new MESHWORK_HOME is refused below a folder in which everybody may rename it, by whatever path', () => {
+  it('a new MESHWORK_HOME is refused below a folder in which everybody may rename it', () => {
     const open = above(0o777);
     expectRefused(
       join(open, 'home'),
       /every account may write to .*above, and so could replace it \(`chmod o-w '.*above'` ends that\)/,
     );
+  });
+
+  it('a new MESHWORK_HOME is refused if a link leads below a folder in which everybody writes', () => {
+    const open = above(0o777);
     const link = join(folder(), 'link');
     mkdirSync(join(open, 'real'));
     symlinkSync(join(open, 'real'), link);
     expectRefused(join(link, 'home'), /every account may write to .*above/);
   });
 
+  it.skipIf(lacks('root')).each([
+    { kind: 'plain', mode: 0o755 },
+    { kind: 'sticky', mode: 0o1777 },
+  ])('a new MESHWORK_HOME is refused below a $kind folder of another account', ({ mode }) => {
+    expectRefused(join(above(mode, STRANGER), 'home'), /account 54321 owns .*above/);
+  });
+
   it.skipIf(lacks('root'))(
-    'a new MESHWORK_HOME is refused below a folder of another account or group, a sticky one too',
+    'a new MESHWORK_HOME is refused below a folder in which another group writes',
     () => {
-      expectRefused(join(above(0o755, STRANGER), 'home'), /account 54321 owns .*above/);
-      expectRefused(join(above(0o1777, STRANGER), 'home'), /account 54321 owns .*above/);
       const path = above(0o775);
       chownSync(path, 0, STRANGER);
       expectRefused(join(path, 'home'), /group 54321 may write to .*above/);
@@ -94,12 +104,25 @@ describe('a new MESHWORK_HOME', () => {
 });
 
 describe('a MESHWORK_HOME that exists', () => {
-  it('a MESHWORK_HOME that exists is used all the same, with a notice that has the remedy', () => {
+  function homeBelowOpenFolder() {
     const open = above(0o777);
     const path = join(open, 'home');
     mkdirSync(path, { mode: 0o700 });
-    ensureHome(homeAt(path));
+    return { open, path };
+  }
+
+  it('a MESHWORK_HOME that exists is used even if others could replace it', () => {
+    const { path } = homeBelowOpenFolder();
+    expect(() => ensureHome(homeAt(path))).not.toThrow();
+  });
+
+  it('a MESHWORK_HOME that others could replace gets a notice with the remedy', () => {
+    const { open, path } = homeBelowOpenFolder();
     expect(homeNotice(path)).toContain(`run \`chmod o-w '${open}'\``);
+  });
+
+  it('the notice about a MESHWORK_HOME ends with its remedy', () => {
+    const { open, path } = homeBelowOpenFolder();
     chmodSync(open, 0o755);
     expect(homeNotice(path)).toBeNull();
   });
@@ -107,9 +130,14 @@ describe('a MESHWORK_HOME that exists', () => {
   it.skipIf(lacks('root'))('a MESHWORK_HOME that another account owns gets a notice', () => {
     const path = above(0o700, STRANGER);
     expect(homeNotice(path)).toContain(`run \`sudo chown -R 0 '${path}'\``);
-    mkdirSync(join(path, 'home'));
-    expect(homeNotice(join(path, 'home'))).toMatch(
-      /account 54321 owns .*move it into a folder of your own/,
-    );
   });
+
+  it.skipIf(lacks('root'))(
+    "a MESHWORK_HOME in another account's folder gets the advice to move it",
+    () => {
+      const path = join(above(0o700, STRANGER), 'home');
+      mkdirSync(path);
+      expect(homeNotice(path)).toMatch(/account 54321 owns .*move it into a folder of your own/);
+    },
+  );
 });

@@ -15,7 +15,7 @@ import {
   nodeName,
   slotCount,
 } from '../../../src/settings/load-config.ts';
-import { nearestOf } from '../../../src/settings/toml-file.ts';
+import { nearestOf } from '../../../src/settings/setting-faults.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -53,8 +53,11 @@ describe('config/meshwork.example.toml', () => {
     expect(named.sort()).toEqual([...SETTINGS.keys()].sort());
   });
 
-  it('config/meshwork.example.toml has the defaults for values, and is accepted', () => {
+  it('config/meshwork.example.toml has the defaults for values', () => {
     expect(configSchema.parse(example)).toEqual(DEFAULTS);
+  });
+
+  it('config/meshwork.example.toml is accepted without a warning', () => {
     expect(load(text)).toMatchObject({ config: DEFAULTS, warnings: [] });
   });
 
@@ -74,6 +77,9 @@ describe('config/meshwork.example.toml', () => {
 describe('settings', () => {
   it('settings are the defaults where there is no file', () => {
     expect(loadConfig('/nowhere/config.toml', {})).toEqual({ config: DEFAULTS, warnings: [] });
+  });
+
+  it('the defaults of the port, the load and the time limit are the documented ones', () => {
     expect(DEFAULTS).toMatchObject({
       listen: { host: '0.0.0.0', port: 47_470 },
       overloaded: { cpu_percent: 40, load_per_core: 1, memory_percent: 80 },
@@ -174,16 +180,23 @@ describe('settings', () => {
     });
   });
 
-  it('settings that are no TOML are refused with the line, and with the form that is accepted', () => {
+  it('settings that are no TOML are refused with the line', () => {
     expect(failure('name = "a"\nslots = = 2')).toMatch(/config\.toml, line 2, column \d+: [^"]*$/);
-    expect(failure('mdns = false\nname = desk')).toMatch(
-      /line 2, column \d+: .*A text needs quotes: name = "desk"/,
-    );
-    expect(failure('mdns = off')).toContain('A text needs quotes: mdns = "off"');
-    expect(failure('name = “desk”')).toMatch(/A text needs quotes: name = "desk"\. /);
-    expect(failure('name = ”the desk“ # mine')).toMatch(
-      /A text needs quotes: name = "the desk"\. /,
-    );
+  });
+
+  it.each([
+    {
+      toml: 'mdns = false\nname = desk',
+      message: /line 2, column \d+: .*A text needs quotes: name = "desk"/,
+    },
+    { toml: 'mdns = off', message: /A text needs quotes: mdns = "off"/ },
+    { toml: 'name = “desk”', message: /A text needs quotes: name = "desk"\. / },
+    { toml: 'name = ”the desk“ # mine', message: /A text needs quotes: name = "the desk"\. / },
+  ])('the setting $toml is refused with the form that is accepted', ({ toml, message }) => {
+    expect(failure(toml)).toMatch(message);
+  });
+
+  it('a flag may be set by a text such as "off"', () => {
     expect(load('mdns = "off"').config.mdns).toBe(false);
   });
 
@@ -198,14 +211,19 @@ describe('settings', () => {
     );
   });
 
-  it('settings are checked where they are given, so that the message names the variable or the flag', () => {
-    expect(failure('', { MESHWORK_SLOTS: 'many' })).toContain('MESHWORK_SLOTS = "many": must be');
-    expect(failure('', { MESHWORK_EXEC_TIMEOUT_MAX_S: '' })).toContain(
-      'MESHWORK_EXEC_TIMEOUT_MAX_S = "": must be',
-    );
-    expect(failure('', {}, { slots: 5000 })).toContain('--slots = 5000: must be');
-    expect(failure('', {}, { name: 'a/b' })).toContain('--name = "a/b": must be');
-    expect(failure('', {}, { labels: { 'a b': 'x' } })).toContain('--label');
+  it.each([
+    { variable: 'MESHWORK_SLOTS', value: 'many' },
+    { variable: 'MESHWORK_EXEC_TIMEOUT_MAX_S', value: '' },
+  ])('the message about a wrong value of $variable names the variable', ({ variable, value }) => {
+    expect(failure('', { [variable]: value })).toContain(`${variable} = "${value}": must be`);
+  });
+
+  it.each([
+    { flags: { slots: 5000 }, message: '--slots = 5000: must be' },
+    { flags: { name: 'a/b' }, message: '--name = "a/b": must be' },
+    { flags: { labels: { 'a b': 'x' } }, message: '--label' },
+  ])('the message about the wrong flags $flags names the flag', ({ flags, message }) => {
+    expect(failure('', {}, flags)).toContain(message);
   });
 
   it('variables that name no setting get a warning', () => {
@@ -237,28 +255,54 @@ describe('what settings become', () => {
     },
   );
 
-  it('peers may be reached through ssh, which no port to listen at is', () => {
+  it('peers may be reached through ssh', () => {
     const { config } = load('peers = ["ssh://ada@box:2222", "10.0.0.1:80"]');
     expect(config.peers.map(formatHostPort)).toEqual(['ssh://ada@box:2222', '10.0.0.1:80']);
-    for (const text of ['peers = ["ssh://-oX"]', 'listen = "ssh://box"']) {
-      expect(() => load(text)).toThrow(expect.objectContaining({ code: 'bad_config' }));
-    }
   });
 
-  it("a node's name and slots follow from its settings", () => {
+  it.each(['peers = ["ssh://-oX"]', 'listen = "ssh://box"'])(
+    'the address of ssh in %s is refused',
+    (text) => {
+      expect(() => load(text)).toThrow(expect.objectContaining({ code: 'bad_config' }));
+    },
+  );
+
+  it("the setting of a node's name wins over its host name", () => {
     expect(nodeName({ ...DEFAULTS, name: 'desk' }, 'host')).toBe('desk');
-    expect(nodeName(DEFAULTS, 'My Mac.local')).toBe('My-Mac');
-    expect(nodeName(DEFAULTS, '日本')).toBe('node');
+  });
+
+  it.each([
+    { host: 'My Mac.local', name: 'My-Mac' },
+    { host: '日本', name: 'node' },
+  ])('a node on the host $host is named $name', ({ host, name }) => {
+    expect(nodeName(DEFAULTS, host)).toBe(name);
+  });
+
+  it("a long host name is cut to the length of a node's name", () => {
     expect(nodeName(DEFAULTS, 'x'.repeat(200))).toHaveLength(63);
-    expect([0.5, 1.5, 8].map((cores) => slotCount(DEFAULTS, cores))).toEqual([1, 2, 8]);
+  });
+
+  it.each([
+    { cores: 0.5, slots: 1 },
+    { cores: 1.5, slots: 2 },
+    { cores: 8, slots: 8 },
+  ])('a node with $cores cores has $slots slots by default', ({ cores, slots }) => {
+    expect(slotCount(DEFAULTS, cores)).toBe(slots);
+  });
+
+  it('the setting of slots wins over the number of cores, even if it is 0', () => {
     expect(slotCount({ ...DEFAULTS, slots: 0 }, 8)).toBe(0);
   });
 
-  it('the nearest name is suggested for a mistyped setting', () => {
-    expect(nearestOf('exec.timout', ['mcp.timeout_s', 'exec.timeout_max_s', 'exec.mode'])).toBe(
-      'mcp.timeout_s',
-    );
-    expect(nearestOf('route.arch', ['prepare.run', 'route.os', 'ship.git'])).toBe('route.os');
-    expect(nearestOf('anything', [])).toBeNull();
+  it.each([
+    {
+      given: 'exec.timout',
+      valid: ['mcp.timeout_s', 'exec.timeout_max_s', 'exec.mode'],
+      nearest: 'mcp.timeout_s',
+    },
+    { given: 'route.arch', valid: ['prepare.run', 'route.os', 'ship.git'], nearest: 'route.os' },
+    { given: 'anything', valid: [], nearest: null },
+  ])('for the mistyped setting $given, $nearest is suggested', ({ given, valid, nearest }) => {
+    expect(nearestOf(given, valid)).toBe(nearest);
   });
 });

@@ -9,7 +9,8 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { homeAt, removeHome } from '../../../src/settings/home-paths.ts';
+import { homeAt } from '../../../src/settings/home-paths.ts';
+import { removeHome } from '../../../src/settings/remove-home.ts';
 import { folderForPath } from '../../../src/settings/path-folder.ts';
 import { filesBelow, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 

@@ -34,7 +34,7 @@ it.each([
 it.each([
   ['a fault', 'slots = = 2\n', 'line 1'],
   ['a name on two lines', 'name = """\nold"""\n', 'several lines'],
-])('`rename` leaves settings with %s alone, and says so', (_what, text, fault) => {
+])('`rename` refuses to change settings with %s', (_what, text, fault) => {
   const file = join(folder(), 'config.toml');
   writeFileSync(file, text);
   expect(() => saveName(file, 'new')).toThrow(fault);
