@@ -80,7 +80,7 @@ function manifestOfLongFolders(): Uint8Array {
   return Buffer.from(magic('MWMF') + varint(entries.length) + entries.join(''), 'latin1');
 }
 
-const PARTS = [
+const PATH_NAMES = [
   'a',
   'b',
   'A',
@@ -103,7 +103,7 @@ const PARTS = [
 ];
 const anyPath = fc.oneof(
   fc
-    .array(fc.constantFrom(...PARTS), { minLength: 1, maxLength: 4 })
+    .array(fc.constantFrom(...PATH_NAMES), { minLength: 1, maxLength: 4 })
     .map((parts) => parts.join('/')),
   fc.string({ unit: anyCharacter, maxLength: 8 }),
 );
@@ -209,38 +209,43 @@ describe('manifests in binary', () => {
     expect(refusal({ entries: [file('ab'), file('a')] })).toMatch(/a is out of order/);
   });
 
-  it('manifests in binary are refused with other bounds broken', () => {
-    expect(refusal(sorted(file('a', { mode: 0o4755 })))).toMatch(/more than 511/);
-    expect(refusal(sorted(link('a/b', '../../c')))).toMatch(/leads out of the project/);
-    expect(refusal(sorted(link('.git/HEAD', 'x')))).toMatch(/is a link within \.git/);
-    expect(
-      refusal(sorted(file('a', { size: 3 * MiB, chunks: [{ hash: hashOf(1), size: 3 * MiB }] }))),
-    ).toMatch(/more than 2097152/);
-    expect(
-      refusal(
-        sorted(
-          file('a', {
-            size: 3 * MiB,
-            chunks: [
-              { hash: hashOf(1), size: 2 * MiB },
-              { hash: hashOf(1), size: 2 * MiB },
-            ],
-          }),
-        ),
-      ),
-    ).toMatch(/chunks of a are not its size/);
+  const chunkOf = (size: number) => ({ hash: hashOf(1), size });
+
+  it.each([
+    { flaw: 'a setuid bit', entry: file('a', { mode: 0o4755 }), message: /more than 511/ },
+    {
+      flaw: 'a link to the outside',
+      entry: link('a/b', '../../c'),
+      message: /leads out of the project/,
+    },
+    { flaw: 'a link in .git', entry: link('.git/HEAD', 'x'), message: /is a link within \.git/ },
+    {
+      flaw: 'a chunk that is too large',
+      entry: file('a', { size: 3 * MiB, chunks: [chunkOf(3 * MiB)] }),
+      message: /more than 2097152/,
+    },
+    {
+      flaw: 'chunks that are larger than their file',
+      entry: file('a', { size: 3 * MiB, chunks: [chunkOf(2 * MiB), chunkOf(2 * MiB)] }),
+      message: /chunks of a are not its size/,
+    },
+  ])('manifests in binary are refused with $flaw', ({ entry, message }) => {
+    expect(refusal(sorted(entry))).toMatch(message);
   });
 
-  it('manifests in binary are refused where bytes miss, are left over, or announce more than there are', () => {
+  it('manifests in binary are refused where bytes are missing', () => {
     const bytes = encodeManifest(whole);
     for (let length = 0; length < bytes.length; length++)
       expect(decodeManifest(bytes.subarray(0, length)).ok).toBe(false);
-    expect(decodeManifest(new Uint8Array([...bytes, 0])).ok).toBe(false);
-    expect(
-      decodeManifest(
-        new Uint8Array([...'MWMF'].map((c) => c.charCodeAt(0)).concat(1, 0xff, 0xff, 0x0f)),
-      ),
-    ).toEqual({
+  });
+
+  it('manifests in binary are refused where a byte is left over', () => {
+    expect(decodeManifest(new Uint8Array([...encodeManifest(whole), 0])).ok).toBe(false);
+  });
+
+  it('manifests in binary are refused where they announce more entries than they have', () => {
+    const headAlone = Buffer.from(magic('MWMF') + varint(262_143), 'latin1');
+    expect(decodeManifest(headAlone)).toEqual({
       ok: false,
       error: 'a manifest is malformed: 262143 items in 0 bytes',
     });
@@ -330,6 +335,9 @@ describe('lists of changes', () => {
       ok: false,
       error: expect.stringMatching(/: a is changed and deleted/),
     });
+  });
+
+  it('lists of changes are refused with an earlier change of a path that they do not list', () => {
     const stray = encodeChangeList({
       changed: [file('a')],
       deleted: [],
@@ -390,10 +398,17 @@ describe('packs', () => {
     return Buffer.concat([heads, body]);
   };
 
-  it('packs are read if they are compressed, but not beyond the sizes that they state or may have', () => {
-    const small = objectOf(Buffer.from('abc'));
+  const small = objectOf(Buffer.from('abc'));
+
+  it('a compressed pack is read', () => {
     expect(decodePack(compressedBlock([small], small.bytes))).toEqual({ ok: true, value: [small] });
+  });
+
+  it('a compressed pack is not read beyond the size that it states', () => {
     expect(decodePack(compressedBlock([small], Buffer.from('abcd'))).ok).toBe(false);
+  });
+
+  it('a compressed pack is not read beyond the size that a pack may have', () => {
     const large = objectOf(Buffer.alloc(2 * MiB));
     const block = compressedBlock([large], large.bytes);
     expect(decodePack(block).ok).toBe(true);

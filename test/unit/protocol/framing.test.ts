@@ -61,7 +61,7 @@ describe('the frame decoder', () => {
     );
   });
 
-  test('the frame decoder takes bytes one by one, and chunks that are empty', () => {
+  test('the frame decoder takes bytes one by one, with empty chunks between them', () => {
     const frames = [
       { channel: CHANNEL_CONTROL, body: new Uint8Array(0) },
       { channel: CHANNEL_DATA, body: numbered(0, 100) },
@@ -70,7 +70,7 @@ describe('the frame decoder', () => {
     expect(decoded(single)).toEqual(frames);
   });
 
-  test('the frame decoder takes the largest frame, and refuses the next size before its body comes', () => {
+  test('the frame decoder takes the largest frame', () => {
     const largest = { channel: CHANNEL_DATA, body: numbered(0, FRAME_BYTES_MAX - 1) } as const;
     const taken = decoded([encoded([largest])]);
     // Vitest compares a megabyte number by number, in ten seconds.
@@ -78,6 +78,9 @@ describe('the frame decoder', () => {
     expect(
       Buffer.compare(Buffer.from((taken[0] as typeof largest).body), Buffer.from(largest.body)),
     ).toBe(0);
+  });
+
+  test('the frame decoder refuses a frame that is too large before its body comes', () => {
     expect(decoded([encodeFramePrefix(CHANNEL_DATA, FRAME_BYTES_MAX)])).toMatch(
       /a frame of 1048577/,
     );

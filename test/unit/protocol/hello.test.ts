@@ -67,6 +67,9 @@ describe('a hello', () => {
       ok: false,
       error: { code: 'refused', refusal },
     });
+  });
+
+  test('a hello may be answered with a hello', () => {
     expect(readHelloAnswer(JSON.stringify(HELLO), MESH, 2)).toEqual({ ok: true, value: HELLO });
   });
 });

@@ -55,20 +55,26 @@ describe('an invitation token', () => {
     );
   });
 
-  it('an invitation token is short enough to paste, and its format is pinned: a change needs a new version', () => {
+  it('an invitation token is short enough to paste', () => {
+    expect(encodeToken(sample).length).toBeLessThan(200);
+  });
+
+  it('the format of an invitation token is pinned: a change needs a new version', () => {
     const text = encodeToken(sample);
-    expect(text.length).toBeLessThan(200);
     expect(text).toMatchInlineSnapshot(
       `"mw1AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgIDAwMDAwMDAwQEBAQEBAQEBAQEBAQEBAQCDDE5Mi4xNjguMS4yMLluCGZkMDA6OjIwuW5s_QuQ"`,
     );
   });
 
-  it('an invitation token carries at most eight addresses, and none that could not be one', () => {
+  it('an invitation token carries the first eight valid addresses', () => {
     const addresses = Array.from({ length: 20 }, (_, n) => ({ host: `10.0.0.${n}`, port: 1 }));
     const decoded = decodeToken(
       encodeToken({ ...sample, addresses: [{ host: 'a b', port: 1 }, ...addresses] }),
     );
     expect(decoded.ok && decoded.value.addresses).toEqual(addresses.slice(0, TOKEN_ADDRESSES_MAX));
+  });
+
+  it('an invitation token carries no address with an impossible port', () => {
     const none = decodeToken(encodeToken({ ...sample, addresses: [{ host: 'x', port: 70_000 }] }));
     expect(none.ok && none.value.addresses).toEqual([]);
   });
@@ -95,11 +101,14 @@ describe('an invitation token', () => {
     'mw1\0',
     'mw1ööö',
   ];
-  it.each([...garbled, `mw1${'A'.repeat(5000)}`])('%j is refused as bad_token', (text) => {
-    const decoded = decodeToken(text);
-    expect(decoded).toMatchObject({ ok: false, error: { code: 'bad_token' } });
-    expect(!decoded.ok && decoded.error.message).toMatch(/Nothing was changed\./);
-  });
+  it.each([...garbled, `mw1${'A'.repeat(5000)}`])(
+    'the token %j is refused as bad_token',
+    (text) => {
+      const decoded = decodeToken(text);
+      expect(decoded).toMatchObject({ ok: false, error: { code: 'bad_token' } });
+      expect(!decoded.ok && decoded.error.message).toMatch(/Nothing was changed\./);
+    },
+  );
 
   it('an invitation token of another version is told apart', () => {
     expect(codeOf('mw2AAAA')).toBe('protocol_mismatch');

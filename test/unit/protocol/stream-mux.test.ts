@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import {
   decodeStreamFrame,
   creditPayload,
@@ -125,7 +125,8 @@ describe('one stream between two muxes', () => {
             expect(wire.violations).toEqual([]);
             expect(Uint8Array.from(received)).toEqual(numbered(0, written));
             expect(told).toEqual(['ended', 'end']);
-            expect([wire.first.size, wire.second.size]).toEqual([0, 0]);
+            expect(wire.first.size).toBe(0);
+            expect(wire.second.size).toBe(0);
           },
         ),
         { numRuns: 200 },
@@ -155,18 +156,23 @@ describe('one stream between two muxes', () => {
           wire.deliverAll();
           expect(told).toEqual([who === 'sender' ? 'abort' : 'sender aborted']);
           expect(wire.violations).toEqual([]);
-          expect([wire.first.size, wire.second.size, outgoing.queuedBytes]).toEqual([0, 0, 0]);
+          expect(wire.first.size).toBe(0);
+          expect(wire.second.size).toBe(0);
+          expect(outgoing.queuedBytes).toBe(0);
         }),
         { numRuns: 60 },
       );
     },
   );
 
-  test('one stream between two muxes ends without credit where nothing was written, and only behind what was', () => {
+  test('one stream between two muxes ends without credit where nothing was written', () => {
     const empty = rig(0);
     empty.outgoing.end();
     empty.wire.deliverAll();
     expect(empty.told).toEqual(['ended', 'end']);
+  });
+
+  test('one stream between two muxes ends only behind what was written', () => {
     const full = rig(0);
     full.outgoing.write(new Uint8Array(3));
     full.outgoing.write(new Uint8Array(0));
@@ -178,18 +184,22 @@ describe('one stream between two muxes', () => {
     expect(full.told).toEqual(['ended', 'end']);
   });
 
-  test('one stream between two muxes cuts large writes into chunks, and refuses a write after its end', () => {
+  test('one stream between two muxes cuts large writes into chunks', () => {
     const { wire, outgoing, received } = rig(STREAM_WINDOW_BYTES);
     outgoing.write(new Uint8Array(2 * STREAM_CHUNK_BYTES_MAX + 1));
     expect(wire.underWay).toBe(3);
     wire.deliverAll();
     expect(received).toHaveLength(2 * STREAM_CHUNK_BYTES_MAX + 1);
-    outgoing.write(new Uint8Array(STREAM_WINDOW_BYTES));
+  });
+
+  test('one stream between two muxes refuses a write after its end, while bytes still wait', () => {
+    const { outgoing } = rig(STREAM_WINDOW_BYTES);
+    outgoing.write(new Uint8Array(STREAM_WINDOW_BYTES + 1));
     outgoing.end();
     expect(() => outgoing.write(new Uint8Array(1))).toThrow('write after end');
   });
 
-  test('one stream between two muxes keeps its bytes although the writer reuses none of them before they are sent, and a reply may come at once', () => {
+  test('one stream between two muxes keeps its bytes in order on a wire that replies at once', () => {
     // A wire without any delay: credit comes back from inside the write that used it.
     const received: number[] = [];
     const second: StreamMux = new StreamMux(
@@ -220,30 +230,41 @@ describe('one stream between two muxes', () => {
 });
 
 describe('a mux', () => {
-  test('a mux gives odd ids to the first side, even ones to the second, and none that is open', () => {
+  test('a mux gives odd ids to the first side and even ones to the second', () => {
     const { first, second } = new JoinedMuxes();
-    expect([first.nextId(), first.nextId(), second.nextId(), second.nextId()]).toEqual([
-      1, 3, 2, 4,
-    ]);
-    first.openOutgoing(5, 0, {});
-    first.openIncoming(7, 0, IGNORE);
-    expect(first.nextId()).toBe(9);
+    const ids = {
+      first: [first.nextId(), first.nextId()],
+      second: [second.nextId(), second.nextId()],
+    };
+    expect(ids).toEqual({ first: [1, 3], second: [2, 4] });
   });
 
-  test('a mux aborts every stream once when it is closed, and at once those that are opened later', () => {
+  test('a mux gives no id that is open', () => {
+    const { first } = new JoinedMuxes();
+    first.openOutgoing(1, 0, {});
+    first.openIncoming(3, 0, IGNORE);
+    expect(first.nextId()).toBe(5);
+  });
+
+  test('a mux aborts every stream once when it is closed', () => {
     const mux = new StreamMux(noop, 'first');
-    let aborts = 0;
-    const onAbort = (): void => {
-      aborts += 1;
-    };
+    const onAbort = vi.fn<() => void>();
     for (const id of [1, 3, 5]) mux.openIncoming(id, 10, { ...IGNORE, onAbort });
     for (const id of [2, 4]) mux.openOutgoing(id, 10, { onAbort });
     mux.close();
     mux.close();
-    expect([aborts, mux.size]).toEqual([5, 0]);
+    expect(onAbort).toHaveBeenCalledTimes(5);
+    expect(mux.size).toBe(0);
+  });
+
+  test('a closed mux aborts at once the streams that are opened later', () => {
+    const mux = new StreamMux(noop, 'first');
+    const onAbort = vi.fn<() => void>();
+    mux.close();
     expect(mux.openIncoming(9, 10, { ...IGNORE, onAbort }).closed).toBe(true);
     expect(mux.openOutgoing(11, 10, { onAbort }).closed).toBe(true);
-    expect([aborts, mux.size]).toEqual([7, 0]);
+    expect(onAbort).toHaveBeenCalledTimes(2);
+    expect(mux.size).toBe(0);
   });
 
   test('a mux drops frames of streams that it does not know', () => {
@@ -259,25 +280,34 @@ describe('a mux', () => {
     expect(told).toEqual([]);
   });
 
-  test('a mux reports a sender beyond its credit, and frames that are none', () => {
+  test('a mux reports a sender beyond its credit', () => {
     const { wire, id, received } = rig(4, 1000);
     expect(
       wire.second.receive(frameOf(encodeStreamHeader(FRAME_DATA, id), new Uint8Array(5))),
     ).toMatch(/more than its credit/);
     expect(received).toEqual([]);
+  });
+
+  test('a mux reports a frame of an unknown kind', () => {
+    const { wire } = rig(4);
     expect(wire.second.receive(new Uint8Array([9, 0, 0, 0, 1]))).toMatch(
       /unknown stream frame kind/,
     );
   });
 
-  test('a mux opens no id twice, and no more streams than its bound, all or none', () => {
+  test('a mux opens no id twice', () => {
+    const mux = new StreamMux(noop, 'first');
+    mux.openIncoming(1, 0, IGNORE);
+    expect(mux.canOpen([1])).toBe(false);
+    expect(mux.canOpen([3, 3])).toBe(false);
+    expect(() => mux.openOutgoing(1, 0, {})).toThrow('open already');
+  });
+
+  test('a mux opens no more streams than its bound', () => {
     const mux = new StreamMux(noop, 'first');
     for (let id = 1; id <= STREAMS_MAX - 2; id++) mux.openIncoming(id, 0, IGNORE);
     expect(mux.canOpen([STREAMS_MAX, STREAMS_MAX + 1])).toBe(true);
     expect(mux.canOpen([STREAMS_MAX, STREAMS_MAX + 1, STREAMS_MAX + 2])).toBe(false);
-    expect(mux.canOpen([1])).toBe(false);
-    expect(mux.canOpen([STREAMS_MAX, STREAMS_MAX])).toBe(false);
-    expect(() => mux.openOutgoing(1, 0, {})).toThrow('open already');
     mux.openOutgoing(STREAMS_MAX, 0, {});
     mux.openOutgoing(STREAMS_MAX + 1, 0, {});
     expect(() => mux.openIncoming(STREAMS_MAX + 2, 0, IGNORE)).toThrow(`more than ${STREAMS_MAX}`);
@@ -330,7 +360,8 @@ describe('joined streams', () => {
     settle();
     expect(Uint8Array.from(received)).toEqual(numbered(0, 5000));
     expect(ends).toEqual(['ended', 'reader end']);
-    expect([left.violations, right.violations]).toEqual([[], []]);
+    expect(left.violations).toEqual([]);
+    expect(right.violations).toEqual([]);
   });
 
   test.each([
@@ -367,17 +398,21 @@ describe('joined streams', () => {
   });
 
   test.each([
-    ['the source', true, false, 'source_lost'],
-    ['the sink', false, true, 'sink_lost'],
-    ['both', true, true, 'source_lost'],
-  ])('joined streams of a dead mux close at once: %s', (_what, source, sink, how) => {
-    const rigged = chain(10);
-    if (source) rigged.left.second.close();
-    if (sink) rigged.right.first.close();
-    const { incoming, outgoing } = rigged.join();
-    expect(rigged.ends).toEqual([how]);
-    expect([incoming.closed, outgoing.closed]).toEqual([true, true]);
-    expect([rigged.left.second.size, rigged.right.first.size]).toEqual([0, 0]);
+    { dead: ['source'], how: 'source_lost' },
+    { dead: ['sink'], how: 'sink_lost' },
+    { dead: ['source', 'sink'], how: 'source_lost' },
+  ])('joined streams close at once where the mux of $dead is dead', ({ dead, how }) => {
+    const { left, right, ends, join } = chain(10);
+    if (dead.includes('source')) left.second.close();
+    if (dead.includes('sink')) right.first.close();
+
+    const { incoming, outgoing } = join();
+
+    expect(ends).toEqual([how]);
+    expect(incoming.closed).toBe(true);
+    expect(outgoing.closed).toBe(true);
+    expect(left.second.size).toBe(0);
+    expect(right.first.size).toBe(0);
   });
 });
 

@@ -82,35 +82,47 @@ describe('a statement', () => {
     expect(statementSchema.safeParse({ ...grant, ...change }).success).toBe(false);
   });
 
-  it('a statement of revocation names a mesh, and a bounded list of grants that stay', () => {
-    expect(statementSchema.safeParse(revoke).success).toBe(true);
-    expect(statementSchema.safeParse({ ...revoke, mesh: '' }).success).toBe(false);
-    expect(statementSchema.safeParse({ ...revoke, kept: Array(KEPT_MAX).fill(NODE) }).success).toBe(
-      true,
-    );
-    expect(
-      statementSchema.safeParse({ ...revoke, kept: Array(KEPT_MAX + 1).fill(NODE) }).success,
-    ).toBe(false);
+  it.each([
+    { having: 'all its fields', change: {}, isValid: true },
+    { having: 'no mesh', change: { mesh: '' }, isValid: false },
+    {
+      having: 'the most grants that may stay',
+      change: { kept: Array(KEPT_MAX).fill(NODE) },
+      isValid: true,
+    },
+    {
+      having: 'one more grant that stays',
+      change: { kept: Array(KEPT_MAX + 1).fill(NODE) },
+      isValid: false,
+    },
+  ])('a revocation with $having is valid: $isValid', ({ change, isValid }) => {
+    expect(statementSchema.safeParse({ ...revoke, ...change }).success).toBe(isValid);
   });
 });
 
 describe('trust messages', () => {
-  it('trust messages are bounded', () => {
-    const digest = { t: 'trust.digest', mesh: MESH, exchange: true };
-    const hash = 'a'.repeat(DIGEST_CHARS);
-    expect(trustMessageSchema.safeParse({ ...digest, have: [hash] }).success).toBe(true);
-    expect(trustMessageSchema.safeParse({ ...digest, have: [NODE] }).success).toBe(false);
-    expect(
-      trustMessageSchema.safeParse({ ...digest, have: Array(STATEMENTS_MAX + 1).fill(hash) })
-        .success,
-    ).toBe(false);
-    const page = { t: 'trust.statements', mesh: MESH };
-    expect(trustMessageSchema.safeParse({ ...page, statements: [grant, revoke] }).success).toBe(
-      true,
-    );
-    expect(trustMessageSchema.safeParse({ ...page, statements: [] }).success).toBe(false);
-    const many = Array.from({ length: STATEMENTS_PER_PAGE_MAX + 1 }, () => grant);
-    expect(trustMessageSchema.safeParse({ ...page, statements: many }).success).toBe(false);
+  const hash = 'a'.repeat(DIGEST_CHARS);
+
+  it.each([
+    { having: 'one hash', have: [hash], isValid: true },
+    { having: 'a hash that is too long', have: [NODE], isValid: false },
+    { having: 'too many hashes', have: Array(STATEMENTS_MAX + 1).fill(hash), isValid: false },
+  ])('a digest of statements with $having is valid: $isValid', ({ have, isValid }) => {
+    const digest = { t: 'trust.digest', mesh: MESH, exchange: true, have };
+    expect(trustMessageSchema.safeParse(digest).success).toBe(isValid);
+  });
+
+  it.each([
+    { having: 'two statements', statements: [grant, revoke], isValid: true },
+    { having: 'no statement', statements: [], isValid: false },
+    {
+      having: 'too many statements',
+      statements: Array(STATEMENTS_PER_PAGE_MAX + 1).fill(grant),
+      isValid: false,
+    },
+  ])('a page with $having is valid: $isValid', ({ statements, isValid }) => {
+    const page = { t: 'trust.statements', mesh: MESH, statements };
+    expect(trustMessageSchema.safeParse(page).success).toBe(isValid);
   });
 
   it('trust messages take whatever the core sends', () => {

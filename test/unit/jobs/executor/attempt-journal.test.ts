@@ -40,45 +40,64 @@ describe('the journal of attempts', () => {
   test('the journal of attempts tells the next daemon what the last one wrote', async () => {
     const path = join(folder(), 'executor.journal');
     const journal = AttemptJournal.open(path, BOUNDS, silentLogger);
-    expect([started(1), started(2), ended(1)].map((entry) => journal.record(entry))).toEqual([
-      true,
-      true,
-      true,
-    ]);
+    for (const entry of [started(1), started(2), ended(1)])
+      expect(journal.record(entry)).toBe(true);
     await journal.close();
     const next = AttemptJournal.open(path, BOUNDS, silentLogger);
     expect(next.notice).toBeNull();
-    expect(next.records.find('').map(({ job, end }) => [job, end !== null])).toEqual([
-      [jobId(1), true],
-      [jobId(2), false],
+    expect(next.records.find('').map(({ job, end }) => ({ job, hasEnded: end !== null }))).toEqual([
+      { job: jobId(1), hasEnded: true },
+      { job: jobId(2), hasEnded: false },
     ]);
     await next.close();
   });
 
-  test('the journal of attempts that is damaged tells so, keeps what is whole, and is whole the next time', async () => {
+  /** Writes the starts of three jobs, and flips a bit in that of the second. */
+  async function damagedJournal(): Promise<string> {
     const path = join(folder(), 'executor.journal');
     const journal = AttemptJournal.open(path, BOUNDS, silentLogger);
     for (const number of [1, 2, 3]) journal.record(started(number));
     await journal.close();
+
     const bytes = readFileSync(path);
     const middle = Math.floor(bytes.byteLength / 2);
     bytes[middle] = (bytes[middle] ?? 0) ^ 1;
     writeFileSync(path, bytes);
-    const errors: string[] = [];
-    const log = { ...silentLogger, error: (text: string) => void errors.push(text) };
-    const next = AttemptJournal.open(path, BOUNDS, log);
-    expect(next.records.find('').map(({ job }) => job)).toEqual([jobId(1), jobId(3)]);
-    expect(next.updateCompleteness('runner')).toBe(false);
-    expect(next.notice).toMatch(/executor\.journal was damaged: 1 line could not be read/);
-    expect(errors).toEqual(['the journal of attempts is damaged']);
-    await next.close();
-    const last = AttemptJournal.open(path, BOUNDS, silentLogger);
-    expect(last.notice).toBeNull();
-    expect(last.records.find('')).toHaveLength(2);
-    await last.close();
+    return path;
+  }
+
+  test('a damaged journal of attempts keeps the lines that are whole', async () => {
+    const journal = AttemptJournal.open(await damagedJournal(), BOUNDS, silentLogger);
+    expect(journal.records.find('').map(({ job }) => job)).toEqual([jobId(1), jobId(3)]);
+    await journal.close();
   });
 
-  test('the journal of attempts with lines of another shape, or in a place where no file can be, is told and does not stop the node', () => {
+  test('a damaged journal of attempts says that it is damaged', async () => {
+    const errors: string[] = [];
+    const log = { ...silentLogger, error: (text: string) => void errors.push(text) };
+
+    const journal = AttemptJournal.open(await damagedJournal(), BOUNDS, log);
+
+    expect(journal.updateCompleteness('runner')).toBe(false);
+    expect(journal.notice).toMatch(/executor\.journal was damaged: 1 line could not be read/);
+    expect(errors).toEqual(['the journal of attempts is damaged']);
+    await journal.close();
+  });
+
+  test('a damaged journal of attempts is whole the next time', async () => {
+    const path = await damagedJournal();
+    const damaged = AttemptJournal.open(path, BOUNDS, silentLogger);
+    damaged.updateCompleteness('runner');
+    await damaged.close();
+
+    const next = AttemptJournal.open(path, BOUNDS, silentLogger);
+
+    expect(next.notice).toBeNull();
+    expect(next.records.find('')).toHaveLength(2);
+    await next.close();
+  });
+
+  test('the journal of attempts takes a line of another shape for damage, and reads on', () => {
     const file = new MemoryJournalFile();
     const { journal } = file.open();
     journal.append({ e: 'started', job: 'x' });
@@ -86,19 +105,23 @@ describe('the journal of attempts', () => {
     const read = new AttemptJournal(file.open(), BOUNDS, silentLogger, 'executor.journal');
     expect(read.notice).toMatch(/damaged/);
     expect(read.records.find('')).toHaveLength(1);
+  });
+
+  test('a journal of attempts that cannot be opened goes on in memory, with a notice', () => {
     const nowhere = AttemptJournal.open('/proc/none/executor.journal', BOUNDS, silentLogger);
     expect(nowhere.notice).toMatch(/cannot be opened/);
     expect(nowhere.record(started(1))).toBe(false);
     expect(nowhere.records.find('')).toHaveLength(1);
   });
 
-  test('the journal of attempts on a full disk says once that it cannot be written; the book goes on', () => {
+  test('the journal of attempts goes on in memory on a full disk, with one warning', () => {
     const file = new MemoryJournalFile();
     const errors: string[] = [];
     const log = { ...silentLogger, warn: (text: string) => void errors.push(text) };
     const journal = new AttemptJournal(file.open(), BOUNDS, log, 'executor.journal');
     file.full = true;
-    expect([journal.record(started(1)), journal.record(ended(1))]).toEqual([false, false]);
+    expect(journal.record(started(1))).toBe(false);
+    expect(journal.record(ended(1))).toBe(false);
     file.full = false;
     expect(journal.record(started(2))).toBe(true);
     expect(errors).toEqual(['the journal of attempts cannot be written']);

@@ -51,7 +51,7 @@ function sinkAt(muxes: JoinedMuxes['first'], id: number, windowBytes: number): S
   return sink;
 }
 
-/** A front, an origin, an executor and a runner, with a wire between each two of them. */
+/** A client, an origin, an executor and a runner, with a wire between each two of them. */
 function rig(windowBytes = STREAM_WINDOW_BYTES) {
   const control = new JoinedMuxes();
   const link = new JoinedMuxes();
@@ -193,8 +193,9 @@ describe("a job's streams from front to process", () => {
     expect(told).toEqual(['started', 'ended']);
     expectBytes(front.stdout.bytes, numbered(5, 200_000));
     expect(Uint8Array.from(front.stderr.bytes)).toEqual(numbered(9, 10));
-    expect([front.stdout.how, front.stderr.how]).toEqual(['end', 'end']);
-    expect([origin.received.stdout, origin.received.stderr]).toEqual([200_000, 10]);
+    expect(front.stdout.how).toBe('end');
+    expect(front.stderr.how).toBe('end');
+    expect(origin.received).toMatchObject({ stdout: 200_000, stderr: 10 });
   });
 
   test("a job's streams do not lose an end of stdin that comes before the process exists", () => {
@@ -300,7 +301,7 @@ describe("a job's streams from front to process", () => {
     expect(link.violations).toEqual([]);
   });
 
-  test("a job's streams count as closed where the executor is gone in the middle; what came is delivered", () => {
+  test("a job's streams end with the bytes that came, where the executor is gone in the middle", () => {
     const { front, origin, start, settle, link } = rig();
     const { process, begin, end, told } = start();
     begin();
@@ -319,7 +320,8 @@ describe("a job's streams from front to process", () => {
     expect(told.at(-1)).toBe('ended');
     origin.finish();
     settle();
-    expect([front.stdout.bytes.length, front.stdout.how]).toEqual([10, 'end']);
+    expect(front.stdout.bytes).toHaveLength(10);
+    expect(front.stdout.how).toBe('end');
   });
 
   test("a job's streams count as closed where the front is gone, so that its job can end", () => {

@@ -1,5 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import {
   type AttemptKey,
@@ -200,7 +201,7 @@ class Rig {
     streams: JobMessageOf<'job.start'>['streams'] = null,
   ) {
     this.receive(reserve);
-    await new Promise((resolve) => setImmediate(resolve));
+    await nextTurn();
     expect(this.told()).toEqual(['reserved']);
     const way = {
       env: {},
@@ -243,17 +244,34 @@ class Rig {
 const STREAMS = { stdin: null, stdout: 1, stderr: 3 } as const;
 
 describe('the executor service', () => {
-  test('the executor service writes a start before the runner has it, the end before the runner may forget it, and the acknowledgement', async () => {
+  async function withBackgroundJob(): Promise<Rig> {
     const rig = new Rig(folder(), new StubRunner());
     await rig.start({ durable: true });
+    return rig;
+  }
+
+  test('the executor service has a record of a job that it has given to the runner', async () => {
+    const rig = await withBackgroundJob();
     expect(rig.runner.calls).toEqual(['run durable unread']);
     expect(rig.executors.records('')).toMatchObject([
       { job: JOB, state: 'running', background: true, origin: 'other' },
     ]);
+    await rig.die();
+  });
+
+  test('the executor service lets the runner forget a job once its end is told', async () => {
+    const rig = await withBackgroundJob();
     rig.runner.handlers.get(JOB)?.onStarted(1);
     rig.end();
     expect(rig.told()).toEqual(['started', 'ended']);
     expect(rig.runner.calls).toEqual(['run durable unread', 'acknowledge']);
+    await rig.die();
+  });
+
+  test("the executor service keeps the record of a job after the origin's acknowledgement", async () => {
+    const rig = await withBackgroundJob();
+    rig.runner.handlers.get(JOB)?.onStarted(1);
+    rig.end();
     rig.receive({ t: 'job.ack', ...key });
     expect(rig.attempts.records.get(key)?.end?.acked).toBe(true);
     expect(rig.executors.records(JOB)).toMatchObject([
@@ -263,13 +281,20 @@ describe('the executor service', () => {
     await rig.die();
   });
 
-  test('the executor service holds the output of a foreground job while its link is away, and goes on from where the origin is', async () => {
+  test('the executor service holds the output of a foreground job while its link is away', async () => {
     const rig = new Rig(folder(), new StubRunner());
     await rig.start({}, STREAMS);
     expect(rig.runner.calls).toEqual(['run foreground read']);
     rig.cut();
     expect(new Set(rig.runner.calls)).toEqual(new Set(['run foreground read', 'park']));
     expect(rig.executors.isRunning(JOB)).toBe(true);
+    await rig.die();
+  });
+
+  test('over a new link, the executor service goes on from where the origin is in the output', async () => {
+    const rig = new Rig(folder(), new StubRunner());
+    await rig.start({}, STREAMS);
+    rig.cut();
     rig.runner.calls.length = 0;
     rig.attach({ ...STREAMS, stdin: 5 }, 9);
     expect(rig.runner.calls).toEqual([
@@ -353,7 +378,7 @@ describe('the executor service', () => {
     await rig.die();
   });
 
-  test('the executor service removes the output of the oldest, and remembers when', async () => {
+  test('the executor service drops an attempt beyond its bound only when that has ended', async () => {
     const rig = new Rig(folder(), new StubRunner(), { attemptsMax: 0 });
     await rig.start({ durable: true });
     expect(rig.runner.calls).not.toContain('drop');
@@ -365,18 +390,24 @@ describe('the executor service', () => {
   });
 });
 
+/** The home of a daemon that was killed while a job ran in the background. */
+async function homeAfterCrash(): Promise<string> {
+  const home = folder();
+  const first = new Rig(home, new StubRunner());
+  await first.start({ durable: true });
+  await first.die();
+  return home;
+}
+
 describe('a daemon that starts again', () => {
   test('a daemon that starts again takes up what runs, with its slot, before anybody is served', async () => {
-    const home = folder();
-    const first = new Rig(home, new StubRunner());
-    await first.start({ durable: true });
-    await first.die();
+    const home = await homeAfterCrash();
     const runner = new StubRunner([{ ...key, kind: 'running', isBackground: true, stdinBytes: 0 }]);
     const second = new Rig(home, runner);
     expect(runner.calls).toEqual(['adopt']);
     expect(second.executors.runningJobs).toEqual([JOB]);
     second.receive({ ...reserve, job: makeJobId(2, new Uint8Array(16)) });
-    await new Promise((resolve) => setImmediate(resolve));
+    await nextTurn();
     expect(second.told()).toEqual(['refused']);
     second.attach(null);
     expect(second.told()).toEqual(['attached running 0']);
@@ -386,21 +417,25 @@ describe('a daemon that starts again', () => {
     await second.die();
   });
 
-  test('a daemon that starts again has the result of what ended meanwhile, and an unknown one of what nobody knows', async () => {
-    for (const kept of [[{ ...key, kind: 'ended', result: RESULT } as const], []]) {
-      const home = folder();
-      const first = new Rig(home, new StubRunner());
-      await first.start({ durable: true });
-      await first.die();
-      const second = new Rig(home, new StubRunner(kept));
+  test.each([
+    {
+      attempt: 'ended meanwhile',
+      kept: [{ ...key, kind: 'ended', result: RESULT } as const],
+      outcome: 'exited',
+    },
+    { attempt: 'the runner does not know', kept: [], outcome: 'unknown' },
+  ])(
+    'a daemon that starts again tells the outcome $outcome of an attempt that $attempt',
+    async ({ kept, outcome }) => {
+      const second = new Rig(await homeAfterCrash(), new StubRunner(kept));
       second.attach(null);
-      const [, ended] = [...second.sent];
+      const ended = second.sent.at(-1);
       expect(second.told()).toEqual(['attached over 0', 'ended']);
-      expect(ended).toMatchObject({ outcome: { kind: kept.length === 1 ? 'exited' : 'unknown' } });
+      expect(ended).toMatchObject({ outcome: { kind: outcome } });
       expect(second.executors.runningJobs).toEqual([]);
       await second.die();
-    }
-  });
+    },
+  );
 
   test.each([
     ['runs on', [{ ...key, kind: 'running', isBackground: true, stdinBytes: 0 } as const]],
@@ -409,10 +444,7 @@ describe('a daemon that starts again', () => {
   ])(
     'a daemon that starts again lets go of the workspace of what %s when its end is written down, not before',
     async (_what, kept) => {
-      const home = folder();
-      const first = new Rig(home, new StubRunner());
-      await first.start({ durable: true });
-      await first.die();
+      const home = await homeAfterCrash();
       const calls: string[] = [];
       const changes = { ...NO_CHANGE_PACK, changed: 1 };
       const ended = (): string =>
@@ -432,7 +464,7 @@ describe('a daemon that starts again', () => {
       const second: Rig = new Rig(home, new StubRunner(kept), {}, workspaces);
       await second.restored;
       second.end();
-      await new Promise((resolve) => setImmediate(resolve));
+      await nextTurn();
       expect(calls).toEqual(['restore', 'collect under way', 'release written down']);
       second.attach(null);
       expect(second.sent.at(-1)).toMatchObject({ t: 'job.ended', changes });
@@ -451,15 +483,21 @@ describe('a daemon that starts again', () => {
     await rig.die();
   });
 
-  test('a daemon that starts again answers not_started for what never came, and unknown where a part of its journal is lost', async () => {
-    const home = folder();
-    const rig = new Rig(home, new StubRunner());
+  test('a daemon with a whole journal answers not_started for an attempt that never came', async () => {
+    const rig = new Rig(folder(), new StubRunner());
     rig.attach(null);
     expect(rig.told()).toEqual(['gone not_started']);
     await rig.die();
+  });
+
+  test('a daemon with a damaged journal answers unknown for an attempt that it does not find', async () => {
+    const home = folder();
+    await new Rig(home, new StubRunner()).die();
     writeFileSync(join(home, 'executor.journal'), 'this is no line of a journal\n');
+
     const damaged = new Rig(home, new StubRunner());
     damaged.attach(null);
+
     expect(damaged.told()).toEqual(['gone unknown']);
     await damaged.die();
   });

@@ -8,13 +8,23 @@ import { fakeNode } from '../../../fixtures/this-node.ts';
 const SELF = 'a'.repeat(52) as NodeId;
 const OTHER = 'b'.repeat(52) as NodeId;
 
-function rig(
-  roles: { readonly self: Role[]; readonly other: Role[] },
-  accept: string | string[] = 'members',
-  envAllow: readonly string[] = ['*'],
+interface Setting {
+  readonly ownRoles?: Role[];
+  readonly peerRoles?: Role[];
+  readonly accept?: string | string[];
+  readonly envAllow?: readonly string[];
+  readonly submitOnly?: boolean;
+  readonly drained?: boolean;
+}
+
+function rig({
+  ownRoles = ['run'],
+  peerRoles = ['submit', 'run'],
+  accept = 'members',
+  envAllow = ['*'],
   submitOnly = false,
   drained = false,
-) {
+}: Setting = {}) {
   let looks = 0;
   const member = (node: NodeId, of: Role[]) => [
     node,
@@ -23,7 +33,7 @@ function rig(
   const context = {
     ...fakeNode({ self: () => SELF }),
     mesh: () => ({
-      trust: { members: new Map([member(SELF, roles.self), member(OTHER, roles.other)] as never) },
+      trust: { members: new Map([member(SELF, ownRoles), member(OTHER, peerRoles)] as never) },
       submitOnly,
     }),
     daemon: { isGoingDown: false },
@@ -59,45 +69,60 @@ function rig(
   return { check, looks: () => looks };
 }
 
-test.each<[string, Parameters<typeof rig>]>([
-  ['has no role submit', [{ self: ['run'], other: ['run'] }]],
-  ['asks a node that only submits', [{ self: ['submit'], other: ['submit', 'run'] }]],
-  ['is not in exec.accept', [{ self: ['run'], other: ['submit', 'run'] }, ['admin']]],
-  [
-    'asks a node that joined to submit only, whatever it was granted since',
-    [{ self: ['submit', 'run'], other: ['submit'] }, 'members', ['*'], true],
-  ],
-  [
-    'asks a node that accepts nobody',
-    [{ self: ['run'], other: ['submit', 'run', 'admin'] }, 'none'],
-  ],
-])('a peer that %s learns that alone, and nothing is looked up for it', async (_, given) => {
-  const { check, looks } = rig(...given);
+test.each<Setting & { readonly peer: string }>([
+  { peer: 'has no role submit', peerRoles: ['run'] },
+  { peer: 'asks a node that only submits', ownRoles: ['submit'] },
+  { peer: 'is not in exec.accept', accept: ['admin'] },
+  {
+    peer: 'asks a node that joined to submit only',
+    ownRoles: ['submit', 'run'],
+    peerRoles: ['submit'],
+    submitOnly: true,
+  },
+  {
+    peer: 'asks a node that accepts nobody',
+    peerRoles: ['submit', 'run', 'admin'],
+    accept: 'none',
+  },
+])('a peer that $peer is refused before anything is looked up', async (setting) => {
+  const { check, looks } = rig(setting);
   const verdict = await check(OTHER);
   expect(verdict.ok ? [] : verdict.reasons.map(({ code }) => code)).toEqual(['not_accepted']);
   expect(looks()).toBe(0);
 });
 
 test('the command of a peer that may submit is looked up', async () => {
-  const { check, looks } = rig({ self: ['run'], other: ['submit', 'run'] });
+  const { check, looks } = rig();
   expect(await check(OTHER)).toMatchObject({ ok: true, cwd: '/secret' });
   expect(looks()).toBe(1);
 });
 
-test('a variable that the submitter names and that is not taken here is refused by name, but for its own commands', async () => {
-  const { check } = rig({ self: ['run'], other: ['submit', 'run'] }, 'members', ['CI', 'APP_*']);
+test('a peer may name the variables that exec.env_allow lists', async () => {
+  const { check } = rig({ envAllow: ['CI', 'APP_*'] });
   expect(await check(OTHER, ['CI', 'APP_MODE'])).toMatchObject({ ok: true });
+});
+
+test('a peer that names other variables than exec.env_allow lists is refused with their names', async () => {
+  const { check } = rig({ envAllow: ['CI', 'APP_*'] });
   const text = 'lets nobody else set FOO, PATH (exec.env_allow)';
   expect(await check(OTHER, ['FOO', 'CI', 'PATH'])).toEqual({
     ok: false,
     reasons: [{ code: 'not_accepted', text }],
   });
+});
+
+test("exec.env_allow does not bind the node's own commands", async () => {
+  const { check } = rig({ envAllow: ['CI', 'APP_*'] });
   expect(await check(SELF, ['FOO'])).toMatchObject({ ok: true });
 });
 
-test('a drained node takes no jobs of others, and goes on to take its own', async () => {
-  const { check } = rig({ self: ['run'], other: ['submit', 'run'] }, 'members', ['*'], false, true);
+test('a drained node takes no jobs of others', async () => {
+  const { check } = rig({ drained: true });
   const text = 'is drained: it takes no new jobs of others until its owner or an admin undrains it';
   expect(await check(OTHER)).toEqual({ ok: false, reasons: [{ code: 'draining', text }] });
+});
+
+test('a drained node goes on to take its own jobs', async () => {
+  const { check } = rig({ drained: true });
   expect(await check(SELF)).toMatchObject({ ok: true });
 });

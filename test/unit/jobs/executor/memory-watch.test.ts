@@ -27,10 +27,16 @@ async function startHungry(env: Readonly<Record<string, string>> = {}): Promise<
   return child.pid ?? 0;
 }
 
-test('a command is watched with all of its processes, and its peak is told at its end', async () => {
+test('a command that was never watched has no memory and no peak', () => {
   const attempt = { job: '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId, attempt: 1 };
   const watch = new MemoryWatch(silentLogger);
-  expect([watch.currentBytes(attempt), watch.ended(attempt)]).toEqual([0, null]);
+  expect(watch.currentBytes(attempt)).toBe(0);
+  expect(watch.ended(attempt)).toBeNull();
+});
+
+test('the memory of a command, up to its peak, is that of all its processes', async () => {
+  const attempt = { job: '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId, attempt: 1 };
+  const watch = new MemoryWatch(silentLogger);
   watch.started(attempt, await startHungry());
   const nowBytes = await until('it was looked at', () => watch.currentBytes(attempt) || null);
   expect(nowBytes).toBeGreaterThan(100 * MIB);
@@ -40,7 +46,7 @@ test('a command is watched with all of its processes, and its peak is told at it
 });
 
 test.runIf(thorough && process.platform === 'linux')(
-  'a command of an earlier daemon is found by its cookie (Linux), and its peak is not known',
+  'a command of an earlier daemon is watched by its cookie on Linux, without a peak',
   async () => {
     const attempt = { job: '01ARZ3NDEKYYYYYYYYYYYYYYYY' as JobId, attempt: 1 };
     const watch = new MemoryWatch(silentLogger);

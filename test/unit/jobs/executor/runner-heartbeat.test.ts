@@ -1,81 +1,123 @@
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { RunnerHeartbeat } from '../../../../src/jobs/executor/runner-heartbeat.ts';
 import type { Runner } from '../../../../src/processes/runner-client.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-const runnerOf = (asked: (() => void)[]): Runner => {
+/** After this time, what the runner has said no longer proves that it is there. */
+const STALE_MS = 60;
+
+/** The heartbeat of a runner that answers only when the test says so. */
+function watched(runnerFacts: Partial<Runner> = {}) {
+  const openQuestions: (() => void)[] = [];
   const resumeStdin: Runner['resumeStdin'] = (_name, _stream, onOffset) =>
-    void asked.push(() => onOffset(null));
-  return { mux: { nextId: () => 1 }, resumeStdin } as unknown as Runner;
-};
+    void openQuestions.push(() => onOffset(null));
+  const runner = { mux: { nextId: () => 1 }, resumeStdin, ...runnerFacts } as unknown as Runner;
 
-test('a caller that asked the runner ahead need not wait, unless the answer is missing or old', () => {
-  const asked: (() => void)[] = [];
-  const runner = runnerOf(asked);
-  const pulse = new RunnerHeartbeat(
+  const beats: string[] = [];
+  const toldToCallers: string[] = [];
+  const stateOf = (answers: boolean): string => (answers ? 'answers' : 'silent');
+  const heartbeat = new RunnerHeartbeat(
     () => runner,
-    () => undefined,
+    (answers) => beats.push(stateOf(answers)),
   );
-  let told = 0;
-  const ask = (): void => pulse.whenAnswered(() => (told += 1));
-  pulse.pingAhead();
+  onTestFinished(() => heartbeat.stop());
+
+  return {
+    heartbeat,
+    openQuestions,
+    beats,
+    toldToCallers,
+    ask: () => heartbeat.whenAnswered((answers) => toldToCallers.push(stateOf(answers))),
+    answer: () => openQuestions.shift()?.(),
+  };
+}
+
+/** A runner that was asked ahead, and has answered the one caller that waited. */
+function afterAnswerAhead() {
+  const runner = watched();
+  runner.heartbeat.pingAhead();
+  runner.ask();
+  runner.answer();
+  return runner;
+}
+
+test('a caller that asked the runner ahead waits while the answer is missing', () => {
+  const { heartbeat, toldToCallers, ask, answer } = watched();
+  heartbeat.pingAhead();
   ask();
-  expect(told).toBe(0);
-  asked.shift()?.();
-  expect(told).toBe(1);
-  ask();
-  expect([asked.length, told]).toEqual([0, 2]);
-  vi.advanceTimersByTime(60);
-  ask();
-  expect([asked.length, told]).toEqual([1, 2]);
-  pulse.stop();
+  expect(toldToCallers).toEqual([]);
+  answer();
+  expect(toldToCallers).toEqual(['answers']);
 });
 
-test('a runner that has just spoken is not asked ahead', () => {
-  const asked: (() => void)[] = [];
-  const runner = { ...runnerOf(asked), receivedAtMs: performance.now() };
-  const pulse = new RunnerHeartbeat(
-    () => runner,
-    () => undefined,
-  );
-  const told: boolean[] = [];
-  pulse.pingAhead();
-  pulse.whenAnswered((answers) => told.push(answers));
-  expect([asked.length, told]).toEqual([0, [true]]);
-  // It may have stopped since.
-  vi.advanceTimersByTime(60);
-  pulse.pingAhead();
-  pulse.whenAnswered((answers) => told.push(answers));
-  expect([asked.length, told]).toEqual([1, [true]]);
-  pulse.stop();
+test('a caller that asked the runner ahead need not wait while the answer is fresh', () => {
+  const { openQuestions, toldToCallers, ask } = afterAnswerAhead();
+  ask();
+  expect(openQuestions).toHaveLength(0);
+  expect(toldToCallers).toEqual(['answers', 'answers']);
 });
 
-test('a runner is silent after five seconds without an answer, until the next one', () => {
-  const asked: (() => void)[] = [];
-  const runner = runnerOf(asked);
-  const beats: boolean[] = [];
-  const pulse = new RunnerHeartbeat(
-    () => runner,
-    (answers) => beats.push(answers),
-  );
-  const told: boolean[] = [];
-  const ask = (): void => pulse.whenAnswered((answers) => told.push(answers));
+test('a caller waits for a new answer of the runner once the last one is old', () => {
+  const { openQuestions, toldToCallers, ask } = afterAnswerAhead();
+  vi.advanceTimersByTime(STALE_MS);
+  ask();
+  expect(openQuestions).toHaveLength(1);
+  expect(toldToCallers).toEqual(['answers']);
+});
+
+test('a runner is not asked ahead for a moment after it has spoken', () => {
+  const { heartbeat, openQuestions, toldToCallers, ask } = watched({
+    receivedAtMs: performance.now(),
+  });
+  heartbeat.pingAhead();
+  ask();
+  expect(openQuestions).toHaveLength(0);
+  expect(toldToCallers).toEqual(['answers']);
+
+  vi.advanceTimersByTime(STALE_MS);
+  heartbeat.pingAhead();
+  ask();
+  expect(openQuestions).toHaveLength(1);
+  expect(toldToCallers).toEqual(['answers']);
+});
+
+test('a runner gets one question at a time, however many callers wait', () => {
+  const { openQuestions, toldToCallers, ask, answer } = watched();
   ask();
   ask();
-  // One question at a time, whoever waits for its answer.
-  expect([asked.length, told]).toEqual([1, []]);
-  asked.shift()?.();
-  expect(told).toEqual([true, true]);
+  expect(openQuestions).toHaveLength(1);
+  expect(toldToCallers).toEqual([]);
+  answer();
+  expect(toldToCallers).toEqual(['answers', 'answers']);
+});
+
+test('a runner is silent after five seconds without an answer', () => {
+  const { heartbeat, beats, toldToCallers, ask, answer } = watched();
+  ask();
+  answer();
+
   ask();
   vi.advanceTimersByTime(4900);
-  expect([pulse.isResponsive, told.length]).toEqual([true, 2]);
+  expect(heartbeat.isResponsive).toBe(true);
+  expect(toldToCallers).toEqual(['answers']);
+
   vi.advanceTimersByTime(2000);
-  expect([pulse.isResponsive, told, beats]).toEqual([false, [true, true, false], [false, false]]);
+  expect(heartbeat.isResponsive).toBe(false);
+  expect(toldToCallers).toEqual(['answers', 'silent']);
+  expect(beats).toEqual(['silent', 'silent']);
+});
+
+test('a silent runner stays so for every caller until its next answer', () => {
+  const { heartbeat, beats, toldToCallers, ask, answer } = watched();
   ask();
-  expect(told.at(-1)).toBe(false);
-  asked.shift()?.();
-  expect([pulse.isResponsive, beats.at(-1)]).toEqual([true, true]);
-  pulse.stop();
+  vi.advanceTimersByTime(6900);
+
+  ask();
+  expect(toldToCallers).toEqual(['silent', 'silent']);
+
+  answer();
+  expect(heartbeat.isResponsive).toBe(true);
+  expect(beats.at(-1)).toBe('answers');
 });

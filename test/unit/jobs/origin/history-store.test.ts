@@ -21,17 +21,30 @@ function logTo(lines: string[]) {
 }
 
 describe('the history of durations', () => {
-  it('the history of durations is there again after a restart, readable by its owner alone, without a word of a command', async () => {
+  const LOGIN = line('login --password hunter2');
+
+  /** The file of a history that knows one run of `LOGIN`, in the project `/p`. */
+  async function storedHistory(): Promise<string> {
     const path = join(folder(), 'history.json');
     const store = new HistoryStore(path, () => SELF, silentLogger);
-    store.record('/p', line('login --password hunter2'), SELF, 12.5);
+    store.record('/p', LOGIN, SELF, 12.5);
     await store.close();
-    expect(readFileSync(path, 'utf8')).not.toContain('hunter2');
-    expect(statSync(path).mode & 0o777).toBe(0o600);
-    const again = new HistoryStore(path, () => SELF, silentLogger);
-    expect(again.estimate('/p', line('login --password hunter2'))).toBe(12.5);
-    expect(again.estimate('/q', line('login --password hunter2'))).toBeNull();
+    return path;
+  }
+
+  it('the history of durations is there again after a restart, project by project', async () => {
+    const again = new HistoryStore(await storedHistory(), () => SELF, silentLogger);
+    expect(again.estimate('/p', LOGIN)).toBe(12.5);
+    expect(again.estimate('/q', LOGIN)).toBeNull();
     await again.close();
+  });
+
+  it('the history of durations is readable by its owner alone', async () => {
+    expect(statSync(await storedHistory()).mode & 0o777).toBe(0o600);
+  });
+
+  it('the history of durations stores no word of a command', async () => {
+    expect(readFileSync(await storedHistory(), 'utf8')).not.toContain('hunter2');
   });
 
   it('the history of durations remembers how much memory a command took, beside a file of the first release', async () => {
@@ -52,10 +65,8 @@ describe('the history of durations', () => {
     store.onFinished(record, spec, false);
     await store.close();
     const again = new HistoryStore(path, () => SELF, logTo(lines));
-    expect([again.memoryOf('/p', line('make')), again.memoryOf('/p', line('ls'))]).toEqual([
-      6e9,
-      null,
-    ]);
+    expect(again.memoryOf('/p', line('make'))).toBe(6e9);
+    expect(again.memoryOf('/p', line('ls'))).toBeNull();
     expect(readFileSync(path, 'utf8')).toContain(`["${'0'.repeat(16)}",[0,5]]`);
     expect(lines).toEqual([]);
   });
@@ -78,7 +89,7 @@ describe('the history of durations', () => {
     expect(new HistoryStore(path, () => SELF, silentLogger).estimate('/p', line('make'))).toBe(1);
   });
 
-  it('the history of durations that cannot be written is said once, and goes on in memory', async () => {
+  it('the history of durations goes on in memory where it cannot be written, with one warning', async () => {
     const inside = folder();
     const path = join(inside, 'gone', 'history.json');
     mkdirSync(join(inside, 'gone'));
@@ -96,7 +107,8 @@ describe('the history of durations', () => {
   it('the history of durations tells figures as on this node', async () => {
     const store = new HistoryStore(join(folder(), 'history.json'), () => SELF, silentLogger);
     const job = { command: line('make new'), cwd: { path: '/p' } };
-    expect([SELF, OTHER].map(store.of(job).slownessOf)).toEqual([1, null]);
+    expect(store.of(job).slownessOf(SELF)).toBe(1);
+    expect(store.of(job).slownessOf(OTHER)).toBeNull();
     for (let n = 0; n < 9; n += 1) {
       store.record('/p', line(`make c${n}x`), OTHER, 20);
       store.record('/p', line(`make c${n}x`), SELF, 5);
@@ -137,35 +149,54 @@ describe('the history of durations', () => {
 });
 
 describe('the project of a directory', () => {
-  it('the project of a directory is its work tree, the main one for linked work trees, a marked folder, or the directory itself', async () => {
-    const root = folder();
-    writeTree(root, {
+  /** The place of a directory in a folder with projects of every kind. */
+  async function locate(directory: string) {
+    const top = folder();
+    writeTree(top, {
       'main/.git/HEAD': '',
       'main/sub/a/x': '',
-      'linked/.git': `gitdir: ${root}/main/.git/worktrees/linked\n`,
+      'linked/.git': `gitdir: ${top}/main/.git/worktrees/linked\n`,
       'linked/sub/x': '',
       'module/.git': 'gitdir: ../main/.git/modules/module\n',
       'marked/.meshwork.toml': '',
       'plain/deep/x': '',
     });
-    const places = new ProjectLocator();
-    expect(await places.load(join(root, 'main/sub/a'))).toEqual({
-      id: join(root, 'main'),
-      root: join(root, 'main'),
+    return { top, place: await new ProjectLocator().load(join(top, directory)) };
+  }
+
+  it.each([
+    {
+      project: 'its work tree',
+      directory: 'main/sub/a',
+      id: 'main',
+      root: 'main',
       prefix: 'sub/a',
-    });
-    expect(await places.load(join(root, 'linked/sub'))).toEqual({
-      id: join(root, 'main'),
-      root: join(root, 'linked'),
+    },
+    {
+      project: 'the main work tree',
+      directory: 'linked/sub',
+      id: 'main',
+      root: 'linked',
       prefix: 'sub',
-    });
-    expect((await places.load(join(root, 'module'))).id).toBe(join(root, 'module'));
-    expect((await places.load(join(root, 'marked'))).id).toBe(join(root, 'marked'));
-    expect(await places.load(join(root, 'plain/deep'))).toEqual({
-      id: join(root, 'plain/deep'),
-      root: join(root, 'plain/deep'),
+    },
+    { project: 'its submodule', directory: 'module', id: 'module', root: 'module', prefix: '' },
+    { project: 'its marked folder', directory: 'marked', id: 'marked', root: 'marked', prefix: '' },
+    {
+      project: 'itself',
+      directory: 'plain/deep',
+      id: 'plain/deep',
+      root: 'plain/deep',
       prefix: '',
-    });
-    expect(await places.load('/')).toEqual({ id: '/', root: '/', prefix: '' });
+    },
+  ])(
+    'the project of the directory $directory is $project',
+    async ({ directory, id, root, prefix }) => {
+      const { top, place } = await locate(directory);
+      expect(place).toEqual({ id: join(top, id), root: join(top, root), prefix });
+    },
+  );
+
+  it('the root directory is its own project', async () => {
+    expect(await new ProjectLocator().load('/')).toEqual({ id: '/', root: '/', prefix: '' });
   });
 });

@@ -15,6 +15,7 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 import { checkCommand } from '../../../../src/jobs/origin/preparation/check-command.ts';
+import type { PreparationContext } from '../../../../src/jobs/origin/preparation/examine-command.ts';
 import { reserveMessage } from '../../../../src/jobs/rules/scheduling/reserve-message.ts';
 
 const folder = temporaryFolders();
@@ -79,21 +80,20 @@ describe('a command', () => {
     expect(() => checkCommand(specOf(command))).not.toThrow();
   });
 
-  test('a command names the tools that it requires', async () => {
+  test('a command names the tools that it requires', () => {
     expect(
       requiredTools({ ...requires, capabilities: ['tool:docker', 'gpu', 'tool:a:b'] }),
     ).toEqual(['docker', 'a:b']);
+  });
+
+  test("of a command's tools, those that are here are named once", async () => {
     expect(await toolsHere(probe, ['git', 'cargo', 'git'])).toEqual(['git']);
   });
 });
 
-test('the class of a package script is that of its words, also where the line changes into its folder first', async () => {
+/** What `prepareJob` needs. `asked` has the options with which each directory was examined. */
+function preparation(nodeProbe: PreparationContext['probe'] = probe) {
   if (LISTS === null) throw new Error('the default lists are good');
-  const root = folder();
-  writeTree(root, {
-    'package.json': JSON.stringify({ scripts: { check: 'git push', 'to string': 'x' } }),
-    'sub/package.json': JSON.stringify({ scripts: { check: 'tsc -p .' } }),
-  });
   const asked: unknown[] = [];
   const directories = {
     evidence: (cwd: string, options?: unknown) => {
@@ -101,57 +101,61 @@ test('the class of a package script is that of its words, also where the line ch
       return Promise.resolve(evidence(cwd));
     },
   } as unknown as LocalDirectories;
-  const classOf = async (text: string): Promise<string> =>
-    (
-      await prepareJob(JOB, specOf(line(text), root), {
-        directories,
-        lists: LISTS,
-        probe,
-        projects: null,
-      })
-    ).placement.jobClass;
-  expect(await classOf('npm run check')).toBe('bound');
-  expect(await classOf('cd sub && npm run check')).toBe('heavy');
-  expect(await classOf(`cd ${join(root, 'sub')} && npm run check`)).toBe('heavy');
-  expect(asked).toEqual([{ git: false }, { git: true }, { git: true }]);
-  const copy = { ...specOf(line('true'), root), avoid: ['b'.repeat(52) as NodeId] };
-  expect(
-    (await prepareJob(JOB, copy, { directories, lists: LISTS, probe, projects: null })).placement
-      .avoid,
-  ).toEqual(copy.avoid);
-  await expect(
-    prepareJob(JOB, specOf(line('-x')), { directories, lists: LISTS, probe, projects: null }),
-  ).rejects.toMatchObject({
+  return { asked, context: { directories, lists: LISTS, probe: nodeProbe, projects: null } };
+}
+
+test.each([
+  { typed: 'npm run check', jobClass: 'bound', asksGit: false },
+  { typed: 'cd sub && npm run check', jobClass: 'heavy', asksGit: true },
+  { typed: 'cd ROOT/sub && npm run check', jobClass: 'heavy', asksGit: true },
+])(
+  '$typed has the class of the package script in its folder: $jobClass',
+  async ({ typed, jobClass, asksGit }) => {
+    const root = folder();
+    writeTree(root, {
+      'package.json': JSON.stringify({ scripts: { check: 'git push', 'to string': 'x' } }),
+      'sub/package.json': JSON.stringify({ scripts: { check: 'tsc -p .' } }),
+    });
+    const { asked, context } = preparation();
+
+    const job = await prepareJob(JOB, specOf(line(typed.replace('ROOT', root)), root), context);
+
+    expect(job.placement.jobClass).toBe(jobClass);
+    expect(asked).toEqual([{ git: asksGit }]);
+  },
+);
+
+test('the nodes that a job is to avoid are passed on to its placement', async () => {
+  const avoid = ['b'.repeat(52) as NodeId];
+  const spec = { ...specOf(line('true'), folder()), avoid };
+  const job = await prepareJob(JOB, spec, preparation().context);
+  expect(job.placement.avoid).toEqual(avoid);
+});
+
+test('the preparation of a job refuses a bad command', async () => {
+  await expect(prepareJob(JOB, specOf(line('-x')), preparation().context)).rejects.toMatchObject({
     code: 'bad_command',
   });
 });
 
-test('without a project, only a stated requirement lets a container command run among other files', async () => {
-  if (LISTS === null) throw new Error('the default lists are good');
-  const asked: unknown[] = [];
-  const directories = {
-    evidence: (cwd: string, options?: unknown) => {
-      asked.push(options);
-      return Promise.resolve(evidence(cwd));
-    },
-  } as unknown as LocalDirectories;
-  const withoutTools = { ...probe, hasTool: () => Promise.resolve(false) };
-  const isExplicit = async (capabilities: string[]): Promise<boolean> => {
+test.each([
+  { capabilities: [], may: false, asksGit: true },
+  { capabilities: ['tool:docker'], may: true, asksGit: false },
+])(
+  'without a project, a container command that requires $capabilities may run among other files: $may',
+  async ({ capabilities, may, asksGit }) => {
+    const { asked, context } = preparation({ ...probe, hasTool: () => Promise.resolve(false) });
     const spec = {
       ...specOf(line('docker compose down -v'), folder()),
       requires: { ...requires, capabilities },
     };
-    const job = await prepareJob(JOB, spec, {
-      directories,
-      lists: LISTS,
-      probe: withoutTools,
-      projects: null,
-    });
-    return reserveMessage(job, { attempt: 1, dryRun: false, isSelf: false }).explicit;
-  };
-  expect([await isExplicit([]), await isExplicit(['tool:docker'])]).toEqual([false, true]);
-  expect(asked).toEqual([{ git: true }, { git: false }]);
-});
+
+    const job = await prepareJob(JOB, spec, context);
+
+    expect(reserveMessage(job, { attempt: 1, dryRun: false, isSelf: false }).explicit).toBe(may);
+    expect(asked).toEqual([{ git: asksGit }]);
+  },
+);
 
 describe('the executor', () => {
   const SELF = 'a'.repeat(52) as NodeId;

@@ -27,7 +27,7 @@ const PLACE = {
   sync_ms: 0,
 };
 
-function bookOf(file: MemoryJournalFile, options: Partial<JobStoreOptions> = {}): JobStore {
+function storeOn(file: MemoryJournalFile, options: Partial<JobStoreOptions> = {}): JobStore {
   return new JobStore(file.open(), file.values, {
     log: silent,
     keepMax: 100,
@@ -37,7 +37,7 @@ function bookOf(file: MemoryJournalFile, options: Partial<JobStoreOptions> = {})
   });
 }
 
-/** What the book tells of itself, to be compared. */
+/** What the store tells of itself, to be compared. */
 const contentOf = (store: JobStore) => ({
   open: [...store.open],
   finished: [...store.finished],
@@ -57,7 +57,7 @@ const started = (number: number, attempt = 1): OriginEntry => ({
   place: PLACE,
   queue_ms: 5,
 });
-const rerun = (number: number, over: boolean): OriginEntry => ({
+const rerun = (number: number, { over } = { over: false }): OriginEntry => ({
   e: 'rerun',
   job: jobId(number),
   attempt: 1,
@@ -73,31 +73,23 @@ const finished = (number: number): OriginEntry => ({
 
 test('a record that an earlier release has stored is upgraded when the journal is read', () => {
   const file = new MemoryJournalFile();
-  bookOf(file).note(finished(1));
+  storeOn(file).note(finished(1));
 
-  const store = bookOf(file, { upgradeRecord: (record) => ({ ...record, detail: 'upgraded' }) });
+  const store = storeOn(file, { upgradeRecord: (record) => ({ ...record, detail: 'upgraded' }) });
 
   expect(store.finished.get(jobId(1))?.detail).toBe('upgraded');
 });
 
 test('what the job store has noted is there after a crash', () => {
   const file = new MemoryJournalFile();
-  const store = bookOf(file);
-  for (const entry of [
-    open(1),
-    started(1),
-    open(2),
-    finished(2),
-    open(3),
-    started(3),
-    rerun(3, false),
-  ])
+  const store = storeOn(file);
+  for (const entry of [open(1), started(1), open(2), finished(2), open(3), started(3), rerun(3)])
     store.note(entry);
   store.note({ e: 'cancel', job: jobId(1) });
   store.note({ e: 'detached', job: jobId(3) });
   store.note({ e: 'stdin_ended', job: jobId(1), bytes: 12 });
   file.crash();
-  const next = bookOf(file);
+  const next = storeOn(file);
   expect(contentOf(next)).toEqual(contentOf(store));
   expect(next.open.get(jobId(1))).toMatchObject({
     place: PLACE,
@@ -118,70 +110,94 @@ test('what the job store has noted is there after a crash', () => {
   expect(next.notices).toEqual([]);
 });
 
-test('an attempt that was not started leaves nothing loose; one whose executor told that it is lost neither', () => {
+test('an attempt that was not started is not unresolved: its job waits for the next', () => {
   const state = new JobStoreState();
   for (const entry of [open(1), started(1), { e: 'requeued', job: jobId(1), attempt: 1 } as const])
     state.apply(entry);
   expect(state.open.get(jobId(1))).toMatchObject({ attempt: 2, place: null });
-  for (const entry of [open(2), started(2), rerun(2, true)]) state.apply(entry);
+  expect(state.unresolved).toEqual([]);
+});
+
+test('an attempt whose executor has told that it is lost is not unresolved', () => {
+  const state = new JobStoreState();
+  for (const entry of [open(2), started(2), rerun(2, { over: true })]) state.apply(entry);
   expect(state.unresolved).toEqual([]);
 });
 
 test('entries of jobs that nobody knows are skipped', () => {
   const state = new JobStoreState();
-  for (const entry of [started(1), rerun(1, false), { e: 'cancel', job: jobId(1) } as const])
+  for (const entry of [started(1), rerun(1), { e: 'cancel', job: jobId(1) } as const])
     state.apply(entry);
   state.apply({ e: 'late', record: recordFixture(jobId(1)) });
   expect(state.entries()).toEqual([]);
 });
 
-test('finished jobs are kept so many and so long; dropped ones are remembered', () => {
+/** A store that keeps three jobs for a day. Five have finished, a millisecond apart. */
+function storeWithFiveFinished() {
   const file = new MemoryJournalFile();
-  let nowMs = 0;
-  const options = { keepMax: 3, keepDays: 1, wallMs: () => nowMs };
-  const store = bookOf(file, options);
+  const clock = { nowMs: 0 };
+  const options = { keepMax: 3, keepDays: 1, wallMs: () => clock.nowMs };
+  const store = storeOn(file, options);
   for (let number = 1; number <= 5; number++) {
     store.note({ e: 'finished', record: { ...recordFixture(jobId(number)), finished_ms: number } });
   }
+  return { file, clock, options, store };
+}
+
+test('the oldest finished jobs are dropped where there are too many', () => {
+  const { store } = storeWithFiveFinished();
   expect([...store.finished.keys()]).toEqual([3, 4, 5].map(jobId));
   expect(store.dropped.get(jobId(1))).toMatchObject({ at_ms: 0 });
-  nowMs = DAY_MS + 5;
+});
+
+test('finished jobs are dropped when they are too old', () => {
+  const { store, clock } = storeWithFiveFinished();
+  clock.nowMs = DAY_MS + 5;
   store.dropOld();
-  expect([...store.finished.keys()]).toEqual([5].map(jobId));
-  expect(store.dropped.get(jobId(4))).toMatchObject({ at_ms: nowMs });
+  expect([...store.finished.keys()]).toEqual([jobId(5)]);
+  expect(store.dropped.get(jobId(4))).toMatchObject({ at_ms: clock.nowMs });
+});
+
+test('dropped jobs are remembered after a crash', () => {
+  const { file, store, clock, options } = storeWithFiveFinished();
+  clock.nowMs = DAY_MS + 5;
+  store.dropOld();
   file.crash();
-  expect(contentOf(bookOf(file, options))).toEqual(contentOf(store));
+  expect(contentOf(storeOn(file, options))).toEqual(contentOf(store));
 });
 
 test('jobs of the first release belong to the mesh in which they were found, others to their own', async () => {
   const [found, other] = ['f', 'g'].map((char) => char.repeat(52) as MeshId);
   const file = new MemoryJournalFile();
-  const first = bookOf(file);
+  const first = storeOn(file);
   for (const entry of [open(1), finished(2), open(3), finished(3)]) first.note(entry);
   first.note({ e: 'finished', record: { ...recordFixture(jobId(4)), mesh: other } });
   first.note({ e: 'dropped', job: jobId(3), at_ms: 1 });
   file.crash();
-  const store = bookOf(file);
-  const meshes = (of: JobStore) =>
-    [of.open, of.finished, of.dropped].map((jobs) => [...jobs.values()].map((job) => job.mesh));
+  const store = storeOn(file);
+  const meshes = (of: JobStore) => ({
+    open: [...of.open.values()].map((job) => job.mesh),
+    finished: [...of.finished.values()].map((job) => job.mesh),
+    dropped: [...of.dropped.values()].map((job) => job.mesh),
+  });
   if (found === undefined) throw new Error('no mesh');
   store.compact(found);
-  expect(meshes(store)).toEqual([[found], [found, other], [found]]);
+  expect(meshes(store)).toEqual({ open: [found], finished: [found, other], dropped: [found] });
   await store.close();
   file.crash();
-  const later = bookOf(file);
+  const later = storeOn(file);
   later.compact('h'.repeat(52) as MeshId);
   expect(meshes(later)).toEqual(meshes(store));
 });
 
 test('a compaction writes the journal anew, without what is too old to be kept', async () => {
   const file = new MemoryJournalFile();
-  const first = bookOf(file);
+  const first = storeOn(file);
   for (let number = 1; number <= 600; number++) {
     first.note({ e: 'finished', record: { ...recordFixture(jobId(number)), finished_ms: number } });
   }
   file.crash();
-  const store = bookOf(file, { keepMax: 1000, keepDays: 1, wallMs: () => DAY_MS + 599 });
+  const store = storeOn(file, { keepMax: 1000, keepDays: 1, wallMs: () => DAY_MS + 599 });
   store.compact('f'.repeat(52) as MeshId);
   await store.close();
   expect([...store.finished.keys()]).toEqual([599, 600].map(jobId));
@@ -193,31 +209,49 @@ test('a compaction writes the journal anew, without what is too old to be kept',
   ).toHaveLength(2);
 });
 
-test('values of variables are kept for as long as their job needs them, and never in the journal', async () => {
+/** Three jobs with secret values, which have come to the store in the three possible ways. */
+async function storeWithSecrets() {
   const file = new MemoryJournalFile();
-  const store = bookOf(file);
+  const store = storeOn(file);
   const spec = { ...specOf(), env: { LANG: 'C', TOKEN: 'hunter2' } };
-  const of = (number: number) => ({
-    ...openEntryOf(jobId(number), spec, null, number),
-    environment: { KEY: 'hunter3' },
-  });
-  await store.noteDurably(of(1));
+  const environment = { KEY: 'hunter3' };
+  await store.noteDurably({ ...openEntryOf(jobId(1), spec, null, 1), environment });
   store.note(openEntryOf(jobId(2), spec, null, 2));
-  await store.noteDurably({ e: 'detached', job: jobId(2), environment: { KEY: 'hunter3' } });
-  store.note(of(3));
+  await store.noteDurably({ e: 'detached', job: jobId(2), environment });
+  store.note({ ...openEntryOf(jobId(3), spec, null, 3), environment });
+  return { file, store };
+}
+
+test('the values of the variables of unfinished jobs are there after a crash', async () => {
+  const { file, store } = await storeWithSecrets();
   const unfinished = [...store.open.values()];
   expect(unfinished.map(({ spec: { env }, environment }) => ({ ...env, ...environment }))).toEqual(
     Array.from({ length: 3 }, () => ({ LANG: 'C', TOKEN: 'hunter2', KEY: 'hunter3' })),
   );
   file.crash();
-  const next = bookOf(file);
-  expect([...next.open.values()]).toEqual(unfinished);
+  expect([...storeOn(file).open.values()]).toEqual(unfinished);
+});
+
+test('the values of variables are removed when their job has finished', async () => {
+  const { file } = await storeWithSecrets();
+  file.crash();
+  const next = storeOn(file);
   next.compact('f'.repeat(52) as MeshId);
   for (const number of [1, 2, 3]) {
     expect(file.values.jobs()).toContain(jobId(number));
     next.note(finished(number));
     expect(file.values.jobs()).not.toContain(jobId(number));
   }
+});
+
+test('the values of variables are never in the journal', async () => {
+  const { file } = await storeWithSecrets();
+  expect(Buffer.from(file.content).toString()).not.toContain('hunter');
+
+  file.crash();
+  const next = storeOn(file);
+  next.compact('f'.repeat(52) as MeshId);
+  for (const number of [1, 2, 3]) next.note(finished(number));
   await next.close();
   expect(Buffer.from(file.content).toString()).not.toContain('hunter');
 });
@@ -228,20 +262,20 @@ test('the variables of a job of the first release leave the journal at the next 
   const spec = { ...specOf(), env: { TOKEN: 'hunter2' } };
   if (typeof opened !== 'string') opened.journal.append(openEntryOf(jobId(1), spec, null, 1));
   file.crash();
-  const store = bookOf(file);
+  const store = storeOn(file);
   store.compact('f'.repeat(52) as MeshId);
   await store.close();
   expect(Buffer.from(file.content).toString()).not.toContain('hunter');
   file.crash();
-  expect(bookOf(file).open.get(jobId(1))?.spec.env).toEqual({ TOKEN: 'hunter2' });
+  expect(storeOn(file).open.get(jobId(1))?.spec.env).toEqual({ TOKEN: 'hunter2' });
 });
 
 test('a job whose values are gone is known as such', () => {
   const file = new MemoryJournalFile();
-  bookOf(file).note(openEntryOf(jobId(1), { ...specOf(), env: { TOKEN: 'hunter2' } }, null, 1));
+  storeOn(file).note(openEntryOf(jobId(1), { ...specOf(), env: { TOKEN: 'hunter2' } }, null, 1));
   file.values.remove(jobId(1));
   file.crash();
-  expect(bookOf(file).hasLostVariables(jobId(1))).toBe(true);
+  expect(storeOn(file).hasLostVariables(jobId(1))).toBe(true);
 });
 
 test('no more dropped ids are remembered than the bound', () => {
@@ -261,7 +295,7 @@ test('the entries that a state of the job store gives add up to that state', () 
         const entries: Record<typeof kind, OriginEntry> = {
           open: open(number),
           started: started(number),
-          rerun: rerun(number, false),
+          rerun: rerun(number),
           finished: finished(number),
           requeued: { e: 'requeued', job: jobId(number), attempt: 1 },
           dropped: { e: 'dropped', job: jobId(number), at_ms: 3 },
@@ -278,18 +312,18 @@ test('the entries that a state of the job store gives add up to that state', () 
 
 test.runIf(thorough)('damage to the job store is told, and costs only what it hit', () => {
   const file = new MemoryJournalFile();
-  const store = bookOf(file);
+  const store = storeOn(file);
   for (let number = 1; number <= 50; number++) store.note(finished(number));
   const whole = file.content;
   assert(
     property(nat(whole.byteLength - 1), integer({ min: 0, max: 7 }), (at, bit) => {
       const damaged = new MemoryJournalFile();
       damaged.damage(() => whole.map((byte, i) => (i === at ? byte ^ (1 << bit) : byte)));
-      const found = bookOf(damaged);
+      const found = storeOn(damaged);
       expect(found.finished.size).toBeGreaterThanOrEqual(48);
       expect(found.notices.join()).toContain('could not be read');
       // Told once: what was whole was written anew.
-      expect(bookOf(damaged).notices).toEqual([]);
+      expect(storeOn(damaged).notices).toEqual([]);
     }),
     { numRuns: 60 },
   );
@@ -298,12 +332,12 @@ test.runIf(thorough)('damage to the job store is told, and costs only what it hi
 test('the job store takes an entry of another shape for damage', () => {
   const file = new MemoryJournalFile();
   file.open().journal.append({ e: 'of the future' });
-  expect(bookOf(file).notices).toHaveLength(1);
+  expect(storeOn(file).notices).toHaveLength(1);
 });
 
 test('what a full disk refused is written once it has room', async () => {
   const file = new MemoryJournalFile();
-  const store = bookOf(file);
+  const store = storeOn(file);
   file.full = true;
   expect(store.note(open(1))).toBe(false);
   await expect(store.noteDurably(open(2))).rejects.toMatchObject({ code: 'io' });
@@ -312,10 +346,10 @@ test('what a full disk refused is written once it has room', async () => {
   expect(store.note(started(1))).toBe(true);
   await expect.poll(() => store.notices).toEqual([]);
   file.crash();
-  expect(contentOf(bookOf(file))).toEqual(contentOf(store));
+  expect(contentOf(storeOn(file))).toEqual(contentOf(store));
 });
 
-test('without a journal the book still knows, and says that it will forget', async () => {
+test('without a journal the job store goes on in memory, with a notice', async () => {
   const store = JobStore.open('/nonexistent/folder/origin.journal', {
     log: silent,
     keepMax: 10,

@@ -7,12 +7,17 @@ import type { Config } from '../../../../src/settings/config-schema.ts';
 const CONFIG = { jobs: { terminal_reconnect_s: 7 } } as Config;
 
 it.each([
-  ['a shell', { shell: true }, 4, 7000],
-  ['a typed command', { typed: true }, 4, 7000],
-  ['a command of a script', {}, 4, undefined],
-  ['a typed command with --retry', { typed: true, retries: 1 }, 4, undefined],
-  ['a shell on a node of an earlier release', { shell: true }, 3, undefined],
-])('the time for which a job waits for its origin suits %s', (_, spec, protocol, waitMs) => {
+  { job: 'a shell', spec: { shell: true }, protocol: 4, waitMs: 7000 },
+  { job: 'a typed command', spec: { typed: true }, protocol: 4, waitMs: 7000 },
+  { job: 'a command of a script', spec: {}, protocol: 4, waitMs: undefined },
+  {
+    job: 'a typed command with --retry',
+    spec: { typed: true, retries: 1 },
+    protocol: 4,
+    waitMs: undefined,
+  },
+  { job: 'a shell on an earlier release', spec: { shell: true }, protocol: 3, waitMs: undefined },
+])('the long wait of $job for its origin is $waitMs', ({ spec, protocol, waitMs }) => {
   expect(longWaitMsAt({ protocol }, spec as JobSpec, CONFIG)).toBe(waitMs);
 });
 

@@ -10,6 +10,7 @@ import { OriginRig, peek, specOf } from './origin-rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
+const CANCELLED = { kind: 'cancelled', code: null, signal: 'SIGTERM' } as const;
 const ignore = (): void => undefined;
 const bytesOf = (numbers: readonly number[]): Uint8Array => Uint8Array.from(numbers);
 
@@ -29,22 +30,51 @@ function successor(file: MemoryJournalFile, rig: OriginRig, options = {}): Origi
   return new OriginRig(file, { linked: false, ...options });
 }
 
+/** The next daemon, once it has a link to `beta` and has read its journal. */
+function linkedSuccessor(file: MemoryJournalFile, rig: OriginRig, options = {}): OriginRig {
+  const next = successor(file, rig, options);
+  next.heal();
+  next.service.restore();
+  return next;
+}
+
+/** A daemon whose job runs on `beta` in the background. */
+async function withDurableJob() {
+  const file = new MemoryJournalFile();
+  const rig = new OriginRig(file);
+  const { job } = submitTo(rig, specOf({ durable: true }));
+  await rig.run(job);
+  return { file, rig, job };
+}
+
+/** The executor says that it knows nothing of the job. */
+function denyKnowing(rig: OriginRig, job: JobId): void {
+  rig.receive({ t: 'job.gone', job, attempt: 1, instance: 'j', kind: 'unknown', message: 'who?' });
+}
+
 describe('a foreground job', () => {
-  test('a foreground job runs, is told, kept and acknowledged', async () => {
+  /** A job that has written 1000 bytes on `beta`, and has ended with the exit code 3. */
+  async function afterItsEnd() {
     const rig = new OriginRig(new MemoryJournalFile());
     const { front, job, result } = submitTo(rig);
     const { stdout, stderr } = await rig.run(job);
     stdout?.write(numbered(0, 1000));
     stdout?.end();
     stderr?.end();
-    expect(rig.service.record(job)).toMatchObject({
-      state: 'running',
-      executed_on: 'beta',
-      attempt: 1,
-    });
+    const recordWhileRunning = rig.service.record(job);
     rig.end(job, { stdout_bytes: 1000 });
     await rig.settle();
-    expect(await result).toMatchObject({
+    return { rig, front, job, recordWhileRunning, result: await result };
+  }
+
+  test('the record of a foreground job names its node while it runs', async () => {
+    const { recordWhileRunning } = await afterItsEnd();
+    expect(recordWhileRunning).toMatchObject({ state: 'running', executed_on: 'beta', attempt: 1 });
+  });
+
+  test('a foreground job gives its client all its output and its result', async () => {
+    const { front, result } = await afterItsEnd();
+    expect(result).toMatchObject({
       state: 'finished',
       return_code: 3,
       stdout_bytes: 1000,
@@ -52,15 +82,27 @@ describe('a foreground job', () => {
     });
     expect(bytesOf(front.stdout)).toEqual(numbered(0, 1000));
     expect(front.ends).toEqual(['stdout', 'stderr']);
-    expect(rig.count('job.ack')).toBe(1);
+  });
+
+  test('a foreground job is kept after its end', async () => {
+    const { rig, job } = await afterItsEnd();
     expect(rig.finished).toEqual([job]);
     expect(rig.service.record(job)).toMatchObject({
       state: 'finished',
       return_code: 3,
       background: false,
     });
+  });
+
+  test('a foreground job that has ended cannot be cancelled', async () => {
+    const { rig, job } = await afterItsEnd();
     expect(rig.service.cancel(job)).toBe(false);
-    // It did not hear that: it is told again.
+    expect(rig.faults).toEqual([]);
+  });
+
+  test('the end of a foreground job is acknowledged each time that its executor tells it', async () => {
+    const { rig, job } = await afterItsEnd();
+    expect(rig.count('job.ack')).toBe(1);
     rig.end(job, { stdout_bytes: 1000 });
     expect(rig.count('job.ack')).toBe(2);
     expect(rig.faults).toEqual([]);
@@ -186,7 +228,7 @@ describe('a foreground job', () => {
     rig.attached(job, 11);
     expect(rig.count('job.cancel')).toBe(1);
     rig.outputs(rig.last('job.attach')).stdout?.end();
-    rig.end(job, {}, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
+    rig.end(job, {}, CANCELLED);
     rig.cut();
     rig.heal();
     await rig.settle();
@@ -194,7 +236,7 @@ describe('a foreground job', () => {
     const { stdout, stderr } = rig.outputs(rig.last('job.attach'));
     stdout?.end();
     stderr?.end();
-    rig.end(job, {}, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
+    rig.end(job, {}, CANCELLED);
     await rig.settle();
     expect(await result).toMatchObject({
       reason: 'lost',
@@ -222,7 +264,7 @@ describe('a foreground job', () => {
 });
 
 describe('a durable job', () => {
-  test('a durable job is answered once it is on the disk and a node takes it, and goes on', async () => {
+  test('a durable job is answered once it is on the disk and a node takes it', async () => {
     const file = new MemoryJournalFile();
     const rig = new OriginRig(file);
     const { front, job, result } = submitTo(rig, specOf({ durable: true }));
@@ -240,6 +282,10 @@ describe('a durable job', () => {
     expect(front.ends).toEqual(['stdout', 'stderr']);
     expect(rig.last('job.start')).toMatchObject({ streams: null, spec: { durable: true } });
     expect(file.unsyncedBytes).toBe(0);
+  });
+
+  test('a durable job goes on to its end without its client', async () => {
+    const { rig, job } = await withDurableJob();
     const waiting = rig.service.wait(job, 60_000);
     rig.end(job, { stdout_bytes: 7 });
     expect(await waiting).toMatchObject({
@@ -279,7 +325,7 @@ describe('a durable job', () => {
     });
   });
 
-  test('a durable job is answered with its id where it has to wait for a slot, or for an answer', async () => {
+  test('a durable job is answered with its id where it has to wait for a slot', async () => {
     const rig = new OriginRig(new MemoryJournalFile());
     const full = submitTo(rig, specOf({ durable: true }));
     await rig.settle();
@@ -292,6 +338,9 @@ describe('a durable job', () => {
       load: LOAD,
     });
     expect(await full.result).toMatchObject({ state: 'queued', reason: null, job_id: full.job });
+  });
+
+  test('a durable job is answered with its id where the node that was asked stays silent', async () => {
     const silent = submitTo(new OriginRig(new MemoryJournalFile()), specOf({ durable: true }));
     expect(await silent.result).toMatchObject({
       state: 'queued',
@@ -315,11 +364,8 @@ describe('a durable job', () => {
     expect(() => submitTo(rig, specOf({ durable: true, stdin: true }))).toThrow(/stdin/);
   });
 
-  test('a durable job is followed through a restart of the daemon, late results too', async () => {
-    const file = new MemoryJournalFile();
-    const rig = new OriginRig(file);
-    const { job } = submitTo(rig, specOf({ durable: true }));
-    await rig.run(job);
+  test('a durable job is asked after by the next daemon', async () => {
+    const { file, rig, job } = await withDurableJob();
     const next = successor(file, rig);
     next.service.restore();
     await next.settle();
@@ -336,14 +382,16 @@ describe('a durable job', () => {
       streams: null,
       instance: 'i',
     });
-    next.receive({
-      t: 'job.gone',
-      job,
-      attempt: 1,
-      instance: 'j',
-      kind: 'unknown',
-      message: 'who?',
-    });
+  });
+
+  test('a durable job whose outcome was called unknown gets its result late, also after another restart', async () => {
+    const { file, rig, job } = await withDurableJob();
+    const next = successor(file, rig);
+    next.service.restore();
+    await next.settle();
+    next.heal();
+    await next.settle();
+    denyKnowing(next, job);
     expect(next.service.record(job)).toMatchObject({
       state: 'finished',
       reason: 'unknown',
@@ -368,23 +416,13 @@ describe('a durable job', () => {
   });
 
   test('a durable job is told as running again once its node is back, after its outcome had been called unknown', async () => {
-    const file = new MemoryJournalFile();
-    const rig = new OriginRig(file);
-    const { job } = submitTo(rig, specOf({ durable: true }));
-    await rig.run(job);
+    const { file, rig, job } = await withDurableJob();
     const next = successor(file, rig);
     next.service.restore();
     await next.settle();
     next.heal();
     await next.settle();
-    next.receive({
-      t: 'job.gone',
-      job,
-      attempt: 1,
-      instance: 'j',
-      kind: 'unknown',
-      message: 'who?',
-    });
+    denyKnowing(next, job);
     expect(await next.service.wait(job, 60_000)).toMatchObject({
       state: 'finished',
       reason: 'unknown',
@@ -416,22 +454,12 @@ describe('a durable job', () => {
   });
 
   test('a durable job is cancelled after it was called unknown and taken up again, also if the daemon is restarted meanwhile', async () => {
-    const file = new MemoryJournalFile();
-    const rig = new OriginRig(file);
-    const { job } = submitTo(rig, specOf({ durable: true }));
-    await rig.run(job);
+    const { file, rig, job } = await withDurableJob();
     const next = successor(file, rig);
     next.service.restore();
     next.heal();
     await next.settle();
-    next.receive({
-      t: 'job.gone',
-      job,
-      attempt: 1,
-      instance: 'j',
-      kind: 'unknown',
-      message: 'who?',
-    });
+    denyKnowing(next, job);
     expect(next.service.cancel(job)).toBe(false);
     next.cut();
     next.heal();
@@ -443,7 +471,7 @@ describe('a durable job', () => {
     third.heal();
     await third.settle();
     expect(third.last('job.cancel')).toMatchObject({ job, attempt: 1 });
-    third.end(job, {}, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
+    third.end(job, {}, CANCELLED);
     expect(third.service.record(job)).toMatchObject({
       state: 'finished',
       reason: 'cancelled',
@@ -457,9 +485,7 @@ describe('a durable job', () => {
     rig.heal();
     const { job } = submitTo(rig, specOf({ durable: true }));
     await rig.settle();
-    const next = successor(file, rig);
-    next.heal();
-    next.service.restore();
+    const next = linkedSuccessor(file, rig);
     await next.run(job);
     next.end(job);
     expect(next.service.record(job)).toMatchObject({ state: 'finished', return_code: 3 });
@@ -516,7 +542,8 @@ describe('a job whose project is looked through when its daemon is restarted', (
 });
 
 describe('a client that detaches', () => {
-  test('a client that detaches gets an unfinished answer; the executor is told and nothing is aborted', async () => {
+  /** A foreground job that has written ten bytes when its client detaches. */
+  async function detached() {
     const file = new MemoryJournalFile();
     const rig = new OriginRig(file);
     const { front, job, result } = submitTo(rig);
@@ -525,13 +552,24 @@ describe('a client that detaches', () => {
     await rig.settle();
     expect(await rig.service.detach(job)).toBe(true);
     await rig.settle();
+    return { file, rig, front, job, result, stdout };
+  }
+
+  test('a client that detaches gets an unfinished answer', async () => {
+    const { front, result } = await detached();
     expect(await result).toMatchObject({ state: 'running', executed_on: 'beta', reason: null });
+    expect(front.ends).toEqual(['stdout', 'stderr']);
+  });
+
+  test('the executor hears of a client that detaches by a message, not by aborted output', async () => {
+    const { rig, job, stdout } = await detached();
     expect(rig.last('job.detach')).toMatchObject({ job, attempt: 1 });
     expect(stdout?.closed).toBe(false);
-    expect(front.ends).toEqual(['stdout', 'stderr']);
-    const next = successor(file, rig);
-    next.heal();
-    next.service.restore();
+  });
+
+  test('a job whose client has detached is a background job to the next daemon', async () => {
+    const { file, rig, job } = await detached();
+    const next = linkedSuccessor(file, rig);
     await next.settle();
     expect(next.last('job.attach').streams).toBeNull();
     next.attached(job);
@@ -565,9 +603,7 @@ describe('a foreground job of an earlier daemon', () => {
 
   test('a foreground job of an earlier daemon goes on for its client that came back', async () => {
     const { file, rig, job } = await running();
-    const next = successor(file, rig);
-    next.heal();
-    next.service.restore();
+    const next = linkedSuccessor(file, rig);
     await next.settle();
     expect(next.sent).toEqual([]);
     expect(next.service.record(job)).toMatchObject({ state: 'running', executed_on: 'beta' });
@@ -594,14 +630,12 @@ describe('a foreground job of an earlier daemon', () => {
 
   test('a foreground job of an earlier daemon is ended where its client stays away', async () => {
     const { file, rig, job } = await running();
-    const next = successor(file, rig, { clientGraceMs: 1 });
-    next.heal();
-    next.service.restore();
+    const next = linkedSuccessor(file, rig, { clientGraceMs: 1 });
     await expect.poll(() => next.count('job.attach')).toBe(1);
     expect(next.last('job.cancel')).toMatchObject({ job, attempt: 1 });
     expect(next.last('job.attach').streams).toBeNull();
     next.attached(job);
-    next.end(job, {}, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
+    next.end(job, {}, CANCELLED);
     expect(next.service.record(job)).toMatchObject({
       reason: 'lost',
       error: { message: expect.stringContaining('client did not come back') },
@@ -615,14 +649,12 @@ describe('a foreground job of an earlier daemon', () => {
     'after %s, a foreground job of an earlier daemon that still waits for its client counts as %s',
     async (_, reason, endIt) => {
       const { file, rig, job } = await running();
-      const next = successor(file, rig);
-      next.heal();
-      next.service.restore();
+      const next = linkedSuccessor(file, rig);
 
       endIt(next, job);
       await expect.poll(() => next.count('job.attach')).toBe(1);
       next.attached(job);
-      next.end(job, {}, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
+      next.end(job, {}, CANCELLED);
 
       expect(next.service.record(job)).toMatchObject({ reason });
     },
@@ -632,45 +664,39 @@ describe('a foreground job of an earlier daemon', () => {
     const { file, rig, job } = await running();
     rig.service.cancel(job);
     await rig.settle();
-    const next = successor(file, rig);
-    next.heal();
-    next.service.restore();
+    const next = linkedSuccessor(file, rig);
 
     next.service.cancelAll();
     await expect.poll(() => next.count('job.attach')).toBe(1);
     next.attached(job);
-    next.end(job, {}, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
+    next.end(job, {}, CANCELLED);
 
     expect(next.service.record(job)).toMatchObject({ reason: 'cancelled' });
   });
 
   test.each([
-    ['goes on where its command has all of its stdin', 10, 0],
-    ['goes on where its command reads no more', 0, 0],
-    ['is lost where part of its stdin was on its way', 9, 1],
-  ])('a foreground job of an earlier daemon %s', async (_, offset, cancelled) => {
+    { fate: 'goes on if it has all of its stdin', offset: 10, cancels: 0 },
+    { fate: 'goes on if it reads no more', offset: 0, cancels: 0 },
+    { fate: 'is lost if stdin was on its way', offset: 9, cancels: 1 },
+  ])('a foreground job of an earlier daemon $fate', async ({ offset, cancels }) => {
     const { file, rig, job, front } = await running(specOf({ stdin: true }));
     rig.stdinAt(rig.last('job.start').streams?.stdin);
     front.stdin?.write(numbered(0, 10));
     front.stdin?.end();
     await rig.settle();
-    const next = successor(file, rig);
-    next.heal();
-    next.service.restore();
+    const next = linkedSuccessor(file, rig);
     void next.service.attach(job, next.front().streams, { stdout: 0, stderr: 0 }, () => undefined);
     await next.settle();
     const rest = next.stdinAt(next.last('job.attach').streams?.stdin);
     next.attached(job, offset);
     await next.settle();
-    expect(next.count('job.cancel')).toBe(cancelled);
+    expect(next.count('job.cancel')).toBe(cancels);
     expect(rest).toEqual({ bytes: [], ended: offset === 10 });
   });
 
   test('a foreground job of an earlier daemon gets its stdin from a client that had sent none of it', async () => {
     const { file, rig, job } = await running(specOf({ stdin: true }));
-    const next = successor(file, rig);
-    next.heal();
-    next.service.restore();
+    const next = linkedSuccessor(file, rig);
     const front = next.front(true);
     void next.service.attach(job, front.streams, { stdout: 0, stderr: 0 }, () => undefined);
     await next.settle();
@@ -685,13 +711,13 @@ describe('a foreground job of an earlier daemon', () => {
 
   test('a foreground job of an earlier daemon counts as unfinished while its client is away', async () => {
     const { file, rig, job } = await running(specOf());
-    const next = successor(file, rig);
-    next.heal();
-    next.service.restore();
+    const next = linkedSuccessor(file, rig);
     let isIdle = false;
     void next.service.whenIdle().then(() => (isIdle = true));
     await next.settle();
-    expect([isIdle, next.service.openJobs]).toEqual([false, [job]]);
+    expect(isIdle).toBe(false);
+    expect(next.service.openJobs).toEqual([job]);
+
     void next.service.attach(job, next.front().streams, { stdout: 0, stderr: 0 }, () => undefined);
     await next.settle();
     const { stdout, stderr } = next.outputs(next.last('job.attach'));
@@ -700,14 +726,13 @@ describe('a foreground job of an earlier daemon', () => {
     stderr?.end();
     next.end(job);
     await next.settle();
-    expect([isIdle, next.service.openJobs]).toEqual([true, []]);
+    expect(isIdle).toBe(true);
+    expect(next.service.openJobs).toEqual([]);
   });
 
   test('a foreground job of an earlier daemon is lost where its stdin had not ended', async () => {
     const { file, rig, job } = await running(specOf({ stdin: true }));
-    const next = successor(file, rig);
-    next.heal();
-    next.service.restore();
+    const next = linkedSuccessor(file, rig);
     const { result } = next.service.attach(
       job,
       next.front().streams,
@@ -720,7 +745,7 @@ describe('a foreground job of an earlier daemon', () => {
     next.attached(job);
     stdout?.end();
     stderr?.end();
-    next.end(job, {}, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
+    next.end(job, {}, CANCELLED);
     await next.settle();
     expect(await result).toMatchObject({
       reason: 'lost',
@@ -728,19 +753,21 @@ describe('a foreground job of an earlier daemon', () => {
     });
   });
 
-  test('a foreground job of an earlier daemon is nothing to a client that never had one, and is told to one that is too late', async () => {
-    const { file, rig, job } = await running();
+  test('a client cannot come back for a job that never was', async () => {
+    const { rig } = await running();
     const other = rig.front();
     const unknown = '01ARZ3NDEKTSV4RRFFQ69G5FAV' as JobId;
     expect(() =>
       rig.service.attach(unknown, other.streams, { stdout: 0, stderr: 0 }, () => undefined),
     ).toThrow(/no job/);
-    const next = successor(file, rig, { clientGraceMs: 1 });
-    next.heal();
-    next.service.restore();
+  });
+
+  test('a client that comes back too late for its foreground job is told what it has missed', async () => {
+    const { file, rig, job } = await running();
+    const next = linkedSuccessor(file, rig, { clientGraceMs: 1 });
     await expect.poll(() => next.count('job.attach')).toBe(1);
     next.attached(job);
-    next.end(job, { stdout_bytes: 100 }, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
+    next.end(job, { stdout_bytes: 100 }, CANCELLED);
     const late = next.service.attach(
       job,
       next.front().streams,
@@ -759,12 +786,12 @@ describe('a job that was submitted from within another one', () => {
   const parent = { job: PARENT, depth: 1 };
 
   test.each([
-    ['runs on', false, true],
-    ['has no client yet', false, false],
-    ['has finished', true, true],
+    { state: 'runs on', ends: false, durable: true },
+    { state: 'has no client yet', ends: false, durable: false },
+    { state: 'has finished', ends: true, durable: true },
   ])(
-    'a job that was submitted from within another one belongs to that one after a restart, too, where it %s',
-    async (_, ends, durable) => {
+    'a job that was submitted from within another one belongs to that one after a restart, too, where it $state',
+    async ({ ends, durable }) => {
       const file = new MemoryJournalFile();
       const rig = new OriginRig(file);
       const { job } = rig.service.submit(
@@ -799,7 +826,7 @@ test('a job that its client cancelled stays cancelled when the node goes down be
   rig.service.cancelAll();
   stdout?.end();
   stderr?.end();
-  rig.end(job, {}, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
+  rig.end(job, {}, CANCELLED);
   await rig.settle();
   expect(await result).toMatchObject({ reason: 'cancelled' });
 });
@@ -847,9 +874,7 @@ describe("a submitter's environment", () => {
   test("a submitter's environment outlives a restart with a job that goes on without its client", async () => {
     const { file, rig, job, isOnDisk } = await submitted(true);
     expect(isOnDisk()).toBe(true);
-    const next = successor(file, rig);
-    next.heal();
-    next.service.restore();
+    const next = linkedSuccessor(file, rig);
     await next.settle();
     expect(next.service.environmentOf(job)).toEqual(environment);
   });
@@ -857,9 +882,7 @@ describe("a submitter's environment", () => {
   test("a submitter's environment of a foreground job is not written down: its client brings it along when it comes back", async () => {
     const { file, rig, job, isOnDisk } = await submitted(false);
     expect(isOnDisk()).toBe(false);
-    const next = successor(file, rig);
-    next.heal();
-    next.service.restore();
+    const next = linkedSuccessor(file, rig);
     const { streams } = next.front();
     next.service
       .attach(job, streams, { stdout: 0, stderr: 0 }, () => {}, environment)

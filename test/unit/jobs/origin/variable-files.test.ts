@@ -9,17 +9,34 @@ const newFolder = temporaryFolders();
 const JOB = makeJobId(1, new Uint8Array(16));
 const VALUES = { job: JOB, env: { TOKEN: 'hush' }, environment: { KEY: 'x\ny' } };
 
-test('stored variables come back as they were, readable by their owner alone, until they are removed', async () => {
+/** A folder in which `VALUES` have replaced earlier values of their job. */
+async function withStoredValues() {
   const folder = join(newFolder(), 'values');
   const files = new VariableFiles(folder);
-  expect([files.load(JOB), files.jobs()]).toEqual([null, []]);
   files.save({ job: JOB, env: { TOKEN: 'before' } });
   await files.saveDurably(VALUES);
+  return { folder, files };
+}
+
+test('there are no stored variables before their folder exists', () => {
+  const files = new VariableFiles(join(newFolder(), 'values'));
+  expect(files.load(JOB)).toBeNull();
+  expect(files.jobs()).toEqual([]);
+});
+
+test('stored variables come back as they were last stored', async () => {
+  const { folder } = await withStoredValues();
   expect(new VariableFiles(folder).load(JOB)).toEqual(VALUES);
-  expect([folder, join(folder, `${JOB}.json`)].map((path) => statSync(path).mode & 0o777)).toEqual([
-    0o700, 0o600,
-  ]);
-  // As a crash in the middle of `save` leaves it.
+});
+
+test('stored variables are readable by their owner alone', async () => {
+  const { folder } = await withStoredValues();
+  expect(statSync(folder).mode & 0o777).toBe(0o700);
+  expect(statSync(join(folder, `${JOB}.json`)).mode & 0o777).toBe(0o600);
+});
+
+test('the removal of stored variables also takes what a crash has left of them', async () => {
+  const { folder, files } = await withStoredValues();
   writeFileSync(join(folder, `${JOB}.json.tmp`), 'hush');
   expect(files.jobs()).toContain(JOB);
   files.remove(JOB);

@@ -295,12 +295,12 @@ describe('jobs of the mesh', () => {
     ];
     net.node('a').asOrigin = [jobRecord({ job: newer })];
     const { jobs, notices, more } = await net.node('a').directory.jobs(false, LIVE);
-    expect(jobs.map(({ job, command }) => [job, command])).toEqual([
-      [newer, 'make'],
-      [old, 'make'],
-      [done, 'make'],
+    expect(jobs).toMatchObject([
+      { job: newer, command: 'make' },
+      { job: old, command: 'make' },
+      { job: done, command: 'make' },
     ]);
-    expect([notices, more]).toEqual([[], 0]);
+    expect({ notices, more }).toEqual({ notices: [], more: 0 });
   });
 
   test('the lists of jobs name who is unreachable and who does not answer', async () => {
@@ -316,33 +316,57 @@ describe('jobs of the mesh', () => {
     expect(notices.join('\n')).toMatch(/c did not answer within 2 s/);
   });
 
-  test('the lists of jobs show of the ended ones the last few, all where asked, and never more than fit a message', async () => {
+  /** The list that `a` gets while `b` knows 700 ended jobs with this command. */
+  function listOfMany({ all, command = 'make' }: { all: boolean; command?: string }) {
     const net = new Net('ab');
-    const many = Array.from({ length: 700 }, (_, i) =>
-      jobRecord({ job: jobId(`C${String(i).padStart(4, '0')}`), ...ofOrigin('b'), ...ended }),
+    net.node('b').asOrigin = Array.from({ length: 700 }, (_, i) =>
+      jobRecord({
+        job: jobId(`C${String(i).padStart(4, '0')}`),
+        ...ofOrigin('b'),
+        ...ended,
+        command,
+      }),
     );
-    net.node('b').asOrigin = many;
-    const few = await net.node('a').directory.jobs(false, LIVE);
-    expect([few.jobs.length, few.more]).toEqual([20, 680]);
-    const all = await net.node('a').directory.jobs(true, LIVE);
-    expect([all.jobs.length, all.more]).toEqual([500, 200]);
-    net.node('b').asOrigin = many.map((one) => ({ ...one, command: 'x'.repeat(2000) }));
-    const large = await net.node('a').directory.jobs(true, LIVE);
+    return net.node('a').directory.jobs(all, LIVE);
+  }
+
+  test('the lists of jobs show the last few of the ended ones', async () => {
+    expect(await listOfMany({ all: false })).toMatchObject({ jobs: { length: 20 }, more: 680 });
+  });
+
+  test('the lists of jobs show up to 500 ended ones where all are asked for', async () => {
+    expect(await listOfMany({ all: true })).toMatchObject({ jobs: { length: 500 }, more: 200 });
+  });
+
+  test('the lists of jobs show no more than fits a message', async () => {
+    const large = await listOfMany({ all: true, command: 'x'.repeat(2000) });
     expect(Buffer.byteLength(JSON.stringify(large))).toBeLessThan(1024 * 1024);
     expect(large.jobs.length + large.more).toBe(700);
   });
 
-  test('the lists of jobs are not told to a node without the right, which still sees its own', async () => {
+  /** Each of two nodes has a job, and `a` lacks the role that lets it ask `b`. */
+  function withUnwelcomeNode(): Net {
     const net = new Net('ab');
     net.node('a').asOrigin = [jobRecord({ job: J1 })];
     net.node('b').asOrigin = [jobRecord({ job: J2, ...ofOrigin('b') })];
     net.unwelcome.add(idOf('a'));
-    const { jobs, notices } = await net.node('a').directory.jobs(true, LIVE);
+    return net;
+  }
+
+  test('a node without the role submit lists only its own jobs', async () => {
+    const { jobs, notices } = await withUnwelcomeNode().node('a').directory.jobs(true, LIVE);
     expect(jobs.map(({ job }) => job)).toEqual([J1]);
     expect(notices[0]).toMatch(/^b: only members with the role/);
-    await expect(net.node('a').directory.find(J2, LIVE)).rejects.toMatchObject({
+  });
+
+  test('a node without the role submit finds no job of another', async () => {
+    await expect(withUnwelcomeNode().node('a').directory.find(J2, LIVE)).rejects.toMatchObject({
       code: 'job_unknown',
     });
+  });
+
+  test('a node without the role submit cancels no job of another', async () => {
+    const net = withUnwelcomeNode();
     const cancel = await net.node('a').questions.ask(idOf('b'), { kind: 'cancel', job: J2 }, 2000);
     expect(cancel).toMatchObject({ kind: 'error', code: 'not_permitted' });
     expect(net.node('b').cancelled).toEqual([]);
@@ -440,14 +464,24 @@ describe('one job', () => {
     }
   });
 
-  test('a job is told by its executor where its origin is away; who could not be asked is named', async () => {
+  /** Looks at `a` for a job that runs on `c`, while its origin `b` is away. */
+  async function findWithoutOrigin() {
     const net = new Net('abc');
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c') })];
     net.node('c').asExecutor = [
       jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c'), detail: 'here' }),
     ];
     net.isolate('b');
-    expect(await net.node('a').directory.find(J1, LIVE)).toMatchObject({ detail: 'here' });
+    return { net, found: await net.node('a').directory.find(J1, LIVE) };
+  }
+
+  test('a job is told by its executor where its origin is away', async () => {
+    const { found } = await findWithoutOrigin();
+    expect(found).toMatchObject({ detail: 'here' });
+  });
+
+  test('the refusal of an unknown job names the nodes that could not be asked', async () => {
+    const { net } = await findWithoutOrigin();
     net.isolate('c');
     await expect(net.node('a').directory.find(J1, LIVE)).rejects.toMatchObject({
       code: 'job_unknown',
@@ -519,7 +553,7 @@ describe('a member that lies', () => {
 });
 
 describe('a member that floods', () => {
-  test('a member that floods gets a bounded number of lists and reads, and keeps nobody waiting here', async () => {
+  test('a member that floods gets a bounded number of lists', async () => {
     // Time that passes would earn it more lists.
     stopClock();
     const net = new Net('ab');
@@ -532,6 +566,14 @@ describe('a member that floods', () => {
       ),
     );
     expect(lists.filter(({ kind }) => kind === 'error').length).toBeGreaterThan(30);
+  });
+
+  test('a member that floods is refused further reads at once, while its earlier ones go on', async () => {
+    stopClock();
+    const net = new Net('ab');
+    const a = net.node('a');
+    const b = net.node('b');
+    b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b') })];
     b.log = 'x';
     Object.defineProperty(b, 'pauseAt', { get: () => 1, set: () => undefined });
     const client = new AbortController();
@@ -561,7 +603,7 @@ describe('a member that floods', () => {
   });
 });
 
-test('members may be many: no warning of a leak comes of their questions', async () => {
+test('a question to many members causes no warning of a leak', async () => {
   const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
   const net = new Net('abcdefghijklmnop');
   await expect(net.node('a').directory.find(J1, LIVE)).rejects.toMatchObject({
@@ -572,15 +614,18 @@ test('members may be many: no warning of a leak comes of their questions', async
 });
 
 describe('wait', () => {
-  test('a wait for a job is answered at the end of the job, or as it is then', async () => {
+  test('a wait for a job whose time is over is answered with the job as it is then', async () => {
+    const net = new Net('ab');
+    net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b') })];
+    expect(await net.node('a').directory.wait(J1, 30, LIVE)).toMatchObject({ state: 'running' });
+  });
+
+  test('a wait for a job is answered at the end of the job', async () => {
     const net = new Net('ab');
     const b = net.node('b');
     b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b') })];
-    expect(await net.node('a').directory.wait(J1, 30, LIVE)).toMatchObject({ state: 'running' });
-    // On a busy machine the time is over before the question could be asked.
-    const asked = b.waiting.length;
     const waited = net.node('a').directory.wait(J1, null, LIVE);
-    await vi.waitFor(() => expect(b.waiting.length).toBeGreaterThan(asked), { timeout: 60_000 });
+    await vi.waitFor(() => expect(b.waiting.length).toBeGreaterThan(0), { timeout: 60_000 });
     const done = jobRecord({ job: J1, ...ofOrigin('b'), ...ended });
     b.asOrigin = [done];
     for (const settle of b.waiting) settle(done);
@@ -868,15 +913,27 @@ test('who leaves is told which of its files could not be removed', async () => {
   });
 });
 
-test('the open questions of one member are bounded, and end with its link', async () => {
+/** One member waits for a job of another 129 times, which is once more than it may. */
+function tooManyWaits() {
   const net = new Net('ab');
   net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b') })];
-  const asking = Array.from({ length: 129 }, () =>
-    net.node('a').questions.ask(idOf('b'), { kind: 'wait', job: J1, wait_ms: 60_000 }, null),
-  );
-  expect(await asking[128]).toMatchObject({ kind: 'error', code: 'limit' });
+  const wait = () =>
+    net.node('a').questions.ask(idOf('b'), { kind: 'wait', job: J1, wait_ms: 60_000 }, null);
+  const open = Array.from({ length: 128 }, wait);
+  return { net, open, oneTooMany: wait() };
+}
+
+test('the open questions of one member are bounded', async () => {
+  const { net, oneTooMany } = tooManyWaits();
+  expect(await oneTooMany).toMatchObject({ kind: 'error', code: 'limit' });
   net.cut(idOf('a'), idOf('b'));
-  for (const answer of await Promise.all(asking.slice(0, 128))) {
+});
+
+test('the open questions of a member end with its link', async () => {
+  const { net, open, oneTooMany } = tooManyWaits();
+  await oneTooMany;
+  net.cut(idOf('a'), idOf('b'));
+  for (const answer of await Promise.all(open)) {
     expect(answer).toMatchObject({ kind: 'error', code: 'job_unreachable' });
   }
 });

@@ -15,12 +15,16 @@ const told = (by: string, more: Partial<JobRecord> = {}) => {
 };
 
 it.each([
-  ['tower', 2, { detail: 'in the queue', cluster_wait: 'in the queue', stopped: true as const }],
-  ['tower', 1, {}],
-  ['laptop', 2, {}],
+  {
+    by: 'tower',
+    attempt: 2,
+    added: { detail: 'in the queue', cluster_wait: 'in the queue', stopped: true as const },
+  },
+  { by: 'tower', attempt: 1, added: {} },
+  { by: 'laptop', attempt: 2, added: {} },
 ])(
-  'only the executor of the newest attempt says how it waits: %s, attempt %i',
-  (by, attempt, added) => {
+  'only the executor of the newest attempt says how it waits: $by, attempt $attempt',
+  ({ by, attempt, added }) => {
     const merged = mergeReported([
       told('desk'),
       told(by, { attempt, cluster_wait: 'in the queue', stopped: true }),

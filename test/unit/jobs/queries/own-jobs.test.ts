@@ -51,21 +51,27 @@ function jobsTold(only: MeshId | null) {
 }
 
 describe('other members', () => {
-  const { ask, read, cancelled } = jobsTold(NOW ?? null);
-
   it('other members are told of the jobs of the present mesh', async () => {
+    const { ask, read } = jobsTold(NOW ?? null);
     const list = await ask({ kind: 'list', all: true });
     expect(list.kind === 'records' && list.records.map(({ job }) => job)).toEqual([
       jobId(2),
       jobId(4),
     ]);
     expect(await read(jobId(4))).toMatchObject({ kind: 'read' });
+  });
+
+  it('other members can cancel a job of the present mesh', async () => {
+    const { ask, cancelled } = jobsTold(NOW ?? null);
     expect(await ask({ kind: 'cancel', job: jobId(2) })).toMatchObject({ kind: 'records' });
     expect(cancelled).toEqual([jobId(2)]);
   });
 
-  it.each([1, 3])('other members are told of no job of an earlier mesh: %i', async (number) => {
-    const job = jobId(number);
+  it.each([
+    { how: 'was submitted', job: jobId(1) },
+    { how: 'ran', job: jobId(3) },
+  ])('other members are told of no job that $how here in an earlier mesh', async ({ job }) => {
+    const { ask, read, cancelled } = jobsTold(NOW ?? null);
     const unknown = { kind: 'error', code: 'job_unknown' };
     expect(await ask({ kind: 'find', prefix: job })).toMatchObject({
       kind: 'records',

@@ -13,5 +13,6 @@ it('a daemon learns from the runner which commands were stopped under an earlier
     runner: () => ({ kept, steer }),
   } as unknown as LocalSteeringOptions);
   await steering.restore();
-  expect(kept.map((attempt) => steering.isStopped(attempt))).toEqual([true, false, false]);
+  const stopped = kept.filter((attempt) => steering.isStopped(attempt));
+  expect(stopped.map(({ job }) => job)).toEqual(['stopped']);
 });

@@ -14,7 +14,7 @@ const queued = (id: string, position: number, facts: Parameters<typeof jobRecord
     state: 'queued',
     queue_position: position,
     executed_on_id: null,
-    waits_at: [A ?? B, B].flatMap((x) => x ?? []),
+    waits_at: [A, B],
     ...facts,
   });
 
@@ -29,15 +29,15 @@ test('each job that waits tells which one it waits for', () => {
     job('1', { executed_on_id: C }),
     job('0', { executed_on_id: A, ...ended }),
   ];
-  const waits = withWaits(records).map(({ job: id, waits_for: waitsFor }) => [id, waitsFor]);
+  const waits = withWaits(records).map(({ job: id, waits_for: waitsFor }) => ({ id, waitsFor }));
   expect(waits).toEqual([
-    ['5', ['4']],
-    ['4', ['2', '3']],
-    ['6', ['2', '3']],
-    ['3', undefined],
-    ['2', undefined],
-    ['dev server', undefined],
-    ['1', undefined],
-    ['0', undefined],
+    { id: '5', waitsFor: ['4'] },
+    { id: '4', waitsFor: ['2', '3'] },
+    { id: '6', waitsFor: ['2', '3'] },
+    { id: '3', waitsFor: undefined },
+    { id: '2', waitsFor: undefined },
+    { id: 'dev server', waitsFor: undefined },
+    { id: '1', waitsFor: undefined },
+    { id: '0', waitsFor: undefined },
   ]);
 });

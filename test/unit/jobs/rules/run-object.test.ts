@@ -204,24 +204,36 @@ test('a node that ended a job unasked is told apart from a cancellation', () => 
   });
 });
 
-test.each<[string, Partial<JobEnded>, Partial<RecordContext>, readonly RegExp[], boolean]>([
-  ['nothing', {}, {}, [], false],
-  ['one that was left', { left_running: 1 }, {}, [/^1 process that .* was ended$/], false],
-  ['several that were left', { left_running: 2 }, {}, [/^2 processes that .* were ended$/], false],
-  [
-    'cut output',
-    { truncated: true, stdout_bytes: 99 },
-    {},
-    [/kept a part of the output only/],
-    true,
-  ],
-  ['what was said before', {}, { notices: ['before'] }, [/^before$/], false],
-])('notices tell of %s', (_what, changes, context, notices, truncated) => {
+test.each<{
+  of: string;
+  end?: Partial<JobEnded>;
+  earlier?: string[];
+  notices: RegExp[];
+  truncated?: true;
+}>([
+  { of: 'nothing', notices: [] },
+  {
+    of: 'one process that was left',
+    end: { left_running: 1 },
+    notices: [/^1 process that .* was ended$/],
+  },
+  {
+    of: 'several that were left',
+    end: { left_running: 2 },
+    notices: [/^2 processes that .* were ended$/],
+  },
+  {
+    of: 'cut output',
+    end: { truncated: true, stdout_bytes: 99 },
+    notices: [/kept a part of the output only/],
+    truncated: true,
+  },
+  { of: 'what was said before', earlier: ['before'], notices: [/^before$/] },
+])('the notices of a result tell of $of', ({ end, earlier = [], notices, truncated = false }) => {
   const object = runObjectOf(
-    recordOf(ended({ kind: 'exited', code: 0 }, changes), { ...CONTEXT, ...context }),
+    recordOf(ended({ kind: 'exited', code: 0 }, end), { ...CONTEXT, notices: earlier }),
   );
-  expect(object.notices).toHaveLength(notices.length);
-  notices.forEach((notice, i) => expect(object.notices[i]).toMatch(notice));
+  expect(object.notices).toEqual(notices.map((notice) => expect.stringMatching(notice)));
   expect(object.truncated).toBe(truncated);
 });
 
@@ -271,7 +283,7 @@ test('attempts that were run again are told in the notices', () => {
   ]);
 });
 
-test('an unfinished job has no outcome and says what to call', () => {
+test('an unfinished job says what to call, in place of an outcome', () => {
   const object = runObjectOf(liveRecordOf(null, { ...CONTEXT, received: null }, 0));
   expect(object).toMatchObject({
     state: 'preparing',
@@ -303,7 +315,7 @@ describe('a job whose files are on their way', () => {
   const record = (state: JobStatus['state']) =>
     jobRecordSchema.parse(liveRecordOf({ ...view, state }, { ...CONTEXT, received: null }, 20));
 
-  test('a job whose files are on their way names the node and how long it has taken; nothing was started there, and its directory is not known', () => {
+  test('a job whose files are on their way has a node and a time of sending, but no attempt or directory there', () => {
     const told = {
       state: 'syncing',
       executed_on: 'desk',

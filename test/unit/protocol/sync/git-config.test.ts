@@ -81,10 +81,16 @@ test.each([
   expect(written).toBe(kept === null ? MINIMAL : `${MINIMAL}[remote "o"]\n\turl = "${kept}"\n`);
 });
 
-test('of settings with one value the last one counts, and without a value it is true', () => {
-  const list = 'core.quotepath\0core.abbrev\n7\0core.abbrev\n12\0core.editor\nvi\0';
+test('of a setting of git that has one value, the last one counts', () => {
+  const list = 'core.abbrev\n7\0core.abbrev\n12\0core.editor\nvi\0';
   expect(writeGitConfig(parseGitConfigList(list))).toBe(
-    '[core]\n\tabbrev = "12"\n\tbare = "false"\n\tquotepath = "true"\n\trepositoryformatversion = "0"\n',
+    '[core]\n\tabbrev = "12"\n\tbare = "false"\n\trepositoryformatversion = "0"\n',
+  );
+});
+
+test('a setting of git without a value is true', () => {
+  expect(writeGitConfig(parseGitConfigList('core.quotepath\0'))).toBe(
+    '[core]\n\tbare = "false"\n\tquotepath = "true"\n\trepositoryformatversion = "0"\n',
   );
 });
 
@@ -128,6 +134,9 @@ test('sanitising any settings a second time changes nothing', () => {
     }),
     { numRuns: fewer(2000) },
   );
+});
+
+test('any value that is written into the settings of git is read back as it was', () => {
   const value = fc
     .array(fc.constantFrom('"', '\\', '\n', '\t', ' ', '#', ';', 'a', 'é'), { maxLength: 8 })
     .map((chars) => chars.join(''));
@@ -158,10 +167,8 @@ test.each([
   ['[constructor "a"]\nb = c', {}, ['constructor.a.b']],
 ])('of %j only what is allowed travels', (text, allowed, refused) => {
   const settings = parseGitConfig(text);
-  expect([Object.fromEntries(allowedValues(settings)), refusedKeys(settings)]).toEqual([
-    allowed,
-    refused,
-  ]);
+  expect(Object.fromEntries(allowedValues(settings))).toEqual(allowed);
+  expect(refusedKeys(settings)).toEqual(refused);
 });
 
 test.each([

@@ -43,6 +43,7 @@ describe('paths of a tree', () => {
     `.git/objects/pack/pack-${'a'.repeat(40)}.idx`,
     '.git/objects/info/commit-graphs/commit-graph-chain',
     '.git/info/exclude',
+    '.git/hooks',
   ])('a tree may have the path %j', (text) => {
     expect(allowed(text)).toBe(true);
   });
@@ -88,24 +89,38 @@ describe('paths of a tree', () => {
       ok: false,
       error: String.raw`a/../b\u001b has '..' as a part`,
     });
+  });
+
+  it('the check of paths refuses a path that is too long', () => {
     expect(parseTreePath('x'.repeat(5000))).toMatchObject({ ok: false });
+  });
+
+  it('the check of paths refuses a character that is no byte', () => {
     expect(parseTreePath('\u0100').ok).toBe(false);
   });
 
-  it('the check of paths lets a job change what does not travel, within .git, but no names that are taken for it', () => {
+  it('a job may change a path within .git that does not travel', () => {
     expect(parseChangedPath('.git/hooks/pre-commit').ok).toBe(true);
-    expect(parseChangedPath('.GIT/hooks/pre-commit').ok).toBe(false);
-    expect(parseChangedPath('../x').ok).toBe(false);
   });
 
-  it('a tree has no links within .git, and no files where git has folders', () => {
-    expect(kindProblem('.git/HEAD', 'link')).not.toBeNull();
-    expect(kindProblem('.git/refs', 'file')).not.toBeNull();
-    expect(allowed('.git/hooks')).toBe(true);
-    for (const kind of ['file', 'link'] as const)
-      expect(kindProblem('.git/hooks', kind)).not.toBeNull();
-    expect(kindProblem('.git/refs', 'folder')).toBeNull();
-    expect(kindProblem('a/b', 'link')).toBeNull();
+  it.each(['.GIT/hooks/pre-commit', '../x'])('no job may change the path %j', (text) => {
+    expect(parseChangedPath(text).ok).toBe(false);
+  });
+
+  it.each([
+    { at: '.git/HEAD', kind: 'link' },
+    { at: '.git/refs', kind: 'file' },
+    { at: '.git/hooks', kind: 'file' },
+    { at: '.git/hooks', kind: 'link' },
+  ] as const)('a tree never has a $kind at $at', ({ at, kind }) => {
+    expect(kindProblem(at, kind)).not.toBeNull();
+  });
+
+  it.each([
+    { at: '.git/refs', kind: 'folder' },
+    { at: 'a/b', kind: 'link' },
+  ] as const)('a tree may have a $kind at $at', ({ at, kind }) => {
+    expect(kindProblem(at, kind)).toBeNull();
   });
 
   it.each([
@@ -139,11 +154,14 @@ describe('paths of a tree', () => {
     },
   );
 
-  it('the check of paths folds case and normalisation, and leaves what is not UTF-8 alone', () => {
+  it('the check of paths folds case and normalisation', () => {
     expect(foldedPath(bytesOfText('Straße'))).toBe(foldedPath(bytesOfText('STRASSE')));
     expect(foldedPath(bytesOfText('caf\u00e9'))).toBe(foldedPath(bytesOfText('CAFE\u0301')));
-    expect(foldedPath('a\xe9')).not.toBe(foldedPath('a\xea'));
     expect(foldedPath('README')).toBe(foldedPath('readme'));
+  });
+
+  it('the check of paths does not fold what is not UTF-8', () => {
+    expect(foldedPath('a\xe9')).not.toBe(foldedPath('a\xea'));
   });
 
   it.each([

@@ -120,7 +120,7 @@ class World {
   }
 
   /** Asks, and runs it. */
-  run(number: number, ask: Ask = {}, nesting = 0): void {
+  run(number: number, { nesting = 0, ...ask }: Ask & { readonly nesting?: number } = {}): void {
     expect(this.ask(number, ask)).toBe('yes');
     const lease = this.#leaseOf.get(number) as LeaseId;
     const spec = {
@@ -172,7 +172,7 @@ class World {
 }
 
 describe('cpus and memory that a job asks for', () => {
-  test('cpus and memory that a job asks for are reserved from the lease to the end, and the refusal says how much is', () => {
+  test('cpus and memory that a job asks for are reserved from the lease to the end', () => {
     const world = new World(4);
     world.run(1, { requires: { cpus: 3 } });
     expect(world.ask(2, { requires: { cpus: 2 } })).toBe(
@@ -184,7 +184,14 @@ describe('cpus and memory that a job asks for', () => {
     expect(world.ask(2, { requires: { cpus: 2 } })).toBe('yes');
   });
 
-  test('cpus and memory that a job asks for hold nobody up who asks for none, and a free slot is not offered to who waits for cpus', () => {
+  test('cpus and memory that a job asks for hold nobody up who asks for none', () => {
+    const world = new World(2);
+    world.run(1, { requires: { cpus: 4 } });
+    expect(world.ask(2, { from: B, requires: { cpus: 1 } })).toMatch(/^full/);
+    expect(world.ask(3)).toBe('yes');
+  });
+
+  test('an origin that waits for cpus is told when a job ends, not merely because a slot is free', () => {
     const world = new World(2);
     world.run(1, { requires: { cpus: 4 } });
     expect(world.ask(2, { from: B, requires: { cpus: 1 } })).toMatch(/^full/);
@@ -219,7 +226,7 @@ describe('cpus and memory that a job asks for', () => {
 describe('a command whose earlier runs took much memory', () => {
   const hungry = { memoryPeakBytes: 6 * GIB };
 
-  test('a command whose earlier runs took much memory waits while another one is yet to take what is free, and is told when that has ended', () => {
+  test('a command whose earlier runs took much memory waits while another one is yet to take what is free', () => {
     const world = new World(4);
     world.run(1, hungry);
     expect(world.ask(2, hungry)).toBe(
@@ -228,10 +235,30 @@ describe('a command whose earlier runs took much memory', () => {
     // The first has taken all that it will take, so that what is measured as free is free.
     world.memory.set(1, 6 * GIB);
     expect(world.ask(2, hungry)).toBe('yes');
+  });
+
+  /** One hungry command runs, and the lease of a second one counts on more than is free. */
+  function withoutFreeMemory(): World {
+    const world = new World(4);
+    world.run(1, hungry);
+    world.memory.set(1, 6 * GIB);
+    expect(world.ask(2, hungry)).toBe('yes');
     world.load = { ...LOAD, memory_available_bytes: 4 * GIB };
+    return world;
+  }
+
+  test('a node without free memory takes only commands that are not known to need any', () => {
+    const world = withoutFreeMemory();
     expect(world.ask(3, { ...hungry, from: B })).toMatch(/^full: has 0 B/);
     expect(world.ask(4, { memoryPeakBytes: GIB })).toMatch(/^full/);
     expect(world.ask(5)).toBe('yes');
+  });
+
+  test('an origin that waits for memory is told when a command has ended', () => {
+    const world = withoutFreeMemory();
+    world.ask(3, { ...hungry, from: B });
+    world.ask(4, { memoryPeakBytes: GIB });
+    world.ask(5);
     expect(world.end(1)).toContain(B);
   });
 
@@ -281,18 +308,25 @@ describe('a nested job', () => {
     expect(world.executor.slotsFree).toBe(1);
   });
 
-  test('a nested job of a nested job borrows of it in turn; each knows how deep it is', () => {
+  function threeLevelsInOneSlot(): World {
     const world = new World(1);
     world.run(1);
-    world.run(2, { parent: 1 }, 1);
-    world.run(3, { parent: 2 }, 2);
-    expect(world.executor.slotsFree).toBe(0);
-    expect([1, 2, 3, 4].map((number) => world.executor.nestingOf(jobId(number)))).toEqual([
-      0,
-      1,
-      2,
-      null,
-    ]);
+    world.run(2, { parent: 1, nesting: 1 });
+    world.run(3, { parent: 2, nesting: 2 });
+    return world;
+  }
+
+  test('a nested job of a nested job borrows of it in turn', () => {
+    expect(threeLevelsInOneSlot().executor.slotsFree).toBe(0);
+  });
+
+  test.each([
+    { job: 'a job without a parent', number: 1, nesting: 0 },
+    { job: 'its child', number: 2, nesting: 1 },
+    { job: 'its grandchild', number: 3, nesting: 2 },
+    { job: 'an unknown job', number: 4, nesting: null },
+  ])('the executor gives the depth of $job as $nesting', ({ number, nesting }) => {
+    expect(threeLevelsInOneSlot().executor.nestingOf(jobId(number))).toBe(nesting);
   });
 
   test('a nested job borrows three levels deep and no deeper, whatever its origin says of its depth', () => {
@@ -314,7 +348,7 @@ describe('a nested job', () => {
     expect(world.executor.slotsFree).toBe(1);
   });
 
-  test("a nested job uses its parent's cpus; what it wants beyond them must be free", () => {
+  test('a nested job needs free cpus only beyond those of its parent', () => {
     const world = new World(4);
     world.run(1, { requires: { cpus: 3 } });
     world.run(2, { parent: 1, requires: { cpus: 3 } });
@@ -369,24 +403,46 @@ describe('another attempt of a job that still runs here', () => {
   });
 });
 
-test('an origin that lets slots go unused gets one at a time for a while, and is not told of free ones meanwhile', () => {
+/** `A` has let three leases run out, and has then asked for two more slots. */
+function afterWastedLeases() {
   const world = new World(4);
   for (const number of [1, 2, 3]) expect(world.ask(number)).toBe('yes');
   world.nowMs += LEASE_TTL_MS;
   world.timer();
-  expect(world.ask(4)).toBe('yes');
-  expect(world.ask(5)).toBe('full: has one slot at a time for a node that let 3 go unused');
+  return { world, first: world.ask(4), second: world.ask(5) };
+}
+
+test('an origin that lets slots go unused gets one at a time', () => {
+  const { first, second } = afterWastedLeases();
+  expect(first).toBe('yes');
+  expect(second).toBe('full: has one slot at a time for a node that let 3 go unused');
+});
+
+test('an origin that lets slots go unused costs other origins nothing', () => {
+  const { world } = afterWastedLeases();
   expect(world.ask(6, { from: B })).toBe('yes');
   expect(world.ask(7, { from: B })).toBe('yes');
+});
+
+test('an origin that lets slots go unused is not told of free ones while it holds one', () => {
+  const { world } = afterWastedLeases();
   expect(world.timer()).toEqual([]);
   world.nowMs += LEASE_TTL_MS;
   expect(world.timer()).toEqual([A]);
+});
+
+test('an origin that let slots go unused gets several again after a while', () => {
+  const { world } = afterWastedLeases();
+  world.nowMs += LEASE_TTL_MS;
+  world.timer();
   world.nowMs += WASTED_FOR_MS;
-  expect([world.ask(8), world.ask(9)]).toEqual(['yes', 'yes']);
+  expect(world.ask(8)).toBe('yes');
+  expect(world.ask(9)).toBe('yes');
 });
 
 describe('a lease for which files are sent', () => {
-  test('a lease for which files are sent lasts while it is renewed, however long that is, and is not held against its origin', () => {
+  /** Three of four slots are leased for files, and were renewed fifty times at the last moment. */
+  function afterLongSending(): World {
     const world = new World(4);
     const numbers = [1, 2, 3];
     for (const number of numbers) expect(world.ask(number, { workspace: true })).toBe('yes');
@@ -397,24 +453,41 @@ describe('a lease for which files are sent', () => {
       expect(world.timer()).toEqual([]);
       expect(world.executor.slotsFree).toBe(1);
     }
+    return world;
+  }
+
+  test('a lease for which files are sent lasts as long as it is renewed', () => {
+    const world = afterLongSending();
     world.nowMs += LEASE_TTL_MS;
     world.timer();
     expect(world.executor.slotsFree).toBe(4);
-    expect([world.ask(4), world.ask(5)]).toEqual(['yes', 'yes']);
   });
 
-  test('a lease for which files are sent is not made shorter, and not brought back', () => {
+  test('a lease for which files were sent is not held against its origin when it runs out', () => {
+    const world = afterLongSending();
+    world.nowMs += LEASE_TTL_MS;
+    world.timer();
+    expect(world.ask(4)).toBe('yes');
+    expect(world.ask(5)).toBe('yes');
+  });
+
+  test('a lease for which files are sent is not made shorter by a renewal', () => {
     const world = new World(1);
     expect(world.ask(1, { workspace: true })).toBe('yes');
     world.step({ kind: 'renew', ...world.leaseOf(1), ttlMs: 1 });
     expect(world.executor.nextDeadlineMs()).toBe(LEASE_TTL_MS);
+  });
+
+  test('a lease that has run out is not brought back when its files are in place', () => {
+    const world = new World(1);
+    expect(world.ask(1, { workspace: true })).toBe('yes');
     world.nowMs = LEASE_TTL_MS;
     world.step({ kind: 'ready', ...world.leaseOf(1), cwd: '/tree', ttlMs: LEASE_TTL_MS });
     world.timer();
     expect(world.executor.slotsFree).toBe(1);
   });
 
-  test('a lease for which files are sent of another job is left alone', () => {
+  test('a lease for which no files are sent is neither renewed nor ended by what happens to files', () => {
     const world = new World(1);
     expect(world.ask(1)).toBe('yes');
     for (const kind of ['renew', 'unlease'] as const)
@@ -428,44 +501,67 @@ describe('a lease for which files are sent', () => {
     expect(world.executor.nextDeadlineMs()).toBe(LEASE_TTL_MS);
   });
 
-  test('a lease for which files are sent whose origin falls silent counts as unused, one that fails here does not', () => {
+  function endThreeLeases(world: World, { wasted }: { readonly wasted: boolean }): void {
+    for (const number of [1, 2, 3]) {
+      expect(world.ask(number, { workspace: true })).toBe('yes');
+      world.step({ kind: 'unlease', ...world.leaseOf(number), wasted });
+    }
+  }
+
+  test('a lease for files that fails here does not count as unused', () => {
     const world = new World(4);
-    const give = (from: number, wasted: boolean): void => {
-      for (let number = from; number < from + 3; number++) {
-        expect(world.ask(number, { workspace: true })).toBe('yes');
-        world.step({ kind: 'unlease', ...world.leaseOf(number), wasted });
-      }
-    };
-    give(1, false);
-    expect([world.ask(10), world.ask(11)]).toEqual(['yes', 'yes']);
-    give(4, true);
-    expect(world.ask(12)).toBe('full: has one slot at a time for a node that let 3 go unused');
+    endThreeLeases(world, { wasted: false });
+    expect(world.ask(10)).toBe('yes');
+    expect(world.ask(11)).toBe('yes');
+  });
+
+  test('a lease for files whose origin falls silent counts as unused', () => {
+    const world = new World(4);
+    expect(world.ask(10)).toBe('yes');
+    endThreeLeases(world, { wasted: true });
+    expect(world.ask(11)).toBe('full: has one slot at a time for a node that let 3 go unused');
   });
 });
 
 describe('the owner of this machine', () => {
   const BUSY: Load = { ...LOAD, cpu_percent: 100, load_1m: 4, psi_cpu_some_avg10: 40 };
 
-  test('a machine on battery gives others nothing, and says so; its own jobs run', () => {
+  test('a machine on battery runs only its own jobs', () => {
     const world = new World(2);
     world.facts = { ...FACTS, on_battery: true };
     expect(world.ask(1)).toBe('is on battery and takes no jobs of others then (share.on_battery)');
     expect(world.ask(2, { from: SELF })).toBe('yes');
+  });
+
+  test('with share.on_battery, a machine on battery takes jobs of others', () => {
     const sharing = new World(2, { onBattery: true, yieldToOwner: true });
     sharing.facts = { ...FACTS, on_battery: true };
     expect(sharing.ask(1)).toBe('yes');
   });
 
-  test('a busy owner keeps slots; one is lent in any case, and waiting nodes are told when it is quiet again', () => {
+  /** The owner keeps the machine busy, `A` runs a job, and `B` has asked for a second slot. */
+  function withBusyOwner() {
     const world = new World(4);
     world.load = BUSY;
     world.run(1);
-    expect(world.ask(2, { from: B })).toBe(
+    return { world, answerToB: world.ask(2, { from: B }) };
+  }
+
+  test('a machine with a busy owner lends only one slot', () => {
+    expect(withBusyOwner().answerToB).toBe(
       'full: is busy with work outside of meshwork, so it gives other nodes only 1 of its 4 slots (share.yield_to_owner)',
     );
+  });
+
+  test('a busy owner keeps the other slots for jobs of this machine', () => {
+    const { world } = withBusyOwner();
     expect(world.ask(3, { from: SELF })).toBe('yes');
     expect(world.executor.slotsFree).toBe(2);
     expect(world.executor.slotsFreeFor(null, 0)).toBe(0);
+  });
+
+  test('a node that waits for a busy owner is told when the machine is quiet again', () => {
+    const { world } = withBusyOwner();
     expect(world.executor.nextDeadlineMs()).toBe(1000);
     world.load = LOAD;
     world.nowMs = 1000;
@@ -479,18 +575,39 @@ describe('the owner of this machine', () => {
     for (const number of [1, 2, 3, 4]) world.run(number);
   });
 
-  test("the owner of this machine is not seen in the load of this node's jobs, running or just ended, nor where nothing waits for a cpu", () => {
+  const MACHINE = { slots: 4, cores: 4 };
+
+  test.each([
+    { jobs: 4, slotsForOthers: 4 },
+    { jobs: 2, slotsForOthers: 2 },
+  ])(
+    "the load of $jobs jobs of meshwork is not taken for the owner's",
+    ({ jobs, slotsForOthers }) => {
+      expect(new OwnerShare().slotsForOthers(MACHINE, BUSY, jobs, 0)).toBe(slotsForOthers);
+    },
+  );
+
+  test("the load of jobs that have just ended is not taken for the owner's", () => {
     const share = new OwnerShare();
-    const machine = { slots: 4, cores: 4 };
-    expect(share.slotsForOthers(machine, BUSY, 4, 0)).toBe(4);
-    expect(share.slotsForOthers(machine, BUSY, 2, 0)).toBe(2);
-    share.ended(2, 0);
-    expect(share.slotsForOthers(machine, BUSY, 2, 0)).toBe(4);
-    expect(share.slotsForOthers(machine, BUSY, 2, ENDED_SHOWS_MS)).toBe(2);
-    expect(share.slotsForOthers(machine, { ...BUSY, psi_cpu_some_avg10: 3 }, 0, 9999)).toBe(4);
-    expect(share.slotsForOthers(machine, { ...BUSY, load_1m: 0.4 }, 0, 9999)).toBe(4);
-    expect(share.slotsForOthers(machine, { ...BUSY, psi_cpu_some_avg10: null }, 0, 9999)).toBe(1);
+    const jobs = 2;
+    share.ended(jobs, 0);
+    expect(share.slotsForOthers(MACHINE, BUSY, jobs, 0)).toBe(4);
+    expect(share.slotsForOthers(MACHINE, BUSY, jobs, ENDED_SHOWS_MS)).toBe(2);
   });
+
+  test.each([
+    { load: { psi_cpu_some_avg10: 3 }, slotsForOthers: 4 },
+    { load: { load_1m: 0.4 }, slotsForOthers: 4 },
+    { load: { psi_cpu_some_avg10: null }, slotsForOthers: 1 },
+  ])(
+    'an owner keeps slots only where something may wait for a cpu: $load',
+    ({ load, slotsForOthers }) => {
+      const jobs = 0;
+      expect(new OwnerShare().slotsForOthers(MACHINE, { ...BUSY, ...load }, jobs, 9999)).toBe(
+        slotsForOthers,
+      );
+    },
+  );
 });
 
 describe('jobs without a slot', () => {
@@ -499,26 +616,39 @@ describe('jobs without a slot', () => {
   test('jobs without a slot run beside the slots up to their bound, then take a slot, then wait', () => {
     const world = new World(1);
     for (let number = 1; number <= SLOTLESS_MAX; number++) world.run(number, { slotless });
-    expect([world.executor.slotsFree, world.executor.jobsSlotless]).toEqual([1, SLOTLESS_MAX]);
+    expect(world.executor.slotsFree).toBe(1);
+    expect(world.executor.jobsSlotless).toBe(SLOTLESS_MAX);
     world.run(100, { slotless });
     expect(world.ask(101, { slotless })).toBe('full: has no free slot: 1 of 1 taken');
   });
 
-  test('jobs without a slot take a slot if they reserve cpus, and are refused on battery or without any slot', () => {
+  test('jobs without a slot take a slot if they reserve cpus', () => {
     const world = new World(1);
     world.run(1, { slotless, requires: { cpus: 1 } });
     expect(world.executor.slotsFree).toBe(0);
+  });
+
+  test('jobs without a slot are refused on battery', () => {
+    const world = new World(1);
     world.facts = { ...FACTS, on_battery: true };
     expect(world.ask(2, { slotless })).toContain('is on battery');
+  });
+
+  test('jobs without a slot are refused by a node that has no slots', () => {
     expect(new World(0).ask(1, { slotless })).toContain('full');
   });
 
-  test('jobs without a slot have no slot to lend, but pass on that of the job above them', () => {
+  test('jobs without a slot have no slot to lend', () => {
     const world = new World(1);
     world.run(1);
     world.run(2, { from: SELF, slotless });
     expect(world.ask(3, { from: SELF, parent: 2 })).toContain('has no free slot');
-    world.run(4, { from: SELF, slotless, parent: 1 }, 1);
+  });
+
+  test('jobs without a slot pass on the slot of the job above them, to one job at a time', () => {
+    const world = new World(1);
+    world.run(1);
+    world.run(4, { from: SELF, slotless, parent: 1, nesting: 1 });
     expect(world.ask(5, { from: SELF, parent: 4 })).toBe('yes');
     expect(world.ask(6, { from: SELF, parent: 4 })).toContain('has no free slot');
   });

@@ -44,17 +44,17 @@ const dropped = (number: number, atMs = 0): AttemptEntry => ({
   at_ms: atMs,
 });
 
-function bookOf(...entries: readonly AttemptEntry[]): AttemptRecords {
-  const book = new AttemptRecords(BOUNDS);
-  for (const entry of entries) book.apply(entry);
-  return book;
+function recordsOf(...entries: readonly AttemptEntry[]): AttemptRecords {
+  const records = new AttemptRecords(BOUNDS);
+  for (const entry of entries) records.apply(entry);
+  return records;
 }
 const numbers = (attempts: readonly { readonly job: JobId }[]): number[] =>
   attempts.map(({ job }) => [1, 2, 3, 4, 5, 6].find((number) => jobId(number) === job) ?? 0);
 
 describe('what is kept of ended attempts', () => {
   const endedAt = (...list: readonly { bytes?: number; atMs?: number }[]): AttemptRecords =>
-    bookOf(...list.flatMap((how, index) => [started(index + 1), ended(index + 1, how)]));
+    recordsOf(...list.flatMap((how, index) => [started(index + 1), ended(index + 1, how)]));
 
   test('what is kept of ended attempts is bounded by number, the oldest first', () => {
     expect(numbers(endedAt({}, {}, {}, {}, {}).expired(0))).toEqual([1, 2]);
@@ -70,32 +70,32 @@ describe('what is kept of ended attempts', () => {
   });
 
   test('an attempt that runs is never dropped', () => {
-    const book = bookOf(...[1, 2, 3, 4, 5, 6].map((number) => started(number)));
-    expect(book.expired(1e12)).toEqual([]);
-    book.apply(dropped(1));
-    expect(book.find(jobId(1))).toHaveLength(1);
+    const records = recordsOf(...[1, 2, 3, 4, 5, 6].map((number) => started(number)));
+    expect(records.expired(1e12)).toEqual([]);
+    records.apply(dropped(1));
+    expect(records.find(jobId(1))).toHaveLength(1);
   });
 
   test('of a dropped attempt only the time of its dropping is kept', () => {
-    const book = endedAt({ bytes: 40 }, { bytes: 40 }, { bytes: 30 });
-    for (const { job, attempt } of book.expired(7))
-      book.apply({ e: 'dropped', job, attempt, at_ms: 7 });
-    expect(book.expired(7)).toEqual([]);
-    expect(book.find(jobId(1))).toEqual([]);
-    expect(book.droppedAt(jobId(1).slice(0, 12))).toBe(7);
-    expect(book.droppedAt('ZZZZ')).toBeNull();
+    const records = endedAt({ bytes: 40 }, { bytes: 40 }, { bytes: 30 });
+    for (const { job, attempt } of records.expired(7))
+      records.apply({ e: 'dropped', job, attempt, at_ms: 7 });
+    expect(records.expired(7)).toEqual([]);
+    expect(records.find(jobId(1))).toEqual([]);
+    expect(records.droppedAt(jobId(1).slice(0, 12))).toBe(7);
+    expect(records.droppedAt('ZZZZ')).toBeNull();
   });
 
   test('a bounded number of dropped attempts is remembered', () => {
-    const book = bookOf();
-    for (let number = 0; number <= DROPPED_MAX; number++) book.apply(dropped(number, number));
-    expect(book.droppedAt(jobId(0))).toBeNull();
-    expect(book.droppedAt(jobId(DROPPED_MAX))).toBe(DROPPED_MAX);
+    const records = recordsOf();
+    for (let number = 0; number <= DROPPED_MAX; number++) records.apply(dropped(number, number));
+    expect(records.droppedAt(jobId(0))).toBeNull();
+    expect(records.droppedAt(jobId(DROPPED_MAX))).toBe(DROPPED_MAX);
   });
 });
 
-test('the entries of a book of attempts, applied to an empty one, make the same book', () => {
-  const book = bookOf(
+test('the entries of the records of attempts, applied to empty records, make the same records', () => {
+  const records = recordsOf(
     started(1),
     started(2),
     { e: 'detached', job: jobId(2), attempt: 1 },
@@ -105,16 +105,19 @@ test('the entries of a book of attempts, applied to an empty one, make the same 
     started(3),
     ended(3),
   );
-  const copy = bookOf(...book.entries());
-  expect(copy.entries()).toEqual(book.entries());
-  expect(copy.find('')).toEqual(book.find(''));
+  const copy = recordsOf(...records.entries());
+  expect(copy.entries()).toEqual(records.entries());
+  expect(copy.find('')).toEqual(records.find(''));
   expect(copy.droppedAt(jobId(5))).toBe(8);
 });
 
-test('entries of which the beginning is missing, or that come twice, change nothing', () => {
-  const book = bookOf(ended(1), acked(1), { e: 'detached', job: jobId(1), attempt: 1 });
-  expect(book.entries()).toEqual([]);
-  const twice = bookOf(
+test('entries of an attempt whose start is missing change nothing', () => {
+  const records = recordsOf(ended(1), acked(1), { e: 'detached', job: jobId(1), attempt: 1 });
+  expect(records.entries()).toEqual([]);
+});
+
+test('entries of an attempt that come twice change nothing', () => {
+  const twice = recordsOf(
     started(1),
     ended(1, { bytes: 40 }),
     ended(1, { bytes: 4 }),
@@ -128,8 +131,8 @@ describe('after a restart of the daemon', () => {
   const key = (number: number) => ({ job: jobId(number), attempt: 1 });
 
   test('after a restart, what still runs at the runner runs on, with what it holds', () => {
-    const book = bookOf(started(1));
-    const restored = book.restore([{ ...key(1), kind: 'running' }], 9);
+    const records = recordsOf(started(1));
+    const restored = records.restore([{ ...key(1), kind: 'running' }], 9);
     expect(restored).toMatchObject({ entries: [], given: [] });
     expect(restored.attempts).toEqual([
       { ...key(1), kind: 'running', from: ORIGIN, isBackground: false, nesting: 1, grant },
@@ -137,7 +140,7 @@ describe('after a restart of the daemon', () => {
   });
 
   test('after a restart, what ended meanwhile has its result, from the runner', () => {
-    const restored = bookOf(started(1)).restore(
+    const restored = recordsOf(started(1)).restore(
       [{ ...key(1), kind: 'ended', result: result(4) }],
       9,
     );
@@ -146,23 +149,23 @@ describe('after a restart of the daemon', () => {
   });
 
   test('after a restart, what the runner does not know has an unknown outcome', () => {
-    const book = bookOf(started(1));
-    const restored = book.restore([], 9);
+    const records = recordsOf(started(1));
+    const restored = records.restore([], 9);
     expect(restored.entries).toMatchObject([{ e: 'ended', outcome: { kind: 'unknown' } }]);
     expect(restored.attempts).toMatchObject([
       { kind: 'ended', result: { outcome: { kind: 'unknown' } } },
     ]);
-    expect(book.restore([], 9).entries).toEqual([]);
+    expect(records.restore([], 9).entries).toEqual([]);
   });
 
   test('after a restart, results wait for their origin until it has them', () => {
-    const restored = bookOf(started(1), ended(1), started(2), ended(2), acked(2)).restore([], 9);
+    const restored = recordsOf(started(1), ended(1), started(2), ended(2), acked(2)).restore([], 9);
     expect(numbers(restored.attempts)).toEqual([1]);
     expect(numbers(restored.given)).toEqual([2]);
   });
 
-  test('after a restart, what the runner has and the journal has not is a stranger, and was given to a runner', () => {
-    const restored = bookOf().restore([{ ...key(1), kind: 'running' }], 9);
+  test('after a restart, what the runner has and the journal has not counts only as given to a runner', () => {
+    const restored = recordsOf().restore([{ ...key(1), kind: 'running' }], 9);
     expect(restored.given).toEqual([key(1)]);
     expect(restored.attempts).toEqual([]);
   });

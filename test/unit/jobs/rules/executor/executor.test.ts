@@ -146,27 +146,42 @@ describe('slots', () => {
     expect(world.executor.slotsFree).toBe(0);
   });
 
-  test('fewer slots end nothing, and nothing is granted until there is room', () => {
+  test('a node whose slots were lowered grants none until its leases fit into them', () => {
     const world = new World(2);
-    expect([world.reserve(A, 1), world.reserve(A, 2)].flat()).toEqual(['A reserved', 'A reserved']);
+    expect(world.reserve(A, 1)).toEqual(['A reserved']);
+    expect(world.reserve(A, 2)).toEqual(['A reserved']);
     world.step({ kind: 'slots_changed', slots: 1 });
     world.cancel(A, 1);
     expect(world.reserve(B, 3)).toEqual(['B full']);
     expect(world.cancel(A, 2)).toEqual(['B slot_free']);
   });
 
-  test("requests being judged are bounded, and no origin's flood takes the share of another", () => {
+  /** Sends requests of which none is judged. @returns the answers to each */
+  function flood(world: World, from: NodeId, firstJob: number, count: number): string[][] {
+    return Array.from({ length: count }, (_, at) =>
+      world.step({ kind: 'message', from, message: world.message(firstJob + at) }).flatMap(textOf),
+    );
+  }
+
+  test("one origin's flood of requests takes no more than its share", () => {
     const world = new World(4);
-    const ask = (from: NodeId, number: number): string[] =>
-      world.step({ kind: 'message', from, message: world.message(number) }).flatMap(textOf);
-    let number = 0;
-    for (; number < CHECKS_PER_ORIGIN_MAX; number++) expect(ask(A, number)).toEqual([]);
-    expect(ask(A, number++)[0]).toBe('A full');
-    expect(world.reserve(B, number++)).toContain('B reserved');
-    for (let origin = 10; number < CHECKS_MAX + 2; origin++) {
-      for (let i = 0; i < CHECKS_PER_ORIGIN_MAX; i++) ask(nodeId(origin), number++);
-    }
-    expect(ask(B, number)[0]).toBe('B full');
+    expect(flood(world, A, 0, CHECKS_PER_ORIGIN_MAX).flat()).toEqual([]);
+
+    const [answersBeyondShare] = flood(world, A, CHECKS_PER_ORIGIN_MAX, 1);
+
+    expect(answersBeyondShare?.[0]).toBe('A full');
+    expect(world.reserve(B, CHECKS_PER_ORIGIN_MAX + 1)).toContain('B reserved');
+  });
+
+  test('the requests of all origins that are being judged are bounded', () => {
+    const world = new World(4);
+    let job = 0;
+    for (let origin = 10; job < CHECKS_MAX; origin++, job += CHECKS_PER_ORIGIN_MAX)
+      flood(world, nodeId(origin), job, CHECKS_PER_ORIGIN_MAX);
+
+    const [answersBeyondBound] = flood(world, B, job, 1);
+
+    expect(answersBeyondBound?.[0]).toBe('B full');
   });
 });
 
@@ -201,7 +216,8 @@ test("a job that runs for one origin is not started for another: its end ends al
   };
   expect(start(A, 1)).toEqual(['run']);
   expect(start(B, 2)).toEqual(['send']);
-  expect([world.executor.jobsRunning, world.executor.slotsFree]).toEqual([1, 2]);
+  expect(world.executor.jobsRunning).toBe(1);
+  expect(world.executor.slotsFree).toBe(2);
 });
 
 describe('requirements are compared again', () => {
@@ -275,7 +291,7 @@ describe('who waits for a slot', () => {
   });
 });
 
-test('a peer that goes takes its leases with it, and its running commands end', () => {
+test('a peer that goes takes its leases with it', () => {
   const world = new World(3);
   world.reserve(A, 1);
   world.reserve(B, 2);
@@ -287,12 +303,12 @@ test('a peer that goes takes its leases with it, and its running commands end', 
 });
 
 test.each([
-  ['fell silent', 0, undefined, 60_000],
-  ['was closed', 14_000, undefined, 75_000],
-  ['fell silent', 0, 43_200_000, 43_200_000],
+  { link: 'fell silent', heardAtMs: 0, askedMs: undefined, endsAtMs: 60_000 },
+  { link: 'was closed', heardAtMs: 14_000, askedMs: undefined, endsAtMs: 75_000 },
+  { link: 'fell silent', heardAtMs: 0, askedMs: 43_200_000, endsAtMs: 43_200_000 },
 ])(
-  'a command whose link %s ends after a minute, or the time that it asks for',
-  (_, heardAtMs, askedMs, endsAtMs) => {
+  'a command whose link $link ends after a minute, or the time that it asks for ($askedMs)',
+  ({ heardAtMs, askedMs, endsAtMs }) => {
     const world = new World(1, 60_000);
     world.reserve(A, 1);
     const { job, attempt, command } = world.message(1);

@@ -61,7 +61,7 @@ describe('the key of a command', () => {
     );
   });
 
-  it('the key of a command holds none of the words and is short, whatever the command', () => {
+  it('the key of a command is a short hash, whatever the command', () => {
     for (const line of ['x', 'a '.repeat(60_000), '🦀\u0000"']) {
       expect(keyOf(line).exact).toMatch(/^[0-9a-f]{16}$/);
     }
@@ -79,9 +79,12 @@ const B = node('b');
 const key = (exact: string, general = exact): CommandKey => ({ exact, general: `~${general}` });
 
 describe('an estimate', () => {
-  it('an estimate is null of what never ran, and the median of the last runs of what did', () => {
+  it('there is no estimate of a command that never ran', () => {
+    expect(new DurationHistory().estimate(key('make'))).toBeNull();
+  });
+
+  it('an estimate is the median of the last runs', () => {
     const history = new DurationHistory();
-    expect(history.estimate(key('make'))).toBeNull();
     history.record(key('make'), A, 10);
     expect(history.estimate(key('make'))).toBe(10);
     for (const seconds of [11, 300, 9, 10, 12]) history.record(key('make'), A, seconds);
@@ -90,7 +93,7 @@ describe('an estimate', () => {
     expect(history.estimate(key('make'))).toBe(2);
   });
 
-  it('an estimate is taken from commands that differ in numbers where these are alike, and only then', () => {
+  it('an estimate is taken from commands that differ in numbers where three of these took alike', () => {
     const history = new DurationHistory();
     const shard = (n: number) => key(`shard ${n}`, 'shard #');
     history.record(shard(1), A, 20);
@@ -99,6 +102,10 @@ describe('an estimate', () => {
     history.record(shard(3), A, 22);
     expect(history.estimate(shard(9))).toBe(22);
     expect(history.estimate(shard(1))).toBe(20);
+  });
+
+  it('no estimate is taken from commands that differ in numbers and in their durations', () => {
+    const history = new DurationHistory();
     for (const n of [1, 30, 90]) history.record(key(`sleep ${n}`, 'sleep #'), A, n);
     expect(history.estimate(key('sleep 5', 'sleep #'))).toBeNull();
   });
@@ -116,13 +123,17 @@ describe('an estimate', () => {
 });
 
 describe('the slowness of a node', () => {
-  it('the slowness of a node is not told after a run or two, nor of runs that are mostly start-up', () => {
+  it('the slowness of a node is not told after a run or two', () => {
     const history = new DurationHistory();
     for (const name of ['c1', 'c2']) {
       history.record(key(name), A, 4);
       history.record(key(name), B, 20);
     }
     expect(history.slownessOf(B)).toBeNull();
+  });
+
+  it('the slowness of a node is not told from runs that are mostly start-up', () => {
+    const history = new DurationHistory();
     for (let n = 0; n < 9; n += 1) {
       history.record(key(`true ${n}`), A, 0.003);
       history.record(key(`true ${n}`), B, 0.03);
@@ -145,7 +156,7 @@ describe('the slowness of a node', () => {
 });
 
 describe('what is kept', () => {
-  it('the history of durations is bounded, and the longest unused goes first', () => {
+  it('the history of durations drops the longest unused command at its bound', () => {
     const history = new DurationHistory();
     history.record(key('first'), A, 1);
     history.record(key('second'), A, 1);

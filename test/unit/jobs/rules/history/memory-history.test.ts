@@ -21,9 +21,14 @@ test('a run that failed counts only where it took more', () => {
   expect(history.estimate(key('test'))).toBe(2 * GIB);
 });
 
-test('commands that take little are not remembered, and forgotten where they took more', () => {
+test('a command that takes little memory is not remembered', () => {
   const history = new MemoryHistory();
   history.record(key('ls'), 1000, true);
+  expect(history.snapshot()).toEqual([]);
+});
+
+test('a command that once took much memory is forgotten when it takes little', () => {
+  const history = new MemoryHistory();
   history.record(key('test'), GIB, true);
   for (let run = 0; run < PEAKS_MAX; run++) history.record(key('test'), 1000, true);
   expect(history.snapshot()).toEqual([]);
@@ -39,10 +44,19 @@ test('a new command is taken for one that differs in numbers, where those are al
   expect(history.estimate(key('shard 3', 'shard #'))).toBeNull();
 });
 
-test('the history of memory is bounded, and the same after it was stored', () => {
+function fullHistory(): MemoryHistory {
   const history = new MemoryHistory();
   for (let at = 0; at < KEYS_MAX; at++) history.record(key(`c${at}`), GIB + at, true);
+  return history;
+}
+
+test('the history of memory is bounded', () => {
+  const history = fullHistory();
   expect(history.snapshot()).toHaveLength(KEYS_MAX);
   expect(history.estimate(key('c0'))).toBeNull();
-  expect(new MemoryHistory(history.snapshot()).snapshot()).toEqual(history.snapshot());
+});
+
+test('the history of memory is the same after it was stored', () => {
+  const stored = fullHistory().snapshot();
+  expect(new MemoryHistory(stored).snapshot()).toEqual(stored);
 });

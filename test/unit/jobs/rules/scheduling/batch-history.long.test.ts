@@ -93,13 +93,13 @@ function makespanOf(
 
 describe('a batch on three nodes of which one is secretly five times slower', () => {
   test.each([
-    [9, 1.6],
-    [16, 1.6],
-    [24, 1.3],
-    [60, 1.2],
+    { count: 9, timesTheBest: 1.6 },
+    { count: 16, timesTheBest: 1.6 },
+    { count: 24, timesTheBest: 1.3 },
+    { count: 60, timesTheBest: 1.2 },
   ])(
-    'the last of %i jobs do not wait for a node that an earlier batch has shown to be slow',
-    (count, limit) => {
+    'the last of $count jobs do not wait for a node that an earlier batch has shown to be slow',
+    ({ count, timesTheBest }) => {
       const known: number[] = [];
       const unknown: number[] = [];
       const bounds: number[] = [];
@@ -119,7 +119,7 @@ describe('a batch on three nodes of which one is secretly five times slower', ()
         values.reduce((sum, value) => sum + value, 0) / 10;
       const context = `with ${String(known)}, without ${String(unknown)}, bounds ${String(bounds)} s`;
       expect(meanOf(known), context).toBeLessThan(meanOf(unknown));
-      expect(meanOf(known), context).toBeLessThan(limit * meanOf(bounds));
+      expect(meanOf(known), context).toBeLessThan(timesTheBest * meanOf(bounds));
     },
   );
 });

@@ -19,16 +19,21 @@ describe('placement', () => {
     ...nodes: Parameters<typeof place>[1]['nodes']
   ) => place(request(asked), { nodes, rules: RULES, random: seededRandom(1) });
 
-  test('placement passes a drained node over and says why', () => {
+  const drained = 'is drained: it takes no new jobs of others until';
+
+  test('placement passes a drained node over, with the reason', () => {
     const beta = candidate('beta', DRAINED);
     const placement = decide({}, self(), beta, candidate('gamma'));
     expect(placement).toMatchObject({
       kind: 'candidates',
       ordered: [{ name: 'gamma' }, { name: 'here' }],
     });
-    const drained = 'is drained: it takes no new jobs of others until';
     const told = { code: 'draining', text: `${drained} its owner or an admin undrains it` };
     expect(placement.rejected).toMatchObject([{ name: 'beta', reasons: [told] }]);
+  });
+
+  test('placement tells an admin the command that undrains a node', () => {
+    const beta = candidate('beta', DRAINED);
     setCommandHome('/srv/second');
     const toAdmin = {
       code: 'draining',
@@ -73,7 +78,7 @@ describe('a job that waits for a node that is drained', () => {
   const set = (world: OriginWorld, load: object) =>
     world.set('beta', { load: { ...LOAD, ...load }, loadAtMs: world.nowMs + 1 });
 
-  test('a job that waits for a node that is drained waits, also while the node is restarted, and runs there once it is undrained', () => {
+  test('a job that waits for a node that is drained waits until that is undrained, also through its restart', () => {
     const { world, job } = waiting();
     world.refuse('beta', job, 'full');
     set(world, { ...FULL, draining: true });
@@ -83,7 +88,8 @@ describe('a job that waits for a node that is drained', () => {
     );
     world.set('beta', { state: 'dead', reachable: false });
     world.waitFor(world.nowMs + LONG_MS);
-    expect([world.result(job), world.asked()]).toEqual([undefined, ['1@beta']]);
+    expect(world.result(job)).toBeUndefined();
+    expect(world.asked()).toEqual(['1@beta']);
     world.set('beta', { state: 'alive', reachable: true });
     set(world, { slots_free: 1 });
     expect(world.asked()).toEqual(['1@beta', '1@beta']);
@@ -93,7 +99,8 @@ describe('a job that waits for a node that is drained', () => {
     const { world, job } = waiting();
     world.refuse('beta', job, 'draining', { draining: true });
     world.waitFor(world.nowMs + LONG_MS);
-    expect([world.result(job), world.asked()]).toEqual([undefined, ['1@beta']]);
+    expect(world.result(job)).toBeUndefined();
+    expect(world.asked()).toEqual(['1@beta']);
     set(world, { slots_free: 1 });
     expect(world.asked()).toHaveLength(2);
   });
@@ -120,5 +127,7 @@ test('only jobs that no other node can take are counted as stranded by a node', 
   world.refuse('gamma', world.submit(3), 'full');
   expect(world.origin.jobsQueued).toBe(3);
   const count = (name: string): number => world.origin.countStrandedBy(idOf(name), world.nowMs);
-  expect([count('beta'), count('gamma'), count('here')]).toEqual([2, 0, 0]);
+  expect(count('beta')).toBe(2);
+  expect(count('gamma')).toBe(0);
+  expect(count('here')).toBe(0);
 });

@@ -49,7 +49,7 @@ describe('a command that is known to be short', () => {
     candidate('beta', { facts: { cores: 64, slots: 64 }, load: { slots_free: 64 } }),
   ];
 
-  test('a command that is known to be short stays here under the rules of cluster_bash, and the route says why', () => {
+  test('a command that is known to be short stays here under the rules of cluster_bash, with the reason', () => {
     const placement = decide({ ...HEAVY, target: { kind: 'bash' } }, nodes, { durationS: 0.3 });
     expect(names(placement)).toEqual(['here']);
     expect(route(placement)).toBe(
@@ -107,11 +107,8 @@ describe('the score', () => {
     expect(route(placement)).toBe(
       'quick: `make` is heavy, and should end soonest there, of the 3 nodes that can take it',
     );
-    const scores =
-      placement.kind === 'candidates'
-        ? placement.ordered.map(({ name, score }) => [name, score] as const)
-        : [];
-    const slow = new Map(scores).get('slow');
+    const ordered = placement.kind === 'candidates' ? placement.ordered : [];
+    const slow = ordered.find(({ name }) => name === 'slow')?.score;
     expect(slow).toMatchObject({ slowness: 2, slownessSource: 'history' });
     expect(slow?.runS).toBeGreaterThan(250);
     expect(slow?.runS).toBeLessThan(300);
@@ -168,11 +165,15 @@ describe('late in a batch', () => {
 describe('nodes to avoid', () => {
   const nodes = [self(), candidate('beta'), candidate('gamma')];
 
-  test('nodes to avoid are left out by automatic routing, this one included, and only by that', () => {
+  test('nodes to avoid are left out by automatic routing, this one included', () => {
     const avoid = [self().id, idOf('beta')];
     const placement = decide({ ...HEAVY, target: { kind: 'any' }, avoid }, nodes, {});
     expect(names(placement)).toEqual(['gamma']);
     expect(why(placement, 'beta')).toBe('is to be avoided: another copy runs there');
+  });
+
+  test('a node to avoid is taken where it is named', () => {
+    const avoid = [self().id, idOf('beta')];
     expect(
       names(decide({ ...HEAVY, target: { kind: 'node', node: 'beta' }, avoid }, nodes, {})),
     ).toEqual(['beta']);

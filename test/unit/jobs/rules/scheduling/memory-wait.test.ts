@@ -44,7 +44,7 @@ describe('in the queue', () => {
     return { world, job };
   };
 
-  test('a job waits in the queue until there is memory, says why, and lets others pass', () => {
+  test('a job for which no node has memory waits in the queue, with the reason', () => {
     const { world, job } = waiting();
     expect(world.asked()).toEqual([]);
     expect(world.origin.statusOf(job, world.nowMs)).toMatchObject({
@@ -52,8 +52,17 @@ describe('in the queue', () => {
         'waits for a slot: 1st of 1; beta has 4.0 GiB of memory free, and the command needs about 6.0 GiB',
       waitsAt: [one('beta').id],
     });
-    const small = world.submit(2);
+  });
+
+  test('a job that waits for memory lets others pass', () => {
+    const { world } = waiting();
+    world.submit(2);
     expect(world.asked()).toEqual(['2@beta']);
+  });
+
+  test('a job that waits for memory asks for a slot once there is enough', () => {
+    const { world } = waiting();
+    const small = world.submit(2);
     world.run('beta', small);
     world.end('beta', small);
     world.set('beta', { load: LOAD, loadAtMs: world.nowMs + 1 });

@@ -37,13 +37,13 @@ function placed({ hereS = 8, slownessThere = 0.5, others, workspace, asked, term
   return { world, node, copies, route: world.origin.statusOf(job, world.nowMs)?.route };
 }
 
-test('a command stays here because a node that is twice as fast has no copy, and its route says so', () => {
+test('the route says that a command stays here because a node that is twice as fast has no copy', () => {
   expect(placed().route).toBe(
     'here: `make` is heavy, and runs here since beta, which would be faster, has no copy of the project yet',
   );
 });
 
-test('the same command goes to that node once it has the copy', () => {
+test('a command goes to a node that is twice as fast once that has the copy', () => {
   expect(placed({ workspace: { bytesTo: () => 0, lacksCopy: () => false } }).node).toBe('beta');
 });
 
@@ -60,7 +60,7 @@ test('the nodes that may get the copy come in the order of their estimates', () 
   expect(placed({ others }).copies.map(({ name }) => name)).toEqual(['gamma', 'beta']);
 });
 
-test('the node is asked about the command, but to keep nothing that another job could need', () => {
+test('the node that gets a copy is asked about the command, but to keep nothing that another job could need', () => {
   const asked = { locks: ['db'], memoryPeakBytes: MB, requires: { cpus: 2, memory_bytes: MB } };
   const [copy] = placed({ asked }).copies;
 

@@ -27,7 +27,7 @@ const attached = (job: ReturnType<typeof jobId>, attempt = 1) =>
 function detachedWorld(terms = {}, ...others: string[]) {
   const world = new OriginWorld([slotless, one('beta'), ...others.map((name) => one(name))]);
   const job = world.submit(1, terms);
-  const first = world.asked()[0]?.slice(2) ?? '';
+  const first = world.lastAsked();
   world.run(first, job);
   world.set(first, AWAY);
   world.link(first, 'link_down');
@@ -70,10 +70,13 @@ describe('a job whose executor is unreachable', () => {
     expect(world.result(job)).toMatchObject({ kind: 'unknown' });
   });
 
-  test('a job whose executor is unreachable is unknown at once where the node left or is no member any more', () => {
+  test('a job whose executor is unreachable is unknown at once where the node has left', () => {
     const { world, job } = detachedWorld();
     world.set('beta', { state: 'left' });
     expect(world.result(job)).toMatchObject({ kind: 'unknown' });
+  });
+
+  test('a job whose executor is unreachable is unknown at once where the node is no member any more', () => {
     const members = new Set([idOf('beta')]);
     const revoked = new OriginWorld([slotless, one('beta')], {
       isMember: (node) => members.has(node),
@@ -188,7 +191,7 @@ describe('a job of unknown outcome whose node says that it runs', () => {
   const finishes = (world: OriginWorld) =>
     world.effects.filter(({ kind }) => kind === 'finish').length;
 
-  test('a job of unknown outcome whose node says that it runs is resumed until its result comes late, and is not finished again', () => {
+  test('a job of unknown outcome whose node says that it runs is resumed until its result comes late', () => {
     const { world, job } = resumedWorld();
     expect(world.origin.resumedJobs).toEqual([job]);
     expect(world.origin.nextDeadlineMs()).toBeNull();
@@ -196,27 +199,37 @@ describe('a job of unknown outcome whose node says that it runs', () => {
       { kind: 'late', unresolved: { attempt: 1, mustBeEnded: false } },
     ]);
     expect(world.origin.resumedJobs).toEqual([]);
-    expect([finishes(world), world.asked()]).toEqual([1, ['1@beta']]);
   });
 
-  test('a job of unknown outcome whose node says that it runs stays resumed through another lost link, but not through one of more than a minute', () => {
+  test('a resumed job is neither finished nor placed a second time', () => {
     const { world, job } = resumedWorld();
-    for (const awayMs of [DEFAULT_TIMINGS.reconnectMs - 1, DEFAULT_TIMINGS.reconnectMs]) {
+    world.end('beta', job);
+    expect(finishes(world)).toBe(1);
+    expect(world.asked()).toEqual(['1@beta']);
+  });
+
+  test.each([
+    { awayMs: DEFAULT_TIMINGS.reconnectMs - 1, isLost: false },
+    { awayMs: DEFAULT_TIMINGS.reconnectMs, isLost: true },
+  ])(
+    'a resumed job whose node is away again for $awayMs ms is lost meanwhile: $isLost',
+    ({ awayMs, isLost }) => {
+      const { world, job } = resumedWorld();
       world.set('beta', AWAY);
       world.link('beta', 'link_down');
       world.waitFor(world.nowMs + awayMs);
-      const isLost = awayMs === DEFAULT_TIMINGS.reconnectMs;
       expect(world.effects.filter(({ kind }) => kind === 'lost_again')).toHaveLength(
         isLost ? 1 : 0,
       );
       expect(world.origin.resumedJobs).toEqual(isLost ? [] : [job]);
+
       world.set('beta', { reachable: true, state: 'alive' });
       expect(world.sent(world.link('beta', 'link_up'))).toEqual(['attach beta #1']);
       world.receive('beta', attached(job));
       expect(world.origin.resumedJobs).toEqual([job]);
-    }
-    expect(world.end('beta', job)).toMatchObject([{ kind: 'late' }]);
-  });
+      expect(world.end('beta', job)).toMatchObject([{ kind: 'late' }]);
+    },
+  );
 
   test('a job of unknown outcome whose node says that it runs is lost again once nobody listens at its node', () => {
     const { world, job } = resumedWorld();
@@ -258,12 +271,21 @@ describe('a job of unknown outcome whose node says that it runs', () => {
 });
 
 describe('a job that may be run again', () => {
-  test('a job with retries runs again elsewhere once its first attempt is lost; that one is ended when it is found', () => {
+  /** A job with one retry, whose first node has stayed away for too long. */
+  function afterLostAttempt() {
     const { world, job, first } = detachedWorld({ retries: 1 }, 'gamma');
-    const other = first === 'beta' ? 'gamma' : 'beta';
     world.waitFor(world.nowMs + DEFAULT_TIMINGS.reconnectMs);
+    return { world, job, first, other: first === 'beta' ? 'gamma' : 'beta' };
+  }
+
+  test('a job with retries runs again elsewhere once its first attempt is lost', () => {
+    const { world, other } = afterLostAttempt();
     expect(world.effects.filter(({ kind }) => kind === 'rerun')).toHaveLength(1);
     expect(world.asked().at(-1)).toBe(`1@${other}`);
+  });
+
+  test('a lost attempt that is found while its job runs again is ended, and does not count', () => {
+    const { world, job, first, other } = afterLostAttempt();
     world.run(other, job, 2);
     world.set(first, { reachable: true, state: 'alive' });
     expect(world.sent(world.link(first, 'link_up'))).toEqual([
@@ -273,19 +295,20 @@ describe('a job that may be run again', () => {
     expect(world.end(first, job, 1)).toMatchObject([
       { kind: 'late', unresolved: { attempt: 1, mustBeEnded: true } },
     ]);
+
     world.end(other, job, 2);
     expect(world.result(job)).toMatchObject({ kind: 'ended', attempts: 2, place: { name: other } });
     expect(world.result(job)?.reruns).toHaveLength(1);
   });
 
-  test('a job with retries runs again when the runner died, and only so often', () => {
+  test('a job with retries whose runner dies runs again no more often than it has retries', () => {
     const world = new OriginWorld([slotless, one('beta'), one('gamma')]);
     const job = world.submit(1, { retries: 1 });
-    const first = world.asked()[0]?.slice(2) ?? '';
+    const first = world.lastAsked();
     const lost = { kind: 'unknown', message: 'the runner died' } as const;
     world.run(first, job);
     world.end(first, job, 1, lost);
-    const second = world.asked()[1]?.slice(2) ?? '';
+    const second = world.lastAsked();
     expect(second).not.toBe(first);
     world.run(second, job, 2);
     world.end(second, job, 2, lost);
@@ -296,23 +319,29 @@ describe('a job that may be run again', () => {
     });
   });
 
-  test('a job with retries is not run again if it was to be ended, cannot be repeated, or has nowhere to go', () => {
-    const cancelled = detachedWorld({ retries: 1 }, 'gamma');
-    cancelled.world.step({ kind: 'cancel', job: cancelled.job });
-    cancelled.world.waitFor(cancelled.world.nowMs + DEFAULT_TIMINGS.reconnectMs);
-    expect(cancelled.world.result(cancelled.job)).toMatchObject({ kind: 'unknown', attempts: 1 });
-    const alone = detachedWorld({ retries: 1 });
-    alone.world.set('beta', { state: 'dead' });
-    alone.world.waitFor(alone.world.nowMs + DEFAULT_TIMINGS.reconnectMs);
-    expect(alone.world.result(alone.job)).toMatchObject({ kind: 'unknown', attempts: 1 });
-    const once = new OriginWorld([slotless, one('beta'), one('gamma')], {
+  test('a job with retries is not run again if it was to be ended', () => {
+    const { world, job } = detachedWorld({ retries: 1 }, 'gamma');
+    world.step({ kind: 'cancel', job });
+    world.waitFor(world.nowMs + DEFAULT_TIMINGS.reconnectMs);
+    expect(world.result(job)).toMatchObject({ kind: 'unknown', attempts: 1 });
+  });
+
+  test('a job with retries is not run again if it has nowhere to go', () => {
+    const { world, job } = detachedWorld({ retries: 1 });
+    world.set('beta', { state: 'dead' });
+    world.waitFor(world.nowMs + DEFAULT_TIMINGS.reconnectMs);
+    expect(world.result(job)).toMatchObject({ kind: 'unknown', attempts: 1 });
+  });
+
+  test('a job with retries is not run again if it cannot be repeated', () => {
+    const world = new OriginWorld([slotless, one('beta'), one('gamma')], {
       rerunObstacle: () => 'its stdin is used up',
     });
-    const job = once.submit(1, { retries: 1 });
-    const first = once.asked()[0]?.slice(2) ?? '';
-    once.run(first, job);
-    once.end(first, job, 1, { kind: 'unknown', message: 'the runner died' });
-    expect(once.result(job)).toMatchObject({ kind: 'ended', attempts: 1 });
+    const job = world.submit(1, { retries: 1 });
+    const first = world.lastAsked();
+    world.run(first, job);
+    world.end(first, job, 1, { kind: 'unknown', message: 'the runner died' });
+    expect(world.result(job)).toMatchObject({ kind: 'ended', attempts: 1 });
   });
 
   test('a job that may be run again stays unknown where it then cannot be placed after all', () => {

@@ -67,20 +67,35 @@ function running({
 
 describe('a node with a job that falls silent', () => {
   test.each([
-    ['in the foreground', {}, 'ends', 60_000],
-    ['typed at a terminal', { longWaitMs: 100_000 }, 'ends', 100_000],
-    ['in the background', { isBackground: true }, 'unknown', 60_000],
-    ['with less patience than a link has', { reconnectMs: 5000 }, 'ends', 20_000],
-    ['with a time limit', { terms: { timeoutMs: 30_000 } }, 'given_up', 32_000],
-    [
-      'with a time limit, on a cluster where it may still wait',
-      { terms: { timeoutMs: 30_000 }, beta: { load: { cluster: '' } } },
-      'ends',
-      60_000,
-    ],
+    { job: 'in the foreground', setting: {}, fate: 'ends', afterMs: 60_000 },
+    {
+      job: 'typed at a terminal',
+      setting: { longWaitMs: 100_000 },
+      fate: 'ends',
+      afterMs: 100_000,
+    },
+    { job: 'in the background', setting: { isBackground: true }, fate: 'unknown', afterMs: 60_000 },
+    {
+      job: 'with less patience than a link has',
+      setting: { reconnectMs: 5000 },
+      fate: 'ends',
+      afterMs: 20_000,
+    },
+    {
+      job: 'with a time limit',
+      setting: { terms: { timeoutMs: 30_000 } },
+      fate: 'given_up',
+      afterMs: 32_000,
+    },
+    {
+      job: 'with a time limit, on a cluster',
+      setting: { terms: { timeoutMs: 30_000 }, beta: { load: { cluster: '' } } },
+      fate: 'ends',
+      afterMs: 60_000,
+    },
   ])(
-    'a node with a job that falls silent is told after two seconds, with the time at which the job ends: %s',
-    (_, setting, fate, afterMs) => {
+    'a job $job is told after two seconds that its node is silent, with the time at which it ends',
+    ({ setting, fate, afterMs }) => {
       const { world, link, told, pass, close, endedAtMs } = running(setting);
       const cutAtMs = world.nowMs;
       link.isCut = true;
@@ -93,7 +108,7 @@ describe('a node with a job that falls silent', () => {
     },
   );
 
-  test('a node with a job that falls silent is told to be back, and the job goes on', () => {
+  test('a job whose silent node answers again is told so, and goes on', () => {
     const { world, job, link, told, pass } = running();
     link.isCut = true;
     pass(10_000);
@@ -109,7 +124,7 @@ describe('a node with a job that falls silent', () => {
     expect(world.origin.awayOf(job, world.nowMs)).toBeNull();
   });
 
-  test('a node with a job that falls silent is told anew once the job is cancelled', () => {
+  test('a job whose node is silent is told its end anew once it is cancelled', () => {
     const { world, job, link, told, pass, endedAtMs } = running();
     link.isCut = true;
     pass(3000);
@@ -119,7 +134,7 @@ describe('a node with a job that falls silent', () => {
     expect(endedAtMs()).toBe(told[1]?.endsAtMs);
   });
 
-  test('a node with a job that falls silent gets more time if its machine is crowded', () => {
+  test('a node on a crowded machine may be silent for longer before its job is told', () => {
     const { link, told, pass } = running({ beta: { load: { load_1m: 1000 } } });
     link.isCut = true;
     pass(4500);

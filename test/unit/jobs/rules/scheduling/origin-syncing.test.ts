@@ -37,7 +37,7 @@ test('a job whose node falls silent while files are sent is told by when it is b
 });
 
 describe('whose files are sent', () => {
-  test('another node is told of files in the reservation, and they are sent with the lease', () => {
+  test('a job on another node has its files sent there with the lease, before it starts', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = world.submit(1, {}, ANY);
     expect(world.effects.at(-1)).toMatchObject({
@@ -128,16 +128,25 @@ describe('while files are on their way', () => {
 });
 
 describe('files that are in place', () => {
-  test('a job starts in the directory of its files, and the time that they took is told apart from the rest', () => {
+  /** A job whose files have taken 700 ms to get to beta. */
+  function afterSending() {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = syncing(world);
     world.nowMs += 700;
     const [, start] = world.step({ kind: 'synced', ...key(job), cwd: '/tree/sub' });
-    expect(start).toMatchObject({
+    return { world, job, start };
+  }
+
+  test('a job starts in the directory of its files', () => {
+    expect(afterSending().start).toMatchObject({
       kind: 'start',
       attempt: 1,
       place: { cwd: '/tree/sub', syncMs: 700, lease: LEASE },
     });
+  });
+
+  test('the time that the files of a job took is told apart from the rest', () => {
+    const { world, job } = afterSending();
     world.nowMs += 50;
     world.receive('beta', { t: 'job.started', job, attempt: 1 });
     world.nowMs += 1000;
@@ -183,7 +192,7 @@ describe('files that do not get there', () => {
     });
   });
 
-  test('if the link goes down during a sync, nothing more is sent, and the job keeps its attempt and waits', () => {
+  test('a job whose link goes down during a sync is back in the queue, with the same attempt', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = syncing(world);
     world.set('beta', { state: 'suspect', reachable: false });
@@ -249,7 +258,7 @@ describe('files that do not get there', () => {
     });
   });
 
-  test('a sync that fails for a passing reason is tried again after a pause, and not for ever', () => {
+  test('a sync that fails for a passing reason is tried again a bounded number of times, each after a pause', () => {
     const world = new OriginWorld([self(), one('beta')]);
     const job = syncing(world, BETA);
     for (let failures = 1; failures < SYNC_FAILURES_MAX; failures++) {

@@ -166,6 +166,12 @@ export class OriginWorld {
     );
   }
 
+  /** The name of the node that was last asked for a slot. */
+  lastAsked(): string {
+    const [, node = ''] = (this.asked().at(-1) ?? '').split('@');
+    return node;
+  }
+
   /** `message node #attempt` of what was sent since, but for reservations. */
   sent(effects: readonly OriginEffect[]): string[] {
     return effects.flatMap((effect) => {

@@ -2,20 +2,12 @@ import { describe, expect, test } from 'vitest';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
 import { QUEUED_JOBS_MAX } from '../../../../../src/jobs/rules/scheduling/queue-watch.ts';
 import { ATTEMPTS_MAX } from '../../../../../src/protocol/jobs.ts';
-import { jobId, LEASE, OriginWorld } from './origin-world.ts';
-import { candidate, idOf, LOAD, self, type Overrides } from './nodes.ts';
+import { jobId, LEASE, one, OriginWorld, slotless } from './origin-world.ts';
+import { candidate, idOf, LOAD, self } from './nodes.ts';
 import { DEFAULT_TIMINGS } from '../../../../../src/protocol/timings.ts';
 import { thorough } from '../../../../fixtures/soak.ts';
 
 const worldOf = (...nodes: Candidate[]): OriginWorld => new OriginWorld(nodes);
-
-const slotless = self({ facts: { slots: 0 }, load: { slots_free: 0 } });
-const one = (name: string, overrides: Overrides = {}): Candidate =>
-  candidate(name, {
-    ...overrides,
-    facts: { slots: 1, ...overrides.facts },
-    load: { slots_free: 1, ...overrides.load },
-  });
 
 describe('one job', () => {
   test('the result of a job tells where and how it ran', () => {
@@ -48,9 +40,9 @@ describe('one job', () => {
     const reserves = world.effects.flatMap((effect) =>
       effect.kind === 'send' && effect.message.t === 'job.reserve' ? [effect.message] : [],
     );
-    expect(reserves.map(({ explicit, dry_run }) => [explicit, dry_run])).toEqual([
-      [true, false],
-      [false, false],
+    expect(reserves).toMatchObject([
+      { explicit: true, dry_run: false },
+      { explicit: false, dry_run: false },
     ]);
     expect(world.asked()).toEqual(['1@beta', '2@here']);
   });
@@ -66,19 +58,15 @@ describe('one job', () => {
     expect(world.asked()).toEqual([]);
   });
 
-  test('a job that all other nodes refuse for its files runs here, and says why', () => {
+  test('a job that all other nodes refuse for its files runs here, with their reasons', () => {
     const world = worldOf(
       self({ load: { overloaded: true, cpu_percent: 95 } }),
       one('beta'),
       one('gamma'),
     );
     const job = world.submit(1);
-    for (const { id, name } of world.nodes) {
-      if (name !== 'here' && world.asked().at(-1) === `1@${world.nameOf(id)}`)
-        world.refuse(name, job, 'files');
-    }
-    for (const name of ['beta', 'gamma'])
-      if (world.asked().at(-1) === `1@${name}`) world.refuse(name, job, 'files');
+    world.refuse(world.lastAsked(), job, 'files');
+    world.refuse(world.lastAsked(), job, 'files');
     expect(world.asked().at(-1)).toBe('1@here');
     world.grant('here', job);
     world.end('here', job);
@@ -129,7 +117,7 @@ describe('one job', () => {
   test('no other node is asked if the link goes down after the start', () => {
     const world = worldOf(slotless, one('beta'), one('gamma'));
     const job = world.submit(1);
-    const first = world.asked()[0]?.slice(2) ?? '';
+    const first = world.lastAsked();
     world.grant(first, job);
     world.step({ kind: 'link_down', node: idOf(first) });
     expect(world.result(job)).toBeUndefined();
@@ -153,14 +141,14 @@ describe('one job', () => {
 });
 
 describe('the queue', () => {
-  test('a round asks four nodes, then waits; each is asked once', () => {
+  test('a job that six nodes refuse as full waits after asking each of them once', () => {
     const names = ['b', 'c', 'd', 'e', 'f', 'g'];
     const world = worldOf(slotless, ...names.map((name) => one(name)));
     const job = world.submit(1);
-    for (let i = 0; i < 4; i++) world.refuse(world.asked().at(-1)?.slice(2) ?? '', job, 'full');
+    for (let i = 0; i < 4; i++) world.refuse(world.lastAsked(), job, 'full');
     // Two more have free slots as far as is known: the next round begins with them.
-    world.refuse(world.asked().at(-1)?.slice(2) ?? '', job, 'full');
-    world.refuse(world.asked().at(-1)?.slice(2) ?? '', job, 'full');
+    world.refuse(world.lastAsked(), job, 'full');
+    world.refuse(world.lastAsked(), job, 'full');
     expect(new Set(world.asked()).size).toBe(6);
     expect(world.asked()).toHaveLength(6);
     expect(world.origin.jobsQueued).toBe(1);
@@ -243,24 +231,29 @@ describe('the queue', () => {
     expect(world.origin.jobsKept).toBe(QUEUED_JOBS_MAX + 1);
   });
 
-  test('the queue waits a while for its only node to come back, not for one that is gone', () => {
-    const suspect = one('beta', { node: { state: 'suspect', reachable: false } });
-    for (const state of ['suspect', 'dead'] as const) {
+  test.each([
+    { state: 'suspect', resultMeanwhile: undefined },
+    { state: 'dead', resultMeanwhile: 'refused' },
+  ] as const)(
+    'a queued job waits a while for its only node unless that is dead: $state',
+    ({ state, resultMeanwhile }) => {
       const world = worldOf(slotless, one('beta'));
       const job = world.submit(1);
       world.refuse('beta', job, 'full');
-      world.nodes = [slotless, { ...suspect, state }];
+      world.nodes = [slotless, one('beta', { node: { state, reachable: false } })];
       const sinceMs = world.nowMs;
+
       world.waitFor(sinceMs + DEFAULT_TIMINGS.impossibleMs - 500);
-      expect(world.result(job)?.kind, state).toBe(state === 'dead' ? 'refused' : undefined);
+      expect(world.result(job)?.kind).toBe(resultMeanwhile);
+
       world.waitFor(sinceMs + DEFAULT_TIMINGS.impossibleMs + 3000);
       expect(world.result(job)).toMatchObject({ kind: 'refused' });
-    }
-  });
+    },
+  );
 });
 
 describe('what is known of nodes', () => {
-  test('replies are fresher than older heartbeats, newer heartbeats than replies', () => {
+  test('the load of a node is that of its reply or its heartbeat, whichever is newer', () => {
     const world = worldOf(slotless, candidate('beta'));
     const job = world.submit(1);
     expect(world.origin.candidates()[1]?.inFlight).toBe(1);

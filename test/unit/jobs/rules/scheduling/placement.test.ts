@@ -45,7 +45,7 @@ describe('classes and targets', () => {
     expect(sorted(decide({ jobClass, target: { kind } }, nodes))).toEqual(expected);
   });
 
-  test('a named node takes every class, and no other node is considered', () => {
+  test('a named node is the only candidate, for every class', () => {
     for (const jobClass of ['bound', 'light', 'other', 'heavy'] as const) {
       const placement = decide({ jobClass, target: { kind: 'node', node: 'beta' } }, nodes);
       expect(names(placement)).toEqual(['beta']);
@@ -54,7 +54,7 @@ describe('classes and targets', () => {
     }
   });
 
-  test('what stays here says why, and why the others stay out', () => {
+  test('the placement of a bound command gives the reason for every node', () => {
     const placement = decide({ jobClass: 'bound', classReason: '`git push` is bound' }, nodes);
     expect(route(placement)).toBe('here: `git push` is bound, so it stays here');
     expect(placement.rejected.map(({ reasons: why }) => why[0]?.text)).toEqual([
@@ -63,19 +63,18 @@ describe('classes and targets', () => {
     ]);
   });
 
-  test('a command of the class `other` leaves an overloaded node for one that is not overloaded and has a free slot', () => {
-    const other = { jobClass: 'other' } as const;
-    expect(names(decide(other, [self(BUSY), candidate('beta')]))).toEqual(['beta', 'here']);
-    expect(
-      names(
-        decide(other, [
-          self(BUSY),
-          candidate('beta', { load: { slots_free: 0, jobs_running: 4 } }),
-        ]),
-      )[0],
-    ).toBe('here');
-    expect(names(decide({ jobClass: 'light' }, [self(BUSY), candidate('beta')]))).toEqual(['here']);
-    expect(names(decide({ jobClass: 'bound' }, [self(BUSY), candidate('beta')]))).toEqual(['here']);
+  test('a command of the class `other` leaves an overloaded node for a calm one with a free slot', () => {
+    const placement = decide({ jobClass: 'other' }, [self(BUSY), candidate('beta')]);
+    expect(names(placement)).toEqual(['beta', 'here']);
+  });
+
+  test('a command of the class `other` prefers an overloaded node to a full one', () => {
+    const full = candidate('beta', { load: { slots_free: 0, jobs_running: 4 } });
+    expect(names(decide({ jobClass: 'other' }, [self(BUSY), full]))[0]).toBe('here');
+  });
+
+  test.each(['light', 'bound'] as const)('a %s command stays on an overloaded node', (jobClass) => {
+    expect(names(decide({ jobClass }, [self(BUSY), candidate('beta')]))).toEqual(['here']);
   });
 
   test('an overloaded node comes after every node that is not, however slow that is', () => {
@@ -125,17 +124,21 @@ describe('requirements', () => {
     },
   );
 
-  test('requirements send a light command away, keep a bound one from leaving, bind a named node and this one', () => {
-    const requires = { capabilities: ['gpu'] };
-    expect(names(decide({ jobClass: 'light', requires }, nodes))).toEqual(['big']);
-    expect(names(decide({ jobClass: 'other', requires }, nodes))).toEqual(['big']);
-    expect(names(decide({ jobClass: 'bound', requires }, nodes))).toEqual([
-      'impossible: no_capable_node',
-    ]);
-    expect(names(decide({ requires, target: { kind: 'node', node: 'mac' } }, nodes))).toEqual([
-      'impossible: no_capable_node',
-    ]);
-    expect(names(decide({ requires, target: { kind: 'local' } }, nodes))).toEqual([
+  const GPU = { capabilities: ['gpu'] };
+
+  test.each(['light', 'other'] as const)(
+    'a requirement sends a command of the class %s away',
+    (jobClass) => {
+      expect(names(decide({ jobClass, requires: GPU }, nodes))).toEqual(['big']);
+    },
+  );
+
+  test.each([
+    { command: 'a bound command', asked: { jobClass: 'bound' } },
+    { command: 'a command for a named node', asked: { target: { kind: 'node', node: 'mac' } } },
+    { command: 'a command for this node', asked: { target: { kind: 'local' } } },
+  ] as const)('$command is refused if only another node meets its requirement', ({ asked }) => {
+    expect(names(decide({ ...asked, requires: GPU }, nodes))).toEqual([
       'impossible: no_capable_node',
     ]);
   });
@@ -159,21 +162,26 @@ describe('requirements', () => {
 });
 
 describe('the same platform', () => {
-  test('another system, architecture or version is not taken, and route says what would help', () => {
-    const placement = decide({ tools: ['node'] }, [
+  const amongUnlikeNodes = (): Placement =>
+    decide({ tools: ['node'] }, [
       self(),
       candidate('mac', { facts: { os: 'darwin' } }),
       candidate('arm', { facts: { arch: 'arm64' } }),
       candidate('old', { facts: { tools: { node: '18.2.0' } } }),
       candidate('near', { facts: { tools: { node: '20.2.0' } } }),
     ]);
-    expect(sorted(placement)).toEqual(['here', 'near']);
-    expect(route(placement)).toContain('of the 2 nodes that can take it, while mac');
-    expect(route(placement)).toContain('mac runs darwin instead of linux');
-    expect(route(placement)).toContain('arm is arm64 instead of x64');
-    expect(route(placement)).toContain(
-      'old has node 18.2.0 instead of 20.11.1 (--os any would allow it)',
-    );
+
+  test('a node of another system, architecture or version is not taken', () => {
+    expect(sorted(amongUnlikeNodes())).toEqual(['here', 'near']);
+  });
+
+  test.each([
+    'of the 2 nodes that can take it, while mac',
+    'mac runs darwin instead of linux',
+    'arm is arm64 instead of x64',
+    'old has node 18.2.0 instead of 20.11.1 (--os any would allow it)',
+  ])('the route says why nodes of other platforms are left out: %s', (words) => {
+    expect(route(amongUnlikeNodes())).toContain(words);
   });
 
   test('a node that lacks more than the platform is no case for --os any', () => {
@@ -202,7 +210,7 @@ describe('the same platform', () => {
     expect(placement).toMatchObject({ ordered: [{ name: 'mac', spared: ['ccache'] }] });
   });
 
-  test('pins bind other nodes; unknown versions are never compared', () => {
+  test('a pin leaves out only the nodes that are known to have another version', () => {
     const nodes = [
       self(),
       candidate('exact', { facts: { tools: { node: '20.11.0' } } }),
@@ -216,17 +224,22 @@ describe('the same platform', () => {
     ]);
   });
 
-  test('a named system relaxes versions, and the differences are shown', () => {
-    const nodes = [
-      self(),
-      candidate('old', { facts: { tools: { node: '18.2.0' } }, load: { cpu_percent: 0 } }),
-    ];
-    const placement = decide({ tools: ['node'], requires: { os: 'linux' } }, nodes);
-    expect(sorted(placement)).toEqual(['here', 'old']);
-    const old =
-      placement.kind === 'candidates'
-        ? placement.ordered.find(({ name }) => name === 'old')
-        : undefined;
+  function withNamedSystem(): Placement {
+    const old = candidate('old', {
+      facts: { tools: { node: '18.2.0' } },
+      load: { cpu_percent: 0 },
+    });
+    return decide({ tools: ['node'], requires: { os: 'linux' } }, [self(), old]);
+  }
+
+  test('a named system lets a node with other versions take the command', () => {
+    expect(sorted(withNamedSystem())).toEqual(['here', 'old']);
+  });
+
+  test('a candidate with other versions shows how they differ', () => {
+    const placement = withNamedSystem();
+    const ordered = placement.kind === 'candidates' ? placement.ordered : [];
+    const old = ordered.find(({ name }) => name === 'old');
     expect(old?.tools).toEqual({ node: { here: '20.11.1', there: '18.2.0' } });
   });
 
@@ -260,22 +273,33 @@ describe('own tools', () => {
       'runs here although this node has no cargo, since beta has no cargo',
     );
     expect(names(decide({ tools: ['cargo'], target: { kind: 'local' } }, nodes))).toEqual(['here']);
+  });
+
+  test('a command whose tool is missing everywhere is refused if it requires that tool', () => {
+    const nodes = [self(), candidate('beta')];
     expect(
       names(decide({ tools: ['cargo'], requires: { capabilities: ['tool:cargo'] } }, nodes)),
     ).toEqual(['impossible: no_capable_node']);
   });
 
-  test('a tool in no catalogue may be anywhere until a node lists it or says no', () => {
+  test('a tool in no catalogue may be on any node', () => {
     const nodes = [self(), candidate('beta')];
     expect(sorted(decide({ tools: ['x-tool'], toolsHere: ['x-tool'] }, nodes))).toEqual([
       'beta',
       'here',
     ]);
     expect(sorted(decide({ tools: ['x-tool'] }, nodes))).toEqual(['beta']);
+  });
+
+  test('a tool in no catalogue is not expected on a node that has said no', () => {
+    const nodes = [self(), candidate('beta')];
     const refused = new Map([
       [idOf('beta'), [{ code: 'tool_missing', text: 'has no x-tool' } as const]],
     ]);
     expect(names(decide({ tools: ['x-tool'] }, nodes, refused))).toEqual(['here']);
+  });
+
+  test('a tool in no catalogue is expected only on the nodes that list it, once one does', () => {
     const listing = [
       self(),
       candidate('beta'),
@@ -301,15 +325,18 @@ describe('nodes that are no candidates', () => {
     ['without load', { load: null }, ['state']],
     ['not accepting', { node: { acceptsOurs: false } }, ['not_accepted']],
     ['without slots', { facts: { slots: 0 }, load: { slots_free: 0 } }, ['full']],
-  ] as const)('a node is no candidate, and has its reason: %s', (_what, overrides, expected) => {
-    const nodes = [self(), candidate('beta', overrides)];
-    const placement = decide({}, nodes);
-    expect(names(placement)).toEqual(['here']);
-    expect(reasons(placement, 'beta')).toEqual(expected);
-    const named = decide({ target: { kind: 'node', node: 'beta' } }, nodes);
-    expect(named.kind).toBe('impossible');
-    expect(reasons(named, 'beta')).toEqual(expected);
-  });
+  ] as const)(
+    'a node that is %s is left out with its reason, named or not',
+    (_what, overrides, expected) => {
+      const nodes = [self(), candidate('beta', overrides)];
+      const placement = decide({}, nodes);
+      expect(names(placement)).toEqual(['here']);
+      expect(reasons(placement, 'beta')).toEqual(expected);
+      const named = decide({ target: { kind: 'node', node: 'beta' } }, nodes);
+      expect(named.kind).toBe('impossible');
+      expect(reasons(named, 'beta')).toEqual(expected);
+    },
+  );
 
   test('the error code says why a named node cannot take a job', () => {
     const named = { target: { kind: 'node', node: 'beta' } } as const;
@@ -328,40 +355,47 @@ describe('nodes that are no candidates', () => {
     expect(told('denied')).toEqual(['impossible: refused']);
   });
 
-  test('unknown and ambiguous names are refused before anything else', () => {
+  test('an unknown name of a node is refused before anything else', () => {
     const nodes = [self(), candidate('beta'), candidate('betatwo')];
     expect(names(decide({ target: { kind: 'node', node: 'nobody' } }, nodes))).toEqual([
       'impossible: unknown_node',
     ]);
+  });
+
+  test('a node may be named by the beginning of its id', () => {
+    const nodes = [self(), candidate('beta'), candidate('betatwo')];
     expect(names(decide({ target: { kind: 'node', node: 'betat' } }, nodes))).toEqual(['betatwo']);
   });
 
-  test('a member that was never heard of is told as one that is unreachable, and is no reason to run nowhere', () => {
-    const context = {
-      nodes: [self()],
-      unseen: [{ id: idOf('deaf'), name: 'gamma' }],
-      rules: RULES,
-      random: seededRandom(1),
-    };
-    const named = place(request({ target: { kind: 'node', node: 'gamma' } }), context);
+  /** Places a job while nothing was heard of the member `gamma`. */
+  function withUnseenGamma(asked: Parameters<typeof request>[0], nodes = [self()]): Placement {
+    const unseen = [{ id: idOf('deaf'), name: 'gamma' }];
+    return place(request(asked), { nodes, unseen, rules: RULES, random: seededRandom(1) });
+  }
+
+  test('a named member that was never heard of is told as unreachable', () => {
+    const named = withUnseenGamma({ target: { kind: 'node', node: 'gamma' } });
     expect(names(named)).toEqual(['impossible: node_unreachable']);
     expect(message(named)).toMatch(
       /gamma: is known, but nothing was heard of it since .*; has no link to this node/,
     );
-    expect(
-      names(place(request({ target: { kind: 'node', node: idOf('deaf').slice(0, 9) } }), context)),
-    ).toEqual(['impossible: node_unreachable']);
-    const automatic = place(request(), context);
+  });
+
+  test('a member that was never heard of is known by its id too', () => {
+    const named = withUnseenGamma({ target: { kind: 'node', node: idOf('deaf').slice(0, 9) } });
+    expect(names(named)).toEqual(['impossible: node_unreachable']);
+  });
+
+  test('automatic routing leaves out a member that was never heard of', () => {
+    const automatic = withUnseenGamma({});
     expect(names(automatic)).toEqual(['here']);
     expect(reasons(automatic, 'gamma')).toEqual(['state', 'unreachable']);
-    // One of that name that speaks is meant.
-    const both = {
-      ...context,
-      nodes: [self(), candidate('gamma', { node: { id: idOf('other') } })],
-    };
-    expect(names(place(request({ target: { kind: 'node', node: 'gamma' } }), both))).toEqual([
-      'gamma',
-    ]);
+  });
+
+  test('of two members with one name, the one that was heard of is meant', () => {
+    const nodes = [self(), candidate('gamma', { node: { id: idOf('other') } })];
+    const named = withUnseenGamma({ target: { kind: 'node', node: 'gamma' } }, nodes);
+    expect(names(named)).toEqual(['gamma']);
   });
 });
 
@@ -415,16 +449,28 @@ describe('the route names what has decided', () => {
   });
 });
 
-test('nodes that refused are out, and route says so; refused everywhere, it runs here', () => {
-  const files = [{ code: 'files', text: 'has other files in /work' } as const];
-  const nodes = [self(BUSY), candidate('beta'), candidate('gamma')];
-  const once = decide({}, nodes, new Map([[idOf('beta'), files]]));
-  expect(names(once)).toEqual(['gamma', 'here']);
-  expect(route(once)).toContain(
-    'since this node is overloaded, while beta has other files in /work',
-  );
-  const twice = decide({}, nodes, new Map([idOf('beta'), idOf('gamma')].map((id) => [id, files])));
-  expect(names(twice)).toEqual(['here']);
-  const thrice = decide({}, nodes, new Map(nodes.map(({ id }) => [id, files])));
-  expect(message(thrice).split('\n')).toHaveLength(4);
+describe('nodes that have refused', () => {
+  /** Places a job from an overloaded node, after these nodes have refused it for its files. */
+  function refusedBy(...refusers: string[]): Placement {
+    const files = [{ code: 'files', text: 'has other files in /work' } as const];
+    const nodes = [self(BUSY), candidate('beta'), candidate('gamma')];
+    return decide({}, nodes, new Map(refusers.map((name) => [idOf(name), files])));
+  }
+
+  test('a node that has refused is left out, with its reason in the route', () => {
+    const placement = refusedBy('beta');
+    expect(names(placement)).toEqual(['gamma', 'here']);
+    expect(route(placement)).toContain(
+      'since this node is overloaded, while beta has other files in /work',
+    );
+  });
+
+  test('a command that all other nodes have refused runs here', () => {
+    expect(names(refusedBy('beta', 'gamma'))).toEqual(['here']);
+  });
+
+  test('a command that every node has refused is refused with a line for each', () => {
+    const [, ...linesOfNodes] = message(refusedBy('here', 'beta', 'gamma')).split('\n');
+    expect(linesOfNodes).toHaveLength(3);
+  });
 });

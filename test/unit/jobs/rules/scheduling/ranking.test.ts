@@ -4,7 +4,7 @@ import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candida
 import { NO_HISTORY } from '../../../../../src/commands/rules/placement-request.ts';
 import { rank } from '../../../../../src/jobs/rules/scheduling/ranking.ts';
 import { expectationOf, scoreOf } from '../../../../../src/jobs/rules/scheduling/score.ts';
-import { candidate } from './nodes.ts';
+import { candidate, type Overrides } from './nodes.ts';
 
 const expected = (jobClass: 'heavy' | 'other') => expectationOf(jobClass, 4, NO_HISTORY);
 const score = (jobClass: 'heavy' | 'other', node: Candidate) =>
@@ -48,7 +48,8 @@ describe('the score', () => {
     ['the load average is beyond belief', { cpu_percent: 100, load_1m: 400 }, 4.25],
   ])('the score counts the load of four cores once, where %s', (_, load, factor) => {
     const { runS, loadFactor } = score('other', candidate('a', { load }));
-    expect([runS / expected('other').hereS, loadFactor]).toEqual([factor, factor]);
+    expect(loadFactor).toBe(factor);
+    expect(runS / expected('other').hereS).toBe(factor);
   });
 
   test('the score is the sum of its named terms', () => {
@@ -63,57 +64,74 @@ describe('the score', () => {
   });
 
   test.each([
-    ['a link that is not measured yet', {}, 50e6, 0, 2.3],
-    ['no files', { rttMs: 60 }, null, 0.12, 0],
-    ['a project that is there', { rttMs: 60, bytesPerS: 5e6 }, 0, 0.18, 0.3],
-    ['files on a slow link', { rttMs: 60, bytesPerS: 5e6 }, 50e6, 0.24, 10.3],
-    [
-      'files on a link that is faster than they are read',
-      { rttMs: 1, bytesPerS: 1e9 },
-      50e6,
-      0.004,
-      2.3,
-    ],
-  ])('the score counts the delay and the rate of the link: %s', (_, speed, bytes, rttS, syncS) => {
+    { of: 'a link that is not measured yet', link: {}, bytes: 50e6, rttS: 0, syncS: 2.3 },
+    { of: 'no files', link: { rttMs: 60 }, bytes: null, rttS: 0.12, syncS: 0 },
+    {
+      of: 'a project that is there',
+      link: { rttMs: 60, bytesPerS: 5e6 },
+      bytes: 0,
+      rttS: 0.18,
+      syncS: 0.3,
+    },
+    {
+      of: 'files on a slow link',
+      link: { rttMs: 60, bytesPerS: 5e6 },
+      bytes: 50e6,
+      rttS: 0.24,
+      syncS: 10.3,
+    },
+    {
+      of: 'files on a link faster than the disk',
+      link: { rttMs: 1, bytesPerS: 1e9 },
+      bytes: 50e6,
+      rttS: 0.004,
+      syncS: 2.3,
+    },
+  ])('the score counts the delay and the rate of the link: $of', ({ link, bytes, rttS, syncS }) => {
     const { rttMs: _assumed, ...node } = candidate('a');
     const expectation = { ...expected('other'), bytesTo: bytes === null ? null : () => bytes };
-    const terms = scoreOf('other', { ...node, ...speed }, expectation);
+    const terms = scoreOf('other', { ...node, ...link }, expectation);
     expect(terms).toMatchObject({ rttS: expect.closeTo(rttS, 6), syncS: expect.closeTo(syncS, 6) });
   });
 
   test.each([
-    ['a short command', 0.5, 0, 'near'],
-    ['a long command', 60, 0, 'far'],
-    ['a long command with many files', 60, 200e6, 'near'],
-  ])('the score weighs a faster node against its slow link: %s', (_, hereS, bytes, best) => {
+    { command: 'a short command', hereS: 0.5, bytes: 0, best: 'near' },
+    { command: 'a long command', hereS: 60, bytes: 0, best: 'far' },
+    { command: 'a long command with many files', hereS: 60, bytes: 200e6, best: 'near' },
+  ])('the score weighs a faster node against its slow link: $command', ({ hereS, bytes, best }) => {
     const near = candidate('near', { node: { rttMs: 0.5 } });
     const far = candidate('far', { facts: { cores: 32 }, node: { rttMs: 150, bytesPerS: 2e6 } });
     const expectation = { ...expected('heavy'), hereS, bytesTo: () => bytes };
     expect(rank('heavy', [far, near], expectation, seededRandom(1))[0]?.node.name).toBe(best);
   });
 
-  test('a busy node is slower, more cores help heavy work', () => {
-    const idle = score('heavy', candidate('a')).finishS;
-    expect(score('heavy', candidate('a', { load: { cpu_percent: 95 } })).finishS).toBeGreaterThan(
-      1.5 * idle,
-    );
-    expect(score('heavy', candidate('a', { facts: { cores: 32 } })).finishS).toBeLessThan(
-      idle * 0.7,
-    );
-    expect(score('other', candidate('a', { facts: { cores: 32 } })).finishS).toBeCloseTo(
-      score('other', candidate('a')).finishS,
-    );
+  const finishS = (jobClass: 'heavy' | 'other', overrides: Overrides = {}): number =>
+    score(jobClass, candidate('a', overrides)).finishS;
+
+  test('the score takes a busy node for slower', () => {
+    expect(finishS('heavy', { load: { cpu_percent: 95 } })).toBeGreaterThan(1.5 * finishS('heavy'));
+  });
+
+  test('more cores help heavy work', () => {
+    expect(finishS('heavy', { facts: { cores: 32 } })).toBeLessThan(0.7 * finishS('heavy'));
+  });
+
+  test('more cores do not help other work', () => {
+    expect(finishS('other', { facts: { cores: 32 } })).toBeCloseTo(finishS('other'));
   });
 });
 
 describe('the order', () => {
-  test('near ties are decided by the least share of slots taken, then by chance', () => {
+  test('near ties are decided by the least share of slots taken', () => {
     const many = { facts: { cores: 64, slots: 64 } };
     const used = { ...many, load: { jobs_running: 2, slots_free: 62 } };
     for (let seed = 0; seed < 20; seed++) {
       const free = { ...many, load: { slots_free: 64 } };
       expect(order([candidate('a', used), candidate('b', free)], seed)).toEqual(['b', 'a']);
     }
+  });
+
+  test('ties between equal nodes are decided by chance', () => {
     const firsts = new Set(
       Array.from(
         { length: 40 },
@@ -123,7 +141,7 @@ describe('the order', () => {
     expect(firsts).toEqual(new Set(['a', 'b', 'c']));
   });
 
-  test('nodes that are not overloaded and have a free slot come first, and the others compete as usual', () => {
+  test('nodes that are not overloaded and have a free slot come first', () => {
     const overloaded = candidate('o', {
       load: { overloaded: true, cpu_percent: 10 },
       facts: { cores: 64 },
@@ -131,6 +149,13 @@ describe('the order', () => {
     const full = candidate('f', { load: { slots_free: 0, jobs_running: 4 } });
     const slow = candidate('s', { load: { cpu_percent: 90 } });
     expect(order([overloaded, full, slow])).toEqual(['s', 'o', 'f']);
+  });
+
+  test('a node whose last slot is being asked for does not come before an overloaded one', () => {
+    const overloaded = candidate('o', {
+      load: { overloaded: true, cpu_percent: 10 },
+      facts: { cores: 64 },
+    });
     const asked = candidate('s', { load: { slots_free: 1 }, node: { inFlight: 1 } });
     expect(order([overloaded, asked])).toEqual(['o', 's']);
   });

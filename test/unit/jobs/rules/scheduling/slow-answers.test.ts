@@ -42,11 +42,17 @@ describe('slow answers to requests for slots', () => {
     expect(timeLeftMs(world)).toBeCloseTo(RESERVE_TIMEOUT_MS);
   });
 
-  test('a slow answer outlasts a quick refusal, but is forgotten after a while', () => {
+  test('a slow answer outlasts a quick refusal', () => {
     const { world, job } = afterLateGrant();
     world.refuse('beta', job, 'full');
     waitForRequests(world, 3);
     expect(timeLeftMs(world)).toBeGreaterThan(2 * RESERVE_TIMEOUT_MS);
+  });
+
+  test('a slow answer is forgotten after a while', () => {
+    const { world, job } = afterLateGrant();
+    world.refuse('beta', job, 'full');
+    waitForRequests(world, 3);
 
     world.waitFor(world.nowMs + ANSWER_REMEMBERED_MS);
     waitForRequests(world, world.asked().length + 1);

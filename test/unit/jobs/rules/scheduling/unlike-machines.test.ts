@@ -67,17 +67,26 @@ describe('a container command whose tool this machine lacks', () => {
   const asked = { ...DOCKER, mustLeave: 'containers' } as const;
   const two = [...MESH, linux('tower', { facts: { cores: 64 } })];
 
-  test('a container command whose tool this machine lacks goes to the node that has it, unless it would miss something there', () => {
+  test('a container command whose tool this machine lacks goes to the node that has it', () => {
     expect(decide(asked).nodes).toEqual(['builder']);
+  });
+
+  test('a container command whose tool this machine lacks is refused if it would miss a secret there', () => {
     expect(decide(asked, SECRET)).toEqual({
       nodes: [],
       text: expect.stringMatching(/builder: .env is undecided/),
     });
+  });
+
+  test('a container command whose tool this machine lacks is refused while the node that has it is down', () => {
     const down = [self({ facts: MAC }), linux('builder', { node: { state: 'dead' } })];
     expect(decide(asked, {}, down)).toEqual({
       nodes: [],
       text: expect.stringContaining('builder: is unreachable'),
     });
+  });
+
+  test('a container command whose tool no node has stays here', () => {
     expect(decide(asked, {}, MESH.slice(0, 2)).nodes).toEqual(['here']);
   });
 
@@ -86,20 +95,25 @@ describe('a container command whose tool this machine lacks', () => {
     expect(decide(asked, { imagesAt: idOf('builder') }, two).nodes).toEqual(['builder']);
   });
 
-  test('a container command whose tool this machine lacks does not go elsewhere while the node with the images is away, but once that has left or lacks the tool', () => {
+  /** Places a command whose images are on `builder`, while `tower` could take it too. */
+  function withImagesOnBuilder(builder: Overrides) {
     const required = { ...DOCKER, mustLeave: 'requirement', requires: { os: 'linux' } } as const;
-    const withBuilder = (how: Overrides) =>
-      decide(required, { imagesAt: idOf('builder') }, [
-        self({ facts: MAC }),
-        linux('builder', how),
-        linux('tower'),
-      ]);
-    expect(withBuilder({ node: { state: 'dead' } })).toEqual({
+    const nodes = [self({ facts: MAC }), linux('builder', builder), linux('tower')];
+    return decide(required, { imagesAt: idOf('builder') }, nodes);
+  }
+
+  test('a container command does not go elsewhere while the node with the images is away', () => {
+    expect(withImagesOnBuilder({ node: { state: 'dead' } })).toEqual({
       nodes: [],
       text: expect.stringContaining('are on builder'),
     });
-    expect(withBuilder({ node: { state: 'left' } }).nodes).toEqual(['tower']);
-    expect(withBuilder({ facts: { tools: {} } }).nodes).toEqual(['tower']);
+  });
+
+  test.each<{ when: string; builder: Overrides }>([
+    { when: 'has left', builder: { node: { state: 'left' } } },
+    { when: 'lacks the tool', builder: { facts: { tools: {} } } },
+  ])('a container command goes elsewhere once the node with the images $when', ({ builder }) => {
+    expect(withImagesOnBuilder(builder).nodes).toEqual(['tower']);
   });
 
   test('a container command whose tool this machine lacks does not go elsewhere if nothing was heard of the node with the images since the start', () => {
@@ -119,26 +133,31 @@ describe('a container command whose tool this machine lacks', () => {
 describe('what can not bring its products home', () => {
   const inVain = { buildsInVain: () => true };
 
-  test('a build stays here and says why, unless any system was accepted', () => {
+  test('a build whose products could not come home stays here, with the reason', () => {
     const { nodes, text } = decide({}, inVain);
     expect(nodes).toEqual(['here']);
     expect(text).toContain(
       'laptop has the project at another path, so what it builds could not come home',
     );
-    expect(decide({ requires: { os: 'darwin' } }, inVain).nodes).toEqual(['here']);
-    expect(decide({ requires: { os: 'any' } }, inVain).nodes).toEqual([
-      'builder',
-      'here',
-      'laptop',
-    ]);
-    expect(decide({ requires: { os: 'linux' }, mustLeave: 'requirement' }, inVain).nodes).toEqual([
-      'builder',
-    ]);
   });
 
-  test('a check goes to other platforms if the project says so, and the route names that setting', () => {
+  test.each([
+    { asked: { requires: { os: 'darwin' } }, nodes: ['here'] },
+    { asked: { requires: { os: 'any' } }, nodes: ['builder', 'here', 'laptop'] },
+    { asked: { requires: { os: 'linux' }, mustLeave: 'requirement' }, nodes: ['builder'] },
+  ] as const)(
+    'a build whose products could not come home may go to $nodes with --os $asked.requires.os',
+    ({ asked, nodes }) => {
+      expect(decide(asked, inVain).nodes).toEqual(nodes);
+    },
+  );
+
+  test('a check stays on its platform, with a route that names the setting for others', () => {
     expect(decide({}).nodes).toEqual(['here', 'laptop']);
     expect(decide({}).text).toContain('[route] os = "any" in .meshwork.toml');
+  });
+
+  test('a check goes to other platforms if the project says so', () => {
     expect(decide({}, { runsAnywhere: true }).nodes).toEqual(['builder', 'here', 'laptop']);
   });
 

@@ -117,7 +117,7 @@ describe('what keeps a command here', () => {
   const nodes = [self(), candidate('beta'), candidate('gamma', FULL)];
 
   test.each(['bash', 'any'] as const)(
-    'a command that its project keeps here (%s) runs here, and the route and the other nodes say why',
+    'a command that its project keeps here (%s) runs here, with that reason for every node',
     (kind) => {
       const placement = decide({ staysHere }, nodes, { target: { kind } });
       expect(names(placement)).toEqual(['here']);
@@ -182,19 +182,16 @@ describe('what refuses every other node', () => {
     expect(reasons(placement, 'beta')).toEqual(['too_large']);
   });
 
-  test.each([
-    ['too_large', 'too_large'],
-    ['needs_prepare', 'needs_prepare'],
-  ] as const)(
-    'a project that cannot be sent (%s) is refused for a named node, and nothing runs',
-    (code, expected) => {
+  test.each(['too_large', 'needs_prepare'] as const)(
+    'a project that cannot be sent (%s) is refused for a named node',
+    (code) => {
       const asked = { target: { kind: 'node', node: 'beta' } } as const;
       const placement = decide(
         { refused: { ...refused, code } },
         [self(), candidate('beta')],
         asked,
       );
-      expect(names(placement)).toEqual([`impossible: ${expected}`]);
+      expect(names(placement)).toEqual([`impossible: ${code}`]);
       expect(message(placement)).toContain(refused.text);
     },
   );
@@ -216,10 +213,13 @@ describe('large ignored files', () => {
     node === idOf('gamma') ? 'data (9 GiB) is too large' : null;
   const nodes = [self({ load: { overloaded: true } }), candidate('beta'), candidate('gamma')];
 
-  test('automatic routing leaves out the nodes that lack large ignored files, and a named one gets them', () => {
+  test('automatic routing leaves out the nodes that lack large ignored files', () => {
     const placement = decide({ whyAvoided: lackedBy }, nodes);
     expect(names(placement)).toEqual(['beta', 'here']);
     expect(reasons(placement, 'gamma')).toEqual(['products']);
+  });
+
+  test('a named node takes a command although it lacks large ignored files', () => {
     expect(
       names(decide({ whyAvoided: lackedBy }, nodes, { target: { kind: 'node', node: 'gamma' } })),
     ).toEqual(['gamma']);
@@ -265,7 +265,7 @@ describe('the newest products', () => {
     ['another platform', candidate('beta', { facts: { os: 'darwin' } }), 'runs darwin'],
     ['without the tool', candidate('beta', { facts: { tools: {} } }), 'has no make'],
   ] as const)(
-    'without the node of the newest products (%s), a command is placed as usual, and the route says what is missing',
+    'without the node of the newest products (%s), a command is placed as usual, with a route that says what is missing',
     (_what, beta, why) => {
       const placement = decide({ productsAt }, [self(), beta, candidate('gamma')]);
       expect(names(placement).sort()).toEqual(['gamma', 'here']);

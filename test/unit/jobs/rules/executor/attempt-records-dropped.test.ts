@@ -11,11 +11,13 @@ const FROM = 'a'.repeat(52) as NodeId;
 const BOUNDS = { ageMsMax: 1e9, bytesMax: 1e9, attemptsMax: 10, logBytesMax: 1e6 };
 
 it('a dropped job is still known to have been given to a runner, in every attempt up to the last', () => {
-  const book = new AttemptRecords(BOUNDS);
+  const records = new AttemptRecords(BOUNDS);
   const key = { job: JOB, attempt: 2 };
   const grant = { cpus: 0, memoryBytes: 0, parent: null, lender: null };
   const given = { ...key, from: FROM, isBackground: true, nesting: 0, grant };
-  book.apply(startedEntry({ ...given, cwd: '/', command: 'true', instance: 'r', startedAtMs: 0 }));
+  records.apply(
+    startedEntry({ ...given, cwd: '/', command: 'true', instance: 'r', startedAtMs: 0 }),
+  );
   const outcome = { kind: 'exited', code: 0 } as const;
   const result = {
     outcome,
@@ -25,9 +27,9 @@ it('a dropped job is still known to have been given to a runner, in every attemp
     left_running: 0,
     duration_ms: 1,
   };
-  book.apply(endedEntry(key, result, 1));
-  book.apply({ e: 'dropped', ...key, at_ms: 2 });
-  const { attempts, given: over, isWhole } = book.restore([], 3);
+  records.apply(endedEntry(key, result, 1));
+  records.apply({ e: 'dropped', ...key, at_ms: 2 });
+  const { attempts, given: over, isWhole } = records.restore([], 3);
   expect(attempts).toEqual([]);
   expect(over).toEqual([{ job: JOB, attempt: 1 }, key]);
   expect(isWhole).toBe(true);
