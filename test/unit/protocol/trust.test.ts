@@ -117,7 +117,7 @@ describe('trust messages', () => {
     { having: 'no statement', statements: [], isValid: false },
     {
       having: 'too many statements',
-      statements: Array(STATEMENTS_PER_PAGE_MAX + 1).fill(grant),
+      statements: Array.from({ length: STATEMENTS_PER_PAGE_MAX + 1 }, () => grant),
       isValid: false,
     },
   ])('a page with $having is valid: $isValid', ({ statements, isValid }) => {

@@ -1,4 +1,3 @@
-import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { InstalledVersions } from '../../../../src/platform/machine/installed-versions.ts';
 import type { LocalDirectories } from '../../../../src/platform/machine/directory-proofs.ts';

@@ -6,7 +6,7 @@ import type { Config } from '../../../../src/settings/config-schema.ts';
 
 const CONFIG = { jobs: { terminal_reconnect_s: 7 } } as Config;
 
-it.each([
+it.each<{ job: string; spec: Partial<JobSpec>; protocol: number; waitMs: number | undefined }>([
   { job: 'a shell', spec: { shell: true }, protocol: 4, waitMs: 7000 },
   { job: 'a typed command', spec: { typed: true }, protocol: 4, waitMs: 7000 },
   { job: 'a command of a script', spec: {}, protocol: 4, waitMs: undefined },

@@ -404,7 +404,8 @@ test('a notice says what of the project kept a job here, if that alone did', () 
 });
 
 test('only a notice on differing packages gets the remedy of installing anew', () => {
-  const [onPackages, other] = ['left-pad differs', 'another notice'];
+  const onPackages = 'left-pad differs';
+  const other = 'another notice';
   const context = { ...CONTEXT, notices: [onPackages, other], noticesOnPackages: [onPackages] };
 
   const { notices } = recordOf(ended({ kind: 'exited', code: 0 }), context);

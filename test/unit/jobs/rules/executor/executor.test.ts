@@ -156,7 +156,7 @@ describe('slots', () => {
     expect(world.cancel(A, 2)).toEqual(['B slot_free']);
   });
 
-  /** Sends requests of which none is judged. @returns the answers to each */
+  /** Sends requests of which none is judged, and gives the answers to each. */
   function flood(world: World, from: NodeId, firstJob: number, count: number): string[][] {
     return Array.from({ length: count }, (_, at) =>
       world.step({ kind: 'message', from, message: world.message(firstJob + at) }).flatMap(textOf),
