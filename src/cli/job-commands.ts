@@ -43,6 +43,7 @@ export async function jobsCommand(
     ...rest,
     error: rest.error && shownError(rest.error),
     mesh: undefined,
+    port_notice: undefined,
   }));
   if (json) printJson({ ...report, jobs: facts });
   else printLine(jobsView(report, Date.now(), terminalColumns(), colourWanted()));

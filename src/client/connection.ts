@@ -11,15 +11,19 @@ import {
   MeshError,
   messageOf,
   ok,
+  PastEndError,
   cliCommand,
   systemCodeOf,
   withoutShims,
 } from '../util/index.ts';
+import { responseWithKinds } from '../compat/earlier-sentences.ts';
 import { FrameSocket } from '../processes/frame-socket.ts';
 import { withoutJobServer } from '../protocol/inherited-variables.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import type {
   ApiDaemonMessage,
+  ApiErrorBody,
+  ApiResponse,
   ApiResults,
   GroupEvent,
   JobEvent,
@@ -128,12 +132,21 @@ export class ApiConnection {
       if (message.comes_back) this.#lastHandledId = message.last_request ?? Infinity;
     } else if (message.t === 'event') {
       this.#pending.contextOf(message.id)?.onEvent(message.event);
-    } else if (message.ok) {
-      this.#pending.settle(message.id, ok(message.result));
     } else {
-      const refusal = new MeshError(message.error.code as ErrorCode, message.error.message);
-      this.#pending.settle(message.id, err(refusal));
+      this.#onResponse(message);
     }
+  }
+
+  #onResponse(received: ApiResponse): void {
+    const request = this.#pending.contextOf(received.id);
+    if (request === undefined) return;
+
+    const response =
+      this.#hello.kinds === true ? received : responseWithKinds(received, request.method);
+    this.#pending.settle(
+      response.id,
+      response.ok ? ok(response.result) : err(refusalOf(response.error)),
+    );
   }
 
   onClose(reason: string): void {
@@ -196,6 +209,11 @@ export interface DaemonLink {
   reconnect(): Promise<ApiConnection>;
   call<M extends PlainMethod>(method: M, params: ApiParams<M>): Promise<ApiResults[M]>;
 }
+
+const refusalOf = ({ code, message, log_bytes: logBytes }: ApiErrorBody): MeshError =>
+  logBytes === undefined
+    ? new MeshError(code as ErrorCode, message)
+    : new PastEndError(message, logBytes);
 
 const requestTooLarge = (): MeshError =>
   new MeshError('bad_argument', 'the request is larger than 1 MiB; nothing was run');

@@ -1,5 +1,5 @@
 // Finds where the last lines of a job's output begin, without reading all of it.
-import { hasCode, KIB, NEWLINE } from '../util/index.ts';
+import { hasCode, KIB, NEWLINE, PastEndError } from '../util/index.ts';
 import type { ApiClient } from './api-client.ts';
 import type { LogsRequest } from './logs.ts';
 
@@ -46,9 +46,6 @@ export async function offsetOfTail(
   return earliest === 0 ? 0 : (firstStart ?? earliest);
 }
 
-/** Matches `sizeText` of src/protocol/job-query.ts. */
-const SIZE_TEXT = / has (\d+) bytes?;/;
-
 /**
  * Gets a log's size from the error for a read past its end, since the record of a running job lacks
  * the size.
@@ -58,11 +55,11 @@ async function sizeOf(api: Logs, log: Log): Promise<number> {
     const request = { ...log, offset: Number.MAX_SAFE_INTEGER, follow: false };
     return (await api.logs(request, { onBytes: () => undefined })).next_offset;
   } catch (error) {
-    // The job is unknown, or has not written yet. The caller's read from offset 0 will tell which.
-    if (hasCode(error, 'job_unknown')) return 0;
-    if (!hasCode(error, 'offset_out_of_range')) throw error;
-    // The refusal names no size if the job has not begun.
-    return Number(SIZE_TEXT.exec(error.message)?.[1] ?? 0);
+    if (error instanceof PastEndError) return error.logBytes;
+    // The job is unknown, has not begun, or has not written yet. The caller's read from offset 0
+    // will tell which.
+    if (hasCode(error, 'job_unknown', 'offset_out_of_range')) return 0;
+    throw error;
   }
 }
 

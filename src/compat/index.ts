@@ -10,7 +10,7 @@
 // longer supported. It is written to be right and short, not fast.
 //
 // `earlier-sentences.ts` is for all releases before protocol 6: it reads from their wording what
-// today's messages and records say in fields.
+// today's messages and records say in fields. The connection of a client imports that one file, too.
 
 import type { MirrorFiles } from './executors/thread/mirror-operations.ts';
 import type { OldOriginFiles } from './origins/thread/old-trees.ts';

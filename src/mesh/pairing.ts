@@ -220,8 +220,8 @@ export async function joinMesh(
   throw new MeshError('node_unreachable', text);
 }
 
-const withAddress = ({ message }: DialFailure, at: string): string =>
-  message.includes(at) ? message : `${at}: ${message}`;
+const withAddress = ({ message, isCalledOff }: DialFailure, at: string): string =>
+  isCalledOff === true ? `${at}: ${message}` : message;
 
 /** Checks that the grant makes this node a member, and gives it no role that it did not ask for. */
 function checkReply(raw: unknown, self: Identity, token: InviteToken, wants: readonly Role[]) {

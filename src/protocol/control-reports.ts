@@ -16,7 +16,18 @@ import type { UpgradeResult } from './upgrade.ts';
 export interface ApiErrorBody {
   readonly code: string;
   readonly message: string;
+  /** The size of the log, if a read began past its end. */
+  readonly log_bytes?: number;
 }
+
+export type ApiResponse =
+  | { readonly t: 'response'; readonly id: number; readonly ok: true; readonly result: unknown }
+  | {
+      readonly t: 'response';
+      readonly id: number;
+      readonly ok: false;
+      readonly error: ApiErrorBody;
+    };
 
 export type ApiDaemonMessage =
   | {
@@ -31,15 +42,11 @@ export type ApiDaemonMessage =
        * both.
        */
       readonly rounds?: true;
+      /** Its answers have fields for what only the wording of earlier releases tells. */
+      readonly kinds?: true;
     }
   | { readonly t: 'event'; readonly id: number; readonly event: JobEvent | GroupEvent }
-  | { readonly t: 'response'; readonly id: number; readonly ok: true; readonly result: unknown }
-  | {
-      readonly t: 'response';
-      readonly id: number;
-      readonly ok: false;
-      readonly error: ApiErrorBody;
-    }
+  | ApiResponse
   /** The last message of a daemon that shuts down cleanly. */
   | {
       readonly t: 'bye';

@@ -4,7 +4,6 @@ import { z } from 'zod';
 import { onlyCopiesSchema, TREES_REPORTED_MAX } from './sync/only-copies.ts';
 import { projectKeySchema } from './sync/tree-session.ts';
 import { PATH_CHARS_MAX } from './job-spec.ts';
-import { countOf } from '../util/index.ts';
 import { jobRecordSchema, wallMsSchema } from './job-record.ts';
 import { factsSchema } from './facts.ts';
 import {
@@ -174,7 +173,13 @@ export const jobAnswerSchema = z.discriminatedUnion('kind', [
   }),
   z.object({ kind: z.literal('tools'), tools: factsSchema.shape.tools }),
   upgradeAnswerSchema,
-  z.object({ kind: z.literal('error'), code: z.string().max(64), message: z.string().max(2000) }),
+  z.object({
+    kind: z.literal('error'),
+    code: z.string().max(64),
+    message: z.string().max(2000),
+    /** The size of the log, if a read began past its end. */
+    log_bytes: z.int().nonnegative().optional(),
+  }),
 ]);
 export type JobAnswer = z.infer<typeof jobAnswerSchema>;
 
@@ -186,9 +191,3 @@ export const queryMessageSchema = z.discriminatedUnion('t', [
   z.object({ t: z.literal('query.drop'), id }),
 ]);
 export type QueryMessage = z.infer<typeof queryMessageSchema>;
-
-/**
- * A client reads a log's size from these words of a refusal. Earlier releases send them, too, so
- * they must stay.
- */
-export const sizeText = (bytes: number): string => `has ${countOf(bytes, 'byte')};`;

@@ -212,6 +212,11 @@ export const jobRecordSchema = z.object({
         .optional(),
     })
     .optional(),
+  /**
+   * For a job of `ports open`: the one of its notices that says where its port leads, or why it is
+   * not open. Users are not shown this field.
+   */
+  port_notice: text.optional(),
   /** Ctrl-Z has stopped its command. Only its executor knows that. */
   stopped: z.literal(true).optional(),
   /**

@@ -151,7 +151,7 @@ export const LATER_FIELDS: LaterFields = {
     'job.reserve': ['context.environments'],
     'job.reserved': ['login_names', 'tunnel_phrase'],
     'job.start': ['spec.context.environments', 'spec.env_if_found'],
-    'query.answer': ['answer.records.error.kind'],
+    'query.answer': ['answer.records.error.kind', 'answer.records.port_notice', 'answer.log_bytes'],
     'ws.ready': ['package_notices'],
   },
 };

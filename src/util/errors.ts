@@ -76,6 +76,16 @@ export class MeshError extends Error {
   }
 }
 
+/** The refusal of a read past the end of a job's log. It tells how long that log is. */
+export class PastEndError extends MeshError {
+  readonly logBytes: number;
+
+  constructor(message: string, logBytes: number) {
+    super('offset_out_of_range', message);
+    this.logBytes = logBytes;
+  }
+}
+
 export const hasCode = <Code extends ErrorCode>(
   error: unknown,
   ...codes: Code[]

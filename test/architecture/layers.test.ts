@@ -47,6 +47,8 @@ function mayImport(from: string, target: string): boolean {
   if (own === 'cli.ts') return under(target, 'platform', 'main.ts', 'cli/first-word.ts');
   if (INTERFACES.includes(own) || own === 'agents')
     return under(target, 'protocol', ...FOR_INTERFACES);
+  // A client may meet a daemon of an earlier release, whose sentences only this file may read.
+  if (from === 'client/connection.ts' && target === 'compat/earlier-sentences.ts') return true;
   if (other === 'compat') return own === 'daemon';
   return SUBJECTS.includes(other) && SUBJECTS.indexOf(other) < SUBJECTS.indexOf(own);
 }

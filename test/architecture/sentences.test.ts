@@ -20,10 +20,6 @@ const WAYS_TO_LOOK = [
 ];
 
 const OF_ANOTHER_PROGRAM = 'reads the words of another program';
-const FOR_EARLIER_DAEMON =
-  'has to work with a daemon of 1.1.0, and a client may not use src/compat';
-const ONLY_WORDS =
-  'decides only how sentences are joined or counted, or that one is not said twice';
 
 /** Each file that looks into a sentence, and why it may. Give new code a field instead. */
 const READERS: Readonly<Record<string, string>> = {
@@ -37,15 +33,9 @@ const READERS: Readonly<Record<string, string>> = {
   'daemon/doctor/trial.ts': OF_ANOTHER_PROGRAM,
   'mcp/tool.ts': OF_ANOTHER_PROGRAM,
 
-  'cli/transfer/ports-command.ts': FOR_EARLIER_DAEMON,
-  'client/log-tail.ts': FOR_EARLIER_DAEMON,
-  'client/run-reports.ts': FOR_EARLIER_DAEMON,
-
-  'jobs/origin/records/record-notices.ts': ONLY_WORDS,
-  'jobs/queries/job-directory.ts': ONLY_WORDS,
-  'jobs/rules/scheduling/route-text.ts': ONLY_WORDS,
-  'mesh/pairing.ts': ONLY_WORDS,
-
+  'client/run-reports.ts': 'decides only that a file which a notice names is not named again',
+  'jobs/origin/records/record-notices.ts': 'reads the count in a line that it has written itself',
+  'jobs/rules/scheduling/route-text.ts': "decides only how a reason is joined to its node's name",
   'jobs/rules/node-away-text.ts': 'looks for a quoted command, whatever stands around it',
 };
 

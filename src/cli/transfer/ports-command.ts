@@ -101,8 +101,7 @@ async function openPort(
  */
 async function whenOpen(api: ApiClient, job: string): Promise<string> {
   for (let waitedMs = 0; ; waitedMs += POLL_MS) {
-    const { state, ports = [], notices, error } = await api.call('job', { job });
-    const line = notices.find((one) => /^localhost:|is not open here|opens no port/.test(one));
+    const { state, ports = [], port_notice: line, error } = await api.call('job', { job });
     if (ports.length > 0 && line !== undefined) return line;
     if (state === 'finished')
       throw new MeshError('refused', error?.message ?? 'its job has ended; nothing was opened');

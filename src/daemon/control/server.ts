@@ -12,6 +12,7 @@ import {
   type Logger,
   MeshError,
   messageOf,
+  PastEndError,
   stackOf,
   systemCodeOf,
 } from '../../util/index.ts';
@@ -202,6 +203,7 @@ class ControlSession {
       version,
       rounds: true,
       locks: true,
+      kinds: true,
     });
   }
 
@@ -292,8 +294,7 @@ class ControlSession {
     } catch (error) {
       const fields = { method: request.method, error: messageOf(error), stack: stackOf(error) };
       if (!(error instanceof MeshError)) this.#node.log.error('a control request failed', fields);
-      const reported = fileFault(error, this.#node.home) ?? error;
-      this.#answerError(request.id, { code: errorCodeOf(reported), message: messageOf(reported) });
+      this.#answerError(request.id, errorBodyOf(fileFault(error, this.#node.home) ?? error));
     } finally {
       this.#requestsOpen -= 1;
     }
@@ -461,4 +462,9 @@ function refusalInsideJob(
 function parentOf(parent: string | null, nested: NestedJobs): ParentJob | null {
   const depth = parent === null ? null : nested.depthOf(parent);
   return parent === null || depth === null ? null : { job: parent as JobId, depth: depth + 1 };
+}
+
+function errorBodyOf(error: unknown): ApiErrorBody {
+  const body = { code: errorCodeOf(error), message: messageOf(error) };
+  return error instanceof PastEndError ? { ...body, log_bytes: error.logBytes } : body;
 }

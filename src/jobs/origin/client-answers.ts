@@ -54,7 +54,8 @@ function recordOfStage(parts: OriginServiceOptions, active: ActiveJob, atMs: num
   const { ports = [], notices: portNotices = [] } = parts.ports?.origin.of(job) ?? {};
   const notices = [...new Set([...portNotices, ...noticesOf(active), ...active.liveNotices])];
   const facts = { ...factsOfJob(parts, entry, spec), notices, received: streams?.received ?? null };
-  const record = liveRecordOf(schedulerStatusOf(parts, active, atMs), facts, atMs);
+  const live = liveRecordOf(schedulerStatusOf(parts, active, atMs), facts, atMs);
+  const record = spec.forward === undefined ? live : { ...live, port_notice: portNotices[0] };
 
   if (ports.length > 0) return { ...record, ports };
   if (stage.at === 'examining' && stage.waitsFor !== undefined)

@@ -27,7 +27,7 @@ import {
   withWaits,
 } from './merge-lists.ts';
 import type { LocalJobs } from './own-jobs.ts';
-import { errorOf, type PeerQuestions } from './peer-questions.ts';
+import { errorOf, isNoAnswer, type PeerQuestions } from './peer-questions.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
 /** How long to wait for a member whose answer is optional. */
@@ -283,8 +283,7 @@ export class JobDirectory {
     let dropped: MeshAnswers['dropped'] = null;
     const addAnswer = (id: NodeId, name: string, answer: JobAnswer): void => {
       if (answer.kind !== 'records') {
-        const why = answer.kind === 'error' ? answer.message : 'it answered something else';
-        if (id !== self) silent.push(why.startsWith(name) ? why : `${name}: ${why}`);
+        if (id !== self) silent.push(whyNoRecords(name, answer));
         return;
       }
       reported.push(...reportedBy(id, answer.records));
@@ -322,6 +321,12 @@ export class JobDirectory {
     }
     return { reported, more, dropped, silent };
   }
+}
+
+/** Says why a member has told of no jobs, beginning with its name. */
+function whyNoRecords(name: string, answer: JobAnswer): string {
+  if (isNoAnswer(answer)) return answer.message;
+  return `${name}: ${answer.kind === 'error' ? answer.message : 'it answered something else'}`;
 }
 
 /** The error is `job_expired` if a node has dropped the job's record, else `job_unknown`. */

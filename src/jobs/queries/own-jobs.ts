@@ -1,11 +1,16 @@
-import { type AttemptKey, type JobId, type MeshId, type NodeId } from '../../util/index.ts';
-import type { Runner } from '../../processes/index.ts';
 import {
-  type JobAnswer,
-  type LoadHistoryReport,
-  type LogStream,
-  type PlainQuestion,
-  sizeText,
+  type AttemptKey,
+  countOf,
+  type JobId,
+  type MeshId,
+  type NodeId,
+} from '../../util/index.ts';
+import type { Runner } from '../../processes/index.ts';
+import type {
+  JobAnswer,
+  LoadHistoryReport,
+  LogStream,
+  PlainQuestion,
 } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ReadEnd } from '../../protocol/runner.ts';
@@ -146,11 +151,10 @@ export class LocalJobs {
     const what = stream === 'merged' ? 'the output' : stream;
     switch (end.kind) {
       case 'past_end': {
-        const size = `${what} of job ${job} ${sizeText(end.end)}`;
-        return errorAnswer(
-          'offset_out_of_range',
-          `offset ${offset} is past the end: ${size} nothing was read`,
-        );
+        // Clients of release 1.1.0 read the size from "has N bytes;", so these words must stay.
+        const size = `${what} of job ${job} has ${countOf(end.end, 'byte')}`;
+        const message = `offset ${offset} is past the end: ${size}; nothing was read`;
+        return { kind: 'error', code: 'offset_out_of_range', message, log_bytes: end.end };
       }
       case 'io':
         return errorAnswer(

@@ -1,4 +1,4 @@
-import { type ErrorCode, MeshError, type NodeId } from '../../util/index.ts';
+import { type ErrorCode, MeshError, type NodeId, PastEndError } from '../../util/index.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 import type { JobAnswer, JobQuestion } from '../../protocol/job-query.ts';
 import type { ThisNode } from '../../mesh/index.ts';
@@ -16,11 +16,18 @@ interface Asked {
   readonly question: JobQuestion;
 }
 
-const unreachable = (message: string): JobAnswer => ({
+/** What this node puts in the place of an answer that has not come. */
+type NoAnswer = Extract<JobAnswer, { kind: 'error' }> & { readonly isNoAnswer: true };
+
+const unreachable = (message: string): NoAnswer => ({
   kind: 'error',
   code: 'job_unreachable',
   message,
+  isNoAnswer: true,
 });
+
+/** No member can send such an answer, since the schema drops unknown fields. */
+export const isNoAnswer = (answer: JobAnswer): answer is NoAnswer => 'isNoAnswer' in answer;
 
 /**
  * Sends queries ("questions") to other members. Each gets an answer, maybe an error such as
@@ -155,5 +162,7 @@ const ANSWER_CODES: readonly string[] = [
 
 export function errorOf(answer: Extract<JobAnswer, { kind: 'error' }>): MeshError {
   const code = ANSWER_CODES.includes(answer.code) ? (answer.code as ErrorCode) : 'refused';
-  return new MeshError(code, answer.message);
+  return code === 'offset_out_of_range' && answer.log_bytes !== undefined
+    ? new PastEndError(answer.message, answer.log_bytes)
+    : new MeshError(code, answer.message);
 }

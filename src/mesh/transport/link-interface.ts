@@ -73,6 +73,8 @@ export type Address = DialAddress;
  * at once.
  */
 export type DialFailure = DialFault & {
+  /** Present only if this node has called the dial off. No other message lacks the address. */
+  readonly isCalledOff?: true;
   /** Present only if it failed with EHOSTUNREACH. */
   readonly isNoRoute?: true;
   /** Present only after the dial of a link, to an IP address of another machine. */

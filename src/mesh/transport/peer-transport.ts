@@ -136,7 +136,8 @@ export class WebSocketTransport {
     const at = formatHostPort(options);
     const due = new AbortController();
     const end = (failure: DialFailure): void => due.abort(failure);
-    const cancel = (): void => end({ kind: 'other', message: 'the dial was called off' });
+    const cancel = (): void =>
+      end({ kind: 'other', message: 'the dial was called off', isCalledOff: true });
     const ms = ssh === true ? SSH_DIAL_MS : (timeoutMs ?? usualMs);
     const timer = deadline(
       () => end({ kind: 'timeout', message: `${at} did not answer within ${ms / 1000} s` }),

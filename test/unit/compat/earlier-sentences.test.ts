@@ -3,6 +3,7 @@ import {
   jobMessageWithKinds,
   queryMessageWithKinds,
   recordWithKinds,
+  responseWithKinds,
   treeMessageWithKinds,
 } from '../../../src/compat/earlier-sentences.ts';
 import type { QueryMessage } from '../../../src/protocol/job-query.ts';
@@ -56,6 +57,53 @@ test('the records in the answer of an earlier node get the kinds of their errors
   );
 
   expect(read).toMatchObject({ answer: { records: [{ error: { kind: 'node_down' } }] } });
+});
+
+const PAST_END = {
+  code: 'offset_out_of_range',
+  message: `offset 99 is past the end: stdout of job ${JOB} has 12 bytes; nothing was read`,
+};
+
+test("an earlier node's refusal of a read past the end tells the size of the log", () => {
+  const refusal = { t: 'query.answer', id: 1, answer: { kind: 'error', ...PAST_END } } as const;
+
+  expect(queryMessageWithKinds(refusal, EARLIER_PROTOCOL)).toMatchObject({
+    answer: { log_bytes: 12 },
+  });
+});
+
+test("an earlier daemon's refusal of a read past the end tells the size of the log", () => {
+  const refusal = { t: 'response', id: 1, ok: false, error: PAST_END } as const;
+
+  expect(responseWithKinds(refusal, 'logs')).toMatchObject({ error: { log_bytes: 12 } });
+});
+
+test.each([
+  { method: 'job', resultWith: (record: object) => record },
+  { method: 'wait', resultWith: (record: object) => record },
+  { method: 'jobs', resultWith: (record: object) => ({ jobs: [record] }) },
+  { method: 'watch', resultWith: (record: object) => ({ records: [record] }) },
+] as const)(
+  "an earlier daemon's answer to $method gets the kinds of its errors",
+  ({ method, resultWith }) => {
+    const result = resultWith(failed('lost', ORIGIN_DOWN));
+
+    expect(responseWithKinds({ t: 'response', id: 1, ok: true, result }, method)).toMatchObject({
+      result: resultWith({ error: { kind: 'node_down' } }),
+    });
+  },
+);
+
+test.each([
+  'localhost:5432 leads to tower; `meshwork ports close 5432` frees it',
+  'port 5432 of tower is not open here: 5432 is taken here',
+  'tower opens no port by hand: it runs an earlier release',
+])("an earlier daemon's notice on a port is recognised: %s", (notice) => {
+  const result = jobRecord({ notices: ['another notice', notice] });
+
+  expect(responseWithKinds({ t: 'response', id: 1, ok: true, result }, 'job')).toMatchObject({
+    result: { port_notice: notice },
+  });
 });
 
 test('the tunnel that an earlier node announces is recognised', () => {

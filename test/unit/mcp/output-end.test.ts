@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
-import { MeshError } from '../../../src/util/errors.ts';
-import { sizeText } from '../../../src/protocol/job-query.ts';
+import { PastEndError } from '../../../src/util/errors.ts';
 import { clientNamed } from '../../../src/mcp/clients.ts';
 import { jobOutput } from '../../../src/mcp/job-tools.ts';
 import { FakeDaemon, FINISHED, logOf, of, quiet, recordOf } from './fake-daemon.ts';
@@ -15,7 +14,7 @@ async function read(output: string, args: object, { ended = true, client = quiet
   const bytes = Buffer.from(output);
   daemon.onLogs = (request, io) =>
     request.offset > bytes.length
-      ? Promise.reject(new MeshError('offset_out_of_range', `it ${sizeText(bytes.length)}`))
+      ? Promise.reject(new PastEndError('it is past the end', bytes.length))
       : logOf(bytes, { ended })(request, io);
   const asked = { job_id: record.job, ...args };
   return (await jobOutput(of(daemon)).run(asked, { ...quiet(), client })).document;

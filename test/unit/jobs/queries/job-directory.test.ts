@@ -730,6 +730,17 @@ describe('output', () => {
     }
   });
 
+  test.each(['a', 'b'])(
+    'a read past the end at node %s is told the size of the log',
+    async (name) => {
+      const net = new Net('ab');
+      net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b'), ...ended })];
+      net.node('b').log = '0123456789';
+      const read = net.node(name).output.read({ ...PLAIN, offset: 11 }, reader().sink, LIVE);
+      await expect(read).rejects.toMatchObject({ logBytes: 10 });
+    },
+  );
+
   test('output ends at a gap and goes on behind it', async () => {
     const net = new Net('ab');
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b'), ...ended })];
