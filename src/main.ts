@@ -1,22 +1,22 @@
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { runsDaemon } from './cli/first-word.ts';
-import type { CliParts } from './cli/command-context.ts';
+import type { EntryPoints } from './cli/command-context.ts';
 import { lastingProgramPath } from './platform/service/lasting-path.ts';
 import { keepFlagsOfSharedStreams } from './platform/shared-streams.ts';
 
-const answerHook: CliParts['answerHook'] = async (agent) =>
+const answerHook: EntryPoints['answerHook'] = async (agent) =>
   (await import('./agents/hooks.ts')).answerHook(agent);
 
 /**
  * The composition root: the only place that knows every part. Parts that a command does not need
  * are not loaded.
  */
-function partsOf(realPath: string): CliParts {
+function entryPointsOf(realPath: string): EntryPoints {
   const cliPath = lastingProgramPath(realPath, process.argv[1] ?? realPath);
   // A process loads the files of its own build, also once `cliPath` leads to a later one.
   const beside = (name: string): string => join(dirname(realPath), name);
-  const examine: CliParts['examine'] = async (home, trial) =>
+  const examine: EntryPoints['examine'] = async (home, trial) =>
     (await import('./daemon/doctor/doctor.ts')).examine(
       home,
       async () => {
@@ -71,5 +71,5 @@ export async function main(words: readonly string[], cliPath: string): Promise<n
   // Only the catchers of a split run call this.
   if (command === 'split-call')
     return (await import('./cli/run/split-call.ts')).splitCallCommand(words.slice(1));
-  return (await import('./cli/program.ts')).runCli(words, partsOf(cliPath));
+  return (await import('./cli/program.ts')).runCli(words, entryPointsOf(cliPath));
 }

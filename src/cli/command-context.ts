@@ -27,7 +27,7 @@ export type Examine = (home: Home, trial: AbortSignal | null) => Promise<readonl
  * What src/main.ts gives to the command line, so that this folder needs no code of the daemon or
  * the MCP server.
  */
-export interface CliParts {
+export interface EntryPoints {
   /** The path of dist/cli.js, which is run again to start the daemon. */
   readonly cliPath: string;
   readonly runDaemon: (home: Home, flags: UpOptions) => Promise<number>;

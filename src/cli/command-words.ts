@@ -11,7 +11,7 @@ export const takesCommand = (command: Command | undefined): boolean =>
  */
 export const CAPABILITY = /^(?:gpu$|tool:|label:)/;
 
-export interface SplitCommand {
+export interface SeparatedWords {
   readonly command: Command | undefined;
   /** The words that are meant for meshwork itself. */
   readonly own: readonly string[];
@@ -29,7 +29,7 @@ export interface SplitCommand {
  * at the first word of `run`, `map` and `explain` that is neither an option nor its value. So
  * `run git checkout -- file` keeps its `--`, and `run npm test --json` its option.
  */
-export function splitAtCommand(program: Command, argv: readonly string[]): SplitCommand {
+export function separateWords(program: Command, argv: readonly string[]): SeparatedWords {
   const own: string[] = [];
   let command: Command | undefined;
   let isNamed = false;
@@ -97,7 +97,7 @@ const DISTINCTIVE_OPTIONS: ReadonlySet<string> = new Set(['--on', '--need', '--n
  * A hint for a command that failed with an option that was probably meant for meshwork; null if
  * there is none.
  */
-export function misplacedOption({ command, words, isMarked }: SplitCommand): string | null {
+export function misplacedOption({ command, words, isMarked }: SeparatedWords): string | null {
   const [program = ''] = words;
   const option = words.slice(1).find((word) => DISTINCTIVE_OPTIONS.has(word.split('=')[0] ?? ''));
   if (!takesCommand(command) || isMarked === true || option === undefined) return null;

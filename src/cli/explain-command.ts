@@ -2,11 +2,12 @@ import { escapeControls, formatDuration, formatSize, MS_PER_SECOND } from '../ut
 import { sentenceOf, staysBecause } from '../jobs/rules/scheduling/route-text.ts';
 import type { ExplainReport } from '../client/types.ts';
 import { EXIT_MESHWORK } from './run/exit-code.ts';
-import { jobSpecOf, type JobOptions } from './job-options.ts';
+import type { JobOptions } from './job-options.ts';
 import { getsTerminal, terminalSize } from './run/terminal.ts';
 import { type CliContext, askDaemon } from './command-context.ts';
-import { printReport } from './output.ts';
+import { printReport } from './output/print.ts';
 import { checkRunsHere, referencedFds, openFilesText } from './run/open-files.ts';
+import { jobSpecOf } from './job-spec.ts';
 
 /** A node's score is a sum of estimated times. Parts below this many seconds are not shown. */
 const SCORE_PART_S_MIN = 0.05;

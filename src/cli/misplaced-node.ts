@@ -7,7 +7,7 @@ import { cliCommand, isNodeName } from '../util/index.ts';
 import { nullIfRefused } from '../client/run-reports.ts';
 import { quote } from './argument-bytes.ts';
 import { askDaemon, type Connect } from './command-context.ts';
-import type { SplitCommand } from './command-words.ts';
+import type { SeparatedWords } from './command-words.ts';
 
 const isInPath = (name: string): boolean =>
   (process.env['PATH'] ?? '').split(delimiter).some((folder) => existsSync(join(folder, name)));
@@ -47,7 +47,7 @@ function wordsOfLine(line: string): string[] {
  * null.
  */
 export async function misplacedNode(
-  { command, own, words }: SplitCommand,
+  { command, own, words }: SeparatedWords,
   connect: Connect,
 ): Promise<string | null> {
   if (own.some((word) => /^--(?:on(?:=|$)|local$|auto$)/.test(word))) return null;

@@ -11,23 +11,23 @@ import { addMeshCommands } from './mesh/mesh-commands.ts';
 import { addAttachCommand } from './attach/attach-command.ts';
 import { addShellCommand } from './attach/shell-command.ts';
 import { addPortsCommand } from './transfer/ports-command.ts';
-import { addProjectCommands } from './project-commands.ts';
-import { addShelfCommands } from './shelf-commands.ts';
+import { addProjectCommands } from './project/project-commands.ts';
+import { addShelfCommands } from './project/shelf-commands.ts';
 import { addServiceCommand } from './mesh/service-command.ts';
 import { addSetupCommand } from './setup-command.ts';
 import { addUpgradeCommand } from './mesh/upgrade-command.ts';
 import { addUninstallCommand } from './uninstall/uninstall-command.ts';
-import type { CliCommand, CliContext, CliParts, StartUi } from './command-context.ts';
-import { wholeNumber } from './job-options.ts';
-import { printError, printJson, printLine } from './output.ts';
+import type { CliCommand, CliContext, EntryPoints, StartUi } from './command-context.ts';
+import { printError, printJson, printLine } from './output/print.ts';
 import { onSignal } from './run/exit-code.ts';
+import { wholeNumber } from './bad-arguments.ts';
 
 /**
  * Adds all commands that are not in QUICK of first-word.ts. The build for the quick commands lacks
  * this file.
  */
-export function addOtherCommands(program: CliCommand, parts: CliParts): void {
-  addMeshCommands(program, parts);
+export function addOtherCommands(program: CliCommand, entryPoints: EntryPoints): void {
+  addMeshCommands(program, entryPoints);
   addMemberCommands(program);
   addAddCommand(program);
   addUpgradeCommand(program);
@@ -42,9 +42,9 @@ export function addOtherCommands(program: CliCommand, parts: CliParts): void {
   addServiceCommand(program);
   addUninstallCommand(program);
   addAuditCommand(program);
-  addDoctorCommand(program, parts.examine);
-  addUiCommand(program, parts.startUi);
-  addAgentCommands(program, parts);
+  addDoctorCommand(program, entryPoints.examine);
+  addUiCommand(program, entryPoints.startUi);
+  addAgentCommands(program, entryPoints);
   addSetupCommand(program);
   addCompletionCommands(program);
   groupCommands(program);
@@ -54,11 +54,11 @@ export function addOtherCommands(program: CliCommand, parts: CliParts): void {
  * Adds the commands that coding agents run. `hook` runs before each shell command, and needs no
  * node or CliContext.
  */
-function addAgentCommands(program: CliCommand, parts: CliParts): void {
+function addAgentCommands(program: CliCommand, entryPoints: EntryPoints): void {
   program
     .subcommand('mcp', 'the MCP server on stdio, for coding agents; starts the daemon if none runs')
     .example('claude mcp add meshwork -- meshwork mcp')
-    .runs(({ home }) => parts.runMcp(home, parts.cliPath));
+    .runs(({ home }) => entryPoints.runMcp(home, entryPoints.cliPath));
   program
     .subcommand(
       'hook',
@@ -68,7 +68,7 @@ function addAgentCommands(program: CliCommand, parts: CliParts): void {
     .example('meshwork hook claude < call.json')
     .action(
       async (agent: HookedAgent) =>
-        void (program.invocation.exitCode = await parts.answerHook(agent)),
+        void (program.invocation.exitCode = await entryPoints.answerHook(agent)),
     );
 }
 

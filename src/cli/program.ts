@@ -23,24 +23,24 @@ import { NO_HOME } from '../protocol/launch-files.ts';
 import { connectNextDaemon, type ApiClient } from '../client/api-client.ts';
 import { isDefaultHome, resolveHome } from '../client/daemon-control.ts';
 import { quote, wordsAsTyped } from './argument-bytes.ts';
-import { misplacedOption, splitAtCommand, type SplitCommand } from './command-words.ts';
+import { misplacedOption, separateWords, type SeparatedWords } from './command-words.ts';
 import { shownFolder } from '../platform/current-folder.ts';
 import { fileFault } from '../platform/file-fault.ts';
-import { CliCommand, type CliContext, type CliParts, givenJobId } from './command-context.ts';
+import { CliCommand, type CliContext, type EntryPoints, givenJobId } from './command-context.ts';
 import { EXIT_MESHWORK } from './run/exit-code.ts';
 import { explainCommand } from './explain-command.ts';
 import { firstWord, QUICK } from './first-word.ts';
 import { DAILY_HELP, HELP, usageErrorText } from './help/help-texts.ts';
 import { addJobOptions, type JobOptions } from './job-options.ts';
-import { cancelCommand, jobsCommand, waitCommand } from './job-commands.ts';
-import { logsCommand } from './logs-command.ts';
+import { cancelCommand, jobsCommand, waitCommand } from './jobs/job-commands.ts';
+import { logsCommand } from './jobs/logs-command.ts';
 import type { MapOptions } from './map/map-command.ts';
 import { misplacedNode } from './misplaced-node.ts';
-import { printError, printJson, printText } from './output.ts';
+import { printError, printJson, printText } from './output/print.ts';
 import { notifyAfter } from './run/notify.ts';
 import { runCommand } from './run/run-command.ts';
 import { reportFailure, reportOutputError, reportRefusal } from './run/own-failures.ts';
-import { statusCommand } from './status-command.ts';
+import { statusCommand } from './status/status-command.ts';
 import { makeShims, SHELL_CODE } from '../agents/shims/folder.ts';
 
 const INSIDE_CLUSTER_JOB =
@@ -50,8 +50,8 @@ const INSIDE_CLUSTER_JOB =
  * Parses the command line, runs the subcommand and prints the result.
  * @param argv without node and the script
  */
-export async function runCli(argv: readonly string[], parts: CliParts): Promise<number> {
-  let split: SplitCommand = { command: undefined, own: argv, words: [] };
+export async function runCli(argv: readonly string[], entryPoints: EntryPoints): Promise<number> {
+  let split: SeparatedWords = { command: undefined, own: argv, words: [] };
   // A `--json` after `--` is not an option of meshwork.
   const isJson = (): boolean =>
     split.own.find((word) => word === '--json' || word === '--') === '--json';
@@ -61,7 +61,13 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
     if (ours.path === NO_HOME) throw new MeshError('refused', INSIDE_CLUSTER_JOB);
     setCommandHome(isDefaultHome(ours) ? null : quote(ours.path));
     const connect = (): Promise<ApiClient> => connectNextDaemon(ours);
-    return { home: ours, cliPath: parts.cliPath, json: isJson(), connect, words: split.words };
+    return {
+      home: ours,
+      cliPath: entryPoints.cliPath,
+      json: isJson(),
+      connect,
+      words: split.words,
+    };
   };
   const invocation = { context, exitCode: 0 };
   const program: CliCommand = new CliCommand('meshwork', invocation)
@@ -80,9 +86,9 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
   for (const add of [addStatusCommand, addShimsCommand, addJobCommands, addJobRecordCommands])
     add(program);
   if (!QUICK.includes(firstWord(argv)))
-    (await import('./other-commands.ts')).addOtherCommands(program, parts);
+    (await import('./other-commands.ts')).addOtherCommands(program, entryPoints);
   try {
-    split = splitAtCommand(program, wordsAsTyped(argv));
+    split = separateWords(program, wordsAsTyped(argv));
     const version =
       split.words.length === 0
         ? undefined
@@ -107,7 +113,7 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
  * A hint for a command with a word which was probably meant for meshwork; null if there is none.
  */
 async function misplacedWord(
-  split: SplitCommand,
+  split: SeparatedWords,
   hasFailed: boolean,
   context: () => CliContext,
 ): Promise<string | null> {
@@ -122,7 +128,7 @@ async function misplacedWord(
 /** Lets a command note what must outlast its failure. Returns what it has to say, or null. */
 async function afterFailure(
   error: unknown,
-  { command, own }: SplitCommand,
+  { command, own }: SeparatedWords,
   context: () => CliContext,
 ): Promise<string | null> {
   const wasHelpAsked = error instanceof CommanderError && error.exitCode === 0;

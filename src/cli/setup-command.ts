@@ -11,8 +11,9 @@ import {
 } from '../client/home-paths.ts';
 import { type AgentByHand, AGENTS_BY_HAND, stepsByHand } from '../agents/setup/by-hand.ts';
 import type { CliCommand, CliContext } from './command-context.ts';
-import { colourWanted, printAnswer, printLine, requireConsent } from './output.ts';
-import { painter } from './text-table.ts';
+import { colourWanted, printAnswer, printLine } from './output/print.ts';
+import { painter } from './output/text-table.ts';
+import { requireConsent } from './output/questions.ts';
 
 type Agent = 'claude' | 'codex' | AgentByHand;
 const AGENTS: readonly Agent[] = ['claude', 'codex', ...AGENTS_BY_HAND];

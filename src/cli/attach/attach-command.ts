@@ -14,15 +14,15 @@ import { gapText, type LogsIo } from '../../client/logs.ts';
 import type { ApiClient, JobRecord, Steered, Steering, TerminalSize } from '../../client/types.ts';
 import { SHELL_COMMAND } from '../../jobs/rules/run-object.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
-import { waitCommand } from '../job-commands.ts';
-import { printError } from '../output.ts';
+import { waitCommand } from '../jobs/job-commands.ts';
+import { printError } from '../output/print.ts';
 import { noteModes, withLiveNotices, writeJobOutput } from '../run/live-notices.ts';
 import { JobTerminal } from '../run/terminal.ts';
-import { cutToWidth } from '../text-table.ts';
+import { cutToWidth } from '../output/text-table.ts';
 import { reportDetached } from '../run/run-report.ts';
 import { outputExitCode } from '../run/own-failures.ts';
 import { LEAVE_KEYS, type Steer, steerOrWarn } from './job-keys.ts';
-import { stateText } from '../jobs-view.ts';
+import { stateText } from '../jobs/jobs-view.ts';
 
 const TRY_AGAIN_MS = 200;
 /**

@@ -3,7 +3,7 @@
 import { type ErrorCode, hasCode, MeshError, messageOf, TokenBucket } from '../../util/index.ts';
 import { pause, waitUpTo } from '../../platform/pause.ts';
 import type { Steered, Steering } from '../../client/types.ts';
-import { printError } from '../output.ts';
+import { printError } from '../output/print.ts';
 
 /**
  * How long this process waits for confirmation that the command has stopped. The daemon keeps

@@ -5,9 +5,10 @@ import type { Command } from 'commander';
 import { MeshError, cliCommand } from '../../util/index.ts';
 import type { ApiClient, NodeReport } from '../../client/types.ts';
 import { type CliCommand, type CliContext, collect, withApi } from '../command-context.ts';
-import { printError } from '../output.ts';
-import { type JobOptions, jobSpecOf } from '../job-options.ts';
+import { printError } from '../output/print.ts';
+import type { JobOptions } from '../job-options.ts';
 import { runCommand } from '../run/run-command.ts';
+import { jobSpecOf } from '../job-spec.ts';
 
 /**
  * The name of the user's shell is put into a shell line unquoted, so it is used only if it matches

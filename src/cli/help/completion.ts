@@ -4,12 +4,12 @@ import type { Command } from 'commander';
 import { MeshError, VERSION } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
-import { optionOf, splitAtCommand, takesCommand } from '../command-words.ts';
+import { optionOf, separateWords, takesCommand } from '../command-words.ts';
 import fish from './complete.fish' with { type: 'text' };
 import bash from './complete.sh' with { type: 'text' };
 import zsh from './complete.zsh' with { type: 'text' };
 import { CliCommand, type Connect, withApi } from '../command-context.ts';
-import { printLine, printText } from '../output.ts';
+import { printLine, printText } from '../output/print.ts';
 
 /**
  * The completion script of each shell. The scripts ask `meshwork complete` for the candidates at
@@ -78,7 +78,7 @@ async function completionOf(
 ): Promise<Completion> {
   const before = words.slice(0, -1);
   const last = words.at(-1) ?? '';
-  const split = splitAtCommand(program, before);
+  const split = separateWords(program, before);
   const option = optionOf(program, split.command, before.at(-1) ?? '');
   if (option !== undefined) return valuesOf(option.flags, connect);
   if (

@@ -13,23 +13,18 @@ import type {
 import { Batch } from '../../client/batch/batch.ts';
 import type { BatchJob, JobSource } from '../../client/batch/batch-job.ts';
 import { askDaemon, type Connect, withApi } from '../command-context.ts';
-import { jobSpecOf, type JobOptions, type JobCall, clash } from '../job-options.ts';
-import type { OutStream } from '../screen.ts';
-import {
-  JsonOutput,
-  printDimError,
-  printError,
-  printJson,
-  printLine,
-  withOutput,
-  writeTo,
-} from '../output.ts';
+import type { JobOptions, JobCall } from '../job-options.ts';
+import type { OutStream } from '../output/screen.ts';
+import { printDimError, printError, printJson, printLine, writeTo } from '../output/print.ts';
 import { LinkReporter } from '../run/live-notices.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
 import { exitCodeOf, onSignal } from '../run/exit-code.ts';
 import { SpooledJob, Spool } from './spool.ts';
 import { referencedFds, openFilesRefusal } from '../run/open-files.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
+import { JsonOutput, withOutput } from '../output/json-output.ts';
+import { clash } from '../bad-arguments.ts';
+import { jobSpecOf } from '../job-spec.ts';
 
 const ALL = 'all';
 

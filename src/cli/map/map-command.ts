@@ -3,26 +3,13 @@
 import { type Halt, parseHalt } from '../../client/batch/halt.ts';
 import { mapExitCode, onSignal } from '../run/exit-code.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
-import {
-  jobCommandOf,
-  jobSpecOf,
-  wholeNumber,
-  type JobOptions,
-  badArgument,
-} from '../job-options.ts';
+import type { JobOptions } from '../job-options.ts';
 import { CommandTemplate } from './command-template.ts';
 import { Joblog } from './joblog.ts';
 import { ARGUMENT_BYTES_MAX, argumentsIn } from './map-arguments.ts';
-import {
-  JsonOutput,
-  printDimError,
-  printError,
-  printJson,
-  withOutput,
-  writeTo,
-} from '../output.ts';
-import { ProgressBar, progressLine } from '../progress-bar.ts';
-import { beginRow, type OutStream } from '../screen.ts';
+import { printDimError, printError, printJson, writeTo } from '../output/print.ts';
+import { ProgressBar, progressLine } from '../output/progress-bar.ts';
+import { beginRow, type OutStream } from '../output/screen.ts';
 import type { CliContext } from '../command-context.ts';
 import { SpooledJob, Spool } from './spool.ts';
 import { MeshError, NEWLINE, shortened } from '../../util/index.ts';
@@ -33,6 +20,9 @@ import { bytesOfArgument, commandText, wellFormed } from '../argument-bytes.ts';
 import { LinkReporter } from '../run/live-notices.ts';
 import { referencedFds, openFilesRefusal } from '../run/open-files.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
+import { JsonOutput, withOutput } from '../output/json-output.ts';
+import { wholeNumber, badArgument } from '../bad-arguments.ts';
+import { jobCommandOf, jobSpecOf } from '../job-spec.ts';
 
 export interface MapOptions extends JobOptions {
   readonly jobs?: string;

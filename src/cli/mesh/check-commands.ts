@@ -8,9 +8,15 @@ import {
   type Connect,
   type Examine,
 } from '../command-context.ts';
-import { colourWanted, printAnswer, printJson, printLine, terminalColumns } from '../output.ts';
+import {
+  colourWanted,
+  printAnswer,
+  printJson,
+  printLine,
+  terminalColumns,
+} from '../output/print.ts';
 import { onSignal } from '../run/exit-code.ts';
-import { displayWidth, type Paint, painter, wrapped } from '../text-table.ts';
+import { displayWidth, type Paint, painter, wrapped } from '../output/text-table.ts';
 import { type AuditCheck, verifyAudit } from '../../client/audit.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';

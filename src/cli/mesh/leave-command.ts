@@ -3,7 +3,7 @@ import { constants, copyFileSync, existsSync } from 'node:fs';
 import { hasCode, MeshError, cliCommand } from '../../util/index.ts';
 import { bringDown, installedService } from '../../client/daemon-control.ts';
 import { type CliContext, withApi, withDaemon } from '../command-context.ts';
-import { printAnswer } from '../output.ts';
+import { printAnswer } from '../output/print.ts';
 import { removeHome, uncheckedWork } from '../../client/home-paths.ts';
 import type { ApiClient } from '../../client/types.ts';
 

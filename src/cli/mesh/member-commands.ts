@@ -15,10 +15,11 @@ import {
   nullIfDown,
   withApi,
 } from '../command-context.ts';
-import { nameAndId, printAnswer, requireYes } from '../output.ts';
+import { nameAndId, printAnswer } from '../output/print.ts';
 import { quote } from '../argument-bytes.ts';
 import { restartDaemon } from './restart-command.ts';
 import { flagWords, NAME_RULE } from './up-flags.ts';
+import { requireYes } from '../output/questions.ts';
 
 export function addMemberCommands(program: CliCommand): void {
   const which = 'its name, or the start of its id';

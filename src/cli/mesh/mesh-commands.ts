@@ -5,11 +5,11 @@ import { bringDown, ensureDaemon, stopService } from '../../client/daemon-contro
 import {
   type CliCommand,
   type CliContext,
-  type CliParts,
+  type EntryPoints,
   nullIfDown,
   collect,
 } from '../command-context.ts';
-import { nameAndId, printAnswer, printError } from '../output.ts';
+import { nameAndId, printAnswer, printError } from '../output/print.ts';
 import { checkUpFlags, conflictingFlags, flagWords, type UpOptions } from './up-flags.ts';
 import { commandText } from '../argument-bytes.ts';
 import { keepName } from '../../client/kept-name.ts';
@@ -42,7 +42,7 @@ const addDaemonFlags = (command: CliCommand): CliCommand =>
     )
     .ifItFails(noteWishOfFailure);
 
-export function addMeshCommands(program: CliCommand, parts: CliParts): void {
+export function addMeshCommands(program: CliCommand, entryPoints: EntryPoints): void {
   addDaemonFlags(
     program
       .subcommand(
@@ -56,7 +56,7 @@ export function addMeshCommands(program: CliCommand, parts: CliParts): void {
     .runs(async (context, options: UpOptions) => {
       await noteWishOfUp(context.home, [...modeWords(options), ...flagWords(options)]);
       return options.foreground === true
-        ? parts.runDaemon(context.home, options)
+        ? entryPoints.runDaemon(context.home, options)
         : upCommand(context, options);
     });
   program

@@ -10,7 +10,7 @@ import {
 } from '../../util/index.ts';
 import { checkSettings, saveName } from '../../client/daemon-control.ts';
 import { type CliContext, askDaemon, withDaemon } from '../command-context.ts';
-import { printAnswer, printReport } from '../output.ts';
+import { printAnswer, printReport } from '../output/print.ts';
 import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
 import { flagWords } from './up-flags.ts';
 import { restartDaemon } from './restart-command.ts';

@@ -7,7 +7,7 @@ import {
   waitForExit,
 } from '../../client/daemon-control.ts';
 import { type CliContext, nullIfDown, withApi } from '../command-context.ts';
-import { printAnswer, printError } from '../output.ts';
+import { printAnswer, printError } from '../output/print.ts';
 import { checkUpFlags, daemonFlagsOf, flagWords, type UpOptions, withFlags } from './up-flags.ts';
 import { keepName } from '../../client/kept-name.ts';
 import { noteWishOfRestart } from '../../client/network-wish.ts';

@@ -18,7 +18,7 @@ import {
   nullIfDown,
   withApi,
 } from '../command-context.ts';
-import { printAnswer } from '../output.ts';
+import { printAnswer } from '../output/print.ts';
 import { handOver, type HandOver } from './restart-command.ts';
 
 type StartedBy = 'its own' | 'detached' | 'elsewhere';

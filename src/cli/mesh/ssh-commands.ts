@@ -13,7 +13,7 @@ import {
 import type { AddOptions } from '../add/add-machine.ts';
 import { onSignal } from '../run/exit-code.ts';
 import { reportFailure } from '../run/own-failures.ts';
-import { nameAndId, printAnswer } from '../output.ts';
+import { nameAndId, printAnswer } from '../output/print.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 
 export function addAddCommand(program: CliCommand): void {

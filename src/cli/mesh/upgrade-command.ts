@@ -23,7 +23,7 @@ import {
 import { requireNode } from '../../client/nodes.ts';
 import { buildHashOf, packProgram, sha256Of } from '../../client/program-folder.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
-import { printAnswer } from '../output.ts';
+import { printAnswer } from '../output/print.ts';
 import { RECHECK_MS, installUpgrade } from './install-upgrade.ts';
 
 /**

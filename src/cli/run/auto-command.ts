@@ -5,9 +5,10 @@ import type { ApiClient, JobHandle, JobSpec } from '../../client/types.ts';
 import { deadline } from '../../platform/pause.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import { askDaemon, type Connect, withApi } from '../command-context.ts';
-import { type JobCall, type JobOptions, jobSpecOf } from '../job-options.ts';
-import { printError } from '../output.ts';
+import type { JobCall, JobOptions } from '../job-options.ts';
+import { printError } from '../output/print.ts';
 import { runInPlace } from './run-in-place.ts';
+import { jobSpecOf } from '../job-spec.ts';
 
 /**
  * How long to wait for the daemon. The limit is generous: the daemon is busiest when slots matter

@@ -13,8 +13,8 @@ import { ifThere } from '../../platform/if-there.ts';
 import { changeCounts, isExplained } from '../../client/run-reports.ts';
 import type { Changes, LeftThere } from '../../client/types.ts';
 import { withParents } from '../../platform/with-parents.ts';
-import { printError, printErrorLines, stderrColourWanted } from '../output.ts';
-import { painter } from '../text-table.ts';
+import { printError, printErrorLines, stderrColourWanted } from '../output/print.ts';
+import { painter } from '../output/text-table.ts';
 
 const LEFT_SHOWN_MAX = 3;
 const NAMES_SHOWN_MAX = 3;

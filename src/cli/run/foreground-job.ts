@@ -8,9 +8,9 @@ import { mayRunInPlace, refusalOf } from './auto-command.ts';
 import { runInPlace } from './run-in-place.ts';
 import { withApi } from '../command-context.ts';
 import { exitCodeAfterSignal, onSignal } from './exit-code.ts';
-import { jobSpecOf, type JobOptions, type JobCall } from '../job-options.ts';
-import { JsonOutput, printError, printJson, withOutput } from '../output.ts';
-import { hasOneOutput } from '../screen.ts';
+import type { JobOptions, JobCall } from '../job-options.ts';
+import { printError, printJson } from '../output/print.ts';
+import { hasOneOutput } from '../output/screen.ts';
 import { showNotice } from './live-notices.ts';
 import {
   ownNameOf,
@@ -24,6 +24,8 @@ import { controlJob, isUserTyped, type JobTerminal, withTerminal } from './termi
 import { allLocks } from '../../client/job-spec.ts';
 import { planJob, type PlannedJob, resultOf } from './planned-job.ts';
 import { type JobInput, RelayedJob } from './relayed-job.ts';
+import { JsonOutput, withOutput } from '../output/json-output.ts';
+import { jobSpecOf } from '../job-spec.ts';
 
 /**
  * Runs a job with this process's streams, and reports its end.

@@ -1,8 +1,8 @@
 // Prints the notices of a running job between its output, without garbling the display of a
 // full-screen program.
 import { MS_PER_SECOND, TerminalModes } from '../../util/index.ts';
-import { printDimError, printError, writeTo } from '../output.ts';
-import type { OutStream } from '../screen.ts';
+import { printDimError, printError, writeTo } from '../output/print.ts';
+import type { OutStream } from '../output/screen.ts';
 import { pause } from '../../platform/pause.ts';
 import { awayAfter, awayText, backText } from '../../jobs/rules/node-away-text.ts';
 import type { ApiClient, NodeAway, JobEvent, JobRecord } from '../../client/types.ts';

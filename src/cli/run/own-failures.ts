@@ -2,7 +2,7 @@
 import { errorCodeOf, messageOf, systemCodeOf } from '../../util/index.ts';
 import { refusalReport } from '../../client/run-reports.ts';
 import { EXIT_MESHWORK } from './exit-code.ts';
-import { outputError, printError, printJson } from '../output.ts';
+import { outputError, printError, printJson } from '../output/print.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 
 /**

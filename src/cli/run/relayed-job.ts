@@ -10,12 +10,12 @@ import type {
 } from '../../client/types.ts';
 import { exitCodeAfterSignal, exitCodeOf, onSignal } from './exit-code.ts';
 import type { JobOptions } from '../job-options.ts';
-import { printError } from '../output.ts';
+import { printError } from '../output/print.ts';
 import { showNotice, writeJobOutput } from './live-notices.ts';
 import { isTerse } from './one-line.ts';
 import { controlJob, type JobTerminal } from './terminal.ts';
-import { WaitLine } from '../progress-bar.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
+import { WaitLine } from './wait-line.ts';
 
 type OutputName = 'stdout' | 'stderr';
 

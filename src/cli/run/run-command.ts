@@ -7,15 +7,17 @@ import { mayRunInPlace, runWithoutJob, whyInPlace } from './auto-command.ts';
 import { runInPlace } from './run-in-place.ts';
 import { withApi } from '../command-context.ts';
 import { endAsInterrupted, exitCodeOf } from './exit-code.ts';
-import { jobSpecOf, type JobOptions, type JobCall, clash, badArgument } from '../job-options.ts';
+import type { JobOptions, JobCall } from '../job-options.ts';
 import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
-import { printDimError, printJson, printLine } from '../output.ts';
+import { printDimError, printJson, printLine } from '../output/print.ts';
 import { reportEnd } from './run-report.ts';
 import { reportRefusal } from './own-failures.ts';
 import { getsTerminal, JobTerminal, withTerminal } from './terminal.ts';
 import { checkRunsHere, referencedFds, openFilesRefusal, openFilesText } from './open-files.ts';
 import { runJob, runJobForJson } from './foreground-job.ts';
 import { optionAgainstSplit, planSplitRun } from './planned-job.ts';
+import { clash, badArgument } from '../bad-arguments.ts';
+import { jobSpecOf } from '../job-spec.ts';
 
 /**
  * `run`: passes on output and exit code. Ctrl-C goes to the command's terminal; without one it ends

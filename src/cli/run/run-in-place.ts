@@ -18,7 +18,7 @@ import { callersLimits, ownLimits } from '../../platform/system/limits.ts';
 import { printRemarks } from './changes-view.ts';
 import { onSignal } from './exit-code.ts';
 import type { JobOptions } from '../job-options.ts';
-import { lendScreen } from '../screen.ts';
+import { lendScreen } from '../output/screen.ts';
 import { inOneLine } from './one-line.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 

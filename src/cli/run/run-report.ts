@@ -13,7 +13,7 @@ import {
   printChanges,
 } from './changes-view.ts';
 import { printWaitingNotices, wasShown } from './live-notices.ts';
-import { printError } from '../output.ts';
+import { printError } from '../output/print.ts';
 import type { JobOptions } from '../job-options.ts';
 import { allLocks } from '../../client/job-spec.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';

@@ -28,9 +28,9 @@ import { Session, type SessionOrders } from '../../split/session.ts';
 import { type CallStreams, ChildPrograms } from '../../split/suites/this-machine.ts';
 import type { StopSignal } from '../../client/types.ts';
 import { quote } from '../argument-bytes.ts';
-import { printDimError, writeTo } from '../output.ts';
-import { ProgressBar } from '../progress-bar.ts';
-import { isMidLine, lendScreen, noteUnseenOutput } from '../screen.ts';
+import { printDimError, writeTo } from '../output/print.ts';
+import { ProgressBar } from '../output/progress-bar.ts';
+import { isMidLine, lendScreen, noteUnseenOutput } from '../output/screen.ts';
 import { STOP_SIGNALS } from '../../platform/shared-signals.ts';
 
 /**

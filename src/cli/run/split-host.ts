@@ -31,12 +31,13 @@ import { digestsOf, type NotedCall, Session, type SessionOrders } from '../../sp
 import { commandHistory } from '../../split/suites/suite-history.ts';
 import { failureLinesOf, type Summary, summaryOf } from '../../split/summary.ts';
 import type { JobSpec } from '../../client/types.ts';
-import { type JobCall, jobSpecOf } from '../job-options.ts';
-import { printErrorLines } from '../output.ts';
+import type { JobCall } from '../job-options.ts';
+import { printErrorLines } from '../output/print.ts';
 import { runInPlace } from './run-in-place.ts';
 import { EXIT_MESHWORK, onSignal } from './exit-code.ts';
 import { printSplitSummary } from './run-report.ts';
 import { waitForSharedSignal } from '../../platform/shared-signals.ts';
+import { jobSpecOf } from '../job-spec.ts';
 
 /**
  * After Ctrl-C, a package manager may end before its runner's parts have. A job has 5 s before it

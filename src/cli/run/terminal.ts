@@ -10,8 +10,8 @@ import { isIdInUse } from '../../platform/signals.ts';
 import type { JobEvent, JobHandle, JobSpec, StopSignal, TerminalSize } from '../../client/types.ts';
 import { agentSessionOf } from '../../client/job-spec.ts';
 import type { JobOptions } from '../job-options.ts';
-import { printControls, printError } from '../output.ts';
-import { noteRawTerminal } from '../screen.ts';
+import { printControls, printError } from '../output/print.ts';
+import { noteRawTerminal } from '../output/screen.ts';
 import {
   ReadDetector,
   type Steer,

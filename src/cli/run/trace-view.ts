@@ -9,7 +9,7 @@ import {
 import { changeCounts, nullIfRefused } from '../../client/run-reports.ts';
 import type { ApiClient, JobTrace, RunObject } from '../../client/types.ts';
 import { printRemarks } from './changes-view.ts';
-import { painter, textTable } from '../text-table.ts';
+import { painter, textTable } from '../output/text-table.ts';
 
 interface Step {
   readonly what: string;

@@ -13,8 +13,8 @@ import type { ApiClient, NodeReport, StatusReport } from '../../client/types.ts'
 import { isUtf8, quote, wellFormed } from '../argument-bytes.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
 import { COPY_ARGV } from '../../commands/rules/own-scripts.ts';
-import { printError, printJson } from '../output.ts';
-import { helperJobSpec } from '../job-options.ts';
+import { printError, printJson } from '../output/print.ts';
+import { helperJobSpec } from '../job-spec.ts';
 
 /**
  * How many bytes are kept of the beginning, and of the end, of the stderr of the sender or the

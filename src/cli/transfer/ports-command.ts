@@ -7,9 +7,15 @@ import { SLEEP_ARGV } from '../../commands/rules/own-scripts.ts';
 import { requireNode } from '../../client/nodes.ts';
 import type { ApiClient, ListedPort } from '../../client/types.ts';
 import { askDaemon, type CliCommand, type CliContext, withApi } from '../command-context.ts';
-import { helperJobSpec } from '../job-options.ts';
-import { colourWanted, printAnswer, printJson, printLine, terminalColumns } from '../output.ts';
-import { cutToWidth, headerOf, painter, textTable, widthOf } from '../text-table.ts';
+import {
+  colourWanted,
+  printAnswer,
+  printJson,
+  printLine,
+  terminalColumns,
+} from '../output/print.ts';
+import { cutToWidth, headerOf, painter, textTable, widthOf } from '../output/text-table.ts';
+import { helperJobSpec } from '../job-spec.ts';
 
 const COMMAND_CELLS_MIN = 12;
 const OPEN_MS_MAX = 30_000;

@@ -14,7 +14,7 @@ import { linkNotices } from '../../client/link-reports.ts';
 import type { CliCommand, CliContext } from '../command-context.ts';
 import { removeNode, NO_LISTEN_FLAGS } from '../mesh/leave-command.ts';
 import { handOver } from '../mesh/restart-command.ts';
-import { printAnswer, printError, printLine, requireConsent } from '../output.ts';
+import { printAnswer, printError, printLine } from '../output/print.ts';
 import type { Trace } from './traces.ts';
 import {
   hasNode,
@@ -31,6 +31,7 @@ import {
   findingsWithoutKey,
   nodeFindings,
 } from './node-findings.ts';
+import { requireConsent } from '../output/questions.ts';
 
 interface UninstallOptions {
   readonly yes?: boolean;

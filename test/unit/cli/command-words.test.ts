@@ -1,6 +1,6 @@
 import { Command } from 'commander';
 import { expect, test } from 'vitest';
-import { misplacedOption, splitAtCommand } from '../../../src/cli/command-words.ts';
+import { misplacedOption, separateWords } from '../../../src/cli/command-words.ts';
 import { addJobOptions } from '../../../src/cli/job-options.ts';
 
 const program = new Command('meshwork').option('--home <dir>').option('--json');
@@ -9,7 +9,7 @@ addJobOptions(program.command('map').option('-j, --jobs <n>'), 'map');
 program.command('logs').argument('<job>').option('--stream <name>');
 
 const split = (line: string): string => {
-  const { own, words } = splitAtCommand(program, line.split(' ').filter(Boolean));
+  const { own, words } = separateWords(program, line.split(' ').filter(Boolean));
   return `${own.join(' ')} | ${words.join(' ')}`;
 };
 
@@ -46,7 +46,7 @@ test.each([
   ['logs run', 'logs'],
   ['frobnicate x', undefined],
 ])('the command of meshwork is found in `%s`', (line, name) => {
-  expect(splitAtCommand(program, line.split(' ')).command?.name()).toBe(name);
+  expect(separateWords(program, line.split(' ')).command?.name()).toBe(name);
 });
 
 test.each([
@@ -57,6 +57,6 @@ test.each([
   ['logs JOB --on', null],
   ['run pytest --trace', null],
 ])('the hint after a failure of %s fits it', (line, hint) => {
-  const told = misplacedOption(splitAtCommand(program, line.split(' ')));
+  const told = misplacedOption(separateWords(program, line.split(' ')));
   expect(told).toEqual(hint === null ? null : expect.stringMatching(hint));
 });

@@ -1,7 +1,8 @@
 import { Command } from 'commander';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { addJobOptions, jobSpecOf, type JobOptions } from '../../../src/cli/job-options.ts';
+import { addJobOptions, type JobOptions } from '../../../src/cli/job-options.ts';
 import { PLAIN_JOB, SHIPPED } from '../../fixtures/plain-spec.ts';
+import { jobSpecOf } from '../../../src/cli/job-spec.ts';
 
 afterEach(() => {
   vi.unstubAllEnvs();

@@ -1,6 +1,6 @@
 import { Command } from 'commander';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { splitAtCommand } from '../../../src/cli/command-words.ts';
+import { separateWords } from '../../../src/cli/command-words.ts';
 import { addJobOptions } from '../../../src/cli/job-options.ts';
 import { misplacedNode } from '../../../src/cli/misplaced-node.ts';
 import type { ApiClient } from '../../../src/client/types.ts';
@@ -27,7 +27,7 @@ test.each([
   [['run', 'on', 'tower', '--', 'make'], 'run --on tower -- make'],
   [['run', 'tower make'], 'run --on tower -- make'],
 ])('%j, which has a node in the place of the command, suggests `%s`', async (words, meant) => {
-  const hint = await misplacedNode(splitAtCommand(program, words), () => Promise.resolve(daemon));
+  const hint = await misplacedNode(separateWords(program, words), () => Promise.resolve(daemon));
   expect(hint?.replace(/ --home \S+/, '')).toContain(
     `was taken for the program to run. --on names a node: \`meshwork ${meant}\``,
   );

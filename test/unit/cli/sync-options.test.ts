@@ -1,7 +1,8 @@
 import { Command } from 'commander';
 import { describe, expect, test } from 'vitest';
-import { addJobOptions, jobSpecOf, type JobOptions } from '../../../src/cli/job-options.ts';
+import { addJobOptions, type JobOptions } from '../../../src/cli/job-options.ts';
 import { SHIPPED } from '../../fixtures/plain-spec.ts';
+import { jobSpecOf } from '../../../src/cli/job-spec.ts';
 
 /** The job that `run` with these words would submit, or its error. */
 async function given(...words: string[]): Promise<unknown> {

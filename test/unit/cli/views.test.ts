@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { explainView } from '../../../src/cli/explain-command.ts';
-import { statusView } from '../../../src/cli/status-view.ts';
+import { statusView } from '../../../src/cli/status/status-view.ts';
 import type { ExplainReport, NodeReport, StatusReport } from '../../../src/client/types.ts';
 import { jobRecord } from '../../fixtures/job-record.ts';
 

@@ -5,15 +5,15 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { MeshError } from '../../../../src/util/errors.ts';
 import { parseHalt } from '../../../../src/client/batch/halt.ts';
-import { jobSpecOf } from '../../../../src/cli/job-options.ts';
 import { CommandTemplate } from '../../../../src/cli/map/command-template.ts';
 import { Joblog } from '../../../../src/cli/map/joblog.ts';
 import { MapBatch, type MapPlan } from '../../../../src/cli/map/map-command.ts';
 import { Spool } from '../../../../src/cli/map/spool.ts';
-import { ProgressBar } from '../../../../src/cli/progress-bar.ts';
+import { ProgressBar } from '../../../../src/cli/output/progress-bar.ts';
 import { FakeBatchApi, type FakeJob } from '../../../fixtures/fake-batch-api.ts';
 import { until } from '../../../fixtures/until.ts';
 import { sized, thorough } from '../../../fixtures/soak.ts';
+import { jobSpecOf } from '../../../../src/cli/job-spec.ts';
 
 // Messages of meshwork go straight to descriptor 2, and so into the output of the test run.
 // map-notices.alone.test.ts reads them.

@@ -1,11 +1,11 @@
 import * as fs from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { parseHalt } from '../../../../src/client/batch/halt.ts';
-import { jobSpecOf } from '../../../../src/cli/job-options.ts';
 import { CommandTemplate } from '../../../../src/cli/map/command-template.ts';
 import { MapBatch } from '../../../../src/cli/map/map-command.ts';
 import { Spool } from '../../../../src/cli/map/spool.ts';
 import { FakeBatchApi, type FakeJob } from '../../../fixtures/fake-batch-api.ts';
+import { jobSpecOf } from '../../../../src/cli/job-spec.ts';
 
 vi.mock('node:fs', async (original) => ({
   ...(await original<typeof fs>()),

@@ -8,8 +8,8 @@ import {
   EMPTY_TOTALS,
   returnedLine,
 } from '../../../../src/cli/run/changes-view.ts';
-import { secretsView, workspacesView } from '../../../../src/cli/project-commands.ts';
-import { applyView } from '../../../../src/cli/shelf-commands.ts';
+import { secretsView, workspacesView } from '../../../../src/cli/project/project-commands.ts';
+import { applyView } from '../../../../src/cli/project/shelf-commands.ts';
 import type { Changes } from '../../../../src/client/types.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 

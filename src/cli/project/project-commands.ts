@@ -5,13 +5,13 @@ import {
   formatSize,
   MeshError,
   cliCommand,
-} from '../util/index.ts';
-import { currentFolder } from '../platform/current-folder.ts';
-import type { SecretsReport, WorkspacesReport } from '../client/types.ts';
-import { askDaemon, type CliCommand, type CliContext, withApi } from './command-context.ts';
-import { colourWanted, printAnswer, printReport, terminalColumns } from './output.ts';
-import { type Cell, fitted, headerOf, painter, textTable } from './text-table.ts';
-import type { ApiClient } from '../client/api-client.ts';
+} from '../../util/index.ts';
+import { currentFolder } from '../../platform/current-folder.ts';
+import type { SecretsReport, WorkspacesReport } from '../../client/types.ts';
+import { askDaemon, type CliCommand, type CliContext, withApi } from '../command-context.ts';
+import { colourWanted, printAnswer, printReport, terminalColumns } from '../output/print.ts';
+import { type Cell, fitted, headerOf, painter, textTable } from '../output/text-table.ts';
+import type { ApiClient } from '../../client/api-client.ts';
 import { checkWorkspacesCommand } from './workspace-check.ts';
 
 /** The exit code if one of the named workspaces was not removed. rm(1) uses 1, too. */

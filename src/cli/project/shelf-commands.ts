@@ -1,15 +1,15 @@
 // The commands for the changes that jobs have made: `diff`, `undo` and `apply`.
 import { resolve } from 'node:path';
-import { escapeControls, MeshError, cliCommand, pathWord, withShortIds } from '../util/index.ts';
-import { currentFolder, shownFolder } from '../platform/current-folder.ts';
-import type { ApplyReport, Changes, DiffFile, DiffReport } from '../client/types.ts';
+import { escapeControls, MeshError, cliCommand, pathWord, withShortIds } from '../../util/index.ts';
+import { currentFolder, shownFolder } from '../../platform/current-folder.ts';
+import type { ApplyReport, Changes, DiffFile, DiffReport } from '../../client/types.ts';
 import {
   askDaemon,
   type CliCommand,
   type CliContext,
   givenJobId,
   withApi,
-} from './command-context.ts';
+} from '../command-context.ts';
 import {
   colourWanted,
   printError,
@@ -17,11 +17,11 @@ import {
   printLine,
   printReport,
   terminalColumns,
-} from './output.ts';
-import { type Colour, type Paint, painter } from './text-table.ts';
-import type { ApiClient } from '../client/api-client.ts';
+} from '../output/print.ts';
+import { type Colour, type Paint, painter } from '../output/text-table.ts';
+import type { ApiClient } from '../../client/api-client.ts';
 import { type FileStat, statOf, statView } from './diff-stat.ts';
-import { leftText } from './run/changes-view.ts';
+import { leftText } from '../run/changes-view.ts';
 
 /**
  * The exit code if not all changes could be applied or undone. patch(1) and git merge use 1, too.

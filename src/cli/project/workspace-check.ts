@@ -1,11 +1,15 @@
 // `meshwork workspaces check`: asks the daemon to check this project's trees, and prints each
 // difference with its reason.
-import { countOf, escapeControls, formatSize } from '../util/index.ts';
-import { currentFolder } from '../platform/current-folder.ts';
-import type { CheckReport, DifferenceReason, ReportedDifference } from '../protocol/sync/check.ts';
-import { askDaemon, type CliContext } from './command-context.ts';
-import { colourWanted, printReport } from './output.ts';
-import { type Cell, type Paint, painter, textTable } from './text-table.ts';
+import { countOf, escapeControls, formatSize } from '../../util/index.ts';
+import { currentFolder } from '../../platform/current-folder.ts';
+import type {
+  CheckReport,
+  DifferenceReason,
+  ReportedDifference,
+} from '../../protocol/sync/check.ts';
+import { askDaemon, type CliContext } from '../command-context.ts';
+import { colourWanted, printReport } from '../output/print.ts';
+import { type Cell, type Paint, painter, textTable } from '../output/text-table.ts';
 
 const EXIT_UNEXPLAINED = 1;
 const EXIT_UNCHECKED = 125;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { endLine, failedThereText, inOneLine } from '../../../src/cli/run/one-line.ts';
-import type { RunObject } from '../../../src/client/types.ts';
+import { endLine, failedThereText, inOneLine } from '../../../../src/cli/run/one-line.ts';
+import type { RunObject } from '../../../../src/client/types.ts';
 
 const JOB = '0'.repeat(26);
 const WHERE_ALL = `\`meshwork wait ${JOB}\` says more`;

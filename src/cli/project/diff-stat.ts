@@ -1,8 +1,8 @@
 // `meshwork diff --stat`: sums up a job's patches with a line for each file, as `git diff --stat`
 // does.
-import { countOf, escapeControls } from '../util/index.ts';
-import type { DiffFile } from '../client/types.ts';
-import { cutCell, displayWidth, type Paint } from './text-table.ts';
+import { countOf, escapeControls } from '../../util/index.ts';
+import type { DiffFile } from '../../client/types.ts';
+import { cutCell, displayWidth, type Paint } from '../output/text-table.ts';
 
 /** The width of the lines if stdout is no terminal. git uses the same. */
 const USUAL_COLUMNS = 80;

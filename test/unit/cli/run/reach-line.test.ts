@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { WaitLine } from '../../../src/cli/progress-bar.ts';
-import { LinkReporter } from '../../../src/cli/run/live-notices.ts';
+import { LinkReporter } from '../../../../src/cli/run/live-notices.ts';
+import { WaitLine } from '../../../../src/cli/run/wait-line.ts';
 
 const away = (inMs: number) => ({ node: 'laptop', fate: 'ends', in_ms: inMs }) as const;
 const lost = (seconds: number): string =>

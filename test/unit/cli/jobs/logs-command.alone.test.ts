@@ -1,9 +1,9 @@
 import * as fs from 'node:fs';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { logsCommand, type LogsOptions } from '../../../src/cli/logs-command.ts';
-import type { ApiClient } from '../../../src/client/api-client.ts';
-import type { CliContext } from '../../../src/cli/command-context.ts';
-import type { LogsIo, LogsRequest } from '../../../src/client/logs.ts';
+import { logsCommand, type LogsOptions } from '../../../../src/cli/jobs/logs-command.ts';
+import type { ApiClient } from '../../../../src/client/api-client.ts';
+import type { CliContext } from '../../../../src/cli/command-context.ts';
+import type { LogsIo, LogsRequest } from '../../../../src/client/logs.ts';
 
 vi.mock('node:fs', async (original) => ({
   ...(await original<typeof fs>()),

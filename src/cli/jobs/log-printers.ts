@@ -1,13 +1,13 @@
 // The forms in which `meshwork logs` prints output: as it was written, as JSON Lines, or only the
 // lines that a search finds.
-import type { ApiResults, LogStream } from '../client/types.ts';
-import { gapText, type LogsIo } from '../client/logs.ts';
-import { type FoundLine, LogSearch, prefixOf, type SearchTerms } from '../client/log-search.ts';
-import { signalExitCode } from '../platform/shared-signals.ts';
-import { NEWLINE } from '../util/index.ts';
-import { printError, printJson } from './output.ts';
-import { writeJobOutput } from './run/live-notices.ts';
-import { reportOutputError } from './run/own-failures.ts';
+import type { ApiResults, LogStream } from '../../client/types.ts';
+import { gapText, type LogsIo } from '../../client/logs.ts';
+import { type FoundLine, LogSearch, prefixOf, type SearchTerms } from '../../client/log-search.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
+import { NEWLINE } from '../../util/index.ts';
+import { printError, printJson } from '../output/print.ts';
+import { writeJobOutput } from '../run/live-notices.ts';
+import { reportOutputError } from '../run/own-failures.ts';
 
 export interface LogPrinter extends Required<Omit<LogsIo, 'signal'>> {
   /** @returns the exit code */

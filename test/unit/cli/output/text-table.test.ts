@@ -5,7 +5,7 @@ import {
   fitted,
   painter,
   textTable,
-} from '../../../src/cli/text-table.ts';
+} from '../../../../src/cli/output/text-table.ts';
 
 describe('the cells of a terminal', () => {
   test.each([

@@ -1,19 +1,19 @@
 // `meshwork logs`: prints the output of a job, as it was written or as JSON Lines.
-import { MeshError, cliCommand } from '../util/index.ts';
-import type { ApiClient, JobRecord, LogStream } from '../client/types.ts';
-import { withApi, type CliContext } from './command-context.ts';
-import { printError } from './output.ts';
-import { withLiveNotices } from './run/live-notices.ts';
-import { outputExitCode } from './run/own-failures.ts';
-import { waitForVerdict } from '../client/counting-output.ts';
-import { stdoutWaitsNotices } from '../jobs/rules/tries/try-texts.ts';
-import { offsetOfTail } from '../client/log-tail.ts';
+import { MeshError, cliCommand } from '../../util/index.ts';
+import type { ApiClient, JobRecord, LogStream } from '../../client/types.ts';
+import { withApi, type CliContext } from '../command-context.ts';
+import { printError } from '../output/print.ts';
+import { withLiveNotices } from '../run/live-notices.ts';
+import { outputExitCode } from '../run/own-failures.ts';
+import { waitForVerdict } from '../../client/counting-output.ts';
+import { stdoutWaitsNotices } from '../../jobs/rules/tries/try-texts.ts';
+import { offsetOfTail } from '../../client/log-tail.ts';
 import {
   CONTEXT_LINES_MAX,
   patternOf,
   type SearchTerms,
   USUAL_CONTEXT_LINES,
-} from '../client/log-search.ts';
+} from '../../client/log-search.ts';
 import { foundLines, jsonLines, type LogPrinter, plainOutput } from './log-printers.ts';
 import { stateText } from './jobs-view.ts';
 

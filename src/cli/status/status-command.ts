@@ -1,9 +1,9 @@
 // `meshwork status`: shows the nodes and their jobs, once or every second.
-import { hasCode, nullOn, cliCommand } from '../util/index.ts';
-import { requireNode } from '../client/nodes.ts';
-import type { ApiClient, JobRecord, StatusReport } from '../client/types.ts';
-import { pause } from '../platform/pause.ts';
-import { withApi, type CliContext, askDaemon } from './command-context.ts';
+import { hasCode, nullOn, cliCommand } from '../../util/index.ts';
+import { requireNode } from '../../client/nodes.ts';
+import type { ApiClient, JobRecord, StatusReport } from '../../client/types.ts';
+import { pause } from '../../platform/pause.ts';
+import { withApi, type CliContext, askDaemon } from '../command-context.ts';
 import {
   colourWanted,
   printError,
@@ -11,7 +11,7 @@ import {
   printLine,
   printText,
   terminalColumns,
-} from './output.ts';
+} from '../output/print.ts';
 import { withIdleBuilderHint } from './idle-builder-hint.ts';
 import { statusView, shortStatus } from './status-view.ts';
 

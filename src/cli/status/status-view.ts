@@ -1,8 +1,8 @@
 // Formats the table of nodes that `meshwork status` prints.
-import { escapeControls, cliCommand } from '../util/index.ts';
-import type { JobRecord, NodeReport, StatusReport } from '../client/types.ts';
-import { listedCommand } from '../jobs/rules/part-title.ts';
-import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
+import { escapeControls, cliCommand } from '../../util/index.ts';
+import type { JobRecord, NodeReport, StatusReport } from '../../client/types.ts';
+import { listedCommand } from '../../jobs/rules/part-title.ts';
+import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../../protocol/load-fields.ts';
 import {
   displayWidth,
   fitted,
@@ -14,8 +14,8 @@ import {
   widthOf,
   wrapped,
   cutCell,
-} from './text-table.ts';
-import { ageText, awayNotices, idCharsOf } from './jobs-view.ts';
+} from '../output/text-table.ts';
+import { ageText, awayNotices, idCharsOf } from '../jobs/jobs-view.ts';
 
 const LABELS_SHOWN_MAX = 4;
 const NEARBY_SHOWN_MAX = 20;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { shortStatus } from '../../../src/cli/status-view.ts';
-import type { StatusReport } from '../../../src/client/types.ts';
+import { shortStatus } from '../../../../src/cli/status/status-view.ts';
+import type { StatusReport } from '../../../../src/client/types.ts';
 
 type Node = StatusReport['nodes'][number];
 

@@ -7,17 +7,17 @@ import {
   namesOf,
   cliCommand,
   withShortIds,
-} from '../util/index.ts';
-import { hasSucceeded } from '../jobs/rules/run-object.ts';
-import type { JobRecord, JobsReport, ListedJob } from '../client/types.ts';
-import { listedCommand } from '../jobs/rules/part-title.ts';
+} from '../../util/index.ts';
+import { hasSucceeded } from '../../jobs/rules/run-object.ts';
+import type { JobRecord, JobsReport, ListedJob } from '../../client/types.ts';
+import { listedCommand } from '../../jobs/rules/part-title.ts';
 import {
   adviceOf,
   awayText,
   endedByShutdown,
   hasPendingChanges,
   lateText,
-} from '../jobs/rules/node-away-text.ts';
+} from '../../jobs/rules/node-away-text.ts';
 import {
   type Cell,
   type Colour,
@@ -27,7 +27,7 @@ import {
   painter,
   textTable,
   withoutColumn,
-} from './text-table.ts';
+} from '../output/text-table.ts';
 
 /**
  * The least number of characters shown of an id. Jobs submitted in the same second differ only in

@@ -1,6 +1,6 @@
 /** The screen remembers all that its process has written, so no other file shares this process. */
 import { describe, expect, test, vi } from 'vitest';
-import { WaitLine, waitText } from '../../../src/cli/progress-bar.ts';
+import { WaitLine, waitText } from '../../../../src/cli/run/wait-line.ts';
 
 const HOSTILE = 'x\u001B[2J\u202E\ny';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { jsonText } from '../../../src/cli/output.ts';
+import { jsonText } from '../../../../src/cli/output/print.ts';
 
 const hostile = {
   label: '\u009b2J\u009d0;owned\u009c',

@@ -1,24 +1,23 @@
 // `jobs`, `wait` and `cancel`: the commands for jobs that were submitted before.
-import { escapeControls, MeshError } from '../util/index.ts';
-import { requireNode } from '../client/nodes.ts';
-import { runObjectOf, shownError } from '../jobs/rules/run-object.ts';
-import type { ApiClient, JobRecord, JobsReport, RunObject } from '../client/types.ts';
-import { addChanges, EMPTY_TOTALS, printChanges } from './run/changes-view.ts';
-import { shownFolder } from '../platform/current-folder.ts';
-import { withApi, type CliContext } from './command-context.ts';
-import { exitCodeOf } from './run/exit-code.ts';
+import { escapeControls, MeshError } from '../../util/index.ts';
+import { requireNode } from '../../client/nodes.ts';
+import { runObjectOf, shownError } from '../../jobs/rules/run-object.ts';
+import type { ApiClient, JobRecord, JobsReport, RunObject } from '../../client/types.ts';
+import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
+import { shownFolder } from '../../platform/current-folder.ts';
+import { withApi, type CliContext } from '../command-context.ts';
+import { exitCodeOf } from '../run/exit-code.ts';
 import {
   colourWanted,
-  JsonOutput,
   printError,
   printJson,
   printLine,
   terminalColumns,
-  withOutput,
-} from './output.ts';
-import { withLiveNotices } from './run/live-notices.ts';
-import { reportEnd } from './run/run-report.ts';
+} from '../output/print.ts';
+import { withLiveNotices } from '../run/live-notices.ts';
+import { reportEnd } from '../run/run-report.ts';
 import { jobsView, stateText } from './jobs-view.ts';
+import { JsonOutput, withOutput } from '../output/json-output.ts';
 
 const ENDED_SHOWN_MAX = 20;
 

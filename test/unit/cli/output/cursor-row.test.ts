@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { CursorRow } from '../../../src/cli/cursor-row.ts';
+import { CursorRow } from '../../../../src/cli/output/cursor-row.ts';
 
 const BY_BLANKS = '    \r\u001B[K';
 

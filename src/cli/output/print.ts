@@ -2,27 +2,15 @@
 // write errors.
 import { fstatSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
-import { once } from 'node:events';
 import {
   escapeControls,
-  HeadAndTail,
   ID_CHARS_SHOWN,
-  MeshError,
   messageOf,
-  MIB,
   systemCodeOf,
   withShortIds,
-} from '../util/index.ts';
-import type { RunReport } from '../client/run-reports.ts';
+} from '../../util/index.ts';
 import { asOwnLines, beforeOutput, type OutStream } from './screen.ts';
 import { painter } from './text-table.ts';
-
-/**
- * How much of each stream `--json` keeps. Of a longer stream the middle is dropped, and `truncated`
- * is set.
- */
-const JSON_HEAD_BYTES_MAX = 12 * MIB;
-const JSON_TAIL_BYTES_MAX = 4 * MIB;
 
 /**
  * Why stdout or stderr could not be written, such as a full disk. A reader that has gone does not
@@ -163,42 +151,6 @@ function writeAll(fd: number, bytes: Uint8Array): void {
   }
 }
 
-/** Collects one stream for `--json`, in bounded memory. */
-export class JsonOutput extends HeadAndTail {
-  constructor() {
-    super(JSON_HEAD_BYTES_MAX, JSON_TAIL_BYTES_MAX);
-  }
-
-  /**
-   * The output as text, with U+FFFD for bytes that are not UTF-8, and a line that says how much was
-   * left out.
-   */
-  text(): string {
-    const { head, tail } = this.parts();
-    const decoder = new TextDecoder();
-    if (this.droppedBytes === 0) return decoder.decode(head);
-    return `${decoder.decode(head)}\n[... ${this.droppedBytes} bytes left out ...]\n${decoder.decode(tail)}`;
-  }
-}
-
-/**
- * Puts the collected output into the run object; the order of its keys (docs/reference/json.md) is
- * kept.
- */
-export function withOutput<R extends RunReport>(
-  result: R,
-  stdout: JsonOutput,
-  stderr: JsonOutput,
-): R {
-  const dropped = stdout.droppedBytes + stderr.droppedBytes > 0;
-  return {
-    ...result,
-    stdout: stdout.text(),
-    stderr: stderr.text(),
-    truncated: result.truncated || dropped,
-  };
-}
-
 /**
  * Width of the terminal at stdout. Null if it is unknown or there is no terminal: lines are then
  * printed whole.
@@ -210,40 +162,3 @@ export const colourWanted = (): boolean =>
   process.stdout.isTTY && (process.env['NO_COLOR'] ?? '') === '';
 export const stderrColourWanted = (): boolean =>
   process.stderr.isTTY && (process.env['NO_COLOR'] ?? '') === '';
-
-/**
- * Used as the answer if the user aborts the prompt by Ctrl-C or Ctrl-D, which leaves the line
- * unfinished.
- */
-const ABORTED = '\x03';
-
-/**
- * Asks the person at the terminal once.
- * @throws MeshError `refused` unless the answer is yes
- */
-export async function requireYes(question: string): Promise<void> {
-  const { createInterface } = await import('node:readline/promises');
-  const lines = createInterface({ input: process.stdin, output: process.stderr });
-  try {
-    // Depending on the version of Node.js, Ctrl-C and Ctrl-D reject the promise or only close the
-    // prompt. Both mean no.
-    const closed = once(lines, 'close').then(() => ABORTED);
-    const answer = await Promise.race([lines.question(`${question} [y/N] `), closed]).catch(
-      () => ABORTED,
-    );
-    if (answer === ABORTED) process.stderr.write('\n');
-    if (!/^y(?:es)?$/i.test(answer.trim())) throw new MeshError('refused', 'nothing was changed');
-  } finally {
-    lines.close();
-  }
-}
-
-/**
- * Like `requireYes`, for a command that has `--yes`. Also throws with `--json` or without a
- * terminal.
- */
-export async function requireConsent(json: boolean, question: string): Promise<void> {
-  if (!json && process.stdin.isTTY) return requireYes(question);
-  const why = json ? '`--json` asks no questions' : 'there is no terminal to ask at';
-  throw new MeshError('refused', `nothing was changed, since ${why}: \`--yes\` agrees`);
-}

@@ -1,13 +1,13 @@
 import { afterEach, describe, expect, test } from 'vitest';
-import { setCommandHome } from '../../../src/util/meshwork-command.ts';
-import { DAEMON_DOWN, executorDownText } from '../../../src/jobs/rules/node-away-text.ts';
-import { partTitle } from '../../../src/jobs/rules/part-title.ts';
-import { runObjectOf } from '../../../src/jobs/rules/run-object.ts';
-import { summaryOf } from '../../../src/cli/run/run-report.ts';
-import type { JobRecord } from '../../../src/client/types.ts';
-import { runObject } from '../../fixtures/fake-batch-api.ts';
-import { jobRecord } from '../../fixtures/job-record.ts';
-import { idCharsOf, jobsView, stateText } from '../../../src/cli/jobs-view.ts';
+import { setCommandHome } from '../../../../src/util/meshwork-command.ts';
+import { DAEMON_DOWN, executorDownText } from '../../../../src/jobs/rules/node-away-text.ts';
+import { partTitle } from '../../../../src/jobs/rules/part-title.ts';
+import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
+import { summaryOf } from '../../../../src/cli/run/run-report.ts';
+import type { JobRecord } from '../../../../src/client/types.ts';
+import { runObject } from '../../../fixtures/fake-batch-api.ts';
+import { jobRecord } from '../../../fixtures/job-record.ts';
+import { idCharsOf, jobsView, stateText } from '../../../../src/cli/jobs/jobs-view.ts';
 
 const NOW_MS = 1_800_000_000_000;
 

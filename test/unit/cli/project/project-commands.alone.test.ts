@@ -2,20 +2,20 @@ import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { MeshError } from '../../../src/util/errors.ts';
+import { MeshError } from '../../../../src/util/errors.ts';
 import {
   removeWorkspacesCommand,
   secretsCommand,
   workspacesCommand,
-} from '../../../src/cli/project-commands.ts';
+} from '../../../../src/cli/project/project-commands.ts';
 import {
   applyCommand,
   diffCommand,
   diffView,
   undoCommand,
-} from '../../../src/cli/shelf-commands.ts';
-import type { ApiClient } from '../../../src/client/api-client.ts';
-import type { CliContext, Connect } from '../../../src/cli/command-context.ts';
+} from '../../../../src/cli/project/shelf-commands.ts';
+import type { ApiClient } from '../../../../src/client/api-client.ts';
+import type { CliContext, Connect } from '../../../../src/cli/command-context.ts';
 
 vi.mock('node:fs', async (original) => ({
   ...(await original<typeof fs>()),

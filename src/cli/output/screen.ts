@@ -1,9 +1,9 @@
-// Keeps meshwork's own lines apart from the output of commands. Every write of output.ts passes
+// Keeps meshwork's own lines apart from the output of commands. Every write of print.ts passes
 // here first, so that a line of progress is gone before anything else is written, and a line of
 // meshwork's begins on a row of its own. Nothing is added to a command's output itself: what ends
 // its last line is written only along with a line of meshwork's.
 import { fstatSync } from 'node:fs';
-import { NEWLINE } from '../util/index.ts';
+import { NEWLINE } from '../../util/index.ts';
 import { CursorRow } from './cursor-row.ts';
 import { cutToWidth, displayWidth } from './text-table.ts';
 

@@ -1,0 +1,24 @@
+// The errors for a command line that is refused before anything runs.
+import { MeshError } from '../util/index.ts';
+
+export const badArgument = (message: string): MeshError =>
+  new MeshError('bad_argument', `${message}; nothing was run`);
+
+export const badCommand = (message: string): MeshError =>
+  new MeshError('bad_command', `${message}; nothing was run`);
+
+export const clash = (one: string, other: string, why?: string): MeshError =>
+  badArgument(`${one} and ${other} exclude each other${why === undefined ? '' : `: ${why}`}`);
+
+export function wholeNumber(
+  flag: string,
+  text: string | undefined,
+  least: number,
+  most: number,
+): number {
+  if (text === undefined) return 0;
+  const number = Number(text);
+  if (text.trim() !== '' && Number.isInteger(number) && number >= least && number <= most)
+    return number;
+  throw badArgument(`${flag} ${text}: give a whole number from ${least} to ${most}`);
+}

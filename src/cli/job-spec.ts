@@ -1,0 +1,201 @@
+// Checks the options and the user's command, and turns them into a job's specification.
+import { isAbsolute, resolve } from 'node:path';
+import { homedir } from 'node:os';
+import {
+  type Result,
+  ARCH_ALIASES,
+  MIB,
+  OS_ALIASES,
+  parseDuration,
+  parseSize,
+  splitAtEquals,
+} from '../util/index.ts';
+import { currentFolder, directoryAsShown } from '../platform/current-folder.ts';
+import type { Command, JobSpec, Requirements, Target } from '../client/types.ts';
+import { exportedFunctions } from '../protocol/inherited-variables.ts';
+import { environmentOf, jobTemplateOf, checkedLocks, sessionOf } from '../client/job-spec.ts';
+import { PRIORITY_MAX, RETRIES_MAX } from '../protocol/limits.ts';
+import { commandText, isUtf8, quote, wellFormed } from './argument-bytes.ts';
+import { CAPABILITY } from './command-words.ts';
+import { badArgument, badCommand, clash, wholeNumber } from './bad-arguments.ts';
+import { syncSpecOf } from './sync-options.ts';
+import type { JobOptions } from './job-options.ts';
+
+/**
+ * Makes a job of the options and the user's command. A `durable` job goes on without its client and
+ * its origin.
+ */
+export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: boolean): JobSpec {
+  const env = options.env ?? [];
+  const command = jobCommandOf(words, options);
+  const cwd = directoryOf(options.cwd === undefined ? undefined : wellFormed(options.cwd));
+  return {
+    command,
+    ...jobTemplateOf({
+      cwd,
+      ...environmentOf(env.map(wellFormed), process.env, '--env'),
+      submitter: sessionOf(process.env, `cli:${process.ppid}`),
+      requires: requirementsOf(options),
+      target: targetOf(options),
+      timeout_ms:
+        options.timeout === undefined ? null : valueOf('--timeout', parseDuration(options.timeout)),
+      stdin,
+      merge: options.merge === true,
+      durable: options.background === true,
+      retries: wholeNumber('--retry', options.retry, 0, RETRIES_MAX),
+      idempotent: options.idempotent === true,
+      priority: wholeNumber('--priority', options.priority, -PRIORITY_MAX, PRIORITY_MAX),
+      sync: syncSpecOf(options, cwd),
+      ...checkedLocks(options.lock, '--lock'),
+      ...(options.ports === false ? { ports: 'none' } : {}),
+      ...(options.isShell === true ? { shell: true } : {}),
+      ...(options.record === false ? { unrecorded: true } : {}),
+    }),
+  };
+}
+
+/**
+ * Makes a helper job for a meshwork command such as `cp`. It runs in the node's home folder,
+ * without a slot, file sync or ports. Being a job, it needs the same rights as any other command,
+ * and appears in the audit log.
+ * @param serves the meshwork command that the job works for; lists of jobs show this as its command
+ */
+export const helperJobSpec = (
+  serves: string,
+  node: string,
+  words: readonly string[],
+  stdin: boolean,
+): JobSpec => ({
+  ...jobSpecOf(words, { on: node, cwd: homedir(), sync: false, ports: false }, stdin),
+  in_home: true,
+  serves,
+});
+
+/**
+ * Makes a job's command. If a word or variable is not UTF-8, the command is a shell line that
+ * recreates the bytes.
+ */
+export function jobCommandOf(words: readonly string[], options: JobOptions): Command {
+  // JSON can't carry bytes that are not UTF-8, so the shell line sets such variables.
+  const exported = (options.env ?? []).filter((item) => !isUtf8(item));
+  const command = commandOf(words, options);
+  if (exported.length === 0 && words.every(isUtf8)) return command;
+  const exports = exported
+    .map(splitAtEquals)
+    .map(([name, value = '']) => `export ${name}=${quote(value)}`);
+  return { kind: 'line', line: [...exports, commandText(words)].join('; ') };
+}
+
+/**
+ * The absolute directory for `--cwd`. Symlinks are not resolved, so the path is as the user's shell
+ * shows it.
+ */
+function directoryOf(given: string | undefined): string {
+  if (given === '') throw badArgument('--cwd is empty: give a directory');
+  if (given !== undefined && isAbsolute(given)) return resolve(given);
+  return resolve(directoryAsShown(process.env['PWD'], currentFolder()), given ?? '');
+}
+
+/** These builtins change the shell that runs them, so they can't be run as programs. */
+const SHELL_BUILTINS: ReadonlySet<string> = new Set([
+  '.',
+  'alias',
+  'cd',
+  'eval',
+  'exec',
+  'export',
+  'set',
+  'source',
+  'unset',
+]);
+
+/**
+ * One word is a line for the shell. Several are a program, or an exported function, with its
+ * arguments.
+ */
+function commandOf(words: readonly string[], { out, include, exclude, shim }: JobOptions): Command {
+  const [first, ...rest] = words;
+  if (first === undefined) {
+    const takesAll = (out ?? include ?? exclude) !== undefined;
+    const why = takesAll ? ' (--out, --include and --exclude take all words before it)' : '';
+    throw badCommand(
+      `no command was given: it stands behind \`--\`, as in \`meshwork run -- make\`${why}`,
+    );
+  }
+  if (rest.length === 0 && first.trim() === '') throw badCommand('the command is empty');
+  if (rest.length === 0) return { kind: 'line', line: first };
+  const remedy = 'put the whole command in quotes';
+  if (/^[A-Za-z_]\w*=/.test(first))
+    throw badCommand(`${first} sets a variable only in a shell line: use --env, or ${remedy}`);
+  if (shim !== true && Object.hasOwn(exportedFunctions(process.env), first))
+    return { kind: 'line', line: words.map(quote).join(' ') };
+  if (SHELL_BUILTINS.has(first))
+    throw badCommand(
+      `${first} works only in a shell line: ${remedy}, as in \`meshwork run -- 'cd src && make'\``,
+    );
+  return { kind: 'argv', argv: [first, ...rest] };
+}
+
+function targetOf(options: JobOptions): Target {
+  if (options.local === true && options.on !== undefined) throw clash('--local', '--on');
+  if (options.auto === true && options.local === true) throw clash('--auto', '--local');
+  if (options.auto === true && options.on !== undefined) throw clash('--auto', '--on');
+  // The kind `bash` chooses no shell. It lets the daemon choose the node, but keeps commands that
+  // are not heavy here.
+  if (options.auto === true) return { kind: 'bash' };
+  if (options.local === true) return { kind: 'local' };
+  if (options.on === '')
+    throw badArgument('--on is empty: give the name of a node, or the start of its id');
+  return options.on === undefined ? { kind: 'any' } : { kind: 'node', node: options.on };
+}
+
+function requirementsOf(options: JobOptions): Requirements {
+  const os = lookUp(OS_ALIASES, options.os, '--os', 'linux, darwin or any');
+  const arch = lookUp(ARCH_ALIASES, options.arch, '--arch', 'x64, arm64 or any');
+  const cpus = options.cpus === undefined ? null : Number(options.cpus);
+  if (cpus !== null && !(Number.isFinite(cpus) && cpus > 0))
+    throw badArgument(`--cpus ${options.cpus} is not a number above 0`);
+  const capabilities = options.need ?? [];
+  if (capabilities.includes(''))
+    throw badArgument('--need is empty: give tool:NAME, gpu or label:KEY=VALUE');
+  const odd = capabilities.find((need) => /^tool:(?:$|.*[,:])/.test(capabilityOf(need)));
+  if (odd !== undefined)
+    throw badArgument(
+      `--need ${odd}: give tool:NAME, gpu or label:KEY=VALUE, and one --need for each`,
+    );
+  const memoryBytes = options.mem === undefined ? null : valueOf('--mem', parseSize(options.mem));
+  if (memoryBytes !== null && memoryBytes < MIB)
+    throw badArgument(`--mem ${options.mem} has no unit: give one, such as 512M or 2G`);
+  return {
+    os,
+    arch,
+    capabilities: capabilities.map(capabilityOf),
+    cpus,
+    memory_bytes: memoryBytes,
+  };
+}
+
+const capabilityOf = (need: string): string => (CAPABILITY.test(need) ? need : `tool:${need}`);
+
+/**
+ * Reads an option whose values have aliases, such as `macos`.
+ * @returns null if the option is missing
+ */
+function lookUp<T>(
+  aliases: Record<string, T>,
+  text: string | undefined,
+  flag: string,
+  accepted: string,
+): T | null {
+  if (text === undefined) return null;
+  const value = Object.hasOwn(aliases, text.toLowerCase())
+    ? aliases[text.toLowerCase()]
+    : undefined;
+  if (value === undefined) throw badArgument(`${flag} ${text}: give ${accepted}`);
+  return value;
+}
+
+function valueOf<T>(flag: string, parsed: Result<T, string>): T {
+  if (!parsed.ok) throw badArgument(`${flag}: ${parsed.error}`);
+  return parsed.value;
+}

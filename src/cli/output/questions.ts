@@ -1,0 +1,40 @@
+// Asks the person at the terminal before a command changes something.
+import { once } from 'node:events';
+import { MeshError } from '../../util/index.ts';
+
+/**
+ * Used as the answer if the user aborts the prompt by Ctrl-C or Ctrl-D, which leaves the line
+ * unfinished.
+ */
+const ABORTED = '\x03';
+
+/**
+ * Asks the person at the terminal once.
+ * @throws MeshError `refused` unless the answer is yes
+ */
+export async function requireYes(question: string): Promise<void> {
+  const { createInterface } = await import('node:readline/promises');
+  const lines = createInterface({ input: process.stdin, output: process.stderr });
+  try {
+    // Depending on the version of Node.js, Ctrl-C and Ctrl-D reject the promise or only close the
+    // prompt. Both mean no.
+    const closed = once(lines, 'close').then(() => ABORTED);
+    const answer = await Promise.race([lines.question(`${question} [y/N] `), closed]).catch(
+      () => ABORTED,
+    );
+    if (answer === ABORTED) process.stderr.write('\n');
+    if (!/^y(?:es)?$/i.test(answer.trim())) throw new MeshError('refused', 'nothing was changed');
+  } finally {
+    lines.close();
+  }
+}
+
+/**
+ * Like `requireYes`, for a command that has `--yes`. Also throws with `--json` or without a
+ * terminal.
+ */
+export async function requireConsent(json: boolean, question: string): Promise<void> {
+  if (!json && process.stdin.isTTY) return requireYes(question);
+  const why = json ? '`--json` asks no questions' : 'there is no terminal to ask at';
+  throw new MeshError('refused', `nothing was changed, since ${why}: \`--yes\` agrees`);
+}
