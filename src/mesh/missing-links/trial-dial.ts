@@ -53,7 +53,9 @@ export class TrialDial {
   async run(targets: readonly TrialTarget[]): Promise<void> {
     this.#isWanted = false;
     this.#isUnderWay = true;
-    const tried = targets.slice(0, TARGETS_MAX);
+    // A member on this machine answers even a denied Mac, which would hide that the others don't.
+    const onLan = targets.filter(({ isOnLan }) => isOnLan);
+    const tried = (onLan.length > 0 ? onLan : targets).slice(0, TARGETS_MAX);
     const failures = await Promise.all(tried.map(this.#tryDial));
     this.#isUnderWay = false;
     this.#endedAtMs = nowMs();
