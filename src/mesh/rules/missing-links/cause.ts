@@ -111,13 +111,24 @@ function causeThere(own: OwnNetwork, member: LinkEvidence): LinkCause {
 
   // After a move, another machine may have the member's address, and refuse in its place.
   const sign = signOfLostAddresses(own, member);
-  if (sign !== 'moved' && dials.some(({ kind }) => kind === 'refused')) return { kind: 'down' };
+  if (sign !== 'moved' && refusesItself(dials)) return { kind: 'down' };
   if (sign !== null) return { kind: 'not found', sign };
 
   const isPermissionUnknown =
     own.os === 'darwin' && own.trialDial === 'unknown' && own.mdns !== 'running';
   const mayBeDenied = isPermissionUnknown && dials.some(({ isNoRoute }) => isNoRoute);
   return { kind: 'silent', unseenBy: unseenBy(member), mayBeDenied };
+}
+
+/**
+ * Whether a refusal has come from the member's own machine. If the member has announced an address
+ * on this LAN, another machine may have got its earlier ones.
+ */
+function refusesItself(dials: readonly FailedDial[]): boolean {
+  const isAnnouncedOnLan = dials.some((dial) => dial.isAnnounced && isOnLan(dial));
+  const isOutdated = (dial: FailedDial): boolean =>
+    isAnnouncedOnLan && !dial.isAnnounced && isOnLan(dial);
+  return dials.some((dial) => dial.kind === 'refused' && !isOutdated(dial));
 }
 
 /**

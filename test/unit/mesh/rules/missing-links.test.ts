@@ -69,6 +69,21 @@ test.each<Row>([
     cause: { kind: 'no address' },
   },
   { when: 'it refuses', member: { dials: [REFUSED] }, cause: { kind: 'down' } },
+  {
+    when: 'another machine refuses at its earlier address on this LAN',
+    member: { dials: [{ ...REFUSED, host: '10.0.0.9', isAnnounced: false }, TIMEOUT] },
+    cause: ASLEEP,
+  },
+  {
+    when: 'it refuses, and a new daemon has no record of it',
+    member: { dials: [{ ...REFUSED, isAnnounced: false }] },
+    cause: { kind: 'down' },
+  },
+  {
+    when: 'it refuses at a forwarded port, behind which its own address is out of reach',
+    member: { dials: [{ ...REFUSED, isAnnounced: false }, BY_GATEWAY] },
+    cause: { kind: 'down' },
+  },
   { when: 'it said that it stops', member: { farewell: 'stopped' }, cause: { kind: 'down' } },
   {
     when: 'it said that it restarts',
